@@ -46,7 +46,7 @@ const levels = (urls: ReadonlyArray<string>) =>
   Effect.map(survey(urls), (all) => all.map(({ status }) => status?.level ?? 0))
 
 const raised = (urls: ReadonlyArray<string>) =>
-  Effect.repeat(Effect.delay(levels(urls), 100), { until: (all) => all.every((level) => level === 2) })
+  Effect.repeat(Effect.delay(levels(urls), 100), { until: (all) => all.every((level) => level === 3) })
 
 const isReady = /follows a leader|leads the cluster/
 

@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { termAt } from "../../domain/Numbering.ts"
 import { summarize, type Summary } from "../../layers/kv/store/Summary.ts"
-import { levelMax } from "../../layers/kv/v2/Messages.ts"
+import { timelineLevel } from "../../layers/kv/v2/Messages.ts"
 import * as Cluster from "../../layers/server/Cluster.ts"
 import * as BackupFile from "../../layers/storage/BackupFile.ts"
 import * as RestoreFiles from "../../layers/storage/Restore.ts"
@@ -166,7 +166,7 @@ const restore = Effect.fnUntraced(function*(flags: Flags) {
     urls,
     skippedIndices: flags.skipRevisions,
     restoredAtMs,
-    levelMin: summary.keys === null ? 0 : levelMax
+    levelMin: summary.keys === null ? 0 : timelineLevel
   })
   const { clusterId } = identity
   const index = snapshot?.last.index ?? 0

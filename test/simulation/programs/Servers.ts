@@ -16,7 +16,7 @@ import type { NodeId } from "../../../src/domain/NodeId.ts"
 import * as Numbering from "../../../src/domain/Numbering.ts"
 import type { Snapshot } from "../../../src/domain/Snapshot.ts"
 import { step } from "../../../src/domain/Step.ts"
-import { levelMax } from "../../../src/layers/kv/v2/Messages.ts"
+import { timelineLevel } from "../../../src/layers/kv/v2/Messages.ts"
 import * as TransportMemory from "../../../src/layers/peer/TransportMemory.ts"
 import * as LostQuorum from "../../../src/layers/storage/LostQuorum.ts"
 import * as Restore from "../../../src/layers/storage/Restore.ts"
@@ -186,7 +186,7 @@ export class Servers {
     const contentBytes = content.reduce((sum, { length }) => sum + length, 0)
     const urls = new Map(this.ids.map((id) => [id, `http://${id}`]))
     const skippedIndices = Restore.skippedIndicesDefault
-    const options = { urls, skippedIndices, restoredAtMs: this.#nextMs, levelMin: levelMax }
+    const options = { urls, skippedIndices, restoredAtMs: this.#nextMs, levelMin: timelineLevel }
     const beginning = Restore.planBeginning({ snapshot }, options)
     return Restore.begin({ content: Stream.fromIterable(content), contentBytes }, beginning).pipe(
       Effect.flatMap((problem) => problem === undefined ? Effect.void : Effect.die(new Error(problem))),
