@@ -10,9 +10,9 @@
  * them. It completes that first, and interrupts them when their time is over.
  */
 import * as Deferred from "effect/Deferred"
-import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Durations from "../../services/Durations.ts"
 import { StopRequest } from "../../services/StopRequest.ts"
 import * as Arguments from "../kv/Arguments.ts"
 
@@ -26,7 +26,7 @@ const withoutRequest = Effect.provideService(StopRequest, Effect.never)
  * because running work may begin whatever it needs to finish.
  */
 export const finishWithin = <A, E, R>(
-  duration: Duration.Input | undefined,
+  duration: Durations.Input | undefined,
   work: (requested: Effect.Effect<void>) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> =>
   Effect.flatMap(StopRequest, (stopRequest) => {
@@ -38,7 +38,7 @@ export const finishWithin = <A, E, R>(
         const working = yield* Effect.forkChild(restore(withoutRequest(work(requested))), { startImmediately: true })
         const finish = Effect.gen(function*() {
           yield* Deferred.succeed(interrupted, undefined)
-          yield* Effect.timeoutOption(Fiber.await(working), duration)
+          yield* Effect.timeoutOption(Fiber.await(working), Durations.toMs(duration))
           yield* Fiber.interrupt(working)
         })
         return yield* Effect.onInterrupt(restore(Fiber.join(working)), () => finish)

@@ -1,8 +1,8 @@
 /**
  * Options of locks and elections, and the requests that they become.
  */
-import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import type * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
 import * as Arguments from "../kv/Arguments.ts"
@@ -22,17 +22,17 @@ export interface Options {
    * The time after which others can go on if this program dies. A longer time survives longer
    * failures of the network and the cluster. Default: 10 seconds.
    */
-  readonly ttl?: Duration.Input
+  readonly ttl?: Durations.Input
   /**
    * The longest time to wait for others. 0 means not to wait at all. Default: no limit, also while
    * the cluster does not answer.
    */
-  readonly wait?: Duration.Input
+  readonly wait?: Durations.Input
   /**
    * The time that interrupted work has to end, before others can go on. At most half of `ttl`.
    * Default: a fifth of it.
    */
-  readonly grace?: Duration.Input
+  readonly grace?: Durations.Input
   /** A text for lists of holders and waiters, such as the name of the machine. */
   readonly label?: string
 }
@@ -48,7 +48,7 @@ export interface WorkOptions extends Options {
    * The time for which running work may go on after its fiber was interrupted, so that a program
    * that stops can finish it. The lock is renewed meanwhile. Default: none.
    */
-  readonly finishWithin?: Duration.Input
+  readonly finishWithin?: Durations.Input
 }
 
 /** A request for a place in a queue. */

@@ -1,7 +1,6 @@
 /**
  * Caches for programs without Effect.
  */
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Persistable from "effect/persistence/Persistable"
@@ -9,6 +8,7 @@ import * as PersistedCache from "effect/persistence/PersistedCache"
 import { Persistence } from "effect/persistence/Persistence"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
+import * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { KeyValueClient } from "../kv/Client.ts"
@@ -29,12 +29,12 @@ export interface CacheOptions<A> {
   /** Returns the value of a key that is not in the cache. An error is not remembered. */
   readonly lookup: (key: string) => Promise<A> | A
   /** The time after which a value is looked up again, such as "1 hour". */
-  readonly timeToLive: Duration.Input
+  readonly timeToLive: Durations.Input
   /**
    * The time for which this process answers from its own memory. Until then, it does not see that
    * another process has invalidated a value. Default: 10 seconds, or `timeToLive` if it is shorter.
    */
-  readonly inMemoryTTL?: Duration.Input
+  readonly inMemoryTTL?: Durations.Input
   /** The number of values that this process keeps in its memory. Default: 1024. */
   readonly inMemoryCapacity?: number
 }
@@ -107,8 +107,8 @@ const toText = (value: unknown): string => {
 }
 
 /** Keeps values for `ttl`, and errors not at all. */
-const valuesFor = (ttl: Duration.Input) => (exit: Exit.Exit<unknown, unknown>) =>
-  Exit.isSuccess(exit) ? ttl : Duration.zero
+const valuesFor = (ttl: Durations.Input) => (exit: Exit.Exit<unknown, unknown>) =>
+  Exit.isSuccess(exit) ? Durations.toMs(ttl) : 0
 
 /**
  * Lets a lookup answer although its value can't be stored, for example because it is too large or
@@ -135,7 +135,7 @@ export const make = ({ run }: Pick<Promises, "run">) => {
   return <A>(name: string, options: CacheOptions<A>): Cache<A> => {
     PromiseServices.check(name, problemOf(options))
     const { inMemoryCapacity, lookup, timeToLive } = options
-    const inMemoryTTL = options.inMemoryTTL ?? Duration.min(Duration.seconds(10), Duration.fromInputUnsafe(timeToLive))
+    const inMemoryTTL = options.inMemoryTTL ?? Math.min(10_000, Durations.toMs(timeToLive))
     const cache = PromiseServices.keep(
       PersistedCache.make(({ key }: Lookup) => Effect.promise(async () => toText(await lookup(key))), {
         storeId: name,

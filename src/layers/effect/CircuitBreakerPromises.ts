@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Effects from "effect/persistence/CircuitBreaker"
+import * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { KeyValueClient } from "../kv/Client.ts"
@@ -32,7 +33,7 @@ export interface CircuitBreakerOptions {
    */
   readonly failureRate?: { readonly threshold: number; readonly size: number; readonly minimumCalls?: number }
   /** The time for which an open circuit refuses calls, before one may try. Default: 30 seconds. */
-  readonly openDuration?: Duration.Input
+  readonly openDuration?: Durations.Input
   /** Says whether an error of the work is a failure of the service. Default: every error. */
   readonly isFailure?: (error: unknown) => boolean
 }
@@ -141,7 +142,7 @@ export const make = ({ run }: Pick<Promises, "run">) => {
     const { failureRate, failures = 5, isFailure = () => true, openDuration = "30 seconds" } = options
     const tripPolicy = failureRate === undefined ? Effects.consecutive(failures) : Effects.rate(failureRate)
     const breaker = PromiseServices.keep(
-      Effects.make({ tripPolicy, openDuration }).pipe(
+      Effects.make({ tripPolicy, openDuration: Durations.toMs(openDuration) }).pipe(
         Effect.provideServiceEffect(Effects.CircuitBreakerStore, Effect.flatMap(KeyValueClient, states))
       )
     )

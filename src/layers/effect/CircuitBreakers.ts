@@ -6,6 +6,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as CircuitBreaker from "effect/persistence/CircuitBreaker"
+import * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import { prefixOf } from "../coordination/Names.ts"
 import * as Arguments from "../kv/Arguments.ts"
@@ -30,16 +31,15 @@ export interface CircuitBreakerStoreOptions {
    * The time after which another call may take over from a probe whose program has died. Default:
    * 10 seconds.
    */
-  readonly probeLease?: Duration.Input | undefined
+  readonly probeLease?: Durations.Input | undefined
   /** The time after which an unused circuit is forgotten. Default: 1 hour. */
-  readonly idleTimeToLive?: Duration.Input | undefined
+  readonly idleTimeToLive?: Durations.Input | undefined
 }
 
 /** The longest time that is stored, in milliseconds. */
 const msMax = 2 ** 50
 
-const millis = (duration: Duration.Input): number =>
-  Math.min(msMax, Math.max(0, Math.ceil(Duration.toMillis(Duration.fromInputUnsafe(duration)))))
+const millis = (duration: Durations.Input): number => Math.min(msMax, Math.max(0, Math.ceil(Durations.toMs(duration))))
 
 const transition = (key: string, moved: Moved, openFor: Duration.Duration): CircuitBreaker.Transition | undefined => {
   if (moved?.to !== "Open") return moved && { key, ...moved }

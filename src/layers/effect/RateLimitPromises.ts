@@ -5,6 +5,7 @@ import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as RateLimiter from "effect/persistence/RateLimiter"
+import * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import { prefixOf } from "../coordination/Names.ts"
 import * as Arguments from "../kv/Arguments.ts"
@@ -24,7 +25,7 @@ export interface RateLimitOptions {
   /** The number of calls that each key may make in a window. */
   readonly limit: number
   /** The length of a window, such as "1 minute". */
-  readonly window: Duration.Input
+  readonly window: Durations.Input
   /**
    * `fixed-window` begins a window with the first call, and allows `limit` calls until it ends.
    * `token-bucket` allows `limit` calls at once, and then one after each `limit`th part of the
@@ -127,7 +128,7 @@ const resultOf = (
 
 /** Asks Effect's limiter. A refusal is a result, and no error. */
 const consume = (limiter: RateLimiter.RateLimiter, options: RateLimitOptions, key: string, tokens: number) =>
-  limiter.consume({ ...options, key, tokens }).pipe(
+  limiter.consume({ ...options, window: Durations.toMs(options.window), key, tokens }).pipe(
     Effect.map((result) => resultOf(true, result, result.resetAfter)),
     Effect.catchTag("RateLimiterError", ({ reason }) =>
       reason._tag === "RateLimitExceeded"

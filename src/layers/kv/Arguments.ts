@@ -2,7 +2,7 @@
  * Checks the arguments of the key-value clients, because JavaScript programs have no compiler to do
  * it.
  */
-import * as Duration from "effect/Duration"
+import { toMs } from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import type { Consistency } from "../../services/Reads.ts"
 import * as Protocol from "./v1/Protocol.ts"
@@ -68,37 +68,7 @@ export const wholeNumber = (name: string, given: unknown): string | undefined =>
     ? undefined
     : `${name} must be a whole number from 0, but is ${shown(given)}`
 
-const durationFields: KnownOptions.Names<Duration.DurationObject> = {
-  weeks: true,
-  days: true,
-  hours: true,
-  minutes: true,
-  seconds: true,
-  milliseconds: true,
-  microseconds: true,
-  nanoseconds: true
-}
-
-/** The fields of a `Temporal.Duration` are not its own, so `in` looks for them. */
-const isDurationObject = (given: object): boolean =>
-  Object.keys(durationFields).some((name) => name in given) &&
-  Object.keys(given).every((name) => name in durationFields)
-
-/**
- * Returns a duration in milliseconds, and `NaN` for any other value. Effect takes `NaN` itself, and
- * objects with it or without a known field, such as a `Date`, for 0.
- */
-export const toMs = (given: unknown): number => {
-  const isObject = typeof given === "object" && given !== null
-  const parts: ReadonlyArray<unknown> = isObject ? Object.values(given) : [given]
-  if (parts.some(Number.isNaN)) return Number.NaN
-  if (isObject && !Array.isArray(given) && !Duration.isDuration(given) && !isDurationObject(given)) return Number.NaN
-  try {
-    return Duration.toMillis(Duration.fromInputUnsafe(given as Duration.Input))
-  } catch {
-    return Number.NaN
-  }
-}
+export { toMs }
 
 export const duration = (name: string, given: unknown, example: string): string | undefined =>
   given === undefined || toMs(given) >= 0

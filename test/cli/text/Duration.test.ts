@@ -5,12 +5,12 @@ import * as Duration from "../../../src/cli/text/Duration.ts"
 describe("a duration on the command line", () => {
   it.effect("needs a unit, and the error suggests seconds", () =>
     Effect.gen(function*() {
-      const texts = ["500ms", "30s", "1.5 s", "5min", "5m", "2h"]
+      const texts = ["500ms", "30s", "1.5 s", "5min", "5m", "2h", "10 minutes", "5 days", "1d"]
       const parsed = yield* Effect.forEach(texts, (text) => Duration.parseMs("TTL", text))
-      assert.deepStrictEqual(parsed, [500, 30_000, 1500, 300_000, 300_000, 7_200_000])
-      for (const text of ["", "s", "-5s", "0s", "5 days", "1e3s"]) {
+      assert.deepStrictEqual(parsed, [500, 30_000, 1500, 300_000, 300_000, 7_200_000, 600_000, 432_000_000, 86_400_000])
+      for (const text of ["", "s", "-5s", "0s", "5 years", "1e3s", "Infinity", "-5 seconds"]) {
         const { message } = yield* Effect.flip(Duration.parseMs("TTL", text))
-        assert.include(message, `TTL ${text}: expected a duration above 0 in ms, s, min or h`)
+        assert.include(message, `TTL ${text}: expected a duration above 0 in ms, s, min, h or d`)
       }
       for (const msMin of [0, 1] as const) {
         const { message } = yield* Effect.flip(Duration.parseMs("TTL", "30", msMin))

@@ -2,9 +2,9 @@
  * Checks the arguments of a job before anything is sent to the store.
  */
 import type * as Cron from "effect/Cron"
-import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import type * as Durations from "../../../services/Durations.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import * as Arguments from "../../kv/Arguments.ts"
 import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
@@ -47,12 +47,12 @@ export interface Options extends Pick<Request.WorkOptions, "ttl" | "grace"> {
    * program that stops can finish it. Finished work counts as finished, and no other copy repeats
    * it. Default: none.
    */
-  readonly finishWithin?: Duration.Input
+  readonly finishWithin?: Durations.Input
   /**
    * The longest time for which a run may last. Then its work is interrupted, and the run has
    * failed. Default: no limit.
    */
-  readonly timeLimit?: Duration.Input
+  readonly timeLimit?: Durations.Input
   /** Names this copy in the list of runs. Default: the environment variable `HOSTNAME`. */
   readonly label?: string
 }

@@ -5,6 +5,7 @@ import type * as Cron from "effect/Cron"
 import * as Data from "effect/Data"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Durations from "../../../services/Durations.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import type { KeyValueClient } from "../../kv/Client.ts"
 import { finishWithin } from "../Finishing.ts"
@@ -28,11 +29,11 @@ export interface Run extends Held {
 
 class TimeLimitExceeded extends Data.TaggedError("TimeLimitExceeded")<{ readonly message: string }> {}
 
-const limited = <A, E, R>(limit: Duration.Input | undefined, work: Effect.Effect<A, E, R>) =>
+const limited = <A, E, R>(limit: Durations.Input | undefined, work: Effect.Effect<A, E, R>) =>
   limit === undefined ? work : Effect.timeoutOrElse(work, {
-    duration: limit,
+    duration: Durations.toMs(limit),
     orElse: () => {
-      const time = Duration.format(Duration.fromInputUnsafe(limit))
+      const time = Duration.format(Duration.millis(Durations.toMs(limit)))
       return Effect.fail(new TimeLimitExceeded({ message: `interrupted after its time limit of ${time}` }))
     }
   })

@@ -11,10 +11,10 @@ import * as RunnerStorage from "effect/cluster/RunnerStorage"
 import * as Sharding from "effect/cluster/Sharding"
 import * as Snowflake from "effect/cluster/Snowflake"
 import * as Context from "effect/Context"
-import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
+import type * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import { nameProblem } from "../../coordination/LockOptions.ts"
 import * as Arguments from "../../kv/Arguments.ts"
@@ -44,7 +44,7 @@ export interface Options {
    * are kept, because a duplicate gets the reply of the first request only while that is stored.
    * Requests of workflows and cron jobs are always kept.
    */
-  readonly retention?: Duration.Input
+  readonly retention?: Durations.Input
 }
 
 /** An invalid name is a defect, because it is a mistake in the program. */

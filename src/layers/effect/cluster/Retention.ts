@@ -1,9 +1,9 @@
 /**
  * Deletes completed requests after a time. One runner does it for all.
  */
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
+import * as Durations from "../../../services/Durations.ts"
 import * as FailureLog from "../../../services/FailureLog.ts"
 import { namesBelow } from "../../coordination/NamesBelow.ts"
 import type { Mail } from "./Mail.ts"
@@ -15,8 +15,8 @@ const batch = 1000
 /** Workflows and cron jobs look at their old replies, to know what has run. */
 const isKept = (entityType: string): boolean => /^(?:Workflow|ClusterCron)\//.test(entityType)
 
-export const run = (mail: Mail, removal: MessageRemoval, after: Duration.Input): Effect.Effect<never> => {
-  const afterMs = Duration.toMillis(Duration.fromInputUnsafe(after))
+export const run = (mail: Mail, removal: MessageRemoval, after: Durations.Input): Effect.Effect<never> => {
+  const afterMs = Durations.toMs(after)
   const everyMs = Math.min(Math.max(afterMs / 10, 1000), 60_000)
   const round = Effect.gen(function*() {
     if (!(yield* mail.isFirstOwner)) return

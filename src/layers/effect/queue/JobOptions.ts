@@ -1,7 +1,7 @@
 /**
  * Checks the options of jobs, and converts them into what a queue stores.
  */
-import * as Duration from "effect/Duration"
+import * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as Arguments from "../../kv/Arguments.ts"
 import { priorityMax, timeMax } from "./QueueKeys.ts"
@@ -14,11 +14,11 @@ import type { Backoff, Terms } from "./QueueRecords.ts"
  * @since 0.2.0
  */
 export interface GrowingPauses {
-  readonly first: Duration.Input
+  readonly first: Durations.Input
   /** Each pause is so many times as long as the one before. Default: 2. */
   readonly factor?: number
   /** Default: 5 minutes, or `first` if that is longer. */
-  readonly longest?: Duration.Input
+  readonly longest?: Durations.Input
 }
 
 /**
@@ -34,16 +34,16 @@ export interface JobOptions {
    * The pause before the next attempt. A duration is the same for all attempts. Default:
    * `{ first: "1 second", factor: 2, longest: "5 minutes" }`.
    */
-  readonly backoff?: Duration.Input | GrowingPauses | undefined
+  readonly backoff?: Durations.Input | GrowingPauses | undefined
   /** An attempt that takes longer is interrupted, and has failed. Default: no limit. */
-  readonly timeLimit?: Duration.Input | undefined
+  readonly timeLimit?: Durations.Input | undefined
   /** Jobs with a higher priority run first. From -1000 to 1000, by default 0. */
   readonly priority?: number | undefined
   /**
    * The time for which the record of a completed job is kept: its result, and its id, which can't
    * be used again meanwhile. Default: a day if you choose the id, and otherwise 0.
    */
-  readonly keep?: Duration.Input | undefined
+  readonly keep?: Durations.Input | undefined
 }
 
 /**
@@ -59,7 +59,7 @@ export interface AddOptions extends JobOptions {
    */
   readonly id?: string | undefined
   /** The job does not start before this time has passed. */
-  readonly delay?: Duration.Input | undefined
+  readonly delay?: Durations.Input | undefined
   /**
    * Jobs of a group, such as those of one customer, take turns with the others: only `groupLimit`
    * of them run or are next at the same time.
@@ -73,8 +73,7 @@ export const attemptsDefault = 10
 export const backoffDefault: Backoff = { firstMs: 1000, factor: 2, longestMs: 300_000 }
 
 /** Returns a duration in milliseconds. JSON has no infinite numbers. */
-export const toMs = (input: Duration.Input): number =>
-  Math.min(Duration.toMillis(Duration.fromInputUnsafe(input)), timeMax)
+export const toMs = (input: Durations.Input): number => Math.min(Durations.toMs(input), timeMax)
 
 const isGrowing = (given: JobOptions["backoff"]): given is GrowingPauses =>
   typeof given === "object" && given !== null && "first" in given
@@ -122,7 +121,7 @@ export const problem = ({ attempts = 1, backoff, keep, priority = 0, timeLimit }
   return backoffProblem(backoff) ?? Arguments.duration("keep", keep, "1 hour")
 }
 
-const toMsOrZero = (given: Duration.Input): number => Arguments.duration("", given, "") === undefined ? toMs(given) : 0
+const toMsOrZero = (given: Durations.Input): number => Arguments.duration("", given, "") === undefined ? toMs(given) : 0
 
 export const addProblem = (given: AddOptions): string | undefined => {
   const { delay, group, id } = given

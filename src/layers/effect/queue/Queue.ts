@@ -30,7 +30,7 @@ export interface PersistedQueueStoreOptions {
    * The time after which the jobs of a dead process run elsewhere. A process that is blocked for
    * longer loses its jobs too. Default: 30 seconds.
    */
-  readonly ttl?: Duration.Input
+  readonly ttl?: Durations.Input
 }
 
 /** The signal of `PersistedQueue` for an element that its schema can't decode. */
@@ -172,3 +172,4 @@ export {
   type JobCounts,
   retryJob
 } from "./QueueJobs.ts"
+import type * as Durations from "../../../services/Durations.ts"

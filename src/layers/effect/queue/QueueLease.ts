@@ -7,11 +7,11 @@
  * has taken over is protected by the revision of its claim.
  */
 import * as Clock from "effect/Clock"
-import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
+import type * as Durations from "../../../services/Durations.ts"
 import { monotonicMs } from "../../../services/MonotonicClock.ts"
 import * as Pauses from "../../../services/RestartPauses.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
@@ -60,7 +60,7 @@ const renew = (
  */
 export const make = Effect.fnUntraced(function*(
   store: KeyValueClient.Service,
-  ttl: Duration.Input
+  ttl: Durations.Input
 ): Effect.fn.Return<{ readonly worker: Effect.Effect<Worker> }, never, Scope.Scope> {
   const isNeeded = Latch.makeUnsafe()
   const isGranted = Latch.makeUnsafe()

@@ -3,10 +3,10 @@
  * somebody uses them.
  */
 import * as Cause from "effect/Cause"
-import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as RcMap from "effect/RcMap"
 import type * as Scope from "effect/Scope"
+import type * as Durations from "../../../services/Durations.ts"
 import * as FailureLog from "../../../services/FailureLog.ts"
 import { programLabel } from "../../coordination/ProgramLabel.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
@@ -37,7 +37,7 @@ const serve = (takers: QueueTakers, worker: Effect.Effect<Lease.Worker>) =>
 export const make = Effect.fnUntraced(function*(
   store: KeyValueClient.Service,
   clock: LeaderClock,
-  { label, ttl = "30 seconds" }: { readonly ttl?: Duration.Input | undefined; readonly label?: string | undefined }
+  { label, ttl = "30 seconds" }: { readonly ttl?: Durations.Input | undefined; readonly label?: string | undefined }
 ): Effect.fn.Return<(queue: string) => Effect.Effect<QueueTakers, never, Scope.Scope>, never, Scope.Scope> {
   const { worker } = yield* Lease.make(store, ttl)
   const named = label ?? (yield* programLabel)

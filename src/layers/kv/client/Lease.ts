@@ -6,12 +6,12 @@
  */
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
-import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
+import type * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
@@ -52,7 +52,7 @@ export class LeaseLost extends Schema.TaggedError<LeaseLost>()("LeaseLost", {
  */
 export interface LeaseOptions {
   /** The time that the lease lasts without a renewal, such as `"10 seconds"`. */
-  readonly ttl: Duration.Input
+  readonly ttl: Durations.Input
   /** The id of the lease. By default, the store chooses one. */
   readonly id?: number
 }

@@ -4,7 +4,6 @@
 import * as Cause from "effect/Cause"
 import * as Data from "effect/Data"
 import * as Deferred from "effect/Deferred"
-import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
@@ -12,6 +11,7 @@ import type * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { AsyncLocalStorage } from "node:async_hooks"
+import * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import { isPlain } from "../../../services/machine/JsonDraft.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
@@ -98,7 +98,7 @@ export interface HeldLease extends AsyncDisposable {
  */
 export interface CloseOptions {
   /** The time in which running work may finish, such as "30 seconds". Default: none. */
-  readonly finishWithin?: Duration.Input | undefined
+  readonly finishWithin?: Durations.Input | undefined
 }
 
 type Store = KeyValueClient["Service"]
@@ -116,7 +116,7 @@ const isCloseOptions = (given: unknown): given is CloseOptions =>
  * Returns the time for running work. Earlier programs pass `close` itself as a callback, such as
  * `process.once("SIGTERM", titan.close)`, so it ignores all values but plain objects.
  */
-const finishTime = (given: unknown): Duration.Input | undefined => {
+const finishTime = (given: unknown): Durations.Input | undefined => {
   if (!isCloseOptions(given)) return undefined
   const problem = KnownOptions.problem<CloseOptions>(given, { finishWithin: true }, "close") ??
     Arguments.duration("finishWithin", given.finishWithin, "30 seconds")
@@ -224,7 +224,7 @@ const closeWith = (
   return async (options?: CloseOptions): Promise<void> => {
     const time = finishTime(options)
     workload.acceptNoMore()
-    if (time !== undefined) await Effect.runPromise(Effect.timeoutOption(workload.ended, time))
+    if (time !== undefined) await Effect.runPromise(Effect.timeoutOption(workload.ended, Durations.toMs(time)))
     return ended ??= end()
   }
 }

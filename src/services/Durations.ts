@@ -1,0 +1,63 @@
+/** Reads the durations of options and flags, so that programs and commands take the same texts. */
+import * as Duration from "effect/Duration"
+import type * as KnownOptions from "./KnownOptions.ts"
+
+/** Effect's name of each unit that Effect doesn't know. */
+const aliases = {
+  ms: "millis",
+  millisecond: "millis",
+  milliseconds: "millis",
+  s: "seconds",
+  sec: "seconds",
+  m: "minutes",
+  min: "minutes",
+  h: "hours",
+  d: "days"
+} as const satisfies Record<string, Duration.Unit>
+
+type Unit = Duration.Unit | keyof typeof aliases
+
+/**
+ * A duration: text such as "30s", "10min", "1h" or "10 minutes", a number of milliseconds, or any
+ * other duration of Effect.
+ */
+export type Input = Duration.Input | `${number}${Unit}` | `${number} ${Unit}`
+
+const fields: KnownOptions.Names<Duration.DurationObject> = {
+  weeks: true,
+  days: true,
+  hours: true,
+  minutes: true,
+  seconds: true,
+  milliseconds: true,
+  microseconds: true,
+  nanoseconds: true
+}
+
+/** The fields of a `Temporal.Duration` are not its own, so `in` looks for them. */
+const isDurationObject = (given: object): boolean =>
+  Object.keys(fields).some((name) => name in given) && Object.keys(given).every((name) => name in fields)
+
+/** Rewrites "10min" as "10 minutes". */
+const spelledOut = (text: string): string => {
+  const [, amount, unit] = /^(\d+(?:\.\d+)?)\s*([a-z]+)$/.exec(text.trim()) ?? []
+  if (unit === undefined) return text
+  return `${amount} ${Object.hasOwn(aliases, unit) ? aliases[unit as keyof typeof aliases] : unit}`
+}
+
+/**
+ * Returns a duration in milliseconds, and `NaN` for any other value. Effect takes `NaN` itself, and
+ * objects with it or without a known field, such as a `Date`, for 0.
+ */
+export const toMs = (given: unknown): number => {
+  const isObject = typeof given === "object" && given !== null
+  const parts: ReadonlyArray<unknown> = isObject ? Object.values(given) : [given]
+  if (parts.some(Number.isNaN)) return Number.NaN
+  if (isObject && !Array.isArray(given) && !Duration.isDuration(given) && !isDurationObject(given)) return Number.NaN
+  try {
+    const input = typeof given === "string" ? spelledOut(given) : given
+    return Duration.toMillis(Duration.fromInputUnsafe(input as Duration.Input))
+  } catch {
+    return Number.NaN
+  }
+}
