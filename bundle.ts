@@ -2,8 +2,10 @@
  * Bundles the command line into `dist/main.js` and `dist/cli/chunks/`, because loading hundreds of
  * modules takes most of a short command's time. Programs import the separate modules, which stay in
  * `dist/` beside it. The short commands also get a script of their own, `dist/cli/short.cjs`.
+ *
+ * Also bundles the parts of `@effect/platform-node` that Titan uses into its own modules.
  */
-import { existsSync, readFileSync } from "node:fs"
+import { existsSync, globSync, readFileSync } from "node:fs"
 import { isBuiltin } from "node:module"
 import { join } from "node:path"
 import process from "node:process"
@@ -23,7 +25,7 @@ const licenseText = (folder: string): string => {
 }
 
 /** Writes the licenses of the bundled packages, which ask for that. */
-const licenses: Plugin = {
+const licenses = (fileName: string): Plugin => ({
   name: "licenses",
   generateBundle(_, bundle) {
     const ids = Object.values(bundle).flatMap((part) => part.type === "chunk" ? part.moduleIds : [])
@@ -32,9 +34,9 @@ const licenses: Plugin = {
       const { license, name, version } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"))
       return `${name} ${version} (${license})\n\n${licenseText(folder)}\n`
     }).join("\n---\n\n")
-    this.emitFile({ type: "asset", fileName: "cli/licenses.txt", source })
+    this.emitFile({ type: "asset", fileName, source })
   }
-}
+})
 
 const httpId = "\0node:http"
 
@@ -61,7 +63,7 @@ await build({
   platform: "node",
   logLevel: "warn",
   checks,
-  plugins: [http, licenses],
+  plugins: [http, licenses("cli/licenses.txt")],
   output: {
     dir: dist,
     chunkFileNames: "cli/chunks/[name].js",
@@ -144,4 +146,18 @@ await build({
     comments: false,
     minify: { mangle: false, compress: true, codegen: { removeWhitespace: true } }
   }
+})
+
+const platform = join(dist, "layers/http/platform")
+
+// `@effect/platform-node` is no dependency, because npm would install a Redis client with it.
+await build({
+  input: globSync("*.js", { cwd: platform }).map((name) => join(platform, name)),
+  platform: "node",
+  logLevel: "warn",
+  checks,
+  external: [/^effect(?:\/|$)/, /^@effect\/platform-node-shared\//, /\/Undici\.js$/],
+  treeshake: { moduleSideEffects: false },
+  plugins: [licenses("licenses.txt")],
+  output: { dir: platform, chunkFileNames: "chunks/[name].js", comments: { annotation: true, jsdoc: false } }
 })

@@ -12,7 +12,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { execFile } from "node:child_process"
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
 import { promisify, stripVTControlCharacters } from "node:util"
@@ -41,6 +41,8 @@ const besideTitan = (effect: string): ReadonlyArray<string> => [
   `@effect/vitest@<=${effect}`,
   ...["typescript", "vitest"].map((name) => `${name}@${manifest.devDependencies[name]}`)
 ]
+
+const npmInstall = ["install", "--prefer-offline", "--no-audit", "--no-fund"]
 
 const project = Effect.acquireRelease(
   Effect.sync(() => {
@@ -144,12 +146,19 @@ describe("installed in an empty project", () => {
     (effect) =>
       Effect.scoped(Effect.gen(function*() {
         const folder = yield* project
-        const install = ["install", "--prefer-offline", "--no-audit", "--no-fund", pack().path, ...besideTitan(effect)]
-        yield* run(folder, "npm", install)
+        yield* run(folder, "npm", [...npmInstall, pack().path, ...besideTitan(effect)])
         // Fails if the installed packages do not fit together.
         yield* run(folder, "npm", ["ls", "--all"])
         assert.include(yield* run(folder, "npm", ["ls", "effect"]), ` effect@${effect}\n`)
+        assert.isFalse(existsSync(join(folder, "node_modules/redis")))
         yield* readsSettings(folder)
+
+        writeFileSync(join(folder, "served.cjs"), served)
+        const servedUrl = `http://127.0.0.1:${yield* LocalCluster.freePorts(1)}`
+        assert.match(yield* run(folder, "node", ["served.cjs"], { SERVED_URL: servedUrl }), /^served at revision \d+$/m)
+
+        // Some examples import this package themselves, as their tutorials say.
+        yield* run(folder, "npm", [...npmInstall, `@effect/platform-node@${oldest}`])
 
         const url = `http://127.0.0.1:${yield* LocalCluster.freePorts(1)}`
         TypeScriptExamples.write(shown, folder, url)
@@ -161,10 +170,6 @@ describe("installed in an empty project", () => {
         const said = yield* run(folder, "node", ["everything.ts"], { TITAN_ENDPOINTS: url })
         for (const expected of printed) assert.match(said, expected)
         assert.match(yield* run(folder, "node", ["counter.ts"]), /^\{ total: 2, read: 2 \}$/m)
-
-        writeFileSync(join(folder, "served.cjs"), served)
-        const servedUrl = `http://127.0.0.1:${yield* LocalCluster.freePorts(1)}`
-        assert.match(yield* run(folder, "node", ["served.cjs"], { SERVED_URL: servedUrl }), /^served at revision \d+$/m)
 
         // The test that the README copies from `examples/`; the others run in the project itself.
         const tests = ["counter.test.ts", ...shown.flatMap(({ path }) => path.endsWith(".test.ts") ? [path] : [])]

@@ -5,6 +5,7 @@ import { checkPackage, createPackageFromTarballData } from "@arethetypeswrong/co
 import { assert, describe, it } from "@effect/vitest"
 import { execFileSync } from "node:child_process"
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
+import { isBuiltin } from "node:module"
 import { tmpdir } from "node:os"
 import { dirname, join, resolve } from "node:path"
 import { publint } from "publint"
@@ -54,6 +55,29 @@ describe("the package", () => {
     assert.isUndefined(isPrivate)
     assert.doesNotHaveAnyKeys(scripts, ["preinstall", "install", "postinstall"])
   })
+
+  it("brings no other peer than `effect`, so that npm installs no Redis client", () => {
+    const { packages }: {
+      readonly packages: Readonly<Record<string, { readonly dev?: true; readonly peerDependencies?: object }>>
+    } = JSON.parse(packed.read("package-lock.json"))
+    const peers = Object.values(packages).flatMap(({ dev, peerDependencies = {} }) =>
+      dev ? [] : Object.keys(peerDependencies)
+    )
+    // The last two are optional peers of `ws`.
+    assert.sameMembers([...new Set(peers)], ["effect", "bufferutil", "utf-8-validate"])
+  })
+
+  it("imports only its dependencies; take `@effect/platform-node` from src/layers/http/platform", () => {
+    const { dependencies, peerDependencies } = JSON.parse(packed.read("package.json"))
+    const imports = /^(?:import|export) .*?\bfrom "([^".][^"]*)"|^[^*\n]*\bimport\("([^".][^"]*)"\)/gm
+    const foreign = packed.files.filter((file) => /^dist\/(?!ui\/).*\.(?:js|d\.ts)$/.test(file)).flatMap((file) =>
+      [...packed.read(file).matchAll(imports)].flatMap(([, declared, inline]) => {
+        const [name = ""] = /^(?:@[^/]+\/)?[^/]+/.exec(declared ?? inline ?? "") ?? []
+        return isBuiltin(name) || name in dependencies || name in peerDependencies ? [] : [`${file}: ${name}`]
+      })
+    )
+    assert.deepStrictEqual(foreign, [])
+  })
 })
 
 describe("the scripts that npm runs by itself", () => {
@@ -75,6 +99,7 @@ describe("a clone", () => {
     "tsconfig.build.json",
     "bundle.ts",
     "bundlePages.ts",
+    "isBuilt.ts",
     "manifest.ts",
     "src"
   ]
@@ -93,6 +118,9 @@ describe("a clone", () => {
       symlinkSync(join(root, "node_modules"), join(clone, "node_modules"))
       prepare()
       assert.isTrue(existsSync(join(clone, "dist/promise.js")))
+      rmSync(join(clone, "dist/ui"), { recursive: true })
+      prepare()
+      assert.isTrue(existsSync(join(clone, "dist/ui/dashboard.js")))
 
       // npm warns about the script at every installation of a package that has it.
       const before = readFileSync(join(clone, "package.json"), "utf8")

@@ -1,5 +1,4 @@
 /** `titan snapshot save FILE`: saves a backup of a running cluster. */
-import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import * as Cause from "effect/Cause"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
@@ -13,6 +12,7 @@ import type * as HttpClientResponse from "effect/http/HttpClientResponse"
 import * as Stream from "effect/Stream"
 import { snapshotPath } from "../../layers/api/Api.ts"
 import type { Security } from "../../layers/client-protocol/RaftClientHttp.ts"
+import * as NodeHttpClient from "../../layers/http/platform/NodeHttpClient.ts"
 import { describe } from "../../layers/peer/connections/PeerConnection.ts"
 import * as BackupFile from "../../layers/storage/BackupFile.ts"
 import * as BackupTarget from "../../layers/storage/BackupTarget.ts"
@@ -66,8 +66,7 @@ const readRefusal = Effect.fnUntraced(function*(response: HttpClientResponse.Htt
 
 const from = (url: string, { consistency, file, timeoutMs }: Flags, { tls, token }: Security) =>
   Effect.scoped(Effect.gen(function*() {
-    const agent = yield* NodeHttpClient.makeAgent(tls?.ca === undefined ? {} : { ca: tls.ca })
-    const client = yield* Effect.provideService(NodeHttpClient.makeNodeHttp, NodeHttpClient.HttpAgent, agent)
+    const client = yield* NodeHttpClient.make(tls?.ca === undefined ? {} : { ca: tls.ca })
     const request = HttpClientRequest.get(`${new URL(url).origin}${snapshotPath}?consistency=${consistency}`)
     const response = yield* client.execute(
       token === undefined ? request : HttpClientRequest.bearerToken(request, token)

@@ -2,10 +2,10 @@
  * Measures servers from this machine: the offsets of their clocks, and the delays of their event
  * loops.
  */
-import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as HttpClientRequest from "effect/http/HttpClientRequest"
+import * as NodeHttpClient from "../../layers/http/platform/NodeHttpClient.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import * as Client from "../Client.ts"
 import * as Credentials from "../settings/Credentials.ts"
@@ -65,8 +65,7 @@ export const metricIn = (text: string, name: string): number | undefined => {
 export const loopDelayMs = (flags: Client.Flags, { url }: Place) =>
   Effect.gen(function*() {
     const { tls, token } = yield* Credentials.read(flags)
-    const agent = yield* NodeHttpClient.makeAgent(tls?.ca === undefined ? {} : { ca: tls.ca })
-    const client = yield* Effect.provideService(NodeHttpClient.makeNodeHttp, NodeHttpClient.HttpAgent, agent)
+    const client = yield* NodeHttpClient.make(tls?.ca === undefined ? {} : { ca: tls.ca })
     const request = HttpClientRequest.get(`${url}/metrics`)
     const response = yield* client.execute(
       token === undefined ? request : HttpClientRequest.bearerToken(request, token)

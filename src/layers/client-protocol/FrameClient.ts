@@ -2,7 +2,7 @@
  * The client side of a connection with frames (`ClientFrames.ts`). It begins as an HTTP request
  * that upgrades to another protocol.
  */
-import * as NodeSocket from "@effect/platform-node/NodeSocket"
+import * as NodeSocket from "@effect/platform-node-shared/NodeSocket"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -17,7 +17,6 @@
  * nothing for `stalledMs` is closed. If more than `unreadBytesMax` wait in total, the connections
  * with the most unread data are closed.
  */
-import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as HttpRouter from "effect/http/HttpRouter"
@@ -28,6 +27,7 @@ import type { IncomingMessage, Server, ServerOptions } from "node:http"
 import type { Socket } from "node:net"
 import type { Duplex } from "node:stream"
 import { LinkedSet } from "../../domain/Linked.ts"
+import * as NodeHttpServerRequest from "./platform/NodeHttpServerRequest.ts"
 import { requestPath } from "./RequestUrl.ts"
 import * as RpcPaths from "./RpcPaths.ts"
 import { completedBytes } from "./WebSocketRoute.ts"

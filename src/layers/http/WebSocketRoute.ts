@@ -10,8 +10,7 @@
  * server stops reading from that client's connection, so that the client cannot ask for more, and
  * writes to the connection wait.
  */
-import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
-import * as NodeWS from "@effect/platform-node/NodeWS"
+import * as NodeWS from "@effect/platform-node-shared/NodeWS"
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -29,6 +28,7 @@ import * as Socket from "effect/socket/Socket"
 import type { Socket as Stream } from "node:net"
 import type { Duplex } from "node:stream"
 import { LinkedSet } from "../../domain/Linked.ts"
+import * as NodeHttpServerRequest from "./platform/NodeHttpServerRequest.ts"
 
 const unreadBytesMax = 1 << 20
 

@@ -6,7 +6,6 @@
  *
  * @since 0.1.0
  */
-import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -17,6 +16,7 @@ import * as Layer from "effect/Layer"
 import * as RpcServer from "effect/rpc/RpcServer"
 import * as Schema from "effect/Schema"
 import { X509Certificate } from "node:crypto"
+import * as NodeHttpServerRequest from "../http/platform/NodeHttpServerRequest.ts"
 import * as RpcPaths from "../http/RpcPaths.ts"
 import * as Tls from "../http/Tls.ts"
 import * as WebSocketRoute from "../http/WebSocketRoute.ts"

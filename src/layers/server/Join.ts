@@ -3,7 +3,6 @@
  * cluster over HTTP, one after the other, until the leader has made it a learner. The request can
  * safely be repeated, so temporary failures are retried without a time limit.
  */
-import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import * as Cause from "effect/Cause"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -13,6 +12,7 @@ import * as Schema from "effect/Schema"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as Api from "../api/Api.ts"
 import type { Security } from "../client-protocol/RaftClientHttp.ts"
+import * as NodeHttpClient from "../http/platform/NodeHttpClient.ts"
 import { describe } from "../peer/connections/PeerConnection.ts"
 import { ServerError } from "./ServerError.ts"
 
@@ -48,8 +48,7 @@ const leavesTls = (from: string, to: URL): boolean => from.startsWith("https:") 
 /** Sends the request to a server and follows redirects to the leader. */
 const post = Effect.fnUntraced(
   function*(server: string, { becomes, credentials: { tls, token }, id, url }: Request) {
-    const agent = yield* NodeHttpClient.makeAgent(tls?.ca === undefined ? {} : { ca: tls.ca })
-    const client = yield* Effect.provideService(NodeHttpClient.makeNodeHttp, NodeHttpClient.HttpAgent, agent)
+    const client = yield* NodeHttpClient.make(tls?.ca === undefined ? {} : { ca: tls.ca })
     let to = `${server}/v1/members`
     for (let redirects = 0;; redirects++) {
       const request = HttpClientRequest.bodyJsonUnsafe(HttpClientRequest.post(to), { id, url, becomes })

@@ -1,5 +1,4 @@
 /** The port of a server, with or without TLS. */
-import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http"
@@ -7,6 +6,7 @@ import { createServer as createTlsServer } from "node:https"
 import type { TLSSocket } from "node:tls"
 import * as KvHttp from "../api/Http.ts"
 import * as Connections from "../http/Connections.ts"
+import * as NodeHttpServer from "../http/platform/NodeHttpServer.ts"
 import * as RaftHttp from "../peer/RaftHttp.ts"
 import { type Place, placeText } from "./Cluster.ts"
 import * as Loopback from "./Loopback.ts"

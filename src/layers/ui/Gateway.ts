@@ -2,7 +2,7 @@
  * Answers `/ui/v1/…` as `/v1/…` does, but without redirects, which a web page can't follow to
  * another server. Requests go to the leader, wherever the page was loaded.
  */
-import * as NodeStream from "@effect/platform-node/NodeStream"
+import * as NodeStream from "@effect/platform-node-shared/NodeStream"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Headers from "effect/http/Headers"

@@ -2,7 +2,6 @@
  * Both ends of a bare connection between two servers (`PeerFrames.ts`): an HTTP request for `/raft`
  * that upgrades to another protocol, and frames from then on.
  */
-import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
@@ -15,6 +14,7 @@ import * as Socket from "effect/socket/Socket"
 import type { X509Certificate } from "node:crypto"
 import type { Duplex } from "node:stream"
 import { monotonicMs } from "../../../services/MonotonicClock.ts"
+import * as NodeHttpClient from "../../http/platform/NodeHttpClient.ts"
 import * as StreamReads from "../../http/StreamReads.ts"
 import * as WebSocketRoute from "../../http/WebSocketRoute.ts"
 import { countBytes, joined } from "../../wire/Buffers.ts"
@@ -150,8 +150,7 @@ const refusalOr = (frame: PeerFrames.Frame | undefined): Effect.Effect<never, un
 /** Opens the bare connection behind a URL. */
 const open = Effect.fnUntraced(function*(options: ConnectOptions) {
   const { httpUrl: url } = yield* parseAddress(options)
-  const agent = yield* NodeHttpClient.makeAgent(agentOptions(options))
-  const client = yield* Effect.provideService(NodeHttpClient.makeNodeHttp, NodeHttpClient.HttpAgent, agent)
+  const client = yield* NodeHttpClient.make(agentOptions(options))
   const response = yield* client.execute(HttpClientRequest.upgrade(HttpClientRequest.get(url), PeerFrames.protocol))
   return yield* response.upgrade
 })
