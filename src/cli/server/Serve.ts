@@ -20,7 +20,7 @@ import type { Values } from "../../layers/server/ServerSettings.ts"
 import * as SettingNames from "../../layers/server/SettingNames.ts"
 import * as PemText from "../../layers/wire/PemText.ts"
 import type { StorageError } from "../../services/Storage.ts"
-import * as Logging from "../Logging.ts"
+import * as Logging from "../../layers/server/Logging.ts"
 import { CommandFailed, failed, invalidSettings } from "../Outcome.ts"
 import * as Credentials from "../settings/Credentials.ts"
 import * as Sources from "../settings/Sources.ts"
@@ -28,7 +28,7 @@ import { ignoreHangUps, stopGracefully } from "../Signals.ts"
 import { configureCollector } from "./Collector.ts"
 import * as Effective from "./Effective.ts"
 import * as ServerFlags from "./SettingFlags.ts"
-import * as Tracing from "./Tracing.ts"
+import * as Tracing from "../../layers/server/Tracing.ts"
 
 /** The values of the flags. */
 interface Flags {
@@ -113,7 +113,7 @@ const checkFiles = ({ cluster, values }: Preparation.Checked, flags: Flags) =>
 export const serve = Effect.fnUntraced(function*(flags: Flags) {
   if (flags.printConfig) yield* Console.log(Effective.print(yield* Sources.Sources))
   const checked = yield* check(flags.values)
-  yield* Tracing.checkEndpoint(flags.otlpEndpoint)
+  yield* Effect.mapError(Tracing.checkEndpoint(flags.otlpEndpoint, "--otlp-endpoint"), invalidSettings)
   if (flags.printConfig) return yield* checkFiles(checked, flags)
   const { cluster } = checked
   configureCollector()

@@ -21,7 +21,8 @@ import * as RequestBody from "./RequestBody.ts"
 export const names = ["info", "debug", "trace", "warn", "error", "none"] as const
 export type Name = (typeof names)[number]
 
-const levels = {
+/** Effect's level for each name. */
+export const levels = {
   trace: "Trace",
   debug: "Debug",
   info: "Info",

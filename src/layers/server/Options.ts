@@ -1,6 +1,6 @@
 /** The options of `Server.layer`, and the settings that they describe. */
 import * as Effect from "effect/Effect"
-import type * as Redacted from "effect/Redacted"
+import * as Redacted from "effect/Redacted"
 import { isNodeId, nodeIdRule } from "../../domain/NodeId.ts"
 import type { Settings } from "../../domain/Settings.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
@@ -9,19 +9,21 @@ import type { SettingsError } from "../../services/RaftErrors.ts"
 import { shown } from "../kv/Arguments.ts"
 import * as NamedLayers from "../kv/store/NamedLayers.ts"
 import type { PeerProtocol } from "./Composition.ts"
+import * as OptionNames from "./OptionNames.ts"
 import type { Description } from "./Preparation.ts"
+import * as SecretFile from "./SecretFile.ts"
 import { invalid } from "./ServerError.ts"
-import { givenIn } from "./ServerSettings.ts"
 import * as SettingNames from "./SettingNames.ts"
 
 /**
- * The options of a server. Only `id`, `directory`, and either `peers` or `join` are needed. Each
- * option does the same as the flag of `titan serve` with a similar name.
+ * The options of a server. Only `id`, `directory`, and either `peers` or `join` are needed. Every
+ * flag of `titan serve` that configures the server is an option too, in camel case: `heartbeatMs`
+ * is `--heartbeat-ms`. A setting may be given under only one of its names.
  *
  * @category options
  * @since 0.2.0
  */
-export interface Options {
+export interface Options extends Omit<OptionNames.FlagOptions, "peers" | keyof StoreLimits> {
   /** The id of this server, such as `n1`. */
   readonly id: string
   /**
@@ -58,6 +60,8 @@ export interface Options {
   readonly tokens?: string | undefined
   /** The token with which this program calls the other servers, if they need one. */
   readonly token?: string | Redacted.Redacted | undefined
+  /** A file with that token, instead of `token`. */
+  readonly tokenFile?: string | undefined
   /** Other host names that clients use for this server, such as the name of a load balancer. */
   readonly allowedHosts?: ReadonlyArray<string> | undefined
   /** Settings of Raft, such as the election timeout. */
@@ -91,30 +95,12 @@ export interface StoreLimits {
   readonly historyBytesMax?: number | undefined
 }
 
-const names: KnownOptions.Names<Options & StoreLimits> = {
-  id: true,
-  peers: true,
-  directory: true,
-  join: true,
-  learner: true,
-  listen: true,
-  etcdListen: true,
-  cluster: true,
+const names: KnownOptions.Names<Omit<Options, keyof OptionNames.FlagOptions>> = {
   tls: true,
-  allowPlaintext: true,
-  tokens: true,
   token: true,
-  allowedHosts: true,
+  tokenFile: true,
   settings: true,
-  client: true,
-  connectionsMax: true,
-  waitingRequestsMax: true,
-  waitingBytesMax: true,
-  logSegmentBytes: true,
-  peerProtocol: true,
-  valueBytesMax: true,
-  storeBytesMax: true,
-  historyBytesMax: true
+  client: true
 }
 
 /** The options that only `Server.ts` uses. */
@@ -145,35 +131,68 @@ const machineProblem = ({ machines, stateMachine }: Given): string | undefined =
     : "machines: not possible with stateMachine, which replaces the key-value store; list all of them as machines"
 }
 
-const findProblem = (options: Given): string | undefined => {
-  const { directory, peers, tls } = options
-  if (peers !== undefined && (typeof peers !== "object" || Array.isArray(peers))) {
+/** Returns true for a list as `TITAN_PEERS` has it. */
+const isPeerList = (peers: unknown): boolean =>
+  [peers].flat().every((one) => typeof one === "string" && one.includes("="))
+
+const peersProblem = (peers: unknown): string | undefined => {
+  if (peers === undefined || isPeerList(peers)) return undefined
+  if (typeof peers !== "object" || Array.isArray(peers)) {
     return `peers must be an object with the id and URL of every server, such as { n1: "http://127.0.0.1:7101" }, but is ${
       shown(peers)
     }`
   }
   const wrong = Object.keys(peers ?? {}).find((id) => !isNodeId(id))
-  if (directory !== undefined && (typeof directory !== "string" || directory === "")) {
-    return "directory: missing; give each server a directory of its own"
-  }
-  return KnownOptions.problem<object>(options, { ...names, ...otherNames }, "a server")
-    ?? tlsProblem(tls)
-    ?? machineProblem(options)
-    ?? (wrong === undefined ? undefined : `peers ${JSON.stringify(wrong)}: an id has ${nodeIdRule}`)
+  return wrong === undefined ? undefined : `peers ${JSON.stringify(wrong)}: an id has ${nodeIdRule}`
 }
 
-/** Returns the settings that the options describe. */
-export const describe = (options: Given): Effect.Effect<Description, SettingsError> => {
-  const problem = findProblem(options)
-  if (problem !== undefined) return Effect.fail(invalid(problem))
-  const { peers, settings, tls } = options
-  const listed = peers && Object.entries(peers).map(([id, url]) => `${id}=${url}`)
-  return Effect.succeed({ values: givenIn({ ...options, ...tls, peers: listed }), raft: settings })
+const noDirectory = "directory: missing; give each server a directory of its own"
+
+const tokenProblem = ({ token, tokenFile }: Given): string | undefined => {
+  if (tokenFile === undefined) return undefined
+  if (token !== undefined) return "token and tokenFile set the same thing; give only one of them"
+  return typeof tokenFile === "string" ? undefined : "tokenFile: expected the path of a file"
 }
+
+const findProblem = (options: Given): string | undefined =>
+  peersProblem(options.peers)
+    ?? (options.directory === "" || options.dataDir === "" ? noDirectory : undefined)
+    ?? KnownOptions.problem<object>(options, { ...OptionNames.names, ...names, ...otherNames }, "a server")
+    ?? tlsProblem(options.tls)
+    ?? tokenProblem(options)
+    ?? machineProblem(options)
+
+/** Reads the token in the file that the setting `name` gives. */
+export const readToken = (name: string, path: string): Effect.Effect<Redacted.Redacted, SettingsError> =>
+  Effect.map(SecretFile.readSecret(name, path), (text) => Redacted.make(Redacted.value(text).trim()))
+
+/** The settings that options describe. */
+export interface Described {
+  readonly description: Description
+  readonly token: Options["token"]
+  /** Returns the name under which the program has given a setting, or could give it. */
+  readonly name: SettingNames.Name
+}
+
+/** Checks the names and types of the options, and reads `tokenFile`. */
+export const describe = Effect.fnUntraced(function*(options: Given): Effect.fn.Return<Described, SettingsError> {
+  const problem = findProblem(options)
+  if (problem !== undefined) return yield* invalid(problem)
+  const { peers, settings, token, tokenFile } = options
+  const listed = isPeerList(peers) ? peers : peers && Object.entries(peers).map(([id, url]) => `${id}=${url}`)
+  const found = OptionNames.find({ ...options, peers: listed })
+  if ("problem" in found) return yield* invalid(found.problem)
+  return {
+    description: { values: found.values, raft: settings },
+    token: tokenFile === undefined ? token : yield* readToken("tokenFile", tokenFile),
+    name: SettingNames.asGiven(found.givenAs)
+  }
+})
 
 /** Returns the settings of a server that reads nothing but its options. */
-export const read = (options: Given) =>
-  Effect.map(
-    describe({ ...options, directory: options.directory ?? "" }),
-    (description) => ({ description, token: options.token, name: SettingNames.option })
+export const read = (options: Given): Effect.Effect<Described, SettingsError> =>
+  Effect.filterOrFail(
+    describe(options),
+    ({ description }) => description.values.directory !== undefined,
+    () => invalid(noDirectory)
   )

@@ -7,14 +7,19 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as ManagedRuntime from "effect/ManagedRuntime"
+import * as Option from "effect/Option"
 import * as References from "effect/References"
 import type { Server as HttpServer } from "node:http"
 import type { PlainMachine } from "../../services/machines/PlainMachine.ts"
 import type { RaftClient } from "../../services/RaftClient.ts"
+import type { SettingsError } from "../../services/RaftErrors.ts"
 import * as DefectReporter from "../http/DefectReporter.ts"
+import * as LogLevel from "../http/LogLevel.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import type { KeyValueClient } from "../kv/Client.ts"
 import type { Abortable } from "../kv/client/Promises.ts"
+import * as Expected from "./Expected.ts"
+import * as Logging from "./Logging.ts"
 import type { Options, StoreLimits } from "./Options.ts"
 import * as ProgramServers from "./ProgramServers.ts"
 import * as Server from "./Server.ts"
@@ -55,6 +60,17 @@ export interface ServeOptions extends Omit<Options, "listen">, StoreLimits, Abor
   readonly signal?: AbortSignal
   /** Gets the server's messages. Default: prints warnings and errors on stderr. */
   readonly log?: ((line: LogLine) => void) | undefined
+  /** The lowest level that is logged. Default: `warn`, or `info` with `log`. */
+  readonly logLevel?: LogLevel.Name | undefined
+  /** The format of the lines on stderr, without `log`. Default: `logfmt`. */
+  readonly logFormat?: Logging.Format | undefined
+  /** The URL of an OpenTelemetry collector that receives traces by OTLP over HTTP. */
+  readonly otlpEndpoint?: string | undefined
+}
+
+/** Options of `serve` that name the directory as `titan serve` does. */
+export interface WithDataDir extends Omit<ServeOptions, "directory"> {
+  readonly dataDir: string
 }
 
 /**
@@ -98,9 +114,11 @@ const levels: Readonly<Record<string, LogLine["level"]>> = {
 const warnOfLog = (error: unknown): void =>
   process.emitWarning(`the function log of serve has failed: ${String(error)}`)
 
-const logging = (log: ServeOptions["log"]): Layer.Layer<never> => {
+type ProcessOptions = Pick<ServeOptions, "log" | "logFormat" | "logLevel" | "otlpEndpoint">
+
+const logging = ({ log, logFormat = "logfmt", logLevel }: ProcessOptions): Layer.Layer<never> => {
   const logger = log === undefined ?
-    Logger.withConsoleError(Logger.formatLogFmt) :
+    Logging.printing(logFormat) :
     Logger.make<unknown, void>((line) => {
       const { annotations, cause, message } = Logger.formatStructured.log(line)
       try {
@@ -118,7 +136,7 @@ const logging = (log: ServeOptions["log"]): Layer.Layer<never> => {
     })
   return Layer.mergeAll(
     Logger.layer([logger]),
-    Layer.succeed(References.MinimumLogLevel, log === undefined ? "Warn" : "Info"),
+    Layer.succeed(References.MinimumLogLevel, LogLevel.levels[logLevel ?? (log === undefined ? "warn" : "info")]),
     DefectReporter.layer
   )
 }
@@ -126,27 +144,49 @@ const logging = (log: ServeOptions["log"]): Layer.Layer<never> => {
 const report = (error: Server.Failure) =>
   Effect.annotateLogs(Effect.logError("this program's server has stopped"), { problem: error.message })
 
-const problemOf = (options: ServeOptions): string | undefined =>
-  Arguments.options(options) ??
-    (options.log === undefined || typeof options.log === "function" ? undefined : "log: must be a function")
+const wordProblem = (name: string, given: string | undefined, words: ReadonlyArray<string>): string | undefined =>
+  given === undefined || words.includes(given)
+    ? undefined
+    : `${name}: expected ${Expected.oneOf(words)}, but it is ${Arguments.shown(given)}`
+
+const logProblem = ({ log, logFormat, logLevel }: ProcessOptions): string | undefined => {
+  if (log !== undefined && typeof log !== "function") return "log: must be a function"
+  if (log !== undefined && logFormat !== undefined) return "logFormat: not possible with log, which gets objects"
+  return wordProblem("logLevel", logLevel, LogLevel.names) ?? wordProblem("logFormat", logFormat, Logging.formats)
+}
+
+/** Flags that say how the command `titan` reads its settings. */
+const commandProblem = (options: object): string | undefined => {
+  const name = ["config", "printConfig"].find((one) => Reflect.get(options, one) !== undefined)
+  return name && `${name}: only the command titan serve has this; in a program, give the settings as options`
+}
+
+/** Loads the exporter of traces only for a server that has a collector. */
+const tracing = async (id: string, endpoint: string): Promise<Layer.Layer<never, SettingsError>> => {
+  const Tracing = await import("./Tracing.ts")
+  const url = Option.some(String(endpoint))
+  return Layer.unwrap(Effect.map(Tracing.checkEndpoint(url, "otlpEndpoint"), () => Tracing.layer(id, url)))
+}
 
 /** Starts a server. Resolves when it listens. */
-export const start = async (options: ServeOptions): Promise<{
+export const start = async (options: ServeOptions | WithDataDir): Promise<{
   readonly runtime: ManagedRuntime.ManagedRuntime<KeyValueClient | RaftClient, unknown>
   readonly server: EmbeddedServer
 }> => {
-  const problem = problemOf(options)
+  const problem = Arguments.options(options) ?? logProblem(options) ?? commandProblem(options)
   if (problem !== undefined) throw invalid(problem)
-  const { listen, log, signal, ...others } = options
+  const { listen, log, logFormat, logLevel, otlpEndpoint, signal, ...others } = options
   signal?.throwIfAborted()
   const programServers = new ProgramServers.ProgramServers({
     isOnly: listen === false,
-    hasTls: options.tls !== undefined,
-    allowPlaintext: options.allowPlaintext === true
+    hasTls: (options.tls ?? options.tlsCert) !== undefined,
+    allowPlaintext: (options.allowPlaintext ?? options.allowPlaintextFromAnywhere) === true
   })
-  const layer = Server.layer({ ...others, listen: listen === false ? undefined : listen }).pipe(
+  // The layer takes `dataDir` instead of `directory`, although its type asks for the latter.
+  const layer = Server.layer({ ...others as Options, listen: listen === false ? undefined : listen }).pipe(
     Layer.provide(ProgramServers.layer(programServers)),
-    Layer.provideMerge(logging(log))
+    Layer.provideMerge(otlpEndpoint === undefined ? Layer.empty : await tracing(options.id, otlpEndpoint)),
+    Layer.provideMerge(logging({ log, logFormat, logLevel }))
   )
   const runtime = ManagedRuntime.make(layer)
   const started = await runtime.runPromiseExit(Server.Server, signal === undefined ? {} : { signal })

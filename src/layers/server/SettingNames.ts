@@ -28,6 +28,12 @@ export const variable: Name = named((key) => {
 
 export const option: Name = (setting) => isKey(setting) ? describe(setting).option ?? setting : setting
 
+/** Names a setting as the program has, if it has given it. `givenAs` has those names. */
+export const asGiven = (givenAs: ReadonlyMap<string, string>): Name => {
+  const given = named((key) => givenAs.get(key) ?? option(key))
+  return (setting) => isKey(setting) || givenAs.has("electionTimeoutMs") ? given(setting) : setting
+}
+
 /** The names that the reader of this server's messages knows. */
 export class SettingNames extends Context.Reference<Name>("titan/layers/server/SettingNames", {
   defaultValue: () => flag

@@ -3,11 +3,9 @@ import * as Config from "effect/Config"
 import { SourceError } from "effect/ConfigProvider"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import * as Expected from "./Expected.ts"
 import * as Options from "./Options.ts"
-import * as SecretFile from "./SecretFile.ts"
 import { describe, type Key, keys, type Values } from "./ServerSettings.ts"
 import * as SettingNames from "./SettingNames.ts"
 import { variableName } from "./VariableName.ts"
@@ -71,7 +69,7 @@ const tokenFile = variableName("token-file")
 const token = Effect.gen(function*() {
   const path = yield* readOptional(Config.schema(Text, tokenFile), () => invalidText(tokenFile))
   if (path === undefined) return yield* optional(Config.Redacted(variableName("token")))
-  return Redacted.make(Redacted.value(yield* SecretFile.readSecret(tokenFile, path)).trim())
+  return yield* Options.readToken(tokenFile, path)
 })
 
 /**
@@ -79,12 +77,13 @@ const token = Effect.gen(function*() {
  * `Config`.
  */
 export const read = Effect.fnUntraced(function*(options: Options.Given) {
-  const { raft, values } = yield* Options.describe(options)
+  const given = yield* Options.describe(options)
+  const { raft, values } = given.description
   const name: SettingNames.Name = (setting) =>
-    Object.hasOwn({ ...values, ...raft }, setting) ? SettingNames.option(setting) : SettingNames.variable(setting)
+    Object.hasOwn({ ...values, ...raft }, setting) ? given.name(setting) : SettingNames.variable(setting)
   return {
     description: { values: { ...yield* variables, ...values }, raft },
-    token: options.token ?? (yield* token),
+    token: given.token ?? (yield* token),
     name
   }
 })

@@ -3,9 +3,10 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
-import { type Options, read } from "../../../src/layers/server/Options.ts"
+import { describe as describeOptions, type Options, read } from "../../../src/layers/server/Options.ts"
 import { check } from "../../../src/layers/server/Preparation.ts"
 import * as Server from "../../../src/layers/server/Server.ts"
+import { keys, type Setting, settings } from "../../../src/layers/server/ServerSettings.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 
 const valid: Options = { id: "n1", peers: { n1: "http://127.0.0.1:7101" }, directory: "data/n1" }
@@ -72,6 +73,21 @@ const problems: ReadonlyArray<readonly [name: string, options: Server.StoreOptio
     { ...valid, machines: { orders: Total }, stateMachine: Total.layer as never },
     "machines: not possible with stateMachine, which replaces the key-value store"
   ],
+  ["two names of one setting", { ...valid, dataDir: "other" }, "directory and dataDir set the same thing"],
+  [
+    "a flag beside its setting of Raft",
+    { ...valid, electionTimeoutMs: "1000-2000", settings: { electionTimeoutMsMax: 900 } },
+    "electionTimeoutMs and settings.electionTimeoutMsMax set the same thing"
+  ],
+  ["a token beside its file", { ...valid, token: "a", tokenFile: "b" }, "token and tokenFile set the same thing"],
+  ["text as a number", { ...valid, heartbeatMs: "100" as never }, "heartbeatMs: expected a whole number of milli"],
+  ["text as a switch", { ...valid, leaseReads: "no" as never }, "leaseReads: expected true or false"],
+  ["an unknown word", { ...valid, peerProtocol: "udp" as never }, "peerProtocol: expected one of frames, rpc"],
+  [
+    "flags that contradict each other",
+    { ...valid, heartbeatMs: 600, electionTimeoutMs: "1000-2000" },
+    "heartbeatMs (600) must be at most half of the MIN of electionTimeoutMs (1000)"
+  ],
   ["tokens without one for the program", { ...valid, peers: two, tokens: "tokens" }, "token: missing"]
 ]
 
@@ -85,6 +101,19 @@ describe("the options of a server", () => {
         assert.notMatch(refused.message, /--(?!role)/)
       }))
   }
+
+  it.effect("include every flag of titan serve in camel case", () =>
+    Effect.forEach(keys, (key) =>
+      Effect.gen(function*() {
+        const { flag, plural = flag, type } = settings[key] as Setting
+        const samples: Record<string, unknown> = { number: 7, switch: true, list: ["n1=a"] }
+        const value = typeof type === "string" ? samples[type] ?? "text" : type.at(-1)
+        for (const words of [flag, plural]) {
+          const option = words.replaceAll(/-./g, (two) => two.slice(1).toUpperCase())
+          const { description, name } = yield* describeOptions({ [option]: value })
+          assert.deepStrictEqual([description.values, name(key)], [{ [key]: value }, option])
+        }
+      })))
 
   it.effect("give the same cluster id as titan serve, whatever the order of the peers", () =>
     Effect.gen(function*() {

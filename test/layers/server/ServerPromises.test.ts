@@ -2,6 +2,9 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { once } from "node:events"
+import { existsSync } from "node:fs"
+import { createServer } from "node:http"
+import type { AddressInfo } from "node:net"
 import { join } from "node:path"
 import { connect, type LogLine, serve, type ServeOptions } from "../../../src/promise.ts"
 import { directory } from "../../cli/titan.ts"
@@ -42,9 +45,41 @@ describe("serve of titan-raft/promise", () => {
       assert.match(await refused(undefined), /the options must be an object, but are undefined/)
       assert.match(await refused({ ...options, peer: {} }), /peer/)
       assert.match(await refused({ ...options, log: "info" }), /log: must be a function/)
+      assert.match(await refused({ ...options, logLevel: "loud" }), /logLevel: expected one of info, debug/)
+      assert.match(await refused({ ...options, logFormat: "json" }), /logFormat: not possible with log/)
+      assert.match(await refused({ ...options, otlpEndpoint: "collector" }), /otlpEndpoint: /)
+      assert.match(await refused({ ...options, config: "titan.toml" }), /config: only the command titan serve/)
       assert.match(await refused({ id: "n1", peers: { n1: url } }), /directory: missing/)
       await using _ = await serve(options)
       assert.match(await refused({ ...options, directory: `${options.directory}-2` }), /the port is in use/)
+    }))
+
+  it.live("takes the flags of titan serve in camel case", () =>
+    withOptions(async ({ directory: dataDir, url }) => {
+      const lines: Array<LogLine> = []
+      const traces: Array<string | undefined> = []
+      await using collector = createServer((request, response) => {
+        traces.push(request.url)
+        request.resume().on("end", () => response.end())
+      })
+      await once(collector.listen(0, "127.0.0.1"), "listening")
+      await using titan = await serve({
+        id: "n1",
+        peer: `n1=${url}`,
+        dataDir,
+        electionTimeoutMs: "400-900",
+        heartbeatMs: 100,
+        otlpEndpoint: `http://127.0.0.1:${(collector.address() as AddressInfo).port}`,
+        logLevel: "warn",
+        log: (line) => lines.push(line)
+      })
+      await titan.put("a", "x")
+      const status: unknown = await (await fetch(`${url}/v1/status`)).json()
+      assert.deepInclude(status, { electionTimeoutMsMin: 400, electionTimeoutMsMax: 900 })
+      assert.isTrue(existsSync(dataDir))
+      await titan.close()
+      assert.deepStrictEqual(lines.filter(({ level }) => level === "info"), [])
+      assert.include(traces, "/v1/traces")
     }))
 
   it.live("runs state machines beside the store", () =>

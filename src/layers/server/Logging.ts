@@ -5,8 +5,8 @@
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import { styleText } from "node:util"
-import * as DefectReporter from "../layers/http/DefectReporter.ts"
-import * as LogLevel from "../layers/http/LogLevel.ts"
+import * as DefectReporter from "../http/DefectReporter.ts"
+import * as LogLevel from "../http/LogLevel.ts"
 
 export const formats = ["auto", "json", "logfmt", "pretty"] as const
 export type Format = (typeof formats)[number]
@@ -45,8 +45,12 @@ export const pretty = Logger.make<unknown, string>((options) => {
 
 const formatters = { json: Logger.formatJson, logfmt: Logger.formatLogFmt, pretty }
 
+/** Returns a logger that prints on stderr. */
+export const printing = (format: Format): Logger.Logger<unknown, void> =>
+  Logger.withConsoleError(formatters[resolveFormat(format)])
+
 export const layer = (format: Format, level: LogLevel.Name = "info"): Layer.Layer<never> =>
   Layer.merge(
-    LogLevel.layerLogger(Logger.withConsoleError(formatters[resolveFormat(format)]), level),
+    LogLevel.layerLogger(printing(format), level),
     DefectReporter.layer
   )

@@ -15,9 +15,10 @@ import * as Option from "effect/Option"
 import * as References from "effect/References"
 import * as Tracer from "effect/Tracer"
 import type { NodeId } from "../../domain/NodeId.ts"
+import type { SettingsError } from "../../services/RaftErrors.ts"
 import { Tracing } from "../../services/RaftNode.ts"
 import { version } from "../../services/status/ServerStatus.ts"
-import { type CommandFailed, usageError } from "../Outcome.ts"
+import { invalid } from "./ServerError.ts"
 import * as TracingEnvironment from "./TracingEnvironment.ts"
 
 type Environment = TracingEnvironment.Environment
@@ -95,10 +96,10 @@ const warned = (id: NodeId, problems: ReadonlyArray<string>) =>
       { node: id, problem }
     ), { discard: true }))
 
-/** Checks the URL of `--otlp-endpoint`. */
-export const checkEndpoint = (endpoint: Option.Option<string>): Effect.Effect<void, CommandFailed> => {
+/** Checks the URL of the collector. `name` is the name of its setting. */
+export const checkEndpoint = (endpoint: Option.Option<string>, name: string): Effect.Effect<void, SettingsError> => {
   const problem = Option.isSome(endpoint) ? TracingEnvironment.endpointProblem(endpoint.value) : undefined
-  return problem === undefined ? Effect.void : Effect.fail(usageError(`--otlp-endpoint: ${problem}`))
+  return problem === undefined ? Effect.void : Effect.fail(invalid(`${name}: ${problem}`))
 }
 
 /** `endpoint` must be valid, and takes precedence over the environment. */

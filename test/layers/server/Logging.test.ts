@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import { stripVTControlCharacters } from "node:util"
-import * as Logging from "../../src/cli/Logging.ts"
+import * as Logging from "../../../src/layers/server/Logging.ts"
 
 describe("the log of a server", () => {
   it("is pretty on a terminal and JSON elsewhere, unless a format is given", () => {

@@ -6,8 +6,9 @@ import * as OtlpResource from "effect/observability/OtlpResource"
 import * as Option from "effect/Option"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
-import * as Tracing from "../../../src/cli/server/Tracing.ts"
-import * as TracingEnvironment from "../../../src/cli/server/TracingEnvironment.ts"
+import { invalidSettings } from "../../../src/cli/Outcome.ts"
+import * as Tracing from "../../../src/layers/server/Tracing.ts"
+import * as TracingEnvironment from "../../../src/layers/server/TracingEnvironment.ts"
 import { takeLine, withLog } from "../../layers/peerNode.ts"
 
 describe("OpenTelemetry variables", () => {
@@ -132,7 +133,7 @@ describe("traces that cannot be sent", () => {
   it.effect("are prevented by refusing a collector URL with a password, which the error does not repeat", () =>
     Effect.gen(function*() {
       const endpoint = Option.some("http://me:very-secret@127.0.0.1:4318")
-      const { exitCode, message } = yield* Effect.flip(Tracing.checkEndpoint(endpoint))
+      const { exitCode, message } = invalidSettings(yield* Effect.flip(Tracing.checkEndpoint(endpoint, "--otlp-endpoint")))
       assert.strictEqual(exitCode, 2)
       assert.include(message, "OTEL_EXPORTER_OTLP_HEADERS")
       assert.notInclude(message, "very-secret")

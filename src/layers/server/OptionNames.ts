@@ -1,0 +1,77 @@
+/**
+ * The names under which a program can give a setting: its flag in camel case, its name in
+ * `ServerSettings.ts`, and its place in `tls` or `settings`.
+ */
+import * as Raft from "../../domain/Settings.ts"
+import { shown } from "../kv/Arguments.ts"
+import * as Expected from "./Expected.ts"
+import { describe, type Key, keys, type settings, type Values } from "./ServerSettings.ts"
+
+type Table = typeof settings
+
+type CamelCase<Flag> = Flag extends `${infer First}-${infer Rest}` ? `${First}${Capitalize<CamelCase<Rest>>}`
+  : Flag & string
+
+type NamesOf<K extends Key> =
+  | CamelCase<Table[K]["flag"]>
+  | (Table[K] extends { readonly plural: infer Plural } ? CamelCase<Plural> : never)
+  | (Table[K] extends { readonly option: string } ? never : K)
+
+/** The options that the table of settings describes. A list may also be a single text. */
+export type FlagOptions = {
+  readonly [K in Key as NamesOf<K>]?: Values[K] | (Table[K]["type"] extends "list" ? string : never)
+}
+
+const camelCase = (flag: string): string => flag.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase())
+
+/** Returns all names of a setting. A name with a dot is inside of another option. */
+const namesOf = (key: Key): ReadonlyArray<string> => {
+  const { flag, option = key, plural = flag } = describe(key)
+  const inSettings = key === "electionTimeoutMs" ? ["electionTimeoutMsMin", "electionTimeoutMsMax"] : [key]
+  const nested = inSettings.filter((name) => Object.hasOwn(Raft.defaults, name)).map((name) => `settings.${name}`)
+  return [...new Set([option, camelCase(flag), camelCase(plural), ...nested])]
+}
+
+/** The names of all `FlagOptions`. */
+export const names: Readonly<Record<string, true>> = Object.fromEntries(
+  keys.flatMap(namesOf).filter((name) => !name.includes(".")).map((name) => [name, true])
+)
+
+const valueAt = (options: object, name: string): unknown =>
+  name.split(".").reduce<unknown>((outer, part) => Reflect.get(Object(outer), part), options)
+
+/** Programs have always been able to give these as any value that counts as true or false. */
+const untyped: ReadonlySet<string> = new Set(["learner", "allowPlaintext"])
+
+/** Describes the values of a setting if `value` is none of them. */
+const expected = (key: Key, value: unknown): string | undefined => {
+  const { flag, type } = describe(key)
+  if (typeof type !== "string") return type.includes(value as string) ? undefined : Expected.oneOf(type)
+  if (type === "number") return typeof value === "number" ? undefined : Expected.wholeNumberOf(flag)
+  if (type === "switch") return typeof value === "boolean" ? undefined : Expected.trueOrFalse
+  if (type === "list") return [value].flat().every((one) => typeof one === "string") ? undefined : "a list of texts"
+  return typeof value === "string" ? undefined : "text"
+}
+
+/** The settings among the options of a program, and the name under which each was given. */
+export interface Found {
+  readonly values: Values
+  readonly givenAs: ReadonlyMap<string, string>
+}
+
+/** Finds the settings in `options`, except those in `settings`, which are checked together later. */
+export const find = (options: object): Found | { readonly problem: string } => {
+  const [values, givenAs] = [new Map<Key, unknown>(), new Map<string, string>()]
+  for (const key of keys) {
+    const [name, other] = namesOf(key).filter((one) => (valueAt(options, one) ?? undefined) !== undefined)
+    if (name === undefined || name.startsWith("settings.")) continue
+    if (other !== undefined) return { problem: `${name} and ${other} set the same thing; give only one of them` }
+    const value = valueAt(options, name)
+    // `tls` may have the bytes of a key, which no message may show.
+    const wanted = untyped.has(name) || name.startsWith("tls.") ? undefined : expected(key, value)
+    if (wanted !== undefined) return { problem: `${name}: expected ${wanted}, but it is ${shown(value)}` }
+    values.set(key, describe(key).type === "list" ? [value].flat() : value)
+    givenAs.set(key, name)
+  }
+  return { values: Object.fromEntries(values), givenAs }
+}
