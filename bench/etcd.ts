@@ -42,8 +42,10 @@ const isHealthy = (url: string) =>
     if (!(await response.text()).includes("true")) throw new Error("not yet")
   })
 
+export const isInstalled = (): boolean => spawnSync("etcd", ["--version"]).status === 0
+
 /** Starts the members with their data below `directory`. They are killed when the scope closes. */
-const startMembers = Effect.fnUntraced(function*(directory: string) {
+export const startMembers = Effect.fnUntraced(function*(directory: string) {
   const first = yield* LocalCluster.freePorts(6)
   const members = [0, 1, 2].map((i) => ({
     name: `e${i + 1}`,
@@ -85,7 +87,7 @@ const startMembers = Effect.fnUntraced(function*(directory: string) {
 
 /** Starts an etcd cluster; returns a function that puts load on it, or on other `endpoints`. */
 export const make = Effect.fnUntraced(function*(directory: string) {
-  if (spawnSync("etcd", ["--version"]).status !== 0) return yield* new Missing({ message: needed })
+  if (!isInstalled()) return yield* new Missing({ message: needed })
   const program = yield* buildLoad(directory)
   const { clients, pids } = yield* startMembers(directory)
   const own = clients.map((url) => url.replace("http://", ""))

@@ -16,6 +16,7 @@
  *   syncs of the same bytes
  * - `minimal`: the same load on three processes that only read, write and sync, as an upper bound
  * - `failover`: the time from the kill of the leader to the next acknowledged put
+ * - `busy`: the elections of Titan and etcd beside 64 busy processes
  * - `idle`: the processor time of three processes without requests
  * - `catch-up`: how fast a follower that was down catches up, and the effect on puts
  * - `coordination`: the cost of 10,000 watches and of 10,000 leases next to a full load of puts
@@ -57,6 +58,7 @@ import { spawnSync } from "node:child_process"
 import { mkdirSync, writeFileSync } from "node:fs"
 import { cpus } from "node:os"
 import { parseArgs } from "node:util"
+import * as Busy from "./busy.ts"
 import * as CatchUp from "./catchUp.ts"
 import * as Cluster from "./cluster.ts"
 import * as Coordination from "./coordination.ts"
@@ -157,6 +159,7 @@ const benches = {
   locks: Locks.bench(options),
   limits: Limits.bench(options),
   failover: Failover.bench(options),
+  busy: Busy.bench(options),
   idle: Idle.bench(options),
   "catch-up": CatchUp.bench(options),
   http: Http.bench(options),

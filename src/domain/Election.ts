@@ -3,6 +3,7 @@
  * §4.2.3).
  */
 import { type EntryId, isUpToDate, type Term } from "./Entry.ts"
+import * as Grace from "./Grace.ts"
 import * as Log from "./Log.ts"
 import type { RequestPreVote, RequestPreVoteResponse, RequestVote, RequestVoteResponse } from "./Message.ts"
 import type { NodeId } from "./NodeId.ts"
@@ -56,7 +57,7 @@ const standBy = (state: NodeState, turn: Turn.Turn): NodeState =>
  * same entry, none of them stands, and the first one that recovers becomes leader.
  */
 export const onApplyStalled = (state: NodeState, turn: Turn.Turn): NodeState =>
-  turn.nowMs < state.deadlineMs ? state : standBy(state, turn)
+  turn.nowMs < Grace.electionDeadlineMs(state) ? state : standBy(state, turn)
 
 const becomePreCandidate = (state: NodeState, turn: Turn.Turn): NodeState => {
   const votes = new Map([[state.id, true]])
@@ -79,7 +80,8 @@ export const becomeCandidate = (state: NodeState, isTransfer: boolean, turn: Tur
   Turn.promise(turn, state.id, { _tag: "RequestVoteResponse", term, voteGranted: true })
   return withElectionDeadline(
     { ...state, term, votedFor: state.id, role: { _tag: "Candidate", votes: new Map(), isTransfer } },
-    turn.nowMs
+    turn.nowMs,
+    state.id
   )
 }
 
@@ -116,7 +118,7 @@ export const onRequestVote = (state: NodeState, from: NodeId, message: RequestVo
   }
   Turn.promise(turn, from, response)
   if (repeated) return state
-  return withElectionDeadline({ ...becomeFollower(state, undefined, turn), votedFor: from }, turn.nowMs)
+  return withElectionDeadline({ ...becomeFollower(state, undefined, turn), votedFor: from }, turn.nowMs, from)
 }
 
 /**
@@ -155,6 +157,7 @@ export const onRequestPreVote = (
   turn: Turn.Turn
 ): NodeState => {
   const voteGranted = message.term > state.term
+    && !Grace.objectsTo(state, from, turn.nowMs)
     && !believesInLeader(state, turn.nowMs)
     && mayLead(state, message.last)
   const term = voteGranted ? message.term : state.term

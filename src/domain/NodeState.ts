@@ -50,9 +50,16 @@ export interface NodeState {
   readonly role: Role
   /**
    * When this server must act: a leader sends its next heartbeat, any other server starts an
-   * election. In monotonic milliseconds.
+   * election, unless grace postpones it. In monotonic milliseconds.
    */
   readonly deadlineMs: number
+  /** The time that this server adds to its longest timeout, in milliseconds (`Grace.ts`). */
+  readonly graceMs: number
+  /**
+   * The server that this one has waited for since it drew its election deadline: its leader, or the
+   * candidate that has its vote.
+   */
+  readonly awaited: { readonly id: NodeId; readonly sinceMs: number } | undefined
   /**
    * Until this time the server takes its leader for alive and helps no other server to replace it
    * (thesis §4.2.3).
@@ -180,12 +187,13 @@ const none: ReadonlyArray<Configuration.Situated> = []
  * Sets a new election deadline, drawn at random from [min, max) (paper §5.2). Every deadline is a
  * new draw (rule V10).
  */
-export const withElectionDeadline = (state: NodeState, nowMs: number): NodeState => {
+export const withElectionDeadline = (state: NodeState, nowMs: number, awaitedId?: NodeId): NodeState => {
   const drawn = Random.nextInt(state.random, {
     min: state.settings.electionTimeoutMsMin,
     max: state.settings.electionTimeoutMsMax
   })
-  return { ...state, deadlineMs: nowMs + drawn.value, random: drawn.state }
+  const awaited = awaitedId === undefined ? undefined : { id: awaitedId, sinceMs: nowMs }
+  return { ...state, deadlineMs: nowMs + drawn.value, awaited, random: drawn.state }
 }
 
 /**
@@ -238,6 +246,8 @@ export const make = (options: {
     levels: Levels.appended(options.level === undefined ? [] : [options.level], entries),
     role: { _tag: "Follower", leaderId: undefined },
     deadlineMs: 0,
+    graceMs: 0,
+    awaited: undefined,
     // A server in term 0 has promised nothing, unless it lost power just after it answered its
     // first leader. A lease may rely on that answer.
     leaseUntilMs: hardState.term === 0 && !settings.leaseReads ? nowMs : nowMs + settings.electionTimeoutMsMin,

@@ -288,7 +288,7 @@ export const quorumContactMs = (state: LeaderState, nowMs: number): number =>
  */
 export const onHeartbeatDue = (state: LeaderState, turn: Turn.Turn): NodeState => {
   if (state.settings.checkQuorum) {
-    if (turn.nowMs - quorumContactMs(state, turn.nowMs) >= state.settings.electionTimeoutMsMax) {
+    if (turn.nowMs - quorumContactMs(state, turn.nowMs) >= state.settings.electionTimeoutMsMax + state.graceMs) {
       return becomeFollower(state, undefined, turn)
     }
   }

@@ -41,11 +41,15 @@ const endChanges = ({ role: { reconfiguring, transfer } }: LeaderState, turn: Tu
  * election (rule V10).
  */
 export const followLeader = (state: NodeState, leaderId: NodeId, turn: Turn.Turn): NodeState =>
-  withElectionDeadline({
-    ...becomeFollower(state, leaderId, turn),
-    leaseUntilMs: turn.nowMs + state.settings.electionTimeoutMsMin,
-    leaderContactMs: turn.nowMs
-  }, turn.nowMs)
+  withElectionDeadline(
+    {
+      ...becomeFollower(state, leaderId, turn),
+      leaseUntilMs: turn.nowMs + state.settings.electionTimeoutMsMin,
+      leaderContactMs: turn.nowMs
+    },
+    turn.nowMs,
+    leaderId
+  )
 
 /**
  * Moves to a higher term. The vote belonged to the old term, and a leader or candidate of the old
@@ -92,6 +96,7 @@ export const becomeLeader = (state: NodeState, turn: Turn.Turn): LeaderState => 
       transfer: undefined,
       hasHandedOver: false
     },
+    awaited: undefined,
     logTime: { ...state.logTime, ms: state.logTime.appliedMs, atMs: turn.nowMs },
     deadlineMs: turn.nowMs + state.settings.heartbeatIntervalMs
   }

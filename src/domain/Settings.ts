@@ -22,6 +22,11 @@ export interface Settings {
   /** Election timeouts are drawn from [min, max), in milliseconds (paper §5.2, §9.3). */
   readonly electionTimeoutMsMin: number
   readonly electionTimeoutMsMax: number
+  /**
+   * The most that a server adds to its election timeouts while it observes delays, in milliseconds.
+   * With 0, the timeouts are fixed.
+   */
+  readonly electionGraceMsMax: number
   /** The interval between heartbeats of an idle leader, in milliseconds. */
   readonly heartbeatIntervalMs: number
   /**
@@ -150,6 +155,7 @@ export const messageBytesMax = 16 << 20
 export const defaults: Settings = {
   electionTimeoutMsMin: 150,
   electionTimeoutMsMax: 300,
+  electionGraceMsMax: 3000,
   heartbeatIntervalMs: 50,
   preVote: true,
   checkQuorum: true,
@@ -196,6 +202,7 @@ const positive: ReadonlyArray<keyof Settings> = [
 ]
 
 const notNegative: ReadonlyArray<keyof Settings> = [
+  "electionGraceMsMax",
   "snapshotGrowthPercent",
   "logTailEntriesMax",
   "clockDriftPercentMax",

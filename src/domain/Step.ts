@@ -19,6 +19,7 @@ import * as Election from "./Election.ts"
 import type { Term } from "./Entry.ts"
 import type { Event } from "./Event.ts"
 import * as FollowerReads from "./FollowerReads.ts"
+import * as Grace from "./Grace.ts"
 import { broken } from "./Invariants.ts"
 import * as LevelChange from "./LevelChange.ts"
 import * as Membership from "./Membership.ts"
@@ -65,7 +66,7 @@ export interface Stepped {
  * @since 0.1.0
  */
 export const nextDeadlineMs = (state: NodeState): number =>
-  isLeader(state) ? Math.min(state.deadlineMs, state.role.announceMs) : state.deadlineMs
+  isLeader(state) ? Math.min(state.deadlineMs, state.role.announceMs) : Grace.electionDeadlineMs(state)
 
 /**
  * Returns the next state of a server after `event`, which it handles at monotonic time `nowMs`, and
@@ -113,6 +114,8 @@ const dispatch = (state: NodeState, event: Event, turn: Turn.Turn): NodeState =>
   switch (event._tag) {
     case "Ticked":
       return onTicked(state, turn)
+    case "GraceChanged":
+      return { ...state, graceMs: event.graceMs }
     case "AwaitBeginning":
       return NewServer.onAwaitBeginning(state)
     case "Begins":
@@ -135,7 +138,7 @@ const dispatch = (state: NodeState, event: Event, turn: Turn.Turn): NodeState =>
     case "SnapshotReceived":
       return onInstallSnapshot(state, event, turn)
     case "PeerLost":
-      return isLeader(state) ? Replication.onPeerLost(state, event.peer) : state
+      return isLeader(state) ? Replication.onPeerLost(state, event.peer) : Grace.onPeerLost(state, event.peer)
     case "Propose":
       return Proposing.onPropose(state, event.proposals, turn)
     case "OpenSession":

@@ -97,7 +97,7 @@ export const onProgress = (state: LeaderState, turn: Turn.Turn): LeaderState => 
  */
 export const onHeartbeatDue = (state: LeaderState, turn: Turn.Turn): LeaderState => {
   const { transfer } = state.role
-  if (transfer === undefined || turn.nowMs < transfer.deadlineMs) return state
+  if (transfer === undefined || turn.nowMs < transfer.deadlineMs + state.graceMs) return state
   const message = `${transfer.to} has not taken over within an election timeout: ${state.id} remains the leader`
   const refusal: Refusal = transfer.isSent
     ? { _tag: "OutcomeUnknown" }

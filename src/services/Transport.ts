@@ -158,6 +158,11 @@ export class Transport extends Context.Service<Transport, {
    */
   readonly configure?: (settings: Settings) => void
   /**
+   * Called after every turn, with the milliseconds that the node adds to its timeouts because it
+   * observes delays. The transport must wait as much longer before it gives up a connection.
+   */
+  readonly useGrace?: (graceMs: number) => void
+  /**
    * Queues `message` for delivery and returns at once. The message must not change afterwards.
    * Never fails: a lost message causes no error, and `PeerLost` is only a hint.
    */

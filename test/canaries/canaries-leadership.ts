@@ -95,7 +95,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "M7",
     bug: "a transfer never times out",
     file: core,
-    find: "if (transfer === undefined || turn.nowMs < transfer.deadlineMs) return state\n  const message",
+    find:
+      "if (transfer === undefined || turn.nowMs < transfer.deadlineMs + state.graceMs) return state\n  const message",
     replace: "if (transfer === undefined || turn.nowMs < transfer.deadlineMs * 1e6) return state\n  const message",
     caughtBy: "simulation",
     property: /^a transfer is given up after an election timeout \(M7\)/
@@ -105,7 +106,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "M7",
     bug: "a transfer times out at the next heartbeat",
     file: core,
-    find: "if (transfer === undefined || turn.nowMs < transfer.deadlineMs) return state\n  const message",
+    find:
+      "if (transfer === undefined || turn.nowMs < transfer.deadlineMs + state.graceMs) return state\n  const message",
     replace: "if (transfer === undefined) return state\n  const message",
     caughtBy: "simulation",
     property: /^a transfer is not given up before an election timeout \(M7\)/

@@ -191,10 +191,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V10",
     bug: "a follower that hears its leader still starts an election",
     file: "src/domain/RoleChange.ts",
-    find: `  withElectionDeadline({
-    ...becomeFollower(state, leaderId, turn),`,
-    replace: `  ((next: NodeState, _: number): NodeState => next)({
-    ...becomeFollower(state, leaderId, turn),`,
+    find: "NodeState =>\n  withElectionDeadline(",
+    replace: "NodeState =>\n  ((next: NodeState, ..._: Array<unknown>): NodeState => next)(",
     caughtBy: "simulation",
     property: /^a leader that is heard postpones the election \(V10\)/
   },
@@ -234,8 +232,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L9",
     bug: "a server whose state machine has stalled becomes a candidate",
     file: "src/domain/Election.ts",
-    find: "turn.nowMs < state.deadlineMs ? state : standBy(state, turn)",
-    replace: "turn.nowMs < state.deadlineMs ? state : onElectionTimeout(state, turn)",
+    find: "turn.nowMs < Grace.electionDeadlineMs(state) ? state : standBy(state, turn)",
+    replace: "turn.nowMs < Grace.electionDeadlineMs(state) ? state : onElectionTimeout(state, turn)",
     caughtBy: "tests",
     tests: ["test/services/node/ApplyWatch.test.ts"],
     property: /no server stands for election until one of them continues/

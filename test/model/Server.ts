@@ -175,6 +175,7 @@ export const timeless = (state: NodeState.NodeState): NodeState.NodeState => {
     deadlineMs: nowMs,
     leaseUntilMs: settings.leaderStickiness && state.leaseUntilMs > nowMs ? nowMs + 1 : nowMs,
     leaderContactMs: undefined,
+    awaited: undefined,
     askedReads: { ...state.askedReads, sentMs: nowMs },
     random: 1
   }

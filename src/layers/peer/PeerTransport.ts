@@ -104,6 +104,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
     connect,
     limits: { ...defaults, ...options },
     settings: undefined,
+    graceMs: 0,
     tls: options.tls,
     isNews: LogGate.makeLogGate(),
     deliver,
@@ -123,6 +124,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
     state.settings = settings
     state.limits = { ...limitsFor(settings), ...options }
   }
+  const useGrace = (graceMs: number): void => void (state.graceMs = graceMs)
   const contacts = Effect.sync(() =>
     state.addresses.peers().map((peer) => state.contacts.of(peer, state.addresses.of(peer) !== undefined))
   )
@@ -130,7 +132,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   const moved = (): ReadonlyMap<NodeId, string> => movedMembers(state, urls, outboxes)
   const { isNew, isWaiting } = state
   const service = { configure, send, inbound, reconfigure, isNew, isWaiting, moved, ...levels, contacts, traffic }
-  return Context.make(Transport, service).pipe(
+  return Context.make(Transport, { ...service, useGrace }).pipe(
     Context.add(PeerInbox, {
       id,
       clusterId: state.clusterId,

@@ -23,6 +23,8 @@ export interface TransportState extends PeerRegistry.PeerRegistry {
   limits: PeerLimits
   /** The node's settings; `undefined` until the node has passed them on. */
   settings: Settings | undefined
+  /** The milliseconds that the node adds to its timeouts at present. */
+  graceMs: number
   readonly tls: PeerTls | undefined
   readonly isNews: (key: string, text: string, nowMs: number) => boolean
   readonly deliver: (event: Inbound) => void

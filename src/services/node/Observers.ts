@@ -49,6 +49,7 @@ export const make = Effect.fnUntraced(function*(
   const leadership = new Leadership()
   const openings = new MachineOpenings({ ...node, machine, levels, transport })
   const onTurn = (latest: NodeState.NodeState): void => {
+    transport.useGrace?.(latest.graceMs)
     leadership.observe(latest)
     subscriptions.observe()
     levels.observe(latest)

@@ -14,8 +14,11 @@ export interface Timer {
   readonly run: Effect.Effect<never>
 }
 
-/** Calls `onDue` whenever the deadline is reached. `now` returns monotonic milliseconds. */
-export const make = (now: () => number, onDue: () => void): Timer => {
+/**
+ * Calls `onDue` whenever the deadline is reached, and `onLate` with the time by which a sleep was
+ * too long. `now` returns monotonic milliseconds.
+ */
+export const make = (now: () => number, onDue: () => void, onLate?: (lateMs: number) => void): Timer => {
   let deadlineMs = Infinity
   let sleepingUntilMs = Infinity
   /** Starts to sleep until the deadline. Absent unless the timer runs. */
@@ -30,6 +33,7 @@ export const make = (now: () => number, onDue: () => void): Timer => {
       // `arm` starts the next sleep.
       if (deadlineMs === Infinity) return
       yield* Effect.sleep(Math.ceil(deadlineMs - now()))
+      onLate?.(now() - sleepingUntilMs)
     }
     if (now() - deadlineMs > heldUpMs) {
       // Let the process first handle what arrived while it was held up. `arm` must not prolong

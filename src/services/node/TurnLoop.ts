@@ -31,6 +31,7 @@ import { isLeader, mustMove, type NodeState } from "../../domain/NodeState.ts"
 import { diskStallMs } from "../../domain/Settings.ts"
 import * as Step from "../../domain/Step.ts"
 import type { Stall, Work } from "./ApplyWatch.ts"
+import { Delays } from "./Delays.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 import * as Timer from "./Timer.ts"
 
@@ -160,8 +161,8 @@ const stalledWork: Readonly<Record<Work, string>> = {
  */
 const makeStallCheck = ({ applyStall }: Options) => {
   let reported: Stall | undefined
-  return ({ id, settings }: NodeState, nowMs: number): Effect.Effect<boolean> => {
-    const stall = applyStall(nowMs, diskStallMs(settings))
+  return ({ graceMs, id, settings }: NodeState, nowMs: number): Effect.Effect<boolean> => {
+    const stall = applyStall(nowMs, diskStallMs(settings) + graceMs)
     if (stall === undefined) return Effect.succeed(false)
     const isSame = reported?.work === stall.work && reported.from === stall.from && reported.ms <= stall.ms
     if (isSame && stall.ms < 2 * (reported?.ms ?? 0)) return Effect.succeed(true)
@@ -178,7 +179,8 @@ const makeStallCheck = ({ applyStall }: Options) => {
  * entries that this server cannot store.
  */
 const isDiskStalled = ({ diskWritingSinceMs, hasRoom }: Options, state: NodeState, nowMs: number): boolean =>
-  nowMs - diskWritingSinceMs() >= diskStallMs(state.settings) && (hasRoom() || state.commitIndex > state.lastApplied)
+  nowMs - diskWritingSinceMs() >= diskStallMs(state.settings) + state.graceMs
+  && (hasRoom() || state.commitIndex > state.lastApplied)
 
 /** Decides when the waiting proposals become a batch. */
 const makePacing = ({ isDiskBusy, requests }: Options, held: Held) => {
@@ -212,6 +214,19 @@ const makePacing = ({ isDiskBusy, requests }: Options, held: Held) => {
   return { mayPropose, heldUntilMs, proposed: (nowMs: number) => void (proposedMs = nowMs) }
 }
 
+/** Makes the timer that starts turns, and the record of how late it is. */
+const makeTiming = (
+  { initial, now, requests }: Options,
+  heldUntilMs: (state: NodeState) => number,
+  onDue: () => void
+) => {
+  const delays = new Delays(initial.settings)
+  const timer = Timer.make(now, onDue, (lateMs) => delays.late(lateMs, now()))
+  const arm = (state: NodeState): void =>
+    timer.arm(Math.min(Step.nextDeadlineMs(state), requests.nextDeadlineMs(), heldUntilMs(state)))
+  return { arm, delays, timer }
+}
+
 export const make = Effect.fnUntraced(function*(options: Options) {
   const { now, onTurn, requests, step } = options
   const held = new Held()
@@ -226,9 +241,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     if (event._tag === "Propose") proposed += event.proposals.length
     Queue.offerUnsafe(inbox, event)
   }
-  const timer = Timer.make(now, () => offer(ticked))
-  const arm = () =>
-    timer.arm(Math.min(Step.nextDeadlineMs(state), requests.nextDeadlineMs(), pacing.heldUntilMs(state)))
+  const { arm, delays, timer } = makeTiming(options, pacing.heldUntilMs, () => offer(ticked))
 
   const take = Effect.fnUntraced(function*(event: Event, nowMs: number, interpret: Interpret) {
     const stepped = step(state, event, nowMs)
@@ -245,6 +258,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   const turn = Effect.fnUntraced(function*(interpret: Interpret) {
     const { first, isDue } = gather(yield* Queue.takeAll(inbox), held, isAwaitingBeginning(state))
     const nowMs = now()
+    for (const event of delays.eventsFor(state, nowMs)) yield* take(event, nowMs, interpret)
     for (const event of first) yield* take(event, nowMs, interpret)
     for (const event of held.takeOpenings(state)) yield* take(event, nowMs, interpret)
     // A leader has a turn with every heartbeat, so this check runs often enough. It comes before
@@ -257,9 +271,10 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     }
     // Time comes last: after a pause, what arrived meanwhile may show that nothing is overdue.
     if (isDue) yield* take(ticked, nowMs, interpret)
+    delays.observe(state, isDue, nowMs)
     onTurn(state)
     requests.expire(nowMs)
-    arm()
+    arm(state)
   })
 
   const loop: TurnLoop = {
@@ -271,7 +286,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     },
     run: (interpret) =>
       Effect.suspend(() => {
-        arm()
+        arm(state)
         const turns = Effect.forever(turn(interpret), { disableYield: true })
         return Effect.raceFirst(turns, timer.run)
       }),

@@ -3,6 +3,7 @@
  */
 import type { Command } from "../../domain/Command.ts"
 import type { Entry } from "../../domain/Entry.ts"
+import { electionDeadlineMs } from "../../domain/Grace.ts"
 import * as Log from "../../domain/Log.ts"
 import { knownLeader, type NodeState } from "../../domain/NodeState.ts"
 import type { Progress } from "../../domain/Progress.ts"
@@ -58,7 +59,7 @@ const fieldsOf = (state: NodeState, toRun: ToRun): ReadonlyMap<string, Json> =>
     ["lastIndex", state.log.lastIndex],
     ["snapshot", state.snapshot.last.index === 0 ? null : `up to ${state.snapshot.last.index}`],
     ["members", configurationText(state.configuration.latest)],
-    ["deadlineMs", toRun(state.deadlineMs)],
+    ["deadlineMs", toRun(electionDeadlineMs(state))],
     ["loyalUntilMs", toRun(state.leaseUntilMs)],
     ...roleFields(state)
   ])

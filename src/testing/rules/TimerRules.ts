@@ -83,7 +83,7 @@ export class TimerRules {
       before.configuration.latest,
       (id) => id === before.id ? nowMs : timing.heardMs.get(id) ?? timing.ledSinceMs
     )
-    const isCutOff = nowMs - heardMs >= before.settings.electionTimeoutMsMax
+    const isCutOff = nowMs - heardMs >= before.settings.electionTimeoutMsMax + before.graceMs
     demand(
       isCutOff !== isLeader(after),
       "a leader steps down once it has heard no majority for an election timeout, and not before (V9)",

@@ -102,7 +102,7 @@ export class TransferRules {
     demand(!accepts, "nothing is proposed while leadership is handed over (M7)", detail)
     const isFurther = isLeader(after) && end === undefined && after.log.lastIndex > before.log.lastIndex
     demand(!isFurther, "the log does not grow while leadership is handed over (M7)", detail)
-    const isDue = forMs >= before.settings.electionTimeoutMsMax
+    const isDue = forMs >= before.settings.electionTimeoutMsMax + before.graceMs
     if (end === undefined) {
       const isOverdue = event._tag === "Ticked" && nowMs >= before.deadlineMs && isDue
       demand(isLeader(after) && !isOverdue, "a transfer is given up after an election timeout (M7)", detail)

@@ -108,10 +108,14 @@ export class VoteRules {
       && after.deadlineMs === before.deadlineMs && after.leaseUntilMs === before.leaseUntilMs &&
       after.log === before.log
     demand(isSame, "a pre-vote changes nothing at the voter (V5)", who)
-    const isDue = message.term > before.term && !isLoyal(before, told, nowMs)
-      && mayLead(before, message.last)
     const answers = sentBy(commands).filter(({ to }) => to === from)
     const answer = answers[0]?.message
+    // Grace extends the loyalty in pre-votes, at most until this server's own election is due.
+    const objects = before.graceMs > 0 && before.settings.leaderStickiness && from !== knownLeader(before)
+      && nowMs < before.deadlineMs + before.graceMs
+      && answer?._tag === "RequestPreVoteResponse" && !answer.voteGranted
+    const isDue = message.term > before.term && !isLoyal(before, told, nowMs) && !objects
+      && mayLead(before, message.last)
     demand(
       answers.length === 1 && answer?._tag === "RequestPreVoteResponse" && answer.voteGranted === isDue,
       "term, log and leader stickiness decide a pre-vote, and nothing else (V4, V5, V8)",

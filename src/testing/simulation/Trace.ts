@@ -56,6 +56,8 @@ export const eventText = (event: Event): string => {
   switch (event._tag) {
     case "Ticked":
       return "Ticked"
+    case "GraceChanged":
+      return `GraceChanged to ${event.graceMs} ms`
     case "DiskStalled":
       return "DiskStalled"
     case "ApplyStalled":

@@ -55,7 +55,9 @@ const refusedText = ({ reason }: PeerRpc.Refused): string => {
 const connectAndSend = Effect.fnUntraced(
   function*(state: TransportState, outbox: Outbox.Outbox, url: string, onConnected: () => void) {
     const hello = state.helloTo(outbox.peer)
-    const connection = yield* state.connect({ ...state.limits, tls: state.tls, url, hello })
+    const { graceMs, limits, tls } = state
+    const waits = { connectTimeoutMs: limits.connectTimeoutMs + graceMs, graceMs: () => state.graceMs }
+    const connection = yield* state.connect({ ...limits, ...waits, tls, url, hello })
     yield* state.onWelcome(outbox.peer, connection.welcome)
     onConnected()
     state.addresses.reached(outbox.peer, url)

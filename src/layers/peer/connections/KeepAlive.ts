@@ -13,7 +13,7 @@ interface Asked {
   readonly heard: Deferred.Deferred<void, unknown>
 }
 
-type Limits = Pick<ConnectOptions, "answerIntervalMs" | "pingIntervalMs" | "pingTimeoutMs">
+type Limits = Pick<ConnectOptions, "answerIntervalMs" | "graceMs" | "pingIntervalMs" | "pingTimeoutMs">
 
 /**
  * The answers that a caller waits for, oldest first, and the time at which the peer counts as
@@ -39,11 +39,11 @@ export class KeepAlive {
    * their answers arrive before a ping is due.
    */
   get dueMs(): number {
-    const { answerIntervalMs, pingIntervalMs, pingTimeoutMs } = this.#limits
+    const { answerIntervalMs, graceMs, pingIntervalMs, pingTimeoutMs } = this.#limits
     const oldest = this.#asked[0]
     return oldest === undefined
       ? this.#heardMs + silenceFactor * Math.max(answerIntervalMs, pingIntervalMs)
-      : oldest.atMs + pingTimeoutMs
+      : oldest.atMs + pingTimeoutMs + (graceMs?.() ?? 0)
   }
 
   ask(nowMs: number): Deferred.Deferred<void, unknown> {

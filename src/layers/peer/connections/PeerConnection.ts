@@ -40,6 +40,8 @@ export interface ConnectOptions {
   readonly hello: PeerRpc.Greeting
   readonly pingIntervalMs: number
   readonly pingTimeoutMs: number
+  /** Returns the time that is added to `pingTimeoutMs` at present. */
+  readonly graceMs?: () => number
   /** Interval at which the peer acknowledges messages while they flow. */
   readonly answerIntervalMs: number
   readonly connectTimeoutMs: number

@@ -1,0 +1,82 @@
+/**
+ * Turns the delays that a server observes into the grace of its timeouts (`domain/Grace.ts`). It
+ * watches its own timer, the heartbeats of its leader, and as leader the answers of a majority.
+ *
+ * Grace rises at once and falls slowly, because the delays of a busy machine come in bursts, and
+ * the longest are many times as long as the usual ones.
+ */
+import type { Event } from "../../domain/Event.ts"
+import { isLeader, type NodeState } from "../../domain/NodeState.ts"
+import { quorumContactMs } from "../../domain/Replication.ts"
+import type { Settings } from "../../domain/Settings.ts"
+
+/**
+ * Delays up to this part of the shortest election timeout count as normal, such as those of the
+ * garbage collector. Each millisecond beyond it gives `gracePerDelay` of grace.
+ */
+const normalShare = 1 / 5
+const gracePerDelay = 20
+
+/** Without further delays, grace falls from its maximum to 0 in this many milliseconds. */
+const fadeMs = 30_000
+
+/** Grace changes in steps of this many milliseconds, so that few turns have to tell the core. */
+const stepMs = 20
+
+const none: ReadonlyArray<Event> = []
+
+export class Delays {
+  readonly #settings: Settings
+  /** The time at which the grace will have fallen to 0. */
+  #calmAtMs = -Infinity
+  /** The latest contact with the leader or with a majority, and the term in which it was. */
+  #contactMs: number | undefined
+  #term = 0
+
+  constructor(settings: Settings) {
+    this.#settings = settings
+  }
+
+  /** Returns the event that brings the grace up to date for a turn, if it has changed. */
+  eventsFor(state: NodeState, nowMs: number): ReadonlyArray<Event> {
+    // The timer misses a delay that begins in the middle of a turn.
+    if (isLeader(state)) this.late(nowMs - state.deadlineMs, nowMs)
+    const graceMs = this.graceMs(nowMs)
+    return graceMs === state.graceMs ? none : [{ _tag: "GraceChanged", graceMs }]
+  }
+
+  graceMs(nowMs: number): number {
+    if (nowMs >= this.#calmAtMs) return 0
+    const { electionGraceMsMax } = this.#settings
+    const graceMs = electionGraceMsMax * (this.#calmAtMs - nowMs) / fadeMs
+    return Math.min(electionGraceMsMax, Math.round(graceMs / stepMs) * stepMs)
+  }
+
+  /**
+   * Notes that something came `lateMs` late. Ignores an outage that no grace could have bridged,
+   * such as a partition or a suspended machine, because it says nothing about the load.
+   */
+  late(lateMs: number, nowMs: number): void {
+    const { electionGraceMsMax, electionTimeoutMsMax, electionTimeoutMsMin } = this.#settings
+    const wantedMs = gracePerDelay * (lateMs - normalShare * electionTimeoutMsMin)
+    if (wantedMs <= 0 || lateMs > electionTimeoutMsMax + electionGraceMsMax) return
+    this.#calmAtMs = Math.max(this.#calmAtMs, nowMs + fadeMs * Math.min(1, wantedMs / electionGraceMsMax))
+  }
+
+  /**
+   * Notes the state after a turn. Only a silence that has ended counts as a delay. Otherwise a
+   * server would wait the longer for a dead one, the longer it has been dead.
+   */
+  observe(state: NodeState, hasTicked: boolean, nowMs: number): void {
+    const isLeading = isLeader(state)
+    // Finding the contact with a majority takes too long for every turn of a busy leader.
+    if (isLeading && !hasTicked) return
+    const contactMs = isLeading ? quorumContactMs(state, nowMs) : state.leaderContactMs
+    if (contactMs === undefined || contactMs === this.#contactMs) return
+    if (this.#contactMs !== undefined && state.term === this.#term) {
+      this.late(contactMs - this.#contactMs - this.#settings.heartbeatIntervalMs, nowMs)
+    }
+    this.#contactMs = contactMs
+    this.#term = state.term
+  }
+}
