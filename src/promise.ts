@@ -215,7 +215,9 @@ export interface TitanServer extends TitanClient, ServerPromises.EmbeddedServer 
  * @category constructors
  * @since 0.2.0
  */
-export const serve = async (options: ServerPromises.ServeOptions | ServerPromises.WithDataDir): Promise<TitanServer> => {
+export const serve = async (
+  options: ServerPromises.ServeOptions | ServerPromises.WithDataDir
+): Promise<TitanServer> => {
   // Clients load faster without the server.
   const { start } = await import("./layers/server/ServerPromises.ts")
   const { runtime, server } = await start(options)

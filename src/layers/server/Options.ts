@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
 import { isNodeId, nodeIdRule } from "../../domain/NodeId.ts"
-import type { Settings } from "../../domain/Settings.ts"
+import { defaults, type Settings } from "../../domain/Settings.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import type { Options as ClientOptions } from "../../services/RaftClient.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
@@ -189,10 +189,29 @@ export const describe = Effect.fnUntraced(function*(options: Given): Effect.fn.R
   }
 })
 
+/**
+ * A `heartbeatMs` that is too slow for the default election timeout brings its own, with the same
+ * ratio as the defaults have.
+ */
+const withElectionTimeout = ({ heartbeatMs, settings = {} }: Given, described: Described): Described => {
+  const { description } = described
+  const given = description.values.electionTimeoutMs ?? settings.electionTimeoutMsMin ?? settings.electionTimeoutMsMax
+  if (heartbeatMs === undefined || given !== undefined || 2 * heartbeatMs <= defaults.electionTimeoutMsMin) {
+    return described
+  }
+  const scaled = (ms: number): number => Math.ceil(ms * heartbeatMs / defaults.heartbeatIntervalMs)
+  const raft = {
+    ...settings,
+    electionTimeoutMsMin: scaled(defaults.electionTimeoutMsMin),
+    electionTimeoutMsMax: scaled(defaults.electionTimeoutMsMax)
+  }
+  return { ...described, description: { ...description, raft } }
+}
+
 /** Returns the settings of a server that reads nothing but its options. */
 export const read = (options: Given): Effect.Effect<Described, SettingsError> =>
   Effect.filterOrFail(
-    describe(options),
+    Effect.map(describe(options), (described) => withElectionTimeout(options, described)),
     ({ description }) => description.values.directory !== undefined,
     () => invalid(noDirectory)
   )

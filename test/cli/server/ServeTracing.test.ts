@@ -133,7 +133,9 @@ describe("traces that cannot be sent", () => {
   it.effect("are prevented by refusing a collector URL with a password, which the error does not repeat", () =>
     Effect.gen(function*() {
       const endpoint = Option.some("http://me:very-secret@127.0.0.1:4318")
-      const { exitCode, message } = invalidSettings(yield* Effect.flip(Tracing.checkEndpoint(endpoint, "--otlp-endpoint")))
+      const { exitCode, message } = invalidSettings(
+        yield* Effect.flip(Tracing.checkEndpoint(endpoint, "--otlp-endpoint"))
+      )
       assert.strictEqual(exitCode, 2)
       assert.include(message, "OTEL_EXPORTER_OTLP_HEADERS")
       assert.notInclude(message, "very-secret")

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import { describe as describeOptions, type Options, read } from "../../../src/layers/server/Options.ts"
-import { check } from "../../../src/layers/server/Preparation.ts"
+import { check, checkNumbers } from "../../../src/layers/server/Preparation.ts"
 import * as Server from "../../../src/layers/server/Server.ts"
 import { keys, type Setting, settings } from "../../../src/layers/server/ServerSettings.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
@@ -114,6 +114,18 @@ describe("the options of a server", () => {
           assert.deepStrictEqual([description.values, name(key)], [{ [key]: value }, option])
         }
       })))
+
+  it.effect("raise the default election timeout only for a heartbeatMs that is too slow for it", () =>
+    Effect.gen(function*() {
+      const raftOf = (heartbeatMs: number) =>
+        Effect.flatMap(read({ ...valid, heartbeatMs }), ({ description }) => checkNumbers(description))
+      assert.deepStrictEqual(yield* raftOf(75), { heartbeatIntervalMs: 75 })
+      assert.deepStrictEqual(yield* raftOf(100), {
+        heartbeatIntervalMs: 100,
+        electionTimeoutMsMin: 300,
+        electionTimeoutMsMax: 600
+      })
+    }))
 
   it.effect("give the same cluster id as titan serve, whatever the order of the peers", () =>
     Effect.gen(function*() {
