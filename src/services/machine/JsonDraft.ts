@@ -6,12 +6,13 @@
 /** A value, or a part of one, that is no JSON. `message` begins with the path of the part. */
 export class NoJson extends TypeError {}
 
-interface Draft {
-  /** Returns the changed value, or the one before if nothing has changed. */
-  readonly finish: (path: string, outer: Set<object>) => object
-}
+/**
+ * Finishes one object. Yields each object within it, and gets the finished one back. A recursion
+ * would overflow the stack for a long chain of objects.
+ */
+type Finishing = Generator<readonly [part: object, path: string], object, object>
 
-const drafts = new WeakMap<object, Draft>()
+const drafts = new WeakMap<object, Changes>()
 
 const isObject = (value: unknown): value is object => typeof value === "object" && value !== null
 
@@ -30,68 +31,95 @@ const describe = (value: unknown): string => {
 export const noJson = (path: string, value: unknown): NoJson =>
   new NoJson(`${path} is ${describe(value)}, which JSON can't keep: use text, numbers, arrays and plain objects`)
 
-const finishValue = (value: unknown, path: string, outer: Set<object>): unknown => {
-  if (isObject(value) && (drafts.has(value) || isPlain(value))) return finishObject(value, path, outer)
+const hasParts = (value: unknown): value is object => isObject(value) && (drafts.has(value) || isPlain(value))
+
+const finishLeaf = (value: unknown, path: string): unknown => {
   // Adding 0 turns -0 into 0, as JSON does.
   if (typeof value === "number" && Number.isFinite(value)) return value + 0
   if (value === null || typeof value === "string" || typeof value === "boolean") return value
   throw noJson(path, value)
 }
 
-const finishObject = (value: object, path: string, outer: Set<object>): object => {
-  if (outer.has(value)) throw new NoJson(`${path} contains itself, which JSON can't keep`)
-  outer.add(value)
-  const finished = drafts.get(value)?.finish(path, outer) ?? finishParts(value, {}, path, outer)
-  outer.delete(value)
+const data = (value: unknown): PropertyDescriptor => ({ value, writable: true, enumerable: true, configurable: true })
+
+/** Finishes each item that isn't the same as in `base`. */
+function* finishArray(items: ReadonlyArray<unknown>, base: ReadonlyArray<unknown>, path: string): Finishing {
+  const finished: Array<unknown> = []
+  for (let i = 0; i < items.length; i++) {
+    const item = items[i]
+    if (isObject(item) && item === base[i]) finished.push(item)
+    else finished.push(hasParts(item) ? yield [item, `${path}[${i}]`] : finishLeaf(item, `${path}[${i}]`))
+  }
   return finished
 }
 
-/** Finishes each part of an object that isn't the same as in `base`. */
-const finishParts = (value: object, base: object, path: string, outer: Set<object>): object => {
-  const part = (key: string, item: unknown, place: string): unknown =>
-    isObject(item) && Object.hasOwn(base, key) && Reflect.get(base, key) === item
-      ? item
-      : finishValue(item, path + place, outer)
-  return Array.isArray(value)
-    ? Array.from(value, (item, i) => part(String(i), item, `[${i}]`))
-    : Object.fromEntries(
-      Object.entries(value).flatMap(([key, item]) => item === undefined ? [] : [[key, part(key, item, `.${key}`)]])
-    )
+function* finishObject(value: object, path: string): Finishing {
+  const entries: Array<readonly [string, unknown]> = []
+  for (const [key, item] of Object.entries(value)) {
+    if (item === undefined) continue
+    entries.push([key, hasParts(item) ? yield [item, `${path}.${key}`] : finishLeaf(item, `${path}.${key}`)])
+  }
+  return Object.fromEntries(entries)
 }
+
+/** Finishes the properties that may have changed, and leaves the others, which can be many. */
+function* finishSome(value: object, keys: ReadonlySet<string | symbol>, path: string): Finishing {
+  for (const key of keys) {
+    const part: unknown = typeof key === "string" && Object.hasOwn(value, key) ? Reflect.get(value, key) : undefined
+    const place = `${path}.${String(key)}`
+    if (part === undefined) Reflect.deleteProperty(value, key)
+    else Reflect.defineProperty(value, key, data(hasParts(part) ? yield [part, place] : finishLeaf(part, place)))
+  }
+  return value
+}
+
+const begin = (value: object, path: string): Finishing =>
+  drafts.get(value)?.finish(path) ?? (Array.isArray(value) ? finishArray(value, [], path) : finishObject(value, path))
 
 /**
  * Returns the copy of a value that JSON would give: without properties that are `undefined`.
  * Throws `NoJson` if JSON would change more than that. `undefined` stays as it is.
  */
-export const finish = (value: unknown, name: string): unknown =>
-  value === undefined ? undefined : finishValue(value, name, new Set())
-
-const data = (value: unknown): PropertyDescriptor => ({ value, writable: true, enumerable: true, configurable: true })
-
-/** Finishes the properties that may have changed, and leaves the others, which can be many. */
-const finishSome = (value: object, keys: ReadonlySet<string>, path: string, outer: Set<object>): object => {
-  for (const key of keys) {
-    const part: unknown = Object.hasOwn(value, key) ? Reflect.get(value, key) : undefined
-    if (part === undefined) Reflect.deleteProperty(value, key)
-    else Reflect.defineProperty(value, key, data(finishValue(part, `${path}.${key}`, outer)))
+export const finish = (value: unknown, name: string): unknown => {
+  if (!hasParts(value)) return value === undefined ? undefined : finishLeaf(value, name)
+  const outer = new Set([value])
+  const open = [{ value, finishing: begin(value, name) }]
+  let finished = value
+  for (let top = open.at(-1); top !== undefined; top = open.at(-1)) {
+    const step = top.finishing.next(finished)
+    if (step.done === true) {
+      finished = step.value
+      outer.delete(top.value)
+      open.pop()
+      continue
+    }
+    const [part, path] = step.value
+    if (outer.has(part)) throw new NoJson(`${path} contains itself, which JSON can't keep`)
+    outer.add(part)
+    open.push({ value: part, finishing: begin(part, path) })
   }
-  return value
+  return finished
 }
+
+/** Returns the value of a draft that is finished, and any other object as it is. */
+export const settled = (value: object): object => drafts.get(value)?.finished ?? value
 
 /** The changes of one object or array. The draft that a function gets is a proxy in front of it. */
 class Changes {
   /** Has all properties from the first operation on that does more than read one of them. */
   readonly own: object
+  finished: object | undefined
   readonly #base: object
+  readonly #isLegacy: boolean
   #isCopied = false
-  #finished: object | undefined
   /** The drafts of parts that were read. */
   readonly #parts = new Map<string, object>()
   /** The properties that may differ from those of `#base`. */
-  readonly #touched = new Set<string>()
+  readonly #touched = new Set<string | symbol>()
 
-  constructor(base: object) {
+  constructor(base: object, isLegacy: boolean) {
     this.#base = base
+    this.#isLegacy = isLegacy
     this.own = Array.isArray(base) ? [] : {}
   }
 
@@ -100,19 +128,35 @@ class Changes {
     return this.#isCopied ? this.own : this.#base
   }
 
+  /** Returns true for the length of an array, which is not an ordinary property. */
+  isLength(key: string | symbol): boolean {
+    return key === "length" && (this.#isLegacy || Array.isArray(this.own))
+  }
+
+  /** Objects serve as maps, so names such as `constructor` are not `in` them. */
+  has(key: string | symbol): boolean {
+    return this.#isLegacy || Array.isArray(this.own) ? Reflect.has(this.holder, key) : Object.hasOwn(this.holder, key)
+  }
+
   put(key: string | symbol, descriptor: PropertyDescriptor): boolean {
     const own = this.copy()
-    if (typeof key === "string") this.#touched.add(key)
+    if (typeof key === "string" || !this.#isLegacy) this.#touched.add(key)
     return Reflect.defineProperty(own, key, descriptor)
   }
 
   copy(): object {
-    const { own } = this
-    if (this.#finished !== undefined) throw new TypeError("the state can't change after its command has ended")
+    const [own, base] = [this.own, this.#base]
+    if (this.finished !== undefined) throw new TypeError("the state can't change after its command has ended")
     if (this.#isCopied) return own
     this.#isCopied = true
-    Object.assign(own, this.#base)
-    if (Object.hasOwn(this.#base, "__proto__")) this.put("__proto__", data(Reflect.get(this.#base, "__proto__")))
+    if (!Object.hasOwn(base, "__proto__")) Object.assign(own, base)
+    else if (this.#isLegacy) {
+      Object.assign(own, base)
+      this.put("__proto__", data(Reflect.get(base, "__proto__")))
+    } else {
+      // An assignment to `__proto__` would set the prototype.
+      for (const [key, value] of Object.entries(base)) Reflect.defineProperty(own, key, data(value))
+    }
     for (const [key, part] of this.#parts) this.put(key, data(part))
     return own
   }
@@ -122,46 +166,55 @@ class Changes {
     if (!Object.hasOwn(holder, key)) return key === "__proto__" ? undefined : Reflect.get(holder, key)
     const value: unknown = Reflect.get(holder, key)
     if (typeof key === "symbol" || !isObject(value) || Reflect.get(this.#base, key) !== value) return value
-    const part = this.#parts.get(key) ?? make(value)
+    const part = this.#parts.get(key) ?? make(value, this.#isLegacy)
     this.#parts.set(key, part)
     if (this.#isCopied) this.put(key, data(part))
     return part
   }
 
-  finish(path: string, outer: Set<object>): object {
-    return this.#finished ??= this.#finish(path, outer)
-  }
-
-  #finish(path: string, outer: Set<object>): object {
-    const isSame = !this.#isCopied &&
-      [...this.#parts].every(([key, part]) =>
-        finishObject(part, `${path}.${key}`, outer) === Reflect.get(this.#base, key)
-      )
-    if (isSame) return this.#base
+  /** Returns the changed value, or the one before if nothing has changed. */
+  *finish(path: string): Finishing {
+    if (this.finished !== undefined) return this.finished
+    const base = this.#base
+    let isSame = !this.#isCopied
+    for (const [key, part] of this.#parts) {
+      if (!isSame) break
+      isSame = (yield [part, `${path}.${key}`]) === Reflect.get(base, key)
+    }
+    if (isSame) return this.finished = base
     const own = this.copy()
-    return Array.isArray(own)
-      ? finishParts(own, this.#base, path, outer)
-      : finishSome(own, this.#touched, path, outer)
+    return this.finished = yield* Array.isArray(own) && Array.isArray(base)
+      ? finishArray(own, base, path)
+      : finishSome(own, this.#touched, path)
   }
 }
 
-/** Returns a draft of a value that `finish` has returned. It is valid until it is finished. */
-export const make = (base: object): object => {
-  const changes = new Changes(base)
+/**
+ * Returns a draft of a value that `finish` has returned. It is valid until it is finished.
+ *
+ * A legacy draft repeats what servers compute below feature level 3, including the faults. It does
+ * not check a property named `length`, makes the value of `__proto__` the prototype, keeps symbols,
+ * and has the names of `Object.prototype`.
+ */
+export const make = (base: object, isLegacy = false): object => {
+  const changes = new Changes(base, isLegacy)
   const proxy = new Proxy(changes.own, {
     get: (_, key) => changes.read(key),
-    has: (_, key) => Reflect.has(changes.holder, key),
+    has: (_, key) => changes.has(key),
     getOwnPropertyDescriptor: (own, key) => {
       // A proxy requires that the length of an array belongs to `own`.
-      if (key === "length") return Reflect.getOwnPropertyDescriptor(changes.copy(), key)
+      if (changes.isLength(key)) return Reflect.getOwnPropertyDescriptor(changes.copy(), key)
       if (changes.holder !== own) return Object.hasOwn(base, key) ? data(changes.read(key)) : undefined
       changes.read(key)
       return Reflect.getOwnPropertyDescriptor(own, key)
     },
     ownKeys: () => Reflect.ownKeys(changes.copy()),
-    set: (_, key, value) => key === "length" ? Reflect.set(changes.copy(), key, value) : changes.put(key, data(value)),
+    set: (_, key, value) =>
+      changes.isLength(key) ? Reflect.set(changes.copy(), key, value) : changes.put(key, data(value)),
     defineProperty: (_, key, descriptor) => changes.put(key, descriptor),
     deleteProperty: (_, key) => Reflect.deleteProperty(changes.copy(), key),
+    // A snapshot has no prototypes.
+    setPrototypeOf: (own, prototype) => isLegacy && Reflect.setPrototypeOf(own, prototype),
     preventExtensions: () => false
   })
   drafts.set(proxy, changes)

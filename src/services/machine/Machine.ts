@@ -151,6 +151,11 @@ export class StateMachine extends Context.Service<StateMachine, {
   readonly roleFor?: (kind: RequestKind, request: Uint8Array) => Role | undefined
   /** Coordinates new commands in a cluster that is being upgraded. */
   readonly levels?: Levels
+  /**
+   * Tells a machine beside the key-value store the feature level of the store. Called like
+   * `Levels.onLevel`, also before the machine is open.
+   */
+  readonly onStoreLevel?: (level: number) => void
   /** Tells a cluster from those whose numbers or id it repeats. */
   readonly timelines?: Timelines
   /** Describes the machines that share the log with this one. Only the key-value store has it. */

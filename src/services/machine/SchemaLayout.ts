@@ -263,17 +263,15 @@ const listChecks = (ast: SchemaAST.AST): ReadonlyArray<string> =>
   (ast.checks ?? []).flatMap((check) => checkText(check as SchemaAST.Check<never>))
     .flatMap((check) => check.startsWith("isInt") ? [check, check.replace("isInt", "isFinite")] : [check])
 
-/** Returns every check of a schema, on both sides of its transformations. */
-const allChecks = (root: SchemaAST.AST): ReadonlyArray<string> => {
+/** Returns every part of a schema, on both sides of its transformations. */
+const allParts = (root: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
   const seen = new Set<SchemaAST.AST>()
-  const found: Array<string> = []
   const waiting = [root]
   for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
     const ast = resolved(next)
-    if (seen.has(ast)) continue
-    seen.add(ast)
-    found.push(...listChecks(ast))
-    if (ast.encoding !== undefined) found.push(`conversion to ${findRepresentation(ast)?.id ?? ast._tag}`)
+    const isKnown = seen.has(ast)
+    seen.add(next).add(ast)
+    if (isKnown) continue
     for (const { to } of ast.encoding ?? []) waiting.push(to)
     if (ast._tag === "Objects") {
       waiting.push(...ast.propertySignatures.map(({ type }) => type), ...ast.indexSignatures.map(({ type }) => type))
@@ -281,8 +279,17 @@ const allChecks = (root: SchemaAST.AST): ReadonlyArray<string> => {
     else if (ast._tag === "Union") waiting.push(...ast.types)
     else if (ast._tag === "Declaration") waiting.push(...ast.typeParameters)
   }
-  return found.toSorted()
+  return [...seen]
 }
+
+const allChecks = (root: SchemaAST.AST): ReadonlyArray<string> =>
+  allParts(root).filter(({ _tag }) => _tag !== "Suspend").flatMap((ast) =>
+    listChecks(ast).concat(ast.encoding === undefined ? [] : `conversion to ${findRepresentation(ast)?.id ?? ast._tag}`)
+  ).toSorted()
+
+/** Returns true if a schema may contain itself, so that its values have any depth. */
+export const isRecursive = (schema: Schema.Constraint): boolean =>
+  allParts(schema.ast).some(({ _tag }) => _tag === "Suspend")
 
 export const describe = (schema: Schema.Constraint): SchemaLayout => {
   const describer = new Describer()

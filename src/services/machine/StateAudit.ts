@@ -10,8 +10,18 @@ import * as Reply from "./Reply.ts"
 import { areSame } from "./SchemaNotes.ts"
 import type { Codec } from "./ValueCodec.ts"
 
+/** Returns `undefined` if a value is too deep for a recursive function. */
+const withinStack = <A>(recursive: () => A): A | undefined => {
+  try {
+    return recursive()
+  } catch (error) {
+    if (Reply.isLocal(error)) return undefined
+    throw error
+  }
+}
+
 const shown = (value: unknown): string => {
-  const text = Formatter.format(value)
+  const text = withinStack(() => Formatter.format(value)) ?? "a value that is too deep to be shown"
   return text.length > 300 ? `${text.slice(0, 300)}…` : text
 }
 
@@ -20,9 +30,11 @@ export const encodingProblem = <T>(value: T, { decode, encode }: Codec<T>): stri
   try {
     const bytes = encode(value)
     const copy = decode(bytes)
-    if (Equal.equals(copy, value)) return undefined
+    if (withinStack(() => Equal.equals(copy, value)) === true) return undefined
     // Some values, such as URLs, are equal only to themselves.
-    if (areSame(encode(copy), bytes) && Formatter.format(copy) === Formatter.format(value)) return undefined
+    if (
+      areSame(encode(copy), bytes) && withinStack(() => Formatter.format(copy) === Formatter.format(value)) !== false
+    ) return undefined
     return `encoding and decoding changes it: ${shown(value)} becomes ${shown(copy)}`
   } catch (cause) {
     return `its schema refuses it (${Reply.describe(cause)}): ${shown(value)}`

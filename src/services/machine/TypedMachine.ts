@@ -21,7 +21,7 @@ const shortOfResources = (what: string, cause: unknown): Error =>
     `${what} ran out of stack or memory (${
       Reply.describe(cause)
     }). Other servers may have had enough, so this server must stop instead of skipping the work. Nothing `
-      + "is lost: start it with higher limits (NODE_OPTIONS=\"--stack-size=… --max-old-space-size=…\"), or with a state machine that needs less",
+      + "is lost: start it with higher limits (node --stack-size=4000 --max-old-space-size=… PROGRAM), or with a state machine that needs less",
     { cause }
   )
 

@@ -9,7 +9,15 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
-import type { Committed, Inspection, Leader, NamedMachines, RequestKind, StateMachine } from "../machine/Machine.ts"
+import type {
+  Committed,
+  Inspection,
+  Leader,
+  Levels,
+  NamedMachines,
+  RequestKind,
+  StateMachine
+} from "../machine/Machine.ts"
 import * as PromptQueries from "../machine/PromptQueries.ts"
 import * as Reply from "../machine/Reply.ts"
 import { restarting } from "../node/Leadership.ts"
@@ -134,7 +142,7 @@ const describe = (parts: Parts): NamedMachines => {
     },
     opening: (members) => {
       for (const [name, part] of parts) {
-        const opening = part.due(() => members().map((supported) => supported[name]))
+        const opening = part.due(() => members().map((supported) => NamedRequests.levelIn(supported, name)))
         if (opening !== undefined) return NamedRequests.encodeOpening(opening)
       }
       return undefined
@@ -171,6 +179,15 @@ const whileLeading = ({ machine, name, ready }: NamedMachine, leader: Leader): R
 }
 
 const named = (limit: Limit, machine: string): Limit => ({ ...limit, name: `${machine}-${limit.name}` })
+
+/** Returns the levels of the store, which also tell the other machines when the level rises. */
+const tellingAll = (levels: Levels, parts: Parts): Levels => ({
+  ...levels,
+  onLevel: (level, index) => {
+    levels.onLevel?.(level, index)
+    for (const { machine } of parts.values()) machine.onStoreLevel?.(level)
+  }
+})
 
 /** Returns the store together with `machines`, as the state machine of a node. */
 export const combine = (store: Machine, machines: Readonly<Record<string, Machine>>): Machine => {
@@ -239,6 +256,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
       for (const machine of all) machine.audit?.(report)
     },
     ...(store.inspect === undefined ? {} : { inspect: inspectAll(store.inspect, parts) }),
+    ...(store.levels === undefined ? {} : { levels: tellingAll(store.levels, parts) }),
     machines: describe(parts)
   }
 }
@@ -257,7 +275,8 @@ const inspectAll = (store: Inspection, parts: Parts): Inspection => ({
       inspect === undefined ? [] : [{ name, state: inspect.state() }]
     )
     if (others.length === 0) return captured
-    return () => ({ store: captured(), ...Object.fromEntries(others.map(({ name, state }) => [name, state()])) })
+    const storeName = parts.has("store") ? "key-value store" : "store"
+    return () => ({ [storeName]: captured(), ...Object.fromEntries(others.map(({ name, state }) => [name, state()])) })
   }
 })
 

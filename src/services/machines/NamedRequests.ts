@@ -65,3 +65,10 @@ export const encodeOpening = (opening: Opening): Uint8Array => {
 }
 
 export const decodeOpening = (bytes: Uint8Array): Opening => openings.decode(bytes.subarray(1))
+
+/**
+ * Returns the feature level that a server supports for the machine `name`, or `undefined` if it
+ * does not have the machine. A machine may have a name that every object inherits.
+ */
+export const levelIn = (supported: Readonly<Record<string, number>> | undefined, name: string): number | undefined =>
+  supported !== undefined && Object.hasOwn(supported, name) ? supported[name] : undefined

@@ -1,9 +1,10 @@
 /** State machines for programs without Effect: plain objects whose values are JSON. */
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as SchemaTransformation from "effect/SchemaTransformation"
+import * as DeepJson from "../machine/DeepJson.ts"
 import * as JsonDraft from "../machine/JsonDraft.ts"
-import type { Machine } from "../StateMachine.ts"
 import * as StateMachine from "../StateMachine.ts"
 
 /**
@@ -23,7 +24,10 @@ import * as StateMachine from "../StateMachine.ts"
  *
  * State, commands, results, questions and answers are JSON: text, numbers, `true`, `false`, `null`,
  * arrays and plain objects. Properties that are `undefined` are left out. Other values, such as
- * dates, are refused.
+ * dates, are refused. Values may have any depth.
+ *
+ * Every object inherits `constructor`, `toString` and other names. So check a key that comes from a
+ * user with `Object.hasOwn` before you read it.
  *
  * **Example** (Orders with numbers)
  *
@@ -42,7 +46,7 @@ import * as StateMachine from "../StateMachine.ts"
  *     state.open[id] = item
  *     return id
  *   },
- *   query: (state, id) => state.open[id] ?? null
+ *   query: (state, id) => Object.hasOwn(state.open, id) ? state.open[id]! : null
  * }
  * ```
  *
@@ -68,7 +72,7 @@ const Json: Schema.Codec<unknown, string> = Schema.String.pipe(Schema.decodeTo(
   Schema.Unknown,
   SchemaTransformation.transform({
     decode: (text) => text === "" ? undefined : JSON.parse(text),
-    encode: (value) => value === undefined ? "" : JSON.stringify(value)
+    encode: (value) => value === undefined ? "" : DeepJson.stringify(value)
   })
 ))
 
@@ -94,23 +98,49 @@ export const problem = (given: object): string | undefined => {
 
 const finished = (state: object, name: string): object => Object(JsonDraft.finish(state, name))
 
-/** Returns the state machine that a plain object describes. */
-export const make = (given: PlainMachine): Pick<Machine<object, unknown, unknown, unknown, unknown>, "layer"> =>
-  StateMachine.make({
+/** The feature level of the store from which drafts are not legacy drafts (`JsonDraft.make`). */
+const strictLevel = 3
+
+const makeLayer = (given: PlainMachine): Layer.Layer<StateMachine.StateMachine> => {
+  let isLegacy = true
+  let hasApplied = false
+  const { layer } = StateMachine.make({
     ...schemas,
     state: Json as Schema.Codec<object, string>,
     initial: finished(given.initial, "initial"),
     apply: (before, command, { index }) => {
-      const draft = JsonDraft.make(before)
+      hasApplied = true
+      const draft = JsonDraft.make(before, isLegacy)
       const result = JsonDraft.finish(given.apply(draft, command, { index }), "result")
       return { state: finished(draft, "state"), result }
     },
     respond: (state, question) => {
       if (given.query === undefined) throw new TypeError("this state machine has no query")
       // Drops what the query changes by mistake.
-      return JsonDraft.finish(given.query(JsonDraft.make(state), question), "answer")
+      return JsonDraft.finish(given.query(JsonDraft.make(state, isLegacy), question), "answer")
     }
   })
+  const onStoreLevel = ({ format }: StateMachine.StateMachine["Service"], level: number): void => {
+    if (!isLegacy || level < strictLevel) return
+    isLegacy = false
+    // Legacy drafts may have left values that a snapshot changes, such as NaN. Every server goes on
+    // with the state that a snapshot has, whether it has started from one or not.
+    const encoded = hasApplied ? format?.initial?.encoded() : undefined
+    if (encoded !== undefined) format?.initial?.replace(encoded)
+  }
+  return Layer.effect(
+    StateMachine.StateMachine,
+    Effect.map(StateMachine.StateMachine, (machine) => ({
+      ...machine,
+      onStoreLevel: (level) => onStoreLevel(machine, level)
+    }))
+  ).pipe(Layer.provide(layer))
+}
+
+/** Returns the state machine that a plain object describes. */
+export const make = (given: PlainMachine): { readonly layer: Layer.Layer<StateMachine.StateMachine> } => ({
+  layer: Layer.fresh(Layer.suspend(() => makeLayer(given)))
+})
 
 /** Fails if JSON would change the value, and otherwise runs `ask`. */
 const checked = <A, E>(value: unknown, name: string, ask: Effect.Effect<A, E>) =>

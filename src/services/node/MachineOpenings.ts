@@ -9,6 +9,7 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import { isLeader, type LeaderState, mustMove, type NodeState } from "../../domain/NodeState.ts"
 import type { StateMachine } from "../machine/Machine.ts"
 import * as Reply from "../machine/Reply.ts"
+import { levelIn } from "../machines/NamedRequests.ts"
 import type { Transport } from "../Transport.ts"
 import { type FeatureLevels, listToUpgrade } from "./FeatureLevels.ts"
 import { isSettled } from "./Leadership.ts"
@@ -70,7 +71,7 @@ export class MachineOpenings {
 
   #refusal(state: LeaderState, { level, name }: { readonly name: string; readonly level: number }) {
     const announced = this.#announced(state)
-    const servers = [...state.role.progress.keys()].filter((id) => (announced.get(id)?.[name] ?? -1) < level)
+    const servers = [...state.role.progress.keys()].filter((id) => (levelIn(announced.get(id), name) ?? -1) < level)
     if (servers.length === 0) return "Soon"
     const what = level === 0 ? `the state machine ${name}` : `feature level ${level} of the state machine ${name}`
     const message = `${what} takes commands once every member has it: ${listToUpgrade(servers, announced)}`

@@ -120,7 +120,8 @@ const kinds: Readonly<Record<string, Kind>> = {
 /** A limit that only a later version knows. */
 const unknown = (name: string): Kind => ({ of: name, warnFrom: usual, advice: () => "see docs/explanation/limits.md" })
 
-export const findKind = ({ name }: Limit): Kind => kinds[name] ?? unknown(name)
+export const findKind = ({ name }: Limit): Kind =>
+  (Object.hasOwn(kinds, name) ? kinds[name] : undefined) ?? unknown(name)
 
 export const usedShare = ({ max, used }: Limit): number => max > 0 ? used / max : 1
 

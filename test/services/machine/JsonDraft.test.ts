@@ -1,5 +1,6 @@
 /** Tests drafts of JSON values against the same changes of an ordinary copy. */
 import { assert, describe, it } from "@effect/vitest"
+import * as DeepJson from "../../../src/services/machine/DeepJson.ts"
 import * as JsonDraft from "../../../src/services/machine/JsonDraft.ts"
 import { randomBelow } from "../../domain/Given.ts"
 
@@ -91,6 +92,52 @@ describe("a draft of a JSON value", () => {
     at(draft, "users")["__proto__"] = { admin: true }
     assert.notProperty({}, "admin")
     assert.strictEqual(JSON.stringify(finished(draft)), "{\"users\":{\"__proto__\":{\"admin\":true}}}")
+  })
+
+  for (const name of ["length", "constructor", "__proto__", "toString", "toJSON", "then", "_tag"]) {
+    it(`treats a property named ${name} like any other`, () => {
+      const run = (key: string) => {
+        let state = finished({ standard: { mm: 100 }, rods: { first: 1 } })
+        const change = (step: (rods: Part, whole: Part) => unknown): unknown => {
+          const draft = draftOf(state)
+          const result = JsonDraft.finish(step(at(draft, "rods"), draft), "result")
+          state = finished(draft)
+          return result
+        }
+        const seen = [
+          change((rods) => key in rods),
+          change((rods, whole) => rods[key] = whole["standard"]),
+          change((rods) => rods["last"] = key in rods),
+          change((rods) => Object.getOwnPropertyDescriptor(rods, key)?.value.mm),
+          change((rods) => at(rods, key)["mm"] = 5),
+          change((rods) => rods["mm"] ?? "no such rod"),
+          JSON.stringify(state),
+          change((rods) => rods[key] = undefined),
+          Object.keys(at(state, "rods"))
+        ]
+        assert.throws(() => change((rods) => void (rods[key] = Number.NaN)), `state.rods.${key} is NaN`)
+        return JSON.stringify(seen).replaceAll(key, "KEY")
+      }
+      assert.strictEqual(run(name), run("width"))
+    })
+  }
+
+  it("keeps no symbols and no prototypes, which a snapshot would lose", () => {
+    const draft = draftOf(finished({ a: 1 }))
+    Reflect.set(draft, Symbol("hidden"), 1)
+    assert.throws(() => Object.setPrototypeOf(draft, { b: 2 }), TypeError)
+    assert.deepStrictEqual(Reflect.ownKeys(finished(draft)), ["a"])
+  })
+
+  it("changes the end of a chain that is deeper than the stack", () => {
+    const text = (last: number) => `${"{\"a\":[1,\"\\\"\"],\"next\":".repeat(20_000)}{"a":${last}}${"}".repeat(20_000)}`
+    const state = finished(JSON.parse(text(1)))
+    const draft = draftOf(state)
+    let link = draft
+    while (isPart(link["next"])) link = link["next"]
+    link["a"] = 2
+    assert.isTrue(DeepJson.stringify(finished(draft)) === text(2))
+    assert.isTrue(DeepJson.stringify(state) === text(1))
   })
 
   const itself: { self?: object } = {}

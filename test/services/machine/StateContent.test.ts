@@ -26,3 +26,43 @@ describe("the state in a snapshot", () => {
       assert.deepStrictEqual(yield* throughSnapshot(state), state)
     }))
 })
+
+interface Link {
+  readonly value: number
+  readonly next: Link | null
+}
+
+const Chain: Schema.Codec<Link | null> = Schema.NullOr(
+  Schema.Struct({ value: Schema.Int, next: Schema.suspend(() => Chain) })
+)
+
+const chainOf = (length: number): Link | null =>
+  Array.from({ length }).reduce((next: Link | null, _, value) => ({ value, next }), null)
+
+const lengthOf = (chain: unknown): number => {
+  let length = 0
+  for (let link = chain; link !== null; link = Object(link).next) length++
+  return length
+}
+
+describe("a deep state in a snapshot", () => {
+  const chains = StateContent.make(Chain)
+
+  it("can be read again, although SchemaBinary reads only 512 levels", () => {
+    assert.deepStrictEqual(chains.encode(chainOf(100)), codec(Chain).encode(chainOf(100)))
+    for (const length of [255, 256, 300, 1000]) {
+      assert.strictEqual(lengthOf(chains.decode(chains.encode(chainOf(length)))), length)
+    }
+  })
+
+  it("is not written if a server might be unable to read it", () => {
+    for (const length of [1001, 20_000]) {
+      assert.throws(() => chains.encode(chainOf(length)), "the state has more than 1000 levels")
+    }
+  })
+
+  it("has any depth if its schema is Json", () => {
+    const anything = StateContent.make<unknown>(Schema.Json as Schema.Codec<unknown>)
+    assert.strictEqual(lengthOf(anything.decode(anything.encode(chainOf(20_000)))), 20_000)
+  })
+})

@@ -4,7 +4,10 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueStore from "../../../src/layers/kv/Store.ts"
+import { depthOf } from "../../../src/services/machine/DeepJson.ts"
+import * as NamedRequests from "../../../src/services/machines/NamedRequests.ts"
 import * as PlainMachine from "../../../src/services/machines/PlainMachine.ts"
+import { StateMachine } from "../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 
 const { whileTimePasses } = TestCluster
@@ -64,6 +67,93 @@ describe("a state machine that is a plain object", () => {
       yield* whileTimePasses(cluster.restart("n1"))
       for (let i = 0; i < 2; i++) reads.push(yield* whileTimePasses(client.read(undefined)))
       assert.deepStrictEqual(reads, [1, 1, 1])
+    }))
+
+  it.effect("can have a name that every object inherits, also while a member lacks it", () =>
+    Effect.gen(function*() {
+      const names = ["constructor", "__proto__", "toString"]
+      let starts = 0
+      const stateMachine = Layer.suspend(() =>
+        KeyValueStore.layerWithMachines(starts++ === 0 ? {} : Object.fromEntries(names.map((name) => [name, orders])))
+      )
+      const cluster = yield* TestCluster.make({ size: 3, stateMachine, seed: 1 })
+      const order = (name: string) =>
+        PlainMachine.on<typeof orders, unknown, unknown>(cluster.client, name).propose({ item: "tea" })
+      yield* TestClock.adjust("2 seconds")
+      for (const name of [...names, "valueOf"]) {
+        const refused = yield* whileTimePasses(Effect.flip(order(name)))
+        assert.include(String(refused), `the state machine ${name} takes commands once every member has it: upgrade n`)
+      }
+      yield* cluster.crash("n1")
+      yield* whileTimePasses(cluster.restart("n1"))
+      yield* TestClock.adjust("2 seconds")
+      for (const name of names) assert.deepStrictEqual(yield* whileTimePasses(order(name)), { id: 1 })
+    }))
+
+  it.effect("takes commands and keeps states that are deeper than the stack", () =>
+    Effect.gen(function*() {
+      const keeper = {
+        initial: { kept: [] },
+        apply: (state: { kept: unknown }, kept: unknown) => void (state.kept = kept),
+        query: (state: { kept: unknown }) => state.kept
+      }
+      const stateMachine = KeyValueStore.layerWithMachines({ keeper })
+      const cluster = yield* TestCluster.make({ size: 1, stateMachine, seed: 1, settings: { logTailEntriesMax: 0 } })
+      const client = PlainMachine.on<typeof keeper, unknown, unknown>(cluster.client, "keeper")
+      yield* whileTimePasses(client.propose(JSON.parse("[".repeat(20_000) + "]".repeat(20_000))))
+      yield* whileTimePasses(cluster.node("n1").takeSnapshot)
+      yield* cluster.crash("n1")
+      yield* whileTimePasses(cluster.restart("n1"))
+      assert.strictEqual(depthOf(yield* whileTimePasses(client.read(undefined))), 20_000)
+    }))
+
+  it.effect("repeats the faults of earlier versions until feature level 3, and then has the state of a snapshot", () =>
+    Effect.gen(function*() {
+      interface Rods {
+        standard: { mm: number }
+        rod: { length?: unknown }
+        other: { length?: unknown }
+      }
+      const steps = {
+        spoil: (state: Rods) => void (state.other.length = Number.NaN),
+        copy: (state: Rods) => void (state.rod.length = state.standard),
+        has: (state: Rods) => "constructor" in state
+      }
+      const rods = {
+        initial: { standard: { mm: 100 }, rod: {}, other: {} },
+        apply: (state: Rods, step: keyof typeof steps) => steps[step](state),
+        query: (state: Rods) => [state.other.length === null, Object.keys(Object(state.rod.length))]
+      }
+      const machine = yield* Effect.provide(StateMachine, PlainMachine.make(rods).layer)
+      const client = PlainMachine.on<typeof rods, never, never>({
+        propose: (command) =>
+          Effect.map(
+            machine.apply([{ command: NamedRequests.decode(command).request, index: 1, term: 1 }]),
+            (all) => all[0] ?? assert.fail("no result")
+          ),
+        read: (query) => machine.query(NamedRequests.decode(query).request)
+      }, "rods")
+      machine.onStoreLevel?.(2)
+      yield* client.propose("spoil")
+      yield* client.propose("copy")
+      assert.isTrue(yield* client.propose("has"))
+      machine.onStoreLevel?.(3)
+      assert.deepStrictEqual(yield* client.read(undefined), [true, ["mm"]])
+      assert.isFalse(yield* client.propose("has"))
+      assert.include(String(yield* Effect.flip(client.propose("spoil"))), "state.other.length is NaN")
+    }))
+
+  it.effect("learns the feature level of the store from the log and from a snapshot", () =>
+    Effect.gen(function*() {
+      const names = { initial: {}, apply: (state: object, name: string) => name in state }
+      const stateMachine = KeyValueStore.layerWithMachines({ names })
+      const cluster = yield* TestCluster.make({ size: 1, stateMachine, seed: 1, settings: { logTailEntriesMax: 0 } })
+      const client = PlainMachine.on<typeof names, unknown, unknown>(cluster.client, "names")
+      assert.isFalse(yield* whileTimePasses(client.propose("constructor")))
+      yield* whileTimePasses(cluster.node("n1").takeSnapshot)
+      yield* cluster.crash("n1")
+      yield* whileTimePasses(cluster.restart("n1"))
+      assert.isFalse(yield* whileTimePasses(client.propose("constructor")))
     }))
 
   const valid = { initial: {}, apply: () => 1 }
