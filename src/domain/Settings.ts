@@ -155,7 +155,7 @@ export const messageBytesMax = 16 << 20
 export const defaults: Settings = {
   electionTimeoutMsMin: 150,
   electionTimeoutMsMax: 300,
-  electionGraceMsMax: 3000,
+  electionGraceMsMax: 2000,
   heartbeatIntervalMs: 50,
   preVote: true,
   checkQuorum: true,

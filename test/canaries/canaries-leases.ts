@@ -195,6 +195,16 @@ export const canaries: ReadonlyArray<Canary> = [
     property: byLease
   },
   {
+    id: "R3z",
+    rule: "R3",
+    bug: "a lease counts on the leader's grace",
+    file: "src/domain/ReadIndex.ts",
+    find: "acknowledged.sentMs + electionTimeoutMsMin * (",
+    replace: "acknowledged.sentMs + (electionTimeoutMsMin + state.graceMs) * (",
+    caughtBy: "simulation",
+    property: byLease
+  },
+  {
     id: "R3c",
     rule: "R3",
     bug: "a lease does not allow for clock drift",

@@ -54,7 +54,7 @@ export class Delays {
 
   /**
    * Notes that something came `lateMs` late. Ignores an outage that no grace could have bridged,
-   * such as a partition or a suspended machine, because it says nothing about the load.
+   * such as that of a suspended machine, because it says nothing about the load.
    */
   late(lateMs: number, nowMs: number): void {
     const { electionGraceMsMax, electionTimeoutMsMax, electionTimeoutMsMin } = this.#settings
@@ -73,9 +73,11 @@ export class Delays {
     if (isLeading && !hasTicked) return
     const contactMs = isLeading ? quorumContactMs(state, nowMs) : state.leaderContactMs
     if (contactMs === undefined || contactMs === this.#contactMs) return
-    if (this.#contactMs !== undefined && state.term === this.#term) {
-      this.late(contactMs - this.#contactMs - this.#settings.heartbeatIntervalMs, nowMs)
-    }
+    const { electionTimeoutMsMax, heartbeatIntervalMs } = this.#settings
+    const silenceMs = contactMs - (this.#contactMs ?? -Infinity)
+    // A leader that has outlasted this server's timeout was heard by the others: it was not slow.
+    const isDelay = state.term === this.#term && silenceMs <= electionTimeoutMsMax + state.graceMs
+    if (isDelay) this.late(silenceMs - heartbeatIntervalMs, nowMs)
     this.#contactMs = contactMs
     this.#term = state.term
   }

@@ -84,6 +84,8 @@ export interface Status {
   /** The range of the election timeout, in milliseconds. */
   readonly electionTimeoutMsMin: number
   readonly electionTimeoutMsMax: number
+  /** The milliseconds that the server adds to it at present, because it has observed delays. */
+  readonly electionGraceMs?: number
   /** The wall clock of this machine, in milliseconds since 1970. */
   readonly timeMs: number
   /** True if the node accepts no more work, because its disk failed or it is closing. */
@@ -179,5 +181,6 @@ export const describeNode = (
   followers: describeFollowers(state, nowMs),
   transferringTo: state.role._tag === "Leader" ? state.role.transfer?.to : undefined,
   electionTimeoutMsMin: state.settings.electionTimeoutMsMin,
-  electionTimeoutMsMax: state.settings.electionTimeoutMsMax
+  electionTimeoutMsMax: state.settings.electionTimeoutMsMax,
+  electionGraceMs: state.graceMs
 })

@@ -60,6 +60,8 @@ const addedFields = {
   peers: Schema.optionalKey(Schema.Array(Peer)),
   electionTimeoutMsMin: Schema.optionalKey(Schema.Int),
   electionTimeoutMsMax: Schema.optionalKey(Schema.Int),
+  /** The milliseconds that it adds to its election timeout, because it has observed delays. */
+  electionGraceMs: Schema.optionalKey(Schema.Int),
   /** The wall clock of its machine, in milliseconds since 1970. */
   timeMs: Schema.optionalKey(Schema.Int),
   /**
@@ -210,6 +212,7 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
   })),
   electionTimeoutMsMin: status.electionTimeoutMsMin,
   electionTimeoutMsMax: status.electionTimeoutMsMax,
+  electionGraceMs: status.electionGraceMs ?? 0,
   timeMs: status.timeMs,
   stalled: status.stalled === undefined ? null : { ...status.stalled, ms: Math.round(status.stalled.ms) },
   sessionsRefused: status.sessionsRefused ?? 0,

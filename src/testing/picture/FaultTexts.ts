@@ -53,6 +53,8 @@ export const faultText = (fault: Fault, node: NodeId | undefined): string => {
       return `${name} is down${keptText(fault.keepUnits)}`
     case "Pause":
       return `${name} is paused`
+    case "Busy":
+      return `${name} is busy, and pauses for up to ${ms(fault.pauseMsMax)}`
     case "ClockRate":
       return `${name}'s clock runs at ${percent(fault.rate)} of the right speed`
     case "ClockJump":

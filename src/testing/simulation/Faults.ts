@@ -10,6 +10,7 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import type * as TransportMemory from "../../layers/peer/TransportMemory.ts"
 import { voterGroups } from "../rules/Majorities.ts"
 import type { TestCluster } from "../TestCluster.ts"
+import { Draws } from "./Draws.ts"
 
 /**
  * A node, or the leader at the time when the fault begins.
@@ -56,6 +57,11 @@ export type Fault =
   // Nodes
   | ({ readonly _tag: "Crash" } & Death)
   | { readonly _tag: "Pause"; readonly node: Target }
+  /**
+   * The node shares its processor with other work: it runs briefly between pauses of up to
+   * `pauseMsMax`, most of which are short.
+   */
+  | { readonly _tag: "Busy"; readonly node: Target; readonly pauseMsMax: number }
   | { readonly _tag: "ClockRate"; readonly node: NodeId; readonly rate: number }
   | { readonly _tag: "ClockJump"; readonly node: Target; readonly byMs: number }
   | { readonly _tag: "WallClock"; readonly node: Target; readonly byMs: number }
@@ -138,6 +144,9 @@ export interface Calm {
 
 /** The time that a node stays down after it stopped by itself, in milliseconds. */
 const restartMs = 100
+
+/** The longest time that a busy node runs without a pause, in milliseconds. */
+const busyRunMsMax = 10
 
 /** A fault that is under way, and the node that it affects, if it affects a single one. */
 interface Active {
@@ -226,7 +235,7 @@ export class Injector {
       this.#onFault?.("FaultBegins", active.fault, active.node)
       this.#active.add(active)
       yield* this.#begin(active)
-      yield* Effect.sleep(planned.toMs - planned.fromMs)
+      yield* this.#last(active, planned)
       this.#active.delete(active)
       this.#onFault?.("FaultEnds", active.fault, active.node)
       this.#tell(`fault ${planned.number} ends: ${activeText(active)}`)
@@ -275,11 +284,30 @@ export class Injector {
     }
   }
 
-  #end(active: Active): Effect.Effect<void> {
+  /** Takes as long as the fault lasts. */
+  #last({ fault, node }: Active, { fromMs, number, toMs }: Planned): Effect.Effect<void> {
+    if (fault._tag !== "Busy" || node === undefined) return Effect.sleep(toMs - fromMs)
+    const draws = new Draws(Math.imul(number, 0x9e3779b1) ^ fromMs)
+    return Effect.gen({ self: this }, function*() {
+      for (let leftMs = toMs - fromMs; leftMs > 0;) {
+        const pauseMs = Math.min(leftMs, draws.between(0, draws.between(0, fault.pauseMsMax)))
+        const runMs = Math.min(leftMs - pauseMs, draws.between(2, busyRunMsMax))
+        if (this.#cluster.running().includes(node)) yield* this.#cluster.pause(node)
+        yield* Effect.sleep(pauseMs)
+        yield* this.#resume(node)
+        yield* Effect.sleep(runMs)
+        leftMs -= pauseMs + runMs
+      }
+    })
+  }
+
+  #end({ fault, node }: Active): Effect.Effect<void> {
     const settled = this.#settle()
-    const { fault, node } = active
-    if (fault._tag !== "Pause" || node === undefined || this.#isUnder(node, ["Pause"])) return settled
-    return Effect.andThen(settled, this.#cluster.resume(node))
+    return fault._tag !== "Pause" || node === undefined ? settled : Effect.andThen(settled, this.#resume(node))
+  }
+
+  #resume(node: NodeId): Effect.Effect<void> {
+    return this.#isUnder(node, ["Pause"]) ? Effect.void : this.#cluster.resume(node)
   }
 
   #kill(node: NodeId, keepUnits: number): Effect.Effect<void> {

@@ -127,14 +127,15 @@ export const kinds: ReadonlyArray<Kind> = [
   "UnreadableSector",
   "DamagedSnapshot",
   "NoRoom",
-  "SlowApply"
+  "SlowApply",
+  "Busy"
 ]
 
 /**
- * Kinds that are drawn after all others, so that they do not change what a seed decides about
- * those.
+ * Kinds that are drawn in later rounds, so that they do not change what a seed decides about the
+ * others.
  */
-const late: ReadonlySet<Kind> = new Set<Kind>(["NoRoom", "SlowApply"])
+const rounds: Partial<Record<Kind, number>> = { NoRoom: 1, SlowApply: 1, Busy: 2 }
 
 /** Faults that make a leader lose its followers. */
 const deposers: ReadonlyArray<Kind> = ["Isolate", "Isolate", "Deaf", "Mute", "Partition", "Chain", "Crash", "Pause"]
@@ -273,6 +274,8 @@ const drawFault = (kind: Kind, draws: Draws, ids: ReadonlyArray<NodeId>, options
       return { _tag: kind, node, byMs: draws.between(1, 4 * electionMs) }
     case "WallClock":
       return { _tag: kind, node, byMs: draws.between(-100_000, 100_000) }
+    case "Busy":
+      return { _tag: kind, node, pauseMsMax: draws.between(1, 3 * electionMs) }
     case "SlowDisk":
       return { _tag: kind, node, syncMs: draws.between(1, 4 * electionMs) }
     case "SlowApply":
@@ -302,8 +305,9 @@ const drawFaults = (draws: Draws, ids: ReadonlyArray<NodeId>, options: FaultOpti
     }
   }
   const isPresent = (kind: Kind): boolean => draws.happens(share) || kind === deposing
-  for (const kind of options.kinds.filter((kind) => !late.has(kind)).filter(isPresent)) drawAll(kind)
-  for (const kind of options.kinds.filter((kind) => late.has(kind)).filter(isPresent)) drawAll(kind)
+  for (const round of [0, 1, 2]) {
+    for (const kind of options.kinds.filter((kind) => (rounds[kind] ?? 0) === round).filter(isPresent)) drawAll(kind)
+  }
   return faults.toSorted((x, y) => x.fromMs - y.fromMs).map(({ fault, fromMs, toMs }, i) => ({
     number: i + 1,
     fromMs,
@@ -474,7 +478,8 @@ export const plan = (seed: number, overrides: Overrides = {}): Plan => {
   const drawn = drawSettings(draws, given)
   const { electionTimeoutMsMax: electionMs, electionTimeoutMsMin } = { ...Settings.defaults, ...drawn }
   const followingRatio = draws.pick([0, 0.3, 1])
-  const settings = { ...drawn, ...drawLimits(changing, electionMs), ...given }
+  const electionGraceMsMax = electionMs * new Draws(Math.imul(seed, 0x85ebca6b)).pick([0, 1, 3, 10])
+  const settings = { ...drawn, electionGraceMsMax, ...drawLimits(changing, electionMs), ...given }
   const { problems = [] } = { problems: undefined, ...Settings.make(settings) }
   if (problems.length > 0) throw new Error(`these settings cannot be simulated: ${problems.join("; ")}`)
   const faultyMs = overrides.faultyMs ?? electionMs * draws.pick([10, 20, 40])

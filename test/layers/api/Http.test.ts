@@ -342,6 +342,7 @@ describe("the server itself", () => {
         peers: [{ id: "n2", problem: "Silent", reason: "no answer", contactAgeMs: 1500, roundTripMs: null }],
         electionTimeoutMsMin: 150,
         electionTimeoutMsMax: 300,
+        electionGraceMs: 0,
         timeMs: 1_700_000_000_000,
         stalled: null,
         sessionsRefused: 0,

@@ -158,6 +158,19 @@ describe("a node fault", () => {
       assert.isFalse(processOf(on, "n2").isPaused)
     }))
 
+  it.effect("Busy pauses a node again and again, and ends no Pause", () =>
+    Effect.gen(function*() {
+      const on = yield* stage()
+      const sample = Effect.map(TestClock.adjust(1), () => processOf(on, "n2").isPaused ? "p" : "r")
+      const samples = (count: number) => Effect.map(Effect.replicateEffect(sample, count), (all) => all.join(""))
+      yield* inject(on, { _tag: "Busy", node: "n2", pauseMsMax: 40 }, 400)
+      assert.match(yield* samples(200), /(p+r+){3}/)
+      yield* inject(on, { _tag: "Pause", node: "n2" }, 100)
+      assert.notInclude(yield* samples(99), "r")
+      yield* TestClock.adjust(101)
+      assert.notInclude(yield* samples(100), "p")
+    }))
+
   it.effect("SlowApply slows down the state machine until the end of the fault", () =>
     Effect.gen(function*() {
       const on = yield* stage()
