@@ -17,7 +17,7 @@ COPY --from=build /titan/dist /titan/dist
 COPY package.json LICENSE /titan/
 # A new volume has the owner and the mode of the directory that it is mounted on.
 RUN ln -s /titan/dist/main.js /usr/local/bin/titan \
-  && install --directory --owner=node --group=node --mode=0700 /data /certs
+  && install --directory --owner=node --group=node --mode=0700 /data /certs /backups
 ENV NODE_OPTIONS=--max-semi-space-size=16 \
   TITAN_DATA_DIR=/data \
   TITAN_LISTEN=[::]:7100

@@ -69,6 +69,7 @@ const builtOn: Readonly<Record<string, ReadonlyArray<string>>> = {
   effect: ["kv", "coordination"],
   api: ["kv"],
   etcd: ["http2", "kv"],
+  metrics: ["coordination", "effect", "kv"],
   ui: ["api", "coordination", "effect", "kv"],
   server: ["api", "client-protocol", "etcd", "kv", "metrics", "peer", "storage", "ui"]
 }

@@ -6,9 +6,11 @@ import type { Status } from "../../services/RaftNode.ts"
 import { measureLag } from "../../services/status/FollowerLag.ts"
 import type { Traffic } from "../../services/status/Measures.ts"
 import { faultTolerance, version } from "../../services/status/ServerStatus.ts"
+import * as BackupMetrics from "./BackupMetrics.ts"
 import { counter, each, gauge, histogram, type Metric, type Seen } from "./Metric.ts"
 import * as ProcessMetrics from "./ProcessMetrics.ts"
 import type { Family } from "./Text.ts"
+import * as WorkloadMetrics from "./WorkloadMetrics.ts"
 
 type Read = Metric["read"]
 
@@ -204,7 +206,7 @@ const disk: ReadonlyArray<Metric> = [
   ),
   counter(
     "titan_snapshot_failed_total",
-    "Snapshots that failed because the disk was full",
+    "Snapshots that failed because the disk was full, or because the state machine could not write its state",
     ({ measures }) => measures.counts.snapshotsFailed
   ),
   gauge(
@@ -320,7 +322,9 @@ export const catalogue: ReadonlyArray<Metric> = [
   ...requests,
   ...limits,
   ...disk,
+  ...BackupMetrics.backups,
   ...network,
+  ...WorkloadMetrics.workload,
   ...ProcessMetrics.processes
 ]
 

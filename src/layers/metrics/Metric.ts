@@ -1,9 +1,11 @@
 /** Declares metrics: their names, their help texts and how they are read. */
+import type * as Effect from "effect/Effect"
 import type { Status } from "../../services/RaftNode.ts"
 import type { Histogram } from "../../services/status/Histogram.ts"
 import type { Measures } from "../../services/status/Measures.ts"
 import type { ProcessUse } from "./ProcessUse.ts"
 import type { Family, Sample } from "./Text.ts"
+import type { Workload } from "./Workload.ts"
 
 /**
  * Sources of measurements outside the node. Metrics without a source are left out.
@@ -19,9 +21,24 @@ export interface Sources {
     /** Returns how often the event loop was blocked for longer than an election timeout. */
     readonly blocked: () => number
   }
+  /** @internal */
+  readonly backup?: () => BackupState | undefined
+  /** @internal */
+  readonly workload?: Effect.Effect<Workload | undefined>
 }
 
-export interface Seen extends Sources {
+export interface BackupState {
+  readonly everyMs: number
+  /** Counts from the start of the server if there is no backup. */
+  readonly ageMs: number
+  readonly sizeBytes: number | undefined
+  /** The number of failures since the last success. */
+  readonly failures: number
+}
+
+export interface Seen extends Omit<Sources, "backup" | "workload"> {
+  readonly backup: BackupState | undefined
+  readonly workload: Workload | undefined
   readonly status: Status
   readonly measures: Measures
   readonly use: ProcessUse

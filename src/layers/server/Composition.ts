@@ -25,11 +25,13 @@ import * as Store from "../kv/Store.ts"
 import * as Protocol from "../kv/v1/Protocol.ts"
 import * as EventLoop from "../metrics/EventLoop.ts"
 import * as Metrics from "../metrics/Metrics.ts"
+import * as WorkloadSource from "../metrics/WorkloadSource.ts"
 import type { PeerInbox } from "../peer/connections/PeerInbox.ts"
 import * as RaftHttp from "../peer/RaftHttp.ts"
 import * as TransportHttp from "../peer/TransportHttp.ts"
 import * as TransportSocket from "../peer/TransportSocket.ts"
 import * as StorageFile from "../storage/StorageFile.ts"
+import * as AutomaticBackups from "./AutomaticBackups.ts"
 import { type Cluster, etcdUrl } from "./Cluster.ts"
 import type * as Limits from "./ConnectionLimit.ts"
 import * as DashboardRoutes from "./DashboardRoutes.ts"
@@ -57,6 +59,7 @@ export interface Options {
   /** The server waits until the cluster adds it, even if its flags list peers. */
   readonly isToBeAdded?: boolean
   readonly directory: string
+  readonly backups?: AutomaticBackups.Options | undefined
   /** Further host names that clients may use for this server, such as a load balancer's. */
   readonly allowedHosts: ReadonlyArray<string>
   readonly settings: Partial<Settings>
@@ -122,15 +125,16 @@ const ownHosts = (
 }
 
 /** The metrics of a server. */
-const observed = (
-  connections: Connections.Connections,
-  node: NodeId,
-  electionMs = defaults.electionTimeoutMsMin
-) =>
-  Layer.unwrap(
-    Effect.map(EventLoop.make({ node, electionMs }), (eventLoop) =>
-      Metrics.layer({ connections: () => connections.counts, eventLoop }))
-  )
+const observed = (connections: Connections.Connections, { cluster: { id }, settings, valueBytesMax }: Options) =>
+  Layer.unwrap(Effect.gen(function*() {
+    const { electionTimeoutMsMin: electionMs = defaults.electionTimeoutMsMin } = settings
+    return Metrics.layer({
+      connections: () => connections.counts,
+      eventLoop: yield* EventLoop.make({ node: id, electionMs }),
+      backup: yield* AutomaticBackups.AutomaticBackups,
+      ...(valueBytesMax === undefined ? {} : yield* WorkloadSource.make(yield* RaftNode.RaftNode))
+    })
+  }))
 
 /** An upper bound for the size of an encoded command without its key and value. */
 const commandOverheadBytes = 256
@@ -160,13 +164,18 @@ export const node = (options: Options) => {
     ? Configuration.unknown
     : Configuration.ofVoters([...urls.keys()].toSorted(), urls)
   const { waitingBytesMax, waitingRequestsMax } = options.limits
-  return RaftNode.layer({
+  const raft = RaftNode.layer({
     configuration,
     settings: options.settings,
     commandBytesMax: longestCommand(options),
     waitingRequestsMax,
     waitingBytesMax
-  }).pipe(Layer.provideMerge(transport), Layer.provide(storage))
+  })
+  return AutomaticBackups.layer(options.backups).pipe(
+    Layer.provideMerge(raft),
+    Layer.provideMerge(transport),
+    Layer.provide(storage)
+  )
 }
 
 const makeListener = (
@@ -201,7 +210,7 @@ export const served = <E, R>(
   further: (connections: Connections.Connections) => Layer.Layer<never, E, R>,
   upgrades?: Upgrades
 ) => {
-  const { cluster: { id, urls }, security: { tls, tokens }, settings } = options
+  const { cluster: { id, urls }, security: { tls, tokens } } = options
   const { connections, others, port } = makeListener(options, upgrades)
   const routes = Layer.unwrap(Effect.gen(function*() {
     const limited = yield* ServerLimits.watched(yield* RaftNode.RaftNode, {
@@ -224,7 +233,7 @@ export const served = <E, R>(
         : KvHttp.layer({ urlOf, valueBytesMax: options.valueBytesMax, tokens, isOwnHost }),
       ClientHttp.layer({ urlOf, tokens }),
       RaftHttp.layer,
-      observed(connections, id, settings.electionTimeoutMsMin)
+      observed(connections, options)
     ).pipe(
       // A request passes the limits, then the dashboard, then the access control of the API.
       Layer.provideMerge(DashboardRoutes.layer(options, urlOf)),

@@ -8,6 +8,7 @@ import type { SettingsError } from "../../services/RaftErrors.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import type * as RaftClientHttp from "../client-protocol/RaftClientHttp.ts"
 import { awaitKilled } from "../storage/wal/Lock.ts"
+import * as AutomaticBackups from "./AutomaticBackups.ts"
 import * as Cluster from "./Cluster.ts"
 import type * as Composition from "./Composition.ts"
 import * as Limits from "./ConnectionLimit.ts"
@@ -85,7 +86,9 @@ export const checkNumbers = Effect.fnUntraced(function*({ raft, values }: Descri
 export const check = Effect.fnUntraced(function*(description: Description) {
   const values = complete(description.values)
   const cluster = yield* parseCluster(values, (yield* Security.tlsFiles(values)) !== undefined)
-  return { cluster, values, givenName: description.values.cluster, raft: yield* checkNumbers(description) }
+  const raft = yield* checkNumbers(description)
+  const backups = yield* AutomaticBackups.parse(values, yield* SettingNames)
+  return { cluster, values, givenName: description.values.cluster, raft, backups }
 })
 
 export type Checked = Effect.Success<ReturnType<typeof check>>
@@ -102,7 +105,7 @@ export interface Prepared<E = never> {
  * Loads the files. A server that joins a cluster asks it with the token, and waits for the answer.
  */
 export const prepare = Effect.fnUntraced(function*<E = never>(
-  { cluster, givenName, raft, values }: Checked,
+  { backups, cluster, givenName, raft, values }: Checked,
   token: Effect.Effect<RaftClientHttp.Security["token"], E>
 ): Effect.fn.Return<Prepared<E>, StorageError | SettingsError | ServerError | E> {
   const { connectionsMax, waitingBytesMax, waitingRequestsMax } = values
@@ -127,6 +130,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
     cluster,
     clusterId,
     directory,
+    backups,
     allowedHosts,
     settings: raft,
     valueBytesMax,

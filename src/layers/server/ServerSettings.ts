@@ -64,6 +64,25 @@ const server = {
     default: "./titan-data",
     meaning: "Data directory of the server"
   },
+  backupDir: {
+    flag: "backup-dir",
+    type: "directory",
+    otherwise: "none",
+    meaning: "Directory in which this server saves backups by itself, best on another disk; see docs/how-to/backup.md"
+  },
+  backupEvery: {
+    flag: "backup-every",
+    type: "text",
+    default: "1h",
+    meaning: "With --backup-dir: time between backups, such as 15min, 6h or 1d"
+  },
+  backupKeep: {
+    flag: "backup-keep",
+    type: "number",
+    default: 24,
+    min: 1,
+    meaning: "With --backup-dir: number of backups that this server keeps; it deletes its older ones"
+  },
   join: {
     flag: "join",
     type: "list",

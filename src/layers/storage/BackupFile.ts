@@ -46,7 +46,8 @@ const pieceBytes = 1 << 18
 
 const failed = (path: string, message: string): StorageError => new StorageError({ reason: "Failed", path, message })
 
-const attempt = <A>(doing: string, path: string, run: () => Promise<A>): Effect.Effect<A, StorageError> =>
+/** Converts the errors of a system call. `doing` completes "could not …". */
+export const attempt = <A>(doing: string, path: string, run: () => Promise<A>): Effect.Effect<A, StorageError> =>
   Effect.uninterruptible(Effect.tryPromise({
     try: run,
     catch: (cause) => {

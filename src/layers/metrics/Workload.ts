@@ -1,0 +1,26 @@
+/** The state of queues, scheduled jobs and locks, as the metrics show it. */
+
+/** The numbers of one queue, scheduled job or lock. Those that end with `Ms` are times. */
+export type Row<Field extends string> = {
+  /** The values of its labels. The name "" stands for all that are not listed. */
+  readonly labels: { readonly name: string; readonly kind?: string }
+  readonly values: { readonly [F in Field]?: number }
+}
+
+export type QueueField =
+  | "waiting"
+  | "delayed"
+  | "running"
+  | "failed"
+  | "completed"
+  | "workers"
+  | "paused"
+  | "oldestMs"
+export type CronField = "failed" | "overdueMs" | "runningMs" | "succeededAtMs" | "programs" | "paused"
+export type LockField = "holders" | "waiters" | "heldMs" | "waitedMs"
+
+export interface Workload {
+  readonly queues: ReadonlyArray<Row<QueueField>>
+  readonly cron: ReadonlyArray<Row<CronField>>
+  readonly locks: ReadonlyArray<Row<LockField>>
+}

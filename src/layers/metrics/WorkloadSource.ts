@@ -1,0 +1,81 @@
+/**
+ * Gives scrapes the workload of the store, on the leader. All scrapes share one reading at a time,
+ * and a large store is read less often.
+ */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Scope from "effect/Scope"
+import { monotonicMs } from "../../services/MonotonicClock.ts"
+import * as RaftClient from "../../services/RaftClient.ts"
+import { RaftNode } from "../../services/RaftNode.ts"
+import * as KeyValueClient from "../kv/Client.ts"
+import { IndexAges } from "./IndexAges.ts"
+import type { Workload } from "./Workload.ts"
+import type { AgeOf } from "./WorkloadReader.ts"
+
+const markEveryMs = 1000
+
+/** After this time, a scrape gets the previous reading, so that it doesn't time out. */
+const waitMs = 1000
+
+/** The pause after a long reading, as a multiple of its duration. */
+const pauseFactor = 20
+
+/** A reading up to this duration needs no pause. */
+const shortMs = 100
+
+const stale = { consistency: "stale" } as const
+
+/** Returns a client that reads this server's state without a round trip to the others. */
+const localStore = (client: RaftClient.RaftClient["Service"]): KeyValueClient.Service => {
+  const store = KeyValueClient.make(client)
+  return {
+    ...store,
+    range: (keys, options) => store.range(keys, { ...options, ...stale }),
+    scan: (keys, options) => store.scan(keys, { ...options, ...stale }),
+    txn: (txn) => store.txn(txn, stale)
+  }
+}
+
+/** Loads the code of queues and scheduled jobs, which a server needs for nothing else. */
+const load = Effect.fnUntraced(function*(node: RaftNode["Service"], ageOf: AgeOf) {
+  const { make } = yield* Effect.promise(() => import("./WorkloadReader.ts"))
+  const client = yield* Layer.build(Layer.provide(RaftClient.layerNode(), Layer.succeed(RaftNode, node)))
+  return { read: make(localStore(Context.get(client, RaftClient.RaftClient)), ageOf) }
+})
+
+/** Returns the source for scrapes. It has no result on other servers, or if the reading fails. */
+export const make = Effect.fnUntraced(function*(
+  node: RaftNode["Service"]
+): Effect.fn.Return<{ readonly workload: Effect.Effect<Workload | undefined> }, never, Scope.Scope> {
+  const [clock, scope, ages] = [yield* Clock.Clock, yield* Effect.scope, new IndexAges()]
+  const mark = Effect.map(node.status, ({ lastApplied }) => ages.mark(lastApplied, monotonicMs(clock)))
+  yield* Effect.forkScoped(Effect.forever(Effect.andThen(mark, Effect.sleep(markEveryMs))))
+  const loaded = yield* Effect.cached(Scope.provide(load(node, (at) => ages.ageMs(at, monotonicMs(clock))), scope))
+  let latest: { readonly workload: Workload; readonly term: number } | undefined
+  let reading: Fiber.Fiber<void> | undefined
+  let nextMs = -Infinity
+  const readIn = Effect.fnUntraced(function*(term: number) {
+    const { read } = yield* loaded
+    const beganMs = monotonicMs(clock)
+    latest = yield* read.pipe(
+      Effect.map((workload) => ({ workload, term })),
+      Effect.catchCause((cause) => Effect.as(Effect.logDebug("could not read queues and locks", cause), undefined))
+    )
+    const tookMs = monotonicMs(clock) - beganMs
+    nextMs = monotonicMs(clock) + pauseFactor * Math.max(0, tookMs - shortMs)
+  })
+  const workload = Effect.gen(function*() {
+    const { role, term } = yield* node.status
+    if (role !== "Leader") return undefined
+    if (monotonicMs(clock) >= nextMs && (reading === undefined || reading.pollUnsafe() !== undefined)) {
+      reading = yield* Effect.forkIn(readIn(term), scope)
+    }
+    if (reading !== undefined) yield* Effect.timeoutOption(Fiber.await(reading), waitMs)
+    return latest?.term === term ? latest.workload : undefined
+  })
+  return { workload }
+})

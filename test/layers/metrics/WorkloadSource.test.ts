@@ -1,0 +1,165 @@
+/** The metrics of queues, scheduled jobs and locks, on a cluster in simulated time. */
+import { assert, describe, it } from "@effect/vitest"
+import { chunksOf } from "effect/Array"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as TestClock from "effect/testing/TestClock"
+import * as CronJob from "../../../src/layers/coordination/cron/CronJob.ts"
+import * as Lock from "../../../src/layers/coordination/Lock.ts"
+import * as Semaphore from "../../../src/layers/coordination/Semaphore.ts"
+import * as JobQueue from "../../../src/layers/effect/queue/JobQueue.ts"
+import { QueueKeys } from "../../../src/layers/effect/queue/QueueKeys.ts"
+import { KeyValueClient } from "../../../src/layers/kv/Client.ts"
+import * as Txn from "../../../src/layers/kv/Txn.ts"
+import * as Metrics from "../../../src/layers/metrics/Metrics.ts"
+import "../../../src/layers/metrics/WorkloadReader.ts"
+import * as WorkloadSource from "../../../src/layers/metrics/WorkloadSource.ts"
+import { RaftNode } from "../../../src/services/RaftNode.ts"
+import { startCluster } from "../effect/QueueProcesses.ts"
+import { quietly } from "../storageDirectory.ts"
+
+const start = Effect.gen(function*() {
+  const { cluster, run, store } = yield* startCluster()
+  const servers = yield* Effect.forEach(
+    cluster.ids,
+    (id) => Effect.map(WorkloadSource.make(cluster.node(id)), (source) => ({ source, node: cluster.node(id) }))
+  )
+  const scrapes = servers.map(({ node, source }) => Effect.provideService(Metrics.text(source), RaftNode, node))
+  /** Returns the series of the workload that all servers report. None may appear twice. */
+  const scrape = Effect.map(Effect.all(scrapes), (texts) => {
+    const lines = texts.join("").split("\n").filter((line) => /^titan_(?:queue|cron|lock)_/.test(line))
+    const series = Object.fromEntries(lines.map((line) => {
+      const at = line.lastIndexOf(" ")
+      return [line.slice("titan_".length, at), Number(line.slice(at + 1))]
+    }))
+    assert.lengthOf(Object.keys(series), lines.length)
+    return series
+  })
+  const fork = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+    Effect.forkScoped(Effect.provideService(effect, KeyValueClient, store))
+  return { cluster, run, store, scrape, fork }
+})
+
+describe("metrics of queues", () => {
+  it.effect("count jobs by state and workers, under a name that stays text", () =>
+    Effect.gen(function*() {
+      const { fork, run, scrape } = yield* start
+      const queue = yield* run(JobQueue.make<string, void>({ name: "a/\"}\\\nb", attempts: 1 }))
+      for (const job of ["fails", "hangs", "waits"]) yield* run(queue.add(job))
+      yield* run(queue.add("later", { delay: "1 hour" }))
+      yield* fork(queue.work((job) => job === "fails" ? Effect.fail("no") : Effect.never))
+      yield* TestClock.adjust("3 seconds")
+      yield* run(queue.pause)
+      const label = String.raw`queue="a/\"}\\\nb"`
+      assert.deepInclude(yield* scrape, {
+        [`queue_jobs{${label},state="waiting"}`]: 1,
+        [`queue_jobs{${label},state="delayed"}`]: 1,
+        [`queue_jobs{${label},state="running"}`]: 1,
+        [`queue_jobs{${label},state="failed"}`]: 1,
+        [`queue_workers{${label}}`]: 1,
+        [`queue_paused{${label}}`]: 1
+      })
+    }).pipe(quietly))
+
+  it.effect("have the age of the oldest job of any priority, group or delay, also under a new leader", () =>
+    Effect.gen(function*() {
+      const { cluster, run, scrape } = yield* start
+      const oldest = { low: { priority: -3 }, grouped: { group: "z" }, due: { delay: "1 second" } } as const
+      const queues = yield* Effect.forEach(
+        Object.entries(oldest),
+        ([name, options]) => run(Effect.tap(JobQueue.make({ name }), (queue) => queue.add("old", options)))
+      )
+      yield* TestClock.adjust("20 seconds")
+      for (const queue of queues) {
+        for (const options of [{ priority: 5 }, {}, { priority: -9 }, { group: "a" }]) {
+          yield* run(queue.add("new", options))
+        }
+      }
+      yield* run(cluster.client.transferLeadership())
+      yield* TestClock.adjust("1 second")
+      const seen = yield* scrape
+      for (const name of Object.keys(oldest)) {
+        assert.closeTo(seen[`queue_oldest_waiting_seconds{queue="${name}"}`] ?? 0, 21, 2, name)
+      }
+    }))
+
+  it.effect("show the failed jobs of one queue among many, and ignore keys that belong to no queue", () =>
+    Effect.gen(function*() {
+      const { run, scrape, store } = yield* start
+      const strays = [
+        "_titan/queues/a",
+        "_titan/queues//a",
+        "_titan/queues/%/a",
+        "_titan/cron/jobs/a",
+        "_titan/locks/a"
+      ]
+      const keys = [
+        ...Array.from({ length: 150 }, (_, i) => new QueueKeys(`q${i}`).endOf("job")),
+        ...Array.from({ length: 300 }, (_, i) => new QueueKeys("z").failedAt(1, `job${i}`)),
+        ...strays,
+        Uint8Array.of(...new TextEncoder().encode("_titan/queues/"), 0xff, 0x2f)
+      ]
+      for (const some of chunksOf(keys, 100)) yield* run(store.txn(Txn.all(...some.map((key) => Txn.put(key, "")))))
+      const seen = yield* scrape
+      assert.deepInclude(seen, {
+        "queue_jobs{queue=\"z\",state=\"failed\"}": 300,
+        "queue_jobs{queue=\"\",state=\"completed\"}": 50
+      })
+      assert.lengthOf(Object.keys(seen), 102 * 8)
+    }))
+})
+
+describe("metrics of scheduled jobs", () => {
+  it.effect("have the failures since the last success, and how long a job without a program is overdue", () =>
+    Effect.gen(function*() {
+      const { fork, run, scrape } = yield* start
+      const program = yield* fork(
+        CronJob.run("report", "*/5 * * * * *", ({ at }) => at.getTime() === 5000 ? Effect.void : Effect.fail("no"))
+      )
+      yield* TestClock.setTime(16_000)
+      const before = yield* scrape
+      assert.deepInclude(before, {
+        "cron_failed_runs{name=\"report\"}": 2,
+        "cron_overdue_seconds{name=\"report\"}": 0,
+        "cron_programs{name=\"report\"}": 1
+      })
+      assert.closeTo(before["cron_last_success_timestamp_seconds{name=\"report\"}"] ?? 0, 5, 0.5)
+      yield* run(Fiber.interrupt(program))
+      yield* TestClock.setTime(37_000)
+      assert.deepInclude(yield* scrape, {
+        "cron_overdue_seconds{name=\"report\"}": 17,
+        "cron_programs{name=\"report\"}": 0
+      })
+      yield* run(CronJob.pause("report"))
+      assert.deepInclude(yield* scrape, {
+        "cron_overdue_seconds{name=\"report\"}": 0,
+        "cron_paused{name=\"report\"}": 1
+      })
+    }).pipe(quietly))
+})
+
+describe("metrics of locks", () => {
+  it.effect("count holders and waiters, and don't count a wait as holding", () =>
+    Effect.gen(function*() {
+      const { fork, run, scrape } = yield* start
+      const first = yield* fork(Lock.withLock("a/b", () => Effect.never))
+      for (let i = 0; i < 3; i++) yield* fork(Semaphore.withPermits("a/b", { permits: 2 }, () => Effect.never))
+      yield* TestClock.adjust("10 seconds")
+      yield* fork(Lock.withLock("a/b", () => Effect.never))
+      yield* TestClock.adjust("10 seconds")
+      const [lock, seen] = ["{kind=\"lock\",name=\"a/b\"}", yield* scrape]
+      assert.deepInclude(seen, {
+        [`lock_holders${lock}`]: 1,
+        [`lock_waiters${lock}`]: 1,
+        "lock_holders{kind=\"semaphore\",name=\"a/b\"}": 2,
+        "lock_waiters{kind=\"semaphore\",name=\"a/b\"}": 1
+      })
+      assert.closeTo(seen[`lock_held_seconds${lock}`] ?? 0, 20, 1)
+      assert.closeTo(seen[`lock_longest_wait_seconds${lock}`] ?? 0, 10, 1)
+      yield* run(Fiber.interrupt(first))
+      yield* TestClock.adjust("4 seconds")
+      const later = yield* scrape
+      assert.closeTo(later[`lock_held_seconds${lock}`] ?? 0, 4, 1)
+      assert.strictEqual(later[`lock_longest_wait_seconds${lock}`], 0)
+    }))
+})

@@ -1,0 +1,78 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
+import { readdirSync, statfsSync, truncateSync, writeFileSync } from "node:fs"
+import { basename, join } from "node:path"
+import * as BackupDirectory from "../../../src/layers/storage/BackupDirectory.ts"
+import { directory } from "../../cli/titan.ts"
+import { bytesOf, some } from "../backups.ts"
+import { quietly } from "../storageDirectory.ts"
+
+const prepare = Effect.gen(function*() {
+  const [root, bytes] = [yield* directory, yield* bytesOf(some)]
+  const identity = { nodeId: "n1", diskId: "ab".repeat(16) }
+  const options = { directory: join(root, "backups"), dataDirectory: root, keep: 2, identity }
+  const add = (as: Partial<typeof identity> = {}) =>
+    BackupDirectory.add({ ...options, identity: { ...identity, ...as } }, bytes.length, Stream.succeed(bytes))
+  const assertFiles = (...expected: ReadonlyArray<{ readonly path: string }>) =>
+    assert.sameMembers(readdirSync(options.directory), expected.map(({ path }) => basename(path)))
+  return { options, bytes, add, assertFiles }
+})
+
+describe("a directory of backups", () => {
+  it.effect("keeps the backups that were saved last, also if the clock was set back", () =>
+    Effect.gen(function*() {
+      const { add, assertFiles, options } = yield* prepare
+      const saved = yield* Effect.forEach(
+        Array.from({ length: 11 }, (_, i) => (20 - i) * 1000),
+        (ms) => Effect.andThen(TestClock.setTime(ms), add())
+      )
+      const latest = yield* BackupDirectory.findLatest(options)
+      assert.deepStrictEqual(latest, saved.at(-1))
+      assert.strictEqual(basename(latest?.path ?? ""), "titan-n1-19700101T000010Z-abababab-11.snapshot")
+      yield* BackupDirectory.prune(options, latest)
+      assertFiles(...saved.slice(-2))
+    }))
+
+  it.effect("deletes its own partial files, and no file of another server, disk or program", () =>
+    Effect.gen(function*() {
+      const { add, assertFiles, options } = yield* prepare
+      const others = [yield* add({ nodeId: "n1-b" }), yield* add({ diskId: "cd".repeat(16) })]
+      const [old, latest] = [yield* add(), yield* add()]
+      const foreign = [`${old.path}.gpg`, `${others[0]?.path}.partial`, join(options.directory, "titan.snapshot")]
+      for (const path of [...foreign, `${old.path}.partial`]) writeFileSync(path, "")
+      yield* BackupDirectory.prune({ ...options, keep: 1 }, latest)
+      assertFiles(latest, ...others, ...foreign.map((path) => ({ path })))
+    }))
+
+  it.effect("keeps the last good backup if later ones are damaged, and all if none is good", () =>
+    Effect.gen(function*() {
+      const { add, assertFiles, options } = yield* prepare
+      const [good, second, third] = [yield* add(), yield* add(), yield* add()]
+      for (const { path } of [second, third]) truncateSync(path, 50)
+      yield* BackupDirectory.prune(options, yield* BackupDirectory.findLatest(options))
+      assertFiles(good, third)
+      truncateSync(good.path, 50)
+      yield* BackupDirectory.prune({ ...options, keep: 1 }, yield* BackupDirectory.findLatest(options))
+      assertFiles(good, third)
+    }).pipe(quietly))
+
+  it.effect("leaves no file of a backup that is incomplete", () =>
+    Effect.gen(function*() {
+      const { assertFiles, bytes, options } = yield* prepare
+      const error = yield* Effect.flip(BackupDirectory.add(options, bytes.length, Stream.succeed(bytes.subarray(1))))
+      assert.strictEqual(error.reason, "Corrupt")
+      assertFiles()
+    }))
+
+  it.effect("refuses a backup that would fit, but take the room that the data directory needs", () =>
+    Effect.gen(function*() {
+      const { assertFiles, options } = yield* prepare
+      const { bavail, bsize } = statfsSync(options.dataDirectory)
+      const error = yield* Effect.flip(BackupDirectory.add(options, Math.floor(bavail * bsize / 2), Stream.empty))
+      assert.strictEqual(error.reason, "DiskFull")
+      assert.include(error.message, "the data directory on the same disk needs")
+      assertFiles()
+    }))
+})
