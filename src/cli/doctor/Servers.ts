@@ -13,7 +13,6 @@ import type { ClockOffset } from "./Verdict.ts"
 
 /** The number of samples. The one with the shortest round trip is the most exact. */
 const questions = 5
-const timeoutMs = 2000
 
 export interface Place {
   readonly id: string
@@ -41,12 +40,17 @@ const ask = (id: string) =>
     return [offset]
   })
 
-/** Returns `undefined` if the server doesn't report its time. */
-export const clockOffset = (flags: Client.Flags, { id, url }: Place) =>
-  Client.withClient({ ...flags, endpoints: [url] }, Effect.replicateEffect(ask(id), questions)).pipe(
-    Effect.map((all) => all.flat().toSorted((a, b) => a.errorMs - b.errorMs)[0]),
-    Effect.timeoutOrElse({ duration: timeoutMs, orElse: () => Effect.void })
-  )
+/**
+ * Takes as many samples as the time limit allows. Returns `undefined` if the server doesn't report
+ * its time.
+ */
+export const clockOffset = Effect.fnUntraced(function*(flags: Client.Flags, { id, url }: Place) {
+  const samples: Array<ClockOffset> = []
+  const sample = Effect.map(ask(id), (found) => samples.push(...found))
+  const asking = Client.withClient({ ...flags, endpoints: [url] }, Effect.replicateEffect(sample, questions))
+  yield* Effect.timeoutOption(asking, flags.timeoutMs)
+  return samples.toSorted((a, b) => a.errorMs - b.errorMs)[0]
+})
 
 /**
  * Finds the value of a metric in Prometheus' text format. Example: `metricIn(text,
@@ -74,7 +78,7 @@ export const loopDelayMs = (flags: Client.Flags, { url }: Place) =>
     return seconds === undefined ? undefined : seconds * 1000
   }).pipe(
     Effect.scoped,
-    Effect.timeout(timeoutMs),
+    Effect.timeout(flags.timeoutMs),
     // A missing measurement is left out, because another check reports servers that don't answer.
     Effect.orElseSucceed(() => undefined)
   )

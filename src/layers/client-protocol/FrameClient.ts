@@ -30,10 +30,18 @@ export interface Options {
 }
 
 /**
- * The time that a server has to answer once it is connected, in milliseconds. Some proxies never
- * answer a request for a protocol that they don't know.
+ * The time that a server has to answer once it is connected, in milliseconds, beyond twice the time
+ * that connecting took. Some proxies never answer a request for a protocol that they don't know.
  */
 const answerMsMax = 1000
+
+/**
+ * Returns how long Node tries one address of a host before it gives that up for the next. With
+ * Node's own 250 ms, a client could not reach such a host over a longer round trip.
+ */
+export const addressOptions = (timeoutMs: number): { readonly autoSelectFamilyAttemptTimeout: number } => ({
+  autoSelectFamilyAttemptTimeout: Math.ceil(Math.min(Math.max(timeoutMs / 10, 250), 3000))
+})
 
 /** Node's timers fire at once if they are longer. Effect's own timers have no limit. */
 const timerMsMax = 2 ** 31 - 1
@@ -57,9 +65,11 @@ const upgrade = (options: Options): Effect.Effect<Duplex | Refused, Socket.Socke
     const asked = Effect.callback<Duplex | Refused, Socket.SocketError>((resume) => {
       const { ca, headers, timeoutMs, url } = options
       const isSecure = url.startsWith("https:")
+      const beganMs = performance.now()
       const request = (isSecure ? Https : Http).request(url, {
         ...(ca === undefined ? {} : { ca }),
         headers: { ...headers, connection: "Upgrade", upgrade: ClientFrames.protocol },
+        ...addressOptions(timeoutMs),
         agent: false
       })
       opened = request
@@ -76,7 +86,7 @@ const upgrade = (options: Options): Effect.Effect<Duplex | Refused, Socket.Socke
       request.on("socket", (socket) =>
         socket.once(isSecure ? "secureConnect" : "connect", () => {
           clearTimeout(timer)
-          timer = setTimeout(() => refused("Silent"), answerMsMax)
+          timer = setTimeout(() => refused("Silent"), answerMsMax + 2 * (performance.now() - beganMs))
         }))
       request.on("upgrade", (_, stream, head) => {
         opened = stream

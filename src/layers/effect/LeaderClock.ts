@@ -4,6 +4,7 @@
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Schedule from "effect/Schedule"
 import { bootMs } from "../../services/BootClock.ts"
 import type * as KeyValueClient from "../kv/Client.ts"
@@ -37,16 +38,23 @@ export class LeaderClock {
     const sentMs = bootMs(this.#clock)
     return Effect.map(this.#store.leaderTimeMs, (timeMs) => {
       const atMs = bootMs(this.#clock)
-      if (this.#latest !== undefined && timeMs < this.#sinceMs(this.#latest) - stepMs) this.setBacks++
+      // The leader may have read its clock a whole round trip ago.
+      if (this.#latest !== undefined && timeMs + atMs - sentMs < this.#sinceMs(this.#latest) - stepMs) this.setBacks++
       this.#latest = { timeMs, atMs, roundTripMs: atMs - sentMs }
     })
   })
 
-  /** Asks the leader now and then. If it doesn't answer, the last answer counts. */
+  /**
+   * Asks the leader now and then. If it doesn't answer soon, the last answer counts. The request
+   * goes on until the client's deadline, so that an answer over a slow link serves later callers.
+   */
   readonly #refresh = Effect.suspend(() =>
     this.#latest !== undefined && bootMs(this.#clock) - this.#latest.atMs < askMs
       ? Effect.void
-      : Effect.ignore(Effect.timeout(Effect.interruptible(this.#ask), "1 second"))
+      : Effect.flatMap(
+        Effect.forkDetach(Effect.ignore(this.#ask), { startImmediately: true }),
+        (asking) => Effect.asVoid(Effect.timeoutOption(Effect.interruptible(Fiber.await(asking)), "1 second"))
+      )
   )
 
   /** The time of this machine, for durations. Nobody can set it. */

@@ -19,7 +19,8 @@ export interface Options {
   readonly deadlineMs?: number | undefined
   /**
    * The time limit for connecting to a server, and for its answer to a request that may be sent
-   * again, in milliseconds. After that the client tries another server. Default 1000.
+   * again, in milliseconds. After that the client tries another server. The limit grows for a
+   * server that is slow, so `deadlineMs` alone decides whether a request succeeds. Default 1000.
    */
   readonly attemptMs?: number | undefined
   /**

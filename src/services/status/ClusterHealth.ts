@@ -61,6 +61,12 @@ export const findContactAge = ({ leader, servers }: ClusterAnswers, { id }: Foun
   return ages.length === 0 ? undefined : Math.min(...ages)
 }
 
+/** Returns true if some of the servers have tried to reach the member `id`, and none reaches it. */
+export const isReportedDown = (statuses: ReadonlyArray<ServerStatus>, id: string): boolean => {
+  const contacts = statuses.flatMap(({ peers = [] }) => peers.filter((peer) => peer.id === id))
+  return contacts.length > 0 && contacts.every(({ problem }) => problem !== null)
+}
+
 /** Returns "ok" or a short description of the problem that this server has, unlike the others. */
 export const describeOwnHealth = ({ answer }: Found): string => {
   if ("reason" in answer) return `does not answer: ${answer.reason}`

@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as TestClock from "effect/testing/TestClock"
 import { LeaderClock } from "../../../src/layers/effect/LeaderClock.ts"
 import type * as KeyValueClient from "../../../src/layers/kv/Client.ts"
@@ -15,6 +16,15 @@ describe("the leader's clock", () => {
       const now = yield* Effect.forkChild(Effect.uninterruptible(clock.nowMs), { startImmediately: true })
       yield* TestClock.adjust("2 seconds")
       assert.strictEqual(now.pollUnsafe()?._tag, "Success")
+    }))
+
+  it.effect("is learned over a link that is too slow for the first caller", () =>
+    Effect.gen(function*() {
+      const clock = yield* make(Effect.delay(Effect.succeed(3_600_000), "3 seconds"))
+      yield* Effect.forkChild(clock.nowMs, { startImmediately: true })
+      yield* TestClock.adjust("4 seconds")
+      const now = yield* Effect.forkChild(clock.nowMs, { startImmediately: true })
+      assert.deepStrictEqual(now.pollUnsafe(), Exit.succeed(3_601_000))
     }))
 
   it.effect("is asked every ten seconds, and followed when it is set", () =>

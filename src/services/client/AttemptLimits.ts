@@ -1,0 +1,40 @@
+/**
+ * Adapts the time that a client waits for an answer before it asks another server. The time is
+ * `attemptMs` while servers answer quickly, so that failover is fast. It grows for a server that is
+ * slow or far away, so that the whole deadline is of use.
+ */
+
+/** The limit may grow to this multiple of `attemptMs`, or to half the deadline if that is more. */
+const growthMax = 8
+
+export class AttemptLimits {
+  readonly #attemptMs: number
+  readonly #msMax: number
+  /** The limits of servers whose attempts have timed out since any server last answered. */
+  readonly #afterTimeout = new Map<string, number>()
+  /** The limits of servers whose latest answer took longer than `attemptMs`. */
+  readonly #afterAnswer = new Map<string, number>()
+
+  constructor({ attemptMs, deadlineMs }: { readonly attemptMs: number; readonly deadlineMs: number }) {
+    this.#attemptMs = attemptMs
+    this.#msMax = Math.max(growthMax * attemptMs, deadlineMs / 2)
+  }
+
+  /** Returns the limit of the next attempt at `url`, in milliseconds. */
+  of(url: string): number {
+    return this.#afterTimeout.get(url) ?? this.#afterAnswer.get(url) ?? this.#attemptMs
+  }
+
+  /** Records that an attempt with the limit `limitMs` got no answer. */
+  timedOut(url: string, limitMs: number): void {
+    this.#afterTimeout.set(url, Math.min(this.#msMax, 2 * limitMs))
+  }
+
+  /** Records a successful attempt. Servers that were silent get the short limit again. */
+  answered(url: string, tookMs: number): void {
+    // `clear` makes a new table even if nothing is in the old one.
+    if (this.#afterTimeout.size > 0) this.#afterTimeout.clear()
+    if (tookMs > this.#attemptMs) this.#afterAnswer.set(url, Math.min(this.#msMax, 2 * tookMs))
+    else if (this.#afterAnswer.size > 0) this.#afterAnswer.delete(url)
+  }
+}

@@ -1,0 +1,91 @@
+/**
+ * Sends a request to each configured server. No other server can answer in its place, so the limit
+ * is the deadline, for connecting too.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type { EndpointSnapshot, EndpointStatus } from "../RaftClient.ts"
+import { isReportedDown } from "../status/ClusterHealth.ts"
+import type { ServerStatus } from "../status/ServerStatus.ts"
+import { type Connect, type Limits, nowMs, opened, within } from "./ClientCall.ts"
+import { Lost, type Unreachable } from "./ClientErrors.ts"
+import { describeFailure } from "./ClientRoute.ts"
+import type { Connection } from "./Connection.ts"
+
+const all = { concurrency: "unbounded" } as const
+
+const ask = Effect.fnUntraced(function*<A, E>(
+  connect: Connect,
+  url: string,
+  deadlineMs: number,
+  send: (connection: Connection) => Effect.Effect<A, E>
+): Effect.fn.Return<A, E | Unreachable | Lost> {
+  const clock = yield* Clock.Clock
+  const untilMs = nowMs(clock) + deadlineMs
+  const connection = yield* opened(connect, url, deadlineMs)
+  const leftMs = Math.max(1, untilMs - nowMs(clock))
+  return yield* within(send(connection), leftMs, (reason) => new Lost({ reason }), "no answer")
+})
+
+export const takeSnapshots = (
+  connect: Connect,
+  urls: ReadonlyArray<string>,
+  { deadlineMs }: Limits
+): Effect.Effect<ReadonlyArray<EndpointSnapshot>> =>
+  Effect.forEach(urls, (url) =>
+    Effect.match(ask(connect, url, deadlineMs, ({ takeSnapshot }) => takeSnapshot), {
+      onFailure: (error): EndpointSnapshot =>
+        error._tag === "Unreachable"
+          ? { _tag: "Down", url, reason: error.reason }
+          : { _tag: "Failed", url, reason: describeFailure(error) },
+      onSuccess: (snapshot): EndpointSnapshot => ({ _tag: "Taken", url, snapshot })
+    }), all)
+
+const askStatus = (connect: Connect, url: string, deadlineMs: number): Effect.Effect<EndpointStatus> =>
+  Effect.match(ask(connect, url, deadlineMs, ({ status }) => status), {
+    onFailure: (failure): EndpointStatus => ({ _tag: "Down", url, reason: describeFailure(failure) }),
+    onSuccess: (status): EndpointStatus => ({ _tag: "Up", url, status })
+  })
+
+/**
+ * Returns true if the server at `url` may be a member that works and has not answered. A URL that
+ * no member has may lead to any member, through a proxy or by another name.
+ */
+const mayAnswer = (url: string, statuses: ReadonlyArray<ServerStatus>): boolean => {
+  const members = statuses.flatMap((status) => status.members)
+  const named = members.filter((member) => member.url === URL.parse(url)?.origin)
+  return members.length === 0 ||
+    (named.length > 0 ? named : members).some(({ id }) =>
+      !statuses.some((status) => status.id === id) && !isReportedDown(statuses, id)
+    )
+}
+
+/**
+ * Asks each server for its status. Gives up on a silent server before the deadline once the others
+ * report that it is down, so that a server that hangs doesn't delay every caller.
+ */
+export const statuses = Effect.fnUntraced(function*(
+  connect: Connect,
+  urls: ReadonlyArray<string>,
+  { attemptMs, deadlineMs }: Limits
+): Effect.fn.Return<ReadonlyArray<EndpointStatus>> {
+  const clock = yield* Clock.Clock
+  const beganMs = nowMs(clock)
+  const answers = new Map<string, EndpointStatus>()
+  const up = () => [...answers.values()].flatMap((one) => one._tag === "Up" ? [one] : [])
+  const askFirst = (url: string) => Effect.map(askStatus(connect, url, deadlineMs), (one) => answers.set(url, one))
+  const askAgain = ({ url }: EndpointStatus) =>
+    Effect.map(askStatus(connect, url, deadlineMs), (one) => one._tag === "Up" && answers.set(url, one))
+  const isAwaited = (url: string) => !answers.has(url) && mayAnswer(url, up().map(({ status }) => status))
+  const givenUp = Effect.gen(function*() {
+    for (;;) {
+      yield* Effect.sleep(Math.max(1, attemptMs))
+      // The others may have noticed the failure only after their first answer.
+      if (urls.some(isAwaited)) yield* Effect.forEach(up(), askAgain, all)
+      if (!urls.some(isAwaited)) return
+    }
+  })
+  yield* Effect.raceFirst(Effect.forEach(urls, askFirst, all), givenUp)
+  const reason = `no answer within ${nowMs(clock) - beganMs} ms`
+  return urls.map((url) => answers.get(url) ?? { _tag: "Down", url, reason })
+})
