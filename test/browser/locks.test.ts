@@ -19,12 +19,21 @@ describe.skipIf(Browser.isMissing)(`the page Locks${Browser.skipped}`, () => {
         Effect.gen(function*() {
           const { url } = yield* cluster.leader
           const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+          const single: Array<string> = []
+          page.on("request", (request) => void (/\/leases\/\d+$/.test(request.url()) && single.push(request.url())))
+          yield* Effect.promise(async () => {
+            await fetch(`${url}/v1/leases`, { method: "POST", body: JSON.stringify({ ttlMs: 600_000, lease: "77" }) })
+            await fetch(`${url}/v1/kv/workers/7?lease=77`, { method: "PUT", body: "ready" })
+          })
           const lock = (label: string) =>
             Titan.start(["lock", name, "--endpoint", url, "--label", label, "--", "sleep", "600"])
           yield* Effect.promise(async () => {
             await page.goto(`${url}/ui#/locks`)
             await page.getByText(/^titan lock report --endpoint http:\S+ -- sleep 60$/).waitFor()
+            await page.getByRole("link", { name: "workers/7" }).waitFor()
           })
+          // The keys of all leases come with their list.
+          assert.deepStrictEqual(single, [])
           const first = yield* lock("first")
           const row = page.getByRole("row").filter({ has: page.getByRole("button", { name }) })
           yield* Effect.promise(() => row.getByText("first", { exact: true }).waitFor())

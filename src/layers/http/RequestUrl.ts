@@ -65,6 +65,8 @@ const parameters: Readonly<Record<string, ReadonlySet<string>>> = {
   store: none
 }
 
+const ofLeaseList: ReadonlySet<string> = new Set(["keys"])
+
 const checkedPath = new RegExp(`^/v1/(${Object.keys(parameters).join("|")})(?:[/;#]|$)`)
 
 export type Checked =
@@ -112,7 +114,7 @@ const isDisguised = (path: string): boolean => {
   return /^\/v1\/kv(?:[/;#]|$)/.test(decoded) || checkedPath.test(decoded)
 }
 
-const checkOther = (url: string, path: string, query: string): Checked => {
+const checkOther = (url: string, method: string, path: string, query: string): Checked => {
   // No id and no route of this server needs an escape, and the router would cut the path at a `;`.
   const isPlain = /^[A-Za-z0-9._/-]*$/.test(path)
   if (!isPlain) {
@@ -122,7 +124,8 @@ const checkOther = (url: string, path: string, query: string): Checked => {
   }
   const [, name] = checkedPath.exec(path) ?? []
   if (name === undefined) return { _tag: "Valid", url }
-  const problem = queryProblem(query, parameters[name] ?? none)
+  const listsLeases = path === "/v1/leases" && method !== "POST"
+  const problem = queryProblem(query, listsLeases ? ofLeaseList : parameters[name] ?? none)
   return problem === undefined ? { _tag: "Valid", url } : invalid(problem)
 }
 
@@ -134,7 +137,7 @@ export const check = (url: string, method = "GET"): Checked => {
   const queryAt = url.indexOf("?")
   const path = queryAt === -1 ? url : url.slice(0, queryAt)
   const query = queryAt === -1 ? "" : url.slice(queryAt + 1)
-  if (path !== "/v1/kv" && !path.startsWith(keys)) return checkOther(url, path, query)
+  if (path !== "/v1/kv" && !path.startsWith(keys)) return checkOther(url, method, path, query)
   const problem = (path.startsWith(keys) ? keyProblem(path.slice(keys.length)) : undefined) ??
     queryProblem(query, parametersOfKeys(method, path))
   if (problem !== undefined) return invalid(problem)

@@ -9,6 +9,7 @@ import { LeaseNotFound } from "../../kv/client/StoreErrors.ts"
 import { answerErrors, discardBody, type Request, type Urls } from "../Answers.ts"
 import * as Api from "../Api.ts"
 import * as JsonBody from "../JsonBody.ts"
+import { isSet } from "../Parameters.ts"
 import { type Node, parseSession, type SessionHeaders, write } from "../Requests.ts"
 import * as Conditions from "./Conditions.ts"
 import * as JsonText from "./JsonText.ts"
@@ -41,17 +42,51 @@ const grant = Effect.fnUntraced(function*(node: Node, request: Request, headers:
   return formatLease(granted)
 })
 
-const leases = Effect.fnUntraced(function*(node: Node) {
+const listKeys = (keys: ReadonlyArray<Uint8Array>) => JsonText.list(keys, (key) => [`{${JsonText.keyText(key)}}`])
+
+/** A list of leases gets no more keys once they take this much room, in bytes. */
+const listedBytesMax = 4 << 20
+
+/** The room for a key in an answer, beyond its own bytes. */
+const keyOverheadBytes = 32
+
+/**
+ * Reads the keys of leases from the local state, which is at least as new as their list. Leaves out
+ * leases that have ended since, and those with too many keys.
+ */
+const readKeys = Effect.fnUntraced(function*(node: Node, leases: ReadonlyArray<LeaseStatus>) {
+  const store = StoreAccess.direct(node)
+  const found = new Map<number, ReadonlyArray<Uint8Array>>()
+  let leftBytes = listedBytesMax
+  for (const { lease } of leases) {
+    const keys = yield* store.readStale({ _tag: "Leases", lease }, ["Leases"]).pipe(
+      Effect.map(({ answer }) => answer.leases[0]?.keys),
+      Effect.orElseSucceed(() => undefined)
+    )
+    if (keys === undefined) continue
+    found.set(lease, keys)
+    leftBytes -= keys.reduce((sum, key) => sum + key.length + keyOverheadBytes, 0)
+    if (leftBytes <= 0) break
+  }
+  return found
+})
+
+const leases = Effect.fnUntraced(function*(node: Node, withKeys: boolean) {
   const { leases, revision } = yield* StoreAccess.direct(node).read({ _tag: "Leases" }, ["Leases"])
-  const listed = JsonText.list(leases, (lease) => [JSON.stringify(formatLease(lease))])
+  const keysOf = yield* readKeys(node, withKeys ? leases : [])
+  const listed = JsonText.list(leases, (lease) => {
+    const keys = keysOf.get(lease.lease)
+    return keys === undefined
+      ? [JSON.stringify(formatLease(lease))]
+      : JsonText.object({ ...formatLease(lease), keys: listKeys(keys) })
+  })
   return yield* JsonText.respond(JsonText.object({ leases: listed, revision }))
 })
 
 const oneLease = Effect.fnUntraced(function*(node: Node, lease: number) {
   const { leases: [found] } = yield* StoreAccess.direct(node).read({ _tag: "Leases", lease }, ["Leases"])
   if (found === undefined) return yield* new LeaseNotFound({ lease })
-  const keys = JsonText.list(found.keys ?? [], (key) => [`{${JsonText.keyText(key)}}`])
-  return yield* JsonText.respond(JsonText.object({ ...formatLease(found), keys }))
+  return yield* JsonText.respond(JsonText.object({ ...formatLease(found), keys: listKeys(found.keys ?? []) }))
 })
 
 /** Renews a lease. The leader answers, because only it counts the time. */
@@ -113,7 +148,7 @@ export const group = (options: Options) =>
           "watch",
           ({ query, request }) => answerErrors(options, request)(Watches.watch(node, options.tokens, request, query))
         )
-        .handle("leases", ({ request }) => answerErrors(options, request)(leases(node)))
+        .handle("leases", ({ query, request }) => answerErrors(options, request)(leases(node, isSet(query.keys))))
         .handleRaw("grant", ({ headers, request }) => answerErrors(options, request)(grant(node, request, headers)))
         .handle(
           "lease",

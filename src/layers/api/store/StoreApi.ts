@@ -47,6 +47,10 @@ const remainingMs = Schema.Int.annotate({
 
 const Lease = Schema.Struct({ ...granted, remainingMs: Schema.optionalKey(remainingMs) })
 
+const LeaseKeys = Schema.Array(
+  Schema.Struct({ key: Schema.optionalKey(Schema.String), keyBase64: Schema.optionalKey(Schema.String) })
+)
+
 export const NewLease = Schema.Struct({
   ttlMs: Positive.annotate({ description: "How long the lease lasts without a renewal, in milliseconds." }),
   lease: Schema.optionalKey(
@@ -99,7 +103,11 @@ export const store = HttpApiGroup.make("store").add(
       "changes, and tell how far the watch has come. The event compacted ends the watch, because changes would be missing."
   )),
   HttpApiEndpoint.get("leases", "/v1/leases", {
-    success: Schema.Struct({ leases: Schema.Array(Lease), revision: Revision }),
+    query: { keys: flag("Add the keys of each lease. Leases whose keys don't fit into the answer lack the field.") },
+    success: Schema.Struct({
+      leases: Schema.Array(Schema.Struct({ ...Lease.fields, keys: Schema.optionalKey(LeaseKeys) })),
+      revision: Revision
+    }),
     error: storeReads
   }),
   HttpApiEndpoint.post("grant", "/v1/leases", {
@@ -110,12 +118,7 @@ export const store = HttpApiGroup.make("store").add(
   }).annotateMerge(described("Grants a lease. When it ends, the keys that are attached to it are deleted together.")),
   HttpApiEndpoint.get("lease", "/v1/leases/:lease", {
     params: leaseParameter,
-    success: Schema.Struct({
-      ...Lease.fields,
-      keys: Schema.Array(
-        Schema.Struct({ key: Schema.optionalKey(Schema.String), keyBase64: Schema.optionalKey(Schema.String) })
-      )
-    }),
+    success: Schema.Struct({ ...Lease.fields, keys: LeaseKeys }),
     error: [...storeReads, Errors.LeaseNotFound]
   }).annotateMerge(described("Returns a lease with the keys that are attached to it.")),
   HttpApiEndpoint.delete("revoke", "/v1/leases/:lease", {

@@ -7,7 +7,7 @@
  */
 import { json, RequestFailed, subscribe } from "../state/Requests.ts"
 import { serverNow } from "../state/ServerClock.ts"
-import { EtcdLocks } from "./EtcdLocks.ts"
+import { EtcdLocks, type LeaseKeys } from "./EtcdLocks.ts"
 import { type Lock, LockIndex } from "./LockIndex.ts"
 import { type Item, type KeyFields, keyText, ownerOf, toContender } from "./LockKeys.ts"
 
@@ -16,6 +16,8 @@ export interface Lease {
   readonly ttlMs: number
   /** When it ends at the earliest, by the clock of `performance.now`. */
   readonly endsAtMs: number | undefined
+  /** When the page asked for it, by the same clock. */
+  readonly askedMs: number
 }
 
 export interface Snapshot {
@@ -45,6 +47,16 @@ const watchedRange = { start: "_titan/elections/", end: "_titan/locks0" }
 
 const listKeys = (parameters: Readonly<Record<string, string>>): Promise<Page> =>
   json(`v1/kv?${new URLSearchParams({ "sort-by": "key", limit: "1000", ...parameters })}`)
+
+interface LeaseList {
+  readonly leases: ReadonlyArray<LeaseKeys & { readonly ttlMs: number; readonly remainingMs?: number }>
+}
+
+/** During an upgrade, the leader may be of a version that refuses the parameter `keys`. */
+const listLeases = (): Promise<LeaseList> =>
+  json<LeaseList>("v1/leases?keys=true").catch((error: unknown) =>
+    error instanceof RequestFailed && error.tag === "BadRequest" ? json<LeaseList>("v1/leases") : Promise.reject(error)
+  )
 
 /** Reads all keys that begin with `prefix`, as they are at one revision. */
 const readAll = async (prefix: string) => {
@@ -152,23 +164,24 @@ export class LockReader {
 
   async #poll(): Promise<void> {
     const askedMs = performance.now()
-    const { leases } = await json<{
-      readonly leases: ReadonlyArray<{ readonly lease: string; readonly ttlMs: number; readonly remainingMs?: number }>
-    }>("v1/leases")
+    const { leases } = await listLeases()
     this.#leases = leases.map(({ lease, remainingMs, ttlMs }) => ({
       lease,
       ttlMs,
+      askedMs,
       // The leader has counted the time after the request was sent.
       endsAtMs: remainingMs === undefined ? undefined : askedMs + remainingMs
     }))
-    for (const prefix of polled) await this.#pollPrefix(prefix)
+    // The times are outdated soon, so they don't wait for the other requests.
+    if (this.#hasRead) this.#show()
+    await Promise.all(polled.map((prefix) => this.#pollPrefix(prefix)))
     if (!this.#hasRead) return
     const own = new Set(
       this.#index.list(serverNow()).flatMap(({ holders, kind, waiters }) =>
         kind === "etcd" ? [] : [...holders, ...waiters].map(({ lease }) => String(lease))
       )
     )
-    await this.#etcd.refresh(leases.map(({ lease }) => lease).filter((lease) => !own.has(lease)))
+    await this.#etcd.refresh(leases.filter(({ lease }) => !own.has(lease)))
     this.#show()
   }
 

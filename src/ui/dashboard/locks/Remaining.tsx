@@ -39,10 +39,19 @@ export const formatTime = (ms: number): string => {
   return `${Math.floor(seconds / size)} ${unit}`
 }
 
+/** A lease may have been renewed since an answer that is older than this. */
+const freshMs = 3000
+
+/** Returns the time that is left, or `undefined` if it has run out only by an outdated answer. */
+export const findRemainingMs = ({ askedMs, endsAtMs }: Lease, nowMs: number): number | undefined =>
+  endsAtMs === undefined || (endsAtMs - nowMs < 1000 && nowMs - askedMs > freshMs)
+    ? undefined
+    : Math.max(0, endsAtMs - nowMs)
+
 export const Remaining = ({ lease }: { readonly lease: Lease | undefined }): VNode => {
   const nowMs = useNow()
-  if (lease?.endsAtMs === undefined) return <span class="muted">unknown</span>
-  const remainingMs = Math.max(0, lease.endsAtMs - nowMs)
+  const remainingMs = lease === undefined ? undefined : findRemainingMs(lease, nowMs)
+  if (lease === undefined || remainingMs === undefined) return <span class="muted">unknown</span>
   return (
     <span class="remaining" title={`The lease ends ${formatTime(lease.ttlMs)} after its last renewal`}>
       <span class="lease-bar" aria-hidden="true">

@@ -27,6 +27,14 @@ describe("leases", () => {
         ttlMs: 9000,
         keys: [{ key: "a" }, { keyBase64: "/w==" }]
       }])
+      assert.deepStrictEqual(yield* ask("GET", "/v1/leases?keys=true"), [200, {
+        leases: [
+          { lease: "1", ttlMs: 5000, keys: [] },
+          { lease: "77", ttlMs: 9000, keys: [{ key: "a" }, { keyBase64: "/w==" }] }
+        ],
+        revision: 4
+      }])
+      assert.strictEqual((yield* ask("GET", "/v1/leases?keys=maybe"))[0], 400)
       assert.deepStrictEqual(yield* ask("DELETE", "/v1/leases/77"), [200, { revision: 5, deleted: 2 }])
       assert.deepStrictEqual(yield* ask("GET", "/v1/kv?count-only"), [200, {
         items: [],
