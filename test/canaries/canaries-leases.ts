@@ -195,7 +195,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: byLease
   },
   {
-    id: "R3z",
+    id: "R3o",
     rule: "R3",
     bug: "a lease counts on the leader's grace",
     file: "src/domain/ReadIndex.ts",

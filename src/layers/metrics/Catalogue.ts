@@ -87,6 +87,11 @@ const raft: ReadonlyArray<Metric> = [
     ({ measures }) => measures.counts.elections
   ),
   gauge(
+    "titan_raft_election_grace_seconds",
+    "The time that this server adds to its election timeout, because it has observed delays",
+    ({ status }) => seconds(status.electionGraceMs ?? 0)
+  ),
+  gauge(
     "titan_raft_leader_contact_seconds",
     "How long ago this server heard from the leader; on the leader: from a majority",
     ({ measures }) => seconds(measures.leaderContactAgeMs)

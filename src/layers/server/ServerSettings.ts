@@ -210,6 +210,12 @@ const raft = {
     default: `${Raft.defaults.electionTimeoutMsMin}-${Raft.defaults.electionTimeoutMsMax}`,
     meaning: "Range MIN-MAX of the random time without a leader after which a server starts an election"
   },
+  electionGraceMsMax: {
+    flag: "election-grace-ms",
+    type: "number",
+    default: Raft.defaults.electionGraceMsMax,
+    meaning: "The most that a server adds to the election timeout while it observes delays; 0 keeps the timeout fixed"
+  },
   heartbeatIntervalMs: {
     flag: "heartbeat-ms",
     type: "number",
