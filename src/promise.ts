@@ -3,7 +3,8 @@
  *
  * A promise is rejected with the error that the Effect would fail with. `_tag` names it
  * (`NoLeader`, `RevisionMismatch`, `OutcomeUnknown`, …), `outcome` says whether a write was
- * "not-applied" or is "unknown", and `message` says what to do.
+ * "not-applied" or is "unknown", and `message` says what to do. `statusCode` is the status with which
+ * a web framework should answer.
  *
  * @since 0.1.0
  */
@@ -18,6 +19,7 @@ import * as JobPromises from "./layers/effect/queue/JobPromises.ts"
 import * as RateLimitPromises from "./layers/effect/RateLimitPromises.ts"
 import { KeyValueClient } from "./layers/kv/Client.ts"
 import * as MachinePromises from "./layers/kv/client/MachinePromises.ts"
+import { callSite, forCaller } from "./layers/kv/client/PromiseErrors.ts"
 import * as Promises from "./layers/kv/client/Promises.ts"
 import * as PromiseStore from "./layers/kv/client/PromiseStore.ts"
 import type * as ServerPromises from "./layers/server/ServerPromises.ts"
@@ -43,7 +45,8 @@ export {
 } from "./layers/effect/queue/JobQueue.ts"
 export type { RateLimit, RateLimitOptions, RateLimitResult } from "./layers/effect/RateLimitPromises.ts"
 export type { MachineClient } from "./layers/kv/client/MachinePromises.ts"
-export { type Abortable, Closed, type CloseOptions, type HeldLease } from "./layers/kv/client/Promises.ts"
+export { Closed } from "./layers/kv/client/PromiseErrors.ts"
+export type { Abortable, CloseOptions, HeldLease } from "./layers/kv/client/Promises.ts"
 export type { PromiseStore } from "./layers/kv/client/PromiseStore.ts"
 export type { PromiseTypedStore, StandardSchema } from "./layers/kv/client/PromiseTyped.ts"
 export * as Txn from "./layers/kv/Txn.ts"
@@ -87,13 +90,13 @@ export interface TitanClient extends PromiseStore.PromiseStore, PromiseLocks.Pro
    * Ends waiting requests, watches and leases, and closes the connections. Aborts the signals of
    * work that holds locks, and gives it a second to end.
    *
-   * With `finishWithin`, it first lets running work finish: locks, elections and jobs. Until then,
-   * no new work begins, and requests still get answers. Another call without it ends the work at
-   * once.
+   * With `finishWithin`, it first lets jobs and work under locks finish. Until then, no new work
+   * begins, and requests still get answers. The signal of a leader aborts at once, and its work has
+   * this time to end. Another call without it ends all work at once.
    */
   readonly close: (options?: Promises.CloseOptions) => Promise<void>
   /**
-   * Aborts when `close` is called. Work without an end of its own, such as the loop of a leader,
+   * Aborts when `close` is called. Work without an end of its own, such as a loop under a lock,
    * should then finish.
    */
   readonly closing: AbortSignal
@@ -218,8 +221,15 @@ export interface TitanServer extends TitanClient, ServerPromises.EmbeddedServer 
 export const serve = async (
   options: ServerPromises.ServeOptions | ServerPromises.WithDataDir
 ): Promise<TitanServer> => {
+  const site = callSite()
   // Clients load faster without the server.
   const { start } = await import("./layers/server/ServerPromises.ts")
-  const { runtime, server } = await start(options)
-  return { ...clientOf(runtime), ...server }
+  const fail = (error: unknown): never => {
+    throw options?.signal?.aborted === true && error === options.signal.reason ? error : forCaller(error, site)
+  }
+  const { runtime, server } = await start(options).catch(fail)
+  const stopped = server.stopped.catch(fail)
+  // The server logs why it has stopped, so a program does not have to handle the rejection.
+  stopped.catch(() => {})
+  return { ...clientOf(runtime), ...server, stopped }
 }

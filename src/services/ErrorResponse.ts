@@ -76,6 +76,26 @@ export const responseTo = (
     }
   })
 
+/** The statuses of errors that only clients have, by tag, or by tag and reason. */
+const clientStatuses: Readonly<Record<string, number>> = {
+  JobNotFound: 404,
+  JobRunning: 409,
+  CircuitOpen: 503,
+  Contended: 503,
+  LeaseLost: 503,
+  SubscriptionFailed: 503,
+  "SubscriptionFailed Refused": 400,
+  "SubscriptionFailed Unauthorized": 500,
+  "SubscriptionFailed Unsupported": 501
+}
+
+/** Returns the HTTP status for an error of Titan. */
+export const statusOf = (error: Error & { readonly _tag?: string; readonly reason?: unknown }): number => {
+  const { _tag = "", reason } = error
+  const status = clientStatuses[`${_tag} ${String(reason)}`] ?? clientStatuses[_tag] ?? 500
+  return Effect.runSync(HttpServerRespondable.toResponseOrElse(error, HttpServerResponse.empty({ status }))).status
+}
+
 const isNotLeader = <E>(error: E): error is E & HttpServerRespondable.Respondable =>
   HttpServerRespondable.isRespondable(error) && "_tag" in error && error._tag === "NotLeader"
 

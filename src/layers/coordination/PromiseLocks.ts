@@ -5,13 +5,22 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { KeyValueClient, type Service } from "../kv/Client.ts"
-import { type Abortable, type Ending, onlySignal, type Promises, timeLimitReached } from "../kv/client/Promises.ts"
+import { Closed, withStatus } from "../kv/client/PromiseErrors.ts"
+import {
+  type Abortable,
+  type Ending,
+  onlySignal,
+  type Promises,
+  streamWithOnlySignal,
+  timeLimitReached
+} from "../kv/client/Promises.ts"
 import * as PromiseStore from "../kv/client/PromiseStore.ts"
 import type * as Txn from "../kv/Txn.ts"
 import * as Barrier from "./Barrier.ts"
 import type { Contender, Standing } from "./Contender.ts"
 import * as Counter from "./Counter.ts"
 import * as Election from "./Election.ts"
+import { finishWithin, unlessRequested } from "./Finishing.ts"
 import type { Held } from "./HeldLock.ts"
 import * as Lock from "./Lock.ts"
 import type { Options } from "./LockOptions.ts"
@@ -107,13 +116,14 @@ export interface PromiseLocks {
   readonly lockStatus: (name: string, options?: Abortable) => Promise<Standing>
   /**
    * Runs work on one of the programs that call this with the same name. Others take over if it ends
-   * or dies. After a loss of the leadership, this program takes part again.
+   * or dies. After a loss of the leadership, this program takes part again. The `signal` of the work
+   * aborts as soon as `close` is called, and the work has `finishWithin` to end.
    */
   readonly elect: <A>(name: string, work: Work<A>, options?: WorkOptions) => Promise<A>
   /** Returns the present leader. */
   readonly leader: (name: string, options?: Abortable) => Promise<Contender | undefined>
   /** Delivers the present leader and each new one, and `undefined` while nobody leads. */
-  readonly leaders: (name: string, options?: Abortable) => AsyncIterable<Contender | undefined>
+  readonly leaders: (name: string, options?: Abortable) => AsyncIterableIterator<Contender | undefined>
   /** Runs work that needs some of the permits that all programs share. */
   readonly semaphore: <A>(
     name: string,
@@ -148,9 +158,10 @@ export const running = <A>(
   Effect.contextWith((context) => {
     const controller = new AbortController()
     const { isHeld, key, name, remainingMs, store, token } = held
-    const fenced: Pick<Promises, "run" | "iterate" | "hold"> = {
+    const fenced: PromiseStore.Requests = {
       run: (ask, options) => promises.run((_, others) => ask(store, others), options),
       iterate: (ask, options) => promises.iterate((_, others) => ask(store, others), options),
+      follow: (ask, options) => promises.follow((_, others, from) => ask(store, others, from), options),
       hold: promises.hold
     }
     const lock: HeldLock = {
@@ -163,7 +174,7 @@ export const running = <A>(
       store: PromiseStore.make(fenced)
     }
     const ending = Effect.map(awaitLoss(held), (loss): Ending => {
-      if (loss !== undefined) return { reason: loss, isPatient: true }
+      if (loss !== undefined) return { reason: withStatus(loss), isPatient: true }
       return signal.aborted
         ? { reason: signal.reason, isPatient: true }
         : { reason: timeLimitReached(), isPatient: false }
@@ -171,29 +182,48 @@ export const running = <A>(
     return promises.untilSettled(() => work(lock), controller, ending)
   })
 
+/**
+ * Aborts the signal of a leader as soon as the client begins to close, because its work has no end
+ * of its own. The leader keeps the leadership and its store until the work has ended.
+ */
+const stoppingWith = <A>(stopping: AbortSignal, work: Work<A>): Work<A> => async (lock) => {
+  try {
+    return await work({ ...lock, signal: AbortSignal.any([lock.signal, stopping]) })
+  } catch (cause) {
+    // Libraries answer an abort with errors of their own, which must not end the program.
+    throw stopping.aborted ? Object.assign(new Closed({ outcome: "unknown" }), { cause }) : cause
+  }
+}
+
+const acquiring = (lock: PromiseLocks["lock"]): PromiseLocks["acquire"] => (name, options) =>
+  new Promise((resolve, reject) => {
+    const untilReleased = (held: HeldLock) =>
+      new Promise<void>((end) => {
+        const release = async () => {
+          end()
+          await Promise.allSettled([ended])
+        }
+        resolve({ ...held, release, [Symbol.asyncDispose]: release })
+      })
+    const ended = lock(name, untilReleased, options)
+    // Does nothing once the lock is held. Its signal then tells about the end.
+    ended.catch(reject)
+  })
+
 export const make = (promises: Promises): PromiseLocks => {
   const { iterate, run, work } = promises
   const during = <A>(given: Work<A>, signal: AbortSignal) => (held: Held) => running(held, given, promises, signal)
   const lock: PromiseLocks["lock"] = (name, given, options) =>
-    work((store, others, signal) => on(store)(Lock.withLock(name, during(given, signal), others)), options)
+    work(
+      { kind: "lock", name },
+      (store, others, signal) => on(store)(Lock.withLock(name, during(given, signal), others)),
+      options
+    )
   return {
     lock,
-    acquire: (name, options) =>
-      new Promise((resolve, reject) => {
-        const untilReleased = (held: HeldLock) =>
-          new Promise<void>((end) => {
-            const release = async () => {
-              end()
-              await Promise.allSettled([ended])
-            }
-            resolve({ ...held, release, [Symbol.asyncDispose]: release })
-          })
-        const ended = lock(name, untilReleased, options)
-        // Does nothing once the lock is held. Its signal then tells about the end.
-        ended.catch(reject)
-      }),
+    acquire: acquiring(lock),
     tryLock: (name, given, options) =>
-      work((store, others, signal) =>
+      work({ kind: "lock", name }, (store, others, signal) =>
         Effect.map(
           on(store)(Lock.tryLock(name, during(given, signal), others)),
           Option.match({
@@ -202,28 +232,41 @@ export const make = (promises: Promises): PromiseLocks => {
           })
         ), options),
     readLock: (name, given, options) =>
-      work((store, others, signal) => on(store)(Lock.withReadLock(name, during(given, signal), others)), options),
+      work(
+        { kind: "lock", name },
+        (store, others, signal) => on(store)(Lock.withReadLock(name, during(given, signal), others)),
+        options
+      ),
     lockStatus: (name, options) => run(onlySignal((store) => on(store)(Lock.list(name))), options),
     elect: (name, given, options) =>
-      work((store, others, signal) => on(store)(Election.whileElected(name, during(given, signal), others)), options),
+      work({ kind: "election", name, isLasting: true }, (store, others, signal) => {
+        const lead = during(stoppingWith(promises.stopping, given), signal)
+        return on(store)(Election.whileElected(name, lead, others))
+      }, options),
     leader: (name, options) =>
       run(onlySignal((store) => Effect.map(on(store)(Election.leader(name)), Option.getOrUndefined)), options),
     leaders: (name, options) =>
-      iterate((store, others) => {
-        const leaders = Election.observe(name).pipe(
-          Stream.map(Option.getOrUndefined),
-          Stream.provideService(KeyValueClient, store)
-        )
-        return Stream.unwrap(onlySignal(() => Effect.succeed(leaders))(store, others))
-      }, options),
+      iterate(
+        streamWithOnlySignal((store) =>
+          Stream.provideService(Stream.map(Election.observe(name), Option.getOrUndefined), KeyValueClient, store)
+        ),
+        options
+      ),
     semaphore: (name, permits, given, options) =>
       work(
+        { kind: "semaphore", name },
         (store, others, signal) => on(store)(Semaphore.withPermits(name, permits, during(given, signal), others)),
         options
       ),
     semaphoreStatus: (name, options) => run(onlySignal((store) => on(store)(Semaphore.list(name))), options),
     barrier: (name, parties, options) =>
-      work((store, others) => on(store)(Barrier.wait(name, parties, others)), options),
+      work(
+        { kind: "barrier", name },
+        (store, others) =>
+          finishWithin(undefined, (requested) =>
+            unlessRequested(requested, on(store)(Barrier.wait(name, parties, others)))),
+        options
+      ),
     nextId: (name, options) => run(onlySignal((store) => on(store)(Counter.next(name))), options),
     nextIds: (name, count, options) => run(onlySignal((store) => on(store)(Counter.take(name, count))), options)
   }

@@ -13,6 +13,7 @@ import * as KnownOptions from "../../services/KnownOptions.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { KeyValueClient } from "../kv/Client.ts"
 import * as Json from "../kv/client/Json.ts"
+import { callProgram } from "../kv/client/PromiseErrors.ts"
 import { type Abortable, onlySignal, type Promises } from "../kv/client/Promises.ts"
 import { malformed, refuseIf } from "../kv/client/StoreAccess.ts"
 import { layer } from "./Caches.ts"
@@ -137,12 +138,15 @@ export const make = ({ run }: Pick<Promises, "run">) => {
     const { inMemoryCapacity, lookup, timeToLive } = options
     const inMemoryTTL = options.inMemoryTTL ?? Math.min(10_000, Durations.toMs(timeToLive))
     const cache = PromiseServices.keep(
-      PersistedCache.make(({ key }: Lookup) => Effect.promise(async () => toText(await lookup(key))), {
-        storeId: name,
-        timeToLive: valuesFor(timeToLive),
-        inMemoryTTL: valuesFor(inMemoryTTL),
-        inMemoryCapacity
-      }).pipe(Effect.provideServiceEffect(Persistence, Effect.flatMap(KeyValueClient, persistence)))
+      PersistedCache.make(
+        ({ key }: Lookup) => Effect.promise(async () => toText(await callProgram(() => lookup(key)))),
+        {
+          storeId: name,
+          timeToLive: valuesFor(timeToLive),
+          inMemoryTTL: valuesFor(inMemoryTTL),
+          inMemoryCapacity
+        }
+      ).pipe(Effect.provideServiceEffect(Persistence, Effect.flatMap(KeyValueClient, persistence)))
     )
     const ask = <B, E extends { readonly cause?: unknown }>(
       key: string,

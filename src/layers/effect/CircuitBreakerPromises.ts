@@ -12,6 +12,7 @@ import * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { KeyValueClient } from "../kv/Client.ts"
+import { callProgram } from "../kv/client/PromiseErrors.ts"
 import { type Abortable, onlySignal, type Promises } from "../kv/client/Promises.ts"
 import { malformed } from "../kv/client/StoreAccess.ts"
 import { layerCircuitBreakerStore } from "./CircuitBreakers.ts"
@@ -157,7 +158,7 @@ export const make = ({ run }: Pick<Promises, "run">) => {
       execute: async (work, options) => {
         if (typeof work !== "function") throw malformed("the first argument must be the function to run")
         const running = Effect.tryPromise({
-          try: async (signal) => work(signal),
+          try: (signal) => callProgram(() => work(signal)),
           catch: (error) => new WorkFailed({ error })
         })
         return run(ask((made) => made.execute(running, { key: name, classify })), options)

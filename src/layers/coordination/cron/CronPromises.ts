@@ -70,7 +70,7 @@ export const make = (promises: Promises): CronPromises => {
   const { run, workUntilClosed } = promises
   return {
     run: (name, schedule, given, options) =>
-      workUntilClosed((store, others, signal) => {
+      workUntilClosed({ kind: "scheduled job", name }, (store, others, signal) => {
         const perform = ({ at, starts, ...held }: CronJob.Run, finish: () => void) =>
           Locks.running(
             held,

@@ -53,9 +53,9 @@ const eventsOf = (keys: QueueKeys, { changes }: KeyValueClient.Changes): Readonl
   return [...ends, ...others]
 }
 
-/** Returns all events from now on. */
-export const events = (store: KeyValueClient.Service, keys: QueueKeys) =>
+/** Returns all events from now on, or from the revision `from` on. */
+export const events = (store: KeyValueClient.Service, keys: QueueKeys, from?: number) =>
   Stream.flatMap(
-    store.watchRevisions({ prefix: keys.root }),
+    store.watchRevisions({ prefix: keys.root }, from === undefined ? {} : { from }),
     (changes) => Stream.fromIterable(eventsOf(keys, changes))
   )

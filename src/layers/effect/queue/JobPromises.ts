@@ -7,14 +7,23 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import type { Service } from "../../kv/Client.ts"
-import { type Abortable, onlySignal, type Promises, timeLimitReached } from "../../kv/client/Promises.ts"
+import { withCaller } from "../../kv/client/PromiseErrors.ts"
+import {
+  type Abortable,
+  onlySignal,
+  type Promises,
+  streamWithOnlySignal,
+  timeLimitReached
+} from "../../kv/client/Promises.ts"
 import { formatOf, type Given } from "../../kv/client/PromiseTyped.ts"
 import { refuseIf } from "../../kv/client/StoreAccess.ts"
 import type * as Txn from "../../kv/Txn.ts"
 import * as PromiseServices from "../PromiseServices.ts"
+import * as JobEvents from "./JobEvents.ts"
 import { jobNames } from "./JobOptions.ts"
 import type * as JobQueue from "./JobQueue.ts"
 import * as Jobs from "./Jobs.ts"
+import { makeKeys } from "./QueueKeys.ts"
 
 /**
  * Any value of JSON. A program that names no type for its jobs uses them without checks.
@@ -95,7 +104,7 @@ export interface Queue<A = Json, B = Json> {
   readonly jobs: (
     state: JobQueue.JobState | ReadonlyArray<JobQueue.JobState>,
     options?: Abortable
-  ) => AsyncIterable<JobQueue.Job<A, B>>
+  ) => AsyncIterableIterator<JobQueue.Job<A, B>>
   /** Removes a job that does not run, or its record. */
   readonly remove: (id: string, options?: Abortable) => Promise<void>
   /** Lets a job run again that has ended, and a delayed one now. */
@@ -109,7 +118,7 @@ export interface Queue<A = Json, B = Json> {
   readonly pause: (options?: Abortable) => Promise<void>
   readonly resume: (options?: Abortable) => Promise<void>
   /** Delivers what happens to jobs from now on. */
-  readonly events: (options?: Abortable) => AsyncIterable<JobQueue.JobEvent>
+  readonly events: (options?: Abortable) => AsyncIterableIterator<JobQueue.JobEvent>
 }
 
 /** Other queues, such as BullMQ, take the name of a job before its data. */
@@ -118,11 +127,14 @@ const nameProblem = (called: string, more: ReadonlyArray<unknown>): string | und
     ? undefined
     : `${called} takes only a job and its options, and jobs have no name: ${called}({ to: "ada@example.org" }, { delay: 5000 })`
 
+const eventsOf = (name: string) => (store: Service, from: number | undefined) =>
+  Stream.unwrap(Effect.map(makeKeys(name), (keys) => JobEvents.events(store, keys, from)))
+
 const optionNames: KnownOptions.Names<QueueOptions> = { ...jobNames, groupLimit: true, schema: true }
 
 /** Returns a function that makes queues. */
 export const make =
-  ({ iterate, run, untilSettled, workUntilClosed }: Promises) =>
+  ({ follow, iterate, run, untilSettled, workUntilClosed }: Promises) =>
   <A = Json, B = Json>(name: string, { schema, ...options }: QueueOptions<A> = {}): Queue<A, B> => {
     const all: JobQueue.Options<A, B> = { ...options, name }
     const given: QueueOptions<A> = { ...options, ...(schema === undefined ? {} : { schema }) }
@@ -153,7 +165,7 @@ export const make =
       run: offering("run", (queue, payload, options) => queue.run(payload, options)),
       result: (id, options) => run(alone((queue) => queue.result(id)), options),
       work: (perform, options) =>
-        workUntilClosed((store, others, signal) => {
+        workUntilClosed({ kind: "jobs of queue", name }, (store, others, signal) => {
           const problem = typeof perform === "function" ? undefined : "the first argument must be the function to run"
           const attempt = (payload: A, job: JobQueue.RunningJob) =>
             Effect.contextWith((context: Context.Context<never>) => {
@@ -161,7 +173,7 @@ export const make =
               const running = {
                 ...job,
                 signal: controller.signal,
-                progress: (value: unknown) => Effect.runPromiseWith(context)(job.progress(value))
+                progress: (value: unknown) => withCaller(Effect.runPromiseWith(context)(job.progress(value)))
               }
               const ending = Effect.sync(() => ({
                 reason: signal.aborted ? signal.reason : timeLimitReached(),
@@ -176,7 +188,10 @@ export const make =
         }, options),
       get: (id, options) => run(alone((queue) => Effect.map(queue.get(id), Option.getOrUndefined)), options),
       jobs: (state, options) =>
-        iterate((store) => Stream.unwrap(Effect.map(on(store), (queue) => queue.jobs(state))), options),
+        iterate(
+          streamWithOnlySignal((store) => Stream.unwrap(Effect.map(on(store), (queue) => queue.jobs(state)))),
+          options
+        ),
       remove: (id, options) => run(alone((queue) => queue.remove(id)), options),
       retry: (id, options) => run(alone((queue) => queue.retry(id)), options),
       retryFailed: (options) => run(alone((queue) => queue.retryFailed), options),
@@ -184,6 +199,6 @@ export const make =
       counts: (options) => run(alone((queue) => queue.counts), options),
       pause: (options) => run(alone((queue) => queue.pause), options),
       resume: (options) => run(alone((queue) => queue.resume), options),
-      events: (options) => iterate((store) => Stream.unwrap(Effect.map(on(store), (queue) => queue.events)), options)
+      events: (options) => follow(streamWithOnlySignal(eventsOf(name)), options)
     }
   }

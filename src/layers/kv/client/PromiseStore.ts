@@ -29,6 +29,7 @@ import * as Json from "./Json.ts"
 import { type Abortable, type HeldLease, onlySignal, type Promises } from "./Promises.ts"
 import * as Typed from "./PromiseTyped.ts"
 import { malformed } from "./StoreAccess.ts"
+import * as WatchStart from "./WatchStart.ts"
 
 /**
  * The key-value store, with promises.
@@ -72,7 +73,7 @@ export interface PromiseStore {
   readonly scan: (
     keys: KeyRange,
     options?: Pick<RangeOptions, "keysOnly"> & GetOptions & Abortable
-  ) => AsyncIterable<Entry>
+  ) => AsyncIterableIterator<Entry>
   /** Deletes several keys at once. For all keys of the store, pass `{ prefix: "" }`. */
   readonly deleteRange: (
     keys: KeyRange,
@@ -84,13 +85,13 @@ export interface PromiseStore {
     options?: Reading & Abortable
   ) => Promise<Outcome<Then, Else> & { readonly revision: number }>
   /**
-   * Delivers every change of the keys once and in order, until the loop ends or `signal` aborts it.
-   * After a failure, the watch goes on at another server. If the client is closed meanwhile, the
-   * loop throws `Closed`.
+   * Delivers every change of the keys after this call, once and in order, until the loop ends or
+   * `signal` aborts it. After a failure, the watch goes on at another server. If the client is
+   * closed meanwhile, the loop throws `Closed`.
    */
-  readonly watch: (keys: KeyRange, options?: WatchOptions & Abortable) => AsyncIterable<Change>
+  readonly watch: (keys: KeyRange, options?: WatchOptions & Abortable) => AsyncIterableIterator<Change>
   /** Like `watch`, with all changes of one revision together. */
-  readonly watchRevisions: (keys: KeyRange, options?: WatchOptions & Abortable) => AsyncIterable<Changes>
+  readonly watchRevisions: (keys: KeyRange, options?: WatchOptions & Abortable) => AsyncIterableIterator<Changes>
   /** Grants a lease and renews it until it is released. */
   readonly lease: (options: LeaseOptions & Abortable) => Promise<HeldLease>
   readonly leases: {
@@ -122,7 +123,9 @@ export interface PromiseStore {
   }
 }
 
-export const make = ({ hold, iterate, run }: Pick<Promises, "run" | "iterate" | "hold">): PromiseStore => ({
+export type Requests = Pick<Promises, "run" | "iterate" | "follow" | "hold">
+
+export const make = ({ follow, hold, iterate, run }: Requests): PromiseStore => ({
   put: (key, value, options) => run((store, others) => store.put(key, value, others), options),
   putJson: (key, value, options) =>
     run((store, others) =>
@@ -137,8 +140,9 @@ export const make = ({ hold, iterate, run }: Pick<Promises, "run" | "iterate" | 
   scan: (keys, options) => iterate((store, others) => store.scan(keys, others), options),
   deleteRange: (keys, options) => run((store, others) => store.deleteRange(keys, others), options),
   txn: (txn, options) => run((store, others) => store.txn(txn, others), options),
-  watch: (keys, options) => iterate((store, others) => store.watch(keys, others), options),
-  watchRevisions: (keys, options) => iterate((store, others) => store.watchRevisions(keys, others), options),
+  watch: (keys, options) => follow((store, others, from) => store.watch(keys, WatchStart.from(from, others)), options),
+  watchRevisions: (keys, options) =>
+    follow((store, others, from) => store.watchRevisions(keys, WatchStart.from(from, others)), options),
   lease: (options) => run((store, others) => hold(store.lease(others ?? options)), options),
   leases: {
     grant: (options) => run(({ leases }, others) => leases.grant(others ?? options), options),
@@ -150,5 +154,5 @@ export const make = ({ hold, iterate, run }: Pick<Promises, "run" | "iterate" | 
   compact: (revision, options) => run(onlySignal((store) => store.compact(revision)), options),
   describe: (options) => run(onlySignal((store) => store.describe), options),
   timeline: (options) => run(onlySignal((store) => store.timeline), options),
-  schema: <In, Out>(given: Typed.Given<In, Out>) => Typed.make({ iterate, run }, given)
+  schema: <In, Out>(given: Typed.Given<In, Out>) => Typed.make({ follow, run }, given)
 })

@@ -9,6 +9,7 @@ import * as Json from "./Json.ts"
 import type { Abortable, Promises } from "./Promises.ts"
 import type { Service } from "./Service.ts"
 import * as Typed from "./Typed.ts"
+import * as WatchStart from "./WatchStart.ts"
 
 /**
  * A schema of zod, valibot, ArkType or any other library that follows
@@ -67,7 +68,7 @@ export interface PromiseTypedStore<in In, out Out> {
   readonly watch: (
     keys: KeyRange,
     options?: Omit<WatchOptions, "previous"> & Abortable
-  ) => AsyncIterable<TypedChange<Out>>
+  ) => AsyncIterableIterator<TypedChange<Out>>
 }
 
 const describe = (issues: ReadonlyArray<Issue>): string =>
@@ -113,7 +114,7 @@ export const formatOf = <In, Out>(given: Given<In, Out>): Typed.Format<In, Out> 
 }
 
 export const make = <In, Out>(
-  { iterate, run }: Pick<Promises, "run" | "iterate">,
+  { follow, run }: Pick<Promises, "run" | "follow">,
   given: Given<In, Out>
 ): PromiseTypedStore<In, Out> => {
   const format = formatOf<In, Out>(given)
@@ -124,6 +125,7 @@ export const make = <In, Out>(
       run((store, others) => Effect.map(typed(store).get(key, others), Option.getOrUndefined), options),
     delete: (key, options) => run((store, others) => store.delete(key, others), options),
     range: (keys, options) => run((store, others) => typed(store).range(keys, others), options),
-    watch: (keys, options) => iterate((store, others) => typed(store).watch(keys, others), options)
+    watch: (keys, options) =>
+      follow((store, others, from) => typed(store).watch(keys, WatchStart.from(from, others)), options)
   }
 }

@@ -2,23 +2,24 @@
  * Runs the operations of the store as promises and async iterables.
  */
 import * as Cause from "effect/Cause"
-import * as Data from "effect/Data"
-import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import type * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import { AsyncLocalStorage } from "node:async_hooks"
 import * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import { isPlain } from "../../../services/machine/JsonDraft.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { StopRequest } from "../../../services/StopRequest.ts"
 import * as Arguments from "../Arguments.ts"
-import { KeyValueClient, type Lease } from "../Client.ts"
+import { KeyValueClient, type Lease, type WatchOptions } from "../Client.ts"
+import { type CallSite, callSite, Closed, forCaller, passOn, withStatus } from "./PromiseErrors.ts"
+import * as PromiseIterators from "./PromiseIterators.ts"
 import { malformed, refuseIf } from "./StoreAccess.ts"
+import * as WatchStart from "./WatchStart.ts"
+import { type Work, Workload } from "./Workload.ts"
 
 /**
  * Options that every request takes.
@@ -33,38 +34,6 @@ import { malformed, refuseIf } from "./StoreAccess.ts"
  */
 export interface Abortable {
   readonly signal?: AbortSignal
-}
-
-/**
- * The client was closed before an answer arrived.
- *
- * **Details**
- *
- * `outcome` is "not-applied" for a request after the close. It is "unknown" for a request that was
- * in flight, and for work under a lock or on a schedule that had begun. Then read before you write
- * again.
- *
- * **Example** (Using a closed client)
- *
- * ```ts
- * import { Closed, connect } from "titan-raft/promise"
- *
- * const titan = connect({ endpoints: ["http://127.0.0.1:7101"] })
- * await titan.close()
- *
- * const error = await titan.get("greeting").catch((error: unknown) => error)
- * const outcome = error instanceof Closed ? error.outcome : undefined // => "not-applied"
- * ```
- *
- * @category errors
- * @since 0.1.0
- */
-export class Closed extends Data.TaggedError("Closed")<{ readonly outcome: "not-applied" | "unknown" }> {
-  override get message(): string {
-    return this.outcome === "not-applied"
-      ? "not applied: this client is closed; connect another one"
-      : "unknown: this client was closed before the request or the work had ended; read before you write again"
-  }
 }
 
 /**
@@ -103,6 +72,11 @@ export interface CloseOptions {
 
 type Store = KeyValueClient["Service"]
 
+type Runtime = ManagedRuntime.ManagedRuntime<KeyValueClient, unknown>
+
+/** The options without `signal`. */
+type Others<O> = Omit<O, "signal"> | undefined
+
 /**
  * The time that a client waits for work that ignores its signal, in milliseconds. When it closes,
  * it then waits as long for the end of its leases.
@@ -137,17 +111,12 @@ const asWork = <A, E>(options: unknown, work: Effect.Effect<A, E>, stopRequest: 
   return Effect.andThen(refuseIf(hasTime ? problem : undefined), Effect.provideService(work, StopRequest, stopRequest))
 }
 
-/** Returns a signal that aborts as soon as one of the given signals does. */
-const anyOf = (...signals: ReadonlyArray<AbortSignal | undefined>): AbortSignal =>
-  AbortSignal.any(signals.filter((signal) => signal !== undefined))
-
 /**
- * Runs `begin`. Programs often don't await work that lasts as long as they do, such as an election.
+ * Programs often don't await work that lasts as long as they do, such as an election.
  * So its end by `close`, or by the caller's signal, is no unhandled rejection, which would end the
  * program.
  */
-const endingQuietly = <A>(options: Abortable | undefined, begin: () => Promise<A>): Promise<A> => {
-  const begun = begin()
+const endingQuietly = <A>(options: Abortable | undefined, begun: Promise<A>): Promise<A> => {
   const result = begun.then((value) => value)
   begun.catch((error: unknown) => {
     const signal = options?.signal
@@ -155,47 +124,6 @@ const endingQuietly = <A>(options: Abortable | undefined, begin: () => Promise<A
     if (isAborted || error instanceof Closed) result.catch(() => {})
   })
   return result
-}
-
-/** Keeps account of the work that a client runs. */
-const makeWorkload = () => {
-  /** Aborts when no new work may begin. */
-  const closing = new AbortController()
-  const stopRequest = Effect.ignore(aborted(closing.signal))
-  /** Aborts the work. Its reason says that the work had begun. */
-  const ending = new AbortController()
-  /** Knows the code that work runs. It may begin more work, which it needs to finish. */
-  const inside = new AsyncLocalStorage<true>()
-  const running = new Set<Promise<unknown>>()
-  /** Completes when the client no longer waits for work that has not ended. */
-  const abandoned = Deferred.makeUnsafe<void>()
-  return {
-    closing: closing.signal,
-    /**
-     * Runs work with the signal that aborts it, and with its `StopRequest`. Work that lasts until
-     * the client closes gets the request even if other work has begun it.
-     */
-    run: <A>(
-      given: AbortSignal | undefined,
-      isLasting: boolean,
-      begin: (signal: AbortSignal, stopRequest: Effect.Effect<void>) => Promise<A>
-    ): Promise<A> => {
-      const isInner = inside.getStore() === true
-      if (closing.signal.aborted && !isInner) throw new Closed({ outcome: "not-applied" })
-      const request = isInner && !isLasting ? Effect.never : stopRequest
-      const ended = inside.run(true, () => begin(anyOf(ending.signal, given), request))
-      running.add(ended)
-      return ended.finally(() => running.delete(ended))
-    },
-    acceptNoMore: () => closing.abort(new Closed({ outcome: "not-applied" })),
-    abort: () => ending.abort(new Closed({ outcome: "unknown" })),
-    abandoned: Deferred.await(abandoned),
-    abandon: () => Deferred.doneUnsafe(abandoned, Exit.void),
-    /** Ends when no work runs, including work that other work has begun. */
-    ended: Effect.promise(async () => {
-      while (running.size > 0) await Promise.allSettled(running)
-    })
-  }
 }
 
 /** Ends leases when the work has ended. Waits for each only so long. */
@@ -207,8 +135,8 @@ const endLeases = Effect.fnUntraced(function*(workEnded: Effect.Effect<void>, le
 
 /** Returns `close`. If it is called several times, the shortest time applies. */
 const closeWith = (
-  runtime: ManagedRuntime.ManagedRuntime<KeyValueClient, unknown>,
-  workload: ReturnType<typeof makeWorkload>,
+  runtime: Runtime,
+  workload: Workload,
   closed: AbortController,
   leases: Scope.Closeable
 ) => {
@@ -220,80 +148,121 @@ const closeWith = (
     workload.abandon()
     return runtime.dispose()
   }
+  const warn = (message: string): void => void runtime.runFork(Effect.logWarning(message))
   let ended: Promise<void> | undefined
   return async (options?: CloseOptions): Promise<void> => {
     const time = finishTime(options)
     workload.acceptNoMore()
-    if (time !== undefined) await Effect.runPromise(Effect.timeoutOption(workload.ended, Durations.toMs(time)))
+    if (time !== undefined) await Effect.runPromise(workload.finish(Durations.toMs(time), warn))
     return ended ??= end()
   }
 }
 
-/** Runs the operations of the store as promises and async iterables, until `close`. */
-export const make = (runtime: ManagedRuntime.ManagedRuntime<KeyValueClient, unknown>) => {
-  const closed = new AbortController()
-  const workload = makeWorkload()
-  const leases = Scope.makeUnsafe("parallel")
-  const check = (abortable: Abortable): void => {
-    if (closed.signal.aborted) throw new Closed({ outcome: "not-applied" })
-    checkSignal(abortable)
+/** Separates the signal from the other options. Throws if it is none, or if the client is closed. */
+const checked = <O extends Abortable>(closed: AbortSignal, options: O | undefined): readonly [Others<O>, Abortable] => {
+  if (closed.aborted) throw new Closed({ outcome: "not-applied" })
+  const parts = split(options)
+  checkSignal(parts[1])
+  return parts
+}
+
+/** Returns the functions that run streams as async iterators. */
+const iterating = (runtime: Runtime, closed: AbortSignal) => {
+  const open = <A, E, O extends Abortable>(
+    ask: (store: Store, others: Others<O>) => Stream.Stream<A, E>,
+    options: O | undefined,
+    site: CallSite
+  ): PromiseIterators.Source<A> => {
+    const [others, { signal }] = checked(closed, options)
+    const stream = Stream.unwrap(Effect.map(KeyValueClient, (store) => ask(store, others)))
+    return {
+      iterator: runtime.context().then((context) =>
+        Stream.toAsyncIterableWith(stream, context)[Symbol.asyncIterator]()
+      ),
+      signal: AbortSignal.any(signal === undefined ? [closed] : [closed, signal]),
+      reason: () => signal?.aborted === true ? signal.reason : forCaller(new Closed({ outcome: "not-applied" }), site)
+    }
   }
+  return {
+    /** Runs a stream that begins with the present state, at the first `next`. */
+    iterate: <A, E, O extends Abortable>(
+      ask: (store: Store, others: Others<O>) => Stream.Stream<A, E>,
+      options: O | undefined
+    ): AsyncIterableIterator<A> => {
+      const site = callSite()
+      return PromiseIterators.make(() => () => open(ask, options, site), site)
+    },
+    /**
+     * Runs a stream of changes. `from` is the first revision after this call, unless the options
+     * name one. The stream still begins at the first `next`, so an unused one costs servers nothing.
+     */
+    follow: <A, E, O extends Abortable & WatchOptions>(
+      ask: (store: Store, others: Others<O>, from: number | undefined) => Stream.Stream<A, E>,
+      options: O | undefined
+    ): AsyncIterableIterator<A> => {
+      const site = callSite()
+      return PromiseIterators.make(() => {
+        const start = WatchStart.isOpen(options) && !closed.aborted
+          ? Fiber.join(runtime.runFork(Effect.flatMap(KeyValueClient, WatchStart.nextRevision)))
+          : Effect.undefined
+        const asked = (store: Store, others: Others<O>) =>
+          Stream.unwrap(Effect.map(start, (from) => ask(store, others, from)))
+        return () => open(asked, options, site)
+      }, site)
+    }
+  }
+}
+
+/** Runs the operations of the store as promises and async iterables, until `close`. */
+export const make = (runtime: Runtime) => {
+  const closed = new AbortController()
+  const workload = new Workload()
+  const leases = Scope.makeUnsafe("parallel")
   const run = async <A, E, O extends Abortable>(
-    ask: (store: Store, others: Omit<O, "signal"> | undefined) => Effect.Effect<A, E>,
+    ask: (store: Store, others: Others<O>) => Effect.Effect<A, E>,
     options: O | undefined
   ): Promise<A> => {
-    const [others, abortable] = split(options)
-    check(abortable)
-    return settle(runtime, (store) => ask(store, others), abortable, abortable.signal)
+    const [others, abortable] = checked(closed.signal, options)
+    return await settle(runtime, (store) => ask(store, others), abortable, abortable.signal)
+  }
+  const begin = async <A, E, O extends Abortable>(
+    described: Work,
+    ask: (store: Store, others: Others<O>, signal: AbortSignal) => Effect.Effect<A, E>,
+    options: O | undefined
+  ): Promise<A> => {
+    const site = callSite()
+    const [others, abortable] = checked(closed.signal, options)
+    return workload.run(described, abortable.signal, (signal, stopRequest) => {
+      const asked = (store: Store) => asWork(others, ask(store, others, signal), stopRequest)
+      return settle(runtime, asked, { signal }, abortable.signal, site)
+    })
   }
   /**
    * Runs work that `close` ends. `ask` also gets the signal that does it. Before that, it gets the
    * service `StopRequest`.
    */
-  const work = <A, E, O extends Abortable>(
-    ask: (store: Store, others: Omit<O, "signal"> | undefined, signal: AbortSignal) => Effect.Effect<A, E>,
-    options: O | undefined,
-    isLasting = false
-  ): Promise<A> =>
-    endingQuietly(options, async () => {
-      const [others, abortable] = split(options)
-      check(abortable)
-      return workload.run(abortable.signal, isLasting, (signal, stopRequest) => {
-        const asked = (store: Store) => asWork(others, ask(store, others, signal), stopRequest)
-        return settle(runtime, asked, { signal }, abortable.signal)
-      })
-    })
+  const work: typeof begin = (described, ask, options) => endingQuietly(options, begin(described, ask, options))
   /** Runs work that lasts until the client closes, so that this is its normal end. */
   const workUntilClosed = <E, O extends Abortable>(
-    ask: (store: Store, others: Omit<O, "signal"> | undefined, signal: AbortSignal) => Effect.Effect<void, E>,
+    described: Work,
+    ask: (store: Store, others: Others<O>, signal: AbortSignal) => Effect.Effect<void, E>,
     options: O | undefined
-  ): Promise<void> => endingQuietly(options, () => untilClosed(work(ask, options, true)))
-  const iterate = <A, E, O extends Abortable>(
-    ask: (store: Store, others: Omit<O, "signal"> | undefined) => Stream.Stream<A, E>,
-    options: O | undefined
-  ): AsyncIterable<A> => ({
-    async *[Symbol.asyncIterator]() {
-      const [others, abortable] = split(options)
-      check(abortable)
-      const signal = anyOf(closed.signal, abortable.signal)
-      const stream = Stream.unwrap(Effect.map(KeyValueClient, (store) => ask(store, others)))
-      const context = await runtime.context()
-      yield* Stream.toAsyncIterableWith(Stream.interruptWhen(stream, aborted(signal)), context)
-    }
-  })
+  ): Promise<void> => endingQuietly(options, untilClosed(begin({ ...described, isLasting: true }, ask, options)))
   /** Keeps a lease until it is released, or until the client closes. */
   const hold = <E>(lease: Effect.Effect<Lease, E, Scope.Scope>) => held(lease, leases)
-  // Without its type, the compiler can't write the declaration of this function.
+  // Without their types, the compiler can't write the declaration of this function.
   const closing: AbortSignal = workload.closing
+  const stopping: AbortSignal = workload.stopping
   return {
     run,
     work,
     workUntilClosed,
     untilSettled: untilSettled(workload.abandoned),
-    iterate,
+    ...iterating(runtime, closed.signal),
     hold,
     close: closeWith(runtime, workload, closed, leases),
-    closing
+    closing,
+    stopping
   }
 }
 
@@ -306,20 +275,29 @@ export const onlySignal =
   (store: Store, others: object | undefined): Effect.Effect<A, E | Malformed> =>
     Effect.andThen(refuseIf(others === undefined ? undefined : signalOnlyProblem(others)), ask(store))
 
+/** Makes a stream for `iterate` whose only option is `signal`, and refuses all others. */
+export const streamWithOnlySignal =
+  <A, E>(ask: (store: Store, from: number | undefined) => Stream.Stream<A, E>) =>
+  (store: Store, others: object | undefined, from?: number): Stream.Stream<A, E | Malformed> =>
+    Stream.unwrap(onlySignal(() => Effect.sync(() => ask(store, from)))(store, others))
+
 const signalOnlyProblem = (others: object): string | undefined =>
   Arguments.options(others) ?? KnownOptions.problem<Abortable>(others, { signal: true })
 
 /** Runs an effect. If it was interrupted, rejects with the reason of the caller's signal. */
 const settle = async <A, E>(
-  runtime: ManagedRuntime.ManagedRuntime<KeyValueClient, unknown>,
+  runtime: Runtime,
   ask: (store: Store) => Effect.Effect<A, E>,
   abortable: Abortable,
-  signal: AbortSignal | undefined
+  signal: AbortSignal | undefined,
+  site?: CallSite
 ): Promise<A> => {
-  const exit = await runtime.runPromiseExit(Effect.flatMap(KeyValueClient, ask), abortable)
+  const fiber = runtime.runFork(Effect.flatMap(KeyValueClient, ask), abortable)
+  // An invalid argument fails at once. The stack then names even a caller that does not await.
+  const exit = fiber.pollUnsafe() ?? await new Promise<Exit.Exit<A, unknown>>((resolve) => fiber.addObserver(resolve))
   if (Exit.isSuccess(exit)) return exit.value
-  if (!Cause.hasInterruptsOnly(exit.cause)) throw Cause.squash(exit.cause)
-  throw signal?.aborted === true ? signal.reason : new Closed({ outcome: "unknown" })
+  if (!Cause.hasInterruptsOnly(exit.cause)) throw forCaller(Cause.squash(exit.cause), site)
+  throw signal?.aborted === true ? signal.reason : forCaller(new Closed({ outcome: "unknown" }), site)
 }
 
 /** The way in which interrupted work ends. */
@@ -353,7 +331,7 @@ const untilSettled = (abandoned: Effect.Effect<void>) =>
       controller.abort(reason)
       return Effect.raceFirst(ended, isPatient ? abandoned : Effect.sleep(releaseMsMax))
     })
-    return Effect.onInterrupt(settled, () => abort)
+    return Effect.onInterrupt(Effect.mapError(settled, passOn), () => abort)
   })
 
 const untilClosed = async (working: Promise<void>): Promise<void> => {
@@ -367,15 +345,6 @@ const untilClosed = async (working: Promise<void>): Promise<void> => {
 
 /** Functions that run operations of the store. */
 export type Promises = ReturnType<typeof make>
-
-/** Fails with the signal's reason. */
-const aborted = (signal: AbortSignal): Effect.Effect<never, unknown> =>
-  Effect.callback((resume) => {
-    const onAbort = () => resume(Effect.fail(signal.reason))
-    if (signal.aborted) onAbort()
-    signal.addEventListener("abort", onAbort, { once: true })
-    return Effect.sync(() => signal.removeEventListener("abort", onAbort))
-  })
 
 /** Keeps the scope of a lease open until `release`, or until `parent` closes. */
 const held = Effect.fnUntraced(function*<E>(
@@ -402,7 +371,7 @@ const held = Effect.fnUntraced(function*<E>(
 const abortedBy = <E>(effect: Effect.Effect<never, E>): Effect.Effect<AbortSignal, never, Scope.Scope> =>
   Effect.suspend(() => {
     const controller = new AbortController()
-    const failing = Effect.catch(effect, (error) => Effect.sync(() => controller.abort(error)))
+    const failing = Effect.catch(effect, (error) => Effect.sync(() => controller.abort(withStatus(error))))
     return Effect.as(Effect.forkScoped(failing), controller.signal)
   })
 
@@ -410,7 +379,7 @@ const abortedBy = <E>(effect: Effect.Effect<never, E>): Effect.Effect<AbortSigna
  * Separates the signal from the other options. A value that is not an object stays as it is, and
  * the store refuses it.
  */
-const split = <O extends Abortable>(options: O | undefined): readonly [Omit<O, "signal"> | undefined, Abortable] => {
+const split = <O extends Abortable>(options: O | undefined): readonly [Others<O>, Abortable] => {
   if (typeof options !== "object" || options === null) return [options, {}]
   const { signal, ...others } = options
   return [others, signal === undefined ? {} : { signal }]

@@ -1,7 +1,8 @@
 /** Tests how clients without Effect close while work runs, with a server on loopback. */
 import { assert, describe, it } from "@effect/vitest"
+import { setTimeout as sleep } from "node:timers/promises"
 import type { HeldLock, TitanClient } from "../../../../src/promise.ts"
-import { withClients } from "../../coordination/promiseClients.ts"
+import { latch, withClients } from "../../coordination/promiseClients.ts"
 
 const failure = (promise: Promise<unknown>): Promise<unknown> =>
   promise.then(() => assert.fail("it has succeeded"), (error: unknown) => error)
@@ -84,6 +85,60 @@ describe("close with finishWithin", () => {
       })
       await electing
       await one.close({ finishWithin: "1 hour" })
+    }))
+
+  it.live("aborts the signal of a leader at once, and lets it lead until its work has ended", () =>
+    withClients(async (one, other) => {
+      const leads = latch()
+      const elected = one.elect("sender", async ({ signal, store }) => {
+        leads.resolve()
+        assert.deepInclude(await aborted(signal), { _tag: "Closed" })
+        await store.put("cursor", "7")
+        return other.leader("sender")
+      }, { label: "one" })
+      await leads.promise
+      await one.close({ finishWithin: "1 hour" })
+      assert.deepInclude(await elected, { label: "one" })
+      assert.isUndefined(await other.leader("sender"))
+    }))
+
+  it.live("turns the error with which a leader answers its signal into Closed", () =>
+    withClients(async (one) => {
+      const leads = latch()
+      const elected = one.elect("sender", ({ signal }) => {
+        leads.resolve()
+        return sleep(3_600_000, undefined, { signal })
+      })
+      await leads.promise
+      // Nothing handles the rejection yet, and the tests fail at any unhandled one.
+      await one.close({ finishWithin: "1 hour" })
+      assert.nestedInclude(await failure(elected), { _tag: "Closed", outcome: "unknown", "cause.name": "AbortError" })
+    }))
+
+  it.live("lets the job of a worker finish that a leader has begun with its signal", () =>
+    withClients(async (one, other) => {
+      const runs = latch()
+      const perform = async (_: unknown, job: { readonly signal: AbortSignal }) => {
+        runs.resolve()
+        await aborted(one.closing)
+        await one.put("a", "1")
+        return job.signal.aborted ? "aborted" : "finished"
+      }
+      void one.elect("sender", ({ signal }) => one.queue("emails").work(perform, { signal }))
+      const { id } = await other.queue("emails").add("ada", { keep: "1h" })
+      await runs.promise
+      await one.close({ finishWithin: "1 hour" })
+      assert.deepInclude(await other.queue("emails").get(id), { state: "completed", result: "finished" })
+    }))
+
+  it.live("ends the wait at a barrier, and in an election that other work has entered", () =>
+    withClients(async (one, other) => {
+      await new Promise((leads) => void other.elect("sender", ({ signal }) => Promise.all([aborted(signal), leads(0)])))
+      const { ended } = await begin(one, () => one.elect("sender", () => assert.fail("the other client leads")))
+      const waits = [failure(ended), failure(one.barrier("start", 2))]
+      await one.put("a", "1")
+      await one.close({ finishWithin: "1 hour" })
+      for (const error of await Promise.all(waits)) assert.deepInclude(error, { _tag: "Closed" })
     }))
 
   it.live("does not wait for work that ignores its signal, or for a lock that is never released", () =>
