@@ -76,7 +76,8 @@ describe("ops/prometheus/alerts.yaml", () => {
 })
 
 it("the alert rules fire when they should, according to promtool, if that is installed", async ({ skip }) => {
-  const run = promisify(execFile)("promtool", ["test", "rules", join(import.meta.dirname, "ops/alerts.yaml")])
+  const files = ["alerts.yaml", "alertsOverTime.yaml"].map((name) => join(import.meta.dirname, "ops", name))
+  const run = promisify(execFile)("promtool", ["test", "rules", ...files])
   const { stdout } = await run.catch((error: { readonly code: unknown; readonly stderr: string }) => {
     if (error.code === "ENOENT") skip("promtool is not installed")
     throw new Error(error.stderr)

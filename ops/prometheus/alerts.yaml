@@ -10,8 +10,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          action: "Start it again with the same data directory. Where its machine or disk is gone for good, replace it: titan member replace OLD NEW."
+          summary: "Prometheus gets no metrics from {{ $labels.instance }}"
+          action: "If titan status shows it as healthy, check the network, the token and the CA of Prometheus. If it is a member that is down, start it with its data directory; if that is lost, run titan member replace OLD NEW. If it was removed or replaced, or belongs to a cluster from before a restore or a recovery, leave it stopped and delete it from the targets of Prometheus."
 
       - alert: TitanAllServersDown
         # No server is left to say that there is no leader.
@@ -20,20 +20,39 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No server of {{ $labels.job }} answers"
-          action: "Start them with the data directories that they had, and read in their logs why they ended. Where none did, see whether Prometheus reaches them, and whether its token and its CA are still good."
+          summary: "Prometheus gets no metrics from any server of {{ $labels.job }}"
+          action: "If titan status reaches them, check the targets, the network, the token and the CA of Prometheus. Otherwise read in their logs why they ended, and start them with their data directories. During a restore, finish it instead. If the data of a majority is lost, see docs/how-to/lost-quorum.md; if all of it is, see docs/how-to/backup.md."
 
       - alert: TitanClusterDown
-        # Names clusters that share their job with others. Their servers had these names within the last day, and are still scraped.
+        # Names clusters that share their job with others. The three parts:
+        # 1. the cluster that each silent target had last, within a day,
+        # 2. unless a server of that cluster answers,
+        # 3. and unless the cluster was replaced, as by a restore, a recovery or a new name: one of its targets has appeared in another
+        #    cluster, and five minutes later the old one had no leader any more.
         expr: >-
-          max by (cluster, exported_cluster) (last_over_time(titan_build_info[1d]) and on (job, instance) up == 0)
+          max by (cluster, exported_cluster) (
+            topk by (job, instance) (1, max_over_time(timestamp(titan_build_info)[1d:1m])) and on (job, instance) up == 0
+          )
           unless on (cluster, exported_cluster) titan_build_info
+          unless on (cluster, exported_cluster) (
+            max by (cluster, exported_cluster) (
+              max by (job, instance) (
+                min by (job, instance, cluster, exported_cluster) (min_over_time(timestamp(titan_build_info)[1d:1m]))
+              )
+              > on (job, instance) group_right ()
+              max by (job, instance, cluster, exported_cluster) (max_over_time(timestamp(titan_build_info)[1d:1m]))
+            ) + 300
+            > max by (cluster, exported_cluster) (
+              max_over_time(timestamp(titan_build_info unless on (job, instance) titan_raft_has_leader == 0)[1d:1m])
+              or last_over_time(titan_build_info[1d])
+            )
+          )
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "No server of the cluster {{ or $labels.exported_cluster $labels.cluster }} answers"
-          action: "Start them with the data directories that they had, and read in their logs why they ended."
+          summary: "Prometheus gets no metrics from any server of the cluster {{ or $labels.exported_cluster $labels.cluster }}"
+          action: "If this cluster was replaced or shut down on purpose, leave its servers stopped and delete them from the targets of Prometheus. If titan status reaches them, check the network, the token and the CA of Prometheus. Otherwise read in their logs why they ended, and start them with their data directories. If the data of a majority is lost, see docs/how-to/lost-quorum.md; if all of it is, see docs/how-to/backup.md."
 
       - alert: TitanNoLeader
         expr: >-
@@ -47,7 +66,7 @@ groups:
           severity: critical
         annotations:
           summary: "Cluster {{ or $labels.exported_cluster $labels.cluster }} has no leader: it takes no writes and answers no linearizable reads"
-          action: "A majority of the voters must run and reach each other. Run titan status, start those that are down, and look for 'cannot reach a peer' in the logs. Where a majority is lost for good, see docs/how-to/lost-quorum.md."
+          action: "If a restore or a recovery has replaced this cluster, stop its remaining servers. Otherwise run titan status: a majority of the voters must run, reach each other, and have the same cluster id. Start those that are down, and look in the logs for 'cannot reach a peer', refused peers and stalled state machines. If a majority is lost for good, see docs/how-to/lost-quorum.md."
 
       - alert: TitanNoFailureTolerated
         expr: titan_raft_failures_tolerated < 1 and on (job, instance) titan_raft_members{kind="voter"} > 2
@@ -56,7 +75,7 @@ groups:
           severity: critical
         annotations:
           summary: "The cluster of {{ $labels.instance }} stops when one more server fails"
-          action: "Bring the servers back that the leader has not heard from: titan member list names them. Replace those that will not come back."
+          action: "titan status names the voters that the leader does not hear. Start them, or repair their connections. Replace those that will not come back: titan member replace OLD NEW. Stop no other server until then."
 
       - alert: TitanLeaderChangesOften
         expr: increase(titan_raft_leader_changes_total[15m]) > 4
@@ -64,7 +83,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} saw {{ $value | humanize }} changes of leader in 15 minutes"
-          action: "Look for blocked event loops and slow writes of the log at that time. Give servers more processor or a faster disk, or raise --election-timeout-ms on all of them."
+          action: "Restarts and titan transfer-leader also count, and need nothing. Otherwise titan doctor and the logs name the cause: a blocked event loop, a slow or full disk, a slow network, or a server that keeps crashing. For slow machines and networks, see docs/how-to/timeouts.md."
 
       - alert: TitanFollowerLags
         expr: titan_raft_peer_lag_entries > 10000
@@ -73,7 +92,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.peer }} is {{ $value | humanize }} entries behind the leader"
-          action: "Is it up, and are its disk and its network as fast as the others'? It catches up by itself, by a snapshot if need be; until then it counts for less when another server fails."
+          action: "If titan status shows that it is down, start it, or remove or replace it. A new member catches up by itself. Otherwise check whether its disk is full or slow, and its network."
 
       - alert: TitanApplyLags
         expr: titan_raft_commit_index - titan_raft_applied_index > 10000
@@ -82,7 +101,7 @@ groups:
           severity: warning
         annotations:
           summary: "The state machine of {{ $labels.instance }} is {{ $value | humanize }} entries behind its log"
-          action: "It takes longer to apply commands than others take to write them. Make apply faster, or write less. After a restart this is so for a moment."
+          action: "A server that has just started, or waits for a snapshot, catches up by itself. If its log says that the state machine has stalled, find out what that waits for. Otherwise commands arrive faster than it applies them: give it more processor time, make apply faster, or write less."
 
       - alert: TitanStateMachineStalled
         expr: titan_state_machine_stalled_seconds > 10
@@ -90,7 +109,7 @@ groups:
           severity: critical
         annotations:
           summary: "The state machine of {{ $labels.instance }} has been at the same work for {{ $value | humanizeDuration }}"
-          action: "The server applies nothing and answers no queries meanwhile. Its log names the entries. Find out what apply or the query waits for; a restart applies the same entries again."
+          action: "The server applies nothing and answers no queries meanwhile. Its log says whether it is at a command, a query or the copy for a snapshot. Find out what that waits for; a restart applies the same commands again."
 
       - alert: TitanDiskSlow
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(titan_wal_fsync_duration_seconds_bucket[5m]))) > 0.1
@@ -99,15 +118,15 @@ groups:
           severity: warning
         annotations:
           summary: "One in a hundred writes to the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
-          action: "Every write of a client waits for a majority of disks. Give the data directory a disk of its own, without other load, and see whether backups or snapshots of other programs run."
+          action: "Every write of a client waits for a majority of disks. Give the data directory a faster disk, or one without other load such as backups. titan doctor measures it."
 
       - alert: TitanDiskFull
         expr: titan_disk_full == 1
         labels:
           severity: critical
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full: it takes no writes"
-          action: "Free space, or make the volume larger. The server goes on by itself, without a restart. Never delete files of the data directory."
+          summary: "The disk of {{ $labels.instance }} is full: it takes no writes while it leads, and falls behind otherwise"
+          action: "Free space, for example by moving backups away, or make the volume larger. The server goes on by itself, without a restart. Never delete files of the data directory."
 
       - alert: TitanDiskFillsUp
         expr: titan_limit_used{limit="disk-bytes"} / titan_limit_max{limit="disk-bytes"} > 0.9
@@ -115,8 +134,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} full, with room for two more snapshots"
-          action: "Free space, or make the volume larger, before it is full: the server then takes no writes while it leads."
+          summary: "The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} full, counting the room that two more snapshots need"
+          action: "Free space, for example by moving backups away, or make the volume larger. A server with a full disk takes no writes while it leads. Never delete files of the data directory."
 
       - alert: TitanStoreFillsUp
         expr: titan_limit_used{limit="store-bytes"} / titan_limit_max{limit="store-bytes"} > 0.8
@@ -125,7 +144,7 @@ groups:
           severity: warning
         annotations:
           summary: "The store of {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
-          action: "A full store refuses writes that need more room than is left. Delete keys and run titan compact, or raise --store-bytes-max and Node's heap on every server."
+          action: "A full store refuses writes that need more room than is left. Delete keys and failed jobs, and run titan compact. Or raise --store-bytes-max and Node's heap on every server."
 
       - alert: TitanStoreFull
         expr: increase(titan_requests_refused_total{reason="StoreFull"}[5m]) > 0
@@ -133,7 +152,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} refuses writes that need more room than the store has left"
-          action: "Reads, deletes and writes that fit still work. Delete keys and run titan compact, or raise --store-bytes-max and Node's heap on every server."
+          action: "Reads, deletes and writes that fit still work. titan status shows which limit is reached. If it is the store's: delete keys and failed jobs, and run titan compact. Or raise --store-bytes-max and Node's heap on every server."
 
       - alert: TitanLimitNear
         # The other rules have the limits that are left out here. A full history is normal.
@@ -152,16 +171,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The certificate ({{ $labels.certificate }}) of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          action: "Renew it: the server reads the new file by itself. See docs/how-to/tls.md."
+          summary: "The {{ if eq $labels.certificate \"ca\" }}CA{{ else }}certificate{{ end }} of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
+          action: "{{ if eq $labels.certificate \"ca\" }}Add a new CA on all servers and clients, then replace the certificates, then remove the old CA.{{ else }}Replace the certificate and its key.{{ end }} Servers read the new files by themselves. See docs/how-to/tls.md."
 
       - alert: TitanCertificateExpiresNow
         expr: titan_certificate_expiry_timestamp_seconds - time() < 2 * 86400
         labels:
           severity: critical
         annotations:
-          summary: "The certificate ({{ $labels.certificate }}) of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          action: "Renew it now: without it, the other servers and the clients refuse this server. See docs/how-to/tls.md."
+          summary: "The {{ if eq $labels.certificate \"ca\" }}CA{{ else }}certificate{{ end }} of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
+          action: "Servers and clients refuse new connections once it has expired. {{ if eq $labels.certificate \"ca\" }}Add a new CA on all servers and clients, then replace the certificates, then remove the old CA.{{ else }}Replace the certificate and its key.{{ end }} Servers read the new files by themselves. See docs/how-to/tls.md."
 
       - alert: TitanVersionsDiffer
         expr: count by (cluster, exported_cluster) (count by (cluster, exported_cluster, version) (titan_build_info)) > 1
@@ -170,15 +189,15 @@ groups:
           severity: warning
         annotations:
           summary: "The servers of the cluster {{ or $labels.exported_cluster $labels.cluster }} have run different versions for a day"
-          action: "Complete the upgrade: titan status shows the version of each server, and docs/how-to/upgrade.md the steps."
+          action: "Complete the upgrade: titan status shows the version of each member, and docs/how-to/upgrade.md has the steps. If all members agree, stop the removed server that still runs."
 
       - alert: TitanSnapshotsFail
         expr: increase(titan_snapshot_failed_total[15m]) > 0
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has no room for a snapshot, and its log grows"
-          action: "Free space: there must be room for two snapshots beside the log. It tries again by itself."
+          summary: "{{ $labels.instance }} cannot take a snapshot, and its log grows"
+          action: "Its log names the cause. After 'no room for a snapshot', free space for two snapshots; the server tries again by itself. After 'the state machine cannot write its state', install a version whose apply returns states that fit the schema."
 
       - alert: TitanOutcomesUnknown
         expr: rate(titan_requests_unknown_total[5m]) > 0.1
@@ -186,8 +205,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Clients of {{ $labels.instance }} do not learn what became of their writes"
-          action: "Writes wait for longer than requests may. See whether the cluster has a leader, a majority and fast disks. Clients should send writes in a session, so that they can repeat them."
+          summary: "Clients of {{ $labels.instance }} do not learn whether their writes were applied"
+          action: "Writes time out, or the leader changes while they wait. Check with titan doctor for a majority, a steady leader, fast disks and stalled state machines. Clients should send writes in a session, so that they can repeat them."
 
       - alert: TitanOverloaded
         expr: sum by (job, instance) (rate(titan_requests_refused_total{reason="Overloaded"}[5m])) > 1
@@ -195,24 +214,24 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests a second, as too many wait"
-          action: "Slow clients down, or find out what holds requests up: the disk, the event loop, or a follower. --waiting-requests-max is the limit."
+          summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests a second as overloaded"
+          action: "titan status shows which limit is reached. If it is the log, look for failed snapshots. Otherwise slow clients down, or find out with titan doctor what delays requests: a disk, an event loop or a follower. For short bursts, raise --waiting-requests-max or --waiting-bytes-max."
 
       - alert: TitanConnectionsRefused
         expr: increase(titan_connections_refused_total[5m]) > 0
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} turns clients away: they have as many connections as they may"
-          action: "Let clients share connections, or raise --connections-max and the limit on open files."
+          summary: "{{ $labels.instance }} refuses connections, because clients have reached their limit"
+          action: "Let clients share connections, and look for a program that does not close them. Or raise --connections-max and the limit on open files, which also caps connections."
 
       - alert: TitanEventLoopBlocked
         expr: increase(titan_event_loop_blocked_total[10m]) > 2
         labels:
           severity: warning
         annotations:
-          summary: "The event loop of {{ $labels.instance }} was blocked for longer than an election timeout, again and again"
-          action: "Something takes that long at once: a state machine's apply or query, very large values, or too little processor. The log says for how long and when."
+          summary: "The event loop of {{ $labels.instance }} was repeatedly blocked for longer than the shortest election timeout"
+          action: "The process gets too little processor time, or one step takes that long: code of a program that embeds the server, a state machine's apply or query, a very large value, or garbage collection. The log says when and for how long. See docs/how-to/timeouts.md."
 
       - alert: TitanHeapRunsOut
         # The least in a while is what garbage collection leaves.
@@ -221,8 +240,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the heap in use that it may have"
-          action: "All servers have the same keys, and end one after the other when their heaps are full. Delete keys, or restart one server after the other with a larger --max-old-space-size in NODE_OPTIONS, and with the memory for it."
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its heap"
+          action: "Node ends a process whose heap is full. If all servers are affected, their data is too large: delete keys and run titan compact. If a program embeds the server, also check the program's own memory. Or restart one server after the other with a larger --max-old-space-size in NODE_OPTIONS, and with the memory for it."
 
       - alert: TitanFilesRunOut
         expr: process_open_fds{job="titan"} / process_max_fds{job="titan"} > 0.9
@@ -230,5 +249,112 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the files open that it may"
-          action: "Raise ulimit -n, or LimitNOFILE of systemd, and restart it; or have fewer connections."
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its limit on open files"
+          action: "Raise ulimit -n, or LimitNOFILE of systemd, and restart it. Or let clients share connections. If a program embeds the server, its files and connections count, too."
+
+      - alert: TitanBackupFails
+        expr: titan_backup_failed_attempts > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Automatic backups of {{ $labels.instance }} fail"
+          action: "Its log has the cause after 'an automatic backup has failed'. Check that --backup-dir is mounted, has room, and lets the server's user create and delete files. The server goes on, and tries again by itself."
+
+      - alert: TitanBackupOld
+        expr: titan_backup_age_seconds > 2 * titan_backup_interval_seconds
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has saved no backup for {{ $value | humanizeDuration }}"
+          action: "If TitanBackupFails fires too, follow its advice. Otherwise the server waits: its /readyz says whether it lacks a leader or is no member any more. If it is ready, check whether the file system of --backup-dir hangs."
+
+  # Only the leader reports these metrics. The rules name the cluster instead of the server, so that an alert outlasts a change of leader.
+  # An empty name stands for all queues, jobs or locks beyond the limit in docs/reference/metrics.md.
+  - name: titan-workload
+    rules:
+      - alert: TitanJobsFailed
+        expr: >-
+          max by (cluster, exported_cluster, queue) (
+            (titan_queue_jobs{state="failed"} > 0)
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} jobs of {{ with $labels.queue }}the queue {{ . }}{{ else }}other queues{{ end }} have failed for good"
+          action: "titan queue list QUEUE --state failed shows their errors. Remove the cause, then run titan queue retry QUEUE --failed. The alert lasts until they are retried, or removed with titan queue remove QUEUE --failed."
+
+      - alert: TitanQueueWithoutWorkers
+        expr: >-
+          max by (cluster, exported_cluster, queue) (
+            (titan_queue_oldest_waiting_seconds > 0 and titan_queue_workers == 0 and titan_queue_paused == 0)
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Jobs of {{ with $labels.queue }}the queue {{ . }}{{ else }}other queues{{ end }} wait, and no program works on them"
+          action: "Start a worker, and check that it uses this cluster and this name of the queue. If the jobs are meant to wait, run titan queue pause QUEUE."
+
+      - alert: TitanQueueStalled
+        expr: >-
+          max by (cluster, exported_cluster, queue) (
+            (titan_queue_oldest_waiting_seconds > 900 and titan_queue_workers > 0 and titan_queue_paused == 0)
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A job of {{ with $labels.queue }}the queue {{ . }}{{ else }}other queues{{ end }} has waited for {{ $value | humanizeDuration }}, although workers run"
+          action: "titan queue list QUEUE --state running shows what the workers do. If jobs hang, give them a timeLimit. If they are only many, add workers or raise their concurrency. A job also waits for higher priorities, and for earlier jobs of its group."
+
+      - alert: TitanScheduledJobFails
+        expr: >-
+          max by (cluster, exported_cluster, name) (
+            (titan_cron_failed_runs > 0)
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last {{ $value }} runs of {{ with $labels.name }}the scheduled job {{ . }}{{ else }}another scheduled job{{ end }} failed or were interrupted"
+          action: "titan cron JOB shows the errors. An interrupted run means that its program stopped or lost the cluster. Remove the cause, then run titan cron JOB --start. The alert lasts until a run succeeds, or until titan cron JOB --delete."
+
+      - alert: TitanScheduledJobOverdue
+        expr: >-
+          max by (cluster, exported_cluster, name) (
+            (titan_cron_overdue_seconds > 600)
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A run of {{ with $labels.name }}the scheduled job {{ . }}{{ else }}another scheduled job{{ end }} has been due for {{ $value | humanizeDuration }}"
+          action: "Run titan cron JOB. If no program has the job, start one, or delete the job with --delete. If the previous run still lasts, give the job a time limit. Otherwise look in the log of its program, and check that machine's clock. A job with missed: 0 skips a late run, and the alert lasts until its next one."
+
+      - alert: TitanLockWaitsLong
+        # The candidates of an election are meant to wait.
+        expr: >-
+          max by (cluster, exported_cluster, kind, name) (
+            (titan_lock_longest_wait_seconds{kind!="election"} > 900)
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A program has waited {{ $value | humanizeDuration }} for {{ with $labels.name }}the {{ $labels.kind }} {{ . }}{{ else }}another {{ $labels.kind }}{{ end }}"
+          action: "The page Locks of the dashboard shows the holders. If one hangs, stop its program, or end its lease there. If holders change, more programs ask than get their turn. Programs that are meant to stand by should use an election, which raises no alert."

@@ -1,0 +1,190 @@
+# Tests of ops/prometheus/alerts.yaml that cover many minutes, for promtool. The long interval keeps them quick.
+rule_files: [../../ops/prometheus/alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: a backup was restored on the same machines, and later one server is down
+    interval: 1m
+    input_series:
+      - { series: 'up{job="titan", instance="a"}', values: "1x30" }
+      - { series: 'up{job="titan", instance="b"}', values: "1x15 0x15" }
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="old"}', values: "1x5 stale" }
+      - { series: 'titan_build_info{job="titan", instance="b", cluster="old"}', values: "1x5 stale" }
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="new"}', values: "_x8 1x22" }
+      - { series: 'titan_build_info{job="titan", instance="b", cluster="new"}', values: "_x8 1x7 stale" }
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 25m
+        exp_samples: []
+
+  - name: one server was recovered, and the lost ones are still targets
+    interval: 1m
+    input_series:
+      - { series: 'up{job="titan", instance="a"}', values: "1x5 0x10 1x15" }
+      - { series: 'up{job="titan", instance="b"}', values: "1x3 0x27" }
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="old"}', values: "1x5 stale" }
+      - { series: 'titan_build_info{job="titan", instance="b", cluster="old"}', values: "1x3 stale" }
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="new"}', values: "_x17 1x15" }
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 25m
+        exp_samples: []
+
+  - name: an old server comes back after a recovery, finds no leader, and is stopped
+    interval: 1m
+    input_series:
+      - { series: 'up{job="titan", instance="a"}', values: "1x30" }
+      - { series: 'up{job="titan", instance="b"}', values: "1x3 0x15 1x2 0x10" }
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="old"}', values: "1x5 stale" }
+      - { series: 'titan_build_info{job="titan", instance="b", cluster="old"}', values: "1x3 stale _x15 1x2 stale" }
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="new"}', values: "_x8 1x22" }
+      - { series: 'titan_raft_has_leader{job="titan", instance="b"}', values: "1x3 stale _x15 0x2 stale" }
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 29m
+        exp_samples: []
+
+  - name: the restored cluster is down, and the alert names only that one
+    interval: 1m
+    input_series:
+      - { series: 'up{job="titan", instance="a"}', values: "1x15 0x15" }
+      - { series: 'up{job="titan", instance="x"}', values: "1x30" }
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="old"}', values: "1x5 stale" }
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="new"}', values: "_x8 1x7 stale" }
+      - { series: 'titan_build_info{job="titan", instance="x", cluster="other"}', values: "1x30" }
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{alertname="TitanClusterDown", cluster="new"}', value: 1 }
+
+  - name: a removed member has moved to another cluster, and later its first cluster is down
+    interval: 1m
+    input_series:
+      - { series: 'up{job="titan", instance="a"}', values: "1x30" }
+      - { series: 'up{job="titan", instance="b"}', values: "1x20 0x10" }
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="c"}', values: "1x5 stale" }
+      - { series: 'titan_build_info{job="titan", instance="b", cluster="c"}', values: "1x20 stale" }
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="d"}', values: "_x8 1x22" }
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{alertname="TitanClusterDown", cluster="c"}', value: 1 }
+
+  - name: a replaced member is still a target
+    interval: 1m
+    input_series:
+      - { series: 'up{job="titan", instance="a"}', values: "1x30" }
+      - { series: 'up{job="titan", instance="b"}', values: "1x5 0x25" }
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="c"}', values: "1x30" }
+      - { series: 'titan_build_info{job="titan", instance="b", cluster="c"}', values: "1x5 stale" }
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{alertname="TitanServerDown"}', value: 1 }
+
+  - name: a cluster is down after an upgrade
+    interval: 1m
+    input_series:
+      - { series: 'up{job="titan", instance="a"}', values: "1x10 0x20" }
+      - { series: 'up{job="titan", instance="x"}', values: "1x30" }
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="c", version="1"}', values: "1x5 stale" }
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="c", version="2"}', values: "_x7 1x3 stale" }
+      - { series: 'titan_build_info{job="titan", instance="x", cluster="other"}', values: "1x30" }
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{alertname="TitanClusterDown", cluster="c"}', value: 1 }
+
+  - name: backups fail, are old, or have failed only for a moment
+    interval: 1m
+    input_series:
+      - { series: 'titan_backup_age_seconds{job="titan", instance="fails"}', values: "3600+60x20" }
+      - { series: 'titan_backup_interval_seconds{job="titan", instance="fails"}', values: "3600x20" }
+      - { series: 'titan_backup_failed_attempts{job="titan", instance="fails"}', values: "1+1x20" }
+      - { series: 'titan_backup_age_seconds{job="titan", instance="old"}', values: "7300+60x20" }
+      - { series: 'titan_backup_interval_seconds{job="titan", instance="old"}', values: "3600x20" }
+      - { series: 'titan_backup_failed_attempts{job="titan", instance="old"}', values: "0x20" }
+      - { series: 'titan_backup_age_seconds{job="titan", instance="good"}', values: "3000+60x10 0+60x9" }
+      - { series: 'titan_backup_interval_seconds{job="titan", instance="good"}', values: "3600x20" }
+      - { series: 'titan_backup_failed_attempts{job="titan", instance="good"}', values: "0x9 1 0x10" }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="TitanBackupFails", instance="fails"}', value: 1 }
+          - { labels: '{alertname="TitanBackupOld", instance="old"}', value: 1 }
+
+  - name: jobs wait without workers, with workers, and in a paused queue
+    interval: 1m
+    input_series:
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="c"}', values: "1x10" }
+      - { series: 'titan_queue_oldest_waiting_seconds{job="titan", instance="a", queue="alone"}', values: "1000x10" }
+      - { series: 'titan_queue_workers{job="titan", instance="a", queue="alone"}', values: "0x10" }
+      - { series: 'titan_queue_paused{job="titan", instance="a", queue="alone"}', values: "0x10" }
+      - { series: 'titan_queue_oldest_waiting_seconds{job="titan", instance="a", queue="slow"}', values: "1000x10" }
+      - { series: 'titan_queue_workers{job="titan", instance="a", queue="slow"}', values: "2x10" }
+      - { series: 'titan_queue_paused{job="titan", instance="a", queue="slow"}', values: "0x10" }
+      - { series: 'titan_queue_oldest_waiting_seconds{job="titan", instance="a", queue="paused"}', values: "1000x10" }
+      - { series: 'titan_queue_workers{job="titan", instance="a", queue="paused"}', values: "0x10" }
+      - { series: 'titan_queue_paused{job="titan", instance="a", queue="paused"}', values: "1x10" }
+    promql_expr_test:
+      - expr: count by (alertname, queue) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="TitanQueueWithoutWorkers", queue="alone"}', value: 1 }
+          - { labels: '{alertname="TitanQueueStalled", queue="slow"}', value: 1 }
+
+  - name: scheduled jobs fail or are overdue, and programs wait for a lock and in an election
+    interval: 1m
+    input_series:
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="c"}', values: "1x10" }
+      - { series: 'titan_cron_failed_runs{job="titan", instance="a", name="fails"}', values: "2x10" }
+      - { series: 'titan_cron_failed_runs{job="titan", instance="a", name="late"}', values: "0x10" }
+      - { series: 'titan_cron_overdue_seconds{job="titan", instance="a", name="fails"}', values: "30x10" }
+      - { series: 'titan_cron_overdue_seconds{job="titan", instance="a", name="late"}', values: "700+60x10" }
+      - { series: 'titan_lock_longest_wait_seconds{job="titan", instance="a", kind="lock", name="stuck"}', values: "1000x10" }
+      - { series: 'titan_lock_longest_wait_seconds{job="titan", instance="a", kind="election", name="standby"}', values: "1000x10" }
+    promql_expr_test:
+      - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="TitanScheduledJobFails", name="fails"}', value: 1 }
+          - { labels: '{alertname="TitanScheduledJobOverdue", name="late"}', value: 1 }
+          - { labels: '{alertname="TitanLockWaitsLong", name="stuck"}', value: 1 }
+
+  - name: 300 jobs have failed, and the leader changes
+    interval: 1m
+    input_series:
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="c"}', values: "1x10" }
+      - { series: 'titan_build_info{job="titan", instance="b", cluster="c"}', values: "1x10" }
+      - { series: 'titan_queue_jobs{job="titan", instance="a", queue="emails", state="failed"}', values: "300x3 stale" }
+      - { series: 'titan_queue_jobs{job="titan", instance="b", queue="emails", state="failed"}', values: "_x4 300x6" }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: TitanJobsFailed
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: c, queue: emails }
+            exp_annotations:
+              summary: 300 jobs of the queue emails have failed for good
+              action: "titan queue list QUEUE --state failed shows their errors. Remove the cause, then run titan queue retry QUEUE --failed. The alert lasts until they are retried, or removed with titan queue remove QUEUE --failed."
+
+  - name: a CA has expired, and a certificate expires soon
+    interval: 1m
+    input_series:
+      - { series: 'titan_certificate_expiry_timestamp_seconds{job="titan", instance="a", certificate="ca"}', values: "0x5" }
+      - { series: 'titan_certificate_expiry_timestamp_seconds{job="titan", instance="a", certificate="server"}', values: "3660x5" }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: TitanCertificateExpires
+        exp_alerts:
+          - exp_labels: { severity: warning, job: titan, instance: a, certificate: ca }
+            exp_annotations:
+              summary: The CA of a has expired
+              action: Add a new CA on all servers and clients, then replace the certificates, then remove the old CA. Servers read the new files by themselves. See docs/how-to/tls.md.
+          - exp_labels: { severity: warning, job: titan, instance: a, certificate: server }
+            exp_annotations:
+              summary: The certificate of a expires in 1h 0m 0s
+              action: Replace the certificate and its key. Servers read the new files by themselves. See docs/how-to/tls.md.
