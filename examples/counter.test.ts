@@ -24,5 +24,6 @@ it.effect("acknowledged commands survive a crash of the leader", () =>
 it.effect("10 clusters never miscount under random faults", () =>
   Simulation.check(Counter, {
     command: (draws) => ({ add: draws.between(1, 9) }),
-    query: () => undefined
+    query: () => undefined,
+    invariant: (total, { before, command, result }) => total - before === command.add && result === total
   }, { seeds: 10 }), 120_000)

@@ -38,6 +38,7 @@ import type { Consistency, StaleAnswer } from "./Reads.ts"
 export type { Renumbering } from "../domain/Numbering.ts"
 export {
   type AddedCommands,
+  type Change,
   type Codecs,
   type Committed,
   CurrentRead,
@@ -522,8 +523,9 @@ export const make = <
         ...declaredIn(options, codecs),
         snapshot: Effect.sync(() => content.write(held.state)),
         restore: (bytes) => Effect.map(content.read(bytes), (restored) => void (held.state = restored)),
-        audit: (report) => {
+        audit: (report, observe) => {
           held.audit = new Audit({ state: content, result: codecs.result }, report)
+          held.observe = observe
         },
         inspect: StateInspection.make(options, codecs, held),
         format: {

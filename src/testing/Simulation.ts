@@ -366,6 +366,9 @@ export interface CheckOptions extends Swarm.Overrides {
  * Fails at the first seed whose run breaks a property. The error message names the property and
  * shows the last events and the call that runs only this seed.
  *
+ * The expected answers come from your own `apply`. To find a wrong `apply`, state your rules in the
+ * workload's `invariant`.
+ *
  * **Example** (A counter under faults of network and disk)
  *
  * ```ts
@@ -388,7 +391,8 @@ export interface CheckOptions extends Swarm.Overrides {
  * it.effect("the counter never miscounts", () =>
  *   Simulation.check(Counter, {
  *     command: (draws) => ({ add: draws.between(1, 9) }),
- *     query: () => undefined
+ *     query: () => undefined,
+ *     invariant: (total, { before, command }) => total - before === command.add
  *   }, { seeds: 3, size: 3, faultyMs: 1000 }))
  * ```
  *
@@ -399,7 +403,7 @@ export const check = <S, const C, R, const Q, A>(
   machine: StateMachine.Machine<S, C, R, Q, A>,
   // The type parameters are `const` because of this option: otherwise the tag of `{ _tag: "Add" }`
   // would be inferred as `string`.
-  workload: WorkloadOptions<C, R, Q, A>,
+  workload: WorkloadOptions<C, R, Q, A, S>,
   options: CheckOptions = {}
 ): Effect.Effect<Hunted, SimulationFailed> =>
   Effect.gen(function*() {

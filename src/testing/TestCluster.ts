@@ -32,6 +32,7 @@ import { Nodes } from "./simulation/Nodes.ts"
 import { Process } from "./simulation/Process.ts"
 
 export type { Observed } from "./rules/Observed.ts"
+export { type Invariant, withInvariant } from "./rules/StateInvariants.ts"
 export type { Options } from "./simulation/ClusterOptions.ts"
 
 /**

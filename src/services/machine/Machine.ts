@@ -167,11 +167,29 @@ export class StateMachine extends Context.Service<StateMachine, {
   readonly format?: Format
   /**
    * Turns on checks of the machine's own functions. `TestCluster` uses it, and `make` provides it.
+   * `report` also gets the name of a broken invariant. `observe` sees each command that succeeds.
    */
-  readonly audit?: (report: (problem: string) => void) => void
+  readonly audit?: (
+    report: (problem: string, invariant?: string) => void,
+    observe?: (state: unknown, change: Change) => void
+  ) => void
   /** Shows commands and the state in pictures of test runs. `make` provides it. */
   readonly inspect?: Inspection
 }>()("titan/StateMachine") {}
+
+/**
+ * A command that a state machine has applied, with its result and the state before it.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Change<S = unknown, C = unknown, R = unknown> {
+  readonly before: S
+  readonly command: C
+  readonly result: R
+  /** The command's place in the log. */
+  readonly index: LogIndex
+}
 
 /**
  * Shows the content of a state machine to people, as values for JSON. Its functions may throw, for

@@ -8,7 +8,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../domain/Entry.ts"
-import type { Codecs, Committed, Reducer, StateMachine, Typed } from "./Machine.ts"
+import type { Change, Codecs, Committed, Reducer, StateMachine, Typed } from "./Machine.ts"
 import * as Reply from "./Reply.ts"
 import { type Audit, encodingProblem } from "./StateAudit.ts"
 import { type Codec, textProblem } from "./ValueCodec.ts"
@@ -118,6 +118,7 @@ const report = ([first, ...others]: ReadonlyArray<Failure>): Effect.Effect<void>
 export interface Held<S, R> {
   state: S
   audit: Audit<S, R> | undefined
+  observe?: ((state: S, change: Change) => void) | undefined
 }
 
 /** Serves a reducer, whose state is in `held`. */
@@ -137,6 +138,7 @@ export const reducer = <S, C, R, Q, A>(
       next = apply(before, command.value, committed)
       const reply = Reply.success(codecs.result.encode(next.result))
       held.state = next.state
+      held.observe?.(next.state, { before, command: command.value, result: next.result, index })
       return reply
     } catch (cause) {
       if (Reply.isLocal(cause)) throw shortOfResources(`apply at entry ${index}`, cause)

@@ -202,11 +202,13 @@ export class Watch {
     })
 
   readonly machine = (id: NodeId) => (inner: StateMachine["Service"]) => {
-    inner.audit?.((problem) =>
+    inner.audit?.((problem, invariant) => {
+      // The node goes on, so that the picture has the state that breaks the invariant.
+      if (invariant !== undefined) return this.#violated(new Violation(invariant, `${id}: ${problem}`), id)
       this.guard(() => {
         throw new Violation("the functions of a state machine are pure and match its schemas", `${id}: ${problem}`)
       }, id)
-    )
+    })
     this.#recorder?.machine(id, inner)
     this.figure3.levels.started(inner)
     this.figure3.sessions.inspection = inner.inspect

@@ -9,28 +9,35 @@ import * as Equal from "effect/Equal"
 import * as Formatter from "effect/Formatter"
 import * as Layer from "effect/Layer"
 import type { LogIndex } from "../../domain/Entry.ts"
+import * as KnownOptions from "../../services/KnownOptions.ts"
 import * as StateMachine from "../../services/StateMachine.ts"
 import * as LogOrder from "../history/LogOrder.ts"
 import { Calls } from "../picture/Calls.ts"
 import { lineOf } from "../picture/Values.ts"
+import { type Invariant, withInvariant } from "../rules/StateInvariants.ts"
 import { type Client, drawMode, type Outcome, type RequestTarget } from "./Clients.ts"
 import type { Draws } from "./Draws.ts"
 import type { RequestFailure } from "./SessionClient.ts"
 import type { Session, Workload } from "./Workload.ts"
 
 /**
- * The requests that the clients make.
+ * The requests that the clients make, and your own rules for the state.
  *
  * @category options
  * @since 0.1.0
  */
-export interface WorkloadOptions<C, R, Q, A> {
+export interface WorkloadOptions<C, R, Q, A, S = unknown> {
   readonly command: (draws: Draws) => C
   readonly query: (draws: Draws) => Q
   /**
    * Compares an answer with the expected one. Default: `Equal.equals`, which compares structures.
    */
   readonly isSame?: (answer: R | A, expected: R | A) => boolean
+  /**
+   * A rule that must hold after every command, or several rules by their names. Without one, a
+   * simulation can't find a wrong `apply`, because the expected answers come from the same `apply`.
+   */
+  readonly invariant?: Invariant<NoInfer<S>, NoInfer<C>, NoInfer<R>> | undefined
 }
 
 /**
@@ -103,7 +110,7 @@ const textOf = <C, Q>(request: LogOrder.Request<C, Q>): string =>
 
 const makeSession = <S, C, R, Q, A>(
   machine: StateMachine.Machine<S, C, R, Q, A>,
-  options: WorkloadOptions<C, R, Q, A>,
+  options: WorkloadOptions<C, R, Q, A, S>,
   { draws, nowNs }: { readonly draws: Draws; readonly nowNs: () => number }
 ): Session => {
   const { isSame = Equal.equals } = options
@@ -231,5 +238,10 @@ const traceLine = <C, R, Q, A>({ call, client, outcome, request, return: end }: 
  */
 export const workloadOf = <S, C, R, Q, A>(
   machine: StateMachine.Machine<S, C, R, Q, A>,
-  options: WorkloadOptions<C, R, Q, A>
-): Workload => ({ start: (parts) => makeSession(machine, options, parts) })
+  options: WorkloadOptions<C, R, Q, A, S>
+): Workload => {
+  KnownOptions.check(options, { command: true, query: true, isSame: true, invariant: true }, "a workload")
+  const { invariant } = options
+  const checked = invariant === undefined ? machine : { ...machine, layer: withInvariant(machine, invariant) }
+  return { start: (parts) => makeSession(checked, options, parts) }
+}
