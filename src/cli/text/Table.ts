@@ -20,7 +20,7 @@ export const formatRows = (heading: ReadonlyArray<string>, rows: ReadonlyArray<R
 }
 
 const measureColumns = (rows: ReadonlyArray<ReadonlyArray<string>>): ReadonlyArray<number> =>
-  (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)))
+  (rows[0] ?? []).map((_, column) => rows.reduce((width, row) => Math.max(width, row[column]?.length ?? 0), 0))
 
 const line = (cells: ReadonlyArray<string>, widths: ReadonlyArray<number>): string =>
   cells.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join("  ").trimEnd()

@@ -28,7 +28,7 @@ const expand = (bytes: Buffer, encoding = "identity"): Buffer => {
     const message = "the message is compressed: name the compression in the header grpc-encoding"
     throw new EtcdError({ code: codes.internal, message })
   }
-  const used = decompress[encoding]
+  const used = Object.hasOwn(decompress, encoding) ? decompress[encoding] : undefined
   if (used === undefined) {
     const message = `the message has the unknown compression ${encoding}; use one of ${encodings}`
     throw new EtcdError({ code: codes.unimplemented, message })

@@ -85,7 +85,8 @@ export const get = Effect.fnUntraced(function*(
       revision: operation.revision ?? first.revision,
       ...(limit === Infinity ? {} : { limit: limit - items.length })
     })
-    items.push(...page.result.items)
+    // A page can have more items than a call can have arguments.
+    for (const item of page.result.items) items.push(item)
     last = page.result.items.at(-1)
     more = page.result.more
   }

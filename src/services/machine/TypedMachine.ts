@@ -52,7 +52,7 @@ export const responding =
         ? Reply.success(bytes)
         : Reply.failure(`the answer to this query is damaged: ${problem}`)
     } catch (cause) {
-      if (Reply.isLocal(cause)) throw shortOfResources("respond", cause)
+      // A query changes nothing, so it may also fail on this server alone.
       return Reply.failure(`the state machine cannot answer this query: ${Reply.describe(cause)}`)
     }
   }

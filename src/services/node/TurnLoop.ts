@@ -122,7 +122,7 @@ const gather = (events: ReadonlyArray<Event>, held: Held, holdsOpenings: boolean
       const { by, requestIds } = event
       const same = reads.get(by)
       if (same === undefined) reads.set(by, [...requestIds])
-      else same.push(...requestIds)
+      else for (const id of requestIds) same.push(id)
     } else if (event._tag === "Ticked") isDue = true
     else if (event._tag === "OpenSession" && holdsOpenings) held.openings.push(event)
     else first.push(event)

@@ -40,7 +40,9 @@ describe("a reader of messages", () => {
     assert.deepStrictEqual(read("gzip", gzipSync(text)), ["text"])
     assert.deepStrictEqual(read("deflate", deflateSync(text)), ["text"])
     assert.strictEqual(read("gzip", text), codes.internal)
-    assert.strictEqual(read("br", text), codes.unimplemented)
+    for (const unknown of ["br", "constructor", "__proto__"]) {
+      assert.strictEqual(read(unknown, text), codes.unimplemented)
+    }
     assert.strictEqual(read("identity", text), codes.internal)
     assert.strictEqual(read(undefined, text), codes.internal)
     assert.strictEqual(read("gzip", gzipSync(Buffer.alloc(messageBytesMax + 1))), codes.resourceExhausted)

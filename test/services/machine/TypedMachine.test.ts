@@ -21,7 +21,7 @@ const recurse = (depth: number): number => recurse(depth + 1) + 1
 const Fragile = StateMachine.make({
   command: Schema.Literals(["add", "throw", "refused", "stack", "memory", "length", "nothing"]),
   result: Schema.Int,
-  query: Schema.Literals(["total", "throw", "refused"]),
+  query: Schema.Literals(["total", "throw", "refused", "stack"]),
   answer: Schema.Int,
   state: Schema.Int,
   initial: 0,
@@ -36,7 +36,10 @@ const Fragile = StateMachine.make({
     if (command === "nothing") return throws("a text")
     return { state: total + 1, result: total + 1 }
   },
-  respond: (total, query) => query === "total" ? total : query === "throw" ? throws(new Error("no answer")) : 0.5
+  respond: (total, query) => {
+    if (query === "stack") return recurse(0)
+    return query === "total" ? total : query === "throw" ? throws(new Error("no answer")) : 0.5
+  }
 })
 
 const started = <S, C, R, Q, A>(machine: StateMachine.Machine<S, C, R, Q, A>) =>
@@ -190,5 +193,14 @@ describe("text that is not valid Unicode", () => {
       assert.match((yield* Effect.flip(machine.read("👍half"))).message, /the answer .* half of a surrogate pair/)
       assert.strictEqual(yield* machine.propose({ names: { "👍": ["\ufffd"] } }), 1)
       assert.strictEqual(yield* machine.read("\ufffd👍"), "\ufffd👍")
+    }))
+})
+
+describe("a query that overflows the stack", () => {
+  it.effect("fails with the error for its caller", () =>
+    Effect.gen(function*() {
+      const machine = yield* started(Fragile)
+      const error = yield* Effect.flip(machine.read("stack"))
+      assert.include(error.message, "cannot answer this query: RangeError: Maximum call stack size exceeded")
     }))
 })

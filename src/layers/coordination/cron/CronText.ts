@@ -46,7 +46,8 @@ const describeScheduleError = (text: string, message: string): string => {
 /** Returns the expression to store, or the problem with the text. */
 export const read = (given: string): Result.Result<string, string> => {
   const text = given.trim()
-  const expression = names[text.toLowerCase()] ?? text
+  const name = text.toLowerCase()
+  const expression = (Object.hasOwn(names, name) ? names[name] : undefined) ?? text
   return Result.mapBoth(Cron.parse(expression), {
     onFailure: ({ message }) =>
       `the schedule ${JSON.stringify(given)} is not a cron expression, such as "0 3 * * *": ${

@@ -198,7 +198,7 @@ export class Mail {
       for (let { more } = first; more;) {
         const last = items.at(-1)
         const page = yield* this.store.range(prefix, last === undefined ? {} : { after: last.keyBytes })
-        items.push(...page.items)
+        for (const item of page.items) items.push(item)
         more = page.more
       }
       return items

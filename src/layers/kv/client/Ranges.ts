@@ -96,6 +96,20 @@ const txnProblem = (given: unknown): string | undefined =>
     ? undefined
     : "a transaction needs operations, such as Txn.if(Txn.isMissing(\"a\")).then(Txn.put(\"a\", \"1\")), or Txn.all(…) without conditions"
 
+/** Servers allow no more operations than this, and can't decode much deeper transactions. */
+const nestingMax = 128
+
+const isTxn = ({ _tag }: { readonly _tag: string }): boolean => _tag === "Txn"
+
+const nestingProblem = ({ operation }: Txn.Operation<unknown>): string | undefined => {
+  let level = Result.isSuccess(operation) ? [operation.success] : []
+  for (let depth = 0; level.length > 0; depth++) {
+    if (depth > nestingMax) return `transactions are nested more than ${nestingMax} deep: send several instead`
+    level = level.flatMap((one) => one._tag === "Txn" ? one.then.concat(one.else).filter(isTxn) : [])
+  }
+  return undefined
+}
+
 export const make = (
   store: StoreAccess
 ): Pick<Service, "range" | "scan" | "deleteRange" | "txn" | "compact" | "describe"> => {
@@ -114,7 +128,7 @@ export const make = (
     }),
     txn: Effect.fnUntraced(function*(txn, reading = {}) {
       yield* refuseIf(
-        txnProblem(txn) ?? Arguments.reading(reading)
+        txnProblem(txn) ?? nestingProblem(txn) ?? Arguments.reading(reading)
           ?? KnownOptions.problem(reading, Arguments.readingNames, "a transaction")
       )
       const writes = Result.isSuccess(txn.operation) && mayWrite(txn.operation.success)

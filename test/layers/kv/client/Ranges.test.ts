@@ -2,6 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { make } from "../../../../src/layers/kv/Client.ts"
+import * as Txn from "../../../../src/layers/kv/Txn.ts"
 import { codecs } from "../../../../src/layers/kv/v2/Messages.ts"
 import * as Reply from "../../../../src/services/machine/Reply.ts"
 import type { RaftClient } from "../../../../src/services/RaftClient.ts"
@@ -30,5 +31,17 @@ describe("a scan", () => {
       const store = make({ readStale } as RaftClient["Service"])
       const found = yield* Stream.runCollect(store.scan("", { consistency: "stale" }))
       assert.deepStrictEqual([found.map(({ key }) => key), indices], [keys, [undefined, 7]])
+    }))
+})
+
+describe("a transaction", () => {
+  it.effect("is refused without a request if it is nested too deeply for the servers", () =>
+    Effect.gen(function*() {
+      for (const depth of [129, 20_000]) {
+        let txn: Txn.Txn<unknown, unknown> = Txn.all()
+        for (let i = 0; i < depth; i++) txn = Txn.all(txn)
+        const error = yield* Effect.flip(make({} as RaftClient["Service"]).txn(txn))
+        assert.include(error.message, "not applied: transactions are nested more than 128 deep")
+      }
     }))
 })
