@@ -111,8 +111,24 @@ export const setBack = (job: Job, nowMs: number): Job => ({ ...job, doneUntil: n
 
 const leftUntil = ({ left = [] }: Job, ms: number): Pick<Job, "left"> => ({ left: left.filter((one) => one <= ms) })
 
-/** The occurrences that are compared when a job gets another schedule. */
-const comparedMax = 100
+/** The highest value of the option `missed`, because each decision searches for all these runs. */
+export const missedMax = 100
+
+/** Limits the search in two schedules whose times alternate and rarely or never meet. */
+const comparedMax = 2000
+
+/** Returns the latest missed occurrences that both schedules have. */
+const missedInBoth = (before: Occurrences, after: Occurrences, fromMs: number, toMs: number): ReadonlyArray<number> => {
+  const found: Array<number> = []
+  for (let compared = 0, endMs = toMs; compared < comparedMax && found.length < missedMax; compared++) {
+    const one = before.last(fromMs, endMs)
+    const other = one === undefined ? undefined : after.last(fromMs, one)
+    if (other === undefined) break
+    if (other === one) found.push(other)
+    endMs = other === one ? other - 1 : other
+  }
+  return found
+}
 
 /**
  * Returns the job with another schedule. Runs that were missed and that both schedules have are
@@ -122,11 +138,8 @@ export const rescheduled = (job: Job | undefined, schedule: StoredSchedule, nowM
   if (job === undefined) return { ...schedule, doneUntil: nowMs, runs: 0, begun: [] }
   const { begun, doneUntil, runs } = job
   const [before, after] = [new Occurrences(job), new Occurrences(schedule)]
-  const both = [
-    ...findMissed(job, before, comparedMax, nowMs).filter((at) => after.has(at)),
-    ...after.between(doneUntil, nowMs, comparedMax).filter((at) => before.has(at))
-  ]
-  const left = [...new Set(both)].toSorted((a, b) => a - b)
+  const both = [...(job.left ?? []).filter((at) => after.has(at)), ...missedInBoth(before, after, doneUntil, nowMs)]
+  const left = [...new Set(both)].toSorted((a, b) => a - b).slice(-missedMax)
   return { ...schedule, doneUntil: Math.max(doneUntil, nowMs), runs, begun, left }
 }
 

@@ -37,7 +37,8 @@ export type { Run } from "./CronRun.ts"
  * recorded, and the job goes on with the next time.
  *
  * The schedule is a cron expression, such as `"0 3 * * *"` for 3 o'clock each day, or a `Cron`.
- * When a copy starts with another schedule, that one applies to all copies.
+ * When a copy starts with another schedule, that one applies to all copies, until a minute after
+ * the last copy with that schedule has gone.
  *
  * **Gotchas**
  *

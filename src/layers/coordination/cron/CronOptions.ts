@@ -11,6 +11,7 @@ import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import { finishWithinProblem } from "../Finishing.ts"
 import * as Request from "../LockOptions.ts"
 import { programLabel } from "../ProgramLabel.ts"
+import { missedMax } from "./CronDecision.ts"
 import * as Schedule from "./CronSchedule.ts"
 import type { Options as WorkerOptions } from "./CronWorker.ts"
 
@@ -56,9 +57,6 @@ export interface Options extends Pick<Request.WorkOptions, "ttl" | "grace"> {
   /** Names this copy in the list of runs. Default: the environment variable `HOSTNAME`. */
   readonly label?: string
 }
-
-/** The search for missed runs takes some milliseconds for each. */
-const missedMax = 100
 
 /** Returns whether a value is a whole number from 0 to `max`. */
 export const isCount = (value: unknown, max: number): boolean =>

@@ -7,12 +7,13 @@
  * | `_titan/cron/jobs/NAME/TIME` | a run that lasts. Belongs to the lease of the machine that runs it |
  * | `_titan/cron/jobs/NAME/paused` | exists while the job is paused. Earlier versions take it for a run that lasts, so they wait, too, unless runs may overlap |
  * | `_titan/cron/runs/NAME/SLOT` | a past or present run. The slots are used in turn |
- * | `_titan/cron/programs/NAME/ID` | the label of a program that has the job. Belongs to its lease |
+ * | `_titan/cron/programs/NAME/ID~MARK` | the label of a program that has the job. Belongs to its lease. The mark stands for its schedule; versions up to 0.2.0 write none |
  *
  * A run whose record has no end is under way if its key exists. Otherwise, its machine has died.
  */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
+import { createHash } from "node:crypto"
 import type { Entry } from "../../kv/Client.ts"
 import { prefixOf } from "../Names.ts"
 import { StoredSchedule } from "./CronSchedule.ts"
@@ -84,3 +85,11 @@ export const allPrograms = prefixOf("cron", "programs")
 export const programsKey = (name: string): string => prefixOf("cron", "programs", name)
 export const recordsKey = (name: string): string => prefixOf("cron", "runs", name)
 export const recordKey = (name: string, number: number): string => `${recordsKey(name)}${number % runsMax}`
+
+/** Returns the end of the keys of programs that have this schedule. */
+export const scheduleMark = ({ and, onDstOverlap, schedule, timeZone }: StoredSchedule): string =>
+  `~${createHash("sha256").update(JSON.stringify([schedule, timeZone, and, onDstOverlap])).digest("hex").slice(0, 12)}`
+
+/** Returns whether the program of a key has the schedule, or doesn't say which one it has. */
+export const mayHave = (programKey: string, schedule: StoredSchedule): boolean =>
+  !/~[\da-f]{12}$/.test(programKey) || programKey.endsWith(scheduleMark(schedule))

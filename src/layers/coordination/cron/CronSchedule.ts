@@ -143,25 +143,30 @@ export class Occurrences {
     const found: Array<number> = []
     for (let at = this.after(fromMs); at <= toMs; at = this.after(at)) {
       found.push(at)
-      if (found.length === stepsMax) return this.#latest(at, toMs, max)
+      if (found.length === stepsMax) return [...found, ...this.#latest(at, toMs, max)].slice(-max)
     }
     return found.slice(-max)
   }
 
   #latest(fromMs: number, toMs: number, max: number): ReadonlyArray<number> {
     const found: Array<number> = []
-    for (let end = toMs; found.length < max && this.after(fromMs) <= end;) {
-      const last = this.#last(fromMs, end)
-      found.unshift(last)
-      end = last - 1
+    for (let at = this.last(fromMs, toMs); at !== undefined && found.length < max; at = this.last(fromMs, at - 1)) {
+      found.unshift(at)
     }
     return found
   }
 
-  /** Searches for the last occurrence up to `toMs`. There is one after `fromMs`. */
-  #last(fromMs: number, toMs: number): number {
-    let [before, behind] = [fromMs, toMs]
-    while (behind - before > 1) {
+  /** Searches for the last occurrence after `fromMs`, up to and including `toMs`. */
+  last(fromMs: number, toMs: number): number | undefined {
+    let [before, behind] = [toMs, toMs]
+    // The steps back double, so that the cost depends on the distance and not on the whole range.
+    for (let stepMs = 1000; this.after(before) > toMs; stepMs *= 2) {
+      if (before <= fromMs) return undefined
+      behind = before
+      before = Math.max(fromMs, before - stepMs)
+    }
+    // A second has at most one occurrence.
+    while (behind - before > 1000) {
       const middle = Math.floor((before + behind) / 2)
       if (this.after(middle) <= toMs) before = middle
       else behind = middle

@@ -12,6 +12,7 @@ import * as FiberSet from "effect/FiberSet"
 import * as Latch from "effect/Latch"
 import * as RcRef from "effect/RcRef"
 import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
 import * as FailureLog from "../../../services/FailureLog.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { KeyValueClient, type Lease, type LeaseLost, type Service } from "../../kv/Client.ts"
@@ -29,6 +30,12 @@ import { CronView } from "./CronView.ts"
 
 /** The longest time between two looks at the clock, because clocks jump. */
 const lookMs = 10_000
+
+/**
+ * The number of looks in a row that find no program with the stored schedule before a copy stores
+ * its own. They take a minute, which a restart or a lost lease doesn't.
+ */
+const orphanedLooksMax = 6
 
 /** The pause after an error that does not pass by itself, such as a full store. */
 const retryMs = 5000
@@ -122,10 +129,35 @@ class Worker<E, R> {
   /** Lists this program among those that have the job, as long as its lease lasts. */
   readonly list = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
     const { lease, nextId } = yield* RcRef.get(this.#claimants)
-    const key = `${Records.programsKey(this.#options.name)}${nextId()}`
+    const key = `${Records.programsKey(this.#options.name)}${nextId()}${Records.scheduleMark(this.#options.schedule)}`
     yield* lease.whileHeld(untilAnswered(this.#store.put(key, this.#options.label, { lease })))
     return yield* lease.lost
   }, Effect.scoped)
+
+  /**
+   * Makes this copy store its schedule again when all programs with the stored one are gone, as
+   * after a deployment that was rolled back. Never ends.
+   */
+  readonly reclaimSchedule = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
+    for (let looks = 0;;) {
+      yield* Effect.sleep(lookMs)
+      looks = (yield* this.#isOrphaned()) ? looks + 1 : 0
+      if (looks < orphanedLooksMax) continue
+      looks = 0
+      this.#hasRegistered = false
+      this.#view.changed.openUnsafe()
+    }
+  })
+
+  readonly #isOrphaned = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
+    const { job } = this.#view
+    // Programs of version 0.1.0 are not listed.
+    if (job?.isListed !== true || isSame(job, this.#options.schedule)) return false
+    const programs = yield* Stream.runCollect(
+      this.#store.scan(Records.programsKey(this.#options.name), { keysOnly: true })
+    )
+    return !programs.some(({ key }) => Records.mayHave(key, job))
+  }, Effect.orElseSucceed(() => false))
 
   /** Does what is due, or waits for it. */
   readonly turn = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
@@ -295,6 +327,7 @@ export const run = <E, R>(
     const patience = new Patience(options.name, Infinity, yield* Clock.Clock)
     const worker = new Worker(store, options, work, claimants, runs, patience)
     yield* Effect.forkScoped(worker.view.follow(store))
+    yield* Effect.forkScoped(worker.reclaimSchedule())
     const listed = Effect.catch(worker.list(), () => RcRef.invalidate(claimants))
     yield* Effect.forkScoped(Effect.forever(Effect.andThen(listed, Effect.sleep(retryMs))))
     let warnedMs = -Infinity

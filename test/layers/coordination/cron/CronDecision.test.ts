@@ -85,6 +85,12 @@ describe("a job that gets another schedule", () => {
     assert.strictEqual(decide(started, 1)._tag, "Wait")
   })
 
+  it("keeps the latest 100 runs that both have, although each has many others", () => {
+    const every = (minutes: number) => ({ schedule: `*/${minutes} * * * *`, timeZone: "UTC" })
+    const { left } = Decision.rescheduled({ ...job, ...every(4) }, every(15), 300 * hour)
+    assert.deepStrictEqual(left, Array.from({ length: 100 }, (_, i) => (201 + i) * hour))
+  })
+
   it("keeps such a run through a second change", () => {
     const twice = Decision.rescheduled(Decision.rescheduled(at3, daily("3,4"), 5 * hour), daily("1-3"), 6 * hour)
     assert.deepStrictEqual(twice.left, [3 * hour])

@@ -50,6 +50,21 @@ describe("the occurrences of a schedule", () => {
     ])
   })
 
+  it("are the latest ones, however many were missed", () => {
+    for (const schedule of ["* * * * * *", "*/7 2,3 * * *", "30 2 * * 0"]) {
+      const occurrences = occurrencesOf(schedule, "Europe/Berlin")
+      const fromMs = Date.parse("2026-10-20T00:00:00.5Z")
+      const all = [occurrences.after(fromMs)]
+      while (all.length < 250) all.push(occurrences.after(all.at(-1) ?? 0))
+      for (const count of [99, 100, 101, 105, 199, 200, 250]) {
+        for (const max of [1, 7, 100]) {
+          const found = occurrences.between(fromMs, (all[count - 1] ?? 0) + count % 2 * 999, max)
+          assert.deepStrictEqual(found, all.slice(0, count).slice(-max), `${schedule}, ${max} of ${count}`)
+        }
+      }
+    }
+  })
+
   it("never come if an earlier version accepted an impossible date", () => {
     const stored = { schedule: "0 0 30 2 *", timeZone: "UTC" }
     assert.strictEqual(new Occurrences(stored).after(0), Infinity)
