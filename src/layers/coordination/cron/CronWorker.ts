@@ -130,6 +130,8 @@ class Worker<E, R> {
   readonly list = Effect.fnUntraced({ self: this }, function*(this: Worker<E, R>) {
     const { lease, nextId } = yield* RcRef.get(this.#claimants)
     const key = `${Records.programsKey(this.#options.name)}${nextId()}${Records.scheduleMark(this.#options.schedule)}`
+    // Other jobs and locks of the client may keep the lease.
+    yield* Effect.addFinalizer(() => Effect.forkDetach(Effect.ignore(this.#store.delete(key))))
     yield* lease.whileHeld(untilAnswered(this.#store.put(key, this.#options.label, { lease })))
     return yield* lease.lost
   }, Effect.scoped)

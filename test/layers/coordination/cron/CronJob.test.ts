@@ -213,6 +213,15 @@ describe("a scheduled run", () => {
       assert.strictEqual(yield* scheduleAfter(60), "0 3 * * *")
     }))
 
+  it.effect("is no longer listed after it has stopped, although another job keeps the program's lease", () =>
+    Effect.gen(function*() {
+      const { ask, start } = yield* Copies.make({ size: 1 })
+      const job = (name: string) => CronJob.run(name, "0 3 * * *", () => Effect.void, { label: "a" })
+      yield* start(Effect.all([job("lasting"), Effect.timeoutOption(job("stopped"), "2 seconds")], { concurrency: 2 }))
+      yield* TestClock.adjust("4 seconds")
+      assert.deepStrictEqual((yield* ask(CronJob.list)).map(({ programs }) => programs), [["a"], []])
+    }))
+
   it.effect("can write to the store only as long as it is not taken for dead", () =>
     Effect.gen(function*() {
       const { ask, start } = yield* Copies.make({ size: 1 })
