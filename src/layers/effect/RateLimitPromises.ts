@@ -136,6 +136,9 @@ const consume = (limiter: RateLimiter.RateLimiter, options: RateLimitOptions, ke
         : Effect.fail(PromiseServices.storeError(reason)))
   )
 
+/** The longest pause of `wait`, because another program may reset the key meanwhile. */
+const askMs = 10_000
+
 const endlessWait = ({ limit }: RateLimitOptions, cost: number): string | undefined =>
   cost > limit ? `a cost of ${cost} is above the limit of ${limit}, so the wait would not end` : undefined
 
@@ -160,7 +163,7 @@ export const make = ({ run }: Pick<Promises, "run">) => {
       )
     const wait = (store: Service, key: string, cost: number) =>
       Effect.andThen(refuseIf(endlessWait(options, cost)), ask(store, key, cost)).pipe(
-        Effect.tap(({ retryAfterMs }) => Effect.sleep(retryAfterMs)),
+        Effect.tap(({ retryAfterMs }) => Effect.sleep(Math.min(retryAfterMs, askMs))),
         Effect.repeat({ until: ({ allowed }) => allowed }),
         Effect.asVoid
       )

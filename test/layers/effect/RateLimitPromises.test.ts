@@ -13,6 +13,56 @@ import { start } from "./storeCluster.ts"
 const options = { limit: 2, window: "1 minute" } as const
 
 describe("titan.rateLimit", () => {
+  it.effect.each(["fixed-window", "token-bucket"] as const)(
+    "follows the options of a deployment: %s",
+    (algorithm) =>
+      Effect.gen(function*() {
+        const { store } = yield* start(1)
+        const rateLimit = RateLimitPromises.make(yield* program(store))
+        const consume = (key: string, limit: number, window: "1 day" | "5 seconds") =>
+          settled(() => rateLimit("signups", { limit, window, algorithm }).consume(key))
+        yield* consume("shorter", 1, "1 day")
+        const refused = yield* consume("shorter", 1, "5 seconds")
+        assert.isFalse(refused.allowed)
+        assert.isAtMost(refused.retryAfterMs, 5000)
+        yield* TestClock.adjust(refused.retryAfterMs)
+        assert.isTrue((yield* consume("shorter", 1, "5 seconds")).allowed)
+        assert.isFalse((yield* consume("shorter", 1, "5 seconds")).allowed)
+
+        yield* consume("raised", 1, "1 day")
+        assert.deepInclude(yield* consume("raised", 100, "1 day"), { allowed: true, remaining: 98 })
+        yield* consume("lowered", 100, "1 day")
+        assert.isBelow((yield* consume("lowered", 2, "1 day")).remaining, 2)
+        yield* consume("lowered", 2, "1 day")
+        assert.isFalse((yield* consume("lowered", 2, "1 day")).allowed)
+      })
+  )
+
+  it.effect("shortens a window that version 0.2.0 has begun", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start(1)
+      const window = JSON.stringify([{ taken: 2 }, 0, 86_400_000])
+      yield* TestCluster.whileTimePasses(store.put("_titan/limits/signups/ada/window", window))
+      const signups = RateLimitPromises.make(yield* program(store))("signups", { limit: 2, window: "5 seconds" })
+      assert.deepInclude(yield* settled(() => signups.consume("ada")), { allowed: false, retryAfterMs: 5000 })
+      yield* TestClock.adjust("5 seconds")
+      assert.isTrue((yield* settled(() => signups.consume("ada"))).allowed)
+    }))
+
+  it.effect("ends a wait after a reset", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start(1)
+      const daily = RateLimitPromises.make(yield* program(store))("mails", { limit: 1, window: "1 day" })
+      yield* settled(() => daily.consume())
+      let isAllowed = false
+      void daily.wait().then(() => isAllowed = true)
+      assert.isFalse((yield* settled(() => daily.consume())).allowed)
+      yield* settled(() => daily.reset())
+      yield* TestClock.adjust("11 seconds")
+      yield* settled(() => daily.consume("other"))
+      assert.isTrue(isAllowed)
+    }))
+
   it.effect("counts the calls of all programs, and says when to try again", () =>
     Effect.gen(function*() {
       const { store } = yield* start(1)
