@@ -26,15 +26,23 @@ interface Closed extends Common {
   readonly resetMs: number
 }
 
-export type Circuit =
-  | Closed
-  | { readonly is: "Open"; readonly untilMs: number } & Common
-  /** The probe holds the circuit until `probeUntilMs`, unless it renews that. */
-  | { readonly is: "HalfOpen"; readonly probeUntilMs: number } & Common
+interface HalfOpen extends Common {
+  readonly is: "HalfOpen"
+  /** The probe holds the circuit until this time, unless it renews that. */
+  readonly probeUntilMs: number
+  /** The time at which the latest probe began. Version 0.2.0 doesn't write it. */
+  readonly probeSinceMs?: number
+  /** The generation of the first probe since the circuit was open. */
+  readonly firstProbe?: number
+}
+
+export type Circuit = Closed | { readonly is: "Open"; readonly untilMs: number } & Common | HalfOpen
 
 export interface Times {
   readonly probeLeaseMs: number
   readonly idleMs: number
+  /** The caller's own time for an open circuit, if it is fixed. Shortens an opening by others. */
+  readonly openMsMax?: number
 }
 
 export type Admitted =
@@ -50,6 +58,9 @@ export type Admitted =
 
 /** A closed circuit is written again after this share of `idleMs`, so that it does not expire. */
 const refreshShare = 1 / 8
+
+/** The shortest time for which a probe keeps other calls out, in milliseconds. */
+const probeMsMin = 1000
 
 const newCircuit: Omit<Closed, "generation"> = {
   is: "Closed",
@@ -81,24 +92,45 @@ const admitClosed = (circuit: Closed, present: Present<Circuit>, times: Times): 
   )
 }
 
+const openMsOf = ({ openForMs }: Circuit, { openMsMax = Infinity }: Times): number => Math.min(openForMs, openMsMax)
+
+/**
+ * Returns the time at which a probe lets another call try, although its program lives. So a service
+ * that never answers gets as many calls as one that fails.
+ */
+const probeEndMs = (circuit: Circuit, sinceMs: number, times: Times): number =>
+  sinceMs + Math.max(probeMsMin, openMsOf(circuit, times))
+
+/** Returns the time for which an open circuit, or a probe, still refuses other calls. */
+export const refusingMs = (circuit: Exclude<Circuit, Closed>, nowMs: number, times: Times): number => {
+  const untilMs = circuit.is === "Open"
+    ? circuit.untilMs - circuit.openForMs + openMsOf(circuit, times)
+    : Math.min(circuit.probeUntilMs, probeEndMs(circuit, circuit.probeSinceMs ?? nowMs, times))
+  return Math.max(0, untilMs - nowMs)
+}
+
 /** Admits a call, or says why not. */
 export const admit = (times: Times) => (present: Present<Circuit>): Step<Circuit, Admitted> => {
-  const { nowMs, state } = present
+  const { expiresMs, nowMs, state } = present
   if (state === undefined) {
     return admitClosed({ ...newCircuit, generation: nextGeneration(present) }, present, times)
   }
   if (state.is === "Closed") return admitClosed(state, present, times)
-  if (state.is === "Open" && nowMs < state.untilMs) {
-    return { result: { _tag: "Open", remainingMs: state.untilMs - nowMs } }
+  const remainingMs = refusingMs(state, nowMs, times)
+  if (remainingMs > 0) {
+    if (state.is === "Open") return { result: { _tag: "Open", remainingMs } }
+    // A probe of version 0.2.0 renews its time for ever, but keeps this field.
+    const next = { state: { ...state, probeSinceMs: nowMs }, expiresMs }
+    return { result: { _tag: "Probing" }, ...(state.probeSinceMs === undefined ? { next } : {}) }
   }
-  if (state.is === "HalfOpen" && nowMs < state.probeUntilMs) return { result: { _tag: "Probing" } }
   const generation = nextGeneration(present)
   const { openForMs, openings } = state
-  const probeUntilMs = nowMs + times.probeLeaseMs
+  const firstProbe = state.is === "Open" ? generation : state.firstProbe ?? state.generation
+  const probeUntilMs = Math.min(nowMs + times.probeLeaseMs, probeEndMs(state, nowMs, times))
   return {
     result: { _tag: "Admitted", generation, isProbe: true, openings, isTransition: state.is === "Open" },
     next: {
-      state: { is: "HalfOpen", generation, openings, openForMs, probeUntilMs },
+      state: { is: "HalfOpen", generation, openings, openForMs, probeUntilMs, probeSinceMs: nowMs, firstProbe },
       expiresMs: probeUntilMs + times.idleMs
     }
   }
@@ -136,7 +168,7 @@ const open = (
 }
 
 const endProbe = (
-  circuit: Extract<Circuit, { readonly is: "HalfOpen" }>,
+  circuit: HalfOpen,
   { openForMs, outcome }: Recorded,
   present: Present<Circuit>,
   times: Times
@@ -169,10 +201,18 @@ const trips = ({ outcomes, streak }: Closed, policy: TripPolicy): boolean => {
   return outcomes.length >= policy.minimumCalls && failures > 0 && failures / outcomes.length >= policy.threshold
 }
 
+/**
+ * The success of a probe also counts after another one has begun. Otherwise, the circuit of a
+ * service that is slower than its `openDuration` would never close.
+ */
+const counts = ({ generation, outcome }: Recorded, circuit: Circuit): boolean =>
+  generation === circuit.generation
+  || (circuit.is === "HalfOpen" && outcome === "Success" && generation >= (circuit.firstProbe ?? Infinity))
+
 /** Records the outcome of a call. */
 export const record = (given: Recorded, times: Times) => (present: Present<Circuit>): Step<Circuit, Moved> => {
   const { state } = present
-  if (state === undefined || state.generation !== given.generation || state.is === "Open") return { result: undefined }
+  if (state === undefined || state.is === "Open" || !counts(given, state)) return { result: undefined }
   if (state.is === "HalfOpen") return endProbe(state, given, present, times)
   if (given.outcome === "Ignored") return keepClosed(state, undefined, present, times)
   const isFailure = given.outcome === "Failure"
@@ -187,9 +227,9 @@ export const record = (given: Recorded, times: Times) => (present: Present<Circu
 
 /** Extends the time of a probe. Returns false if the circuit no longer belongs to it. */
 export const renew =
-  (generation: number, { idleMs, probeLeaseMs }: Times) =>
-  ({ nowMs, state }: Present<Circuit>): Step<Circuit, boolean> => {
+  (generation: number, times: Times) => ({ nowMs, state }: Present<Circuit>): Step<Circuit, boolean> => {
     if (state?.is !== "HalfOpen" || state.generation !== generation) return { result: false }
-    const probeUntilMs = nowMs + probeLeaseMs
-    return { result: true, next: { state: { ...state, probeUntilMs }, expiresMs: probeUntilMs + idleMs } }
+    const probeUntilMs = Math.min(nowMs + times.probeLeaseMs, probeEndMs(state, state.probeSinceMs ?? nowMs, times))
+    if (probeUntilMs <= nowMs) return { result: false }
+    return { result: true, next: { state: { ...state, probeUntilMs }, expiresMs: probeUntilMs + times.idleMs } }
   }

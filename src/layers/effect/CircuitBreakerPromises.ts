@@ -2,6 +2,7 @@
  * Circuit breakers for programs without Effect.
  */
 import * as Cause from "effect/Cause"
+import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -15,8 +16,10 @@ import { KeyValueClient } from "../kv/Client.ts"
 import { callProgram } from "../kv/client/PromiseErrors.ts"
 import { type Abortable, onlySignal, type Promises } from "../kv/client/Promises.ts"
 import { malformed } from "../kv/client/StoreAccess.ts"
-import { layerCircuitBreakerStore } from "./CircuitBreakers.ts"
+import type { Circuit } from "./Circuit.ts"
+import * as CircuitStore from "./CircuitStore.ts"
 import * as PromiseServices from "./PromiseServices.ts"
+import { TimedStates } from "./TimedStates.ts"
 
 /**
  * Options of a circuit breaker.
@@ -33,7 +36,10 @@ export interface CircuitBreakerOptions {
    * calls are enough to decide.
    */
   readonly failureRate?: { readonly threshold: number; readonly size: number; readonly minimumCalls?: number }
-  /** The time for which an open circuit refuses calls, before one may try. Default: 30 seconds. */
+  /**
+   * The time for which an open circuit refuses calls, before one may try. If that call has not ended
+   * after the same time, or a second if that is longer, another one may try. Default: 30 seconds.
+   */
   readonly openDuration?: Durations.Input
   /** Says whether an error of the work is a failure of the service. Default: every error. */
   readonly isFailure?: (error: unknown) => boolean
@@ -58,7 +64,7 @@ export class CircuitOpen extends Data.TaggedError("CircuitOpen")<{
   override get message(): string {
     const circuit = `not applied: the circuit ${JSON.stringify(this.circuit)}`
     return this.retryAfterMs === 0
-      ? `${circuit} waits for the result of another call; try again when it has ended`
+      ? `${circuit} waits for the result of another call; try again shortly`
       : `${circuit} is open because calls have failed; try again in ${Math.ceil(this.retryAfterMs / 1000)} s`
   }
 }
@@ -136,15 +142,21 @@ const toError = (circuit: string) => (failed: WorkFailed | Effects.CircuitBreake
 /** Returns a function that makes circuit breakers. */
 export const make = ({ run }: Pick<Promises, "run">) => {
   const states = PromiseServices.keep(
-    Effect.provide(Effects.CircuitBreakerStore, layerCircuitBreakerStore(), { local: true })
+    Effect.gen(function*() {
+      return new TimedStates<Circuit>(yield* KeyValueClient, yield* Clock.Clock)
+    })
   )
   return (name: string, options: CircuitBreakerOptions = {}): CircuitBreaker => {
     PromiseServices.check(name, problemOf(options))
     const { failureRate, failures = 5, isFailure = () => true, openDuration = "30 seconds" } = options
     const tripPolicy = failureRate === undefined ? Effects.consecutive(failures) : Effects.rate(failureRate)
+    const circuits = Effect.map(
+      Effect.flatMap(KeyValueClient, states),
+      (all) => CircuitStore.make(all, { openDuration })
+    )
     const breaker = PromiseServices.keep(
       Effects.make({ tripPolicy, openDuration: Durations.toMs(openDuration) }).pipe(
-        Effect.provideServiceEffect(Effects.CircuitBreakerStore, Effect.flatMap(KeyValueClient, states))
+        Effect.provideServiceEffect(Effects.CircuitBreakerStore, circuits)
       )
     )
     const classify = (exit: Exit.Exit<unknown, WorkFailed>) => {

@@ -2,18 +2,16 @@
  * The store of Effect's `CircuitBreaker`, for circuits that all programs share.
  */
 import * as Clock from "effect/Clock"
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as CircuitBreaker from "effect/persistence/CircuitBreaker"
-import * as Durations from "../../services/Durations.ts"
+import type * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
-import { prefixOf } from "../coordination/Names.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { KeyValueClient } from "../kv/Client.ts"
 import { refuseIf } from "../kv/client/StoreAccess.ts"
-import { admit, type Circuit, type Moved, record, renew, type Times } from "./Circuit.ts"
-import { describe, report } from "./Failures.ts"
+import type { Circuit } from "./Circuit.ts"
+import * as CircuitStore from "./CircuitStore.ts"
 import { TimedStates } from "./TimedStates.ts"
 
 /**
@@ -36,90 +34,6 @@ export interface CircuitBreakerStoreOptions {
   readonly idleTimeToLive?: Durations.Input | undefined
 }
 
-/** The longest time that is stored, in milliseconds. */
-const msMax = 2 ** 50
-
-const millis = (duration: Durations.Input): number => Math.min(msMax, Math.max(0, Math.ceil(Durations.toMs(duration))))
-
-const transition = (key: string, moved: Moved, openFor: Duration.Duration): CircuitBreaker.Transition | undefined => {
-  if (moved?.to !== "Open") return moved && { key, ...moved }
-  const { from, openings, to } = moved
-  return { key, from, to, retryAfter: openFor, consecutiveOpenings: openings }
-}
-
-const describeState = (key: string, circuit: Circuit | undefined, nowMs: number): CircuitBreaker.State => {
-  switch (circuit?.is) {
-    case "Open": {
-      const retryAfter = Duration.millis(Math.max(0, circuit.untilMs - nowMs))
-      return { _tag: "Open", key, retryAfter, consecutiveOpenings: circuit.openings }
-    }
-    case "HalfOpen":
-      return {
-        _tag: "HalfOpen",
-        key,
-        probing: nowMs < circuit.probeUntilMs,
-        consecutiveOpenings: circuit.openings
-      }
-    default:
-      return { _tag: "Closed", key }
-  }
-}
-
-const reject = (reason: CircuitBreaker.CircuitBreakerErrorReason) =>
-  Effect.fail(new CircuitBreaker.CircuitBreakerError({ reason }))
-
-const make = (
-  store: KeyValueClient["Service"],
-  clock: Clock.Clock,
-  name: string,
-  times: Times
-): CircuitBreaker.CircuitBreakerStore["Service"] => {
-  const circuits = new TimedStates<Circuit>(store, clock)
-  const prefix = prefixOf("breakers", name)
-  const keyOf = (key: string): string => prefixOf("breakers", name, key) + "circuit"
-  const failed = (operation: string, key: string) => (cause: { readonly message: string }) =>
-    new CircuitBreaker.CircuitBreakerError({
-      reason: new CircuitBreaker.CircuitBreakerStoreError({ message: describe(operation, cause, prefix, key), cause })
-    })
-
-  /** Renews the time of a probe until the circuit no longer belongs to it. */
-  const keepProbing = (key: string, generation: number): Effect.Effect<void> => {
-    const renewed = circuits.change(keyOf(key), renew(generation, times)).pipe(
-      Effect.catch((error) => Effect.as(report("a probe of a circuit was not renewed, and will be again", error), true))
-    )
-    return Effect.repeat(Effect.andThen(Effect.sleep(times.probeLeaseMs / 3), renewed), { while: (isHeld) => isHeld })
-      .pipe(Effect.asVoid)
-  }
-
-  return {
-    admit: Effect.fnUntraced(function*(key) {
-      const admitted = yield* Effect.mapError(circuits.change(keyOf(key), admit(times)), failed("admit", key))
-      if (admitted._tag === "Open") {
-        return yield* reject(new CircuitBreaker.CircuitOpen({ key, retryAfter: Duration.millis(admitted.remainingMs) }))
-      }
-      if (admitted._tag === "Probing") return yield* reject(new CircuitBreaker.CircuitHalfOpen({ key }))
-      const { generation, isProbe, isTransition, openings } = admitted
-      if (isProbe) yield* Effect.forkScoped(Effect.interruptible(keepProbing(key, generation)))
-      return {
-        generation,
-        probe: isProbe,
-        consecutiveOpenings: openings,
-        transition: isTransition ? { key, from: "Open", to: "HalfOpen" } : undefined
-      }
-    }),
-    record: ({ key, openFor, ...given }) =>
-      Effect.mapBoth(circuits.change(keyOf(key), record({ ...given, openForMs: millis(openFor) }, times)), {
-        onFailure: failed("record", key),
-        onSuccess: (moved) => transition(key, moved, openFor)
-      }),
-    state: (key) =>
-      Effect.mapError(
-        circuits.change(keyOf(key), ({ nowMs, state }) => ({ result: describeState(key, state, nowMs) })),
-        failed("state", key)
-      )
-  }
-}
-
 /**
  * Provides the store of Effect's `CircuitBreaker`, so that all programs share the state of a
  * circuit.
@@ -129,6 +43,9 @@ const make = (
  * A call through a closed circuit costs two reads. It writes only if that changes something: with
  * `consecutive`, a failure or the first success after one; with `rate`, every outcome until the
  * last `size` calls have all succeeded.
+ *
+ * A probe keeps other calls out for as long as the circuit was open, and at least for a second.
+ * Then another call may probe too, and the first success closes the circuit.
  *
  * Times are those of the programs' clocks. If clocks differ by a second, a circuit can be open for
  * up to a second less or more. Clocks that differ by more than `probeLease` allow two probes at a
@@ -177,9 +94,6 @@ export const layerCircuitBreakerStore = (
       const problem = Arguments.duration("probeLease", options.probeLease, "10 seconds")
         ?? Arguments.duration("idleTimeToLive", options.idleTimeToLive, "1 hour")
       yield* Effect.orDie(refuseIf(problem))
-      return make(yield* KeyValueClient, yield* Clock.Clock, options.prefix ?? "default", {
-        probeLeaseMs: Math.max(1, millis(options.probeLease ?? "10 seconds")),
-        idleMs: Math.max(1, millis(options.idleTimeToLive ?? "1 hour"))
-      })
+      return CircuitStore.make(new TimedStates<Circuit>(yield* KeyValueClient, yield* Clock.Clock), options)
     })
   )

@@ -46,6 +46,11 @@ describe("a circuit", () => {
         const calls: Array<readonly [ours: number, theirs: number]> = []
         for (let step = 0; step < 200; step++) {
           if (draws.happens(0.5)) {
+            // Effect's probes have no time limit.
+            const isOverdue = yield* circuit.change(({ nowMs, state }) => ({
+              result: state?.is === "HalfOpen" && state.probeUntilMs > 0 && state.probeUntilMs <= nowMs
+            }))
+            if (isOverdue) continue
             const ours = yield* circuit.change(admit(patient))
             const theirs = yield* Effect.exit(Effect.scoped(memory.admit(key)))
             const { _tag, generation, ...admitted } = { generation: 0, ...ours }
@@ -105,7 +110,7 @@ describe("a circuit", () => {
       const circuit = LocalStates.make<Circuit>()
       const outcomeOf = (generation: number, outcome: "Success" | "Failure") =>
         circuit.change(
-          record({ generation, outcome, tripPolicy: CircuitBreaker.consecutive(1), openForMs: 1000 }, times)
+          record({ generation, outcome, tripPolicy: CircuitBreaker.consecutive(1), openForMs: 60_000 }, times)
         )
       const admitted = Effect.map(
         circuit.change(admit(times)),
@@ -114,7 +119,7 @@ describe("a circuit", () => {
       const late = Number(yield* admitted)
       yield* outcomeOf(Number(yield* admitted), "Failure")
       assert.strictEqual(yield* admitted, "Open")
-      yield* TestClock.adjust("1 second")
+      yield* TestClock.adjust("1 minute")
       const first = Number(yield* admitted)
       yield* TestClock.adjust("9 seconds")
       assert.isTrue(yield* circuit.change(renew(first, times)))
@@ -127,6 +132,15 @@ describe("a circuit", () => {
       assert.isUndefined(yield* outcomeOf(late, "Failure"))
       assert.deepStrictEqual(yield* outcomeOf(second, "Success"), { from: "HalfOpen", to: "Closed" })
     }))
+
+  it("limits a probe of version 0.2.0 from the first refusal on", () => {
+    const state: Circuit = { is: "HalfOpen", generation: 5, openings: 1, openForMs: 2000, probeUntilMs: 10_000 }
+    const present = { state, expiresMs: hour, nowMs: 0, revision: 9 }
+    const { next, result } = admit(times)(present)
+    assert.strictEqual(result._tag, "Probing")
+    assert.deepStrictEqual(admit(times)({ ...present, ...next, nowMs: 1999 }), { result })
+    assert.strictEqual(admit(times)({ ...present, ...next, nowMs: 2000 }).result._tag, "Admitted")
+  })
 
   it.effect("does not record a call that outlasts the circuit's state", () =>
     Effect.gen(function*() {

@@ -33,6 +33,44 @@ describe("titan.circuitBreaker", () => {
       assert.strictEqual(yield* settled(() => one.state()), "closed")
     }))
 
+  it.effect("lets another call try while a trial hangs, and closes after the success of a slow one", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start(1)
+      const options = { failures: 1, openDuration: "15 seconds" } as const
+      const one = CircuitBreakerPromises.make(yield* program(store))("payments", options)
+      const other = CircuitBreakerPromises.make(yield* program(store))("payments", options)
+      /** Returns a function that lets the call succeed, or the refusal. */
+      const trial = (breaker: CircuitBreakerPromises.CircuitBreaker) =>
+        settled(() =>
+          new Promise<() => Promise<unknown>>((begun, refused) => {
+            const call: Promise<unknown> = breaker
+              .execute(() => new Promise<void>((succeed) => begun(() => (succeed(), call))))
+              .catch(refused)
+          })
+        )
+      yield* settled(() => one.execute(fail))
+      yield* TestClock.adjust("15 seconds")
+      const succeed = yield* trial(one)
+      yield* TestClock.adjust("13 seconds")
+      assert.instanceOf(yield* trial(other), CircuitBreakerPromises.CircuitOpen)
+      yield* TestClock.adjust("2 seconds")
+      assert.isFunction(yield* trial(other))
+      assert.instanceOf(yield* trial(other), CircuitBreakerPromises.CircuitOpen)
+      yield* settled(succeed)
+      assert.strictEqual(yield* settled(() => other.state()), "closed")
+    }))
+
+  it.effect("stays open no longer than the openDuration of a new deployment", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start(1)
+      const circuitBreaker = CircuitBreakerPromises.make(yield* program(store))
+      yield* settled(() => circuitBreaker("payments", { failures: 1, openDuration: "1 hour" }).execute(fail))
+      const deployed = circuitBreaker("payments", { openDuration: "5 seconds" })
+      assert.match(String(yield* settled(() => deployed.execute(() => "paid"))), /try again in 5 s/)
+      yield* TestClock.adjust("5 seconds")
+      assert.strictEqual(yield* settled(() => deployed.execute(() => "paid")), "paid")
+    }))
+
   it.effect("counts only the errors that isFailure accepts, and can count a share of the calls", () =>
     Effect.gen(function*() {
       const { store } = yield* start(1)
