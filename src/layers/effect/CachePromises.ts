@@ -1,13 +1,9 @@
 /**
  * Caches for programs without Effect.
  */
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
-import * as Persistable from "effect/persistence/Persistable"
-import * as PersistedCache from "effect/persistence/PersistedCache"
-import { Persistence } from "effect/persistence/Persistence"
 import * as Result from "effect/Result"
-import * as Schema from "effect/Schema"
 import * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import * as Arguments from "../kv/Arguments.ts"
@@ -16,8 +12,9 @@ import * as Json from "../kv/client/Json.ts"
 import { callProgram } from "../kv/client/PromiseErrors.ts"
 import { type Abortable, onlySignal, type Promises } from "../kv/client/Promises.ts"
 import { malformed, refuseIf } from "../kv/client/StoreAccess.ts"
-import { layer } from "./Caches.ts"
-import { report } from "./Failures.ts"
+import { CacheEntries } from "./CacheEntries.ts"
+import { CacheLookups } from "./CacheLookups.ts"
+import { ExpiryLeases } from "./ExpiryLeases.ts"
 import * as PromiseServices from "./PromiseServices.ts"
 
 /**
@@ -29,7 +26,10 @@ import * as PromiseServices from "./PromiseServices.ts"
 export interface CacheOptions<A> {
   /** Returns the value of a key that is not in the cache. An error is not remembered. */
   readonly lookup: (key: string) => Promise<A> | A
-  /** The time after which a value is looked up again, such as "1 hour". */
+  /**
+   * The time after which a value is looked up again, such as "1 hour". It also limits values that a
+   * program with a longer time has stored.
+   */
   readonly timeToLive: Durations.Input
   /**
    * The time for which this process answers from its own memory. Until then, it does not see that
@@ -38,6 +38,11 @@ export interface CacheOptions<A> {
   readonly inMemoryTTL?: Durations.Input
   /** The number of values that this process keeps in its memory. Default: 1024. */
   readonly inMemoryCapacity?: number
+  /**
+   * The time for which other calls of this process wait for a lookup. Then one of them begins
+   * another lookup, because the first one may hang. Default: 10 seconds.
+   */
+  readonly shareLookupFor?: Durations.Input
 }
 
 /**
@@ -73,7 +78,10 @@ export interface CacheOptions<A> {
 export interface Cache<out A> {
   /** Returns the value of a key, and looks it up if it is not in the cache. */
   readonly get: (key: string, options?: Abortable) => Promise<A>
-  /** Removes a value, so that the next `get` looks it up again. */
+  /**
+   * Removes a value, so that the next `get` looks it up again. A lookup that is under way, in any
+   * program, answers its earlier callers but stores nothing.
+   */
   readonly invalidate: (key: string, options?: Abortable) => Promise<void>
 }
 
@@ -81,7 +89,8 @@ const names: KnownOptions.Names<CacheOptions<unknown>> = {
   lookup: true,
   timeToLive: true,
   inMemoryTTL: true,
-  inMemoryCapacity: true
+  inMemoryCapacity: true,
+  shareLookupFor: true
 }
 
 const problemOf = (options: CacheOptions<unknown>): string | undefined => {
@@ -93,78 +102,49 @@ const problemOf = (options: CacheOptions<unknown>): string | undefined => {
     return `timeToLive must be a duration above 0, such as "1 hour", but is ${Arguments.shown(timeToLive)}`
   }
   return Arguments.duration("inMemoryTTL", inMemoryTTL, "10 seconds")
+    ?? Arguments.duration("shareLookupFor", options.shareLookupFor, "10 seconds")
     ?? Arguments.wholeNumber("inMemoryCapacity", inMemoryCapacity)
 }
 
-/** A request for a value. The value is JSON text, or empty for `undefined`. */
-class Lookup extends Persistable.Class<{ readonly payload: { readonly key: string } }>()("Lookup", {
-  primaryKey: ({ key }) => key,
-  success: Schema.String
-}) {}
-
+/** Returns JSON text, which is empty for `undefined`. */
 const toText = (value: unknown): string => {
   if (value === undefined) return ""
   return Result.getOrThrowWith(Json.toText(value), malformed)
 }
 
-/** Keeps values for `ttl`, and errors not at all. */
-const valuesFor = (ttl: Durations.Input) => (exit: Exit.Exit<unknown, unknown>) =>
-  Exit.isSuccess(exit) ? Durations.toMs(ttl) : 0
-
-/**
- * Lets a lookup answer although its value can't be stored, for example because it is too large or
- * the store is full.
- */
-const answeringAlways = (persistence: Persistence["Service"]): Persistence["Service"] => ({
-  make: (options) =>
-    Effect.map(persistence.make(options), (store) => ({
-      ...store,
-      set: (key, value) =>
-        Effect.catchTag(
-          store.set(key, value),
-          "PersistenceError",
-          (error) => report("a value was looked up, but is not in the cache", error)
-        )
-    }))
-})
-
 /** Returns a function that makes caches. */
 export const make = ({ run }: Pick<Promises, "run">) => {
-  const persistence = PromiseServices.keep(
-    Effect.map(Effect.provide(Persistence, layer, { local: true }), answeringAlways)
-  )
+  const leases = PromiseServices.keep(Effect.map(KeyValueClient, (store) => new ExpiryLeases(store)))
   return <A>(name: string, options: CacheOptions<A>): Cache<A> => {
     PromiseServices.check(name, problemOf(options))
-    const { inMemoryCapacity, lookup, timeToLive } = options
-    const inMemoryTTL = options.inMemoryTTL ?? Math.min(10_000, Durations.toMs(timeToLive))
-    const cache = PromiseServices.keep(
-      PersistedCache.make(
-        ({ key }: Lookup) => Effect.promise(async () => toText(await callProgram(() => lookup(key)))),
-        {
-          storeId: name,
-          timeToLive: valuesFor(timeToLive),
-          inMemoryTTL: valuesFor(inMemoryTTL),
-          inMemoryCapacity
-        }
-      ).pipe(Effect.provideServiceEffect(Persistence, Effect.flatMap(KeyValueClient, persistence)))
-    )
+    const { inMemoryCapacity = 1024, inMemoryTTL = "10 seconds", lookup, shareLookupFor = "10 seconds" } = options
+    const cache = PromiseServices.keep(Effect.gen(function*() {
+      const [store, clock] = [yield* KeyValueClient, yield* Clock.Clock]
+      return new CacheLookups(new CacheEntries(store, yield* leases(store), clock, name), clock, {
+        lookup: (key) => Effect.promise(async () => toText(await callProgram(() => lookup(key)))),
+        ttlMs: Durations.toMs(options.timeToLive),
+        memoryMs: Durations.toMs(inMemoryTTL),
+        capacity: inMemoryCapacity,
+        shareMs: Durations.toMs(shareLookupFor)
+      })
+    }))
     const ask = <B, E extends { readonly cause?: unknown }>(
       key: string,
-      use: (cache: PersistedCache.PersistedCache<Lookup>, lookup: Lookup) => Effect.Effect<B, E>
+      use: (cache: CacheLookups) => Effect.Effect<B, E>
     ) =>
       onlySignal((store) =>
         refuseIf(PromiseServices.keyProblem(key)).pipe(
           Effect.andThen(cache(store)),
-          Effect.flatMap((made) => use(made, new Lookup({ key }))),
+          Effect.flatMap(use),
           Effect.mapError(PromiseServices.storeError)
         )
       )
     return {
       get: async (key, options) => {
-        const text = await run(ask(key, (made, lookup) => made.get(lookup)), options)
+        const text = await run(ask(key, (made) => made.get(key)), options)
         return text === "" ? undefined : JSON.parse(text)
       },
-      invalidate: (key, options) => run(ask(key, (made, lookup) => made.invalidate(lookup)), options)
+      invalidate: (key, options) => run(ask(key, (made) => made.invalidate(key)), options)
     }
   }
 }

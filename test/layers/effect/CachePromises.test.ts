@@ -10,6 +10,18 @@ import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { program, settled } from "./promisePrograms.ts"
 import { start } from "./storeCluster.ts"
 
+/** Lookups that end when the test answers them. */
+const manualLookups = () => {
+  const answers: Array<(value: string) => void> = []
+  return {
+    options: { lookup: () => new Promise<string>((answer) => answers.push(answer)), timeToLive: "1 hour" } as const,
+    count: () => answers.length,
+    begun: (count: number) =>
+      TestCluster.whileTimePasses(Effect.repeat(Effect.sleep(10), { until: () => answers.length >= count })),
+    answer: (index: number, value: string) => answers[index]?.(value)
+  }
+}
+
 describe("titan.cache", () => {
   it.effect("looks a value up once for all programs, until it expires or is invalidated", () =>
     Effect.gen(function*() {
@@ -32,6 +44,85 @@ describe("titan.cache", () => {
       yield* TestClock.adjust("1 minute")
       yield* settled(() => one.get("EUR"))
       assert.deepStrictEqual(lookups, ["EUR", "USD", "EUR", "EUR"])
+    }))
+
+  it.effect.each(["the same program", "another program", "version 0.2.0"])(
+    "keeps no value that %s invalidates during its lookup",
+    (invalidator) =>
+      Effect.gen(function*() {
+        const { store } = yield* start(1)
+        const { answer, begun, options } = manualLookups()
+        const one = CachePromises.make(yield* program(store))("prices", options)
+        const other = CachePromises.make(yield* program(store))("prices", options)
+        const early = one.get("tea")
+        yield* begun(1)
+        if (invalidator === "version 0.2.0") {
+          yield* TestCluster.whileTimePasses(store.delete("_titan/caches/prices/tea"))
+        } else yield* settled(() => (invalidator === "the same program" ? one : other).invalidate("tea"))
+        const late = one.get("tea")
+        answer(0, "old")
+        yield* begun(2)
+        answer(1, "new")
+        assert.deepStrictEqual(yield* settled(() => Promise.all([early, late])), ["old", "new"])
+        assert.deepStrictEqual(yield* settled(() => Promise.all([one.get("tea"), other.get("tea")])), ["new", "new"])
+      })
+  )
+
+  it.effect("begins another lookup for callers that have waited for one that hangs", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start(1)
+      const { answer, begun, count, options } = manualLookups()
+      const prices = CachePromises.make(yield* program(store))("prices", options)
+      void prices.get("tea")
+      yield* begun(1)
+      const others = Promise.all([prices.get("tea"), prices.get("tea")])
+      yield* TestClock.adjust("9 seconds")
+      assert.strictEqual(count(), 1)
+      yield* begun(2)
+      answer(1, "answer")
+      assert.deepStrictEqual(yield* settled(() => others), ["answer", "answer"])
+      assert.strictEqual(count(), 2)
+    }))
+
+  it.effect("finishes a lookup whose first caller gives up, and shares none whose last caller has", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start(1)
+      const { answer, begun, count, options } = manualLookups()
+      const prices = CachePromises.make(yield* program(store))("prices", { ...options, shareLookupFor: "1 hour" })
+      const giveUp = Effect.fnUntraced(function*(key: string, meanwhile?: () => void) {
+        const abort = new AbortController()
+        const call = prices.get(key, { signal: abort.signal }).catch(String)
+        yield* begun(count() + 1)
+        meanwhile?.()
+        yield* TestClock.adjust("1 second")
+        abort.abort("enough")
+        assert.strictEqual(yield* settled(() => call), "enough")
+      })
+      let patient = Promise.resolve("")
+      yield* giveUp("tea", () => void (patient = prices.get("tea")))
+      answer(0, "tea")
+      assert.strictEqual(yield* settled(() => patient), "tea")
+      yield* giveUp("milk")
+      yield* giveUp("milk")
+      answer(1, "milk")
+      yield* settled(() => prices.get("tea"))
+      yield* TestClock.adjust("1 second")
+      assert.deepStrictEqual([yield* settled(() => prices.get("milk")), count()], ["milk", 3])
+    }))
+
+  it.effect("follows the shorter timeToLive of a new deployment, and shares entries with version 0.2.0", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start(1)
+      const cache = CachePromises.make(yield* program(store))
+      const daily = cache("prices", { lookup: () => "daily", timeToLive: "1 day" })
+      const deployed = cache("prices", { lookup: () => "deployed", timeToLive: "5 seconds" })
+      const entry = { _tag: "Success", value: "\"released\"" }
+      yield* TestCluster.whileTimePasses(store.put("_titan/caches/prices/milk", JSON.stringify([entry, 86_400_000])))
+      const both = (prices: typeof daily) => settled(() => Promise.all([prices.get("tea"), prices.get("milk")]))
+      assert.deepStrictEqual(yield* both(daily), ["daily", "released"])
+      assert.deepStrictEqual(yield* both(deployed), ["daily", "deployed"])
+      yield* TestClock.adjust("5 seconds")
+      assert.deepStrictEqual(yield* both(deployed), ["deployed", "deployed"])
     }))
 
   it.effect("answers from memory for ten seconds, and not longer than a value lives", () =>
@@ -71,6 +162,9 @@ describe("titan.cache", () => {
       assert.strictEqual(yield* settled(() => users.get("ada")), down as never)
       assert.strictEqual(yield* settled(() => users.get("ada")), down as never)
       assert.strictEqual(lookups, 3)
+      yield* TestClock.adjust("1 second")
+      const { items } = yield* TestCluster.whileTimePasses(store.range("_titan/caches/users/"))
+      assert.deepStrictEqual(items.map(({ key }) => key), ["_titan/caches/users/bob"])
     }))
 
   it.effect("returns a value that is too large for the store", () =>

@@ -7,8 +7,10 @@ import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Persistable from "effect/persistence/Persistable"
+import * as PersistedCache from "effect/persistence/PersistedCache"
 import * as EffectPersistence from "effect/persistence/Persistence"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
@@ -128,6 +130,50 @@ describe("Persistence.layer", () => {
       assert.deepStrictEqual(found, [undefined, Exit.succeed(4), Exit.fail("no")])
       yield* TestClock.adjust("5 seconds")
       assert.deepStrictEqual(yield* whileTimePasses(other.getMany(requests)), [undefined, Exit.succeed(4), undefined])
+    }))
+
+  it.effect.each(["nothing", "remove", "clear", "set"] as const)(
+    "stores the result of a lookup only if another program has changed nothing: %s",
+    (change) =>
+      Effect.gen(function*() {
+        const { store } = yield* start(1)
+        const options = { storeId: "squares", timeToLive: () => "1 hour" as const }
+        const program = Layer.build(Layer.fresh(on(store, Persistence.layer)))
+        const slow = (_: Square) => Effect.delay(Effect.succeed(4), "2 seconds")
+        const cache = yield* Effect.provide(PersistedCache.make(slow, options), yield* program)
+        const other = yield* Context.get(yield* program, EffectPersistence.Persistence).make(options)
+        const key = new Square({ n: 2 })
+        const lookup = yield* Effect.forkChild(cache.get(key))
+        yield* TestClock.adjust("1 second")
+        const changes = {
+          nothing: Effect.asVoid(other.get(key)),
+          remove: other.remove(key),
+          clear: other.clear,
+          set: other.set(key, Exit.succeed(5))
+        }
+        yield* whileTimePasses(changes[change])
+        assert.strictEqual(yield* whileTimePasses(Fiber.join(lookup)), 4)
+        const expected = { nothing: Exit.succeed(4), remove: undefined, clear: undefined, set: Exit.succeed(5) }
+        assert.deepStrictEqual(yield* whileTimePasses(other.get(key)), expected[change])
+      })
+  )
+
+  it.effect("stores what a fiber sets after its own removal, and leaves no key after a miss", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start(1)
+      const context = yield* Layer.build(on(store, Persistence.layer))
+      const squares = yield* Context.get(context, EffectPersistence.Persistence).make({ storeId: "squares" })
+      const [one, two, three] = [new Square({ n: 1 }), new Square({ n: 2 }), new Square({ n: 3 })]
+      yield* whileTimePasses(Effect.all([
+        squares.get(one),
+        squares.get(two),
+        squares.remove(two),
+        squares.set(two, Exit.succeed(4)),
+        squares.get(three)
+      ]))
+      yield* TestClock.adjust("1 second")
+      const { items } = yield* whileTimePasses(store.range("_titan/caches/"))
+      assert.deepStrictEqual(items.map(({ key }) => key), ["_titan/caches/squares/2"])
     }))
 
   it.effect("deletes expired entries from the store, with few leases and none too early", () =>
