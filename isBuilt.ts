@@ -31,7 +31,7 @@ const sources = [
 ]
 
 const building = "dist/.building"
-/** Lists the built files. Has the time of the build's start, because sources can change during it. */
+/** Lists the built files. Dated at the build's start, because sources can change during it. */
 const built = "dist/.built"
 
 /** The time of the last change in milliseconds, or 0 if the file doesn't exist. */

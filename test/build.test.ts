@@ -1,4 +1,4 @@
-/** Checks the scripts around the build after failures and interruptions, in a small copy of the project. */
+/** Checks the scripts of the build after interruptions, in a small copy of the project. */
 import { assert, describe, it } from "@effect/vitest"
 import { spawnSync } from "node:child_process"
 import { cpSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs"

@@ -62,7 +62,7 @@ export interface Hit {
 
 /** The requirements of a reader. Other entries count as missing. */
 export interface Reader {
-  /** The reader's own time to live, which may be shorter than that of the writer. */
+  /** The reader's time to live. The writer may have used a longer one. */
   readonly ageMsMax?: number
   readonly accepts?: (value: object) => boolean
 }

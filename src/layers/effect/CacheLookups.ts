@@ -97,9 +97,8 @@ export class CacheLookups {
         this.#wait(key, running),
         ({ isCurrent, text }) => isCurrent || running.number > earlier ? Effect.succeed(text) : Effect.undefined
       )
-      return Effect.flatMap(
-        Effect.raceFirst(joined, Effect.delay(again, patienceMs)),
-        (text) => text === undefined ? again : Effect.succeed(text)
+      return Effect.timeoutOrElse(joined, { duration: patienceMs, orElse: () => Effect.raceFirst(joined, again) }).pipe(
+        Effect.filterOrElse((text) => text !== undefined, () => again)
       )
     })
   }

@@ -37,8 +37,8 @@ export interface CircuitBreakerOptions {
    */
   readonly failureRate?: { readonly threshold: number; readonly size: number; readonly minimumCalls?: number }
   /**
-   * The time for which an open circuit refuses calls, before one may try. If that call has not ended
-   * after the same time, or a second if that is longer, another one may try. Default: 30 seconds.
+   * The time for which an open circuit refuses calls, before one may try. If that call hangs for
+   * the same time, and at least for a second, another one may try. Default: 30 seconds.
    */
   readonly openDuration?: Durations.Input
   /** Says whether an error of the work is a failure of the service. Default: every error. */

@@ -68,7 +68,7 @@ export interface Bucket {
   readonly tokens: number
   /** The beginning of the current refill interval. */
   readonly sinceMs: number
-  /** The highest limit so far. Programs that alternate between two limits gain the difference once. */
+  /** The highest limit so far, so that programs with different limits gain the difference once. */
   readonly limit?: number
 }
 

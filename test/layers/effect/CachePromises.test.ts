@@ -89,9 +89,12 @@ describe("titan.cache", () => {
       const { store } = yield* start(1)
       const { answer, begun, count, options } = manualLookups()
       const prices = CachePromises.make(yield* program(store))("prices", { ...options, shareLookupFor: "1 hour" })
-      const giveUp = Effect.fnUntraced(function*(key: string, meanwhile?: () => void) {
+      const abortable = (key: string) => {
         const abort = new AbortController()
-        const call = prices.get(key, { signal: abort.signal }).catch(String)
+        return { abort, call: prices.get(key, { signal: abort.signal }).catch(String) }
+      }
+      const giveUp = Effect.fnUntraced(function*(key: string, meanwhile?: () => void) {
+        const { abort, call } = abortable(key)
         yield* begun(count() + 1)
         meanwhile?.()
         yield* TestClock.adjust("1 second")
