@@ -139,7 +139,7 @@ describe("Persistence.layer", () => {
         const { store } = yield* start(1)
         const options = { storeId: "squares", timeToLive: () => "1 hour" as const }
         const program = Layer.build(Layer.fresh(on(store, Persistence.layer)))
-        const slow = (_: Square) => Effect.delay(Effect.succeed(4), "2 seconds")
+        const slow = ({ n }: Square) => Effect.delay(Effect.succeed(n * n), "2 seconds")
         const cache = yield* Effect.provide(PersistedCache.make(slow, options), yield* program)
         const other = yield* Context.get(yield* program, EffectPersistence.Persistence).make(options)
         const key = new Square({ n: 2 })
