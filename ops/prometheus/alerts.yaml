@@ -85,6 +85,24 @@ groups:
           summary: "{{ $labels.instance }} saw {{ $value | humanize }} changes of leader in 15 minutes"
           action: "Restarts and titan transfer-leader also count, and need nothing. Otherwise titan doctor and the logs name the cause: a blocked event loop, a slow or full disk, a slow network, or a server that keeps crashing. For slow machines and networks, see docs/how-to/timeouts.md."
 
+      - alert: TitanClocksDiffer
+        expr: abs(titan_peer_clock_offset_seconds) >= 1 < 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clocks of {{ $labels.instance }} and {{ $labels.peer }} differ by {{ $value | humanizeDuration }}"
+          action: "Scheduled jobs, delayed jobs and sessions follow the leader's clock. Synchronize the clocks of all machines with NTP. titan status names the server that differs from the others."
+
+      - alert: TitanClocksFarApart
+        expr: abs(titan_peer_clock_offset_seconds) >= 60
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The clocks of {{ $labels.instance }} and {{ $labels.peer }} differ by {{ $value | humanizeDuration }}"
+          action: "Jobs run too early or too late while the server with the wrong clock leads. titan status names it. Synchronize its clock with NTP; until then, titan transfer-leader makes another server the leader."
+
       - alert: TitanFollowerLags
         expr: titan_raft_peer_lag_entries > 10000
         for: 5m

@@ -122,6 +122,11 @@ export interface Contact {
   readonly ageMs: number | undefined
   /** The recent average round-trip time in milliseconds; `undefined` if it was not measured. */
   readonly roundTripMs: number | undefined
+  /**
+   * How far its wall clock is ahead of this server's at least, in milliseconds; negative if it is
+   * behind. Missing if it isn't connected or doesn't tell its time.
+   */
+  readonly clockAheadMs?: number | undefined
   /** The version of the server's program, if it is connected and has told it. */
   readonly version?: string | undefined
   /** The URL at which the server serves clients of etcd, if it has told one. */

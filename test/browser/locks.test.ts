@@ -23,7 +23,7 @@ describe.skipIf(Browser.isMissing)(`the page Locks${Browser.skipped}`, () => {
           page.on("request", (request) => void (/\/leases\/\d+$/.test(request.url()) && single.push(request.url())))
           yield* Effect.promise(async () => {
             await fetch(`${url}/v1/leases`, { method: "POST", body: JSON.stringify({ ttlMs: 600_000, lease: "77" }) })
-            await fetch(`${url}/v1/kv/workers/7?lease=77`, { method: "PUT", body: "ready" })
+            await fetch(`${url}/v1/kv/workers%2F7?lease=77`, { method: "PUT", body: "ready" })
           })
           const lock = (label: string) =>
             Titan.start(["lock", name, "--endpoint", url, "--label", label, "--", "sleep", "600"])

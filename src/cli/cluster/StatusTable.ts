@@ -8,6 +8,7 @@ import {
   describeDifferences,
   describeHealth,
   failuresTolerated,
+  findBlocked,
   findConfiguration,
   findContactAge,
   type Found,
@@ -17,8 +18,9 @@ import {
 import * as LimitProblems from "../../services/status/LimitProblems.ts"
 import { listed } from "../../services/status/Readiness.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
-import * as Client from "../Client.ts"
+import * as Symptoms from "../../services/status/Symptoms.ts"
 import * as Table from "../text/Table.ts"
+import * as Availability from "./Availability.ts"
 import type { Survey } from "./Survey.ts"
 
 const heading = [
@@ -83,8 +85,6 @@ const toleranceLines = (survey: Survey): ReadonlyArray<string> => {
   return [`${counted} ${up === 1 ? "is" : "are"} up, and ${majority(voters.length)} must be, ${follows}`]
 }
 
-const refusesClient = ({ answer }: Found): boolean => "reason" in answer && Client.isRefusal(answer.reason)
-
 export const stalledServers = (
   statuses: ReadonlyArray<ServerStatus>
 ): ReadonlyArray<{ readonly id: string; readonly stalled: NonNullable<ServerStatus["stalled"]> }> =>
@@ -108,34 +108,6 @@ const levelProblem = ({ leader }: Survey): ReadonlyArray<string> => {
     ]
 }
 
-/**
- * Describes servers that don't answer. Endpoints without a member may be those of a cluster that
- * was replaced by `titan recover`, whose servers must not start again.
- */
-const unansweredProblems = ({ leader, servers }: Survey): ReadonlyArray<string> => {
-  const unanswered = servers.filter((one) => answeredStatus(one) === undefined)
-  const namesOf = (is: (found: Found) => boolean) => unanswered.filter(is).map(({ id, url }) => id ?? url ?? "-")
-  const isForeign = ({ member }: Found) => leader !== undefined && member === undefined
-  const refusing = namesOf(refusesClient)
-  const silent = namesOf((one) => !refusesClient(one) && !isForeign(one))
-  const foreign = namesOf((one) => !refusesClient(one) && isForeign(one))
-  return [
-    ...(refusing.length > 0 ? [`${listed(refusing)} refused this client: check --token-file, --ca and the URL`] : []),
-    ...(silent.length > 0
-      ? [
-        `no answer from ${listed(silent)}: start the servers that are down, and check that this machine can reach them`
-      ]
-      : []),
-    ...(foreign.length > 0
-      ? [
-        `no answer from ${
-          listed(foreign)
-        }, and no member of the cluster has this URL: correct --endpoint or TITAN_ENDPOINTS`
-      ]
-      : [])
-  ]
-}
-
 /** Describes the problems of the cluster and their remedies. */
 const problems = (survey: Survey): ReadonlyArray<string> => {
   const statuses = survey.servers.flatMap((one) => answeredStatus(one) ?? [])
@@ -145,14 +117,14 @@ const problems = (survey: Survey): ReadonlyArray<string> => {
   const versions = describeDifferences(statuses, ({ version }) => version)
   const leaving = survey.servers.filter(({ member }) => member === "leaving").map(({ id }) => id ?? "-")
   return [
-    ...(statuses.length > 0 && survey.leader === undefined ? ["no leader answers"] : []),
-    ...unansweredProblems(survey),
+    ...Availability.find(survey).map(({ advice, text }) => `${text}: ${advice}`),
     ...(full.length > 0 ? [`free space on the disk of ${listed(full)}`] : []),
     ...(stalled.length > 0 ? [`the state machine of ${listed(stalled)} has stalled: ${stalledAdvice}`] : []),
     ...[
       ...LimitProblems.limits(statuses),
       ...LimitProblems.certificates(statuses),
-      ...(survey.leader === undefined ? [] : LimitProblems.lag(survey.leader))
+      ...(survey.leader === undefined ? [] : LimitProblems.lag(survey.leader, findBlocked(survey))),
+      ...Symptoms.find(statuses)
     ].map(({ advice, text }) => `${text}: ${advice}`),
     ...(clusters === "" ? [] : [`these are servers of different clusters: ${clusters}; their logs say what to do`]),
     ...(versions === "" ? [] : [`versions differ: ${versions}`]),
@@ -169,14 +141,17 @@ export const text = (survey: Survey): string =>
   ].join("\n")
 
 /** Returns the overview as JSON: one object for each server, with its complete status. */
-export const json = (survey: Survey) =>
-  survey.servers.map((found) => ({
+export const json = (survey: Survey) => {
+  const symptoms = Symptoms.find(survey.servers.flatMap((one) => answeredStatus(one) ?? []))
+  return survey.servers.map((found) => ({
     id: found.id ?? null,
     url: found.url ?? null,
     member: found.member ?? null,
     lag: memberLag(survey, found) ?? null,
     contactAgeMs: findContactAge(survey, found) ?? null,
     health: describeHealth(found),
+    warnings: symptoms.filter(({ ids }) => ids.includes(found.id ?? "")).map(({ text }) => text),
     reachable: "status" in found.answer,
     ...found.answer
   }))
+}

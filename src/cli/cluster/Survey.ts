@@ -9,6 +9,7 @@ import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts
 import * as Client from "../Client.ts"
 import type { CommandFailed } from "../Outcome.ts"
 import * as Administer from "./Administer.ts"
+import { reasons } from "./Availability.ts"
 
 export interface Survey extends ClusterAnswers {
   /** The answer of every endpoint. */
@@ -48,10 +49,10 @@ const notYetAsked = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<st
 }
 
 const explainSilence = (endpoints: ReadonlyArray<EndpointStatus>, url: string | null): string => {
-  if (url === null) return "its URL is unknown"
+  if (url === null) return reasons.noUrl
   const asked = endpoints.find((endpoint) => urlOrigin(endpoint.url) === urlOrigin(url))
-  if (asked === undefined) return "not asked, because its URL has no TLS"
-  return asked._tag === "Down" ? asked.reason : `another server, ${asked.status.id}, answers at its URL`
+  if (asked === undefined) return reasons.noTls
+  return asked._tag === "Down" ? asked.reason : `${reasons.otherServer} ${asked.status.id}, answers at its URL`
 }
 
 /**

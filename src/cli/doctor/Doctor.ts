@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { defaults } from "../../domain/Settings.ts"
 import { openFilesMax } from "../../layers/server/ConnectionLimit.ts"
+import { findBlocked } from "../../services/status/ClusterHealth.ts"
 import { type ServerStatus, version } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
 import * as Survey from "../cluster/Survey.ts"
@@ -39,12 +40,7 @@ const checkDisk = (directory: string, { electionMs, statuses }: Conditions) =>
     )
     const written: Verdict.Finding = Result.isSuccess(measured)
       ? Verdict.fsync(measured.success, electionMs)
-      : {
-        check: "fsync",
-        verdict: "fail",
-        found: `cannot write in ${place}: ${measured.failure}`,
-        advice: "run this as the server's user, or give another --data-dir"
-      }
+      : Verdict.fsyncFailed(place, measured.failure)
     const snapshotBytes = Math.max(0, ...statuses.map((status) => status.snapshotBytes))
     return [written, Verdict.space(place, yield* Machine.freeBytes(place), snapshotBytes)]
   })
@@ -82,8 +78,8 @@ const cluster = (flags: Client.Flags, survey: Survey.Survey, { electionMs, statu
       ...[Verdict.stateMachines(statuses), Verdict.sessions(statuses)].flatMap((one) => one ?? []),
       ...Verdict.limits(statuses),
       Verdict.versions(statuses, version),
-      Verdict.clocks(offsets.flatMap((offset) => offset ?? [])),
-      ...(survey.leader === undefined ? [] : Verdict.lag(survey.leader)),
+      ...Verdict.symptoms(statuses, Verdict.clocks(offsets.flatMap((offset) => offset ?? []))),
+      ...(survey.leader === undefined ? [] : Verdict.lag(survey.leader, findBlocked(survey))),
       ...[trips, Verdict.timeouts(statuses)].flatMap((one) => one ?? []),
       ...(late.length === 0 ? [] : [Verdict.loops("event loops", late, electionMs)])
     ]

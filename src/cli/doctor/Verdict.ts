@@ -8,7 +8,9 @@ import * as ClusterHealth from "../../services/status/ClusterHealth.ts"
 import * as LimitProblems from "../../services/status/LimitProblems.ts"
 import { listed, stalledText } from "../../services/status/Readiness.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
+import * as Symptoms from "../../services/status/Symptoms.ts"
 import * as Client from "../Client.ts"
+import * as Availability from "../cluster/Availability.ts"
 import * as Overview from "../cluster/StatusTable.ts"
 import type { Survey } from "../cluster/Survey.ts"
 
@@ -38,8 +40,6 @@ export const thresholds = {
   /** etcd recommends the same limit for disks. */
   fsyncMsWarn: 10,
   stalledMsFail: 10_000,
-  clockMsWarn: 1000,
-  clockMsFail: 60_000,
   freeBytesWarn: 1 << 30,
   freeBytesFail: 128 << 20,
   openFilesWarn: 12_384,
@@ -69,6 +69,20 @@ export const fsync = ({ directory, tookMs }: Fsync, electionMs: number): Finding
   )
 }
 
+/** Returns the finding for a disk test that has failed with this message of the system. */
+export const fsyncFailed = (directory: string, problem: string): Finding => ({
+  check: "fsync",
+  verdict: "fail",
+  found: `cannot write in ${directory}: ${problem}`,
+  advice: /EACCES|EPERM/.test(problem)
+    ? "run this as the server's user, or give another --data-dir"
+    : /ENOSPC|EDQUOT/.test(problem)
+    ? "free some space, or use a larger disk"
+    : /EROFS|ENOTDIR/.test(problem)
+    ? "give a writable directory as --data-dir"
+    : "the disk is too slow or faulty: look into the system's log, and use a local SSD without other load"
+})
+
 /**
  * Checks the free space. `snapshotBytes` is the size of the latest snapshot; the disk may
  * temporarily need room for two more.
@@ -96,7 +110,7 @@ export const loops = (check: string, delays: ReadonlyArray<Delay>, electionMs: n
     check,
     `99 % of timers ran at most ${listed(delays.map(({ delayMs, of }) => `${ms(delayMs)} late on ${of}`))}`,
     { value: Math.max(...delays.map(({ delayMs }) => delayMs)), warn: electionMs / 4, fail: electionMs },
-    "a leader that is late gets replaced: give the machine more processor time, or raise --election-timeout-ms"
+    "a leader that is late gets replaced: give the machine more processor time, shorten long steps of work, or raise --election-timeout-ms"
   )
 
 export const openFiles = (max: number | undefined): Finding =>
@@ -125,15 +139,14 @@ export const servers = (survey: Survey, areNamed: boolean): Finding => {
     `${up} of ${all.length} ${all.length === 1 ? "answers" : "answer"}`,
     ...ill.map((one) => `${one.id ?? one.url}: ${ClusterHealth.describeOwnHealth(one)}`)
   ].join("; ")
-  if (up === 0) {
-    return { check, verdict: "fail", found, advice: "start them, or correct --endpoint, --ca or --token-file" }
-  }
-  if (survey.leader === undefined || ClusterHealth.failuresTolerated(survey) < 0) {
-    return { check, verdict: "fail", found, advice: "nothing can be written: start servers until a majority runs" }
-  }
-  return ill.length === 0
-    ? { check, verdict: "ok", found }
-    : { check, verdict: "warn", found, advice: "the others keep working; repair these before another one fails" }
+  const troubles = Availability.find(survey).map(({ advice, text }) => `${text}: ${advice}`)
+  const isLed = survey.leader !== undefined && ClusterHealth.failuresTolerated(survey) >= 0
+  if (isLed && ill.length === 0 && troubles.length === 0) return { check, verdict: "ok", found }
+  const advice = [
+    ...troubles,
+    ...(ClusterHealth.areWritesOutOfRoom(survey) ? ["nothing can be written until the full disks have room"] : [])
+  ].join(". ") || "repair what these servers report; their logs have the details"
+  return { check, verdict: isLed ? "warn" : "fail", found, advice }
 }
 
 /** Checks for stalled state machines. Returns `undefined` if all state machines are working. */
@@ -188,8 +201,19 @@ export const limits = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Fin
 }
 
 /** Checks how far the other members are behind the leader. */
-export const lag = (leader: ServerStatus): ReadonlyArray<Finding> =>
-  toFindings("replication", LimitProblems.lag(leader), "no member is far behind the leader")
+export const lag = (leader: ServerStatus, blocked: ReadonlyArray<string> = []): ReadonlyArray<Finding> =>
+  toFindings("replication", LimitProblems.lag(leader, blocked), "no member is far behind the leader")
+
+/**
+ * Returns the symptoms that `titan status` shows too. `measured` is this machine's own comparison of
+ * the clocks, which also covers servers of earlier versions. The worse of both comparisons counts.
+ */
+export const symptoms = (statuses: ReadonlyArray<ServerStatus>, measured: Finding): ReadonlyArray<Finding> => {
+  const all = Symptoms.find(statuses).flatMap((symptom) => toFindings(symptom.check, [symptom], ""))
+  const reported = all.find(({ check }) => check === measured.check)
+  const isWorse = reported === undefined || (measured.verdict === "fail" && reported.verdict !== "fail")
+  return [isWorse ? measured : reported, ...all.filter((one) => one !== reported)]
+}
 
 /**
  * Compares the versions of the servers with each other and with `here`, the version of this
@@ -203,7 +227,7 @@ export const versions = (statuses: ReadonlyArray<ServerStatus>, here: string): F
       check,
       verdict: "warn",
       found: differing,
-      advice: "run the same version on all servers, one after the other"
+      advice: "complete the upgrade, one server after the other (docs/how-to/upgrade.md)"
     }
   }
   const [first] = statuses
@@ -238,8 +262,8 @@ export const clocks = (offsets: ReadonlyArray<ClockOffset>): Finding => {
     apartMs < 1
       ? "no measurable difference"
       : `${latest.id} is at least ${ms(apartMs)} ahead of ${earliest.id}`,
-    { value: apartMs, warn: thresholds.clockMsWarn, fail: thresholds.clockMsFail },
-    "sessions and certificates expire by these clocks: synchronize them with NTP on every machine"
+    { value: apartMs, warn: Symptoms.thresholds.clockMsWarn, fail: Symptoms.thresholds.clockMsFail },
+    Symptoms.clockAdvice
   )
 }
 

@@ -64,6 +64,15 @@ const raft: ReadonlyArray<Metric> = [
     "version"
   ),
   gauge(
+    "titan_peer_clock_offset_seconds",
+    "How far the clock of another server is ahead of this one's, less the round trip; negative if it is behind",
+    ({ status }) =>
+      status.peers.flatMap(({ clockAheadMs, id }) =>
+        clockAheadMs === undefined ? [] : [{ labels: { peer: id }, value: clockAheadMs / 1000 }]
+      ),
+    "peer"
+  ),
+  gauge(
     "titan_raft_role",
     "1 for the role that this server has: follower, precandidate, candidate or leader",
     ({ status }) =>

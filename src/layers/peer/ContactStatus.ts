@@ -4,6 +4,7 @@
  */
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { Contact, ContactProblem } from "../../services/Transport.ts"
+import type { ClockReading } from "./connections/PeerConnection.ts"
 import type * as PeerRpc from "./connections/PeerRpc.ts"
 
 interface Known {
@@ -15,6 +16,8 @@ interface Known {
   roundTripMs: number | undefined
   /** Number of answers in the average round trip. */
   answers: number
+  /** The latest difference of its clock on the open connection. */
+  clockAheadMs?: number
   /** The version that the server announced when the open connection began. */
   version: string | undefined
   /** The URL for clients of etcd that the server announced last. */
@@ -90,6 +93,16 @@ export class ContactStatus {
     return answers < answersMin ? undefined : roundTripMs
   }
 
+  /**
+   * Records that `peer` has read `theirMs` on its wall clock at some time between `askedMs` and
+   * `answeredMs` on this server's. Only a difference that the round trip can't explain counts.
+   */
+  compareClocks(peer: NodeId, { answeredMs, askedMs, theirMs }: ClockReading): void {
+    const known = this.#known.get(peer)
+    if (known === undefined || known.problem !== undefined || !Number.isSafeInteger(theirMs)) return
+    known.clockAheadMs = Math.round(Math.max(0, theirMs - answeredMs) + Math.min(0, theirMs - askedMs))
+  }
+
   /** Records that a call to `peer` failed, or that the connection to it has ended. */
   lost(peer: NodeId, refusal: PeerRpc.Refused | undefined, reason: string): void {
     const before = this.#known.get(peer)
@@ -117,6 +130,7 @@ export class ContactStatus {
     const { lastMs, problem, reason, roundTripMs, version } = known
     const announced = {
       ...(version === undefined ? {} : { version }),
+      ...(known.clockAheadMs === undefined ? {} : { clockAheadMs: known.clockAheadMs }),
       ...(known.etcdUrl === undefined ? {} : { etcdUrl: known.etcdUrl })
     }
     const ageMs = problem === undefined ? 0 : lastMs === undefined ? undefined : this.#now() - lastMs

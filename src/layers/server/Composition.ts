@@ -44,6 +44,7 @@ import type * as Security from "./Security.ts"
 import type { ServerError } from "./ServerError.ts"
 import type { Values } from "./ServerSettings.ts"
 import { SettingNames } from "./SettingNames.ts"
+import * as SymptomReport from "./SymptomReport.ts"
 
 /** A protocol for calling other servers. Every server accepts all. */
 export type PeerProtocol = NonNullable<Values["peerProtocol"]>
@@ -125,12 +126,11 @@ const ownHosts = (
 }
 
 /** The metrics of a server. */
-const observed = (connections: Connections.Connections, { cluster: { id }, settings, valueBytesMax }: Options) =>
+const observed = (connections: Connections.Connections, eventLoop: EventLoop.EventLoop, { valueBytesMax }: Options) =>
   Layer.unwrap(Effect.gen(function*() {
-    const { electionTimeoutMsMin: electionMs = defaults.electionTimeoutMsMin } = settings
     return Metrics.layer({
       connections: () => connections.counts,
-      eventLoop: yield* EventLoop.make({ node: id, electionMs }),
+      eventLoop,
       backup: yield* AutomaticBackups.AutomaticBackups,
       ...(valueBytesMax === undefined ? {} : yield* WorkloadSource.make(yield* RaftNode.RaftNode))
     })
@@ -218,7 +218,13 @@ export const served = <E, R>(
       connections,
       certificates: () => tls?.certificates()
     })
-    const { events, node: raftNode } = yield* RecentEvents.record(limited)
+    const electionMs = options.settings.electionTimeoutMsMin ?? defaults.electionTimeoutMsMin
+    const eventLoop = yield* EventLoop.make({ node: id, electionMs })
+    const counted = yield* SymptomReport.watched(limited, {
+      eventLoopBlocks: eventLoop.blocked,
+      connectionsRefused: () => connections.counts.refused
+    })
+    const { events, node: raftNode } = yield* RecentEvents.record(counted)
     const urlOf = yield* TransportSocket.urlOf
     yield* LeaderReport.watch(raftNode, urlOf)
     const name = yield* SettingNames
@@ -233,7 +239,7 @@ export const served = <E, R>(
         : KvHttp.layer({ urlOf, valueBytesMax: options.valueBytesMax, tokens, isOwnHost }),
       ClientHttp.layer({ urlOf, tokens }),
       RaftHttp.layer,
-      observed(connections, options)
+      observed(connections, eventLoop, options)
     ).pipe(
       // A request passes the limits, then the dashboard, then the access control of the API.
       Layer.provideMerge(DashboardRoutes.layer(options, urlOf)),

@@ -21,6 +21,9 @@ export interface Polled {
 const everyMs = 500
 const timeoutMs = 900
 
+/** The limit without an open connection, which takes several round trips to open. */
+const connectingMs = 3000
+
 const decode = Schema.decodeUnknownEffect(ServerStatus)
 
 interface Options {
@@ -33,13 +36,13 @@ interface Options {
 
 const decodeEvents = Schema.decodeUnknownOption(Schema.Struct({ events: Schema.Array(ServerEvent) }))
 
-const ask = ({ headers, members }: Options, url: string): Effect.Effect<ServerStatus, NoAnswer> =>
+const ask = ({ headers, members }: Options, url: string, limitMs: number): Effect.Effect<ServerStatus, NoAnswer> =>
   members.getJson({ url, path: "/v1/status", headers }).pipe(
     Effect.flatMap((json) =>
       Effect.mapError(decode(json), () => new NoAnswer({ reason: "its status cannot be read", isSent: true }))
     ),
     Effect.timeoutOrElse({
-      duration: timeoutMs,
+      duration: limitMs,
       orElse: () => Effect.fail(new NoAnswer({ reason: "does not answer", isSent: true }))
     })
   )
@@ -93,7 +96,8 @@ export class MemberPolls {
 
   readonly #poll = (id: string, url: string): Effect.Effect<void> =>
     Effect.gen({ self: this }, function*() {
-      const answer = yield* Effect.result(ask(this.#options, url))
+      const hasFailed = this.#polled.get(id)?.problem !== undefined
+      const answer = yield* Effect.result(ask(this.#options, url, hasFailed ? connectingMs : timeoutMs))
       const atMs = yield* Effect.clockWith((clock) => Effect.sync(() => monotonicMs(clock)))
       const before = this.#polled.get(id)
       const seen = Result.isSuccess(answer) ? { status: answer.success, atMs } : before?.seen

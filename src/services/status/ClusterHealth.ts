@@ -90,13 +90,19 @@ export const describeHealth = (found: Found): string => {
 const silentMax = 2
 
 /**
- * Returns true if the leader has heard from a server lately. Without a leader, a server is up if it
- * answers.
+ * Returns true if the leader has heard from a server lately. Without the leader's answer, a server
+ * is up if it answers, or if a server that follows a leader is connected to it.
  */
-export const isUp = ({ leader }: ClusterAnswers, found: Found): boolean => {
-  if (leader === undefined || found.id === undefined) return answeredStatus(found) !== undefined
+export const isUp = ({ leader, servers }: ClusterAnswers, found: Found): boolean => {
+  if (leader === undefined || found.id === undefined) {
+    return answeredStatus(found) !== undefined || servers.some((one) => {
+      const { leader: known = null, peers = [] } = answeredStatus(one) ?? {}
+      return known !== null && peers.some(({ id, problem }) => id === found.id && problem === null)
+    })
+  }
   const ageMs = contactAgeMs(leader, found.id)
-  return ageMs !== undefined && ageMs < silentMax * (leader.electionTimeoutMsMax ?? 1000)
+  return ageMs !== undefined &&
+    ageMs < silentMax * (leader.electionTimeoutMsMax ?? 1000) + (leader.electionGraceMs ?? 0)
 }
 
 /**
@@ -109,6 +115,20 @@ export const failuresTolerated = (survey: ClusterAnswers): number => {
   const left = (ids: ReadonlyArray<string>) => ids.filter((id) => up.has(id)).length - majority(ids.length)
   return outgoing.length === 0 ? left(voters) : Math.min(left(voters), left(outgoing))
 }
+
+const isFull = (one: Found): boolean => answeredStatus(one)?.disk === "full"
+
+/** Returns true if the leader's disk is full, or too few other disks have room for a majority. */
+export const areWritesOutOfRoom = (answers: ClusterAnswers): boolean => {
+  const { voters } = findConfiguration(answers).configuration
+  const up = answers.servers.filter((one) => voters.includes(one.id ?? "") && isUp(answers, one))
+  const needed = majority(voters.length)
+  return answers.leader?.disk === "full" || (up.length >= needed && up.filter((one) => !isFull(one)).length < needed)
+}
+
+/** Returns the members whose lag says nothing about their speed: they are down or have no room. */
+export const findBlocked = (answers: ClusterAnswers): ReadonlyArray<string> =>
+  answers.servers.flatMap((one) => isUp(answers, one) && !isFull(one) ? [] : one.id ?? [])
 
 const nobody: Pick<ServerStatus, "configuration"> = {
   configuration: { voters: [], learners: [], joining: [], outgoing: [] }

@@ -37,6 +37,9 @@ const usual = 0.9
 /** The behavior of a full store, for messages. Small writes may still fit. */
 export const whenStoreFull = "refuses writes that need more room than is left"
 
+const logAdvice = (): string =>
+  "a snapshot of applied entries makes room by itself: look for failed snapshots or a stalled state machine in the server's log"
+
 const kinds: Readonly<Record<string, Kind>> = {
   "store-bytes": {
     of: "the store",
@@ -51,17 +54,17 @@ const kinds: Readonly<Record<string, Kind>> = {
   "log-entries": {
     of: "the log",
     warnFrom: usual,
-    advice: () => "a snapshot makes room by itself: look for failed snapshots in the server's log"
+    advice: logAdvice
   },
   "log-bytes": {
     of: "the memory for the log",
     warnFrom: usual,
-    advice: () => "a snapshot makes room by itself: look for failed snapshots in the server's log"
+    advice: logAdvice
   },
   "uncommitted-bytes": {
     of: "the memory for uncommitted entries",
     warnFrom: usual,
-    advice: () => "the other servers or their disks are slower than the writes"
+    advice: () => "a majority of the servers is down, out of disk space, or slower than the writes"
   },
   "waiting-requests": {
     of: "the queue of requests",
@@ -87,7 +90,7 @@ const kinds: Readonly<Record<string, Kind>> = {
   members: {
     of: "the list of members",
     warnFrom: usual,
-    advice: (name) => `raise ${name("membersMax")} on every server`
+    advice: (name) => `before you add a server, remove another one, or raise ${name("membersMax")} on every server`
   },
   connections: {
     of: "the table of client connections",
@@ -101,14 +104,16 @@ const kinds: Readonly<Record<string, Kind>> = {
   },
   "heap-bytes": {
     of: "Node's heap",
-    warnFrom: usual,
-    advice: () => "Node ends a process whose heap is full: delete keys, or raise its limit in NODE_OPTIONS"
+    // Garbage collection needs the rest.
+    warnFrom: 0.75,
+    advice: () =>
+      "Node ends a process whose heap is full: raise --max-old-space-size in NODE_OPTIONS, or keep less data in the store, the state machines or the program"
   },
   "memory-bytes": {
     of: "the memory for this process",
     warnFrom: usual,
     advice: () =>
-      "the system ends a process that needs more than its machine or container has: delete keys, or give it more memory"
+      "the system ends a process that needs more than its machine or container has: give it more memory, or keep less data in the store, the state machines or the program"
   },
   "disk-bytes": {
     of: "the disk, with room for two more snapshots,",

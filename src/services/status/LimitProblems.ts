@@ -39,17 +39,23 @@ export const limits = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Pro
   })
 }
 
-/** Returns a problem if other members lack many entries of the leader's log. */
-export const lag = (leader: ServerStatus): ReadonlyArray<Problem> => {
-  const behind = leader.followers.flatMap((follower) => {
-    const entries = measureLag(follower, leader) ?? 0
-    return entries < lagEntriesWarn ? [] : [`${follower.id} by ${entries} entries`]
-  })
-  return behind.length === 0 ? [] : [{
-    text: `behind the leader: ${listed(behind)}`,
-    advice: "they catch up by themselves; if the numbers stay high, their disks or networks are too slow",
-    isReached: false
-  }]
+/**
+ * Returns a problem if other members lack many entries of the leader's log. Those in `blocked`
+ * can't catch up by themselves.
+ */
+export const lag = (leader: ServerStatus, blocked: ReadonlyArray<string> = []): ReadonlyArray<Problem> => {
+  const problem = (isBlocked: boolean, advice: string): ReadonlyArray<Problem> => {
+    const behind = leader.followers.flatMap((follower) => {
+      const entries = measureLag(follower, leader) ?? 0
+      const fits = entries >= lagEntriesWarn && blocked.includes(follower.id) === isBlocked
+      return fits ? [`${follower.id} by ${entries} entries`] : []
+    })
+    return behind.length === 0 ? [] : [{ text: `behind the leader: ${listed(behind)}`, advice, isReached: false }]
+  }
+  return [
+    ...problem(false, "they catch up by themselves; if the numbers stay high, their disks or networks are too slow"),
+    ...problem(true, "they catch up once they answer the leader and have room on their disks")
+  ]
 }
 
 const dayMs = 86_400_000
@@ -70,7 +76,9 @@ export const certificates = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArr
       const when = isReached ? "has expired" : `expires in ${days} ${days === 1 ? "day" : "days"}`
       return [{
         text: `the ${certificateNames[name] ?? name} of ${id} ${when}`,
-        advice: "renew it: the server reads the new file by itself",
+        advice: name === "ca"
+          ? "renew it: all servers and clients must trust the new CA before any certificate is replaced (docs/how-to/tls.md)"
+          : "renew it: the server reads the new file by itself",
         isReached
       }]
     })

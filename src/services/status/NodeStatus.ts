@@ -92,6 +92,8 @@ export interface Status {
   readonly isStopped: boolean
   /** The id of the latest of the server's recent events. */
   readonly lastEvent?: string
+  /** How often some events have happened within their windows (`Symptoms.windowMinutes`). */
+  readonly recent?: Readonly<Record<string, number>>
   /** The limits of this server, and how much of each is in use. */
   readonly limits?: ReadonlyArray<Limit>
   /** The id of the cluster's present timeline (`StateMachine.Timelines`), if there is one. */
@@ -126,6 +128,7 @@ type Around =
   | "peers"
   | "timeMs"
   | "isStopped"
+  | "recent"
   | "limits"
   | "timeline"
   | "certificates"

@@ -47,6 +47,8 @@ const Peer = Schema.Struct({
   contactAgeMs: Schema.NullOr(Schema.Int),
   /** The round trip in milliseconds; null if it hasn't been measured. */
   roundTripMs: Schema.NullOr(Schema.Finite),
+  /** How far its clock is ahead at least, in milliseconds; negative if it is behind. */
+  clockAheadMs: Schema.optionalKey(Schema.Finite),
   /** The version that it runs; missing if it isn't connected or runs a version before 0.2.0. */
   version: Schema.optionalKey(Schema.String)
 })
@@ -80,6 +82,8 @@ const addedFields = {
   answered: Schema.optionalKey(Schema.Struct({ commands: Schema.Int, seconds: Schema.Finite })),
   /** The id of its latest event (`GET /v1/events`). */
   lastEvent: Schema.optionalKey(Schema.String),
+  /** How often some events have happened lately, such as `leaderChanges` in 15 minutes. */
+  recent: Schema.optionalKey(Schema.Record(Schema.String, Schema.Finite)),
   /** The feature level in force. */
   level: Schema.optionalKey(Schema.Int),
   /** The feature levels that this server and the members it is connected to support. */
@@ -202,12 +206,13 @@ const rounded = (ms: number | undefined): number | null => ms === undefined ? nu
 const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedFields> => ({
   notReady: Readiness.firstFailure(Readiness.ready(status)) ?? null,
   leaderlessMs: rounded(status.leaderless?.forMs),
-  peers: status.peers.map(({ ageMs, id, problem, reason, roundTripMs, version }) => ({
+  peers: status.peers.map(({ ageMs, clockAheadMs, id, problem, reason, roundTripMs, version }) => ({
     id,
     problem: problem ?? null,
     reason: reason ?? null,
     contactAgeMs: rounded(ageMs),
     roundTripMs: roundTripMs === undefined ? null : Number(roundTripMs.toFixed(2)),
+    ...(clockAheadMs === undefined ? {} : { clockAheadMs }),
     ...(version === undefined ? {} : { version })
   })),
   electionTimeoutMsMin: status.electionTimeoutMsMin,
@@ -218,6 +223,7 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
   sessionsRefused: status.sessionsRefused ?? 0,
   ...(status.answered === undefined ? {} : { answered: status.answered }),
   ...(status.lastEvent === undefined ? {} : { lastEvent: status.lastEvent }),
+  ...(status.recent === undefined ? {} : { recent: status.recent }),
   level: status.level ?? 0,
   supportedLevels: Object.fromEntries(status.supportedLevels ?? []),
   ...(status.limits === undefined ? {} : { limits: status.limits }),

@@ -129,7 +129,10 @@ describe("a bare connection", () => {
       const greeting = frame(PeerFrames.kinds.hello, JSON.stringify(hello))
       const answer = yield* speak(n2.url, greeting, Buffer.concat(frames))
       assert.deepStrictEqual(yield* Queue.clear(events), rounds.map(received))
-      assert.isTrue(answer.toString("latin1").endsWith(Buffer.concat([frame(heard), frame(heard)]).toString("latin1")))
+      // Each acknowledgement has the time of its sender.
+      const length = Buffer.concat(PeerFrames.encode(heard, PeerFrames.encodeTime(0))).length
+      const last = new PeerFrames.Reader(8).read(answer.subarray(-2 * length))
+      assert.deepStrictEqual("problem" in last ? last : last.map(({ kind }) => kind), [heard, heard])
     }))
 
   it.live("is refused with a typed error that says why, as over RPC", () =>

@@ -57,7 +57,8 @@ const connectAndSend = Effect.fnUntraced(
     const hello = state.helloTo(outbox.peer)
     const { graceMs, limits, tls } = state
     const waits = { connectTimeoutMs: limits.connectTimeoutMs + graceMs, graceMs: () => state.graceMs }
-    const connection = yield* state.connect({ ...limits, ...waits, tls, url, hello })
+    const onClock = (reading: PeerConnection.ClockReading) => state.contacts.compareClocks(outbox.peer, reading)
+    const connection = yield* state.connect({ ...limits, ...waits, tls, url, hello, onClock })
     yield* state.onWelcome(outbox.peer, connection.welcome)
     onConnected()
     state.addresses.reached(outbox.peer, url)

@@ -34,6 +34,11 @@ export class KeepAlive {
     return this.#asked.length > 0
   }
 
+  /** The time of the oldest question without an answer. */
+  get askedMs(): number | undefined {
+    return this.#asked[0]?.atMs
+  }
+
   /**
    * The time of the next ping, or the time to give up if an answer is due. While messages flow,
    * their answers arrive before a ping is due.

@@ -35,6 +35,13 @@ export interface PeerConnection {
   readonly broken: Deferred.Deferred<never, unknown>
 }
 
+/** The wall clock of a peer, and this server's before the question and after the answer. */
+export interface ClockReading {
+  readonly askedMs: number
+  readonly theirMs: number
+  readonly answeredMs: number
+}
+
 export interface ConnectOptions {
   readonly url: string
   readonly hello: PeerRpc.Greeting
@@ -45,6 +52,8 @@ export interface ConnectOptions {
   /** Interval at which the peer acknowledges messages while they flow. */
   readonly answerIntervalMs: number
   readonly connectTimeoutMs: number
+  /** Called at least every few seconds, unless the peer is of a version that tells no time. */
+  readonly onClock?: (reading: ClockReading) => void
   /** If present, peers are called only over TLS. */
   readonly tls?: Tls.PeerTls | undefined
 }

@@ -9,7 +9,8 @@
  *   2 refused   instead of a welcome, or later: JSON of `PeerRpc.Refused`; ends the connection
  *   3 messages  `MessageFrame.ts`
  *   4 asking    like 3, but acknowledged; empty when it only checks that the server is there
- *   5 heard     empty; acknowledges the oldest pending frame of kind 4 and all frames before it
+ *   5 heard     acknowledges the oldest pending frame of kind 4 and all frames before it; has the
+ *               sender's wall clock as a float64, which earlier versions neither send nor read
  * ```
  */
 import * as Frames from "../../wire/Frames.ts"
@@ -20,6 +21,16 @@ export { encode, type Frame, joinedBytesMax } from "../../wire/Frames.ts"
 export const protocol = "titan-raft"
 
 export const kinds = { hello: 0, welcome: 1, refused: 2, messages: 3, asking: 4, heard: 5 } as const
+
+/** Returns the body of a frame `heard`. */
+export const encodeTime = (timeMs: number): Uint8Array => {
+  const body = new Uint8Array(8)
+  new DataView(body.buffer).setFloat64(0, timeMs)
+  return body
+}
+
+export const decodeTime = (body: Uint8Array): number | undefined =>
+  body.length < 8 ? undefined : new DataView(body.buffer, body.byteOffset).getFloat64(0)
 
 /** The longest body before both sides have been introduced. */
 export const introductionBytesMax = 64 << 10

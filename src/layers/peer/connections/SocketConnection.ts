@@ -179,7 +179,14 @@ export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
       const heard = hearing.ask(now())
       return Effect.andThen(send(kinds.asking, ...messages), Deferred.await(heard))
     })
-  const hear = forEach((frame) => frame.kind === kinds.heard && hearing.heard(now()) ? undefined : refusalOr(frame))
+  const hear = forEach((frame) => {
+    const { askedMs } = hearing
+    if (frame.kind !== kinds.heard || askedMs === undefined) return refusalOr(frame)
+    const [theirMs, answeredMs] = [PeerFrames.decodeTime(frame.body), clock.currentTimeMillisUnsafe()]
+    if (theirMs !== undefined) options.onClock?.({ askedMs: answeredMs - (now() - askedMs), theirMs, answeredMs })
+    hearing.heard(now())
+    return undefined
+  })
   yield* Effect.raceFirst(hear, watch(hearing, now, ask)).pipe(
     Effect.onExit((exit) =>
       Effect.sync(() => {
@@ -229,12 +236,13 @@ export const serve = (callers: InboundPeers) =>
       const heard = callers.receive(token, messages)
       return heard === undefined ? undefined : Effect.catch(heard, refuse)
     }
+    const acknowledge = Effect.flatMap(Clock.currentTimeMillis, (ms) => send(kinds.heard, PeerFrames.encodeTime(ms)))
     yield* forEach(({ body, kind }) => {
       switch (kind) {
         case kinds.messages:
           return hear(body)
         case kinds.asking:
-          return Effect.andThen(hear(body) ?? Effect.void, send(kinds.heard))
+          return Effect.andThen(hear(body) ?? Effect.void, acknowledge)
         default:
           return Effect.fail(unexpected(kind))
       }

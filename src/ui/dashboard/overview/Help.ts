@@ -9,6 +9,9 @@ export type Topic =
   | "not-ready"
   | "limits"
   | "certificates"
+  | "clocks"
+  | "strain"
+  | "clusters"
   | "behind"
   | "versions"
   | "page-lost"
@@ -25,11 +28,12 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
   "lost-quorum": {
     title: "Too few servers run",
     meaning:
-      "Every write needs more than half of the servers, so that no two groups of servers can decide differently. Until enough of them run, reads and writes fail. Everything that was saved is still there.",
+      "Every write needs more than half of the servers, so that no two groups of servers can decide differently. Until enough of them run, reads and writes fail. Everything that was saved is safe as long as the disks are.",
     steps: [
-      "Start the servers that are down. The terminal of titan dev shows the command for each. Writes go on by themselves within a second.",
-      "If a server runs but doesn't answer, check the network between the machines.",
-      "If the servers are lost for good, recover the cluster from a remaining one with titan recover."
+      "Start the servers that are down, with their data directories. With titan dev, its terminal shows the commands. Writes then go on by themselves.",
+      "If a server runs but doesn't answer, check the network between the machines. The servers beyond a broken network may have a majority, and go on.",
+      "Don't restart the remaining servers or delete their data. Members can't be replaced or removed now, because that needs a majority too.",
+      "Only if the missing servers are lost for good, recover the cluster from a remaining one with titan recover, or restore a backup. Both can lose the latest writes."
     ],
     page: "docs/how-to/lost-quorum.md"
   },
@@ -40,16 +44,17 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     steps: [
       "Wait a few seconds.",
       "If no leader appears, check that the servers reach each other: titan doctor measures their connections.",
-      "If leaders change often, the machines or the network are too slow for the election timeout."
+      "If they do, their logs say why they elect none, such as round trips or disks that are too slow for the election timeout."
     ],
     page: "docs/how-to/timeouts.md"
   },
   "server-down": {
     title: "A server doesn't answer",
     meaning:
-      "The other servers have all data and go on. When the server is back, it catches up by itself. Until then, the cluster survives fewer failures.",
+      "As long as more than half of the servers run, they have all data and go on. When the server is back, it catches up by itself. Until then, the cluster survives fewer failures.",
     steps: [
-      "Look at its log, and start it again with the same data directory. The terminal of titan dev shows the command.",
+      "If it has stopped, look at its log, and start it again with the same data directory. With titan dev, its terminal shows the command.",
+      "If it runs, check its machine and the network to it.",
       "If its machine or disk is lost, replace the server. Never start it with an empty directory and its old id."
     ],
     page: "docs/how-to/members.md"
@@ -70,21 +75,43 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
   },
   "not-ready": {
     title: "A server can't take part",
-    meaning: "The server runs, but something keeps it from serving clients. The others go on without it.",
+    meaning:
+      "The server runs, but something keeps it from serving clients. If it leads, their requests fail; otherwise, clients can use the others.",
     steps: ["The message says why. The server's log has the details."],
     page: "docs/how-to/troubleshoot.md"
   },
   limits: {
     title: "A limit is near",
-    meaning: "Limits keep a server from running out of memory or disk. Beyond a limit, it refuses requests.",
+    meaning:
+      "Limits keep a server from running out of memory or disk. Beyond a limit, it refuses requests, or its process ends.",
     steps: [],
     page: "docs/explanation/limits.md"
   },
   certificates: {
     title: "A certificate expires",
     meaning: "Once it has expired, clients and the other servers refuse to connect to this server.",
-    steps: ["Put the new certificate in the place of the old file. The server reads it by itself."],
+    steps: ["If the date is surprising, check the clock of the server's machine."],
     page: "docs/how-to/tls.md"
+  },
+  clocks: {
+    title: "The clocks differ",
+    meaning:
+      "Writes and locks don't depend on the time of day. But while a server with a wrong clock leads, jobs run too early or too late.",
+    steps: ["Until the clock is right, titan transfer-leader makes another server the leader."],
+    page: "docs/how-to/monitor.md"
+  },
+  strain: {
+    title: "A server has trouble keeping up",
+    meaning:
+      "Requests may be slow or fail, but nothing that was saved is lost. The notice ends by itself at most 15 minutes after its cause.",
+    steps: ["Run titan doctor on the machine of the server, to measure its disk and its processor."],
+    page: "docs/how-to/monitor.md"
+  },
+  clusters: {
+    title: "The servers belong to different clusters",
+    meaning: "They refuse each other, so each group has data of its own. Clients may reach either group.",
+    steps: ["Check the addresses and the data directory of each server. Their logs say what to do."],
+    page: "docs/how-to/troubleshoot.md"
   },
   behind: {
     title: "A server is far behind",

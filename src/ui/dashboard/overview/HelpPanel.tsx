@@ -4,14 +4,15 @@ import { useEffect, useRef } from "preact/hooks"
 import type { ClusterView } from "../../../layers/ui/Protocol.ts"
 import { linkTo } from "../state/Route.ts"
 import { explanations, type Topic } from "./Help.ts"
-import { findProblems } from "./Problems.ts"
+import { findProblems, presentTopic } from "./Problems.ts"
 
-export const HelpPanel = ({ topic, view }: {
+export const HelpPanel = ({ topic: asked, view }: {
   readonly topic: Topic
   readonly view: ClusterView | undefined
 }): VNode => {
   const heading = useRef<HTMLHeadingElement>(null)
-  useEffect(() => heading.current?.focus(), [topic])
+  useEffect(() => heading.current?.focus(), [asked])
+  const topic = view === undefined ? asked : presentTopic(view, asked)
   const { meaning, page, steps, title } = explanations[topic]
   const found = view === undefined ? [] : findProblems(view).filter((problem) => problem.topic === topic)
   const todo = [...new Set([...found.flatMap((problem) => problem.advice ?? []), ...steps])]

@@ -8,12 +8,13 @@ import * as ClusterHealth from "../../../services/status/ClusterHealth.ts"
 import { lagEntriesWarn } from "../../../services/status/FollowerLag.ts"
 import * as LimitProblems from "../../../services/status/LimitProblems.ts"
 import { listed } from "../../../services/status/Readiness.ts"
+import * as Symptoms from "../../../services/status/Symptoms.ts"
 import { answering, toAnswers, toFound } from "./Answers.ts"
 import type { Topic } from "./Help.ts"
 import { count, duration } from "./Numbers.ts"
 
 export interface Problem {
-  /** `fail`: writes are refused or may be refused at any moment. */
+  /** `fail`: writes are refused or may be refused at any moment, or jobs run at wrong times. */
   readonly level: "fail" | "warn"
   readonly text: string
   readonly topic: Topic
@@ -115,16 +116,24 @@ const findSilent = (view: ClusterView): ReadonlyArray<Problem> => {
     : left === 0
     ? "; one more failure stops writes"
     : ""
-  return [{ level: "warn", text: `${describeSilence(view, silent)}${follows}`, topic: "server-down" }]
+  const answers = toAnswers(view)
+  const running = silent.filter((server) => server.problem === null || ClusterHealth.isUp(answers, toFound(server)))
+  const advice = `Check the network to ${idsOf(running)}: some servers get answers from there, and others don't.`
+  return [{
+    level: "warn",
+    text: `${describeSilence(view, silent)}${follows}`,
+    topic: left < 0 ? "lost-quorum" : "server-down",
+    ...(running.length === 0 ? {} : { advice })
+  }]
 }
 
 const findFull = (view: ClusterView): ReadonlyArray<Problem> => {
   const full = answering(view).filter(({ disk }) => disk === "full")
   if (full.length === 0) return []
-  const leads = full.some(({ id }) => id === view.leader)
-  const follows = leads ? "nothing can be written until there is room" : "it can't take over from the leader"
+  const stops = ClusterHealth.areWritesOutOfRoom(toAnswers(view))
+  const follows = stops ? "nothing can be written until there is room" : "it can't take over from the leader"
   return [{
-    level: leads ? "fail" : "warn",
+    level: stops ? "fail" : "warn",
     text: `The disk of ${idsOf(full)} is full: ${follows}`,
     topic: "disk-full"
   }]
@@ -157,8 +166,10 @@ const findIll = (view: ClusterView): ReadonlyArray<Problem> =>
 
 const findLag = (view: ClusterView): ReadonlyArray<Problem> => {
   const answers = toAnswers(view)
+  // These can't catch up, and have a problem of their own that says why.
+  const blocked = ClusterHealth.findBlocked(answers)
   const far = answers.servers.flatMap((found) => {
-    const entries = "status" in found.answer ? ClusterHealth.memberLag(answers, found) ?? 0 : 0
+    const entries = blocked.includes(found.id ?? "") ? 0 : ClusterHealth.memberLag(answers, found) ?? 0
     return entries < lagEntriesWarn ? [] : [`${found.id} is ${count(entries)} writes behind`]
   })
   return far.length === 0 ? [] : [{ level: "warn", text: `${listed(far)}, and catches up by itself`, topic: "behind" }]
@@ -169,7 +180,7 @@ const fromLimits = (problems: ReadonlyArray<LimitProblems.Problem>, topic: Topic
     level: isReached ? "fail" : "warn",
     text: capitalized(text),
     topic,
-    advice: capitalized(advice)
+    advice: `${capitalized(advice)}.`
   }))
 
 const findDifferences = (view: ClusterView): ReadonlyArray<Problem> => {
@@ -179,7 +190,7 @@ const findDifferences = (view: ClusterView): ReadonlyArray<Problem> => {
   return [
     ...(clusters === ""
       ? []
-      : [{ level: "fail", text: `These are servers of different clusters: ${clusters}`, topic: "not-ready" }] as const),
+      : [{ level: "fail", text: `These are servers of different clusters: ${clusters}`, topic: "clusters" }] as const),
     ...(versions === ""
       ? []
       : [{ level: "warn", text: `The servers run different versions: ${versions}`, topic: "versions" }] as const)
@@ -197,10 +208,20 @@ export const findProblems = (view: ClusterView): ReadonlyArray<Problem> => {
     ...findIll(view),
     ...fromLimits(LimitProblems.limits(statuses), "limits"),
     ...fromLimits(LimitProblems.certificates(statuses), "certificates"),
+    ...Symptoms.find(statuses).flatMap((one) => fromLimits([one], one.check === "clocks" ? "clocks" : "strain")),
     ...findLag(view),
     ...findDifferences(view)
   ].toSorted((a, b) => Number(b.level === "fail") - Number(a.level === "fail"))
 }
+
+/**
+ * Returns the topic whose help fits now. An open help page may have been about a single server
+ * before others failed too.
+ */
+export const presentTopic = (view: ClusterView, topic: Topic): Topic =>
+  (topic === "server-down" || topic === "no-leader") && findProblems(view).some((one) => one.topic === "lost-quorum")
+    ? "lost-quorum"
+    : topic
 
 /**
  * The age from which on a view is old. Servers send several views a second, but may be busy while

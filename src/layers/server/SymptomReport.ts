@@ -1,0 +1,83 @@
+/**
+ * Counts the recent events by which `Symptoms.ts` judges a server, and logs clocks that differ from
+ * this server's.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { RaftNode, Status } from "../../services/RaftNode.ts"
+import * as Histogram from "../../services/status/Histogram.ts"
+import type { Measures } from "../../services/status/Measures.ts"
+import { clockAdvice, type Counted, describeOffset, thresholds, windowMinutes } from "../../services/status/Symptoms.ts"
+
+/** Counters since the start, which the node doesn't know. */
+export interface Sources {
+  readonly eventLoopBlocks: () => number
+  readonly connectionsRefused: () => number
+}
+
+type Totals = Readonly<Record<Counted, number>>
+
+const sampleEveryMs = 5000
+const samplesPerMinute = 60_000 / sampleEveryMs
+const samplesMax = samplesPerMinute * Math.max(...Object.values(windowMinutes))
+
+const countSlow = ({ bounds, counts }: Histogram.Histogram): number =>
+  counts.reduce((sum, count, i) => (bounds[i] ?? Infinity) > thresholds.slowWriteMs / 1000 ? sum + count : sum, 0)
+
+const readTotals = ({ counts, writes }: Measures, sources: Sources): Totals => ({
+  leaderChanges: counts.leaderChanges,
+  logWrites: writes === undefined ? 0 : Histogram.total(writes.seconds).count,
+  slowLogWrites: writes === undefined ? 0 : countSlow(writes.seconds),
+  eventLoopBlocks: sources.eventLoopBlocks(),
+  snapshotsFailed: counts.snapshotsFailed,
+  outcomesUnknown: counts.unknown,
+  overloaded: counts.refused.Overloaded,
+  connectionsRefused: sources.connectionsRefused()
+})
+
+/** Returns how much each counter has risen within its window. `samples` has the oldest first. */
+const countRecent = (now: Totals, samples: ReadonlyArray<Totals>): Readonly<Record<string, number>> =>
+  Object.fromEntries((Object.keys(windowMinutes) as ReadonlyArray<Counted>).map((name) => {
+    const before = samples[Math.max(0, samples.length - samplesPerMinute * windowMinutes[name])] ?? now
+    return [name, now[name] - before[name]]
+  }))
+
+/** Returns a function that logs when a clock begins to differ, and when it agrees again. */
+const makeClockReport = () => {
+  const differing = new Set<string>()
+  return ({ id: node, peers }: Status): Effect.Effect<void> =>
+    Effect.forEach(peers, ({ clockAheadMs, id: peer }) => {
+      if (clockAheadMs === undefined) return Effect.void
+      // A difference that goes up and down around the threshold is reported once.
+      const differs = Math.abs(clockAheadMs) >= thresholds.clockMsWarn / (differing.has(peer) ? 2 : 1)
+      if (differs === differing.has(peer)) return Effect.void
+      if (differs) differing.add(peer)
+      else differing.delete(peer)
+      const line = differs
+        ? Effect.logWarning(`the clocks differ: ${describeOffset(peer, clockAheadMs, node)}; ${clockAdvice}`)
+        : Effect.logInfo(`the clocks of ${peer} and ${node} agree again`)
+      return Effect.annotateLogs(line, { node, peer, aheadMs: clockAheadMs })
+    }, { discard: true })
+}
+
+/** Returns the node with its recent events in its status. Samples them while the scope lasts. */
+export const watched = Effect.fnUntraced(function*(
+  node: RaftNode["Service"],
+  sources: Sources
+): Effect.fn.Return<RaftNode["Service"], never, Scope.Scope> {
+  const totals = Effect.map(node.measures, (measures) => readTotals(measures, sources))
+  let samples: ReadonlyArray<Totals> = [yield* totals]
+  const reportClocks = makeClockReport()
+  const sample = Effect.gen(function*() {
+    yield* Effect.sleep(sampleEveryMs)
+    samples = [...samples, yield* totals].slice(-samplesMax)
+    yield* reportClocks(yield* node.status)
+  })
+  yield* Effect.forkScoped(Effect.forever(sample))
+  const status = Effect.zipWith(
+    node.status,
+    totals,
+    (status, now) => ({ ...status, recent: countRecent(now, samples) })
+  )
+  return { ...node, status }
+})
