@@ -230,17 +230,27 @@ export interface GrpcServer {
   readonly leave: () => void
 }
 
-/** Makes a server for `methods`, which has no port of its own. */
-export const make = (methods: ReadonlyArray<Method>, admit: Admit, context: Context.Context<never>): GrpcServer => {
+const refuseType: Http2.Accept = (_, stream) => {
+  stream.end(Hpack.encode({ ":status": "415" }))
+  return nobody
+}
+
+/**
+ * Makes a server for `methods`, which has no port of its own. `other` takes the requests that are
+ * not gRPC.
+ */
+export const make = (
+  methods: ReadonlyArray<Method>,
+  admit: Admit,
+  context: Context.Context<never>,
+  other = refuseType
+): GrpcServer => {
   const serving: Serving = { admit, run: Effect.runForkWith(context) }
   const byPath = new Map(methods.map((method) => [method.path, method]))
   const take: Http2.Accept = (request, stream) => {
-    if (!isGrpc(request.get("content-type"))) {
-      stream.end(Hpack.encode({ ":status": "415" }))
-      return nobody
-    }
     const path = request.get(":path") ?? ""
     const method = byPath.get(path)
+    if (!isGrpc(request.get("content-type"))) return (method === undefined ? other : refuseType)(request, stream)
     if (method !== undefined) return accept(method, serving, request, stream)
     fail(stream, { code: codes.unimplemented, details: `unknown method ${path}` })
     return nobody

@@ -1,15 +1,13 @@
 /** Reads the requests of the JSON gateway from the body of an HTTP request. */
-import * as NodeStream from "@effect/platform-node-shared/NodeStream"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { IncomingMessage } from "node:http"
 import { Pieces } from "../wire/Pieces.ts"
 import { codes, EtcdError } from "./Errors.ts"
 import { messageBytesMax } from "./GrpcMessages.ts"
 import type { JsonValue } from "./Protobuf.ts"
 
 /** The longest request, in bytes. Base64 makes its keys and values a third longer than in gRPC. */
-const requestBytesMax = Math.ceil(messageBytesMax / 3) * 4
+export const requestBytesMax = Math.ceil(messageBytesMax / 3) * 4
 
 /** The time that a client has to send a request, in milliseconds. */
 const bodyMs = 30_000
@@ -58,23 +56,21 @@ export const parse = (bytes: Uint8Array): JsonValue => {
 const parsed = (bytes: Uint8Array): Effect.Effect<JsonValue, EtcdError> =>
   Effect.try({ try: () => parse(bytes), catch: (error) => error instanceof EtcdError ? error : invalid(String(error)) })
 
-const lost = (cause: unknown): EtcdError => new EtcdError({ code: codes.cancelled, message: String(cause) })
-
-const bytesOf = (request: IncomingMessage): Stream.Stream<Uint8Array, EtcdError> =>
-  NodeStream.fromReadable<Uint8Array, EtcdError>({ evaluate: () => request, onError: lost, closeOnDone: false })
+type Body = Stream.Stream<Uint8Array, EtcdError>
 
 /** Reads the body of a request that has one message. */
-export const readOne = (request: IncomingMessage): Effect.Effect<JsonValue, EtcdError> => {
-  const pieces = new Pieces()
-  return bytesOf(request).pipe(
-    Stream.runForEach((chunk) => {
-      if (pieces.length + chunk.length > requestBytesMax) return Effect.fail(tooLong)
-      return Effect.sync(() => pieces.push(chunk))
-    }),
-    Effect.timeoutOrElse({ duration: bodyMs, orElse: () => Effect.fail(tooSlow) }),
-    Effect.andThen(Effect.suspend(() => parsed(pieces.take())))
-  )
-}
+export const readOne = (body: Body): Effect.Effect<JsonValue, EtcdError> =>
+  Effect.suspend(() => {
+    const pieces = new Pieces()
+    return body.pipe(
+      Stream.runForEach((chunk) => {
+        if (pieces.length + chunk.length > requestBytesMax) return Effect.fail(tooLong)
+        return Effect.sync(() => pieces.push(chunk))
+      }),
+      Effect.timeoutOrElse({ duration: bodyMs, orElse: () => Effect.fail(tooSlow) }),
+      Effect.andThen(Effect.suspend(() => parsed(pieces.take())))
+    )
+  })
 
 const [quote, backslash, opening, closing] = [0x22, 0x5c, 0x7b, 0x7d]
 const spaces: ReadonlySet<number> = new Set([0x20, 0x09, 0x0a, 0x0d])
@@ -118,10 +114,10 @@ export class ObjectSplitter {
 }
 
 /** Reads a body that has a series of messages. The client may send it while it reads responses. */
-export const readAll = (request: IncomingMessage): Stream.Stream<JsonValue, EtcdError> =>
+export const readAll = (body: Body): Stream.Stream<JsonValue, EtcdError> =>
   Stream.suspend(() => {
     const splitter = new ObjectSplitter()
-    return bytesOf(request).pipe(
+    return body.pipe(
       Stream.mapEffect((chunk) =>
         Effect.try({
           try: () => splitter.push(chunk),

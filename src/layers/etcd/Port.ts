@@ -1,6 +1,6 @@
 /**
- * The port of the etcd v3 protocol. Clients speak gRPC, which is HTTP/2, or HTTP/1.1 with JSON. The
- * first bytes of a connection tell which.
+ * The port of the etcd v3 protocol. Clients speak HTTP/2, for gRPC or JSON, or HTTP/1.1 with JSON.
+ * The first bytes of a connection tell which.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -15,10 +15,10 @@ import type { GrpcServer } from "./GrpcServer.ts"
 const http2Preface = "PRI "
 
 /**
- * The first one that a client offers is used. gRPC clients offer only `h2`. Others, such as curl,
- * offer both, and need HTTP/1.1 because the gateway has no HTTP/2.
+ * In the order of preference. Some gRPC clients, such as that of .NET, offer both and need `h2`.
+ * Clients of the gateway may use either.
  */
-const protocols = ["http/1.1", "h2"]
+const protocols = ["h2", "http/1.1"]
 
 /** The time limit for the first bytes of a connection, in milliseconds. */
 const silentMs = 10_000

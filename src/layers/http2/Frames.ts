@@ -20,6 +20,7 @@ export const flags = { ack: 0x1, endStream: 0x1, endHeaders: 0x4, padded: 0x8, p
 export const errors = {
   none: 0,
   protocol: 1,
+  internal: 2,
   flowControl: 3,
   streamClosed: 5,
   frameSize: 6,

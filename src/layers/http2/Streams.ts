@@ -57,6 +57,7 @@ export class Stream {
   unused = 0
   readonly #shared: Shared
   readonly #waiting: Array<Waiting> = []
+  #isEnding = false
   #trailers: Uint8Array | undefined
   #consumed = 0
   /** The bytes of the request that the receiver holds in memory. */
@@ -90,8 +91,9 @@ export class Stream {
   }
 
   /** Ends the response after its data. */
-  end(trailers: Uint8Array): void {
+  end(trailers?: Uint8Array): void {
     if (!this.isOpen) return
+    this.#isEnding = true
     this.#trailers = trailers
     this.send()
   }
@@ -184,8 +186,12 @@ export class Stream {
       next.onSent?.()
     }
     shared.blocked.delete(this)
-    if (this.#trailers === undefined || !this.isOpen) return
-    shared.output.push(this.#headers(this.#trailers, flags.endStream))
+    if (!this.#isEnding || !this.isOpen) return
+    shared.output.push(
+      this.#trailers === undefined
+        ? make(types.data, flags.endStream, this.id)
+        : this.#headers(this.#trailers, flags.endStream)
+    )
     this.#close()
   }
 

@@ -35,12 +35,12 @@ const start = (given: { readonly methods: ReadonlyArray<Method>; readonly tokens
       onOtherProtocol: () => undefined
     }
     const server = yield* Effect.acquireRelease(
-      Effect.map(Effect.context<never>(), (context) => Gateway.make(options, context)),
+      Effect.map(Effect.context<never>(), (context) => Gateway.make(options, context).http1),
       (server) => Effect.sync(() => server.close().closeAllConnections())
     )
     yield* Effect.callback<void>((resume) => void server.listen(0, "127.0.0.1", () => resume(Effect.void)))
     const { port } = server.address() as AddressInfo
-    return { fake, url: `http://127.0.0.1:${port}` }
+    return { fake, server, url: `http://127.0.0.1:${port}` }
   })
 
 const path = "/v3/kv/range"
@@ -206,6 +206,15 @@ describe("the JSON gateway", () => {
       const third = yield* post(url + path, "{\"limit\":1}", {}, agent)
       assert.deepStrictEqual([first.status, second.status, third.status], [404, 429, 200])
       assert.deepStrictEqual([second.clientPort, third.clientPort], [first.clientPort, first.clientPort])
+    }))
+
+  it.live("ignores an upgrade to h2c, also on a Node without shouldUpgradeCallback", () =>
+    Effect.gen(function*() {
+      const { server, url } = yield* start({ methods: [read] })
+      Object.assign(server, { shouldUpgradeCallback: () => true })
+      const upgrade = { connection: "Upgrade", upgrade: "h2c" }
+      assert.strictEqual((yield* post(url + path, "{\"limit\":1}", upgrade)).status, 200)
+      assert.strictEqual((yield* post(url + path, "{\"limit\":1}", { ...upgrade, origin: "null" })).status, 403)
     }))
 
   it.live("ends a call at the time limit of the client", () =>

@@ -38,7 +38,7 @@ const described = {
   needs: undefined
 }
 
-it.live("over TLS, clients of HTTP get HTTP/1.1, and those of gRPC get HTTP/2", () =>
+it.live("over TLS, every client that offers HTTP/2 gets it", () =>
   Effect.gen(function*() {
     const [port, { options }] = [yield* freePorts(1), tlsOf("n1")]
     yield* Port.listen({
@@ -58,7 +58,9 @@ it.live("over TLS, clients of HTTP get HTTP/1.1, and those of gRPC get HTTP/2", 
         })
         socket.once("error", (error) => resume(Effect.fail(error)))
       })
-    assert.strictEqual(yield* protocolOf(["h2", "http/1.1"]), "http/1.1")
+    assert.strictEqual(yield* protocolOf(["h2", "http/1.1"]), "h2")
+    assert.strictEqual(yield* protocolOf(["http/1.1", "h2"]), "h2")
+    assert.strictEqual(yield* protocolOf(["http/1.1"]), "http/1.1")
     assert.strictEqual(yield* protocolOf(["h2"]), "h2")
   }))
 
