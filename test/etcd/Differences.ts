@@ -16,7 +16,7 @@ export const differences: ReadonlyArray<Difference> = [
     because: "A value has at most 1 MiB, unless the servers have a higher --value-bytes-max. etcd allows 1.5 MiB."
   },
   {
-    command: /etcdctl (?:user|role|auth) /,
+    command: /etcdctl (?:user|role) add /,
     titan: "run titan token new, and add its line to the file of titan serve --tokens",
     because: "The servers' tokens file defines users and their permissions."
   },

@@ -39,8 +39,9 @@ const memberList = unary({
   response: Messages.MemberListResponse,
   // `etcdctl --cluster` asks for the members without its user.
   needs: undefined
-}, (_, call) =>
+}, ({ linearizable }, call) =>
   Effect.gen(function*() {
+    if (linearizable) yield* OwnState.catchUp(call.node)
     const header = yield* OwnState.header(call)
     return { header, members: describe(call, yield* call.node.status) }
   }))

@@ -64,9 +64,19 @@ export const stopped = error(unavailable, "server stopped")
 export const timedOut = error(unavailable, "request timed out")
 export const authFailed = error(invalidArgument, "authentication failed, invalid user ID or password")
 export const authNotEnabled = error(failedPrecondition, "authentication is not enabled")
+export const userNotFound = error(failedPrecondition, "user name not found")
+export const roleNotFound = error(failedPrecondition, "role name not found")
+export const noRootUser = error(failedPrecondition, "root user does not exist")
 export const userEmpty = error(invalidArgument, "user name is empty")
 export const invalidToken = error(codes.unauthenticated, "invalid auth token")
 export const permissionDenied = error(codes.permissionDenied, "permission denied")
+
+/** Has no counterpart in etcd. */
+export const needsLevel3 = error(
+  unavailable,
+  "not applied: this transaction needs feature level 3, because a nested condition follows a change of its key, " +
+    "or it may change a key twice, or it has more than 128 operations; run titan status to see which servers to upgrade"
+)
 
 /** By the tags of Titan's errors. */
 const known: Readonly<Record<string, () => EtcdError>> = {
@@ -91,7 +101,7 @@ const known: Readonly<Record<string, () => EtcdError>> = {
 }
 
 /** True while a cluster is being upgraded, so that clients send the request again. */
-const isTooNew = (error: object): boolean =>
+export const isTooNew = (error: object): boolean =>
   "reason" in error && (error.reason === "TooNew" || error.reason === "Unreadable")
 
 /** Returns etcd's error for one of Titan's. An error without a counterpart keeps its text. */

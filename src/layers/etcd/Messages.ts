@@ -271,12 +271,12 @@ export const MemberRemoveRequest = declare("MemberRemoveRequest", () => ({ ID: u
 export const MemberRemoveResponse = declare("MemberRemoveResponse", () => ({ header, members }))
 export const MemberUpdateRequest = declare("MemberUpdateRequest", () => ({ ID: uint64(1), peerURLs: list(text(2)) }))
 export const MemberUpdateResponse = declare("MemberUpdateResponse", () => ({ header, members }))
-export const MemberListRequest = withoutFields("MemberListRequest")
+export const MemberListRequest = declare("MemberListRequest", () => ({ linearizable: flag(1) }))
 export const MemberListResponse = declare("MemberListResponse", () => ({ header, members }))
 export const MemberPromoteRequest = declare("MemberPromoteRequest", () => ({ ID: uint64(1) }))
 export const MemberPromoteResponse = declare("MemberPromoteResponse", () => ({ header, members }))
 
-const AlarmType = declareEnum("AlarmType", ["NO_ALARM", "NOSPACE", "CORRUPT"])
+const AlarmType = declareEnum("AlarmType", ["NONE", "NOSPACE", "CORRUPT"])
 const AlarmAction = declareEnum("AlarmAction", ["GET", "ACTIVATE", "DEACTIVATE"])
 export const AlarmRequest = declare("AlarmRequest", () => ({
   action: choice(1, AlarmAction),
@@ -326,6 +326,26 @@ export const AuthStatusResponse = declare("AuthStatusResponse", () => ({
   enabled: flag(2),
   authRevision: uint64(3)
 }))
+
+export const AuthUserListRequest = withoutFields("AuthUserListRequest")
+export const AuthUserListResponse = declare("AuthUserListResponse", () => ({ header, users: list(text(2)) }))
+export const AuthUserGetRequest = declare("AuthUserGetRequest", () => ({ name: text(1) }))
+export const AuthUserGetResponse = declare("AuthUserGetResponse", () => ({ header, roles: list(text(2)) }))
+export const AuthRoleListRequest = withoutFields("AuthRoleListRequest")
+export const AuthRoleListResponse = declare("AuthRoleListResponse", () => ({ header, roles: list(text(2)) }))
+const PermissionType = declareEnum("PermissionType", ["READ", "WRITE", "READWRITE"])
+const Permission = declare("Permission", () => ({
+  permType: choice(1, PermissionType),
+  key: bytes(2),
+  range_end: bytes(3)
+}))
+export const AuthRoleGetRequest = declare("AuthRoleGetRequest", () => ({ role: text(1) }))
+export const AuthRoleGetResponse = declare("AuthRoleGetResponse", () => ({
+  header,
+  perm: list(message(2, () => Permission))
+}))
+export const AuthDisableRequest = withoutFields("AuthDisableRequest")
+export const AuthDisableResponse = confirmation("AuthDisableResponse")
 
 export const LockRequest = declare("LockRequest", () => ({ name: bytes(1), lease: int64(2) }))
 export const LockResponse = declare("LockResponse", () => ({ header, key: bytes(2) }))

@@ -178,7 +178,7 @@ const descriptorOf = ({ name }: Message<unknown>): DescMessage => {
 
 const descriptors = new Map<Message<unknown>, DescMessage>()
 
-const descriptor = (of: Message<unknown>): DescMessage => {
+export const descriptor = (of: Message<unknown>): DescMessage => {
   const known = descriptors.get(of)
   if (known !== undefined) return known
   const found = descriptorOf(of)
@@ -303,20 +303,15 @@ const checkBytes = (field: DescField, value: JsonValue): JsonValue => {
  */
 const withoutUnknown = ({ fields }: DescMessage, json: JsonValue): JsonValue => {
   if (typeof json !== "object" || json === null || Array.isArray(json)) return json
-  const known = fields.flatMap((field) =>
-    [field.name, field.jsonName].flatMap((name) => {
-      const value = json[name]
-      if (value === undefined) return []
-      if (field.message === undefined) return [[name, checkBytes(field, value)]]
-      const inner = field.message
-      return [[
-        name,
-        Array.isArray(value)
-          ? value.map((one) => withoutUnknown(inner, one))
-          : withoutUnknown(inner, value)
-      ]]
-    })
-  )
+  const known = fields.flatMap((field) => {
+    // etcd accepts both names in one message, and prefers this one.
+    const value = json[field.jsonName] ?? json[field.name]
+    if (value === undefined) return []
+    const inner = field.message
+    if (inner === undefined) return [[field.name, checkBytes(field, value)]]
+    const read = Array.isArray(value) ? value.map((one) => withoutUnknown(inner, one)) : withoutUnknown(inner, value)
+    return [[field.name, read]]
+  })
   return Object.fromEntries(known)
 }
 

@@ -32,6 +32,10 @@ until_line DELETE curl -sN "http://${ETCDCTL_ENDPOINTS%%,*}/v3/watch" -d '{"crea
 post lock/lock '{"name":"am9i"}' | cut -d, -f1
 post cluster/member/list '{}' | grep -o '"name":"n[0-9]"' | sort
 post maintenance/status '{}' | grep -o '"version":"3[^,]*'
+post maintenance/alarm '{"action":"GET","alarm":"NONE"}' | tail -c 4
+post auth/user/list '{}'
+post auth/role/list '{}'
+post kv/range '{"key":"anNvbi8x","keys_only":true,"keysOnly":true}'
 post auth/authenticate '{"name":"ada","password":"secret"}'
 post unknown '{}' | tail -c 4
 curl -s -o /dev/null -w '%{http_code}\n' "http://${ETCDCTL_ENDPOINTS%%,*}/v3/kv/range"

@@ -15,6 +15,11 @@ const callsOf = ({ call }: EtcdServer) => ({
   // Their requests have fields, which the server does not read.
   addUser: call("Auth/UserAdd", Messages.AuthenticateRequest, Messages.AuthStatusResponse),
   unknown: call("Auth/Unknown", Messages.AuthStatusRequest, Messages.AuthStatusResponse),
+  users: call("Auth/UserList", Messages.AuthUserListRequest, Messages.AuthUserListResponse),
+  user: call("Auth/UserGet", Messages.AuthUserGetRequest, Messages.AuthUserGetResponse),
+  roles: call("Auth/RoleList", Messages.AuthRoleListRequest, Messages.AuthRoleListResponse),
+  role: call("Auth/RoleGet", Messages.AuthRoleGetRequest, Messages.AuthRoleGetResponse),
+  disable: call("Auth/AuthDisable", Messages.AuthDisableRequest, Messages.AuthDisableResponse),
   put: call("KV/Put", Messages.PutRequest, Messages.PutResponse),
   range: call("KV/Range", Messages.RangeRequest, Messages.RangeResponse),
   members: call("Cluster/MemberList", Messages.MemberListRequest, Messages.MemberListResponse),
@@ -51,9 +56,37 @@ describe("the users of etcd clients", () => {
       assert.strictEqual((yield* members({})).members.length, 1)
     }))
 
+  it.live("are listed for admins only, and can't be switched off", () =>
+    Effect.gen(function*() {
+      const path = join(yield* directory, "tokens")
+      const [shop, ops] = [Tokens.create("shop", "write"), Tokens.create("ops", "admin")]
+      writeFileSync(path, `${shop.line}\n${ops.line}\n`, { mode: 0o600 })
+      const { disable, role, roles, user, users } = callsOf(yield* start({ tokens: path }))
+      assert.deepStrictEqual((yield* users({}, ops.token)).users, ["ops", "shop"])
+      assert.deepStrictEqual((yield* user({ name: "shop" }, ops.token)).roles, ["write"])
+      assert.deepStrictEqual((yield* roles({}, shop.token)).roles, ["admin", "read", "write"])
+      const permitted = (name: string) =>
+        Effect.map(role({ role: name }, shop.token), ({ perm }) => perm.map(({ permType }) => permType))
+      assert.deepStrictEqual([yield* permitted("read"), yield* permitted("write")], [[0], [2]])
+      assert.strictEqual((yield* Effect.flip(users({}, shop.token))).code, codes.permissionDenied)
+      assert.strictEqual((yield* Effect.flip(user({ name: "ops" }, shop.token))).code, codes.permissionDenied)
+      assert.strictEqual((yield* Effect.flip(roles({}))).code, codes.invalidArgument)
+      assert.strictEqual((yield* Effect.flip(disable({}, ops.token))).code, codes.unimplemented)
+    }))
+
   it.live("don't exist on a server without tokens, and can't be changed by clients", () =>
     Effect.gen(function*() {
-      const { addUser, authenticate, status, unknown } = callsOf(yield* start())
+      const { addUser, authenticate, disable, role, roles, status, unknown, user, users } = callsOf(yield* start())
+      assert.deepStrictEqual([(yield* users({})).users, (yield* roles({})).roles], [[], []])
+      assert.isDefined((yield* disable({})).header)
+      assert.deepStrictEqual(
+        yield* Effect.flip(user({ name: "ada" })),
+        refused(codes.failedPrecondition, "user name not found")
+      )
+      assert.deepStrictEqual(
+        yield* Effect.flip(role({ role: "read" })),
+        refused(codes.failedPrecondition, "role name not found")
+      )
       assert.isFalse((yield* status({})).enabled)
       assert.deepStrictEqual(
         yield* Effect.flip(authenticate({ name: "reader", password: "x" })),
