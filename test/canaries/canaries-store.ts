@@ -57,8 +57,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "store",
     bug: "a compaction deletes changes that watches have not seen",
     file: "src/layers/kv/store/Machine.ts",
-    find:
-      "    if ((command._tag === \"InTimeline\" ? command.command : command)._tag === \"Compact\") store.publish()\n",
+    find: "    if (inner?._tag === \"Compact\") store.publish()\n",
     replace: "",
     caughtBy: "tests",
     tests: machine,

@@ -114,8 +114,8 @@ const relations: ReadonlyArray<StoreCompare["is"]> = ["=", ">", "<", "!="]
 const relationsToNegative: ReadonlyArray<StoreCompare["is"]> = ["=", "<", ">", "!="]
 
 /** Returns the expected value. Without one, etcd compares with 0 or with an empty value. */
-const expected = ({ target, targetUnion }: Compare): StoreCompare["to"] => {
-  const given = typeof targetUnion.value === "bigint" ? targetUnion.value : 0n
+const expected = (target: number, value: Compare["targetUnion"]["value"]): StoreCompare["to"] => {
+  const given = typeof value === "bigint" ? value : 0n
   const number = toNumber(given < 0n ? numberMax : given)
   switch (target) {
     case 0:
@@ -125,19 +125,23 @@ const expected = ({ target, targetUnion }: Compare): StoreCompare["to"] => {
     case 2:
       return { _tag: "Revision", revision: number }
     case 3:
-      return { _tag: "Value", value: targetUnion.value instanceof Uint8Array ? targetUnion.value : noBytes }
+      return { _tag: "Value", value: value instanceof Uint8Array ? value : noBytes }
     default:
       return { _tag: "Lease", lease: number }
   }
 }
 
+/** In the order of `CompareTarget`. etcd ignores the field of another target. */
+const targetFields = ["version", "createRevision", "modRevision", "value", "lease"] as const
+
 const toCompare = (compare: Compare): StoreCompare => {
-  const { value } = compare.targetUnion
+  const { target, targetUnion } = compare
+  const value = targetUnion.case === targetFields[target] ? targetUnion.value : undefined
   const isNegative = typeof value === "bigint" && value < 0n
   return {
     keys: keysOf(compare),
     is: (isNegative ? relationsToNegative : relations)[compare.result] ?? "=",
-    to: expected(compare)
+    to: expected(target, value)
   }
 }
 

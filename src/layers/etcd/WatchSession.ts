@@ -13,16 +13,15 @@ import { randomUUID } from "node:crypto"
 import type { SubscriptionFailed } from "../../services/RaftErrors.ts"
 import * as StoreAccess from "../kv/client/StoreAccess.ts"
 import { groupedRequest, type WatchRequest as Subscribed } from "../kv/v2/Messages.ts"
-import type { KeyValue } from "../kv/v2/Operations.ts"
 import type { Call } from "./Call.ts"
 import type { EtcdError } from "./Errors.ts"
 import type * as Messages from "./Messages.ts"
-import { emptyRevision, keysOf, toKeyValue, toNumber } from "./Operations.ts"
+import { emptyRevision, keysOf, toNumber } from "./Operations.ts"
 import * as OwnState from "./OwnState.ts"
 import type { Given, TypeOf } from "./Protobuf.ts"
 import { type Reached, unavailable, WatchProgress } from "./WatchProgress.ts"
-import { keptItems } from "./WatchStart.ts"
-import { type Update, WatchUpdates } from "./WatchUpdates.ts"
+import { keptEvents } from "./WatchStart.ts"
+import { type EtcdEvent, inFragments, type Update, WatchUpdates } from "./WatchUpdates.ts"
 
 export type WatchResponse = Given<TypeOf<typeof Messages.WatchResponse>>
 
@@ -71,7 +70,7 @@ interface Watch extends Reached {
   readonly isAnswered: Deferred.Deferred<void>
   fiber: Fiber.Fiber<void> | undefined
   /** See `WatchStart.ts`. */
-  kept: ReadonlyArray<KeyValue>
+  kept: ReadonlyArray<EtcdEvent>
 }
 
 /** Ends the stream if a part of its work fails, so that the client connects again. */
@@ -182,10 +181,10 @@ export class WatchSession {
     this.#watches.set(watch.id, watch)
     // A watch of new changes must not begin before a write that the client has made here.
     const begun = subscribed.from === undefined ? this.#described : this.#call.caughtUp
-    const kept = Effect.andThen(begun, keptItems(this.#call.node, subscribed))
+    const kept = Effect.andThen(begun, keptEvents(this.#call.node, subscribed))
     const messages = Stream.unwrap(Effect.map(kept, (kept) => {
       const { from = 0 } = subscribed
-      if (subscribed.only !== "delete") watch.kept = kept ?? []
+      if (!isSilent(request)) watch.kept = kept ?? []
       const watched = kept === undefined ? subscribed : { ...subscribed, from: from + 1 }
       return this.#call.node.subscribe(groupedRequest.encode({ group: this.#group, watch: watched }))
     }))
@@ -243,9 +242,10 @@ export class WatchSession {
       case "Compacted": {
         this.#watches.delete(id)
         // Clients begin again at `compactRevision`. Revisions that a restore has skipped can't be
-        // watched, but the compacted one can: see `WatchStart.ts`.
+        // watched. The compacted one can, unless this watch has tried that: see `WatchStart.ts`.
         const ended = Effect.flatMap(this.#described, ({ compactedRevision, revision }) => {
-          const first = update.revision === compactedRevision ? compactedRevision : update.revision + 1
+          const canBegin = update.revision === compactedRevision && request.startRevision !== BigInt(compactedRevision)
+          const first = canBegin ? compactedRevision : update.revision + 1
           return this.#send(revision, { watchId: id, canceled: true, compactRevision: BigInt(first) })
         })
         return watch.updates.reached < 0 ? Effect.andThen(this.#started(watch, undefined), ended) : ended
@@ -253,13 +253,16 @@ export class WatchSession {
     }
   }
 
-  #started({ id, isAnswered, kept, request }: Watch, revision: number | undefined): Effect.Effect<void, EtcdError> {
+  #started(watch: Watch, revision: number | undefined): Effect.Effect<void, EtcdError> {
+    const { id, isAnswered, kept, request } = watch
+    watch.kept = []
     const created: WatchResponse = { watchId: id, created: true }
     const answered = revision === undefined ? this.#respond(created) : this.#send(revision, created)
-    const events = isSilent(request) ? [] : kept.map((item) => ({ kv: toKeyValue(item) }))
-    const first = events.length === 0
-      ? Effect.void
-      : this.#send(Number(request.startRevision), { watchId: id, events })
+    const parts = request.fragment || kept.length === 0 ? inFragments(kept) : [kept]
+    const first = Effect.forEach(
+      parts,
+      (events, i) => this.#send(Number(request.startRevision), { watchId: id, events, fragment: i < parts.length - 1 })
+    )
     return Effect.andThen(answered, Effect.andThen(first, Deferred.succeed(isAnswered, undefined)))
   }
 

@@ -4,7 +4,7 @@ import type { Event } from "./Messages.ts"
 import { toKeyValue } from "./Operations.ts"
 import type { Given, TypeOf } from "./Protobuf.ts"
 
-type EtcdEvent = Given<TypeOf<typeof Event>>
+export type EtcdEvent = Given<TypeOf<typeof Event>>
 
 export type Update =
   /** The watch delivers all changes after `revision`. */
@@ -21,7 +21,7 @@ export type Update =
 
 const [put, deletion] = [0, 1]
 
-const toEvent = (change: WatchFrames.Change, revision: number): EtcdEvent => {
+export const toEvent = (change: WatchFrames.Change, revision: number): EtcdEvent => {
   const previous = change.previous === undefined ? {} : { prevKv: toKeyValue(change.previous) }
   return change._tag === "Put"
     ? { type: put, kv: toKeyValue(change.item), ...previous }
@@ -38,7 +38,7 @@ const sizeOf = ({ kv, prevKv }: EtcdEvent): number =>
   [kv?.key, kv?.value, prevKv?.key, prevKv?.value].reduce((sum, bytes) => sum + (bytes?.length ?? 0), numberBytes)
 
 /** Splits events into parts that are short, or have only one event. */
-const inFragments = (events: ReadonlyArray<EtcdEvent>): ReadonlyArray<ReadonlyArray<EtcdEvent>> => {
+export const inFragments = (events: ReadonlyArray<EtcdEvent>): ReadonlyArray<ReadonlyArray<EtcdEvent>> => {
   const parts: Array<Array<EtcdEvent>> = []
   let bytes = Infinity
   for (const event of events) {

@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { codes } from "../../../src/layers/etcd/Errors.ts"
 import * as Messages from "../../../src/layers/etcd/Messages.ts"
+import type { Given } from "../../../src/layers/etcd/Protobuf.ts"
 import { type EtcdServer, Refused, start } from "./etcdServer.ts"
 
 const callsOf = ({ call }: EtcdServer) => ({
@@ -25,6 +26,7 @@ const put = (key: string, value = "") =>
   ({ request: { case: "requestPut", value: { key: bytes(key), value: bytes(value) } } }) as const
 const remove = (key: string, end = "") =>
   ({ request: { case: "requestDeleteRange", value: { key: bytes(key), rangeEnd: bytes(end) } } }) as const
+const nested = (value: Given<Messages.TxnRequest>) => ({ request: { case: "requestTxn", value } }) as const
 
 describe("KV", () => {
   it.live("reads and writes keys with all options", () =>
@@ -147,6 +149,38 @@ describe("KV", () => {
       assert.deepStrictEqual(keysOf(yield* range(all)), ["x", "y"])
       const many = Array.from({ length: 129 }, (_, i) => put(`k${i}`))
       assert.deepStrictEqual(yield* Effect.flip(txn({ success: many })), invalid("too many operations in txn request"))
+    }))
+
+  it.live("evaluates nested conditions before the first operation", () =>
+    Effect.gen(function*() {
+      const { range, txn } = callsOf(yield* start())
+      const exists = { key: bytes("a"), result: 1, targetUnion: { case: "version", value: 0n } } as const
+      const ask = (yes: string, no: string) => nested({ compare: [exists], success: [put(yes)], failure: [put(no)] })
+      yield* txn({ success: [put("a"), ask("early", "absent")] })
+      yield* txn({ success: [nested({ success: [remove("a")] }), nested({ success: [ask("present", "late")] })] })
+      assert.deepStrictEqual(keysOf(yield* range(all)), ["absent", "present"])
+    }))
+
+  it.live("replaces all keys in one transaction", () =>
+    Effect.gen(function*() {
+      const { range, txn } = callsOf(yield* start())
+      yield* txn({ success: [put("kept"), put("old")] })
+      const { header } = yield* txn({ success: [remove("\0", "\0"), put("kept"), put("new")] })
+      const { kvs } = yield* range(all)
+      assert.deepStrictEqual(kvs.map(({ createRevision, key, version }) => [text(key), createRevision, version]), [
+        ["kept", header?.revision, 1n],
+        ["new", header?.revision, 1n]
+      ])
+    }))
+
+  it.live("takes more than 128 operations in nested transactions", () =>
+    Effect.gen(function*() {
+      const { range, txn } = callsOf(yield* start())
+      const many = <T>(make: (i: number) => T) => Array.from({ length: 20 }, (_, i) => make(i))
+      yield* txn({ success: many((i) => nested({ success: many((j) => put(`${i}/${j}`)) })) })
+      assert.strictEqual((yield* range(all)).count, 400n)
+      const get = { request: { case: "requestRange", value: { key: bytes("0/0") } } } as const
+      assert.lengthOf((yield* txn({ success: many(() => nested({ success: many(() => get) })) })).responses, 20)
     }))
 
   it.live("accepts numbers that the store does not have", () =>

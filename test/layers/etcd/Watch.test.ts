@@ -3,6 +3,8 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Messages from "../../../src/layers/etcd/Messages.ts"
 import type { Given, TypeOf } from "../../../src/layers/etcd/Protobuf.ts"
+import { directory } from "../../cli/titan.ts"
+import { freePorts } from "../../processes/LocalCluster.ts"
 import { type EtcdServer, start } from "./etcdServer.ts"
 
 const bytes = (text: string) => new TextEncoder().encode(text)
@@ -125,6 +127,57 @@ describe("watches of etcd clients", () => {
       assert.deepStrictEqual(eventsOf(yield* take), [`put a 2 ${second}`])
       assert.deepStrictEqual(eventsOf(yield* take), [`put a 3 ${third}`])
     }))
+
+  it.live(
+    "get the deletions of the compacted revision, also from a snapshot after a restart",
+    () =>
+      Effect.gen(function*() {
+        const port = yield* freePorts(2)
+        const options = {
+          directory: yield* directory,
+          peers: { n1: `http://127.0.0.1:${port}` },
+          etcdListen: `127.0.0.1:${port + 1}`
+        }
+        const check = Effect.fnUntraced(function*(server: EtcdServer, startRevision: bigint) {
+          const { create, take } = yield* open(server)
+          for (const [keys, deleted] of [[all, ["a", "b"]], [{ key: bytes("b") }, ["b"]]] as const) {
+            create({ ...keys, startRevision })
+            assert.isTrue((yield* take).created)
+            assert.deepStrictEqual(eventsOf(yield* take), deleted.map((key) => `delete ${key}  ${startRevision}`))
+          }
+        })
+        const revision = yield* Effect.scoped(Effect.gen(function*() {
+          const server = yield* start(options)
+          const { compact, delAll, put } = yield* open(server)
+          for (const key of ["a", "b"]) yield* put(key, "1")
+          const revision = (yield* delAll).header?.revision ?? 0n
+          yield* compact({ revision })
+          yield* check(server, revision)
+          yield* server.node.takeSnapshot
+          return revision
+        }))
+        yield* check(yield* start(options), revision)
+      }),
+    { tags: ["slow"] }
+  )
+
+  it.live(
+    "end, and name the next revision, if the compacted one has deleted too many keys to keep",
+    () =>
+      Effect.gen(function*() {
+        const { compact, create, delAll, put, take } = yield* open(yield* start())
+        yield* Effect.forEach(Array.from({ length: 1100 }), (_, i) => put(String(i).padEnd(4000, "k"), ""), {
+          concurrency: 200
+        })
+        const revision = (yield* delAll).header?.revision ?? 0n
+        yield* compact({ revision })
+        create({ ...all, startRevision: revision })
+        assert.isTrue((yield* take).created)
+        const { canceled, compactRevision } = yield* take
+        assert.deepStrictEqual([canceled, compactRevision], [true, revision + 1n])
+      }),
+    { tags: ["slow"] }
+  )
 
   it.live("can begin in the future", () =>
     Effect.gen(function*() {

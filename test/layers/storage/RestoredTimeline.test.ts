@@ -8,6 +8,7 @@ import * as Stream from "effect/Stream"
 import * as Fs from "node:fs"
 import * as Path from "node:path"
 import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
+import * as StoreAccess from "../../../src/layers/kv/client/StoreAccess.ts"
 import * as BackupFile from "../../../src/layers/storage/BackupFile.ts"
 import * as Restore from "../../../src/layers/storage/Restore.ts"
 import { clientOf, recover, start } from "../soleServer.ts"
@@ -76,6 +77,28 @@ describe("a directory that a server of feature level 2 has written", () => {
       assert.strictEqual(yield* next(store, { after: `${first}@${known.id}` }), "second")
       assert.strictEqual(yield* renewal(store), "renewed")
     })), { tags: ["slow"] })
+})
+
+describe("a directory that a server of feature level 3 has written", () => {
+  it.live(
+    "has its keys, its lease, and the deletion of the compacted revision",
+    () =>
+      Effect.scoped(Effect.gen(function*() {
+        const directory = Path.join(yield* temporaryDirectory, "copy")
+        Fs.cpSync(Path.join(fixture, "../store-3"), directory, { recursive: true })
+        const { node, store } = yield* open(directory)
+        assert.deepStrictEqual([yield* valueAt(store), yield* renewal(store)], ["third", "renewed"])
+        const { compactedRevision: revision } = yield* store.describe
+        const key = new TextEncoder().encode("deleted")
+        const query = { _tag: "CompactedDeletions", keys: { from: key }, revision } as const
+        const { keys = [] } = yield* StoreAccess.direct(node).read(query, ["CompactedDeletions"])
+        assert.deepStrictEqual(keys.map((one) => new TextDecoder().decode(one)), ["deleted"])
+        // Titan's own watches can't begin there, and say so.
+        assert.strictEqual(yield* beginning(store, { from: revision }), "Compacted")
+        assert.strictEqual(yield* next(store, { from: revision + 1 }), "first")
+      })),
+    { tags: ["slow"] }
+  )
 })
 
 describe("after a restore, and after a recovery", () => {

@@ -7,7 +7,7 @@ import type { BasicCommand, BasicQuery, StoreAnswer, StoreCommand, StoreQuery, S
 import type { Operation } from "../v2/Operations.ts"
 
 type Grant = Extract<BasicCommand, { readonly _tag: "GrantLease" }>
-type Write = Extract<BasicCommand, { readonly _tag: "Write" }>
+type Write = Extract<BasicCommand, { readonly _tag: "Write" | "WriteAsEtcd" }>
 type Revoke = Extract<BasicCommand, { readonly _tag: "RevokeLease" }>
 type KeepAlive = Extract<BasicQuery, { readonly _tag: "KeepAlive" }>
 type KeptAlive = Extract<StoreAnswer, { readonly _tag: "KeptAlive" }>
@@ -69,7 +69,8 @@ const writeFor = <E extends { readonly _tag: string }>(
   const ended: StoreResult = { _tag: "LeaseNotFound", lease }
   return propose({ _tag: "InTimeline", timeline, command }).pipe(
     Effect.map((result) => result._tag === "Timeline" ? ended : result),
-    Effect.catchIf(isTooNew, () => Effect.succeed(ended))
+    // Servers with timelines may still lack `WriteAsEtcd`, which says nothing about the lease.
+    Effect.catchIf((error) => command._tag === "Write" && isTooNew(error), () => Effect.succeed(ended))
   )
 }
 

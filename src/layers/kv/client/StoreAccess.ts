@@ -175,6 +175,7 @@ export const on = (client: RaftClient["Service"]): StoreAccess => {
   const execute = (command: BasicCommand) => {
     switch (command._tag) {
       case "Write":
+      case "WriteAsEtcd":
         return leases.write(command)
       case "GrantLease":
         return leases.grant(command)

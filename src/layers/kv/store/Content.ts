@@ -6,6 +6,9 @@
  *          | "tkv" · 2 · lastRevision u48 · count u48 · level u8 · compactedRevision u48
  *            · leases u48 · changes u48 · lease × leases · record2 × count · change × changes
  *          | "tkv" · 3 · as in format 2 up to the number of changes · length u16 · timeline · lease × leases · …
+ *          | "tkv" · 4 · as in format 2 up to the number of changes · deletions + 1 u48 · length u16 · timeline
+ *            · lease × leases · record2 × count · change × changes · deletion × deletions
+ * deletion = length u16 · key
  * record1  = length u16 · key · length u32 · value · revision u48 · version u48
  * record2  = length u16 · key · length u32 · stored value                                    `StoredValue.ts`
  * lease    = id u56 · ttlMs u48 · revision u48
@@ -17,6 +20,9 @@
  * read format 2 (feature level 1), and then format 2 until all can read format 3 (level 2). Format
  * 1 orders records by the UTF-16 code units of their keys, and the others by their bytes. Equal
  * stores have equal bytes. The timeline has the length 0 if it has not begun.
+ *
+ * Format 4 (level 3) adds the keys that the compacted revision has deleted. Their number is written
+ * plus 1, because 0 means that they are unknown.
  *
  * A change has the length 0 if the key did not exist before. The value after it is not written: the
  * next change of the key has it, or the key's record. The counts reveal truncated content. The
@@ -53,6 +59,7 @@ export interface State {
   readonly coordination?: {
     readonly level: number
     readonly compactedRevision: LogIndex
+    readonly compactedDeletions?: ReadonlyArray<ByteKey> | undefined
     readonly leases: { readonly count: number; readonly entries: Iterable<readonly [lease: number, grant: Grant]> }
     readonly history: View
     readonly timeline?: Timeline | undefined
@@ -122,14 +129,14 @@ const readTimeline = (bytes: Buffer, at: number, end: number): Timeline | undefi
     clusterId: bytes.toString("utf8", at + timelineHeadBytes, end)
   }
 
-const snapshotFormat = ({ coordination }: State): number =>
-  coordination === undefined ? 1 : coordination.level === 1 ? 2 : 3
+const snapshotFormat = ({ coordination }: State): number => Math.min((coordination?.level ?? 0) + 1, 4)
 
 /** The bytes after the value in a record of format 1. */
 const revisionsBytes = 12
 
 function* piecesOf(state: State): Generator<Uint8Array, void> {
   const { coordination, count, entries, lastRevision } = state
+  const deletions = snapshotFormat(state) === 4 ? coordination?.compactedDeletions : undefined
   const pieces = new Pieces()
   pieces.latin1(magic)
   pieces.uint(snapshotFormat(state), 1)
@@ -141,6 +148,7 @@ function* piecesOf(state: State): Generator<Uint8Array, void> {
     pieces.uint(compactedRevision, 6)
     pieces.uint(leases.count, 6)
     pieces.uint(history.endPosition - history.firstPosition, 6)
+    if (level > 2) pieces.uint(deletions === undefined ? 0 : deletions.length + 1, 6)
     if (level > 1) writeTimeline(pieces, coordination.timeline)
     for (const [lease, { revision, ttlMs }] of leases.entries) {
       pieces.uint(Math.floor(lease / 2 ** 48), 1)
@@ -158,6 +166,11 @@ function* piecesOf(state: State): Generator<Uint8Array, void> {
     if (pieces.hasFull) yield* pieces.takeFull()
   }
   if (coordination !== undefined) yield* writeChanges(pieces, coordination.history)
+  for (const key of deletions ?? []) {
+    pieces.uint(key.length, 2)
+    pieces.latin1(key)
+    if (pieces.hasFull) yield* pieces.takeFull()
+  }
   yield pieces.end()
 }
 
@@ -186,6 +199,8 @@ export interface Header {
   readonly compactedRevision: LogIndex
   readonly leases: number
   readonly changes: number
+  /** The number of keys that the compacted revision has deleted, if they are known. */
+  readonly deletions?: number
   readonly timeline: Timeline | undefined
 }
 
@@ -195,6 +210,7 @@ export interface Receiver {
   readonly values?: ValueMemory
   readonly onLease?: (lease: number, grant: Grant) => void
   readonly onRecord: (key: ByteKey, stored: StoredValue.StoredValue) => void
+  readonly onDeletion?: (key: ByteKey) => void
   readonly onChange?: (
     revision: LogIndex,
     isDeleted: boolean,
@@ -203,8 +219,8 @@ export interface Receiver {
   ) => void
 }
 
-/** Format 3 continues with the timeline. */
-const headerBytes = { 1: 16, 2: 35, 3: 37 } as const
+/** Formats 3 and 4 continue with the timeline. */
+const headerBytes = { 1: 16, 2: 35, 3: 37, 4: 43 } as const
 const leaseBytes = 19
 
 /** Several records of one kind. */
@@ -278,13 +294,13 @@ class Reader {
     at = this.#incoming.at(headerBytes[1])
     if (at === undefined) return false
     const format = this.#incoming.bytes[at + magic.length]
-    if (format !== 1 && format !== 2 && format !== 3) {
-      throw unreadable(`it has format ${format}, and this version of Titan reads formats 1 to 3`)
+    if (format !== 1 && format !== 2 && format !== 3 && format !== 4) {
+      throw unreadable(`it has format ${format}, and this version of Titan reads formats 1 to 4`)
     }
     at = this.#incoming.at(headerBytes[format])
     if (at === undefined) return false
     const length = headerBytes[format]
-      + (format === 3 ? this.#incoming.bytes.readUInt16BE(at + headerBytes[2]) : 0)
+      + (format >= 3 ? this.#incoming.bytes.readUInt16BE(at + headerBytes[format] - 2) : 0)
     at = this.#incoming.at(length)
     if (at === undefined) return false
     const { bytes } = this.#incoming
@@ -297,14 +313,16 @@ class Reader {
       compactedRevision: u48(17),
       leases: u48(23),
       changes: u48(29),
+      ...(format === 4 && u48(35) > 0 ? { deletions: u48(35) - 1 } : {}),
       timeline: readTimeline(bytes, at + headerBytes[format], at + length)
     }
     this.#incoming.take(length)
-    const { changes, count, leases } = this.#header
+    const { changes, count, deletions = 0, leases } = this.#header
     this.#sections = [
       { name: "lease", count: leases, read: this.#readLease },
       { name: "record", count, read: format === 1 ? this.#readRecord1 : this.#readRecord2 },
-      { name: "change", count: changes, read: this.#readChange }
+      { name: "change", count: changes, read: this.#readChange },
+      { name: "deletion", count: deletions, read: this.#readDeletion }
     ]
     return true
   }
@@ -377,6 +395,16 @@ class Reader {
     this.#lastRevision = revision
     const previous = from === to ? undefined : this.#values.copy(bytes.subarray(from, to))
     this.#receiver.onChange?.(revision, bytes[at + 6] === 1, key, previous)
+    return length
+  }
+
+  readonly #readDeletion = (): number | undefined => {
+    let at = this.#incoming.at(2)
+    if (at === undefined) return undefined
+    const length = 2 + this.#incoming.bytes.readUInt16BE(at)
+    at = this.#incoming.at(length)
+    if (at === undefined) return undefined
+    this.#receiver.onDeletion?.(this.#incoming.bytes.toString("latin1", at + 2, at + length))
     return length
   }
 

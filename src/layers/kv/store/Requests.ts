@@ -15,14 +15,14 @@ import type {
 import { mayWrite } from "../v2/Operations.ts"
 import type { ByteKey } from "../watches/ChangeLog.ts"
 import * as ByteKeys from "./ByteKeys.ts"
-import { copyReadable, type Readable } from "./Reads.ts"
+import { contains, copyReadable, type Readable, toRange } from "./Reads.ts"
 import type { LeaseClock } from "./Replica.ts"
 import { Budget, type Failure, invalid, isFailure, tooLarge } from "./Results.ts"
 import type { State } from "./State.ts"
 import { copied, type Steps } from "./Steps.ts"
 import * as Timeline from "./Timeline.ts"
 import { deleteAttached, runOperation, runQuery } from "./Transactions.ts"
-import { mayGrow, operationProblem } from "./Validation.ts"
+import { etcdProblem, mayGrow, operationProblem } from "./Validation.ts"
 import { briefQueryKeysMax, shortQueryKeysMax, tooManyKeys } from "./Visits.ts"
 
 /** The longest time to live of a lease: as in etcd, 285 years. */
@@ -30,10 +30,11 @@ const ttlMsMax = 9_000_000_000_000
 
 type Of<T extends StoreCommand["_tag"]> = Extract<StoreCommand, { readonly _tag: T }>
 
-function* write(state: State, { operation }: Of<"Write">, index: LogIndex): Steps<StoreResult> {
-  const problem = operationProblem(operation)
+function* write(state: State, { _tag, operation }: Of<"Write" | "WriteAsEtcd">, index: LogIndex): Steps<StoreResult> {
+  const isEtcd = _tag === "WriteAsEtcd"
+  const problem = isEtcd ? etcdProblem(operation) : operationProblem(operation)
   if (problem !== undefined) return invalid(problem)
-  const result = yield* runOperation(state, operation, index)
+  const result = yield* runOperation(state, operation, index, isEtcd)
   return isFailure(result) ? result : { _tag: "Done", revision: state.revision, result }
 }
 
@@ -67,6 +68,7 @@ const compact = (state: State, { revision }: Of<"Compact">): StoreResult => {
 function* executeBasic(state: State, command: BasicCommand, index: LogIndex): Steps<StoreResult> {
   switch (command._tag) {
     case "Write":
+    case "WriteAsEtcd":
       return yield* write(state, command, index)
     case "GrantLease":
       return grant(state, command, index)
@@ -102,7 +104,7 @@ export function* execute(state: State, command: StoreCommand, index: LogIndex): 
 export const growsStore = (command: StoreCommand): boolean =>
   command._tag === "InTimeline"
     ? growsStore(command.command)
-    : command._tag === "GrantLease" || (command._tag === "Write" && mayGrow(command.operation))
+    : command._tag === "GrantLease" || ("operation" in command && mayGrow(command.operation))
 
 /** Returns `view()`. If it is large, the node applies commands while the caller reads it. */
 function* viewed<T extends { readonly count: number }>(view: () => T): Steps<T> {
@@ -148,8 +150,10 @@ function* leases(state: State, lease: number | undefined, clock: LeaseClock | un
   return { _tag: "Leases", revision, leases: all }
 }
 
-function* run(state: State, { operation }: Extract<StoreQuery, { readonly _tag: "Run" }>): Steps<StoreAnswer> {
-  const problem = operationProblem(operation)
+type Query<T extends StoreQuery["_tag"]> = Extract<StoreQuery, { readonly _tag: T }>
+
+function* run(state: State, { _tag, operation }: Query<"Run" | "RunAsEtcd">): Steps<StoreAnswer> {
+  const problem = (_tag === "Run" ? operationProblem(operation) : etcdProblem(operation))
     ?? (mayWrite(operation) ? "this operation may change keys, so it must be a command" : undefined)
   if (problem !== undefined) return invalid(problem)
   let read: Readable = state
@@ -162,6 +166,18 @@ function* run(state: State, { operation }: Extract<StoreQuery, { readonly _tag: 
     result = yield* runQuery(read, operation, keysMax)
   }
   return isFailure(result) ? result : { _tag: "Done", revision: read.revision, result }
+}
+
+function* compactedDeletions(state: State, { keys, revision }: Query<"CompactedDeletions">): Steps<StoreAnswer> {
+  const all = state.compactedDeletions
+  if (all === undefined || revision !== state.compactedRevision) return { _tag: "CompactedDeletions" }
+  const range = toRange(keys)
+  const deleted: Array<Uint8Array> = []
+  for (const key of all) {
+    if (contains(range, key)) deleted.push(ByteKeys.toBytes(key))
+    if (state.pace.isDue()) yield
+  }
+  return { _tag: "CompactedDeletions", keys: deleted }
 }
 
 /**
@@ -229,6 +245,10 @@ export function* answer(
       return state.timeline?.id === query.timeline
         ? yield* answerBasic(state, query.query, clock, read)
         : checkTimeline(state)
+    case "RunAsEtcd":
+      return yield* run(state, query)
+    case "CompactedDeletions":
+      return yield* compactedDeletions(state, query)
     default:
       return yield* answerBasic(state, query, clock, read)
   }

@@ -4,6 +4,7 @@
 import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import { inTextOrder } from "../v1/TextOrder.ts"
+import type { ByteKey } from "../watches/ChangeLog.ts"
 import * as Content from "./Content.ts"
 import { State } from "./State.ts"
 import * as Steps from "./Steps.ts"
@@ -14,7 +15,7 @@ import * as Steps from "./Steps.ts"
  */
 export const capture = (state: State): Stream.Stream<Uint8Array> => {
   const keys = state.keys.view()
-  const { compactedRevision, level, revision, timeline } = state
+  const { compactedDeletions, compactedRevision, level, revision, timeline } = state
   const common = { lastRevision: revision, count: keys.size }
   if (level === 0) {
     const entries = state.hasLongCharacters ? inTextOrder(keys, "") : keys.entries()
@@ -25,7 +26,7 @@ export const capture = (state: State): Stream.Stream<Uint8Array> => {
   return Content.write({
     ...common,
     entries: keys.entries(),
-    coordination: { level, compactedRevision, leases, history, timeline }
+    coordination: { level, compactedRevision, compactedDeletions, leases, history, timeline }
   })
 }
 
@@ -33,16 +34,19 @@ export const capture = (state: State): Stream.Stream<Uint8Array> => {
 export const restore = <E>(content: Stream.Stream<Uint8Array, E>, position: number): Effect.Effect<State, E> =>
   Effect.suspend(() => {
     const state = new State(position)
+    const deleted: Array<ByteKey> = []
     return Content.read(content, {
       values: state.values,
       onLease: (lease, grant) => state.grants.grant(lease, grant),
       onRecord: (key, stored) => state.restoreKey(key, stored),
+      onDeletion: (key) => void deleted.push(key),
       onChange: (revision, isDeleted, key, previous) => state.history.restore(revision, isDeleted, key, previous)
     }).pipe(
       Effect.tap(() => Steps.run(state.history.link(state.keys, state.pace))),
-      Effect.map(({ compactedRevision, lastRevision, level, timeline }) => {
+      Effect.map(({ compactedRevision, deletions, lastRevision, level, timeline }) => {
         state.revision = lastRevision
         state.compactedRevision = compactedRevision
+        state.compactedDeletions = deletions === undefined ? undefined : deleted
         state.level = level
         state.timeline = timeline
         return state

@@ -1,5 +1,5 @@
 /**
- * The two formats of the store's snapshots. `Content.test.ts` has the tests that both share.
+ * The formats of the store's snapshots. `Content.test.ts` has the tests that all share.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
-import { bytes, get, itemsOf, make, one, put, remove } from "./coordinated.ts"
+import { all, bytes, get, itemsOf, make, one, put, remove } from "./coordinated.ts"
 import { changesOf } from "./storedText.ts"
 
 type Server = ReturnType<typeof make>
@@ -75,5 +75,47 @@ describe("a snapshot at level 1", () => {
         const problem = Exit.isFailure(exit) ? String(Cause.squash(exit.cause)) : "none"
         assert.match(problem, /ends after (?:\d+ bytes, within its header|(?:lease|record|change) \d of \d)/)
       }
+    }))
+})
+
+describe("the deletions of the compacted revision", () => {
+  const compacted = Effect.fnUntraced(function*(level: number) {
+    const server = make({ level })
+    for (const operation of [put("b", "x"), put("a", "x"), remove(all)]) yield* server.run(operation)
+    yield* server.execute({ _tag: "Compact", revision: 3 })
+    return server
+  })
+  const restored = Effect.fnUntraced(function*(content: Uint8Array) {
+    const server = make({ level: 0 })
+    yield* server.machine.restore(Stream.fromIterable(Array.from(content, (byte) => Uint8Array.of(byte))))
+    return server
+  })
+  const deletionsOf = ({ ask }: Server, revision = 3) =>
+    Effect.map(
+      ask({ _tag: "CompactedDeletions", keys: all, revision }),
+      (answer) => answer._tag === "CompactedDeletions" ? answer.keys?.map((key) => Buffer.from(key).toString()) : answer
+    )
+
+  it.effect("are in a snapshot at level 3, in the format that Content.ts documents", () =>
+    Effect.gen(function*() {
+      const u48 = (value: number) => value.toString(16).padStart(12, "0")
+      const content = yield* contentOf(yield* compacted(3))
+      const header = ["746b7604", u48(3), u48(0), "03", u48(3), u48(0), u48(0), u48(3), "0000"]
+      assert.strictEqual(content.toString("hex"), [...header, "000161", "000162"].join(""))
+      const server = yield* restored(content)
+      assert.deepStrictEqual(yield* deletionsOf(server), ["a", "b"])
+      assert.isUndefined(yield* deletionsOf(server, 2))
+    }))
+
+  it.effect("are unknown after a snapshot at level 2, and all servers then write the same one at level 3", () =>
+    Effect.gen(function*() {
+      const first = yield* compacted(2)
+      const content = yield* contentOf(first)
+      const second = yield* restored(content)
+      assert.strictEqual(content[3], 3)
+      assert.deepStrictEqual([yield* deletionsOf(first), yield* deletionsOf(second)], [["a", "b"], undefined])
+      for (const { machine } of [first, second]) machine.levels?.onLevel?.(3, 5)
+      assert.deepStrictEqual(yield* contentOf(first), yield* contentOf(second))
+      assert.isUndefined(yield* deletionsOf(yield* restored(yield* contentOf(first))))
     }))
 })

@@ -177,6 +177,8 @@ const executeOrThrow = (model: Model, command: BasicCommand, index: number): rea
       const next = run.hasChanged ? changed(model, run.items, index) : model
       return [next, { _tag: "Done", revision: next.revision, result }]
     }
+    case "WriteAsEtcd":
+      throw new Error("etcd itself is the reference for this command: see test/etcd/differential.test.ts")
     case "GrantLease": {
       const lease = command.lease ?? index
       if (model.leases.has(lease)) return [model, { _tag: "LeaseExists", lease }]
