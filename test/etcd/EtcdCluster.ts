@@ -34,10 +34,11 @@ export const healthy = (members: ReadonlyArray<Member>) =>
 
 /** Starts the members with their data below `directory`. They are killed when the scope closes. */
 export const make = Effect.fnUntraced(function*(
-  directory: string
+  directory: string,
+  size = 3
 ): Effect.fn.Return<ReadonlyArray<Member>, never, Scope.Scope> {
   const first = yield* freePorts(6)
-  const places = [0, 1, 2].map((i) => ({
+  const places = [0, 1, 2].slice(0, size).map((i) => ({
     name: `n${i + 1}`,
     endpoint: `127.0.0.1:${first + i}`,
     peer: `http://127.0.0.1:${first + 3 + i}`
