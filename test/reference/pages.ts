@@ -277,6 +277,8 @@ ${flagsTable([...(root?.flags ?? []), ...(root?.globalFlags ?? [])])}
 
 Many flags are [settings](settings.md), which you can also set in variables and files.
 
+A duration is a number with one of the units \`ms\`, \`s\`, \`min\`, \`h\` and \`d\`, such as \`10min\`. Words work too, as in \`"10 minutes"\`. Flags that end in \`-ms\` take a number of milliseconds.
+
 ## Talking to a cluster
 
 ${flagsTable((get?.flags ?? []).filter(({ name }) => ofClients.has(name)))}

@@ -124,10 +124,10 @@ export interface PromiseLocks {
   readonly leader: (name: string, options?: Abortable) => Promise<Contender | undefined>
   /** Delivers the present leader and each new one, and `undefined` while nobody leads. */
   readonly leaders: (name: string, options?: Abortable) => AsyncIterableIterator<Contender | undefined>
-  /** Runs work that needs some of the permits that all programs share. */
+  /** Runs work that needs some of the permits that all programs share. `3` means `{ permits: 3 }`. */
   readonly semaphore: <A>(
     name: string,
-    permits: Semaphore.Permits,
+    permits: number | Semaphore.Permits,
     work: Work<A>,
     options?: WorkOptions
   ) => Promise<A>
@@ -253,11 +253,10 @@ export const make = (promises: Promises): PromiseLocks => {
         options
       ),
     semaphore: (name, permits, given, options) =>
-      work(
-        { kind: "semaphore", name },
-        (store, others, signal) => on(store)(Semaphore.withPermits(name, permits, during(given, signal), others)),
-        options
-      ),
+      work({ kind: "semaphore", name }, (store, others, signal) => {
+        const wanted = typeof permits === "number" ? { permits } : permits
+        return on(store)(Semaphore.withPermits(name, wanted, during(given, signal), others))
+      }, options),
     semaphoreStatus: (name, options) => run(onlySignal((store) => on(store)(Semaphore.list(name))), options),
     barrier: (name, parties, options) =>
       work(

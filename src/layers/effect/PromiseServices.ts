@@ -6,11 +6,12 @@ import * as Scope from "effect/Scope"
 import { SettingsError } from "../../services/RaftErrors.ts"
 import { nameProblem } from "../coordination/LockOptions.ts"
 import { KeyValueClient, type Service } from "../kv/Client.ts"
+import { forCaller } from "../kv/client/PromiseErrors.ts"
 
 /** Throws the first problem with the name or the options of a service. */
 export const check = (name: unknown, problem: string | undefined): void => {
   const message = nameProblem(name) ?? problem
-  if (message !== undefined) throw new SettingsError({ message })
+  if (message !== undefined) throw forCaller(new SettingsError({ message }))
 }
 
 export const keyProblem = (key: unknown): string | undefined =>

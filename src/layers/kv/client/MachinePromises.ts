@@ -7,6 +7,7 @@ import * as PlainMachine from "../../../services/machines/PlainMachine.ts"
 import { type ProposeError, RaftClient, type ReadError } from "../../../services/RaftClient.ts"
 import { SettingsError } from "../../../services/RaftErrors.ts"
 import type { ReadOptions } from "../../../services/StateMachine.ts"
+import { forCaller } from "./PromiseErrors.ts"
 import { type Abortable, onlySignal, type Promises } from "./Promises.ts"
 
 /**
@@ -31,7 +32,9 @@ export const make = (
   runtime: ManagedRuntime.ManagedRuntime<RaftClient, unknown>
 ) =>
 <M extends PlainMachine.PlainMachine = PlainMachine.PlainMachine>(name: string): MachineClient<M> => {
-  if (!isNodeId(name)) throw new SettingsError({ message: `machine ${JSON.stringify(name)}: a name has ${nodeIdRule}` })
+  if (!isNodeId(name)) {
+    throw forCaller(new SettingsError({ message: `machine ${JSON.stringify(name)}: a name has ${nodeIdRule}` }))
+  }
   const machine = Effect.map(
     Effect.promise(() => runtime.context()),
     (context) => PlainMachine.on<M, ProposeError, ReadError>(Context.get(context, RaftClient), name)

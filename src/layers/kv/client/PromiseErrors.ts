@@ -112,6 +112,8 @@ export const forCaller = (error: unknown, site?: CallSite): unknown => {
   const now = {}
   Error.captureStackTrace(now, forCaller)
   own.stack = [`${own.name}: ${own.message}`, ...new Set([...framesOf(site), ...framesOf(now)])].join("\n")
+  // Effect prints only the fields of its errors, so `console.error` would show no message or stack.
+  Object.defineProperty(own, Symbol.for("nodejs.util.inspect.custom"), { value: undefined, configurable: true })
   return withStatus(own)
 }
 

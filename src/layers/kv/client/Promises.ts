@@ -94,7 +94,7 @@ const finishTime = (given: unknown): Durations.Input | undefined => {
   if (!isCloseOptions(given)) return undefined
   const problem = KnownOptions.problem<CloseOptions>(given, { finishWithin: true }, "close") ??
     Arguments.duration("finishWithin", given.finishWithin, "30 seconds")
-  if (problem !== undefined) throw malformed(problem)
+  if (problem !== undefined) throw forCaller(malformed(problem))
   return given.finishWithin
 }
 
@@ -160,7 +160,7 @@ const closeWith = (
 
 /** Separates the signal from the other options. Throws if it is none, or if the client is closed. */
 const checked = <O extends Abortable>(closed: AbortSignal, options: O | undefined): readonly [Others<O>, Abortable] => {
-  if (closed.aborted) throw new Closed({ outcome: "not-applied" })
+  if (closed.aborted) throw forCaller(new Closed({ outcome: "not-applied" }))
   const parts = split(options)
   checkSignal(parts[1])
   return parts

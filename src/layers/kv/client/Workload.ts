@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import { AsyncLocalStorage } from "node:async_hooks"
-import { Closed } from "./PromiseErrors.ts"
+import { Closed, forCaller } from "./PromiseErrors.ts"
 
 /** Describes work for the log of `close`. */
 export interface Work {
@@ -50,7 +50,7 @@ export class Workload {
     begin: (signal: AbortSignal, stopRequest: Effect.Effect<void>) => Promise<A>
   ): Promise<A> {
     const isInner = this.#inside.getStore() === true
-    if (this.closing.aborted && !isInner) throw new Closed({ outcome: "not-applied" })
+    if (this.closing.aborted && !isInner) throw forCaller(new Closed({ outcome: "not-applied" }))
     const request = isInner && work.isLasting !== true ? Effect.never : Deferred.await(this.#stopRequest)
     const controller = new AbortController()
     const onAbort = () => {

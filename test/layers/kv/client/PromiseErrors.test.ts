@@ -1,6 +1,7 @@
 /** Tests the stacks and statuses of the errors that programs without Effect get. */
 import { assert, describe, it } from "@effect/vitest"
 import { Readable } from "node:stream"
+import { inspect } from "node:util"
 import { forCaller } from "../../../../src/layers/kv/client/PromiseErrors.ts"
 import { Closed, connect, JobNotFound, serve } from "../../../../src/promise.ts"
 import { NoLeader, Unauthorized } from "../../../../src/services/RaftClient.ts"
@@ -21,39 +22,46 @@ async function myHandler(call: () => Promise<unknown>): Promise<Failure> {
 const wrong = { unknown: 1 } as never
 
 describe("an error of a promise", () => {
-  it.live("names the function that has made the call, and has the status of the HTTP API", () =>
-    withClients(async (titan, other) => {
-      await titan.put("taken", "1")
-      await other.acquire("held")
-      const breaker = titan.circuitBreaker("a", { failures: 1 })
-      await myHandler(() => breaker.execute(() => Promise.reject(new Error("down"))))
-      const calls: ReadonlyArray<readonly [string, number, () => Promise<unknown>]> = [
-        ["Malformed", 400, () => titan.put("a", 1 as never)],
-        ["RevisionMismatch", 409, () => titan.put("taken", "2", { ifRevision: 0 })],
-        ["LeaseNotFound", 404, () => titan.leases.get(7)],
-        ["InvalidValue", 500, () => titan.schema(() => assert.fail("no user")).get("taken")],
-        ["JobNotFound", 404, () => titan.queue("a").retry("none")],
-        ["Malformed", 400, () => titan.queue("a").work(() => {}, wrong)],
-        ["Malformed", 400, () => titan.cron.run("a", "never", () => {})],
-        ["LockTimeout", 503, () => titan.lock("held", () => {}, { wait: 0 })],
-        ["LockTimeout", 503, () => titan.acquire("held", { wait: 0 })],
-        ["Malformed", 400, () => titan.elect("a", () => {}, wrong)],
-        ["CircuitOpen", 503, () => breaker.execute(() => 1)],
-        ["Malformed", 400, () => titan.cache("a", { lookup: () => 1n, timeToLive: "1h" }).get("a")],
-        ["Malformed", 400, () => titan.rateLimit("a", { limit: 1, window: "1h" }).wait("a", 2)],
-        ["Malformed", 400, () => titan.scan("a", wrong).next()],
-        ["Malformed", 400, () => Readable.from(titan.watch("a", wrong)).toArray()],
-        ["SettingsError", 500, () => serve(wrong)],
-        ["Closed", 503, () => other.close().then(() => other.get("a"))]
-      ]
-      for (const [_tag, statusCode, call] of calls) {
-        const error = await myHandler(call)
-        assert.deepStrictEqual([error._tag, error.statusCode], [_tag, statusCode], String(call))
-        assert.include(error.stack, "myHandler", String(call))
-        assert.include(error.stack, error.message)
-        assert.notInclude(JSON.stringify(error), "statusCode")
-      }
-    }))
+  it.live(
+    "names the function that has made the call, and has the status of the HTTP API",
+    () =>
+      withClients(async (titan, other) => {
+        await titan.put("taken", "1")
+        await other.acquire("held")
+        const breaker = titan.circuitBreaker("a", { failures: 1 })
+        await myHandler(() => breaker.execute(() => Promise.reject(new Error("down"))))
+        const calls: ReadonlyArray<readonly [string, number, () => Promise<unknown>]> = [
+          ["Malformed", 400, () => titan.put("a", 1 as never)],
+          ["RevisionMismatch", 409, () => titan.put("taken", "2", { ifRevision: 0 })],
+          ["LeaseNotFound", 404, () => titan.leases.get(7)],
+          ["InvalidValue", 500, () => titan.schema(() => assert.fail("no user")).get("taken")],
+          ["Malformed", 400, () => titan.queue("a", { schema: () => assert.fail("no address") }).add(1 as never)],
+          ["JobNotFound", 404, () => titan.queue("a").retry("none")],
+          ["Malformed", 400, () => titan.queue("a").work(() => {}, wrong)],
+          ["Malformed", 400, () => titan.cron.run("a", "never", () => {})],
+          ["LockTimeout", 503, () => titan.lock("held", () => {}, { wait: 0 })],
+          ["LockTimeout", 503, () => titan.acquire("held", { wait: 0 })],
+          ["Malformed", 400, () => titan.elect("a", () => {}, wrong)],
+          ["CircuitOpen", 503, () => breaker.execute(() => 1)],
+          ["Malformed", 400, () => titan.cache("a", { lookup: () => 1n, timeToLive: "1h" }).get("a")],
+          ["Malformed", 400, () => titan.rateLimit("a", { limit: 1, window: "1h" }).wait("a", 2)],
+          ["Malformed", 400, () => titan.scan("a", wrong).next()],
+          ["Malformed", 400, () => Readable.from(titan.watch("a", wrong)).toArray()],
+          ["SettingsError", 500, () => serve(wrong)],
+          ["Closed", 503, () => other.close().then(() => other.get("a"))]
+        ]
+        for (const [_tag, statusCode, call] of calls) {
+          const error = await myHandler(call)
+          assert.deepStrictEqual([error._tag, error.statusCode], [_tag, statusCode], String(call))
+          assert.include(error.stack, "myHandler", String(call))
+          for (const text of [error.message, "myHandler"]) {
+            assert.include(inspect(error), text, "console.error shows it")
+          }
+          assert.notInclude(JSON.stringify(error), "statusCode")
+        }
+      }),
+    { tags: ["slow"] }
+  )
 
   it.live("names a caller that does not await it, if an argument is invalid or the call is work", () =>
     withClients(async (titan) => {
