@@ -3,8 +3,8 @@
  *
  * A promise is rejected with the error that the Effect would fail with. `_tag` names it
  * (`NoLeader`, `RevisionMismatch`, `OutcomeUnknown`, …), `outcome` says whether a write was
- * "not-applied" or is "unknown", and `message` says what to do. `statusCode` is the status with which
- * a web framework should answer.
+ * "not-applied" or is "unknown", and `message` says what to do. `statusCode` is the status with
+ * which a web framework should answer.
  *
  * @since 0.1.0
  */

@@ -1,4 +1,7 @@
-/** Runs the calls in the tables of `docs/reference/promise.md`, as they stand there and in their order. */
+/**
+ * Runs the calls in the tables of `docs/reference/promise.md`, as they stand there and in their
+ * order.
+ */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { createServer } from "node:http"

@@ -116,15 +116,17 @@ export interface PromiseLocks {
   readonly lockStatus: (name: string, options?: Abortable) => Promise<Standing>
   /**
    * Runs work on one of the programs that call this with the same name. Others take over if it ends
-   * or dies. After a loss of the leadership, this program takes part again. The `signal` of the work
-   * aborts as soon as `close` is called, and the work has `finishWithin` to end.
+   * or dies. After a loss of the leadership, this program takes part again. The `signal` of the
+   * work aborts as soon as `close` is called, and the work has `finishWithin` to end.
    */
   readonly elect: <A>(name: string, work: Work<A>, options?: WorkOptions) => Promise<A>
   /** Returns the present leader. */
   readonly leader: (name: string, options?: Abortable) => Promise<Contender | undefined>
   /** Delivers the present leader and each new one, and `undefined` while nobody leads. */
   readonly leaders: (name: string, options?: Abortable) => AsyncIterableIterator<Contender | undefined>
-  /** Runs work that needs some of the permits that all programs share. `3` means `{ permits: 3 }`. */
+  /**
+   * Runs work that needs some of the permits that all programs share. `3` means `{ permits: 3 }`.
+   */
   readonly semaphore: <A>(
     name: string,
     permits: number | Semaphore.Permits,

@@ -2,7 +2,7 @@
  * Checks the arguments of the key-value clients, because JavaScript programs have no compiler to do
  * it.
  */
-import { toMs } from "../../services/Durations.ts"
+import * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import type { Consistency } from "../../services/Reads.ts"
 import * as Protocol from "./v1/Protocol.ts"
@@ -68,7 +68,7 @@ export const wholeNumber = (name: string, given: unknown): string | undefined =>
     ? undefined
     : `${name} must be a whole number from 0, but is ${shown(given)}`
 
-export { toMs }
+export const toMs: (given: unknown) => number = Durations.toMs
 
 export const duration = (name: string, given: unknown, example: string): string | undefined =>
   given === undefined || toMs(given) >= 0

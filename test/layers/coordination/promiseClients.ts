@@ -18,7 +18,10 @@ const Node = RaftNode.layer({ configuration: Configuration.ofVoters(["n1"]) }).p
   KeyValueStore.layer
 ]))
 
-/** Runs `use` with two clients of a real node, and with a function that counts its open subscriptions. */
+/**
+ * Runs `use` with two clients of a real node, and with a function that counts its open
+ * subscriptions.
+ */
 export const withClients = (
   use: (one: TitanClient, other: TitanClient, subscriptions: () => number) => Promise<void>
 ) =>

@@ -65,7 +65,9 @@ export const callProgram = async <A>(call: () => Promise<A> | A): Promise<A> => 
 const isOfTitan = (error: unknown): error is Error =>
   error instanceof Error && Effect.isEffect(error) && !ofProgram.has(error)
 
-/** Adds `statusCode` to an error of Titan. It is not enumerable, so the error's JSON stays as it is. */
+/**
+ * Adds `statusCode` to an error of Titan. It is not enumerable, so the error's JSON stays as it is.
+ */
 export const withStatus = <E>(error: E): E =>
   isOfTitan(error) && !("statusCode" in error)
     ? Object.defineProperty(error, "statusCode", {

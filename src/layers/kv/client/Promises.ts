@@ -158,7 +158,9 @@ const closeWith = (
   }
 }
 
-/** Separates the signal from the other options. Throws if it is none, or if the client is closed. */
+/**
+ * Separates the signal from the other options. Throws if it is none, or if the client is closed.
+ */
 const checked = <O extends Abortable>(closed: AbortSignal, options: O | undefined): readonly [Others<O>, Abortable] => {
   if (closed.aborted) throw forCaller(new Closed({ outcome: "not-applied" }))
   const parts = split(options)
@@ -194,7 +196,8 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
     },
     /**
      * Runs a stream of changes. `from` is the first revision after this call, unless the options
-     * name one. The stream still begins at the first `next`, so an unused one costs servers nothing.
+     * name one. The stream still begins at the first `next`, so an unused one costs servers
+     * nothing.
      */
     follow: <A, E, O extends Abortable & WatchOptions>(
       ask: (store: Store, others: Others<O>, from: number | undefined) => Stream.Stream<A, E>,

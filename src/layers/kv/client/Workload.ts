@@ -1,4 +1,6 @@
-/** Keeps account of the work that a promise client runs, so that `close` can wait for it and end it. */
+/**
+ * Keeps account of the work that a promise client runs, so that `close` can wait for it and end it.
+ */
 import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
