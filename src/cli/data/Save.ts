@@ -9,6 +9,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as HttpClientRequest from "effect/http/HttpClientRequest"
 import type * as HttpClientResponse from "effect/http/HttpClientResponse"
+import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { snapshotPath } from "../../layers/api/Api.ts"
 import type { Security } from "../../layers/client-protocol/RaftClientHttp.ts"
@@ -22,6 +23,8 @@ import * as Client from "../Client.ts"
 import { CommandFailed, failed, unavailable, usageError } from "../Outcome.ts"
 
 interface Flags extends Client.Flags {
+  /** The longest wait for a temporary condition, such as an election. */
+  readonly waitMs: number
   readonly file: string
   readonly consistency: "follower" | "stale"
 }
@@ -36,8 +39,8 @@ class FailedAttempt
 
 const pauseMs = 250
 
-/** The longest wait for a temporary condition, such as an election. */
-const waitMsMax = 10_000
+/** The limits without `--timeout-ms`. A server may need long for the snapshot of a large state. */
+const defaultLimits = { timeoutMs: 60_000, waitMs: 10_000 }
 
 /** Converts an error. If it is about the file `-`, its message says `stream` instead. */
 export const toFailed =
@@ -102,7 +105,7 @@ const from = (url: string, { consistency, file, timeoutMs }: Flags, { tls, token
  * them reports a temporary condition.
  */
 const save = Effect.fnUntraced(function*(flags: Flags) {
-  const waitMs = Math.min(flags.timeoutMs, waitMsMax)
+  const { waitMs } = flags
   const { endpoints, security } = yield* Client.findServers(flags, waitMs)
   const untilMs = (yield* Clock.currentTimeMillis) + waitMs
   for (;;) {
@@ -142,11 +145,15 @@ export const command = Command.make("save", {
   ),
   ...Client.flags,
   timeoutMs: Client.timeoutMs.pipe(
-    Flag.withDefault(60_000),
-    Flag.withDescription("How long a server may send no data, in milliseconds; default 60000 (TITAN_TIMEOUT_MS)")
+    Flag.optional,
+    Flag.withDescription(
+      "How long a server may send no data, and how long to wait for a leader, in milliseconds; default 60000 and 10000 (TITAN_TIMEOUT_MS)"
+    )
   )
-}, (flags) =>
+}, (given) =>
   Effect.gen(function*() {
+    const limits = Option.map(given.timeoutMs, (ms) => ({ timeoutMs: ms, waitMs: ms }))
+    const flags = { ...given, ...Option.getOrElse(limits, () => defaultLimits) }
     if (flags.file === "") return yield* usageError("FILE: expected a name")
     const isOutput = BackupTarget.isStandardOutput(flags.file)
     if (isOutput && process.stdout.isTTY) {

@@ -58,7 +58,7 @@ const readQueue = Effect.fnUntraced(function*(store: Service, name: string, ageO
   return { labels: { name }, values: { ...counts, paused: Number(isPaused), oldestMs } } satisfies Row<QueueField>
 })
 
-/** Returns the time of the earliest run that is due. `due` is that of the latest. */
+/** Returns the time of the earliest due run. `due` is the time of the latest one. */
 const dueSince = Effect.fnUntraced(function*(store: Service, name: string, due: Date) {
   const { items: [entry] } = yield* store.range({ key: CronRecords.jobKey(name) })
   const job = entry === undefined ? undefined : CronRecords.job.decode(entry)

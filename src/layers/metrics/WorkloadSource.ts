@@ -57,7 +57,8 @@ export const make = Effect.fnUntraced(function*(
   const loaded = yield* Effect.cached(Scope.provide(load(node, (at) => ages.ageMs(at, monotonicMs(clock))), scope))
   let latest: { readonly workload: Workload; readonly term: number } | undefined
   let reading: Fiber.Fiber<void> | undefined
-  let nextMs = -Infinity
+  /** The end of the pause. It does not apply to a later term, which has no values yet. */
+  let next = { term: 0, atMs: -Infinity }
   const readIn = Effect.fnUntraced(function*(term: number) {
     const { read } = yield* loaded
     const beganMs = monotonicMs(clock)
@@ -66,12 +67,13 @@ export const make = Effect.fnUntraced(function*(
       Effect.catchCause((cause) => Effect.as(Effect.logDebug("could not read queues and locks", cause), undefined))
     )
     const tookMs = monotonicMs(clock) - beganMs
-    nextMs = monotonicMs(clock) + pauseFactor * Math.max(0, tookMs - shortMs)
+    next = { term, atMs: monotonicMs(clock) + pauseFactor * Math.max(0, tookMs - shortMs) }
   })
   const workload = Effect.gen(function*() {
     const { role, term } = yield* node.status
     if (role !== "Leader") return undefined
-    if (monotonicMs(clock) >= nextMs && (reading === undefined || reading.pollUnsafe() !== undefined)) {
+    const isDue = term !== next.term || monotonicMs(clock) >= next.atMs
+    if (isDue && (reading === undefined || reading.pollUnsafe() !== undefined)) {
       reading = yield* Effect.forkIn(readIn(term), scope)
     }
     if (reading !== undefined) yield* Effect.timeoutOption(Fiber.await(reading), waitMs)

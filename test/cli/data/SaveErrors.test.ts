@@ -2,9 +2,13 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { spawnSync } from "node:child_process"
+import { once } from "node:events"
 import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
+import { createServer } from "node:http"
+import type { AddressInfo } from "node:net"
 import { join, resolve } from "node:path"
 import { gzipSync, zstdCompressSync } from "node:zlib"
+import { passTimeUntil } from "../../layers/passTime.ts"
 import * as Titan from "../titan.ts"
 
 const written = resolve(import.meta.dirname, "../../fixtures/server-2")
@@ -44,6 +48,25 @@ describe("titan snapshot", () => {
       })),
     60_000
   )
+})
+
+describe("titan snapshot save --timeout-ms", () => {
+  it.effect("waits for a leader for longer than the default", () =>
+    Effect.gen(function*() {
+      const directory = yield* Titan.directory
+      // The pauses between these attempts add up to more than 10 seconds.
+      let refusals = 45
+      const server = createServer((_, response) => {
+        if (refusals-- > 0) response.writeHead(503).end(`{"_tag":"NoLeader"}`)
+        else response.end(readFileSync(backup))
+      })
+      yield* Effect.addFinalizer(() => Effect.sync(() => server.close()))
+      yield* Effect.promise(() => once(server.listen(0, "127.0.0.1"), "listening"))
+      const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+      const args = ["snapshot", "save", join(directory, "new"), "--endpoint", endpoint, "--timeout-ms", "100000000"]
+      const { code, stderr } = yield* passTimeUntil(Titan.runHere(args))
+      assert.strictEqual(code, 0, stderr)
+    }))
 })
 
 describe("titan snapshot restore --restored-at", () => {

@@ -3,19 +3,28 @@ import { assert, describe, it } from "@effect/vitest"
 import { chunksOf } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
 import * as TestClock from "effect/testing/TestClock"
+import { writeFileSync } from "node:fs"
+import { join } from "node:path"
 import * as CronJob from "../../../src/layers/coordination/cron/CronJob.ts"
 import * as Lock from "../../../src/layers/coordination/Lock.ts"
 import * as Semaphore from "../../../src/layers/coordination/Semaphore.ts"
 import * as JobQueue from "../../../src/layers/effect/queue/JobQueue.ts"
 import { QueueKeys } from "../../../src/layers/effect/queue/QueueKeys.ts"
+import * as Tokens from "../../../src/layers/http/Tokens.ts"
 import { KeyValueClient } from "../../../src/layers/kv/Client.ts"
 import * as Txn from "../../../src/layers/kv/Txn.ts"
 import * as Metrics from "../../../src/layers/metrics/Metrics.ts"
+// Loaded beforehand, because simulated time does not wait for an import.
 import "../../../src/layers/metrics/WorkloadReader.ts"
 import * as WorkloadSource from "../../../src/layers/metrics/WorkloadSource.ts"
+import * as Server from "../../../src/layers/server/Server.ts"
 import { RaftNode } from "../../../src/services/RaftNode.ts"
+import { directory } from "../../cli/titan.ts"
+import { freePorts } from "../../processes/LocalCluster.ts"
 import { startCluster } from "../effect/QueueProcesses.ts"
+import { send } from "../httpRequests.ts"
 import { quietly } from "../storageDirectory.ts"
 
 const start = Effect.gen(function*() {
@@ -107,6 +116,59 @@ describe("metrics of queues", () => {
       })
       assert.lengthOf(Object.keys(seen), 102 * 8)
     }))
+})
+
+describe("a slow reading", () => {
+  it.effect("delays a scrape by a second at most, is shared by all scrapes, and is followed by a pause", () =>
+    Effect.gen(function*() {
+      const { cluster, run } = yield* start
+      const node = cluster.node((yield* cluster.leader) ?? "")
+      const [isOpen, isAsked] = [Latch.makeUnsafe(), Latch.makeUnsafe()]
+      let reads = 0
+      const { workload } = yield* WorkloadSource.make({
+        ...node,
+        readStale: (query, options) => {
+          reads++
+          isAsked.openUnsafe()
+          return Effect.andThen(isOpen.await, node.readStale(query, options))
+        }
+      })
+      const first = yield* Effect.forkChild(workload)
+      yield* isAsked.await
+      assert.deepStrictEqual([yield* run(workload), yield* Fiber.join(first), reads], [undefined, undefined, 1])
+      isOpen.openUnsafe()
+      assert.deepStrictEqual(yield* run(workload), { queues: [], cron: [], locks: [] })
+      yield* run(Effect.flatMap(JobQueue.make({ name: "new" }), (queue) => queue.add("job")))
+      yield* TestClock.adjust("10 seconds")
+      assert.lengthOf((yield* run(workload))?.queues ?? [], 0)
+      yield* TestClock.adjust("15 seconds")
+      assert.lengthOf((yield* run(workload))?.queues ?? [], 1)
+    }))
+})
+
+describe("a whole server", () => {
+  it.live("shows the names of locks only to callers with a token", () =>
+    Effect.gen(function*() {
+      const [port, root, reader] = [yield* freePorts(1), yield* directory, Tokens.create("prometheus", "read")]
+      const [url, tokens] = [`http://127.0.0.1:${port}`, join(root, "tokens")]
+      writeFileSync(tokens, reader.line, { mode: 0o600 })
+      const scrape = (headers: Record<string, string>) =>
+        Effect.map(send(`${url}/metrics`, "GET", undefined, headers), ({ body }) => body.toString())
+      const scraping = Lock.withLock("secret", () =>
+        Effect.gen(function*() {
+          assert.notInclude(yield* scrape({}), "secret")
+          // On a busy machine, the first scrape may not wait for the reading.
+          const text = yield* Effect.repeat(scrape({ authorization: `Bearer ${reader.token}` }), {
+            until: (found) => found.includes("titan_lock_"),
+            times: 20
+          })
+          assert.include(text, "\ntitan_lock_holders{kind=\"lock\",name=\"secret\"} 1\n")
+        }))
+      yield* Effect.provide(
+        scraping,
+        Server.layer({ id: "n1", peers: { n1: url }, directory: join(root, "n1"), tokens })
+      )
+    }).pipe(quietly))
 })
 
 describe("metrics of scheduled jobs", () => {
