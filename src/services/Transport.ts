@@ -131,6 +131,11 @@ export interface Contact {
   readonly version?: string | undefined
   /** The URL at which the server serves clients of etcd, if it has told one. */
   readonly etcdUrl?: string | undefined
+  /**
+   * Present if two processes have lately run as this server, from copies of one disk. `url` is the
+   * address of the copy, unless it reports that of the original.
+   */
+  readonly copy?: { readonly originalUrl: string; readonly url: string | undefined; readonly ageMs: number }
 }
 
 /**

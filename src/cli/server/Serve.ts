@@ -14,7 +14,7 @@ import * as Composition from "../../layers/server/Composition.ts"
 import { listenProblem } from "../../layers/server/Listener.ts"
 import * as Logging from "../../layers/server/Logging.ts"
 import * as Preparation from "../../layers/server/Preparation.ts"
-import { runUntilStopped, transferBeforeStop } from "../../layers/server/RunningServer.ts"
+import { describeOtherCluster, runUntilStopped, transferBeforeStop } from "../../layers/server/RunningServer.ts"
 import * as Security from "../../layers/server/Security.ts"
 import { invalid, type ServerError } from "../../layers/server/ServerError.ts"
 import type { Values } from "../../layers/server/ServerSettings.ts"
@@ -80,13 +80,16 @@ const toCommandFailed = ({ _tag, message }: StorageError | DiskRefused) =>
   Effect.fail(new CommandFailed({ exitCode: failed, message, tag: _tag }))
 
 /** Logs that this server is waiting, and the command that adds or replaces it. */
-const reportWaiting = ({ id, url }: Cluster, { clusterId, isMember, member }: OtherCluster) => {
-  const advice = isMember
-    ? `That cluster has a member ${id} already. ${lostDataAdvice(id)}. If ${id} never had data, it joins now`
-    : `${id} takes no part until it is a member of that cluster: run titan member add ${id} ${url}. It then joins without a restart`
-  const text =
-    `${member} belongs to an existing cluster, which started with a different list of servers than ${id}. ${advice}`
-  return Effect.annotateLogs(Effect.logWarning(text), { node: id, cluster: clusterId })
+const reportWaiting = (cluster: Cluster, found: OtherCluster) => {
+  const { id, url } = cluster
+  const advice = found.isMember
+    ? `That cluster has a member ${id} already. If ${id} never had data, it joins now; correct its --peer flags for the next start. ${
+      lostDataAdvice(id)
+    }`
+    : `${id} takes no part until it is a member of that cluster: run titan member add ${id} ${url}. It then joins without a restart. ` +
+      `If ${found.member} has only leftover data that you do not need, stop all servers, and start them with empty data directories`
+  const text = `${describeOtherCluster(cluster, found)}. ${advice}`
+  return Effect.annotateLogs(Effect.logWarning(text), { node: id, cluster: found.clusterId })
 }
 
 const check = Effect.fnUntraced(function*(values: Values) {

@@ -37,7 +37,7 @@ import * as KnownOptions from "../../services/KnownOptions.ts"
 import * as LogGate from "../../services/LogGate.ts"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
 import type { Storage } from "../../services/Storage.ts"
-import { Transport } from "../../services/Transport.ts"
+import { type Contact, Transport } from "../../services/Transport.ts"
 import type { PeerTls } from "../http/Tls.ts"
 import type * as PeerConnection from "./connections/PeerConnection.ts"
 import { DiskRefused, PeerInbox } from "./connections/PeerInbox.ts"
@@ -85,6 +85,11 @@ export interface Options extends Partial<PeerLimits> {
   readonly etcdUrl?: string | undefined
 }
 
+const contactOf = ({ addresses, contacts, processes }: TransportState, peer: NodeId): Contact => ({
+  ...contacts.of(peer, addresses.of(peer) !== undefined),
+  ...processes.recentCopy(peer)
+})
+
 const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnection.Connect) {
   const { id, urls } = options
   yield* warnOfLocalAddresses(options)
@@ -101,7 +106,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   const registry = yield* PeerRegistry.make({ id, urls, absentVoterMs, etcdUrl, onAdmitted, onBeginning })
   const state: TransportState = {
     ...registry,
-    connect,
+    connect: (call) => Effect.tap(connect(call), (made) => registry.processes.connected(call.hello.to, call.url, made)),
     limits: { ...defaults, ...options },
     settings: undefined,
     graceMs: 0,
@@ -125,9 +130,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
     state.limits = { ...limitsFor(settings), ...options }
   }
   const useGrace = (graceMs: number): void => void (state.graceMs = graceMs)
-  const contacts = Effect.sync(() =>
-    state.addresses.peers().map((peer) => state.contacts.of(peer, state.addresses.of(peer) !== undefined))
-  )
+  const contacts = Effect.sync(() => state.addresses.peers().map((peer) => contactOf(state, peer)))
   const traffic = () => state.traffic.among(state.addresses.peers())
   const moved = (): ReadonlyMap<NodeId, string> => movedMembers(state, urls, outboxes)
   const { isNew, isWaiting } = state
@@ -140,8 +143,10 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
       isStranger: (one) => state.addresses.isStranger(one),
       isMember: (one) => state.addresses.isMember(one),
       isRefusedBy: (one) => state.refusedBy.has(one),
+      servers: () => state.addresses.listed(),
       urlOf: (one) => state.addresses.of(one),
       greet: (hello, diskId) => Effect.tap(state.greet(hello, diskId), () => onCall(hello.from)),
+      refuseOwnId: state.refuseOwnId,
       beforeHearing: state.beforeHearing,
       heard: (from, messages, bytes) => state.traffic.received(from, messages, bytes),
       deliver: (event) => {
@@ -164,8 +169,8 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
  *
  * **Details**
  *
- * It never succeeds. It fails only if this server's disk was new when the process began. `message`
- * says what to do.
+ * It never succeeds. It fails only if this server's disk was new when the process began, or is a
+ * copy of a disk that is in use. `message` says what to do.
  *
  * **Example** (Running until the node has stopped or may not take part)
  *

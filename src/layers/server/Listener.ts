@@ -122,7 +122,11 @@ export const listenProblem = (
   const problem = code === "EADDRINUSE"
     ? `the port is in use, perhaps by another server; stop that program, or choose another port with ${
       setting === "listen" ? `${name(setting)} and ${name("peers")}` : name(setting)
-    }`
+    }${setting === "listen" ? `. If that server has the same ${name("id")}, give this one an id of its own` : ""}`
+    : code === "EADDRNOTAVAIL" && setting === "listen"
+    ? `this machine does not have that address. Check that ${name("id")} names this machine's entry in ${
+      name("peers")
+    }; if a proxy or NAT forwards that address, set ${name("listen")} to an address of this machine`
     : String(message)
   return `cannot listen on ${placeText(place)}: ${problem}`
 }

@@ -50,7 +50,14 @@ const Peer = Schema.Struct({
   /** How far its clock is ahead at least, in milliseconds; negative if it is behind. */
   clockAheadMs: Schema.optionalKey(Schema.Finite),
   /** The version that it runs; missing if it isn't connected or runs a version before 0.2.0. */
-  version: Schema.optionalKey(Schema.String)
+  version: Schema.optionalKey(Schema.String),
+  /**
+   * Present if two processes have lately run as this member, from copies of one data directory.
+   * `url` is the address of the copy; null if it reports that of the original.
+   */
+  copy: Schema.optionalKey(
+    Schema.Struct({ originalUrl: Schema.String, url: Schema.NullOr(Schema.String), ageMs: Schema.Int })
+  )
 })
 
 /** Fields that later versions have added. Older servers leave them out. */
@@ -206,13 +213,14 @@ const rounded = (ms: number | undefined): number | null => ms === undefined ? nu
 const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedFields> => ({
   notReady: Readiness.firstFailure(Readiness.ready(status)) ?? null,
   leaderlessMs: rounded(status.leaderless?.forMs),
-  peers: status.peers.map(({ ageMs, clockAheadMs, id, problem, reason, roundTripMs, version }) => ({
+  peers: status.peers.map(({ ageMs, copy, clockAheadMs, id, problem, reason, roundTripMs, version }) => ({
     id,
     problem: problem ?? null,
     reason: reason ?? null,
     contactAgeMs: rounded(ageMs),
     roundTripMs: roundTripMs === undefined ? null : Number(roundTripMs.toFixed(2)),
     ...(clockAheadMs === undefined ? {} : { clockAheadMs }),
+    ...(copy === undefined ? {} : { copy: { ...copy, url: copy.url ?? null, ageMs: Math.round(copy.ageMs) } }),
     ...(version === undefined ? {} : { version })
   })),
   electionTimeoutMsMin: status.electionTimeoutMsMin,

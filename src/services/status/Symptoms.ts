@@ -78,6 +78,25 @@ const clocks = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Symptom> =
   }]
 }
 
+/** Tells the operator what to do with the copy of the server `id`. */
+export const copyAdvice = (id: string): string =>
+  "stop the copy and delete its data directory. To use its machine for another server, give that a new id, an empty " +
+  `directory and --join. To move ${id}, stop it before you copy its directory`
+
+/** Finds the members whose copy one of the servers has met lately. */
+const copies = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Symptom> => {
+  const met = statuses.flatMap(({ peers = [] }) => peers.flatMap(({ copy, id }) => copy ? [{ id, ...copy }] : []))
+  const latest = new Map(met.toSorted((a, b) => b.ageMs - a.ageMs).map((one) => [one.id, one]))
+  return Array.from(latest.values(), ({ ageMs, id, originalUrl, url }) => ({
+    check: "copies",
+    ids: [id],
+    text: `two processes ran as ${id} from copies of one data directory ${amount(ageMs)} ago, the original at ` +
+      `${originalUrl} and a copy ${url === null ? "elsewhere" : `at ${url}`}, and one was refused`,
+    advice: copyAdvice(id),
+    isReached: false
+  }))
+}
+
 const count = ({ recent }: ServerStatus, name: Counted): number => recent?.[name] ?? 0
 
 const lately = (name: Counted): string => `in the last ${windowMinutes[name]} minutes`
@@ -176,6 +195,7 @@ const rules: ReadonlyArray<Rule> = [
 
 /** Returns the symptoms of all servers. Servers of earlier versions count no events. */
 export const find = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Symptom> => [
+  ...copies(statuses),
   ...clocks(statuses),
   ...rules.flatMap(({ advice, check, max, text, value }) => {
     const found = statuses.filter((status) => value(status) > max)

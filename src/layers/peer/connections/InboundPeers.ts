@@ -30,8 +30,10 @@ const checkPlaces = "Check the addresses, and whose data directory each server u
 
 const otherLists = checkPlaces +
   ". A cluster's id is made of its name and its first list of servers: where that list has "
-  + "grown, add the new servers (titan member add ID URL, or titan serve --join URL); where two lists differ by mistake, correct them and start again; a "
+  + "grown, add the new servers (titan member add ID URL, or titan serve --join URL); where two lists differ by mistake, even in spelling, correct them and start again; a "
   + "server that has voted by the wrong list needs an empty data directory"
+
+const noDataAdvice = (id: NodeId): string => `${TwoClusters.wrongListAdvice(id)}. ${lostDataAdvice(id)}`
 
 /**
  * Refuses a server of another cluster. The refusal tells a new server which cluster exists already
@@ -41,21 +43,25 @@ const otherCluster = (inbox: PeerInbox["Service"], hello: PeerRpc.Greeting) => {
   const { clusterId, id } = inbox
   const from = quote(hello.from)
   const own = inbox.standing?.()
+  const servers = inbox.servers?.() ?? []
   const isMember = own === "Member" && inbox.isMember?.(hello.from) === true
   // Members call only members of their cluster, so this server need not be added.
   const isOwnMember = own !== undefined && own !== "Member" && hello.standing === "Member"
   const advice = own === "Member" && hello.standing === "Member"
     ? TwoClusters.otherId({ id, clusterId }, { id: from, clusterId: hello.clusterId })
     : isMember
-    ? `${checkPlaces}. The cluster of ${id} has a member ${from} already. ${lostDataAdvice(hello.from)}`
+    ? `${checkPlaces}. The cluster of ${id} has a member ${from} already. ${noDataAdvice(hello.from)}`
     : isOwnMember
-    ? `${checkPlaces}. The cluster of ${from} has a member ${id} already. ${lostDataAdvice(id)}`
+    ? `${checkPlaces}. The cluster of ${from} has a member ${id} already. ${noDataAdvice(id)}`
     : otherLists
-  const message = `${id} belongs to cluster ${quote(clusterId)} and ${from} to ${quote(hello.clusterId)}. ${advice}`
+  const message = `${id} belongs to cluster ${quote(clusterId)} and ${from} to ${quote(hello.clusterId)}. ${advice}${
+    servers.length === 0 ? "" : `. The list of ${id} is ${servers.join(" ")}`
+  }`
   return new PeerRpc.Refused({
     reason: "ClusterId",
     message,
     clusterId,
+    servers,
     ...(own === undefined ? {} : { standing: own }),
     ...(isMember ? { isMember } : {})
   })
@@ -87,7 +93,10 @@ const greetingProblem = (
   if (clusterId !== inbox.clusterId) {
     return otherCluster(inbox, hello)
   }
-  if (to !== inbox.id) return refuse("Target", `this is ${inbox.id}, not ${quote(to)}: check the addresses of both`)
+  if (to !== inbox.id) {
+    return (from === inbox.id && isNodeId(to) ? inbox.refuseOwnId?.(hello) : undefined)
+      ?? refuse("Target", `this is ${inbox.id}, not ${quote(to)}: check the ids and the addresses of both`)
+  }
   if (from === inbox.id) {
     return refuse("Self", `${inbox.id} cannot be called by another server of that name: give every server its own`)
   }

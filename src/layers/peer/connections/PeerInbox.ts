@@ -11,14 +11,18 @@ import type { Inbound } from "../../../services/Transport.ts"
 import type { Greeting, MemberState, Refused, Welcome } from "./PeerRpc.ts"
 
 /**
- * This server may not take part, because another disk is known under its name. `message` explains
- * why, and what to do.
+ * This server may not take part, because another disk or process is known under its name. `message`
+ * explains why, and what to do.
  *
  * @see `TransportHttp.diskRefused`, which fails with it
  * @category errors
  * @since 0.1.0
  */
-export class DiskRefused extends Data.TaggedError("DiskRefused")<{ readonly message: string }> {}
+export class DiskRefused extends Data.TaggedError("DiskRefused")<{
+  readonly message: string
+  /** True if the server's data directory is a copy, and the original is running. */
+  readonly isCopy?: boolean
+}> {}
 
 /** A cluster that exists already, and the listed server that belongs to it. */
 export interface OtherCluster {
@@ -26,6 +30,8 @@ export interface OtherCluster {
   readonly member: NodeId
   /** True if the cluster has a member with the id of this server, which may have lost its data. */
   readonly isMember: boolean
+  /** Its members, as `ID=URL`. Earlier versions don't report them. */
+  readonly servers?: ReadonlyArray<string> | undefined
 }
 
 /**
@@ -59,11 +65,15 @@ export class PeerInbox extends Context.Service<PeerInbox, {
   /** Returns true if `id` is neither a member nor a server that this process was started with. */
   readonly isStranger: (id: NodeId) => boolean
   readonly isMember?: (id: NodeId) => boolean
+  /** Returns the members, or the list of a new server, as `ID=URL`. */
+  readonly servers?: () => ReadonlyArray<string>
   /**
    * Handles a call from a server of this cluster. Returns once messages of the caller count.
    * `diskId` comes from its `Hello`.
    */
   readonly greet: (hello: Greeting, diskId: DiskId) => Effect.Effect<Welcome, Refused>
+  /** Refuses a caller that has the id of this server and has called another one. */
+  readonly refuseOwnId?: (hello: Greeting) => Refused
   /**
    * Returns what must run before messages of `from` on that disk count. That is `undefined`, unless
    * `from` became a member after it called, was met with another disk since, or supports only a
@@ -90,7 +100,8 @@ export class PeerInbox extends Context.Service<PeerInbox, {
   /**
    * Never succeeds. Fails if a server knows another disk under this server's name, and this
    * server's disk was new when the process began. The process must then stop. In a later life of
-   * the disk this is only a warning, which is repeated every minute.
+   * the disk this is only a warning, which is repeated every minute. Also fails if this server is a
+   * copy of one that runs, or is new and listens at the address of another server of its list.
    */
   readonly diskRefused: Effect.Effect<never, DiskRefused>
   /**

@@ -5,8 +5,8 @@
  *
  * ```
  * caller                                        called
- *   Hello { protocolVersion, clusterId, from, to, url, diskId, disks, standing, level } →
- *                              ← { token, diskId, disks, isMember, standing, voters, level, machines, version, etcdUrl }  or  Refused { reason }
+ *   Hello { protocolVersion, clusterId, from, to, url, diskId, processId, disks, standing, level } →
+ *                              ← { token, diskId, processId, disks, isMember, standing, voters, level, machines, version, etcdUrl }  or  Refused { reason }
  *   Deliver { token, messages } →
  *   Deliver { token, messages } →     ← (nothing)  or  Refused { reason: "UnknownToken" }
  * ```
@@ -64,7 +64,11 @@ export class Refused extends Schema.TaggedError<Refused>()("Refused", {
    */
   clusterId: Schema.optionalKey(Schema.String),
   standing: Schema.optionalKey(MemberState),
-  isMember: Schema.optionalKey(Schema.Boolean)
+  isMember: Schema.optionalKey(Schema.Boolean),
+  /** The members of the called server, as `ID=URL`, if the ids differ. */
+  servers: Schema.optionalKey(Schema.Array(Schema.String)),
+  /** Present if another process has the caller's disk. True if the caller is the copy. */
+  isCopy: Schema.optionalKey(Schema.Boolean)
 }) {}
 
 const Disks = Schema.Array(Schema.Tuple([Schema.String, Schema.String]))
@@ -86,7 +90,9 @@ export const Welcome = Schema.Struct({
   /** The version of the called server's program. */
   version: Schema.optionalKey(Schema.String),
   /** The URL at which the called server serves clients of etcd, if it does. */
-  etcdUrl: Schema.optionalKey(Schema.String)
+  etcdUrl: Schema.optionalKey(Schema.String),
+  /** The random id of the called process. */
+  processId: Schema.optionalKey(Schema.String)
 })
 export type Welcome = typeof Welcome.Type
 
@@ -109,7 +115,9 @@ export class Hello extends Rpc.make("Hello", {
     /** The standing of the caller. */
     standing: Schema.optionalKey(MemberState),
     /** The feature level that the caller supports; absent for 0. */
-    level: Schema.optionalKey(Schema.Int)
+    level: Schema.optionalKey(Schema.Int),
+    /** The random id of the calling process. */
+    processId: Schema.optionalKey(Schema.String)
   },
   success: Schema.Struct({ token: Schema.String, ...Welcome.fields }),
   error: Refused

@@ -92,6 +92,11 @@ export class Addresses {
     return !this.#urls.has(id) && !this.isMember(id)
   }
 
+  /** Returns the members with their addresses in the configuration, as `ID=URL`. */
+  listed(): ReadonlyArray<string> {
+    return Array.from(this.configuration.addresses, ([id, url]) => `${id}=${url}`).toSorted()
+  }
+
   /** Returns every other member. */
   peers(): ReadonlyArray<NodeId> {
     return Configuration.members(this.configuration).filter((id) => id !== this.#id)

@@ -72,8 +72,8 @@ export class Admission {
   }
 
   /**
-   * Excludes this server for the rest of its first life, because a member knows another disk under
-   * its name.
+   * Excludes this server for the rest of this process, because another disk or process is known
+   * under its name.
    */
   shut(): void {
     this.#gate = "shut"

@@ -108,9 +108,9 @@ export class ClusterDiscovery {
   /** Records that `peer` refused this server because their cluster ids differ. */
   recordOtherCluster(peer: NodeId, refused: Refused): void {
     this.#choice?.recordOtherCluster(peer, refused)
-    const { clusterId, isMember = false, standing } = refused
+    const { clusterId, isMember = false, servers, standing } = refused
     if (this.#choice === undefined || standing !== "Member" || clusterId === undefined) return
-    Deferred.doneUnsafe(this.#otherCluster, Exit.succeed({ clusterId, member: peer, isMember }))
+    Deferred.doneUnsafe(this.#otherCluster, Exit.succeed({ clusterId, member: peer, isMember, servers }))
   }
 
   /**

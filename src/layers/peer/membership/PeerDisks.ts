@@ -8,6 +8,10 @@
  * before any message of a member counts, with which disk it first met the member. It talks to no
  * other disk under that name (`docs/decisions/0007-lost-disks.md`).
  *
+ * Any process can call under an id, but only one answers at its address. So while this server is
+ * new itself, the disk of a new caller is tentative until it is reached there. Otherwise a second
+ * server with the same id could lock out the right one by calling first.
+ *
  * Only members are remembered, because the promises of other servers do not count. A server that
  * leaves the configuration for good is forgotten, and may be added again.
  */
@@ -24,10 +28,11 @@ export class OtherDisk extends Data.TaggedError("OtherDisk")<{ readonly message:
 export const lostDiskText = (id: NodeId, by: NodeId): string =>
   `${by} knows ${id} with another disk: that one was lost, replaced or emptied. ${id} may have promised what it no longer knows, so it may not ` +
   `come back under the same id. Run titan member replace ${id} NEW=URL, with a new server under a new id; or, where its old data is in another ` +
-  "directory, start it with that (--data-dir)"
+  `directory, start it with that (--data-dir). But if another server runs as ${id}, leave that one as it is, and give the second one an id of its own`
 
 /** Advice for a server without data that has the id of a member. */
 export const lostDataAdvice = (id: NodeId): string =>
+  `If another server runs as ${id}, give this one an id of its own and an empty data directory. ` +
   `If ${id} has lost its data, it cannot come back with the same id, because its votes and acknowledged entries are lost too: ` +
   `start a new server with a new id, and run titan member replace ${id} NEW=URL`
 
@@ -43,14 +48,18 @@ export class PeerDisks {
   readonly #isMember: (id: NodeId) => boolean
   readonly #rememberDisks: Storage["Service"]["rememberDisks"]
   readonly #writing = Semaphore.makeUnsafe(1)
+  readonly #isNew: () => boolean
+  readonly #tentative = new Set<NodeId>()
   #known: KnownDisks
 
   constructor(
     id: NodeId,
     known: KnownDisks,
     { rememberDisks }: Pick<Storage["Service"], "rememberDisks">,
-    isMember: (id: NodeId) => boolean
+    isMember: (id: NodeId) => boolean,
+    isNew: () => boolean = () => false
   ) {
+    this.#isNew = isNew
     this.#id = id
     this.#isMember = isMember
     this.#rememberDisks = rememberDisks
@@ -63,6 +72,11 @@ export class PeerDisks {
 
   get known(): ReadonlyMap<NodeId, DiskId> {
     return this.#known.disks
+  }
+
+  /** Returns true if another disk may still replace the known one of `id`. */
+  isTentative(id: NodeId): boolean {
+    return this.#isNew() && this.#tentative.has(id)
   }
 
   /** Returns true if messages of `id` on this disk count without further checks. */
@@ -83,22 +97,31 @@ export class PeerDisks {
   /**
    * Remembers that `id` has this disk, if it is a member, and its report about members that are not
    * known yet. Returns once this is durable. Fails if `id` is known with another disk.
+   * `isNewCaller`: `id` has called this server, and is new.
    */
   meet(
     id: NodeId,
     diskId: DiskId,
-    others: ReadonlyMap<NodeId, DiskId> = new Map()
+    others: ReadonlyMap<NodeId, DiskId> = new Map(),
+    isNewCaller = false
   ): Effect.Effect<void, OtherDisk | StorageError> {
     return this.#oneByOne((): Effect.Effect<void, OtherDisk | StorageError> => {
       const before = this.known.get(id)
-      if (before !== undefined && before !== diskId && this.#isMember(id)) {
+      const isOpen = before === undefined || this.isTentative(id)
+      if (!isOpen && before !== diskId && this.#isMember(id)) {
         return Effect.fail(new OtherDisk({ message: lostDiskText(id, this.#id) }))
       }
       const disks = new Map(this.known)
-      for (const [one, its] of [[id, diskId] as const, ...others]) {
+      if (isOpen && id !== this.#id && this.#isMember(id)) {
+        disks.set(id, diskId)
+        if (isNewCaller) this.#tentative.add(id)
+      }
+      for (const [one, its] of others) {
         if (one !== this.#id && this.#isMember(one) && !disks.has(one)) disks.set(one, its)
       }
-      return disks.size === this.known.size ? Effect.void : this.#remember({ ...this.#known, disks })
+      const isSame = disks.size === this.known.size && disks.get(id) === before
+      const confirm = isNewCaller ? Effect.void : Effect.sync(() => void this.#tentative.delete(id))
+      return Effect.andThen(isSame ? Effect.void : this.#remember({ ...this.#known, disks }), confirm)
     })
   }
 

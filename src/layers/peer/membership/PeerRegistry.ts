@@ -1,8 +1,10 @@
 /**
  * The knowledge of a server about the others, and what it tells them when it calls or is called:
- * their addresses (`Addresses.ts`), their disks (`PeerDisks.ts`), whether its own disk may take
- * part (`Admission.ts`), and which cluster a new server belongs to (`ClusterDiscovery.ts`).
+ * their addresses (`Addresses.ts`), disks (`PeerDisks.ts`) and processes (`PeerProcesses.ts`),
+ * whether its own disk may take part (`Admission.ts`), and which cluster a new server belongs to
+ * (`ClusterDiscovery.ts`).
  */
+import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -18,15 +20,18 @@ import * as PeerRpc from "../connections/PeerRpc.ts"
 import { Addresses } from "./Addresses.ts"
 import { Admission } from "./Admission.ts"
 import { ClusterDiscovery, type EmptyLog } from "./ClusterDiscovery.ts"
+import { foreignProblem } from "./ForeignPeers.ts"
 import { lostDiskText, OtherDisk, PeerDisks, validDisks } from "./PeerDisks.ts"
 import { PeerLevels } from "./PeerLevels.ts"
-import * as TwoClusters from "./TwoClusters.ts"
+import { PeerProcesses } from "./PeerProcesses.ts"
+import * as SameId from "./SameId.ts"
 
 export interface PeerRegistry {
   readonly id: NodeId
   readonly clusterId: string
   readonly addresses: Addresses
   readonly levels: PeerLevels
+  readonly processes: PeerProcesses
   /** Returns true if messages to and from `peer` may be sent and delivered. */
   readonly isAdmitted: (peer: NodeId) => boolean
   /** Returns true if this server does not know yet which cluster it belongs to. */
@@ -40,6 +45,7 @@ export interface PeerRegistry {
   /** Handles a failed call to `peer`. */
   readonly onFailure: (peer: NodeId, refusal: PeerRpc.Refused | undefined) => Effect.Effect<unknown>
   readonly greet: PeerInbox["Service"]["greet"]
+  readonly refuseOwnId: (hello: PeerRpc.Greeting) => PeerRpc.Refused
   readonly beforeHearing: PeerInbox["Service"]["beforeHearing"]
   /** Adopts a configuration. Returns immediately; the writes that follow from it come later. */
   readonly reconfigure: (
@@ -79,6 +85,7 @@ interface Known extends Options {
   readonly addresses: Addresses
   readonly levels: PeerLevels
   readonly disks: PeerDisks
+  readonly processes: PeerProcesses
   /**
    * Returns the disks that this server reports to others. It reports only members, because the name
    * of a removed server may belong to another server by now.
@@ -150,12 +157,32 @@ const onCalled = (known: Known, peer: NodeId, hasAdmitted: boolean): Effect.Effe
 const isReportTrusted = ({ addresses }: Known, peer: NodeId): boolean =>
   Configuration.isUnknown(addresses.configuration) || addresses.isMember(peer)
 
-/** Handles a refusal by `peer`, which knows another disk under this server's name. */
-const onOwnDiskRefused = (known: Known, peer: NodeId, message: string): void => {
-  const { admission, refused } = known
-  if (!admission.isFirstLife || !isReportTrusted(known, peer)) return
+const stop = ({ admission, refused }: Known, error: DiskRefused): void => {
   admission.shut()
-  Deferred.doneUnsafe(refused, Exit.fail(new DiskRefused({ message })))
+  Deferred.doneUnsafe(refused, Exit.fail(error))
+}
+
+/**
+ * Handles a refusal by `peer`, which knows another disk or process under this server's name. A copy
+ * stops in every life, because it could take part as soon as the original restarts.
+ */
+const onOwnDiskRefused = (known: Known, peer: NodeId, message: string, isCopy?: boolean): void => {
+  if (!(isCopy ?? known.admission.isFirstLife) || !isReportTrusted(known, peer)) return
+  stop(known, new DiskRefused({ message, ...(isCopy === true ? { isCopy } : {}) }))
+}
+
+/**
+ * A new server that calls itself has a wrong id or a wrong list. A member may do so with good
+ * reason, if it has taken over the address of a dead one.
+ */
+const refuseOwnId = (known: Known): PeerRegistry["refuseOwnId"] => (hello) => {
+  const isSameProcess = hello.processId === known.processes.own
+  if (isSameProcess && known.discovery.standing !== "New") {
+    return refuse("Target", `this is ${known.id}, not "${hello.to}": ${known.id} itself listens at that address`)
+  }
+  const message = SameId.ownIdAt(hello, isSameProcess)
+  if (isSameProcess) stop(known, new DiskRefused({ message }))
+  return refuse("Target", message)
 }
 
 /** Remembers `peer`'s disk and its report about others. Returns once this is durable. */
@@ -164,10 +191,11 @@ const remember = (
   peer: NodeId,
   diskId: DiskId,
   whose: "CallerDisk" | "CalledDisk",
-  others?: ReadonlyMap<NodeId, DiskId>
+  others?: ReadonlyMap<NodeId, DiskId>,
+  isNewCaller = false
 ): Effect.Effect<void, PeerRpc.Refused> =>
   Effect.mapError(
-    known.disks.meet(peer, diskId, isReportTrusted(known, peer) ? others : undefined),
+    known.disks.meet(peer, diskId, isReportTrusted(known, peer) ? others : undefined, isNewCaller),
     (error) =>
       error instanceof OtherDisk
         ? refuse(whose, error.message)
@@ -178,56 +206,31 @@ const remember = (
 const findMemberState = ({ addresses, discovery }: Pick<Known, "addresses" | "discovery">): PeerRpc.MemberState =>
   discovery.standing ?? (Configuration.isUnknown(addresses.configuration) ? "Waiting" : "Member")
 
-/**
- * Returns true if `peer`, a member that does not vote yet and already takes part in a cluster, must
- * have begun another cluster of the same id: this server does not know its disk, and the two have
- * met no other server in common. That `peer` has met this server proves nothing, because `peer`
- * counts every server on its list.
- */
-const isMemberOfOther = ({ disks: { known } }: Known, peer: NodeId, others: ReadonlyMap<NodeId, DiskId>): boolean =>
-  !known.has(peer) && ![...others].some(([one, its]) => known.get(one) === its)
-
-/**
- * Explains why `peer` must belong to another cluster of the same id, or returns `undefined`. That
- * is so if both take part in a cluster, one of them does not count the other among its voters, and
- * their disks have never met although `peer` has met some. The logs of such clusters contradict
- * each other, so no message may pass between them: one cluster would lose its data. A peer whose
- * program reports no standing may be about to begin such a cluster, so it must have met a server
- * that this one knows.
- */
-const foreignProblem = (
-  known: Known,
-  peer: NodeId,
-  diskId: DiskId,
-  { disks, standing }: PeerRpc.Greeting | PeerRpc.Welcome,
-  voters: ReadonlyArray<NodeId> = []
-): string | undefined => {
-  const others = validDisks(disks)
-  const { configuration } = known.addresses
-  const isVoter = configuration.voters.includes(peer) || configuration.outgoing.includes(peer)
-  const mayBeNew = standing === undefined ? known.addresses.isMember(peer) : standing !== "Member" || others.size === 0
-  const isKnown = known.addresses.isMember(peer)
-    ? !isMemberOfOther(known, peer, others)
-    : known.disks.haveMet(peer, diskId, others, known.identity.diskId)
-  if (findMemberState(known) !== "Member" || isVoter || mayBeNew || isKnown) return undefined
-  const { clusterId } = known.identity
-  if (standing === "Member") return TwoClusters.sameId(peer, voters, { clusterId, id: known.id })
-  return `${peer} is not part of the cluster of ${known.id}, although both have the id ${
-    JSON.stringify(clusterId)
-  }, so neither takes anything from the other. If ${peer} is new, add it: titan member add ${peer} URL, or reconfigure in a program. If two clusters were begun, ` +
-    "decide which one to keep, and start the servers of the other one with empty data directories"
-}
+/** Remembers the disk of a caller, unless another process runs under its id. */
+const rememberCaller = Effect.fnUntraced(function*(known: Known, hello: PeerRpc.Greeting, diskId: DiskId) {
+  const { from } = hello
+  const other = yield* known.processes.findOther(hello)
+  if (other?.connection.welcome.diskId === diskId) {
+    const { copy, refusal } = SameId.copiedDisk(hello, other.url, known.addresses)
+    known.processes.metCopy(from, copy)
+    return yield* refusal
+  }
+  yield* Effect.mapError(
+    remember(known, from, diskId, "CallerDisk", validDisks(hello.disks), hello.standing === "New"),
+    (refusal) => other !== undefined && refusal.reason === "CallerDisk" ? SameId.takenId(from, other.url) : refusal
+  )
+})
 
 const greet = (known: Known): PeerRegistry["greet"] =>
   Effect.fnUntraced(function*(hello, diskId) {
     const { addresses, id, identity, levels } = known
     const { from } = hello
     const others = validDisks(hello.disks)
-    const problem = foreignProblem(known, from, diskId, hello)
+    const problem = foreignProblem(known, findMemberState(known), from, diskId, hello)
     // Refuses before the peer's disk is remembered. Otherwise the next call would come from a known
     // disk.
     if (problem !== undefined && addresses.isMember(from)) return yield* refuse("ClusterId", problem)
-    yield* remember(known, from, diskId, "CallerDisk", others)
+    yield* rememberCaller(known, hello, diskId)
     if ((others.get(id) ?? identity.diskId) !== identity.diskId) {
       onOwnDiskRefused(known, from, lostDiskText(id, from))
       return yield* refuse("CalledDisk", lostDiskText(id, from))
@@ -240,6 +243,7 @@ const greet = (known: Known): PeerRegistry["greet"] =>
     const standing = findMemberState(known)
     const said = {
       diskId: identity.diskId,
+      processId: known.processes.own,
       disks: known.reportedDisks(),
       standing,
       ...levels.welcome,
@@ -255,7 +259,7 @@ const onWelcome = (known: Known): PeerRegistry["onWelcome"] =>
   Effect.fnUntraced(function*(peer, welcome) {
     const { diskId = "", disks } = welcome
     if (!isDiskId(diskId)) return yield* refuse("Malformed", `${peer} did not say which disk it has`)
-    const foreign = foreignProblem(known, peer, diskId, welcome, welcome.voters)
+    const foreign = foreignProblem(known, findMemberState(known), peer, diskId, welcome, welcome.voters)
     if (foreign !== undefined) return yield* refuse("ClusterId", foreign)
     yield* remember(known, peer, diskId, "CalledDisk", validDisks(disks))
     const tooLow = known.levels.problemWith(peer, welcome.level)
@@ -267,7 +271,8 @@ const onWelcome = (known: Known): PeerRegistry["onWelcome"] =>
 
 const onFailure = (known: Known): PeerRegistry["onFailure"] => (peer, refusal) =>
   Effect.suspend(() => {
-    if (refusal?.reason === "CallerDisk") onOwnDiskRefused(known, peer, refusal.message)
+    known.processes.called(peer)
+    if (refusal?.reason === "CallerDisk") onOwnDiskRefused(known, peer, refusal.message, refusal.isCopy)
     if (refusal?.reason === "ClusterId") known.discovery.recordOtherCluster(peer, refusal)
     return onCalled(known, peer, false)
   })
@@ -339,6 +344,7 @@ const helloTo = (known: Known): PeerRegistry["helloTo"] => (to) => {
     to,
     ...(url === undefined ? {} : { url }),
     diskId: identity.diskId,
+    processId: known.processes.own,
     disks: reportedDisks(),
     standing: findMemberState(known),
     ...levels.announced
@@ -350,16 +356,20 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   const { id, urls } = options
   const addresses = new Addresses(id, urls)
   const levels = new PeerLevels()
-  const disks = new PeerDisks(id, storage.knownDisks, withFailureLog(id, storage), (one) => addresses.isMember(one))
+  const discovery = new ClusterDiscovery(options)
+  const isMember = (one: NodeId): boolean => addresses.isMember(one)
+  const isNew = (): boolean => discovery.standing === "New"
+  const disks = new PeerDisks(id, storage.knownDisks, withFailureLog(id, storage), isMember, isNew)
   const known: Known = {
     ...options,
-    reportedDisks: () => [...disks.known].filter(([one]) => addresses.isMember(one)),
+    reportedDisks: () => [...disks.known].filter(([one]) => isMember(one) && !disks.isTentative(one)),
     identity: storage.identity,
     addresses,
     levels,
     disks,
     admission: new Admission(id, disks.isAdmitted),
-    discovery: new ClusterDiscovery(options),
+    discovery,
+    processes: new PeerProcesses(addresses, yield* Clock.Clock),
     scope: yield* Effect.scope,
     refused: Deferred.makeUnsafe()
   }
@@ -368,6 +378,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     clusterId: storage.identity.clusterId,
     addresses,
     levels,
+    processes: known.processes,
     isAdmitted: (peer) => known.discovery.mayTalkTo(peer) ?? known.admission.isOpen,
     isNew: () => known.discovery.standing !== undefined,
     isWaiting: () => known.discovery.standing === "Waiting",
@@ -375,6 +386,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     onWelcome: onWelcome(known),
     onFailure: onFailure(known),
     greet: greet(known),
+    refuseOwnId: refuseOwnId(known),
     beforeHearing: (from, diskId, level) => {
       const tooLow = levels.refusalOf(from, level)
       if (tooLow !== undefined && addresses.isMember(from)) return Effect.fail(tooLow)

@@ -32,6 +32,10 @@ export const sameId = (
  */
 export const isSameId = (reason: string): boolean => reason.includes(". Two clusters were begun")
 
+/** Advice for a new server that a cluster counts as a member, although their ids differ. */
+export const wrongListAdvice = (id: NodeId): string =>
+  `If ${id} is new, start it again with the cluster name and the list of peers with which the others began, spelled the same`
+
 const restoreAgain =
   "To make them one cluster, stop all of its servers, and restore each of them again into an empty directory, with the same"
 

@@ -12,6 +12,7 @@ export type Topic =
   | "clocks"
   | "strain"
   | "clusters"
+  | "copies"
   | "behind"
   | "versions"
   | "page-lost"
@@ -112,6 +113,13 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     meaning: "They refuse each other, so each group has data of its own. Clients may reach either group.",
     steps: ["Check the addresses and the data directory of each server. Their logs say what to do."],
     page: "docs/how-to/troubleshoot.md"
+  },
+  copies: {
+    title: "A server was started twice",
+    meaning:
+      "A data directory was copied, and a second process was started from the copy. Both would vote as the same server, so the others refuse one of them. This report ends 15 minutes after the last refusal.",
+    steps: ["Leave the original running. Never start the copy again, because it lacks the later writes."],
+    page: "docs/how-to/members.md"
   },
   behind: {
     title: "A server is far behind",

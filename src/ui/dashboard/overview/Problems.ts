@@ -208,7 +208,9 @@ export const findProblems = (view: ClusterView): ReadonlyArray<Problem> => {
     ...findIll(view),
     ...fromLimits(LimitProblems.limits(statuses), "limits"),
     ...fromLimits(LimitProblems.certificates(statuses), "certificates"),
-    ...Symptoms.find(statuses).flatMap((one) => fromLimits([one], one.check === "clocks" ? "clocks" : "strain")),
+    ...Symptoms.find(statuses).flatMap((one) =>
+      fromLimits([one], one.check === "clocks" || one.check === "copies" ? one.check : "strain")
+    ),
     ...findLag(view),
     ...findDifferences(view)
   ].toSorted((a, b) => Number(b.level === "fail") - Number(a.level === "fail"))

@@ -1,0 +1,56 @@
+/** Recognizes servers of another cluster that has the same id, by the disks that they have met. */
+import type { NodeId } from "../../../domain/NodeId.ts"
+import type { DiskId, Identity } from "../../../services/Storage.ts"
+import type * as PeerRpc from "../connections/PeerRpc.ts"
+import type { Addresses } from "./Addresses.ts"
+import { type PeerDisks, validDisks } from "./PeerDisks.ts"
+import * as TwoClusters from "./TwoClusters.ts"
+
+/** This server's knowledge of its cluster. */
+interface Known {
+  readonly id: NodeId
+  readonly identity: Identity
+  readonly addresses: Addresses
+  readonly disks: PeerDisks
+}
+
+/**
+ * Returns true if `peer`, a member that does not vote yet and already takes part in a cluster, must
+ * have begun another cluster of the same id: this server does not know its disk, and the two have
+ * met no other server in common. That `peer` has met this server proves nothing, because `peer`
+ * counts every server on its list.
+ */
+const isMemberOfOther = ({ disks: { known } }: Known, peer: NodeId, others: ReadonlyMap<NodeId, DiskId>): boolean =>
+  !known.has(peer) && ![...others].some(([one, its]) => known.get(one) === its)
+
+/**
+ * Explains why `peer` must belong to another cluster of the same id, or returns `undefined`. That
+ * is so if both take part in a cluster, one of them does not count the other among its voters, and
+ * their disks have never met although `peer` has met some. The logs of such clusters contradict
+ * each other, so no message may pass between them: one cluster would lose its data. A peer whose
+ * program reports no standing may be about to begin such a cluster, so it must have met a server
+ * that this one knows.
+ */
+export const foreignProblem = (
+  known: Known,
+  own: PeerRpc.MemberState,
+  peer: NodeId,
+  diskId: DiskId,
+  { disks, standing }: PeerRpc.Greeting | PeerRpc.Welcome,
+  voters: ReadonlyArray<NodeId> = []
+): string | undefined => {
+  const others = validDisks(disks)
+  const { configuration } = known.addresses
+  const isVoter = configuration.voters.includes(peer) || configuration.outgoing.includes(peer)
+  const mayBeNew = standing === undefined ? known.addresses.isMember(peer) : standing !== "Member" || others.size === 0
+  const isKnown = known.addresses.isMember(peer)
+    ? !isMemberOfOther(known, peer, others)
+    : known.disks.haveMet(peer, diskId, others, known.identity.diskId)
+  if (own !== "Member" || isVoter || mayBeNew || isKnown) return undefined
+  const { clusterId } = known.identity
+  if (standing === "Member") return TwoClusters.sameId(peer, voters, { clusterId, id: known.id })
+  return `${peer} is not part of the cluster of ${known.id}, although both have the id ${
+    JSON.stringify(clusterId)
+  }, so neither takes anything from the other. If ${peer} is new, add it: titan member add ${peer} URL, or reconfigure in a program. If two clusters were begun, ` +
+    "decide which one to keep, and start the servers of the other one with empty data directories"
+}

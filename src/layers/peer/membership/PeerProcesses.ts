@@ -1,0 +1,124 @@
+/**
+ * Finds two processes that run under one id. A copy of a data directory has the same disk id as the
+ * original, so each process also draws a process id when it starts.
+ *
+ * A caller with an unknown process id is normally a restarted server. It is a second process only
+ * if the first one still answers on the connection that this server has to it. The connection to a
+ * process that has ended is closed already, or fails the ping, so a restart is never refused.
+ */
+import type * as Clock from "effect/Clock"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type * as Scope from "effect/Scope"
+import { randomUUID } from "node:crypto"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import { monotonicMs } from "../../../services/MonotonicClock.ts"
+import type { Contact } from "../../../services/Transport.ts"
+import type { PeerConnection } from "../connections/PeerConnection.ts"
+import type { Greeting } from "../connections/PeerRpc.ts"
+import { type Addresses, isSame } from "./Addresses.ts"
+import type { Copy } from "./SameId.ts"
+
+/** The process that this server is connected to under the id of a peer. */
+export interface Reached {
+  readonly url: string
+  readonly connection: PeerConnection
+  readonly closed: Deferred.Deferred<void>
+}
+
+/** The longest wait for this server's first call to a peer that says it has moved. */
+const firstCallMsMax = 500
+
+/** A refused copy stops at once, so it is reported for long enough that an operator sees it. */
+const copyReportMs = 15 * 60_000
+
+/** Returns true if the process answers a ping that is sent now. */
+const answers = Effect.fnUntraced(function*({ closed, connection }: Reached) {
+  const answered = yield* Deferred.make<boolean>()
+  // Detached, because an interrupted call tries to tell a peer that may not listen.
+  yield* Effect.forkDetach(
+    Effect.onExit(connection.deliver([]), (exit) => Deferred.succeed(answered, Exit.isSuccess(exit))).pipe(
+      Effect.ignore
+    ),
+    { startImmediately: true }
+  )
+  return yield* Effect.raceFirst(Deferred.await(answered), Effect.as(Deferred.await(closed), false))
+})
+
+export class PeerProcesses {
+  readonly own: string = randomUUID()
+  readonly #addresses: Addresses
+  readonly #reached = new Map<NodeId, Reached>()
+  /** Done once the first call to a member has succeeded or failed. */
+  readonly #called = new Map<NodeId, Deferred.Deferred<void>>()
+  readonly #copies = new Map<NodeId, { readonly copy: Copy; readonly atMs: number }>()
+  readonly #clock: Clock.Clock
+
+  constructor(addresses: Addresses, clock: Clock.Clock) {
+    this.#clock = clock
+    this.#addresses = addresses
+  }
+
+  #firstCall(peer: NodeId): Deferred.Deferred<void> {
+    const called = this.#called.get(peer) ?? Deferred.makeUnsafe<void>()
+    if (this.#addresses.isMember(peer)) this.#called.set(peer, called)
+    return called
+  }
+
+  /** Records that a call to `peer` has an outcome. */
+  called(peer: NodeId): void {
+    Deferred.doneUnsafe(this.#firstCall(peer), Exit.void)
+  }
+
+  /** Records the connection to `peer` until the scope closes. */
+  connected(peer: NodeId, url: string, connection: PeerConnection): Effect.Effect<void, never, Scope.Scope> {
+    return Effect.suspend(() => {
+      const reached = { url, connection, closed: Deferred.makeUnsafe<void>() }
+      this.#reached.set(peer, reached)
+      this.called(peer)
+      return Effect.addFinalizer(() => {
+        if (this.#reached.get(peer) === reached) this.#reached.delete(peer)
+        return Deferred.succeed(reached.closed, undefined)
+      })
+    })
+  }
+
+  /** Returns the other process that runs under the id of the calling member, if there is one. */
+  findOther(hello: Greeting): Effect.Effect<Reached | undefined> {
+    const { from, url } = hello
+    const addresses = this.#addresses
+    if (!addresses.isMember(from)) return Effect.undefined
+    const configured = addresses.configuration.addresses.get(from)
+    const hasMoved = url !== undefined && configured !== undefined && !isSame(url, configured)
+      && !addresses.isGiven(from, url)
+    const probe = Effect.suspend(() => {
+      const reached = this.#reached.get(from)
+      return reached === undefined || !this.#isOther(hello, reached)
+        ? Effect.undefined
+        : Effect.map(answers(reached), (isAlive) => isAlive ? reached : undefined)
+    })
+    // A server that has just started must not take a copy for a move because the copy calls first.
+    return hasMoved
+      ? Effect.andThen(Effect.timeoutOption(Deferred.await(this.#firstCall(from)), firstCallMsMax), probe)
+      : probe
+  }
+
+  /** Records that two processes with the disk of `peer` are running. */
+  metCopy(peer: NodeId, copy: Copy): void {
+    this.#copies.set(peer, { copy, atMs: monotonicMs(this.#clock) })
+  }
+
+  recentCopy(peer: NodeId): Pick<Contact, "copy"> {
+    const met = this.#copies.get(peer)
+    if (met === undefined) return {}
+    const ageMs = monotonicMs(this.#clock) - met.atMs
+    return ageMs < copyReportMs ? { copy: { ...met.copy, ageMs } } : {}
+  }
+
+  /** Earlier versions have no process id, so such a caller must also report another address. */
+  #isOther({ from, processId, url }: Greeting, { connection: { welcome }, url: at }: Reached): boolean {
+    if (processId === welcome.processId) return false
+    return processId !== undefined || (url !== undefined && !isSame(url, this.#addresses.reportedBy(from) ?? at))
+  }
+}

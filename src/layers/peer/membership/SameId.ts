@@ -1,0 +1,55 @@
+/** Refusals for processes that have the id of another server, or the address of one. */
+import { addressProblem } from "../../../domain/Address.ts"
+import { addressCharactersMax } from "../../../domain/Configuration.ts"
+import type { NodeId } from "../../../domain/NodeId.ts"
+import { copyAdvice } from "../../../services/status/Symptoms.ts"
+import type { Contact } from "../../../services/Transport.ts"
+import { type Greeting, Refused } from "../connections/PeerRpc.ts"
+import { type Addresses, isSame } from "./Addresses.ts"
+
+/** Returns the address that the caller reports, if it is fit for a message. */
+const reportedUrl = ({ url }: Greeting): string | undefined =>
+  url === undefined || url.length > addressCharactersMax || addressProblem(url) !== undefined
+    ? undefined
+    : URL.parse(url)?.origin
+
+export type Copy = Omit<NonNullable<Contact["copy"]>, "ageMs">
+
+/**
+ * Refuses a caller that has the same disk as the process at `reachedAt`. The process at the member's address in the
+ * configuration is the original. If that is the caller, it is refused only until the other one has
+ * stopped, because a change between two running processes would let both vote.
+ */
+export const copiedDisk = (
+  hello: Greeting,
+  reachedAt: string,
+  addresses: Addresses
+): { readonly refusal: Refused; readonly copy: Copy } => {
+  const { from } = hello
+  const [caller, reported] = [reportedUrl(hello), addresses.reportedBy(from) ?? reachedAt]
+  const isConfigured = (url: string | undefined) =>
+    url !== undefined && isSame(url, addresses.configuration.addresses.get(from))
+  const isCopy = !isConfigured(caller) || isConfigured(reachedAt) || isConfigured(reported)
+  const originalUrl = isCopy || caller === undefined ? reachedAt : caller
+  const url = !isCopy ? reachedAt : isSame(caller, reported) || isSame(caller, reachedAt) ? undefined : caller
+  const message = `two processes run as ${from} from copies of one data directory: the original at ${originalUrl}, ` +
+    `and a copy ${url === undefined ? "elsewhere" : `at ${url}`}. One is refused, because two votes could lose ` +
+    `acknowledged writes: ${copyAdvice(from)}`
+  return { refusal: new Refused({ reason: "CallerDisk", message, isCopy }), copy: { originalUrl, url } }
+}
+
+/** Refuses a caller with another disk than the process that answers at `reachedAt`. */
+export const takenId = (id: NodeId, reachedAt: string): Refused =>
+  new Refused({
+    reason: "CallerDisk",
+    message: `another server runs as ${id} already, at ${reachedAt}. Leave that one as it is. Give the second one an ` +
+      "id of its own and an empty data directory; if the list of peers has no entry for it, start it with --join"
+  })
+
+/** Explains a call that a process with the id `from` has made to `to`, and that `from` answers. */
+export const ownIdAt = ({ from, to }: Greeting, isSameProcess: boolean): string =>
+  isSameProcess
+    ? `${from} has called itself at the address of ${to}. If this server is meant to be ${to}, it has the id of another ` +
+      `server: give it an id of its own, ${to}, and an empty data directory. Otherwise correct the address of ${to}`
+    : `two servers have the id ${from}, and one of them listens at the address of ${to}: give that one an id of its ` +
+      `own, ${to}, and an empty data directory`
