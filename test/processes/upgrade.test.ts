@@ -1,5 +1,6 @@
 /**
- * Upgrades clusters and data directories from a version without feature levels.
+ * Upgrades clusters and data directories from the release without feature levels, and tests what
+ * only that upgrade has: watches and the history begin with it.
  *
  * @module-tag slow
  */
@@ -15,8 +16,11 @@ import { join } from "node:path"
 import * as RaftClientHttp from "../../src/layers/client-protocol/RaftClientHttp.ts"
 import * as KeyValueClient from "../../src/layers/kv/Client.ts"
 import * as Titan from "../cli/titan.ts"
-import { programWithoutLevels } from "./programs.ts"
+import { build, current, isHistoryMissing, programOf, skipped, withoutLevels } from "./releases.ts"
+import * as VersionedCluster from "./VersionedCluster.ts"
 import { temporaryDirectory } from "./withCluster.ts"
+
+const { isReady, levels, reachLevel, titan } = VersionedCluster
 
 type Store = KeyValueClient.Service
 
@@ -27,28 +31,6 @@ const storeOf = (endpoints: ReadonlyArray<string>, deadlineMs: number) =>
     ),
     (context) => Context.get(context, KeyValueClient.KeyValueClient)
   )
-
-/** Runs a command of this version, whatever the servers run. */
-const titan = Effect.fnUntraced(function*(...args: ReadonlyArray<string>) {
-  const { code, stderr, stdout } = yield* Titan.runHere([...args, "--json"])
-  assert.strictEqual(code, 0, stderr)
-  return JSON.parse(stdout) as unknown
-})
-
-interface Server {
-  readonly status?: { readonly role: string; readonly level?: number }
-}
-
-const survey = (urls: ReadonlyArray<string>) =>
-  Effect.map(titan("status", ...urls.flatMap((url) => ["--endpoint", url])), (all) => all as ReadonlyArray<Server>)
-
-const levels = (urls: ReadonlyArray<string>) =>
-  Effect.map(survey(urls), (all) => all.map(({ status }) => status?.level ?? 0))
-
-const raised = (urls: ReadonlyArray<string>) =>
-  Effect.repeat(Effect.delay(levels(urls), 100), { until: (all) => all.every((level) => level === 3) })
-
-const isReady = /follows a leader|leads the cluster/
 
 const textOf = (bytes: Uint8Array): string => new TextDecoder().decode(bytes)
 
@@ -115,53 +97,33 @@ const assertComplete = Effect.fnUntraced(function*(
   assert.isAbove(delivered.length, 10)
 })
 
-describe("three servers that are upgraded one by one", () => {
-  it.live.each(["first", "last"])(
-    "keep every write, and then serve the watches that were opened meanwhile: leader %s",
-    (turn) =>
+describe.skipIf(isHistoryMissing)(`three servers that are upgraded one by one${skipped}`, () => {
+  it.live(
+    "keep every write, and then serve the watches that were opened meanwhile",
+    () =>
       Effect.gen(function*() {
-        const root = yield* temporaryDirectory
-        const port = yield* Titan.freePorts(3)
-        const urls = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
-        const peers = urls.flatMap((url, i) => ["--peer", `n${i + 1}=${url}`])
-        const serve = (i: number, program?: string) =>
-          Titan.start(
-            ["serve", "--id", `n${i + 1}`, "--data-dir", join(root, `n${i + 1}`), ...peers],
-            program === undefined ? {} : { program }
-          )
-        const earlier = programWithoutLevels(root)
-        const servers = yield* Effect.forEach(urls, (_, i) => serve(i, earlier))
-        const restart = Effect.fnUntraced(function*(i: number, program?: string) {
-          servers[i]?.process.kill("SIGTERM")
-          yield* servers[i]?.ended ?? Effect.void
-          const server = yield* serve(i, program)
-          servers[i] = server
-          yield* server.printed(isReady)
-        })
+        yield* build(withoutLevels)
+        const cluster = yield* VersionedCluster.make([withoutLevels, withoutLevels, withoutLevels])
+        const { urls } = cluster
         const [store, impatient] = [yield* storeOf(urls, 100_000), yield* storeOf(urls, 500)]
         yield* store.put("old", "1")
         const old = yield* store.put("old", "2")
         const writes = yield* load(urls)
 
-        const leader = (yield* survey(urls)).findIndex(({ status }) => status?.role === "Leader")
-        assert.notStrictEqual(leader, -1)
-        const followers = [0, 1, 2].filter((i) => i !== leader)
-        const order = turn === "first" ? [leader, ...followers] : [...followers, leader]
-        // A server can go back to the earlier version until the last one is upgraded.
-        yield* restart(order[0] ?? 0)
-        yield* restart(order[0] ?? 0, earlier)
+        const leader = yield* cluster.leader
+        const order = [leader, ...[0, 1, 2].filter((i) => i !== leader)]
         const watches = []
         for (const i of order) {
           assert.deepStrictEqual(yield* levels(urls), [0, 0, 0])
           yield* assertRefused(impatient)
           watches.push(yield* follow(store))
-          yield* restart(i)
+          yield* cluster.restart(i, current)
         }
-        yield* raised(urls)
+        yield* reachLevel(urls, current.level)
         for (const { started } of watches) yield* started
 
         // Each of the watches began at another server, so one of them must move.
-        yield* restart(0)
+        yield* cluster.restart(0, current)
         const acknowledged = yield* writes.stop
         yield* store.put(lastKey, "")
         for (const { delivered } of watches) yield* assertComplete(store, yield* delivered)
@@ -201,7 +163,7 @@ const openSession = (url: string) =>
     return String((JSON.parse(await response.text()) as { readonly session: unknown }).session)
   })
 
-describe("the data directory and the backup of an earlier version", () => {
+describe.skipIf(isHistoryMissing)(`the data directory and the backup of the first release${skipped}`, () => {
   it.live("keep all keys and sessions, and then belong to this version", () =>
     Effect.gen(function*() {
       const root = yield* temporaryDirectory
@@ -214,7 +176,8 @@ describe("the data directory and the backup of an earlier version", () => {
         return { stop: Effect.andThen(Effect.sync(() => server.process.kill("SIGTERM")), server.ended) }
       })
       const store = yield* storeOf([url], 20_000)
-      const earlier = programWithoutLevels(root)
+      yield* build(withoutLevels)
+      const earlier = programOf(withoutLevels)
       const old = yield* serve("data", earlier)
       yield* store.put("replaced", "1")
       yield* store.put("replaced", "2")
@@ -232,7 +195,7 @@ describe("the data directory and the backup of an earlier version", () => {
 
       const assertKept = Effect.gen(function*() {
         assert.deepStrictEqual(yield* store.list(), { items, revision, more: false })
-        yield* raised([url])
+        yield* reachLevel([url], current.level)
         const entries = (yield* store.range("")).items
         assert.deepStrictEqual(entries.map((entry) => entry.createRevision), items.map((item) => item.revision))
         assert.isAbove((yield* store.put("new", "1")).revision, revision)

@@ -1,35 +1,35 @@
 /**
  * Tests of this program together with other versions: a later one with another peer protocol, and
- * an earlier one that numbers the log of a new cluster from 1. `upgrade.test.ts` replaces versions.
+ * the first release, which numbers the log of a new cluster from 1.
  *
  * @module-tag slow
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { join } from "node:path"
+import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
+import { dirname, join, resolve } from "node:path"
 import * as PeerRpc from "../../src/layers/peer/connections/PeerRpc.ts"
 import * as Titan from "../cli/titan.ts"
-import { changedProgram } from "./programs.ts"
+import { build, isHistoryMissing, programOf, skipped, withoutLevels } from "./releases.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
 const current = PeerRpc.protocolVersion
 
-const laterProgram = (root: string): string =>
-  changedProgram(
-    root,
-    "layers/peer/connections/PeerRpc.js",
-    `protocolVersion = ${current};`,
-    `protocolVersion = ${current + 1};`
-  )
-
-/** Titan 0.1.0 does not number new clusters from the clock. */
-const earlierProgram = (root: string): string =>
-  changedProgram(
-    root,
-    "domain/Numbering.js",
-    "export const at = (nowMs) =>",
-    "export const at = (nowMs) => nowMs ? countingFromOne :"
-  )
+/** Copies this program with the next peer protocol, and returns the path of the copy. */
+const laterProgram = (root: string): string => {
+  cpSync(dirname(Titan.mainPath), join(root, "dist"), { recursive: true })
+  cpSync(resolve(import.meta.dirname, "../../package.json"), join(root, "package.json"))
+  symlinkSync(resolve(import.meta.dirname, "../../node_modules"), join(root, "node_modules"))
+  const path = join(root, "dist/layers/peer/connections/PeerRpc.js")
+  const source = readFileSync(path, "utf8")
+  const changed = source.replace(`protocolVersion = ${current};`, `protocolVersion = ${current + 1};`)
+  assert.notStrictEqual(changed, source)
+  writeFileSync(path, changed)
+  // `dist/main.js` is a bundle, which has its own copy of the module.
+  const main = join(root, "dist/unbundled.js")
+  writeFileSync(main, `import { main } from "./cli/Titan.js"\nmain(process.argv.slice(2))\n`)
+  return main
+}
 
 describe("servers with two versions of the peer protocol", () => {
   it.live("refuse each other, and both log the two versions", () =>
@@ -53,7 +53,7 @@ describe("servers with two versions of the peer protocol", () => {
     })), 60_000)
 })
 
-describe("servers that number a new cluster from the clock and from 1", () => {
+describe.skipIf(isHistoryMissing)(`servers that number a new cluster from the clock and from 1${skipped}`, () => {
   it.live(
     "form one cluster, and lose nothing when its first leader is killed",
     () =>
@@ -62,7 +62,8 @@ describe("servers that number a new cluster from the clock and from 1", () => {
         const port = yield* Titan.freePorts(3)
         const urls = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
         const peers = urls.flatMap((url, i) => ["--peer", `n${i + 1}=${url}`])
-        const earlier = earlierProgram(root)
+        yield* build(withoutLevels)
+        const earlier = programOf(withoutLevels)
         const servers = yield* Effect.forEach([earlier, undefined, earlier], (program, i) =>
           Titan.start(
             ["serve", "--id", `n${i + 1}`, "--data-dir", join(root, `n${i + 1}`), ...peers],

@@ -1,0 +1,119 @@
+/**
+ * Three server processes, each of which can run a release or this version. Commands come from this
+ * version, whatever the servers run.
+ */
+import { assert } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
+import { createHash } from "node:crypto"
+import { readdirSync } from "node:fs"
+import { join } from "node:path"
+import * as BackupFile from "../../src/layers/storage/BackupFile.ts"
+import * as Titan from "../cli/titan.ts"
+import { programOf, type Version } from "./releases.ts"
+import { temporaryDirectory } from "./withCluster.ts"
+
+export const isReady = /follows a leader|leads the cluster/
+
+/** Runs a command, and returns what it prints as JSON. */
+export const titan = Effect.fnUntraced(function*(...args: ReadonlyArray<string>) {
+  const { code, stderr, stdout } = yield* Titan.runHere([...args, "--json"])
+  assert.strictEqual(code, 0, stderr)
+  return JSON.parse(stdout) as unknown
+})
+
+interface Server {
+  readonly status?: { readonly role: string; readonly level?: number }
+}
+
+const flagsOf = (
+  urls: ReadonlyArray<string>
+) => ["--timeout-ms", "30000", ...urls.flatMap((url) => ["--endpoint", url])]
+
+const eventually = <A>(effect: Effect.Effect<A>, isDone: (value: A) => boolean): Effect.Effect<A> =>
+  effect.pipe(
+    Effect.filterOrFail(isDone, (value) => new Error(`still ${JSON.stringify(value)} after 300 attempts`)),
+    Effect.retry({ schedule: Schedule.spaced(100), times: 300 }),
+    Effect.orDie
+  )
+
+/** Returns the status of each server, as soon as all of them answer and one leads. */
+const survey = (urls: ReadonlyArray<string>) =>
+  eventually(
+    Effect.map(
+      Titan.runHere(["status", "--json", ...flagsOf(urls)]),
+      ({ stdout }) => (JSON.parse(stdout || "[]") as ReadonlyArray<Server>).map(({ status }) => status)
+    ),
+    (all) => !all.includes(undefined) && all.filter((status) => status?.role === "Leader").length === 1
+  )
+
+export const levels = (urls: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<number>> =>
+  Effect.map(survey(urls), (all) => all.map((status) => status?.level ?? 0))
+
+export const reachLevel = (urls: ReadonlyArray<string>, level: number): Effect.Effect<void> =>
+  Effect.asVoid(eventually(levels(urls), (all) => all.every((one) => one === level)))
+
+/** Returns the index and a hash of the latest snapshot: the store, its history and the sessions. */
+const stateIn = Effect.fnUntraced(
+  function*(directory: string) {
+    const name = readdirSync(directory).filter((file) => file.endsWith(".snapshot")).toSorted().at(-1) ?? ""
+    const { content, snapshot } = yield* BackupFile.open(join(directory, name))
+    const hash = createHash("sha256").update(yield* Stream.mkUint8Array(content)).digest("hex")
+    return { index: snapshot.last.index, hash }
+  },
+  Effect.scoped,
+  Effect.orDie
+)
+
+/** Starts the servers 0, 1 and 2, which are killed when the scope closes. */
+export const make = Effect.fnUntraced(function*(versions: readonly [Version, Version, Version]) {
+  const root = yield* temporaryDirectory
+  const port = yield* Titan.freePorts(3)
+  const urls = versions.map((_, i) => `http://127.0.0.1:${port + i}`)
+  const peers = urls.flatMap((url, i) => ["--peer", `n${i + 1}=${url}`])
+  const directoryOf = (i: number) => join(root, `n${i + 1}`)
+  // Without a tail of the log, a server that has missed a snapshot must receive it.
+  const launch = (i: number, version: Version) =>
+    Titan.start(["serve", "--id", `n${i + 1}`, "--data-dir", directoryOf(i), "--log-tail-entries", "0", ...peers], {
+      program: programOf(version)
+    })
+  const servers = yield* Effect.forEach(versions, (version, i) => launch(i, version))
+  const stop = (i: number, signal: NodeJS.Signals = "SIGTERM") =>
+    Effect.suspend(() => {
+      const server = servers[i] ?? assert.fail(`no server ${i}`)
+      server.process.kill(signal)
+      return server.ended
+    })
+  const start = Effect.fnUntraced(function*(i: number, version: Version) {
+    const server = yield* launch(i, version)
+    servers[i] = server
+    yield* server.printed(isReady)
+    return server
+  })
+  const leader = Effect.map(survey(urls), (all) => all.findIndex((status) => status?.role === "Leader"))
+  const takeSnapshots = (...at: ReadonlyArray<number>) =>
+    titan("snapshot", "take", ...flagsOf(urls.filter((_, i) => at.includes(i))))
+  const states = Effect.andThen(takeSnapshots(0, 1, 2), Effect.forEach(urls, (_, i) => stateIn(directoryOf(i))))
+  return {
+    urls,
+    leader,
+    launch,
+    start,
+    stop,
+    takeSnapshots,
+    restart: (i: number, version: Version, signal?: NodeJS.Signals) =>
+      Effect.andThen(stop(i, signal), start(i, version)),
+    /** A transfer can fail on a busy machine, so it is repeated. */
+    lead: (i: number) =>
+      eventually(
+        Effect.andThen(Titan.runHere(["transfer-leader", `n${i + 1}`, ...flagsOf(urls)]), leader),
+        (found) => found === i
+      ),
+    /** Compares the snapshots of all servers byte by byte. No client may write meanwhile. */
+    assertSameState: Effect.map(
+      eventually(states, (all) => all.every(({ index }) => index === all[0]?.index)),
+      (all) => assert.deepStrictEqual(all, all.map(() => all[0]))
+    )
+  }
+})

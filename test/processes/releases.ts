@@ -1,0 +1,80 @@
+/**
+ * Builds the released versions of Titan from the git history, for tests in which versions meet.
+ */
+import * as Effect from "effect/Effect"
+import { execFile, spawnSync } from "node:child_process"
+import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join, resolve } from "node:path"
+import { promisify } from "node:util"
+import { levelMax } from "../../src/layers/kv/v2/Messages.ts"
+
+export interface Version {
+  readonly name: string
+  /** The highest feature level of its servers. */
+  readonly level: number
+  /** The built package: `package.json` and `dist/`. */
+  readonly directory: string
+}
+
+export interface Release extends Version {
+  readonly commit: string
+}
+
+const root = resolve(import.meta.dirname, "../..")
+
+/** Releases find their dependencies from here, and `npm ci` deletes them with the dependencies. */
+const cache = join(root, "node_modules/.cache/releases")
+
+const releaseAt = (name: string, level: number, commit: string): Release => ({
+  name,
+  level,
+  commit,
+  directory: join(cache, commit)
+})
+
+export const withoutLevels: Release = releaseAt("0.1.0", 0, "711bddcb0ffb88b77c790e85d8308a3b56133cc3")
+
+/** All releases, oldest first. */
+export const releases: ReadonlyArray<Release> = [
+  withoutLevels,
+  releaseAt("0.1.0 with transactions", 1, "0a12b3614588ede66401a5269e3fc80537e2dcbf"),
+  releaseAt("0.2.0", 2, "9108b42b9cb721176c05506a212445747cde328f")
+]
+
+export const current: Version = { name: "this version", level: levelMax, directory: root }
+
+export const programOf = ({ directory }: Version): string => join(directory, "dist/main.js")
+
+/** True in a shallow clone, and in a copy of the files without their repository. */
+export const isHistoryMissing: boolean = releases.some(({ commit }) =>
+  spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`], { cwd: root }).status !== 0
+)
+
+/** The end of the title of tests that need the history. */
+export const skipped: string = isHistoryMissing ? " (skipped: git fetch --unshallow)" : ""
+
+const run = promisify(execFile)
+
+const compile = async ({ commit, directory }: Release): Promise<void> => {
+  mkdirSync(cache, { recursive: true })
+  // Node runs no TypeScript below `node_modules`.
+  const cwd = mkdtempSync(join(tmpdir(), "titan-release-"))
+  const built = mkdtempSync(join(cache, "unfinished-"))
+  try {
+    await run("git", ["archive", "--output", join(cwd, "source.tar"), commit], { cwd: root })
+    await run("tar", ["-xf", "source.tar"], { cwd })
+    symlinkSync(join(root, "node_modules"), join(cwd, "node_modules"))
+    const onlyCode = ["--noCheck", "--declaration", "false", "--declarationMap", "false", "--incremental", "false"]
+    await run(join(root, "node_modules/.bin/tsc"), ["-p", "tsconfig.build.json", ...onlyCode], { cwd })
+    if (existsSync(join(cwd, "bundle.ts"))) await run(process.execPath, ["bundle.ts"], { cwd })
+    for (const name of ["package.json", "dist"]) cpSync(join(cwd, name), join(built, name), { recursive: true })
+    renameSync(built, directory)
+  } finally {
+    for (const path of [cwd, built]) rmSync(path, { recursive: true, force: true })
+  }
+}
+
+/** Builds a release once, as its `npm run build` does, but without types and dashboard. */
+export const build = (release: Release): Effect.Effect<void> =>
+  Effect.promise(async () => existsSync(release.directory) ? undefined : compile(release))
