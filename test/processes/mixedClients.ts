@@ -22,6 +22,10 @@ const connectAs = async ({ directory }: Release, options: Parameters<typeof Curr
   return released.connect(options)
 }
 
+/** Values of the first releases have no `text()`. A missing key gives an empty text. */
+const textAt = async (client: Client, key: string): Promise<string> =>
+  new TextDecoder().decode((await client.get(key))?.value)
+
 const repeated = <A>(all: ReadonlyArray<A>): ReadonlyArray<A> => all.filter((one, i) => all.indexOf(one) !== i)
 
 export class MixedClients {
@@ -103,7 +107,7 @@ export class MixedClients {
       client.lock(this.#prefix, async ({ store, token }) => {
         assert.strictEqual(++this.#holders, 1, "holders of the lock")
         this.#tokens.push(token)
-        await store.put(total, `${Number((await client.get(total))?.text() ?? 0) + 1}`)
+        await store.put(total, `${Number(await textAt(client, total)) + 1}`)
         this.#holders--
       }, { ttl: patienceMs }))
     const onTime = ({ at }: Current.ScheduledRun) => void this.#scheduled.push(at.getTime())
@@ -154,7 +158,7 @@ export class MixedClients {
     assert.deepStrictEqual(repeated(this.#scheduled), [])
     assert.deepStrictEqual(this.#tokens, [...new Set(this.#tokens)].toSorted((a, b) => a - b))
     for (const client of this.#clients) {
-      assert.strictEqual((await client.get(`${this.#prefix}/total`))?.text(), `${this.#tokens.length}`)
+      assert.strictEqual(await textAt(client, `${this.#prefix}/total`), `${this.#tokens.length}`)
     }
   }
 

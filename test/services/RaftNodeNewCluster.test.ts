@@ -4,6 +4,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as References from "effect/References"
 import * as Schema from "effect/Schema"
@@ -11,7 +12,9 @@ import * as TestClock from "effect/testing/TestClock"
 import * as Connection from "../../src/services/client/Connection.ts"
 import * as RaftClient from "../../src/services/RaftClient.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
+import { Storage, StorageError } from "../../src/services/Storage.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
+import { quietly } from "../layers/storageDirectory.ts"
 import { during, equalLogs, leaderOf, settled } from "./cluster.ts"
 import { Register } from "./register.ts"
 
@@ -69,6 +72,39 @@ describe("a new cluster whose state machine cannot write its initial state", () 
       assert.strictEqual(yield* TestCluster.whileTimePasses(Positive.on(node).propose(7)), 7)
       assert.isBelow((yield* node.status).lastLogIndex, 10)
     }))
+})
+
+describe("a new cluster whose disks have no room for its first snapshot", () => {
+  it.effect("takes no commands until there is room, and then numbers them from the clock", () =>
+    Effect.gen(function*() {
+      const disks = { areFull: true }
+      const full = new StorageError({ reason: "DiskFull", path: "snapshot", message: "the disk is full" })
+      const filling = Effect.map(Storage, (inner) =>
+        Storage.of({
+          ...inner,
+          prepareSnapshot: (of, content) =>
+            disks.areFull ? Effect.fail(full) : inner.prepareSnapshot?.(of, content) ?? Effect.never
+        }))
+      const cluster = yield* settled({
+        numbering,
+        storage: (_, memory) => Layer.provide(Layer.effect(Storage, filling), memory)
+      })
+      const register = Register.on(cluster.client)
+      for (let i = 0; i < 2; i++) {
+        yield* TestClock.adjust("6 seconds")
+        const result = yield* TestCluster.whileTimePasses(Effect.result(register.propose("early")))
+        assert.strictEqual(result._tag === "Failure" && result.failure.outcome, "not-applied")
+      }
+      disks.areFull = false
+      yield* TestClock.adjust("6 seconds")
+      yield* TestCluster.whileTimePasses(register.propose("first"))
+      assert.isAbove(
+        (yield* cluster.node(yield* leaderOf(cluster)).status).commitIndex,
+        numbering.firstTerm * numbering.indicesPerTerm
+      )
+      yield* TestClock.adjust("1 second")
+      yield* equalLogs(cluster)
+    }).pipe(quietly))
 })
 
 describe("a client", () => {

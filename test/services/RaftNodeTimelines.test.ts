@@ -3,14 +3,18 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import * as Numbering from "../../src/domain/Numbering.ts"
 import * as KeyValueClient from "../../src/layers/kv/Client.ts"
 import * as KeyValueStore from "../../src/layers/kv/Store.ts"
 import * as Protocol from "../../src/layers/kv/v1/Protocol.ts"
+import { codecs, replyWritten } from "../../src/layers/kv/v1/Wire.ts"
 import { watchRequest } from "../../src/layers/kv/v2/Messages.ts"
 import * as WatchFrames from "../../src/layers/kv/v2/WatchFrames.ts"
+import { SessionExpired } from "../../src/services/RaftErrors.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 import { during, leaderOf } from "./cluster.ts"
 import { supporting } from "./storeVersions.ts"
@@ -172,6 +176,28 @@ describe("the timeline of a cluster", () => {
         Effect.flip(command.propose({ _tag: "Put", key: "a", value: Uint8Array.of(1) }))
       )
       assert.deepInclude(error, { _tag: "SessionExpired", outcome: "unknown" })
+    }))
+
+  it.effect("answers each command of a batch with sessions from before it and new ones", () =>
+    Effect.gen(function*() {
+      const numbering = Numbering.at(Date.UTC(2027, 0))
+      const cluster = yield* TestCluster.make({ size: 3, stateMachine: KeyValueStore.layer, seed: 1, numbering })
+      yield* succeeded(KeyValueClient.make(cluster.client).timeline)
+      const node = cluster.node(yield* leaderOf(cluster))
+      const [old, present] = [7, yield* succeeded(node.openSession)]
+      const { lastLogIndex } = yield* node.status
+      const { Answer: answer, Command: command, Query: query, Result: result } = Protocol
+      const codec = codecs({ command, result, query, answer }).command
+      const batch = [old, present, old, undefined, present, old].map((session, i) => ({
+        command: codec.encode({ _tag: "Put", key: `k${i}`, value: Uint8Array.of(i) }),
+        sequenced: session === undefined ? undefined : { session, sequence: i + 1, firstUnanswered: 1 }
+      }))
+      const expired = Exit.fail(new SessionExpired())
+      const written = (nth: number) => Exit.succeed(replyWritten(lastLogIndex + nth))
+      assert.deepStrictEqual(
+        yield* succeeded(node.proposeAll(batch)),
+        [expired, written(1), expired, written(2), written(3), expired]
+      )
     }))
 
   it.effect("refuses commands of a session that names another timeline", () =>

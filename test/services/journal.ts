@@ -12,7 +12,7 @@ import { StateMachine } from "../../src/services/StateMachine.ts"
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 export const text = (encoded: Uint8Array): string => new TextDecoder().decode(encoded)
 
-type Optional = Partial<Pick<StateMachine["Service"], "isFullFor" | "whileLeading">>
+type Optional = Partial<Pick<StateMachine["Service"], "isFullFor" | "levels" | "renumber" | "whileLeading">>
 
 /**
  * Returns the layer of a machine. `subscribe` takes the number of texts to skip. Each message is a

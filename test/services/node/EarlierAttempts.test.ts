@@ -42,6 +42,22 @@ describe("a refused command of a session", () => {
       assert.strictEqual(text(yield* whileTimePasses(send(leader, 1))), "1")
     }))
 
+  it.effect("has an unknown outcome while the first attempt waits for its place in the log", () =>
+    Effect.gen(function*() {
+      const { cluster, leader, room, send } = yield* started()
+      // The leader holds proposals back while its disk writes.
+      for (const disk of cluster.disks.values()) disk.syncDelayMs = 50
+      yield* Effect.forkChild(send(leader, 1), { startImmediately: true })
+      yield* TestClock.adjust(10)
+      const { lastLogIndex } = yield* cluster.node(leader).status
+      const first = yield* Effect.forkChild(send(leader, 2), { startImmediately: true })
+      yield* TestClock.adjust(10)
+      assert.strictEqual((yield* cluster.node(leader).status).lastLogIndex, lastLogIndex)
+      room.isFull = true
+      assert.deepInclude(yield* Effect.flip(send(leader, 2)), { _tag: "OutcomeUnknown", outcome: "unknown" })
+      assert.strictEqual(text(yield* whileTimePasses(Fiber.join(first))), "2")
+    }))
+
   it.effect("was not applied if the leader knows of no earlier attempt", () =>
     Effect.gen(function*() {
       const { cluster, leader, room, send } = yield* started()

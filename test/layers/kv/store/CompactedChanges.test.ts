@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as WatchHub from "../../../../src/layers/kv/watches/WatchHub.ts"
+import { TestLog } from "./changeLog.ts"
 import { make, put } from "./coordinated.ts"
 import { brief, follow, open, prefix, settle, single, small } from "./watching.ts"
 
@@ -58,5 +59,47 @@ describe("a compaction up to the latest revision", () => {
       yield* stuck.read
       assert.deepStrictEqual(brief(past.events), ["Compacted 2"])
       assert.deepStrictEqual(brief(stuck.events), ["Started 0", "Compacted 2"])
+    }))
+})
+
+describe("more than 64 small compactions", () => {
+  it.effect("leave the changes of the last 64 to open watches, and end the watches that need others", () =>
+    Effect.gen(function*() {
+      const { execute, local, run } = make({ historyBytesMax: 20_000 })
+      const hub = WatchHub.make(local.changes, small)
+      const watches = []
+      const revisions: Array<number> = []
+      // Together, they delete much more than the limit of the history.
+      for (let left = 500; left > 0; left--) {
+        if (left === 65 || left === 64) {
+          const watch = yield* open(hub, { keys: single("k") })
+          yield* watch.read
+          watches.push(watch)
+        }
+        yield* run(put("k", "x"))
+        revisions.push(local.changes.revision)
+        yield* execute({ _tag: "Compact", revision: local.changes.revision })
+      }
+      const [tooLate = assert.fail("no watch"), late = assert.fail("no watch")] = watches
+      yield* tooLate.read
+      assert.deepStrictEqual(brief(tooLate.events.slice(1)), [`Compacted ${revisions.at(-1)}`])
+      while (late.events.at(-1)?.revision !== revisions.at(-1)) yield* late.read
+      assert.deepStrictEqual(brief(late.events.slice(1)), revisions.slice(-64).map((revision) => `${revision}: +k`))
+    }))
+})
+
+describe("two restores in a row", () => {
+  it.effect("do not end an idle watch whose server had seen all that they have compacted", () =>
+    Effect.gen(function*() {
+      const log = new TestLog()
+      const hub = WatchHub.make(log, small)
+      const idle = yield* follow(hub, { keys: single("idle") })
+      yield* settle
+      for (let revision = 1; revision <= 5; revision++) log.write(revision, [["busy", ""]])
+      yield* settle
+      log.restore([[6, [["busy", ""]]]], 4)
+      log.restore([[7, [["idle", ""]]]], 5)
+      yield* settle
+      assert.deepStrictEqual(brief(idle.events), ["Started 0", "7: +idle"])
     }))
 })

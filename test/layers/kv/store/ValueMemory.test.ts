@@ -96,6 +96,31 @@ describe("the memory of values", () => {
     assert.isBelow(moved, 40)
   })
 
+  it("leaves pages that are at least half used, and empties those that have one value less", () => {
+    const values = new ValueMemory()
+    const meta = { revision: 1, createRevision: 1, version: 1, lease: 0 }
+    const kibibyte = 1024 - StoredValue.sizeOf(new Uint8Array(), meta)
+    /** Fills a page with 64 values, and returns the first `used` of them, which keys then have. */
+    const fill = (used: number): ReadonlyArray<StoredValue.StoredValue> => {
+      const page = Array.from({ length: 64 }, (_, i) => values.make(new Uint8Array(kibibyte).fill(i), meta))
+      for (const stored of page.slice(0, used)) values.use(stored)
+      return page.slice(0, used)
+    }
+    const pages = [64, 33, 32, 31, 17].map(fill)
+    const stored = pages.flat()
+    const before = new Set(stored.map(({ page }) => page))
+    const moved = () => {
+      for (let i = 0; i < 20; i++) values.tidy({ slots: stored.length, valueAt: (slot) => stored[slot] }, 8192)
+      return pages.map((all) => all.filter(({ page }) => !before.has(page)).length)
+    }
+    assert.deepStrictEqual(moved(), [0, 0, 0, 0, 0], "little waste is not worth any copy")
+    for (let i = 0; i < 400; i++) fill(1)
+    assert.deepStrictEqual(moved(), [0, 0, 0, 31, 17])
+    for (const all of pages) {
+      assert.deepStrictEqual(all.map(StoredValue.value), all.map((_, i) => new Uint8Array(kibibyte).fill(i)))
+    }
+  })
+
   it("holds no page once all keys are deleted", () => {
     const state = new State()
     for (let n = 0; n < 1000; n++) put(state, `key-${n}`, "x".repeat(n * 20), n + 1)

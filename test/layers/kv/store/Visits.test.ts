@@ -54,6 +54,19 @@ describe("a transaction with conditions on many keys", () => {
       assert.strictEqual((yield* run(txn([], [put("a", "2"), ...sorted])))._tag, "Invalid")
     }))
 
+  it.effect("may cover exactly 100,000 keys, in conditions or in gets, and not one more", () =>
+    Effect.gen(function*() {
+      const { run } = yield* start(2)
+      const lastGet = get(range("k", "l"), { keysOnly: true })
+      const verdicts = yield* Effect.forEach([
+        txn(everywhere.slice(0, 100), [put("a", "2")]),
+        txn(everywhere.slice(0, 100), [put("a", "3"), get(one("a"))]),
+        txn(everywhere.slice(0, 99), [put("a", "4"), lastGet]),
+        txn(everywhere.slice(0, 99), [put("a", "5"), get(one("a")), lastGet])
+      ], run)
+      assert.deepStrictEqual(verdicts.map(({ _tag }) => _tag), ["Done", "Invalid", "Done", "Invalid"])
+    }))
+
   it.effect("is executed if one of the first keys decides", () =>
     Effect.gen(function*() {
       const { run } = yield* start(2)
