@@ -78,7 +78,7 @@ const simulation = async (seeds: string | undefined, clients: string | undefined
   const [kind, feature, fault] = clients?.split("/") ?? []
   if (kind === "programs" && feature !== undefined) return await programs(feature, fault)
   const { hunt } = await import("../simulation/hunt.ts")
-  const { found, runs } = hunt({ firstSeed: 1, seeds: Number(seeds), isCoordination: clients === "coordination" })
+  const { found, runs } = hunt({ firstSeed: 1, seeds: Number(seeds), clients })
   return { runs, findings: found === undefined ? [] : [{ ...found, detail: `seed ${found.seed}: ${found.detail}` }] }
 }
 

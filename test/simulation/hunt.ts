@@ -4,7 +4,7 @@
  */
 import * as Simulation from "../../src/testing/Simulation.ts"
 import { coordination } from "./coordination.ts"
-import { singleKeys } from "./workload.ts"
+import { machines, singleKeys } from "./workload.ts"
 
 export interface Found {
   readonly seed: number
@@ -14,10 +14,14 @@ export interface Found {
 
 /** Runs seeds until one breaks a property. */
 export const hunt = (
-  options: { readonly firstSeed: number; readonly seeds: number; readonly isCoordination: boolean }
+  options: { readonly firstSeed: number; readonly seeds: number; readonly clients: string | undefined }
 ): { readonly runs: number; readonly found?: Found } => {
   const seeds = Array.from({ length: options.seeds }, (_, i) => options.firstSeed + i)
-  const workload = options.isCoordination ? coordination() : singleKeys
+  const workload = options.clients === "coordination"
+    ? coordination()
+    : options.clients === "machines"
+    ? machines
+    : singleKeys
   const { failure, runs } = Simulation.hunt(workload, { seeds, shrink: false })
   if (failure === undefined) return { runs }
   const { detail, property, seed } = failure

@@ -1,12 +1,13 @@
 /**
  * The requests of the clients in a simulated cluster. Mostly they use the key-value store, either
- * single keys or transactions, leases and watches. In some runs they add to a counter instead. Each
- * answer of the counter includes all earlier additions, so that a lost or repeated one shows in
+ * single keys or transactions, leases and watches. In some runs they add to a counter instead, or
+ * to counters beside the store. Each answer of a counter includes all earlier additions, so that a lost or repeated one shows in
  * every later answer.
  */
 import * as Schema from "effect/Schema"
 import * as StateMachine from "../../src/services/StateMachine.ts"
 import * as KeyValueWorkload from "../../src/testing/simulation/KeyValueWorkload.ts"
+import * as MachinesWorkload from "../../src/testing/simulation/MachinesWorkload.ts"
 import { workloadOf } from "../../src/testing/simulation/ReducerWorkload.ts"
 import type { Workload } from "../../src/testing/simulation/Workload.ts"
 import { coordination, type Coverage, noCoverage } from "./coordination.ts"
@@ -27,18 +28,26 @@ export const counter: Workload = workloadOf(Counter, {
   query: () => undefined
 })
 
+/** Two counters beside the store. In most runs, a rolling deployment adds one of them, or both. */
+export const machines: Workload = {
+  start: (options) => {
+    const added = options.draws.pick<ReadonlyArray<string>>([[], ["ledger"], ["orders"], ["ledger", "orders"]])
+    return MachinesWorkload.workloadOf({ orders: counter, ledger: counter }, { added }).start(options)
+  }
+}
+
 /** Adds to `coverage` what the runs with the coordination store contain. */
 export const workloadWith = (coverage: Coverage): Workload => ({
   start: (options) => {
     const luck = options.draws.unit()
-    const chosen = luck < 0.2 ? counter : luck < 0.4 ? coordination(coverage) : KeyValueWorkload.workload
-    return chosen.start(options)
+    const fifths = [counter, coordination(coverage), machines]
+    return (fifths[Math.floor(5 * luck)] ?? KeyValueWorkload.workload).start(options)
   }
 })
 
 export const workload: Workload = workloadWith(noCoverage())
 
-/** The same runs without the coordination store. */
+/** The same runs without the coordination store and the machines beside it. */
 export const singleKeys: Workload = {
   start: (options) => (options.draws.happens(0.2) ? counter : KeyValueWorkload.workload).start(options)
 }

@@ -5,8 +5,10 @@
  */
 import * as Effect from "effect/Effect"
 import * as Store from "../../layers/kv/Store.ts"
+import * as KnownOptions from "../../services/KnownOptions.ts"
+import { SettingsError } from "../../services/RaftErrors.ts"
 import { requestTo, type StateMachine } from "../../services/StateMachine.ts"
-import type { Client, RequestTarget } from "./Clients.ts"
+import type { Client, Outcome, RequestTarget } from "./Clients.ts"
 import * as KeyValueWorkload from "./KeyValueWorkload.ts"
 import type { Session, Workload } from "./Workload.ts"
 
@@ -36,6 +38,69 @@ const sum = (sessions: ReadonlyArray<Session>): ReturnType<Session["counts"]> =>
     unknown: a.unknown + b.unknown
   }))
 
+/** Makes the requests in turn, up to the first one that is not answered. */
+const untilUnanswered = Effect.fnUntraced(function*(requests: ReadonlyArray<() => Effect.Effect<Outcome<unknown>>>) {
+  let outcome: Outcome<unknown> = { _tag: "NotApplied" }
+  for (const request of requests) {
+    outcome = yield* request()
+    if (outcome._tag !== "Done") break
+  }
+  return outcome
+})
+
+const start = (
+  machines: Readonly<Record<string, Workload>>,
+  added: ReadonlyArray<string>,
+  parts: Parameters<Workload["start"]>[0]
+): Session => {
+  const store = KeyValueWorkload.workload.start(parts)
+  const named = Object.entries(machines).map(([name, workload]) => ({ name, session: workload.start(parts) }))
+  const sessions = [store, ...named.map(({ session }) => session)]
+  const programWith = (some: typeof named): Session["stateMachine"] =>
+    some.length === 0
+      ? store.stateMachine
+      : Store.layerWithMachines(Object.fromEntries(some.map(({ name, session }) => [name, session.stateMachine])))
+  const earlier = named.filter(({ name }) => !added.includes(name))
+  return {
+    stateMachine: programWith(named),
+    ...(added.length === 0 ? {} : { earlierStateMachine: programWith(earlier) }),
+    request: (client, isRead) => {
+      const requests = [
+        ...named.map(({ name, session }) => () => session.request(addressed(client, name), isRead)),
+        () => store.request(client, isRead)
+      ]
+      // Client 0 asks after the faults. Then every machine must be open, and answer.
+      return client.number === 0 ? untilUnanswered(requests) : client.draws.pick(requests)()
+    },
+    contents: (machine) =>
+      Effect.map(
+        Effect.all([
+          store.contents(machine),
+          ...named.map(({ name, session }) => session.contents(machineIn(machine, name)))
+        ]),
+        (all) => all.join("\n")
+      ),
+    findings: () => sessions.flatMap((session) => session.findings()),
+    counts: () => sum(sessions),
+    calls: () => sessions.flatMap((session) => session.calls?.() ?? []),
+    history: () => sessions.map((session) => session.history()).join("")
+  }
+}
+
+/**
+ * Options for `workloadOf`.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface Options {
+  /**
+   * The machines that a rolling deployment adds. The cluster begins without them, and its servers
+   * restart with them one by one, during the faults. Default: none.
+   */
+  readonly added?: ReadonlyArray<string>
+}
+
 /**
  * Returns clients that use the key-value store and the given machines, each with the requests of a
  * workload of its own.
@@ -64,33 +129,13 @@ const sum = (sessions: ReadonlyArray<Session>): ReturnType<Session["counts"]> =>
  * @category constructors
  * @since 0.2.0
  */
-export const workloadOf = (machines: Readonly<Record<string, Workload>>): Workload => ({
-  start: (parts) => {
-    const store = KeyValueWorkload.workload.start(parts)
-    const named = Object.entries(machines).map(([name, workload]) => ({ name, session: workload.start(parts) }))
-    const sessions = [store, ...named.map(({ session }) => session)]
-    return {
-      stateMachine: Store.layerWithMachines(
-        Object.fromEntries(named.map(({ name, session }) => [name, session.stateMachine]))
-      ),
-      request: (client, isRead) => {
-        const chosen = named[client.draws.below(sessions.length)]
-        return chosen === undefined
-          ? store.request(client, isRead)
-          : chosen.session.request(addressed(client, chosen.name), isRead)
-      },
-      contents: (machine) =>
-        Effect.map(
-          Effect.all([
-            store.contents(machine),
-            ...named.map(({ name, session }) => session.contents(machineIn(machine, name)))
-          ]),
-          (all) => all.join("\n")
-        ),
-      findings: () => sessions.flatMap((session) => session.findings()),
-      counts: () => sum(sessions),
-      calls: () => sessions.flatMap((session) => session.calls?.() ?? []),
-      history: () => sessions.map((session) => session.history()).join("")
-    }
+export const workloadOf = (machines: Readonly<Record<string, Workload>>, options: Options = {}): Workload => {
+  KnownOptions.check(options, { added: true }, "MachinesWorkload.workloadOf")
+  const { added = [] } = options
+  const unknown = added.find((name) => !Object.hasOwn(machines, name))
+  if (unknown !== undefined) {
+    const message = `added: there is no machine ${JSON.stringify(unknown)}; use ${Object.keys(machines).join(", ")}`
+    throw new SettingsError({ message })
   }
-})
+  return { start: (parts) => start(machines, added, parts) }
+}

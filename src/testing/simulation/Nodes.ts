@@ -29,6 +29,9 @@ import type { Watch } from "../rules/Watch.ts"
 import type { Options } from "./ClusterOptions.ts"
 import type { Process } from "./Process.ts"
 
+/** Tells the layers of a node which one they are built for. */
+export const StartingNode = Context.Reference<NodeId>("titan/testing/StartingNode", { defaultValue: () => "" })
+
 /** A node that is starting. */
 interface Starting {
   readonly done: Deferred.Deferred<void>
@@ -177,6 +180,7 @@ export class Nodes {
         this.#build(id, scope).pipe(
           Random.withSeed(`${this.#options.seed} ${id} ${++this.#starts}`),
           Effect.provideService(NumberingAt, () => this.#options.numbering ?? countingFromOne),
+          Effect.provideService(StartingNode, id),
           Effect.provideService(Clock.Clock, process.clock),
           Effect.provideService(Scheduler.Scheduler, process),
           Effect.catchTag("SettingsError", (error) => Effect.die(error))

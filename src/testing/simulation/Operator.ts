@@ -256,15 +256,23 @@ export class Operator {
   readonly #injector: Injector
   readonly #plan: OperatorPlan
   readonly #tell: (line: string) => void
+  readonly #upgrade: ((id: NodeId) => Effect.Effect<void>) | undefined
   #isOver = false
 
+  /** `upgrade` gives a server the program of a deployment, which it needs before it is added. */
   constructor(
-    parts: { readonly cluster: TestCluster; readonly injector: Injector; readonly tell: (line: string) => void },
+    parts: {
+      readonly cluster: TestCluster
+      readonly injector: Injector
+      readonly tell: (line: string) => void
+      readonly upgrade?: ((id: NodeId) => Effect.Effect<void>) | undefined
+    },
     plan: OperatorPlan
   ) {
     this.#cluster = parts.cluster
     this.#injector = parts.injector
     this.#tell = parts.tell
+    this.#upgrade = parts.upgrade
     this.#plan = plan
   }
 
@@ -339,14 +347,14 @@ export class Operator {
   /** Makes a request to `id`, and waits as long as an operator does. */
   readonly ask = (id: NodeId, order: Order): Effect.Effect<Ended> =>
     Effect.gen({ self: this }, function*() {
+      const added = order._tag === "Change" ? order.changes.filter(({ _tag }) => _tag === "Add") : []
+      if (this.#upgrade !== undefined) yield* Effect.forEach(added.map(({ id }) => id), this.#upgrade)
       // The server may have crashed since it was chosen.
       if (!this.#cluster.running().includes(id)) {
         return { _tag: "Refused", message: `${id} is down`, isPassing: true } satisfies Ended
       }
       const node = this.#cluster.node(id)
-      for (const change of order._tag === "Change" ? order.changes : []) {
-        if (change._tag === "Add") yield* this.#injector.takeUp(change.id)
-      }
+      for (const change of added) yield* this.#injector.takeUp(change.id)
       if (mayShrink(order)) this.#injector.holdDamage()
       const asked: Effect.Effect<unknown, RaftNode.ChangeError> = order._tag === "Change"
         ? node.reconfigure(order.changes)

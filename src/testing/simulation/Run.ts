@@ -18,6 +18,7 @@ import { Violation } from "../rules/Figure3.ts"
 import type { Observed } from "../rules/Observed.ts"
 import * as TestCluster from "../TestCluster.ts"
 import * as Clients from "./Clients.ts"
+import { Deployment } from "./Deployment.ts"
 import { Draws } from "./Draws.ts"
 import { Injector } from "./Faults.ts"
 import { Operator } from "./Operator.ts"
@@ -103,12 +104,11 @@ const electionMs = ({ settings }: Plan): number =>
 
 /** Runs the clients and faults, then the recovery. Returns how long the recovery took. */
 const scenario = Effect.fnUntraced(function*(
-  running: Running,
-  injector: Injector,
+  running: Running & { readonly injector: Injector; readonly deployment: Deployment | undefined },
   draws: Draws,
   note: (text: string) => void
 ) {
-  const { cluster, operator, plan, session, sessions, simulator } = running
+  const { cluster, deployment, injector, operator, plan, session, sessions, simulator } = running
   const { clients, faults, faultyMs } = plan
   yield* Effect.forEach(cluster.ids, injector.watch, { discard: true })
   // The last requests may still be waiting for answers when the recovery begins.
@@ -127,7 +127,10 @@ const scenario = Effect.fnUntraced(function*(
   const happening = Effect.forEach(faults, injector.inject, { concurrency: "unbounded", discard: true })
   // The operator may still be waiting for the answer to its last action.
   const operating = yield* Effect.forkChild(operator?.perform ?? Effect.void)
-  yield* Effect.all([happening, Effect.sleep(faultyMs)], { concurrency: "unbounded", discard: true })
+  const deploying = deployment === undefined
+    ? []
+    : [deployment.perform({ cluster, injector, tell: note }, faultyMs, draws.fork())]
+  yield* Effect.all([happening, ...deploying, Effect.sleep(faultyMs)], { concurrency: "unbounded", discard: true })
   operator?.end()
   yield* injector.calm
   note("the faults have ended")
@@ -190,10 +193,12 @@ const makeRunning = Effect.fnUntraced(function*(
   notes: Notes,
   recorder: Recorder | undefined
 ) {
+  const { earlierStateMachine: earlier, stateMachine } = session
+  const deployment = earlier === undefined ? undefined : new Deployment(earlier, stateMachine)
   const cluster = yield* TestCluster.make({
     size: plan.size,
     spares: plan.operator?.spares ?? 0,
-    stateMachine: session.stateMachine,
+    stateMachine: deployment?.stateMachine ?? stateMachine,
     seed,
     settings: plan.settings,
     ...(plan.numbering === undefined ? {} : { numbering: plan.numbering }),
@@ -204,11 +209,11 @@ const makeRunning = Effect.fnUntraced(function*(
   })
   const { handedOver, note } = notes
   const injector = new Injector(cluster, plan.calm, note, recorder && recordFaults(recorder))
-  const operator = plan.operator === undefined
-    ? undefined
-    : new Operator({ cluster, injector, tell: note }, plan.operator)
+  const parts = { cluster, injector, tell: note }
+  const upgrade = deployment?.upgrade.bind(deployment, parts)
+  const operator = plan.operator === undefined ? undefined : new Operator({ ...parts, upgrade }, plan.operator)
   const sessions = { opened: 0, retried: 0, expired: 0 }
-  return { plan, simulator, cluster, injector, session, sessions, operator, handedOver }
+  return { plan, simulator, cluster, injector, deployment, session, sessions, operator, handedOver }
 })
 
 /**
@@ -249,7 +254,7 @@ export const run = (plan: Plan, workload: Workload, options: Options = {}): Repo
     const making = makeRunning({ plan, session, simulator }, draws.below(2 ** 32), notes, recorder)
     const made = yield* Effect.provideContext(making, context)
     running = made
-    return yield* scenario(made, made.injector, draws, notes.note)
+    return yield* scenario(made, draws, notes.note)
   })
 
   const endMs = computeEndMs(plan)

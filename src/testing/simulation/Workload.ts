@@ -19,6 +19,11 @@ import type { Draws } from "./Draws.ts"
 export interface Session {
   /** The state machine of every node. */
   readonly stateMachine: Layer.Layer<StateMachine>
+  /**
+   * The state machine of an earlier program. If there is one, the cluster begins with it, and its
+   * nodes restart with `stateMachine` one by one while the faults go on.
+   */
+  readonly earlierStateMachine?: Layer.Layer<StateMachine>
   /** Makes one request for a client, a read or a write. */
   readonly request: (client: Client, isRead: boolean) => Effect.Effect<Outcome<unknown>>
   /**

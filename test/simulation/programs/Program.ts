@@ -7,6 +7,7 @@ import type * as Fiber from "effect/Fiber"
 import * as Scheduler from "effect/Scheduler"
 import type * as Scope from "effect/Scope"
 import { KeyValueClient, type Service } from "../../../src/layers/kv/Client.ts"
+import type { RaftClient } from "../../../src/services/RaftClient.ts"
 import type { Draws } from "../../../src/testing/simulation/Draws.ts"
 import type { Process } from "../../../src/testing/simulation/Process.ts"
 import type { Link } from "./Link.ts"
@@ -18,6 +19,7 @@ interface Parts {
   readonly name: string
   readonly process: Process
   readonly link: Link
+  readonly client: RaftClient["Service"]
   readonly store: Service
   readonly draws: Draws
   readonly troubles: Troubles
@@ -38,6 +40,7 @@ export class Program {
   readonly name: string
   readonly process: Process
   readonly link: Link
+  readonly client: RaftClient["Service"]
   readonly store: Service
   readonly draws: Draws
   readonly troubles: Troubles
@@ -47,11 +50,12 @@ export class Program {
   /** The call that the program waits for, as it is reported if that never ends. */
   waitsFor = "nothing"
 
-  constructor({ draws, link, name, place, process, store, troubles }: Parts) {
+  constructor({ client, draws, link, name, place, process, store, troubles }: Parts) {
     this.place = place
     this.name = name
     this.process = process
     this.link = link
+    this.client = client
     this.store = store
     this.draws = draws
     this.troubles = troubles

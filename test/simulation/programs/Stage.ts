@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
+import type { Machines } from "../../../src/layers/kv/store/NamedLayers.ts"
 import * as RaftClient from "../../../src/services/RaftClient.ts"
 import { Violation } from "../../../src/testing/rules/Figure3.ts"
 import type { Draws } from "../../../src/testing/simulation/Draws.ts"
@@ -31,6 +32,8 @@ export interface Feature {
   readonly name: string
   /** Faults that the feature does not promise to stand. */
   readonly without?: ReadonlyArray<Fault["_tag"]>
+  /** The state machines that the servers have beside the store. */
+  readonly machines?: Machines
   readonly start: (stage: Stage, draws: Draws) => Session
 }
 
@@ -95,7 +98,7 @@ export class Stage {
     )
     const troubles = new Troubles(() => this.nowMs)
     const store = KeyValueClient.make(client)
-    const program = new Program({ place, name, process, link, store, draws, troubles })
+    const program = new Program({ place, name, process, link, client, store, draws, troubles })
     this.programs.push(program)
     return program
   })

@@ -117,7 +117,9 @@ export const run = (plan: Plan, feature: Feature, options: { readonly trace?: bo
     size: plan.size,
     seed: draws.below(2 ** 31),
     electionTimeoutMs: plan.electionTimeoutMs,
-    stateMachine: KeyValueStore.layerWithLimits({ storeBytesMax })
+    stateMachine: feature.machines === undefined
+      ? KeyValueStore.layerWithLimits({ storeBytesMax }) :
+      KeyValueStore.layerWithMachines(feature.machines, { storeBytesMax })
   })
   const stage = new Stage({ simulator, clock, servers, note })
   servers.onDefect = (text) => stage.fail("no defects", text)

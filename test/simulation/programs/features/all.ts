@@ -6,6 +6,7 @@ import { elections } from "./elections.ts"
 import { entities } from "./entities.ts"
 import { jobs } from "./jobs.ts"
 import { locks } from "./locks.ts"
+import { machines } from "./machines.ts"
 import { queues } from "./queues.ts"
 import { semaphores } from "./semaphores.ts"
 import { watches } from "./watches.ts"
@@ -19,5 +20,6 @@ export const features: ReadonlyArray<Feature> = [
   jobs,
   queues,
   watches,
-  entities
+  entities,
+  machines
 ]

@@ -1,0 +1,49 @@
+/**
+ * A rolling deployment in a simulated run: the nodes begin with an earlier program, and restart
+ * with the present one, each at a time of its own.
+ */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type { NodeId } from "../../domain/NodeId.ts"
+import type { StateMachine } from "../../services/StateMachine.ts"
+import type { TestCluster } from "../TestCluster.ts"
+import type { Draws } from "./Draws.ts"
+import type { Injector } from "./Faults.ts"
+import { StartingNode } from "./Nodes.ts"
+
+/** The part of the faulty time in which nodes are upgraded. The rest tests the new program. */
+const deployingRatio = 0.6
+
+interface Parts {
+  readonly cluster: TestCluster
+  readonly injector: Injector
+  readonly tell: (line: string) => void
+}
+
+export class Deployment {
+  /** The state machine of the program that a node has when it starts. */
+  readonly stateMachine: Layer.Layer<StateMachine>
+  readonly #upgraded = new Set<NodeId>()
+
+  constructor(earlier: Layer.Layer<StateMachine>, present: Layer.Layer<StateMachine>) {
+    this.stateMachine = Layer.unwrap(Effect.map(StartingNode, (id) => this.#upgraded.has(id) ? present : earlier))
+  }
+
+  /** Gives a node the present program. A node that a fault keeps down starts with it later. */
+  upgrade({ cluster, injector, tell }: Parts, id: NodeId): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      if (this.#upgraded.has(id)) return Effect.void
+      this.#upgraded.add(id)
+      tell(`${id} gets the new program`)
+      return Effect.andThen(cluster.crash(id), injector.calm)
+    })
+  }
+
+  /** Upgrades all nodes before the faults end. */
+  perform(parts: Parts, faultyMs: number, draws: Draws): Effect.Effect<void> {
+    const planned = parts.cluster.ids.map((id) =>
+      Effect.delay(this.upgrade(parts, id), Math.floor(draws.unit() * deployingRatio * faultyMs))
+    )
+    return Effect.all(planned, { concurrency: "unbounded", discard: true })
+  }
+}
