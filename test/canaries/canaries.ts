@@ -14,6 +14,7 @@ import { canaries as connections } from "./canaries-connections.ts"
 import { canaries as coordination } from "./canaries-coordination.ts"
 import { canaries as damage } from "./canaries-damage.ts"
 import { canaries as driver } from "./canaries-driver.ts"
+import { canaries as edges } from "./canaries-edges.ts"
 import { canaries as expiry } from "./canaries-expiry.ts"
 import { canaries as input } from "./canaries-input.ts"
 import { canaries as joint } from "./canaries-joint.ts"
@@ -23,6 +24,7 @@ import { canaries as levels } from "./canaries-levels.ts"
 import { canaries as limits } from "./canaries-limits.ts"
 import { canaries as locks } from "./canaries-locks.ts"
 import { canaries as log } from "./canaries-log.ts"
+import { canaries as machines } from "./canaries-machines.ts"
 import { canaries as membership } from "./canaries-membership.ts"
 import { inModel } from "./canaries-model.ts"
 import { canaries as programs } from "./canaries-programs.ts"
@@ -59,14 +61,14 @@ interface Substitution {
 /** The check that must fail. `property` matches the name of the violated property. */
 export type Check =
   /**
-   * Seeded runs of the real driver. Its clients use single keys, the coordination store, or a
-   * feature of `test/simulation/programs`: `programs/locks`, or `programs/locks/WallClock` for runs
+   * Seeded runs of the real driver. Its clients use single keys, the coordination store, machines beside
+   * it, or a feature of `test/simulation/programs`: `programs/locks`, or `programs/locks/WallClock` for runs
    * with one kind of faults.
    */
   | {
     readonly caughtBy: "simulation"
     readonly property: RegExp
-    readonly clients?: "coordination" | `programs/${string}`
+    readonly clients?: "coordination" | "machines" | `programs/${string}`
   }
   /** Breadth-first search of a small cluster within a named bound. */
   | { readonly caughtBy: "model"; readonly property: RegExp; readonly bound: string }
@@ -108,7 +110,9 @@ const single: ReadonlyArray<Canary> = [
   ...leadership,
   ...sessions,
   ...expiry,
-  ...access
+  ...access,
+  ...machines,
+  ...edges
 ]
 
 export const canaries: ReadonlyArray<Canary> = [...single, ...inModel(single)]

@@ -2,10 +2,13 @@
  * A rolling deployment in a simulated run: the nodes begin with an earlier program, and restart
  * with the present one, each at a time of its own.
  */
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { isMember, unknown } from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
-import type { StateMachine } from "../../services/StateMachine.ts"
+import { requestTo, StateMachine } from "../../services/StateMachine.ts"
+import { demand } from "../rules/Violation.ts"
 import type { TestCluster } from "../TestCluster.ts"
 import type { Draws } from "./Draws.ts"
 import type { Injector } from "./Faults.ts"
@@ -20,19 +23,40 @@ interface Parts {
   readonly tell: (line: string) => void
 }
 
+const machineNames = ({ machines }: StateMachine["Service"]): ReadonlyArray<string> =>
+  Object.keys(machines?.supported ?? {})
+
 export class Deployment {
   /** The state machine of the program that a node has when it starts. */
   readonly stateMachine: Layer.Layer<StateMachine>
   readonly #upgraded = new Set<NodeId>()
+  /** The machines that the earlier program has beside the store. */
+  #earlierNames: ReadonlyArray<string> = []
 
   constructor(earlier: Layer.Layer<StateMachine>, present: Layer.Layer<StateMachine>) {
-    this.stateMachine = Layer.unwrap(Effect.map(StartingNode, (id) => this.#upgraded.has(id) ? present : earlier))
+    const noted = Layer.tap(
+      earlier,
+      (context) => Effect.sync(() => void (this.#earlierNames = machineNames(Context.get(context, StateMachine))))
+    )
+    this.stateMachine = Layer.unwrap(Effect.map(StartingNode, (id) => this.#upgraded.has(id) ? present : noted))
+  }
+
+  /** Checks that the cluster has waited for a member that still has the earlier program. */
+  #checkWaitedFor(cluster: TestCluster, id: NodeId): void {
+    if (!isMember(cluster.figure3.committedConfiguration ?? unknown, id)) return
+    for (const machine of cluster.running().map(cluster.machine)) {
+      for (const name of machineNames(machine).filter((name) => !this.#earlierNames.includes(name))) {
+        const isOpen = machine.machines?.neededFor(requestTo(name, new Uint8Array()))?.isReady === true
+        demand(!isOpen, "a machine opens once every member has it", () => `${name} is open, and ${id} lacks it`)
+      }
+    }
   }
 
   /** Gives a node the present program. A node that a fault keeps down starts with it later. */
   upgrade({ cluster, injector, tell }: Parts, id: NodeId): Effect.Effect<void> {
     return Effect.suspend(() => {
       if (this.#upgraded.has(id)) return Effect.void
+      cluster.guard(() => this.#checkWaitedFor(cluster, id))
       this.#upgraded.add(id)
       tell(`${id} gets the new program`)
       return Effect.andThen(cluster.crash(id), injector.calm)

@@ -85,6 +85,14 @@ describe("more than 64 small compactions", () => {
       assert.deepStrictEqual(brief(tooLate.events.slice(1)), [`Compacted ${revisions.at(-1)}`])
       while (late.events.at(-1)?.revision !== revisions.at(-1)) yield* late.read
       assert.deepStrictEqual(brief(late.events.slice(1)), revisions.slice(-64).map((revision) => `${revision}: +k`))
+
+      // The dropped changes have left room for a large one.
+      yield* run(put("k", "x".repeat(15_000)))
+      yield* run(put("k", "x"))
+      const { revision } = local.changes
+      yield* execute({ _tag: "Compact", revision })
+      while (late.events.at(-1)?.revision !== revision) yield* late.read
+      assert.deepStrictEqual(brief(late.events.slice(65)), [`${revision - 1}: +k`, `${revision}: +k`])
     }))
 })
 

@@ -1,0 +1,137 @@
+/** State machines beside the store: bugs in their openings, snapshots and recovery. */
+import type { Canary } from "./canaries.ts"
+
+export const canaries: ReadonlyArray<Canary> = [
+  {
+    id: "NM1",
+    rule: "machines",
+    bug: "an opening overtakes the commands before it in its batch",
+    file: "src/services/machines/Combined.ts",
+    find: "      yield* applyShares()\n      const opening",
+    replace: "      const opening",
+    caughtBy: "tests",
+    tests: ["test/services/machines/NamedMachine.test.ts"],
+    property: /wherever a server divides it/
+  },
+  {
+    id: "NM2a",
+    rule: "machines",
+    bug: "a machine that is restored at level 1 is not told its level",
+    file: "src/services/machines/NamedMachine.ts",
+    find: "      this.#use(opened)\n      this.#tellLevel(opened)",
+    replace: "      this.#use(opened)",
+    caughtBy: "tests",
+    tests: ["test/services/machines/NamedMachine.test.ts"],
+    property: /restores a machine at level 1/
+  },
+  {
+    id: "NM2b",
+    rule: "machines",
+    bug: "a machine is restored at level 0, whatever the snapshot says",
+    file: "src/services/machines/NamedMachine.ts",
+    find: "const opened = { level, index, writers",
+    replace: "const opened = { level: 0, index, writers",
+    caughtBy: "tests",
+    tests: ["test/services/machines/NamedMachine.test.ts"],
+    property: /restores a machine at level 1/
+  },
+  {
+    id: "NM3",
+    rule: "machines",
+    bug: "a new leader takes commands before it knows the schema that its predecessor has declared",
+    file: "src/services/node/MachineOpenings.ts",
+    find: "if (!isSettled(state)) return \"Soon\"",
+    replace: "",
+    caughtBy: "tests",
+    tests: ["test/services/machines/Openings.test.ts"],
+    property: /declared its own schema again/
+  },
+  {
+    id: "NM4a",
+    rule: "machines",
+    bug: "a machine opens without the members that are down",
+    file: "src/services/node/MachineOpenings.ts",
+    find: "Array.from(state.role.progress.keys(), (id) => announced.get(id) ?? {})",
+    replace: "[...announced.values()]",
+    caughtBy: "tests",
+    tests: ["test/services/machines/Openings.test.ts"],
+    property: /stays closed/
+  },
+  {
+    id: "NM4b",
+    rule: "machines",
+    bug: "a machine opens as soon as the leader has it",
+    file: "src/services/machines/NamedMachine.ts",
+    find: "Math.min(least, level), this.supported)",
+    replace: "Math.max(least, level), this.supported)",
+    caughtBy: "simulation",
+    clients: "machines",
+    property: /once every member has it/
+  },
+  {
+    id: "NM5a",
+    rule: "machines",
+    bug: "a snapshot has the contents of the machines in another order than their names",
+    file: "src/services/machines/Combined.ts",
+    find: "[content, ...contents]",
+    replace: "[content, ...contents.toReversed()]",
+    caughtBy: "tests",
+    tests: ["test/services/machines/NamedMachine.test.ts"],
+    property: /gives each machine its own content/
+  },
+  {
+    id: "NM5b",
+    rule: "machines",
+    bug: "the bytes of a snapshot depend on the order in which a program names its machines",
+    file: "src/services/machines/Combined.ts",
+    find: ".toSorted(([a], [b]) => a < b ? -1 : 1)",
+    replace: "",
+    caughtBy: "tests",
+    tests: ["test/services/machines/NamedMachine.test.ts"],
+    property: /gives each machine its own content/
+  },
+  {
+    id: "NM5c",
+    rule: "machines",
+    bug: "a snapshot leaves out the machines",
+    file: "src/services/machines/Combined.ts",
+    find: "if (open.length === 0) return content",
+    replace: "if (open.length >= 0) return content",
+    caughtBy: "simulation",
+    clients: "machines",
+    property: /the same result from an entry/
+  },
+  {
+    id: "NM5d",
+    rule: "machines",
+    bug: "a restored or recovered cluster has the store, and empty machines",
+    file: "src/services/machines/Combined.ts",
+    find: "parts.get(head.name)?.restore(head, content) ?? Effect.void",
+    replace: "Effect.void",
+    caughtBy: "simulation",
+    clients: "programs/machines/Restore",
+    property: /the same past/
+  },
+  {
+    id: "NM6a",
+    rule: "machines",
+    bug: "a recovery renumbers only the store",
+    file: "src/services/machines/Combined.ts",
+    find: "(part) => part.renumber(renumbering)",
+    replace: "() => Effect.void",
+    caughtBy: "tests",
+    tests: ["test/services/machines/NamedMachine.test.ts"],
+    property: /reaches each open machine/
+  },
+  {
+    id: "NM6b",
+    rule: "machines",
+    bug: "a recovery leaves the old index of the entry that has raised the level of a machine",
+    file: "src/services/machines/NamedMachine.ts",
+    find: "renumbered(renumbering, opened.index)",
+    replace: "opened.index",
+    caughtBy: "tests",
+    tests: ["test/services/machines/NamedMachine.test.ts"],
+    property: /reaches each open machine/
+  }
+]
