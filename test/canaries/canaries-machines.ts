@@ -43,7 +43,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "if (!isSettled(state)) return \"Soon\"",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/services/machines/Openings.test.ts"],
+    tests: ["test/services/node/MachineOpenings.test.ts"],
     property: /declared its own schema again/
   },
   {
@@ -54,7 +54,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "Array.from(state.role.progress.keys(), (id) => announced.get(id) ?? {})",
     replace: "[...announced.values()]",
     caughtBy: "tests",
-    tests: ["test/services/machines/Openings.test.ts"],
+    tests: ["test/services/node/MachineOpenings.test.ts"],
     property: /stays closed/
   },
   {

@@ -61,9 +61,9 @@ interface Substitution {
 /** The check that must fail. `property` matches the name of the violated property. */
 export type Check =
   /**
-   * Seeded runs of the real driver. Its clients use single keys, the coordination store, machines beside
-   * it, or a feature of `test/simulation/programs`: `programs/locks`, or `programs/locks/WallClock` for runs
-   * with one kind of faults.
+   * Seeded runs of the real driver. Its clients use single keys, the coordination store, machines
+   * beside it, or a feature of `test/simulation/programs`: `programs/locks`, or
+   * `programs/locks/WallClock` for runs with one kind of faults.
    */
   | {
     readonly caughtBy: "simulation"

@@ -1,8 +1,8 @@
 /**
  * The requests of the clients in a simulated cluster. Mostly they use the key-value store, either
  * single keys or transactions, leases and watches. In some runs they add to a counter instead, or
- * to counters beside the store. Each answer of a counter includes all earlier additions, so that a lost or repeated one shows in
- * every later answer.
+ * to counters beside the store. Each answer of a counter includes all earlier additions, so that a
+ * lost or repeated one shows in every later answer.
  */
 import * as Schema from "effect/Schema"
 import * as StateMachine from "../../src/services/StateMachine.ts"
