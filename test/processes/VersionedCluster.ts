@@ -1,6 +1,5 @@
 /**
- * Three server processes, each of which can run a release or this version. Commands come from this
- * version, whatever the servers run.
+ * Three server processes that run releases or this version. All commands come from this version.
  */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
