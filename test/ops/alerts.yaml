@@ -81,3 +81,16 @@ tests:
           - { labels: '{alertname="TitanLimitNear", limit="sessions"}', value: 1 }
           - { labels: '{alertname="TitanDiskFillsUp", limit="disk-bytes"}', value: 1 }
           - { labels: '{alertname="TitanCertificateExpires", certificate="ca"}', value: 1 }
+
+  - name: clocks differ by a little, by seconds and by hours
+    interval: 1m
+    input_series:
+      - { series: 'titan_peer_clock_offset_seconds{job="titan", instance="a", peer="n2"}', values: "0.9x20" }
+      - { series: 'titan_peer_clock_offset_seconds{job="titan", instance="a", peer="n3"}', values: "-2x20" }
+      - { series: 'titan_peer_clock_offset_seconds{job="titan", instance="a", peer="n4"}', values: "7200x20" }
+    promql_expr_test:
+      - expr: count by (alertname, peer) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="TitanClocksDiffer", peer="n3"}', value: 1 }
+          - { labels: '{alertname="TitanClocksFarApart", peer="n4"}', value: 1 }

@@ -1,0 +1,153 @@
+/** `titan status`, `titan doctor` and the dashboard agree, and their advice fits each cause. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Overview from "../../../src/cli/cluster/StatusTable.ts"
+import type { Survey } from "../../../src/cli/cluster/Survey.ts"
+import * as Verdict from "../../../src/cli/doctor/Verdict.ts"
+import type { ClusterView, ServerView } from "../../../src/layers/ui/Protocol.ts"
+import type { ServerStatus } from "../../../src/services/status/ServerStatus.ts"
+import { answering, toAnswers } from "../../../src/ui/dashboard/overview/Answers.ts"
+import { findProblems, presentTopic } from "../../../src/ui/dashboard/overview/Problems.ts"
+import { down, timeMs, up, view } from "../../ui/overview/views.ts"
+
+type Peer = NonNullable<ServerStatus["peers"]>[number]
+
+const peer = (id: string, fields: Partial<Peer> = {}): Peer => ({
+  id,
+  problem: null,
+  reason: null,
+  contactAgeMs: 0,
+  roundTripMs: 1,
+  ...fields
+})
+
+const surveyOf = (cluster: ClusterView): Survey => ({ ...toAnswers(cluster), endpoints: [] })
+
+/** Returns the lines of `titan status` below its table. */
+const status = (cluster: ClusterView): string =>
+  Overview.text(surveyOf(cluster)).split("\n").slice(1 + cluster.servers.length).join("\n")
+
+const silent = (id: string, problem: string, silentMs = 60_000): ServerView => ({ ...down(id, silentMs), problem })
+
+const leaderless = (id: string, ...peers: ReadonlyArray<Peer>) => up(id, { leader: null, leaderlessMs: 9000, peers })
+
+describe("a symptom", () => {
+  const ahead = (clockAheadMs: number) => ({ peers: [peer("n3", { clockAheadMs })] })
+  const situations: ReadonlyArray<readonly ["warn" | "fail", string, Partial<ServerStatus>]> = [
+    ["warn", "clocks differ: n3 is 1.0 s behind n1 and n2", ahead(-1000)],
+    ["fail", "clocks differ: n3 is 2.0 h ahead of n1 and n2", ahead(7_200_000)],
+    ["warn", "leader has changed 5 times in the last 15 minutes", { recent: { leaderChanges: 5 } }],
+    ["warn", "disk of n1 and n2 is slow: 2 % of the writes", { recent: { logWrites: 1000, slowLogWrites: 20 } }],
+    ["warn", "event loop of n1 and n2 was blocked", { recent: { eventLoopBlocks: 3 } }],
+    ["warn", "state machine of n1 and n2 is 10001 entries behind", { commitIndex: 10_101 }]
+  ]
+  for (const [level, text, fields] of situations) {
+    it(`has one verdict everywhere: the ${text}`, () => {
+      const cluster = view([up("n1", fields), up("n2", fields), up("n3")])
+      const [shown] = findProblems(cluster)
+      const findings = Verdict.symptoms(answering(cluster), Verdict.clocks([]))
+      const [finding] = findings.filter(({ verdict }) => verdict !== "ok")
+      const rows = Overview.json(surveyOf(cluster))
+      assert.deepStrictEqual([shown?.level, finding?.verdict], [level, level])
+      for (const said of [shown?.text, finding?.found, status(cluster), rows.flatMap((row) => row.warnings)[0]]) {
+        assert.include(said, text)
+      }
+      assert.deepStrictEqual(rows.map(({ health }) => health), ["ok", "ok", "ok"])
+    })
+  }
+
+  it("is not reported below the threshold of its alert", () => {
+    const fields = { ...ahead(999), recent: { logWrites: 1000, slowLogWrites: 10, leaderChanges: 4 } }
+    assert.deepStrictEqual(findProblems(view([up("n1", fields), up("n2"), up("n3")])), [])
+  })
+
+  it("of frequent elections names a blocked event loop only if there was one", () => {
+    const said = (eventLoopBlocks: number) =>
+      status(view([up("n1", { recent: { leaderChanges: 9, eventLoopBlocks } })]))
+    assert.include(said(1), "the event loop of n1 was blocked")
+    assert.notInclude(said(0), "event loop")
+  })
+})
+
+describe("the advice of status and doctor", () => {
+  const follows = up("n2", { leader: { id: "n1", url: "http://n1" }, peers: [peer("n1"), peer("n3")] })
+  const lost = { problem: "Silent" } as const
+  const withThird = (third: ServerView) => view([up("n1"), up("n2"), third])
+  const situations: ReadonlyArray<readonly [string, ClusterView, string]> = [
+    ["a server that only this client can't reach", withThird(silent("n3", "ECONNREFUSED", 0)), "way from this machine"],
+    ["a server that hangs", withThird(silent("n3", "no answer within 1000 ms")), "a process that hangs"],
+    ["a member without TLS", withThird(silent("n3", "not asked, because its URL has no TLS")), "with --endpoint"],
+    ["a shared URL", withThird(silent("n3", "another server, n2, answers at its URL")), "a URL of its own"],
+    ["a server that the leader can't reach", withThird({ ...up("n3"), silentMs: 9000 }), "does not hear from n3"],
+    [
+      "a leader that only this client can't reach",
+      view([silent("n1", "ECONNREFUSED"), follows, silent("n3", "ECONNREFUSED")], null),
+      "the cluster may work"
+    ],
+    [
+      "servers that run and can't reach each other",
+      view([leaderless("n1", peer("n2", lost)), leaderless("n2", peer("n1", lost))], null),
+      "n1 cannot reach n2 and n2 cannot reach n1: check the network"
+    ],
+    ["an election", view([leaderless("n1", peer("n2")), leaderless("n2", peer("n1"))], null), "takes a moment"]
+  ]
+  for (const [situation, cluster, advice] of situations) {
+    it(`for ${situation} is not to start servers`, () => {
+      for (const said of [status(cluster), Verdict.servers(surveyOf(cluster), true).advice ?? ""]) {
+        assert.include(said, advice)
+        assert.notMatch(said, /start (the )?servers|titan recover|nothing can be written|refused this client/)
+      }
+    })
+  }
+
+  it("for a lost majority is to start servers, and to recover only if they are lost", () => {
+    const cluster = view([leaderless("n1"), down("n2", 9000), down("n3", 9000)], null)
+    for (const said of [status(cluster), Verdict.servers(surveyOf(cluster), true).advice ?? ""]) {
+      assert.match(said, /lost for good, use titan recover.*start the servers that are down/s)
+    }
+  })
+
+  it("for a member that is behind and down is not that it catches up by itself", () => {
+    const far = { lastLogIndex: 20_100 }
+    const cluster = view([up("n1", far), up("n2", far), { ...up("n3"), silentMs: 9000 }])
+    assert.include(status(cluster), "n3 by 20000 entries: they catch up once they answer the leader")
+    assert.notInclude(findProblems(cluster).map(({ topic }) => topic), "behind")
+  })
+
+  it("for a CA that expires is not only to replace its file", () => {
+    const said = (name: string) => status(view([up("n1", { certificates: [{ name, validUntilMs: timeMs + 1 }] })]))
+    assert.include(said("ca"), "all servers and clients must trust the new CA")
+    assert.include(said("server"), "reads the new file by itself")
+  })
+
+  it("for a failed disk test follows the error", () => {
+    const advice = (problem: string) => Verdict.fsyncFailed("/d", problem).advice
+    assert.include(advice("EACCES: permission denied"), "the server's user")
+    assert.include(advice("ENOSPC: no space left on device"), "free some space")
+    assert.include(advice("EROFS: read-only file system"), "writable")
+    assert.include(advice("not finished after 5000 ms"), "too slow")
+  })
+})
+
+describe("the help of the dashboard", () => {
+  it("says what to do without a majority, also on a page that was opened for one server", () => {
+    const cluster = view([leaderless("n1"), down("n2", 9000), down("n3", 9000)], null)
+    assert.deepStrictEqual(findProblems(cluster).map(({ topic }) => topic), ["lost-quorum", "lost-quorum"])
+    assert.strictEqual(presentTopic(cluster, "server-down"), "lost-quorum")
+    assert.strictEqual(presentTopic(view([up("n1"), up("n2"), down("n3", 9000)]), "server-down"), "server-down")
+  })
+
+  it("says that writes stop if the disks of both followers are full", () => {
+    const cluster = view([up("n1"), up("n2", { disk: "full" }), up("n3", { disk: "full" })])
+    assert.deepInclude(findProblems(cluster)[0], {
+      level: "fail",
+      text: "The disk of n2 and n3 is full: nothing can be written until there is room"
+    })
+    assert.include(Verdict.servers(surveyOf(cluster), true).advice, "nothing can be written until the full disks")
+  })
+
+  it("points to the network if a silent server answers others", () => {
+    const advice = (third: ServerView) => findProblems(view([up("n1"), up("n2"), third]))[0]?.advice
+    assert.include(advice({ ...up("n3"), silentMs: 9000 }), "Check the network to n3")
+    assert.isUndefined(advice(down("n3", 9000)))
+  })
+})
