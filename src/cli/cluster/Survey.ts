@@ -4,7 +4,7 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { type EndpointStatus, RaftClient } from "../../services/RaftClient.ts"
-import { type ClusterAnswers, decidingStatus, type Found, isReportedDown } from "../../services/status/ClusterHealth.ts"
+import { type ClusterAnswers, decidingStatus, type Found } from "../../services/status/ClusterHealth.ts"
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
 import type { CommandFailed } from "../Outcome.ts"
@@ -86,8 +86,8 @@ export const makeSurvey = (endpoints: ReadonlyArray<EndpointStatus>, areNamed: b
 const statusAt = (flags: Client.Flags, endpoints: ReadonlyArray<string>) =>
   Client.withClient({ ...flags, endpoints }, Effect.flatMap(RaftClient, (client) => client.status))
 
-/** The time for a member that the others report as down, and the least for any member. */
-const brieflyMs = 1000
+/** The least time for members that are found late, in milliseconds. */
+const leastMs = 1000
 
 /**
  * Asks the endpoints, then the members that they know, until every member has been asked. The time
@@ -96,15 +96,17 @@ const brieflyMs = 1000
 export const take = (flags: Client.Flags): Effect.Effect<Survey, CommandFailed> =>
   Effect.gen(function*() {
     const untilMs = (yield* Clock.currentTimeMillis) + flags.timeoutMs
-    const endpoints = [...yield* statusAt(flags, flags.endpoints)]
+    let endpoints = yield* statusAt(flags, flags.endpoints)
     for (let more = notYetAsked(endpoints); more.length > 0; more = notYetAsked(endpoints)) {
       const leftMs = untilMs - (yield* Clock.currentTimeMillis)
-      const down = membersIn(endpoints).filter(({ id }) => isReportedDown(answers(endpoints), id))
-      const ask = (url: string) => {
-        const wantedMs = down.some((member) => member.url === url) ? brieflyMs : Math.max(brieflyMs, leftMs)
-        return statusAt({ ...flags, timeoutMs: Math.min(flags.timeoutMs, wantedMs) }, [url])
-      }
-      endpoints.push(...(yield* Effect.forEach(more, ask, { concurrency: "unbounded" })).flat())
+      const timeoutMs = Math.min(flags.timeoutMs, Math.max(leastMs, leftMs))
+      // The servers that have answered are asked again, because they know if another one hangs.
+      const again = endpoints.flatMap(({ _tag, url }) => _tag === "Up" ? [url] : [])
+      const found = yield* statusAt({ ...flags, timeoutMs }, [...again, ...more])
+      endpoints = [
+        ...endpoints.map((one) => found.find(({ _tag, url }) => _tag === "Up" && url === one.url) ?? one),
+        ...found.filter(({ url }) => !again.includes(url))
+      ]
     }
     return makeSurvey(endpoints, flags.endpoints.length > 0)
   })
