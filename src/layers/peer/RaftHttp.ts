@@ -7,6 +7,7 @@
  * @since 0.1.0
  */
 import * as Cause from "effect/Cause"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as HttpRouter from "effect/http/HttpRouter"
@@ -61,7 +62,9 @@ const peerDoor = (callers: InboundPeers.InboundPeers): Door => ({
 
 const handlers = (callers: InboundPeers.InboundPeers, door: Door | undefined) =>
   PeerRpc.PeerRpcs.toLayer({
-    Hello: (hello, { client }) => callers.greet(hello, door?.inside.get(client.id)),
+    Hello: (hello, { client }) =>
+      Effect.map(callers.greet(hello, door?.inside.get(client.id)), (welcome) => ({ ...welcome, hasTime: true })),
+    Time: () => Clock.currentTimeMillis,
     Deliver: ({ messages, token }) => Effect.suspend(() => callers.receive(token, messages) ?? Effect.void)
   })
 

@@ -129,13 +129,15 @@ const membership = ({ configuration, id }: Status): Check => {
   return check("member", problem, `${id} is a ${Configuration.isVoter(configuration, id) ? "voter" : "learner"}`)
 }
 
-const state = ({ id, isRecovering, lastApplied, prevLogIndex }: Status): Check =>
+const state = ({ id, isRecovering, lastApplied, leaderId, prevLogIndex, snapshot }: Status): Check =>
   check(
     "state",
     isRecovering === true
       ? `${id} was recovered, and takes no requests until it has applied its log and saved the result`
       : lastApplied < prevLogIndex
-      ? `${id} has lost its state and is waiting for a snapshot from the leader`
+      ? leaderId === id || snapshot.last.index >= prevLogIndex
+        ? `${id} is loading its state`
+        : `${id} has lost its state and is waiting for a snapshot from the leader`
       : undefined,
     `applied up to index ${lastApplied}`
   )

@@ -45,7 +45,7 @@ describe("a symptom", () => {
       const cluster = view([up("n1", fields), up("n2", fields), up("n3")])
       const [shown] = findProblems(cluster)
       const findings = Verdict.symptoms(answering(cluster), Verdict.clocks([]))
-      const [finding] = findings.filter(({ verdict }) => verdict !== "ok")
+      const finding = findings.find(({ verdict }) => verdict !== "ok")
       const rows = Overview.json(surveyOf(cluster))
       assert.deepStrictEqual([shown?.level, finding?.verdict], [level, level])
       for (const said of [shown?.text, finding?.found, status(cluster), rows.flatMap((row) => row.warnings)[0]]) {

@@ -119,7 +119,12 @@ export class Hello extends Rpc.make("Hello", {
     /** The random id of the calling process. */
     processId: Schema.optionalKey(Schema.String)
   },
-  success: Schema.Struct({ token: Schema.String, ...Welcome.fields }),
+  success: Schema.Struct({
+    token: Schema.String,
+    /** True if the called server knows the call `Time`. */
+    hasTime: Schema.optionalKey(Schema.Boolean),
+    ...Welcome.fields
+  }),
   error: Refused
 }) {}
 
@@ -129,7 +134,10 @@ export class Deliver extends Rpc.make("Deliver", {
   error: Refused
 }) {}
 
-export const PeerRpcs = RpcGroup.make(Hello, Deliver)
+/** Returns the wall clock of the called server, in milliseconds since 1970. */
+export class Time extends Rpc.make("Time", { success: Schema.Finite }) {}
+
+export const PeerRpcs = RpcGroup.make(Hello, Deliver, Time)
 
 export type Greeting = typeof Hello.payloadSchema.Type
 

@@ -7,6 +7,7 @@ import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import * as RpcClient from "effect/rpc/RpcClient"
 import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
@@ -23,6 +24,19 @@ import * as PeerRpc from "./PeerRpc.ts"
 /** Returns the HTTP agent that opens the connection, with TLS if this server has it. */
 const makeAgent = (options: ConnectOptions): Agent =>
   options.tls === undefined ? new Agent(agentOptions(options)) : new TlsAgent(agentOptions(options))
+
+/** The clock of the peer is read once in so many of its `answerIntervalMs`. */
+const answersPerReading = 10
+
+/** Reads the peer's clock again and again, until a call fails. */
+const readClocks = (time: Effect.Effect<number, unknown>, { answerIntervalMs, onClock }: ConnectOptions) =>
+  Effect.gen(function*() {
+    const askedMs = yield* Clock.currentTimeMillis
+    // Detached, because an interrupted call would wait for a peer that may not listen.
+    const theirMs = yield* Fiber.join(yield* Effect.forkDetach(time))
+    onClock?.({ askedMs, theirMs, answeredMs: yield* Clock.currentTimeMillis })
+    yield* Effect.sleep(answersPerReading * answerIntervalMs)
+  }).pipe(Effect.forever, Effect.ignore)
 
 /** Implements `PeerConnection.Connect`. */
 export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
@@ -60,7 +74,8 @@ export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
   // Waits for the connection before the first call. A call that is interrupted earlier waits for a
   // connection on which to send the interrupt, which would delay a shutdown.
   yield* Deferred.await(settled)
-  const { token, ...welcome } = yield* client.Hello(options.hello)
+  const { hasTime, token, ...welcome } = yield* client.Hello(options.hello)
+  if (hasTime === true) yield* Effect.forkScoped(readClocks(client.Time(), options))
   const encode = Schema.encodeEffect(protocol.codecFor(PeerRpc.Deliver.payloadSchema))
   const hearing = new KeepAlive(options, now())
   const deliver = (messages: ReadonlyArray<Uint8Array>) =>
