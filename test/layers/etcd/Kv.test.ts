@@ -151,6 +151,15 @@ describe("KV", () => {
       assert.deepStrictEqual(yield* Effect.flip(txn({ success: many })), invalid("too many operations in txn request"))
     }))
 
+  it.live("reports a missing lease before a missing key, and revision 1 as compacted", () =>
+    Effect.gen(function*() {
+      const { compact, put, range } = callsOf(yield* start())
+      const refusal = yield* Effect.flip(put({ key: bytes("a"), lease: 7n, ignoreValue: true }))
+      assert.deepStrictEqual(refusal, invalid("requested lease not found", codes.notFound))
+      yield* compact({ revision: (yield* put({ key: bytes("a") })).header?.revision })
+      assert.strictEqual((yield* Effect.flip(range({ ...all, revision: 1n }))).code, codes.outOfRange)
+    }))
+
   it.live("evaluates nested conditions before the first operation", () =>
     Effect.gen(function*() {
       const { range, txn } = callsOf(yield* start())
