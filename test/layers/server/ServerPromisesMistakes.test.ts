@@ -69,7 +69,7 @@ describe("mistakes of a first cluster", () => {
       await Promise.all([1, 2].map((n) => replicated(url(n), "a")))
     }))
 
-  it.live("a server with a typo in its list names the difference, and takes part once that is corrected", () =>
+  it.live("a server with a typo in its list names the difference, and can join with the same directory", () =>
     play(async ({ disk, peers, start, url }) => {
       // A cluster of three would wait 15 seconds for its third voter.
       const n1 = await start(1, { peers: peers(1) })
@@ -97,11 +97,12 @@ describe("mistakes of a first cluster", () => {
       await replicated(url(2), "a")
     }))
 
-  it.live("new servers begin their cluster once the leftover data of one is deleted", () =>
+  it.live("new servers begin their cluster once leftover data is deleted and a typo is corrected", () =>
     play(async ({ disk, peers, start, url }) => {
       const leftover = await start(1, { peers: peers(1) })
       await leftover.put("old", "1")
-      assert.include(await stopped(start(2)), "If n1 has only leftover data that you do not need, stop it, empty its")
+      const withTypo = start(2, { peers: { ...peers(3), n3: url(4) } })
+      assert.include(await stopped(withTypo), "If n1 has only leftover data that you do not need, stop it, empty its")
       await leftover.close()
       rmSync(disk(1), { recursive: true })
       const [n1] = await Promise.all([start(1), start(2), start(3)])
