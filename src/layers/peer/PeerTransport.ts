@@ -104,9 +104,10 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   }
   const { absentVoterMs = absentVoterMsDefault, etcdUrl } = options
   const registry = yield* PeerRegistry.make({ id, urls, absentVoterMs, etcdUrl, onAdmitted, onBeginning })
+  const { processes } = registry
   const state: TransportState = {
     ...registry,
-    connect: (call) => Effect.tap(connect(call), (made) => registry.processes.connected(call.hello.to, call.url, made)),
+    connect: (call) => Effect.tap(connect(call), (made) => processes.connected(call.hello.to, call.url, made)),
     limits: { ...defaults, ...options },
     settings: undefined,
     graceMs: 0,

@@ -120,9 +120,11 @@ export const listenProblem = (
 ): string => {
   const { code, message } = cause as { readonly code?: string; readonly message?: string }
   const problem = code === "EADDRINUSE"
-    ? `the port is in use, perhaps by another server; stop that program, or choose another port with ${
+    ? `the port is in use, perhaps by another server${
+      setting === "listen" ? `. If that has the same ${name("id")}, give this one an id of its own. Otherwise` : ";"
+    } stop that program, or choose another port with ${
       setting === "listen" ? `${name(setting)} and ${name("peers")}` : name(setting)
-    }${setting === "listen" ? `. If that server has the same ${name("id")}, give this one an id of its own` : ""}`
+    }`
     : code === "EADDRNOTAVAIL" && setting === "listen"
     ? `this machine does not have that address. Check that ${name("id")} names this machine's entry in ${
       name("peers")

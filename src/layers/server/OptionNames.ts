@@ -43,7 +43,7 @@ const valueAt = (options: object, name: string): unknown =>
 /** Programs have always been able to give these as any value that counts as true or false. */
 const untyped: ReadonlySet<string> = new Set(["learner", "allowPlaintext"])
 
-/** Describes the values of a setting if `value` is none of them. */
+/** Describes the valid values of a setting if `value` is invalid. */
 const expected = (key: Key, value: unknown): string | undefined => {
   const { flag, type } = describe(key)
   if (typeof type !== "string") return type.includes(value as string) ? undefined : Expected.oneOf(type)
@@ -59,7 +59,7 @@ export interface Found {
   readonly givenAs: ReadonlyMap<string, string>
 }
 
-/** Finds the settings in `options`, except those in `settings`, which are checked together later. */
+/** Finds the settings in `options`. Those in `settings` are checked together later. */
 export const find = (options: object): Found | { readonly problem: string } => {
   const [values, givenAs] = [new Map<Key, unknown>(), new Map<string, string>()]
   for (const key of keys) {

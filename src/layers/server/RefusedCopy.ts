@@ -1,7 +1,7 @@
 /**
  * Marks a data directory that was refused as a copy, with the file `refused`. The original has made
- * promises since the copy was taken. Without the mark, a supervisor would restart the copy until the
- * original is down for a moment, and the others would take it for a server that has moved.
+ * promises since the copy was taken. Without the mark, a supervisor would restart the copy until
+ * the original is down for a moment, and the others would take it for a server that has moved.
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"

@@ -25,7 +25,7 @@ const storageOf = (id: string, digit: string) =>
     }))
   ).pipe(Layer.provide(StorageMemory.layer({ disk: newDisk(id) })))
 
-/** Forwards connections to `target.url`, and never closes the caller's side, like a dead machine. */
+/** Forwards connections to `target.url`, and leaves the caller's side open for good. */
 const proxy = Effect.fnUntraced(function*(target: { url: string }) {
   const sockets: Array<Net.Socket> = []
   const forwarded: Array<Net.Socket> = []
