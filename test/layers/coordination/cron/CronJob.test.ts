@@ -196,22 +196,26 @@ describe("a scheduled run", () => {
       assert.deepStrictEqual(planned.map((at) => at.toISOString().slice(14, 19)), ["00:35", "00:45"])
     }))
 
-  it.effect("returns to its own schedule when all copies with the newer one are gone, and not before", () =>
-    Effect.gen(function*() {
-      const { ask, start } = yield* Copies.make({ size: 1 })
-      const scheduleAfter = (seconds: number) =>
-        Effect.andThen(TestClock.adjust(seconds * 1000), Effect.map(ask(CronJob.list), ([job]) => job?.schedule))
-      const copy = (schedule: string) => start(CronJob.run("report", schedule, () => Effect.void))
-      yield* copy("0 3 * * *")
-      yield* TestClock.adjust("1 second")
-      const [first, second] = [yield* copy("0 4 * * *"), yield* copy("0 4 * * *")]
-      yield* TestClock.adjust("1 second")
-      yield* first.kill
-      assert.strictEqual(yield* scheduleAfter(100), "0 4 * * *")
-      yield* second.kill
-      assert.strictEqual(yield* scheduleAfter(40), "0 4 * * *")
-      assert.strictEqual(yield* scheduleAfter(60), "0 3 * * *")
-    }))
+  it.effect(
+    "returns to its own schedule when all copies with the newer one are gone, and not before",
+    () =>
+      Effect.gen(function*() {
+        const { ask, start } = yield* Copies.make({ size: 1 })
+        const scheduleAfter = (seconds: number) =>
+          Effect.andThen(TestClock.adjust(seconds * 1000), Effect.map(ask(CronJob.list), ([job]) => job?.schedule))
+        const copy = (schedule: string) => start(CronJob.run("report", schedule, () => Effect.void))
+        yield* copy("0 3 * * *")
+        yield* TestClock.adjust("1 second")
+        const [first, second] = [yield* copy("0 4 * * *"), yield* copy("0 4 * * *")]
+        yield* TestClock.adjust("1 second")
+        yield* first.kill
+        assert.strictEqual(yield* scheduleAfter(100), "0 4 * * *")
+        yield* second.kill
+        assert.strictEqual(yield* scheduleAfter(40), "0 4 * * *")
+        assert.strictEqual(yield* scheduleAfter(60), "0 3 * * *")
+      }),
+    { tags: "slow" }
+  )
 
   it.effect("is no longer listed after it has stopped, although another job keeps the program's lease", () =>
     Effect.gen(function*() {
