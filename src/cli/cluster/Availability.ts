@@ -87,7 +87,7 @@ const causes: ReadonlyArray<Cause> = [
     advice: "check --token-file, --ca and the URL"
   },
   {
-    // These may be the servers of a cluster that `titan recover` has replaced, which must not start.
+    // These may be servers that `titan recover` has replaced, which must not start again.
     is: (_, { member }, { leader }) => leader !== undefined && member === undefined,
     text: (names) => `no answer from ${names}, and no member of the cluster has this URL`,
     advice: "correct --endpoint or TITAN_ENDPOINTS"

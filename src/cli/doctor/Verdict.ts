@@ -205,7 +205,7 @@ export const lag = (leader: ServerStatus, blocked: ReadonlyArray<string> = []): 
   toFindings("replication", LimitProblems.lag(leader, blocked), "no member is far behind the leader")
 
 /**
- * Returns the symptoms that `titan status` shows too. `measured` is this machine's own comparison of
+ * Returns the symptoms that `titan status` shows too. `measured` is this machine's comparison of
  * the clocks, which also covers servers of earlier versions. The worse of both comparisons counts.
  */
 export const symptoms = (statuses: ReadonlyArray<ServerStatus>, measured: Finding): ReadonlyArray<Finding> => {

@@ -4,13 +4,35 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import type { EndpointSnapshot, EndpointStatus } from "../RaftClient.ts"
 import { isReportedDown } from "../status/ClusterHealth.ts"
 import type { ServerStatus } from "../status/ServerStatus.ts"
+import type { SnapshotReport } from "../status/SnapshotReport.ts"
 import { type Connect, type Limits, nowMs, opened, within } from "./ClientCall.ts"
 import { Lost, type Unreachable } from "./ClientErrors.ts"
 import { describeFailure } from "./ClientRoute.ts"
 import type { Connection } from "./Connection.ts"
+
+/**
+ * The status of one configured server, or the reason why it is down.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export type EndpointStatus =
+  | { readonly _tag: "Up"; readonly url: string; readonly status: ServerStatus }
+  | { readonly _tag: "Down"; readonly url: string; readonly reason: string }
+
+/**
+ * The snapshot that one configured server took, or the reason why it took none. `Failed` can also
+ * mean that the snapshot takes longer than the deadline.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export type EndpointSnapshot =
+  | { readonly _tag: "Taken"; readonly url: string; readonly snapshot: SnapshotReport }
+  | { readonly _tag: "Failed"; readonly url: string; readonly reason: string }
+  | { readonly _tag: "Down"; readonly url: string; readonly reason: string }
 
 const all = { concurrency: "unbounded" } as const
 

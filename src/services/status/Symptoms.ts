@@ -1,5 +1,5 @@
 /**
- * Finds trouble in servers that still work, such as wrong clocks, slow disks and frequent elections,
+ * Finds trouble in servers that work, such as wrong clocks, slow disks and frequent elections,
  * for `titan status`, `titan doctor` and the dashboard. The windows and thresholds are those of
  * `ops/prometheus/alerts.yaml`.
  */
@@ -71,7 +71,8 @@ const clocks = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Symptom> =
   const others = [...of].filter(([, ms]) => Math.abs(ms - aheadMs) < thresholds.clockMsWarn).map(([other]) => other)
   return [{
     check: "clocks",
-    ids: [id],
+    // Either of two clocks may be the wrong one.
+    ids: of.size === 1 ? [id, ...others] : [id],
     text: `the clocks differ: ${describeOffset(id, aheadMs, listed(others.toSorted()))}`,
     advice: clockAdvice,
     isReached: [...offsets.values()].some((one) => largest(one) >= thresholds.clockMsFail)

@@ -26,6 +26,14 @@ const follower = (voters: ReadonlyArray<string>, fields: Partial<Status> = {}): 
 const problem = (status: Status) => Readiness.firstFailure(Readiness.ready(status))
 
 describe("the readiness of a server", () => {
+  it("says that a state is lost only if the server needs a snapshot from another one", () => {
+    const behind = follower(["n1", "n2"], { prevLogIndex: 5, lastApplied: 0 })
+    const snapshot = { ...behind.snapshot, last: { term: 1, index: 5 } }
+    assert.include(problem(behind), "n1 has lost its state")
+    assert.strictEqual(problem({ ...behind, snapshot }), "n1 is loading its state")
+    assert.strictEqual(problem({ ...behind, leaderId: "n1" }), "n1 is loading its state")
+  })
+
   it("reports without a leader how long that lasts, how many voters are reachable, and why others are not", () => {
     const leaderless = { forMs: 3210, wasLed: true }
     const three = follower(["n1", "n2", "n3"], { leaderId: undefined, leaderless, role: "PreCandidate", term: 7 })

@@ -60,7 +60,7 @@ describe("a symptom", () => {
     assert.deepStrictEqual(findProblems(view([up("n1", fields), up("n2"), up("n3")])), [])
   })
 
-  it("of frequent elections names a blocked event loop only if there was one", () => {
+  it("names a blocked event loop as the cause of elections only if there was one", () => {
     const said = (eventLoopBlocks: number) =>
       status(view([up("n1", { recent: { leaderChanges: 9, eventLoopBlocks } })]))
     assert.include(said(1), "the event loop of n1 was blocked")
