@@ -3,6 +3,7 @@
  * `JSON.parse` reads any number of them.
  */
 import { isPlain, NoJson, settled } from "./JsonDraft.ts"
+import { isLocal } from "./Reply.ts"
 
 /** An array or an object whose text has begun. */
 interface Open {
@@ -45,13 +46,14 @@ const stringifyWithoutStack = (root: unknown): string => {
 }
 
 /**
- * Returns the same text as `JSON.stringify` with an unlimited stack. Also writes finished drafts,
- * which legacy drafts can leave in a state.
+ * Returns the same text as `JSON.stringify` with an unlimited stack, or throws the same error. With
+ * `settles`, it also writes finished drafts, which legacy drafts can leave in a value.
  */
-export const stringify = (value: unknown): string => {
+export const stringify = (value: unknown, settles = false): string => {
   try {
     return JSON.stringify(value)
-  } catch {
+  } catch (error) {
+    if (!settles && !isLocal(error)) throw error
     return stringifyWithoutStack(value)
   }
 }

@@ -68,13 +68,16 @@ export type Question<M extends PlainMachine> = Parameters<NonNullable<M["query"]
 export type Answer<M extends PlainMachine> = ReturnType<NonNullable<M["query"]>>
 
 /** The encoding is JSON as text. Empty text stands for `undefined`. */
-const Json: Schema.Codec<unknown, string> = Schema.String.pipe(Schema.decodeTo(
-  Schema.Unknown,
-  SchemaTransformation.transform({
-    decode: (text) => text === "" ? undefined : JSON.parse(text),
-    encode: (value) => value === undefined ? "" : DeepJson.stringify(value)
-  })
-))
+const jsonBy = (stringify: (value: unknown) => string): Schema.Codec<unknown, string> =>
+  Schema.String.pipe(Schema.decodeTo(
+    Schema.Unknown,
+    SchemaTransformation.transform({
+      decode: (text) => text === "" ? undefined : JSON.parse(text),
+      encode: (value) => value === undefined ? "" : stringify(value)
+    })
+  ))
+
+const Json = jsonBy(DeepJson.stringify)
 
 const schemas = { command: Json, result: Json, query: Json, answer: Json }
 
@@ -106,7 +109,9 @@ const makeLayer = (given: PlainMachine): Layer.Layer<StateMachine.StateMachine> 
   let hasApplied = false
   const { layer } = StateMachine.make({
     ...schemas,
-    state: Json as Schema.Codec<object, string>,
+    // Below the strict level, a state with a draft in it has no snapshot, as in earlier versions.
+    // A server that started from one would answer later commands differently than the others.
+    state: jsonBy((state) => DeepJson.stringify(state, !isLegacy)) as Schema.Codec<object, string>,
     initial: finished(given.initial, "initial"),
     apply: (before, command, { index }) => {
       hasApplied = true
