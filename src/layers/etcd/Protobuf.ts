@@ -297,6 +297,10 @@ const checkBytes = (field: DescField, value: JsonValue): JsonValue => {
   throw new Error(`${field.name} is not in Base64, as JSON requests need it: send "Zm9v" for the text foo`)
 }
 
+/** Version 0.2.0 has another name for the alarm type `NONE`, which its clients may send. */
+const withCurrentName = (field: DescField, value: JsonValue): JsonValue =>
+  value === "NO_ALARM" && field.enum?.name === "AlarmType" ? "NONE" : value
+
 /**
  * Removes the fields that a message does not have, because etcd ignores them. The option of
  * `fromJson` would also ignore the unknown values of an enum.
@@ -308,7 +312,7 @@ const withoutUnknown = ({ fields }: DescMessage, json: JsonValue): JsonValue => 
     const value = json[field.jsonName] ?? json[field.name]
     if (value === undefined) return []
     const inner = field.message
-    if (inner === undefined) return [[field.name, checkBytes(field, value)]]
+    if (inner === undefined) return [[field.name, withCurrentName(field, checkBytes(field, value))]]
     const read = Array.isArray(value) ? value.map((one) => withoutUnknown(inner, one)) : withoutUnknown(inner, value)
     return [[field.name, read]]
   })
