@@ -5,36 +5,24 @@
  *
  * Also bundles the parts of `@effect/platform-node` that Titan uses into its own modules.
  */
-import { existsSync, globSync, readFileSync } from "node:fs"
+import { globSync } from "node:fs"
 import { isBuiltin } from "node:module"
 import { join } from "node:path"
 import process from "node:process"
 import { build, type Plugin } from "rolldown"
+import { licensesOf } from "./bundleLicenses.ts"
 
 const dist = join(import.meta.dirname, "dist")
 
 /** Rolldown would warn that the plugins take most of the time, which they always do here. */
 const checks = { bundlerTimings: false }
 
-/** The folder of the package that a module belongs to. */
-const packageOf = (id: string): string | undefined => /^.*[\\/]node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/.exec(id)?.[0]
-
-const licenseText = (folder: string): string => {
-  const path = ["LICENSE", "LICENSE.md", "license"].map((name) => join(folder, name)).find((file) => existsSync(file))
-  return path === undefined ? "" : readFileSync(path, "utf8").trim()
-}
-
-/** Writes the licenses of the bundled packages, which ask for that. */
+/** Writes the licenses of the bundled packages to a file. */
 const licenses = (fileName: string): Plugin => ({
   name: "licenses",
   generateBundle(_, bundle) {
     const ids = Object.values(bundle).flatMap((part) => part.type === "chunk" ? part.moduleIds : [])
-    const folders = [...new Set(ids.flatMap((id) => packageOf(id) ?? []))].toSorted()
-    const source = folders.map((folder) => {
-      const { license, name, version } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"))
-      return `${name} ${version} (${license})\n\n${licenseText(folder)}\n`
-    }).join("\n---\n\n")
-    this.emitFile({ type: "asset", fileName, source })
+    this.emitFile({ type: "asset", fileName, source: licensesOf(ids) })
   }
 })
 

@@ -5,6 +5,7 @@
 import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { build } from "rolldown"
+import { licensesOf } from "./bundleLicenses.ts"
 
 const source = join(import.meta.dirname, "src/ui")
 const dist = join(import.meta.dirname, "dist/ui")
@@ -17,7 +18,7 @@ const minifyCss = (text: string): string =>
 
 /** Returns the script of a page. `</script` would end the element that contains it. */
 const script = async (input: string): Promise<string> => {
-  const { output: [{ code }] } = await build({
+  const { output: [{ code, moduleIds }] } = await build({
     input: join(source, input),
     platform: "browser",
     logLevel: "warn",
@@ -26,7 +27,7 @@ const script = async (input: string): Promise<string> => {
     tsconfig: join(source, "tsconfig.json"),
     output: { format: "iife", comments: false, minify: true, codeSplitting: false }
   })
-  return code.replaceAll("</script", String.raw`<\/script`)
+  return `/*\n${licensesOf(moduleIds)}*/\n${code}`.replaceAll("</script", String.raw`<\/script`)
 }
 
 /** Returns the common styles and those of a page, which lie beside its modules. */

@@ -26,6 +26,7 @@ const sources = [
   "tsconfig.json",
   "tsconfig.build.json",
   "bundle.ts",
+  "bundleLicenses.ts",
   "bundlePages.ts",
   "src"
 ]

@@ -56,6 +56,13 @@ describe("the package", () => {
     assert.doesNotHaveAnyKeys(scripts, ["preinstall", "install", "postinstall"])
   })
 
+  it("has the copyright notice of each package whose code it bundles", () => {
+    const files = ["cli/licenses.txt", "layers/http/platform/licenses.txt", "ui/dashboard.js", "ui/picture.html"]
+    for (const file of files) {
+      for (const part of packed.read(`dist/${file}`).split("\n---\n")) assert.isTrue(/Copyright/.test(part), file)
+    }
+  })
+
   it("brings no other peer than `effect`, so that npm installs no Redis client", () => {
     const { packages }: {
       readonly packages: Readonly<Record<string, { readonly dev?: true; readonly peerDependencies?: object }>>
@@ -98,6 +105,7 @@ describe("a clone", () => {
     "tsconfig.json",
     "tsconfig.build.json",
     "bundle.ts",
+    "bundleLicenses.ts",
     "bundlePages.ts",
     "isBuilt.ts",
     "manifest.ts",
