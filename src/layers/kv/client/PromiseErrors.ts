@@ -41,6 +41,11 @@ export class Closed extends Data.TaggedError("Closed")<{ readonly outcome: "not-
   get statusCode(): number {
     return this.outcome === "not-applied" ? 503 : 504
   }
+
+  /** Error handlers such as `http-errors` assign the status, which a getter alone refuses. */
+  set statusCode(value: number) {
+    Object.defineProperty(this, "statusCode", { value, writable: true, configurable: true })
+  }
 }
 
 /** The errors that the program's own functions have thrown. */

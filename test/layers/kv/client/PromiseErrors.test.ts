@@ -101,6 +101,7 @@ describe("an error of a promise", () => {
     ]
     const statuses = errors.map((error) => (forCaller(error) as Failure).statusCode)
     assert.deepStrictEqual(statuses, [504, 504, 507, 500, 503, 400])
+    for (const error of errors) assert.strictEqual(Object.assign(error, { statusCode: 502 }).statusCode, 502)
   })
 
   it.live("stays as it is if the program's own work has thrown it", () =>
