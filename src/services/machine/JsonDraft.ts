@@ -189,6 +189,8 @@ class Changes {
   }
 }
 
+const noTraps: ProxyHandler<object> = {}
+
 /**
  * Returns a draft of a value that `finish` has returned. It is valid until it is finished.
  *
@@ -217,6 +219,8 @@ export const make = (base: object, isLegacy = false): object => {
     setPrototypeOf: (own, prototype) => isLegacy && Reflect.setPrototypeOf(own, prototype),
     preventExtensions: () => false
   })
-  drafts.set(proxy, changes)
-  return proxy
+  // `console.log` looks past one proxy, and would show `own` while it is still empty.
+  const draft = new Proxy(proxy, noTraps)
+  drafts.set(draft, changes)
+  return draft
 }

@@ -1,5 +1,6 @@
 /** Tests drafts of JSON values against the same changes of an ordinary copy. */
 import { assert, describe, it } from "@effect/vitest"
+import { inspect } from "node:util"
 import * as DeepJson from "../../../src/services/machine/DeepJson.ts"
 import * as JsonDraft from "../../../src/services/machine/JsonDraft.ts"
 import { randomBelow } from "../../domain/Given.ts"
@@ -157,6 +158,22 @@ describe("a draft of a JSON value", () => {
       assert.throws(() => JsonDraft.finish(value, "state"), message)
     })
   }
+
+  it("shows its present value in console.log", () => {
+    const given = () => ({ next: 1, open: { tea: [1, 2] }, done: [{ id: 0 }] })
+    const state = given()
+    const draft = JsonDraft.make(finished(state)) as typeof state
+    const changes: ReadonlyArray<(value: typeof state) => unknown> = [
+      () => undefined,
+      (value) => value.open.tea.push(3),
+      (value) => value.next++
+    ]
+    for (const change of changes) {
+      for (const value of [state, draft]) change(value)
+      assert.strictEqual(inspect([draft, draft.done], { depth: 5 }), inspect([state, state.done], { depth: 5 }))
+    }
+    assert.deepStrictEqual(Reflect.ownKeys(finished(draft)), Object.keys(state))
+  })
 
   it("gives what JSON gives", () => {
     const value = { a: -0, b: undefined, c: "\ud800", d: null, e: [[]] }
