@@ -6,6 +6,7 @@ import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Hash from "effect/Hash"
 import type { PersistenceError } from "effect/persistence/Persistence"
 import * as Schema from "effect/Schema"
 import { LinkedMap } from "../../domain/Linked.ts"
@@ -13,7 +14,29 @@ import { monotonicMs } from "../../services/MonotonicClock.ts"
 import type { CacheEntries, Claim } from "./CacheEntries.ts"
 import { report } from "./Failures.ts"
 
+/**
+ * Counts the invalidations of a client, which may have many cache objects with one name. Keys share
+ * a fixed number of counters, so a value is sometimes read again without need.
+ */
+export class Invalidations {
+  readonly #counts = new Uint32Array(1 << 14)
+
+  count(name: string, key: string): number {
+    return this.#counts[this.#place(name, key)] ?? 0
+  }
+
+  add(name: string, key: string): void {
+    this.#counts[this.#place(name, key)] = this.count(name, key) + 1
+  }
+
+  #place(name: string, key: string): number {
+    return Hash.combine(Hash.string(name), Hash.string(key)) & (this.#counts.length - 1)
+  }
+}
+
 export interface Options {
+  readonly name: string
+  readonly invalidations: Invalidations
   /** Returns the value of a key as text. */
   readonly lookup: (key: string) => Effect.Effect<string>
   readonly ttlMs: number
@@ -28,12 +51,17 @@ interface Value {
   readonly expiresMs: number
 }
 
+/** A value or a lookup is out of date once the count of its key has changed. */
+interface Counted {
+  readonly invalidations: number
+}
+
 interface Found extends Value {
   /** False if the key was invalidated or written during the lookup. */
   readonly isCurrent: boolean
 }
 
-interface Lookup {
+interface Lookup extends Counted {
   /** Counts the lookups of this cache. */
   readonly number: number
   readonly sinceMs: number
@@ -52,7 +80,7 @@ export class CacheLookups {
   readonly #clock: Clock.Clock
   readonly #options: Options
   /** The least recently used value is the first one. */
-  readonly #memory = new LinkedMap<string, Value>()
+  readonly #memory = new LinkedMap<string, Value & Counted>()
   /** The lookups that new callers may join. */
   readonly #running = new Map<string, Lookup>()
   #begun = 0
@@ -68,28 +96,27 @@ export class CacheLookups {
   }
 
   invalidate(key: string): Effect.Effect<void, PersistenceError> {
-    const forget = Effect.sync(() => {
-      this.#memory.delete(key)
-      this.#running.delete(key)
-    })
-    return Effect.ensuring(this.#entries.remove(key), forget)
+    const { invalidations, name } = this.#options
+    return Effect.ensuring(this.#entries.remove(key), Effect.sync(() => invalidations.add(name, key)))
   }
 
   /** `earlier` is the number of lookups that began before the call. */
   #get(key: string, earlier: number): Effect.Effect<string, PersistenceError> {
     return Effect.withFiber(({ context }) => {
+      const invalidations = this.#options.invalidations.count(this.#options.name, key)
       const known = this.#memory.get(key)
-      if (known !== undefined && this.#clock.currentTimeMillisUnsafe() < known.expiresMs) {
+      if (known?.invalidations === invalidations && this.#clock.currentTimeMillisUnsafe() < known.expiresMs) {
         this.#memory.moveToEnd(key)
         return Effect.succeed(known.text)
       }
       const nowMs = monotonicMs(this.#clock)
       const running = this.#running.get(key)
       const patienceMs = running === undefined ? 0 : running.sinceMs + this.#options.shareMs - nowMs
-      if (running === undefined || patienceMs <= 0) {
+      if (running?.invalidations !== invalidations || patienceMs <= 0) {
         // The lookup doesn't depend on its first caller, and stores its value even without callers.
         const fiber = Effect.runForkWith(context)(this.#find(key))
-        return Effect.map(this.#wait(key, this.#share(key, fiber, nowMs)), ({ text }) => text)
+        const lookup = this.#share(key, { number: ++this.#begun, sinceMs: nowMs, fiber, callers: 0, invalidations })
+        return Effect.map(this.#wait(key, lookup), ({ text }) => text)
       }
       const again = this.#get(key, earlier)
       // The call may have followed the invalidation that an earlier lookup has missed.
@@ -104,13 +131,12 @@ export class CacheLookups {
   }
 
   /** Lets other callers join a lookup, and remembers its value. */
-  #share(key: string, fiber: Lookup["fiber"], sinceMs: number): Lookup {
-    const lookup: Lookup = { number: ++this.#begun, sinceMs, fiber, callers: 0 }
+  #share(key: string, lookup: Lookup): Lookup {
     this.#running.set(key, lookup)
-    fiber.addObserver((exit) => {
+    lookup.fiber.addObserver((exit) => {
       if (this.#running.get(key) !== lookup) return
       this.#running.delete(key)
-      if (exit._tag === "Success" && exit.value.isCurrent) this.#remember(exit.value)
+      if (exit._tag === "Success" && exit.value.isCurrent) this.#remember(exit.value, lookup)
     })
     return lookup
   }
@@ -146,12 +172,12 @@ export class CacheLookups {
     return { key, text, expiresMs, isCurrent }
   })
 
-  #remember({ expiresMs, key, text }: Value): void {
+  #remember({ expiresMs, key, text }: Value, { invalidations }: Counted): void {
     const { capacity, memoryMs } = this.#options
     this.#memory.delete(key)
     if (memoryMs <= 0) return
     const untilMs = Math.min(expiresMs, this.#clock.currentTimeMillisUnsafe() + memoryMs)
-    this.#memory.set(key, { key, text, expiresMs: untilMs })
+    this.#memory.set(key, { key, text, expiresMs: untilMs, invalidations })
     const { first } = this.#memory
     if (first !== undefined && this.#memory.size > capacity) this.#memory.delete(first.key)
   }

@@ -13,7 +13,7 @@ import { callProgram } from "../kv/client/PromiseErrors.ts"
 import { type Abortable, onlySignal, type Promises } from "../kv/client/Promises.ts"
 import { malformed, refuseIf } from "../kv/client/StoreAccess.ts"
 import { CacheEntries } from "./CacheEntries.ts"
-import { CacheLookups } from "./CacheLookups.ts"
+import { CacheLookups, Invalidations } from "./CacheLookups.ts"
 import { ExpiryLeases } from "./ExpiryLeases.ts"
 import * as PromiseServices from "./PromiseServices.ts"
 
@@ -33,7 +33,7 @@ export interface CacheOptions<A> {
   readonly timeToLive: Durations.Input
   /**
    * The time for which this process answers from its own memory. Until then, it does not see that
-   * another process has invalidated a value. Default: 10 seconds, or `timeToLive` if it is shorter.
+   * another client has invalidated a value. Default: 10 seconds, or `timeToLive` if it is shorter.
    */
   readonly inMemoryTTL?: Durations.Input
   /** The number of values that this process keeps in its memory. Default: 1024. */
@@ -115,12 +115,15 @@ const toText = (value: unknown): string => {
 /** Returns a function that makes caches. */
 export const make = ({ run }: Pick<Promises, "run">) => {
   const leases = PromiseServices.keep(Effect.map(KeyValueClient, (store) => new ExpiryLeases(store)))
+  const invalidations = PromiseServices.keep(Effect.sync(() => new Invalidations()))
   return <A>(name: string, options: CacheOptions<A>): Cache<A> => {
     PromiseServices.check(name, problemOf(options))
     const { inMemoryCapacity = 1024, inMemoryTTL = "10 seconds", lookup, shareLookupFor = "10 seconds" } = options
     const cache = PromiseServices.keep(Effect.gen(function*() {
       const [store, clock] = [yield* KeyValueClient, yield* Clock.Clock]
       return new CacheLookups(new CacheEntries(store, yield* leases(store), clock, name), clock, {
+        name,
+        invalidations: yield* invalidations(store),
         lookup: (key) => Effect.promise(async () => toText(await callProgram(() => lookup(key)))),
         ttlMs: Durations.toMs(options.timeToLive),
         memoryMs: Durations.toMs(inMemoryTTL),

@@ -46,6 +46,22 @@ describe("titan.cache", () => {
       assert.deepStrictEqual(lookups, ["EUR", "USD", "EUR", "EUR"])
     }))
 
+  it.effect("invalidates a value in every cache of the client that has the name", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start(1)
+      const cache = CachePromises.make(yield* program(store))
+      let price = 1
+      const options = { lookup: () => price, timeToLive: "1 hour", inMemoryTTL: "1 hour" } as const
+      const reader = cache("prices", options)
+      const read = settled(() => Promise.all([reader.get("tea"), reader.get("milk")]))
+      yield* read
+      price = 2
+      yield* TestCluster.whileTimePasses(store.delete("_titan/caches/prices/milk"))
+      yield* settled(() => cache("prices", options).invalidate("tea"))
+      yield* settled(() => cache("other", options).invalidate("milk"))
+      assert.deepStrictEqual(yield* read, [2, 1])
+    }))
+
   it.effect.each(["the same program", "another program", "version 0.2.0"])(
     "keeps no value that %s invalidates during its lookup",
     (invalidator) =>
