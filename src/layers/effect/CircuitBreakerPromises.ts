@@ -7,6 +7,7 @@ import * as Data from "effect/Data"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Effects from "effect/persistence/CircuitBreaker"
 import * as Durations from "../../services/Durations.ts"
@@ -102,6 +103,8 @@ export interface CircuitBreaker {
   /**
    * Runs work unless the circuit is open. Rejects with the error of the work, or with
    * `CircuitOpen`. The work gets a signal that aborts when the caller's signal does, for `fetch`.
+   * The end of an `AbortSignal.timeout` during the work counts as an error of the work. Other
+   * aborts don't count.
    */
   readonly execute: <A>(work: (signal: AbortSignal) => Promise<A> | A, options?: Abortable) => Promise<A>
   readonly state: (options?: Abortable) => Promise<"closed" | "open" | "half-open">
@@ -139,6 +142,35 @@ const toError = (circuit: string) => (failed: WorkFailed | Effects.CircuitBreake
   }
 }
 
+/** The time that a caller who has given up still waits for the record of its call. */
+const recordMsMax = 250
+
+/**
+ * Runs work under `guard`, in a fiber of its own. Effect's breaker ignores a call that is
+ * interrupted, so a service that only hangs would never open it. It also can't be interrupted while
+ * it records an outcome.
+ */
+const guarded = <A, E>(
+  work: (signal: AbortSignal) => Promise<A> | A,
+  signal: AbortSignal | undefined,
+  guard: (running: Effect.Effect<A, WorkFailed>) => Effect.Effect<A, E>
+): Effect.Effect<A, E> =>
+  Effect.contextWith((context) => {
+    const controller = new AbortController()
+    let fail: ((error: unknown) => void) | undefined
+    const fiber = Effect.runForkWith(context)(guard(Effect.callback((resume) => {
+      fail = (error) => resume(Effect.fail(new WorkFailed({ error })))
+      callProgram(() => work(controller.signal)).then((value) => resume(Effect.succeed(value)), fail)
+    })))
+    return Effect.onInterrupt(Fiber.join(fiber), () => {
+      const reason: unknown = signal?.reason
+      if (fail !== undefined && reason instanceof Error && reason.name === "TimeoutError") fail(reason)
+      else fiber.interruptUnsafe()
+      controller.abort(reason)
+      return Effect.asVoid(Effect.timeoutOption(Fiber.await(fiber), recordMsMax))
+    })
+  })
+
 /** Returns a function that makes circuit breakers. */
 export const make = ({ run }: Pick<Promises, "run">) => {
   const states = PromiseServices.keep(
@@ -169,11 +201,10 @@ export const make = ({ run }: Pick<Promises, "run">) => {
     return {
       execute: async (work, options) => {
         if (typeof work !== "function") throw malformed("the first argument must be the function to run")
-        const running = Effect.tryPromise({
-          try: (signal) => callProgram(() => work(signal)),
-          catch: (error) => new WorkFailed({ error })
-        })
-        return run(ask((made) => made.execute(running, { key: name, classify })), options)
+        return run(
+          ask((made) => guarded(work, options?.signal, (running) => made.execute(running, { key: name, classify }))),
+          options
+        )
       },
       state: (options) => run(ask((made) => Effect.map(made.state(name), ({ _tag }) => stateNames[_tag])), options)
     }

@@ -85,7 +85,9 @@ export const make = (
 
   return {
     admit: Effect.fnUntraced(function*(key) {
-      const admitted = yield* Effect.mapError(circuits.change(keyOf(key), admit(times)), failed("admit", key))
+      // A caller may give up while no server answers. A probe that it was granted then expires.
+      const asked = Effect.interruptible(circuits.change(keyOf(key), admit(times)))
+      const admitted = yield* Effect.mapError(asked, failed("admit", key))
       if (admitted._tag === "Open") {
         return yield* reject(new CircuitBreaker.CircuitOpen({ key, retryAfter: Duration.millis(admitted.remainingMs) }))
       }

@@ -9,6 +9,7 @@ import { program, settled } from "./promisePrograms.ts"
 import { start } from "./storeCluster.ts"
 
 const down = new Error("down")
+const timedOut = new DOMException("too slow", "TimeoutError")
 const fail = (): Promise<string> => Promise.reject(down)
 
 describe("titan.circuitBreaker", () => {
@@ -103,6 +104,54 @@ describe("titan.circuitBreaker", () => {
       assert.strictEqual(ended, "enough")
       assert.strictEqual(yield* settled(() => slow.state()), "closed")
     }))
+
+  it.effect("counts a call that reaches the time limit of its signal as a failure", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start(1)
+      const circuitBreaker = CircuitBreakerPromises.make(yield* program(store))
+      /** Returns the error of the call, and the reason that its work has seen. */
+      const hang = (breaker: CircuitBreakerPromises.CircuitBreaker) =>
+        settled(async () => {
+          const abort = new AbortController()
+          let given: AbortSignal | undefined
+          const work = (signal: AbortSignal) => {
+            given = signal
+            abort.abort(timedOut)
+            return new Promise(() => {})
+          }
+          return [await breaker.execute(work, abort).catch((error: unknown) => error), given?.reason]
+        })
+      const slow = circuitBreaker("slow", { failures: 2 })
+      assert.deepStrictEqual(yield* hang(slow), [timedOut, timedOut])
+      assert.strictEqual(yield* settled(() => slow.state()), "closed")
+      yield* hang(slow)
+      assert.strictEqual(yield* settled(() => slow.state()), "open")
+      const patient = circuitBreaker("patient", { failures: 1, isFailure: (error) => error !== timedOut })
+      yield* hang(patient)
+      assert.strictEqual(yield* settled(() => patient.state()), "closed")
+    }))
+
+  it.effect.each(["before", "after"])(
+    "ends with its signal if the cluster stops answering %s the work",
+    (moment) =>
+      Effect.gen(function*() {
+        const { store } = yield* start(1)
+        let [isSilent, runs] = [moment === "before", 0]
+        const abort = new AbortController()
+        const silence = Effect.andThen(Effect.sleep(100), Effect.callback<never>(() => abort.abort(timedOut)))
+        const get = ((key: string) => isSilent ? silence : store.get(key)) as typeof store.get
+        const txn = ((given: never) => isSilent ? silence : store.txn(given)) as typeof store.txn
+        const breaker = CircuitBreakerPromises.make(yield* program({ ...store, get, txn }))("slow", { failures: 1 })
+        const work = () => {
+          isSilent = true
+          return ++runs
+        }
+        assert.strictEqual<unknown>(yield* settled(() => breaker.execute(work, abort)), timedOut)
+        assert.strictEqual(runs, moment === "before" ? 0 : 1)
+        const other = CircuitBreakerPromises.make(yield* program(store))("slow")
+        assert.strictEqual(yield* settled(() => other.state()), "closed")
+      })
+  )
 
   it.effect("refuses wrong options", () =>
     Effect.gen(function*() {
