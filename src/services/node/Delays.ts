@@ -3,7 +3,8 @@
  * watches its own timer, the heartbeats of its leader, and as leader the answers of a majority.
  *
  * Grace rises at once and falls slowly, because the delays of a busy machine come in bursts, and
- * the longest are many times as long as the usual ones.
+ * the longest are many times as long as the usual ones. After a pause that could have caused an
+ * election, enough grace for the next such pause stays without fading.
  */
 import type { Event } from "../../domain/Event.ts"
 import { isLeader, type NodeState } from "../../domain/NodeState.ts"
@@ -20,6 +21,12 @@ const gracePerDelay = 20
 /** Without further delays, grace falls from its maximum to 0 in this many milliseconds. */
 const fadeMs = 30_000
 
+/** The next pause may be longer than the previous one by this factor. */
+const pauseMargin = 1.25
+
+/** Pauses that are at most this far apart count as recurring, like those of a scheduled job. */
+const recurringMsMax = 180_000
+
 /** Grace changes in steps of this many milliseconds, so that few turns have to tell the core. */
 const stepMs = 20
 
@@ -29,6 +36,8 @@ export class Delays {
   readonly #settings: Settings
   /** The time at which the grace will have fallen to 0. */
   #calmAtMs = -Infinity
+  /** The grace that bridges the recent pauses, the time of the latest one, and the end of both. */
+  #bridge = { graceMs: 0, atMs: -Infinity, untilMs: -Infinity }
   /** The latest contact with the leader or with a majority, and the term in which it was. */
   #contactMs: number | undefined
   #term = 0
@@ -46,9 +55,10 @@ export class Delays {
   }
 
   graceMs(nowMs: number): number {
-    if (nowMs >= this.#calmAtMs) return 0
+    const bridgeMs = this.#bridgeMs(nowMs)
+    if (nowMs >= this.#calmAtMs && bridgeMs === 0) return 0
     const { electionGraceMsMax } = this.#settings
-    const graceMs = electionGraceMsMax * (this.#calmAtMs - nowMs) / fadeMs
+    const graceMs = Math.max(bridgeMs, electionGraceMsMax * Math.max(0, this.#calmAtMs - nowMs) / fadeMs)
     return Math.min(electionGraceMsMax, Math.round(graceMs / stepMs) * stepMs)
   }
 
@@ -61,6 +71,27 @@ export class Delays {
     const wantedMs = gracePerDelay * (lateMs - normalShare * electionTimeoutMsMin)
     if (wantedMs <= 0 || lateMs > electionTimeoutMsMax + electionGraceMsMax) return
     this.#calmAtMs = Math.max(this.#calmAtMs, nowMs + fadeMs * Math.min(1, wantedMs / electionGraceMsMax))
+    this.#notePause(lateMs, nowMs)
+  }
+
+  #bridgeMs(nowMs: number): number {
+    return nowMs < this.#bridge.untilMs ? this.#bridge.graceMs : 0
+  }
+
+  /** Keeps the grace for a pause until `fadeMs` have passed, or two intervals if it recurs. */
+  #notePause(pauseMs: number, nowMs: number): void {
+    const { electionGraceMsMax, electionTimeoutMsMax, electionTimeoutMsMin, heartbeatIntervalMs } = this.#settings
+    if (pauseMs + heartbeatIntervalMs < electionTimeoutMsMin) return
+    // The shortest timeout gets only its share of the grace.
+    const timeouts = (pauseMargin * pauseMs + heartbeatIntervalMs) / electionTimeoutMsMin
+    const neededMs = Math.min(electionGraceMsMax, (timeouts - 1) * electionTimeoutMsMax)
+    const keptMs = this.#bridgeMs(nowMs)
+    // Short pauses must not keep the grace of a long one for ever.
+    if (neededMs < keptMs / 2) return
+    const intervalMs = nowMs - this.#bridge.atMs
+    const keepMs = Math.max(fadeMs, intervalMs <= recurringMsMax ? 2 * intervalMs : 0)
+    const untilMs = Math.max(this.#bridge.untilMs, nowMs + keepMs)
+    this.#bridge = { graceMs: Math.max(neededMs, keptMs), atMs: nowMs, untilMs }
   }
 
   /**

@@ -24,6 +24,7 @@ export interface Options {
   readonly stateMachine: Layer.Layer<StateMachine>
   /** The seed of everything random: election timeouts and the network. */
   readonly seed: number
+  /** Unlike on a server, `electionGraceMsMax` is 0 by default, so that timeouts are fixed. */
   readonly settings?: Partial<Settings>
   readonly network?: Omit<TransportMemory.NetworkOptions, "seed" | "tap">
   readonly requestTimeoutMs?: number

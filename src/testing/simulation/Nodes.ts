@@ -54,7 +54,8 @@ const nodeLayer = (options: Options, configuration: Configuration.Configuration,
   const { requestTimeoutMs, settings, waitingRequestsMax } = options
   return RaftNode.layer({
     configuration,
-    ...(settings === undefined ? {} : { settings }),
+    // Tests step the clock by hand, so a failover must not take longer because of earlier faults.
+    settings: { electionGraceMsMax: 0, ...settings },
     ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
     ...(waitingRequestsMax === undefined ? {} : { waitingRequestsMax })
   }).pipe(Layer.provide(Layer.succeed(RaftNode.Core)(watch.step)))

@@ -5,8 +5,14 @@ import * as TestClock from "effect/testing/TestClock"
 import type { NodeId } from "../../../src/domain/NodeId.ts"
 import * as Settings from "../../../src/domain/Settings.ts"
 import { Delays } from "../../../src/services/node/Delays.ts"
-import { type Stage, stage } from "../../testing/stage.ts"
+import type * as TestCluster from "../../../src/testing/TestCluster.ts"
+import { type Stage, stage as fixedStage } from "../../testing/stage.ts"
 import { type Cluster, leaderOf, others } from "../cluster.ts"
+
+const { electionGraceMsMax } = Settings.defaults
+
+const stage = (options: Partial<TestCluster.Options> = {}) =>
+  fixedStage({ ...options, settings: { electionGraceMsMax, ...options.settings } })
 
 const termOf = (cluster: Cluster) =>
   Effect.map(cluster.statuses, (statuses) => Math.max(...statuses.map(({ term }) => term)))
@@ -34,12 +40,21 @@ const failoverMs = Effect.fnUntraced(function*(cluster: Cluster, old: NodeId) {
   return Infinity
 })
 
+/** Pauses the leader for a second, and lets `afterMs` pass. */
+const pauseLeader = Effect.fnUntraced(function*(cluster: Cluster, afterMs: number) {
+  const leader = yield* leaderOf(cluster)
+  yield* cluster.pause(leader)
+  yield* TestClock.adjust(1000)
+  yield* cluster.resume(leader)
+  yield* TestClock.adjust(afterMs)
+})
+
 const everyone = (pauseMsMax: number) => ["n1", "n2", "n3"].map((id) => [id, pauseMsMax] as const)
 
 describe("a cluster on busy machines", () => {
   it.effect("keeps its leader, where fixed timeouts cause many elections", () =>
     Effect.gen(function*() {
-      const fixed = yield* stage({ settings: { electionGraceMsMax: 0 } })
+      const fixed = yield* fixedStage()
       assert.isAtLeast(yield* busy(fixed, everyone(500), 20_000), 5)
       const on = yield* stage()
       yield* busy(on, everyone(100), 1000)
@@ -68,6 +83,23 @@ describe("a cluster on busy machines", () => {
       }),
     { tags: "slow" }
   )
+
+  it.effect("needs one election if each leader pauses for a second every ten seconds", () =>
+    Effect.gen(function*() {
+      const { cluster } = yield* stage()
+      const before = yield* termOf(cluster)
+      for (let round = 0; round < 4; round++) yield* pauseLeader(cluster, 9000)
+      assert.strictEqual(yield* termOf(cluster), before + 1)
+    }))
+
+  it.effect("keeps fixed timeouts in a test cluster that does not ask for grace", () =>
+    Effect.gen(function*() {
+      const { cluster } = yield* fixedStage()
+      yield* pauseLeader(cluster, 1000)
+      const leader = yield* leaderOf(cluster)
+      yield* cluster.crash(leader)
+      assert.isAtMost(yield* failoverMs(cluster, leader), 300)
+    }))
 
   it.effect("replaces a leader whose connections have closed as fast as ever", () =>
     Effect.gen(function*() {
@@ -129,7 +161,19 @@ describe("the grace for a delay", () => {
   })
 
   it("fades within half a minute", () => {
-    assert.deepStrictEqual([15_000, 30_000].map((ms) => graceAfter(500, ms)), [1000, 0])
+    assert.deepStrictEqual([15_000, 30_000].map((ms) => graceAfter(140, ms)), [1000, 0])
+  })
+
+  it("bridges another pause of the same length for half a minute", () => {
+    assert.deepStrictEqual([29_000, 30_000].map((ms) => graceAfter(500, ms)), [1060, 0])
+  })
+
+  it("stays for two intervals if a pause recurs, and short pauses don't prolong that", () => {
+    const delays = new Delays(Settings.defaults)
+    delays.late(1000, 0)
+    delays.late(1000, 60_000)
+    delays.late(110, 140_000)
+    assert.deepStrictEqual([179_000, 180_000].map((ms) => delays.graceMs(ms)), [2000, 0])
   })
 
   it("is none if the maximum is 0", () => {
