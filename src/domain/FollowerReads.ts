@@ -47,9 +47,9 @@ const ask = (state: NodeState, leaderId: NodeId, turn: Turn.Turn): NodeState => 
  * reads are refused then, so that clients ask the leader themselves.
  */
 export const askAgain = (state: NodeState, leaderId: NodeId, turn: Turn.Turn): NodeState => {
-  const { askedReads, settings } = state
+  const { askedReads, graceMs, settings } = state
   const isInVain = askedReads.asked.length > 0
-    && turn.nowMs - askedReads.unansweredSinceMs >= 2 * settings.electionTimeoutMsMax
+    && turn.nowMs - askedReads.unansweredSinceMs >= 2 * settings.electionTimeoutMsMax + graceMs
   if (isInVain) return refuseAll(state, turn)
   const isOverdue = askedReads.asked.length > 0
     && turn.nowMs - askedReads.sentMs >= 2 * settings.heartbeatIntervalMs

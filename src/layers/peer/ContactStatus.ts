@@ -14,8 +14,8 @@ interface Known {
   /** When a connection was last open. */
   lastMs: number | undefined
   roundTripMs: number | undefined
-  /** Number of answers in the average round trip. */
-  answers: number
+  /** The latest round trips, oldest first. */
+  latestMs: ReadonlyArray<number>
   /** The latest difference of its clock on the open connection. */
   clockAheadMs?: number
   /** The version that the server announced when the open connection began. */
@@ -24,7 +24,7 @@ interface Known {
   etcdUrl: string | undefined
 }
 
-/** With fewer answers, a slow start distorts the average. */
+/** With fewer answers, all may have been delayed by a slow start or a pause. */
 const answersMin = 8
 
 /**
@@ -55,13 +55,13 @@ export class ContactStatus {
 
   /** Records that a connection to `peer` is open. */
   reached(peer: NodeId, { etcdUrl, version }: Pick<PeerRpc.Welcome, "etcdUrl" | "version"> = {}): void {
-    const { answers = 0, roundTripMs } = this.#known.get(peer) ?? {}
+    const { latestMs = [], roundTripMs } = this.#known.get(peer) ?? {}
     this.#known.set(peer, {
       problem: undefined,
       reason: undefined,
       lastMs: this.#now(),
       roundTripMs,
-      answers,
+      latestMs,
       version: version?.slice(0, versionLengthMax),
       etcdUrl: etcdUrl?.slice(0, urlLengthMax)
     })
@@ -77,7 +77,7 @@ export class ContactStatus {
       const known = this.#known.get(peer)
       if (known === undefined) return
       const tookMs = this.#now() - askedMs
-      known.answers++
+      known.latestMs = [...known.latestMs, tookMs].slice(-answersMin)
       known.roundTripMs = known.roundTripMs === undefined
         ? tookMs
         : known.roundTripMs + weight * (tookMs - known.roundTripMs)
@@ -85,12 +85,12 @@ export class ContactStatus {
   }
 
   /**
-   * Returns the average round trip to `peer` in milliseconds, or `undefined` before there are
-   * enough answers.
+   * Returns the shortest of the latest round trips to `peer`, because longer ones include pauses of
+   * the processes. Returns `undefined` before there are enough answers.
    */
   steadyRoundTripMs(peer: NodeId): number | undefined {
-    const { answers = 0, roundTripMs } = this.#known.get(peer) ?? {}
-    return answers < answersMin ? undefined : roundTripMs
+    const { latestMs = [] } = this.#known.get(peer) ?? {}
+    return latestMs.length < answersMin ? undefined : Math.min(...latestMs)
   }
 
   /**
@@ -112,7 +112,7 @@ export class ContactStatus {
       reason,
       lastMs,
       roundTripMs: before?.roundTripMs,
-      answers: before?.answers ?? 0,
+      latestMs: before?.latestMs ?? [],
       version: undefined,
       etcdUrl: before?.etcdUrl
     })

@@ -7,6 +7,22 @@ import { cluster, layers } from "../peerNode.ts"
 
 const hourMs = 3_600_000
 
+it("takes a slow link for a long round trip, but not the pauses of a process", () => {
+  const steadyMs = (roundTrips: ReadonlyArray<number>) => {
+    let nowMs = 0
+    const contacts = new ContactStatus(() => nowMs)
+    contacts.reached("n2")
+    for (const ms of roundTrips) {
+      const answered = contacts.asked("n2")
+      nowMs += ms
+      answered()
+    }
+    return contacts.steadyRoundTripMs("n2")
+  }
+  assert.strictEqual(steadyMs([1, 900, 1, 400, 1, 700, 1, 1000]), 1)
+  assert.strictEqual(steadyMs([1, ...Array.from({ length: 8 }, () => 200)]), 200)
+})
+
 describe("the clock of a peer", () => {
   it("differs only by what the round trip can't explain, and is forgotten with the connection", () => {
     const contacts = new ContactStatus(() => 0)
