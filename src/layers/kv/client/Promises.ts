@@ -206,10 +206,9 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
       const site = callSite()
       return PromiseIterators.make(() => {
         const start = WatchStart.isOpen(options) && !closed.aborted
-          ? Fiber.join(runtime.runFork(Effect.flatMap(KeyValueClient, WatchStart.nextRevision)))
+          ? Effect.flatten(Fiber.join(runtime.runFork(Effect.flatMap(KeyValueClient, WatchStart.begin))))
           : Effect.undefined
-        const asked = (store: Store, others: Others<O>) =>
-          Stream.unwrap(Effect.map(start, (from) => ask(store, others, from)))
+        const asked = (store: Store, others: Others<O>) => WatchStart.openAt(start, (from) => ask(store, others, from))
         return () => open(asked, options, site)
       }, site)
     }

@@ -4,45 +4,78 @@
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import type { RaftClient } from "../../../services/RaftClient.ts"
+import * as Exit from "effect/Exit"
+import * as Stream from "effect/Stream"
+import type { NoLeader, RaftClient } from "../../../services/RaftClient.ts"
 import type { Service } from "./Service.ts"
 import type { WatchOptions } from "./Watch.ts"
 
 type Client = RaftClient["Service"]
 
-/** The unanswered reads of `nextRevision`, for each store. */
-const reads = new WeakMap<Service, Set<Deferred.Deferred<void>>>()
+/** The first revision of a watch, or `undefined` if the cluster refuses to tell it. */
+type Start = Deferred.Deferred<number | undefined>
 
-/** Makes a store whose writes wait for earlier calls of {@link nextRevision}. */
+/** The starts that are not fixed yet, for each store. */
+const unfixed = new WeakMap<Service, Set<Start>>()
+
+/** The time after which a caller that waits for a start sends a request of its own. */
+const patienceMs = 250
+
+/** Fixes the starts of all earlier watches. They stay open if no leader answers. */
+const fix = (store: Service): Effect.Effect<void, NoLeader> =>
+  Effect.suspend(() => {
+    const open = unfixed.get(store)
+    const earlier = [...open ?? []]
+    const next = Effect.matchEffect(store.describe, {
+      onSuccess: ({ revision }) => Effect.succeed(revision + 1),
+      onFailure: (error) => error._tag === "NoLeader" ? Effect.fail(error) : Effect.undefined
+    })
+    return Effect.map(next, (revision) => {
+      for (const start of earlier) open?.delete(start)
+      for (const start of earlier) Deferred.doneUnsafe(start, Exit.succeed(revision))
+    })
+  })
+
+const fixLater = (store: Service): Effect.Effect<void, NoLeader> => Effect.delay(fix(store), patienceMs)
+
+/** Waits until `starts` are fixed. Without a leader, it fails at the deadline of the client. */
+const untilFixed = (store: Service, starts: ReadonlyArray<Start>): Effect.Effect<void, NoLeader> =>
+  Effect.raceFirst(Effect.forEach(starts, Deferred.await, { discard: true }), fixLater(store))
+
+/** Makes a store whose writes wait for earlier calls of {@link begin}. */
 export const orderingWrites = (client: Client, make: (client: Client) => Service): Service => {
-  const pending = new Set<Deferred.Deferred<void>>()
+  const open = new Set<Start>()
   const propose: Client["propose"] = (command) =>
     Effect.suspend(() =>
-      pending.size === 0
+      open.size === 0
         ? client.propose(command)
-        : Effect.andThen(Effect.forEach([...pending], Deferred.await), () => client.propose(command))
+        : Effect.andThen(untilFixed(store, [...open]), () => client.propose(command))
     )
   const store = make({ ...client, propose })
-  reads.set(store, pending)
+  unfixed.set(store, open)
   return store
 }
 
 /**
- * Returns a revision that follows all acknowledged writes, and that no later write of this store
- * precedes. Returns `undefined` if the cluster does not answer, because a watch waits for it.
+ * Asks for a revision that follows all acknowledged writes, and that no later write of this store
+ * precedes. Returns an effect that waits for it for as long as the cluster has no leader.
  */
-export const nextRevision = (store: Service): Effect.Effect<number | undefined> =>
+export const begin = (store: Service): Effect.Effect<Effect.Effect<number | undefined>> =>
   Effect.suspend(() => {
-    const answered = Deferred.makeUnsafe<void>()
-    reads.get(store)?.add(answered)
-    return store.describe.pipe(
-      Effect.match({ onSuccess: ({ revision }) => revision + 1, onFailure: () => undefined }),
-      Effect.ensuring(Effect.suspend(() => {
-        reads.get(store)?.delete(answered)
-        return Deferred.succeed(answered, undefined)
-      }))
-    )
+    const start: Start = Deferred.makeUnsafe()
+    unfixed.get(store)?.add(start)
+    const fixed = Effect.andThen(Effect.eventually(untilFixed(store, [start])), Deferred.await(start))
+    return Effect.as(Effect.ignore(fix(store)), fixed)
   })
+
+/** Opens a stream once its start is known. Invalid arguments fail even while that takes long. */
+export const openAt = <A, E, E2>(
+  start: Effect.Effect<number | undefined, E2>,
+  open: (from: number | undefined) => Stream.Stream<A, E>
+): Stream.Stream<A, E | E2> => {
+  const refused = Effect.delay(Effect.suspend(() => Stream.runDrain(open(undefined))), patienceMs)
+  return Stream.unwrap(Effect.map(Effect.raceFirst(start, Effect.andThen(refused, Effect.never)), open))
+}
 
 /** Returns true if the options of a watch leave its start open. Invalid options do not. */
 export const isOpen = (options: WatchOptions | undefined = {}): boolean =>
