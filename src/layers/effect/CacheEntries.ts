@@ -28,14 +28,19 @@ interface Write {
   readonly key: string
   readonly text: string | undefined
   readonly ttlMs: number | undefined
+  /** The write is left out unless this holds. */
+  readonly condition?: Txn.Condition | undefined
 }
 
 /** The most gets that wait for an answer at the same time. */
 const readsMax = 1000
 
-/** The most entries and the most characters of one transaction. */
-const writesMax = 128
+/** The most operations and the most characters of one transaction. */
+const operationsMax = 128
 const textMax = 1 << 18
+
+/** A write with a condition is a nested transaction, which has up to two comparisons. */
+const operationsOf = ({ condition }: Write): number => condition === undefined ? 1 : 4
 
 /** The time for which a placeholder lasts. The value of a longer lookup may not be stored. */
 const placeholderMs = 3_600_000
@@ -45,14 +50,21 @@ const placeholderStart = "[null,0,\""
 /** The number of attempts to write a placeholder while others change the key. */
 const claimsMax = 3
 
-/** The right to store the result of a lookup. */
+/** The right to store the result of a lookup, for as long as the key has this placeholder. */
 export interface Claim {
   readonly _tag: "Claim"
-  /** Stores the value. Returns false if the key was invalidated or written since the claim. */
-  readonly fill: (value: object, ttl: Duration.Duration | undefined) => Effect.Effect<boolean, PersistenceError>
-  /** Deletes the placeholder of a lookup that has no value, unless other lookups share it. */
-  readonly release: Effect.Effect<void>
+  readonly key: string
+  readonly placeholder: string
+  /** The version that the claim gave to the key, unless it shares an earlier placeholder. */
+  readonly version: number | undefined
+  /** The reason why the placeholder may be missing, and a value can't be stored. */
+  readonly error?: PersistenceError
 }
+
+/** Claims by their keys. */
+type Claims = ReadonlyMap<string, Claim>
+
+const noClaims: Claims = new Map()
 
 export interface Hit {
   readonly _tag: "Hit"
@@ -70,12 +82,7 @@ export interface Reader {
 interface Stored {
   readonly value: Uint8Array
   readonly revision: number
-}
-
-/** Another program has changed the key before the placeholder was written. */
-interface Changed {
-  readonly _tag: "Changed"
-  readonly found: Stored | undefined
+  readonly version: number
 }
 
 const toWrite = (prefix: string, [key, value, ttl]: Entry, nowMs: number): Write => {
@@ -109,16 +116,18 @@ const readValidValue = (stored: Uint8Array, nowMs: number): object | undefined =
 /** Splits writes into transactions. If a key occurs more than once, the last entry counts. */
 const inTransactions = (writes: ReadonlyArray<Write>): ReadonlyArray<ReadonlyArray<Write>> => {
   const parts: Array<Array<Write>> = []
-  let room = 0
+  let [room, operationsLeft] = [0, 0]
   for (const write of new Map(writes.map((write) => [write.key, write])).values()) {
     const size = write.text?.length ?? 0
     const part = parts.at(-1)
-    if (part !== undefined && part.length < writesMax && size <= room) {
+    if (part !== undefined && operationsOf(write) <= operationsLeft && size <= room) {
       part.push(write)
       room -= size
+      operationsLeft -= operationsOf(write)
     } else {
       parts.push([write])
       room = textMax - size
+      operationsLeft = operationsMax - operationsOf(write)
     }
   }
   return parts
@@ -144,12 +153,15 @@ const placeholderOf = (stored: Stored | undefined): string | undefined => {
   return start === placeholderStart ? decoder.decode(stored?.value) : undefined
 }
 
-/** A claim that could not be written. The lookup still runs, but its value is not stored. */
-const withoutPlaceholder = (fill: Effect.Effect<boolean, PersistenceError>): Claim => ({
-  _tag: "Claim",
-  fill: () => fill,
-  release: Effect.void
-})
+/** Lookups that overlap share a placeholder. */
+const claimOf = (key: string, found: Stored | undefined): Claim => {
+  const shared = placeholderOf(found)
+  return shared === undefined
+    ? { _tag: "Claim", key, placeholder: `${placeholderStart}${randomUUID()}"]`, version: (found?.version ?? 0) + 1 }
+    : { _tag: "Claim", key, placeholder: shared, version: undefined }
+}
+
+const failedClaim = (claim: Claim, error: PersistenceError): Claim => ({ ...claim, error })
 
 export class CacheEntries implements EffectPersistence.BackingPersistenceStore {
   readonly #store: KeyValueClient["Service"]
@@ -168,15 +180,14 @@ export class CacheEntries implements EffectPersistence.BackingPersistenceStore {
     Effect.flatMap(this.#read(key), (found) => Effect.map(this.#hit(key, found), (hit) => hit?.value))
 
   readonly getMany: EffectPersistence.BackingPersistenceStore["getMany"] = (keys) =>
-    Effect.map(Effect.forEach(keys, (key) => this.#read(key), { concurrency: readsMax }), (all) => {
-      const nowMs = this.#clock.currentTimeMillisUnsafe()
-      return Arr.map(all, (found) => found === undefined ? undefined : readValidValue(found.value, nowMs))
-    })
+    Effect.map(this.#readAll(keys), Arr.map(({ value }) => value))
 
-  readonly set = (...entry: Entry): Effect.Effect<void, PersistenceError> => this.#writeAll([entry], "set", entry[0])
+  readonly set = (...entry: Entry): Effect.Effect<void, PersistenceError> =>
+    this.#writeAll([entry], noClaims, "set", entry[0])
 
-  readonly setMany = (entries: ReadonlyArray<Entry>): Effect.Effect<void, PersistenceError> =>
-    this.#writeAll(entries, "setMany")
+  /** Leaves out the entries whose claim no longer holds. */
+  readonly setMany = (entries: ReadonlyArray<Entry>, claims = noClaims): Effect.Effect<void, PersistenceError> =>
+    this.#writeAll(entries, claims, "setMany")
 
   readonly remove = (key: string): Effect.Effect<void, PersistenceError> =>
     Effect.mapError(Effect.asVoid(this.#store.delete(this.#prefix + key)), this.#failed("remove", key))
@@ -190,48 +201,69 @@ export class CacheEntries implements EffectPersistence.BackingPersistenceStore {
     { self: this },
     function*(this: CacheEntries, key: string, reader: Reader = {}): Effect.fn.Return<Hit | Claim, PersistenceError> {
       let found = yield* this.#read(key)
-      for (let attempts = 0; attempts < claimsMax; attempts++) {
+      for (let attempts = 1;; attempts++) {
         const hit = yield* this.#hit(key, found, reader.ageMsMax)
         if (hit !== undefined && reader.accepts?.(hit.value) !== false) return hit
-        const attempt = yield* Effect.catch(
-          this.#claim(key, found),
-          (error) => Effect.succeed(withoutPlaceholder(Effect.fail(this.#failed("set", key)(error))))
+        const claim = claimOf(key, found)
+        const { condition, ...write } = this.#claiming(claim, found)
+        const claimed = Effect.flatMap(
+          this.#operationOf(write),
+          (put) => this.#store.txn(Txn.if(condition).then(put).else(Txn.get(write.key)))
         )
-        if (attempt._tag === "Claim") return attempt
-        found = attempt.found
+        const attempt = yield* Effect.result(this.#leases.withLeases(claimed))
+        if (attempt._tag === "Failure") return failedClaim(claim, this.#failed("set", key)(attempt.failure))
+        if (attempt.success.succeeded || attempts === claimsMax) return claim
+        found = attempt.success.results[0]
       }
-      return withoutPlaceholder(Effect.succeed(false))
     }
   )
 
-  /** Writes a placeholder unless the key has changed. Lookups that overlap share a placeholder. */
-  #claim(key: string, found: Stored | undefined): Effect.Effect<Claim | Changed, WriteError> {
-    const storeKey = this.#prefix + key
-    const shared = placeholderOf(found)
-    const text = shared ?? `${placeholderStart}${randomUUID()}"]`
-    const isClaimed = Txn.value(storeKey).is(text)
-    const isUnchanged = shared === undefined ? Txn.revision(storeKey).is(found?.revision ?? 0) : isClaimed
-    const claim = Effect.flatMap(
-      this.#operationOf({ key: storeKey, text, ttlMs: placeholderMs }),
-      (put) => this.#store.txn(Txn.if(isUnchanged).then(put).else(Txn.get(storeKey)))
-    )
-    return Effect.map(this.#leases.withLeases(claim), (outcome): Claim | Changed => {
-      if (!outcome.succeeded) return { _tag: "Changed", found: outcome.results[0] }
-      const release = Txn.if(Txn.revision(storeKey).is(outcome.revision)).then(Txn.delete(storeKey))
-      return {
-        _tag: "Claim",
-        fill: (value, ttl) => this.#fill([key, value, ttl], isClaimed),
-        release: shared === undefined ? Effect.suspend(() => Effect.ignore(this.#store.txn(release))) : Effect.void
-      }
-    })
-  }
+  /** Returns the values of the keys, and claims the keys without one. */
+  readonly getOrClaimMany = Effect.fnUntraced(
+    { self: this },
+    function*(this: CacheEntries, keys: Arr.NonEmptyArray<string>) {
+      const all = yield* this.#readAll(keys)
+      const missed = new Map(all.flatMap(({ found, key, value }) => value === undefined ? [[key, found]] : []))
+      const claims = Array.from(missed, ([key, found]) => claimOf(key, found))
+      const writes = claims.map((claim) => this.#claiming(claim, missed.get(claim.key)))
+      const claimed = yield* Effect.match(this.#writeParts(inTransactions(writes)), {
+        onSuccess: () => claims,
+        onFailure: (cause) => claims.map((claim) => failedClaim(claim, this.#failed("setMany")(cause)))
+      })
+      return { values: Arr.map(all, ({ value }) => value), claims: claimed }
+    }
+  )
 
-  #fill(entry: Entry, isClaimed: Txn.Condition): Effect.Effect<boolean, PersistenceError> {
-    const encode = () => toWrite(this.#prefix, entry, this.#clock.currentTimeMillisUnsafe())
+  /** Stores the value. Returns false if the key was invalidated or written since the claim. */
+  fill(claim: Claim, value: object, ttl: Duration.Duration | undefined): Effect.Effect<boolean, PersistenceError> {
+    if (claim.error !== undefined) return Effect.fail(claim.error)
+    const encode = () => toWrite(this.#prefix, [claim.key, value, ttl], this.#clock.currentTimeMillisUnsafe())
     return Effect.flatMap(Effect.try({ try: encode, catch: unencodable }), (write) =>
       this.#leases.withLeases(
-        Effect.flatMap(this.#operationOf(write), (put) => this.#store.txn(Txn.if(isClaimed).then(put)))
-      ).pipe(Effect.mapBoth({ onFailure: this.#failed("set", entry[0]), onSuccess: ({ succeeded }) => succeeded })))
+        Effect.flatMap(this.#operationOf(write), (put) => this.#store.txn(Txn.if(this.#holds(claim)).then(put)))
+      ).pipe(Effect.mapBoth({ onFailure: this.#failed("set", claim.key), onSuccess: ({ succeeded }) => succeeded })))
+  }
+
+  /** Deletes the placeholders of lookups that have no value, unless other lookups share them. */
+  release(claims: Iterable<Claim>): Effect.Effect<void> {
+    const writes = [...claims].flatMap((claim): ReadonlyArray<Write> => {
+      if (claim.version === undefined || claim.error !== undefined) return []
+      const key = this.#prefix + claim.key
+      const condition = Txn.every(this.#holds(claim), Txn.version(key).is(claim.version))
+      return [{ key, text: undefined, ttlMs: undefined, condition }]
+    })
+    return Effect.ignore(this.#writeParts(inTransactions(writes)))
+  }
+
+  #holds({ key, placeholder }: Claim): Txn.Condition {
+    return Txn.value(this.#prefix + key).is(placeholder)
+  }
+
+  /** Returns the write of a placeholder, which counts only if the key is still as it was `found`. */
+  #claiming(claim: Claim, found: Stored | undefined): Write & { readonly condition: Txn.Condition } {
+    const key = this.#prefix + claim.key
+    const condition = claim.version === undefined ? this.#holds(claim) : Txn.revision(key).is(found?.revision ?? 0)
+    return { key, text: claim.placeholder, ttlMs: placeholderMs, condition }
   }
 
   #failed(operation: string, key?: string) {
@@ -246,6 +278,14 @@ export class CacheEntries implements EffectPersistence.BackingPersistenceStore {
     })
   }
 
+  #readAll(keys: Arr.NonEmptyArray<string>) {
+    return Effect.forEach(keys, (key) =>
+      Effect.map(this.#read(key), (found) => {
+        const value = found && readValidValue(found.value, this.#clock.currentTimeMillisUnsafe())
+        return { key, found, value }
+      }), { concurrency: readsMax })
+  }
+
   #hit(key: string, found: Stored | undefined, ageMsMax?: number): Effect.Effect<Hit | undefined, PersistenceError> {
     return Effect.try({
       try: () => found && readHit(found.value, this.#clock.currentTimeMillisUnsafe(), ageMsMax),
@@ -253,10 +293,11 @@ export class CacheEntries implements EffectPersistence.BackingPersistenceStore {
     })
   }
 
-  #operationOf({ key, text, ttlMs }: Write): Effect.Effect<Txn.Operation<unknown>, WriteError> {
-    return text === undefined
+  #operationOf({ condition, key, text, ttlMs }: Write): Effect.Effect<Txn.Operation<unknown>, WriteError> {
+    const operation: Effect.Effect<Txn.Operation<unknown>, WriteError> = text === undefined
       ? Effect.succeed(Txn.delete(key))
       : Effect.map(this.#leases.putOptions(ttlMs), (options) => Txn.put(key, text, options))
+    return condition === undefined ? operation : Effect.map(operation, (one) => Txn.if(condition).then(one))
   }
 
   #write(writes: ReadonlyArray<Write>): Effect.Effect<unknown, WriteError> {
@@ -272,15 +313,23 @@ export class CacheEntries implements EffectPersistence.BackingPersistenceStore {
     )
   }
 
-  #writeAll(entries: ReadonlyArray<Entry>, operation: string, key?: string): Effect.Effect<void, PersistenceError> {
+  #writeParts(parts: ReadonlyArray<ReadonlyArray<Write>>): Effect.Effect<void, WriteError> {
+    return Effect.forEach(parts, (part) => this.#write(part), { discard: true })
+  }
+
+  #writeAll(entries: ReadonlyArray<Entry>, claims: Claims, operation: string, key?: string) {
+    const unclaimed = entries.map(([one]) => claims.get(one)?.error).find((error) => error !== undefined)
+    if (unclaimed !== undefined) return Effect.fail(unclaimed)
     const encode = () => {
       const nowMs = this.#clock.currentTimeMillisUnsafe()
-      return inTransactions(entries.map((entry) => toWrite(this.#prefix, entry, nowMs)))
+      return inTransactions(entries.map((entry) => {
+        const claim = claims.get(entry[0])
+        return { ...toWrite(this.#prefix, entry, nowMs), condition: claim && this.#holds(claim) }
+      }))
     }
-    return Effect.flatMap(Effect.try({ try: encode, catch: unencodable }), (parts) =>
-      Effect.mapError(
-        Effect.forEach(parts, (part) => this.#write(part), { discard: true }),
-        this.#failed(operation, key)
-      ))
+    return Effect.flatMap(
+      Effect.try({ try: encode, catch: unencodable }),
+      (parts) => Effect.mapError(this.#writeParts(parts), this.#failed(operation, key))
+    )
   }
 }

@@ -160,12 +160,12 @@ export class CacheLookups {
 
   readonly #lookUp = Effect.fnUntraced({ self: this }, function*(this: CacheLookups, key: string, claim: Claim) {
     const { lookup, ttlMs } = this.#options
-    const release = Effect.forkDetach(claim.release)
+    const release = Effect.forkDetach(Effect.suspend(() => this.#entries.release([claim])))
     const text = yield* Effect.onError(lookup(key), () => release)
     const expiresMs = this.#clock.currentTimeMillisUnsafe() + ttlMs
     // A value that can't be stored, for example because it is too large, is still the answer.
     const isCurrent = yield* Effect.catch(
-      claim.fill(Stored.make({ value: text }), Duration.millis(ttlMs)),
+      this.#entries.fill(claim, Stored.make({ value: text }), Duration.millis(ttlMs)),
       (error) =>
         report("a value was looked up, but is not in the cache", error).pipe(Effect.andThen(release), Effect.as(true))
     )

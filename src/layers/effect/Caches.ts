@@ -14,13 +14,6 @@ import { ExpiryLeases } from "./ExpiryLeases.ts"
 
 type Backing = EffectPersistence.BackingPersistenceStore
 
-interface Miss {
-  readonly key: string
-  readonly claim: Claim
-  /** Stops waiting for the end of the fiber. */
-  readonly forget: () => void
-}
-
 const backingOf = (adapt: (entries: CacheEntries) => Effect.Effect<Backing, never, Scope.Scope>) =>
   Layer.effect(
     EffectPersistence.BackingPersistence,
@@ -33,50 +26,59 @@ const backingOf = (adapt: (entries: CacheEntries) => Effect.Effect<Backing, neve
   )
 
 /**
- * Ties a `set` to the miss before it. Effect's interface has no lookups, but `PersistedCache` runs
- * `get`, the lookup and `set` in one fiber.
+ * Ties a write to the miss before it. Effect's interface has no lookups, but `PersistedCache` and
+ * `RequestResolver.persisted` run the read, the lookup and the write in one fiber.
  */
 const withClaims = Effect.fnUntraced(function*(entries: CacheEntries) {
   const inBackground = yield* FiberSet.makeRuntime<never, void>()
-  /** The latest miss of each fiber, until its value is stored. */
-  const misses = new WeakMap<Fiber.Fiber<unknown, unknown>, Miss>()
-  const begin = (fiber: Fiber.Fiber<unknown, unknown>, key: string, claim: Claim): undefined => {
-    const earlier = misses.get(fiber)
-    if (earlier !== undefined) inBackground(end(fiber, earlier).release)
-    // A lookup that is interrupted, or whose result is not to be kept, ends without a `set`.
-    misses.set(fiber, { key, claim, forget: fiber.addObserver(() => void inBackground(claim.release)) })
+  /** The claims of each fiber's latest miss, until their values are stored. */
+  const misses = new WeakMap<Fiber.Fiber<unknown, unknown>, Map<string, Claim>>()
+  const release = (claims: ReadonlyMap<string, Claim> | undefined): void => {
+    if (claims !== undefined && claims.size > 0) inBackground(entries.release(claims.values()))
   }
-  const end = (fiber: Fiber.Fiber<unknown, unknown>, { claim, forget }: Miss): Claim => {
-    misses.delete(fiber)
-    forget()
-    return claim
+  const begin = (fiber: Fiber.Fiber<unknown, unknown>, claims: ReadonlyArray<Claim>): undefined => {
+    if (claims.length === 0) return
+    // A lookup that is interrupted, or whose result is not to be kept, ends without a write.
+    if (!misses.has(fiber)) fiber.addObserver(() => release(misses.get(fiber)))
+    release(misses.get(fiber))
+    misses.set(fiber, new Map(claims.map((claim) => [claim.key, claim])))
   }
-  /** Forgets a miss when the same fiber changes or reads its key again. */
-  const superseding = <A, E>(request: Effect.Effect<A, E>, isAffected: (key: string) => boolean) =>
+  /** Ends the fiber's misses of `keys`, or all of them, and passes their claims to a request. */
+  const ending = <A, E>(
+    keys: ReadonlyArray<string> | undefined,
+    request: (claims: ReadonlyMap<string, Claim>, fiber: Fiber.Fiber<unknown, unknown>) => Effect.Effect<A, E>
+  ) =>
     Effect.withFiber((fiber) => {
-      const miss = misses.get(fiber)
-      if (miss !== undefined && isAffected(miss.key)) end(fiber, miss)
-      return request
+      const [missed, claims] = [misses.get(fiber), new Map<string, Claim>()]
+      for (const key of keys ?? missed?.keys() ?? []) {
+        const claim = missed?.get(key)
+        if (claim !== undefined) claims.set(key, claim)
+        missed?.delete(key)
+      }
+      const requested = request(claims, fiber)
+      return claims.size === 0 ? requested : Effect.onError(requested, () => Effect.sync(() => release(claims)))
     })
   return {
-    getMany: entries.getMany,
     get: (key) =>
-      Effect.withFiber((fiber) =>
-        Effect.map(
-          superseding(entries.getOrClaim(key), (missed) => missed === key),
-          (found) => found._tag === "Hit" ? found.value : begin(fiber, key, found)
-        )
+      ending(
+        [key],
+        (_, fiber) =>
+          Effect.map(entries.getOrClaim(key), (found) => found._tag === "Hit" ? found.value : begin(fiber, [found]))
       ),
+    getMany: (keys) =>
+      ending(keys, (_, fiber) =>
+        Effect.map(entries.getOrClaimMany(keys), ({ claims, values }) => {
+          begin(fiber, claims)
+          return values
+        })),
     set: (key, value, ttl) =>
-      Effect.withFiber((fiber) => {
-        const miss = misses.get(fiber)
-        if (miss?.key !== key) return entries.set(key, value, ttl)
-        const { fill, release } = end(fiber, miss)
-        return Effect.asVoid(Effect.onError(fill(value, ttl), () => Effect.sync(() => inBackground(release))))
+      ending([key], (claims) => {
+        const claim = claims.get(key)
+        return claim === undefined ? entries.set(key, value, ttl) : Effect.asVoid(entries.fill(claim, value, ttl))
       }),
-    setMany: (all) => superseding(entries.setMany(all), (missed) => all.some(([key]) => key === missed)),
-    remove: (key) => superseding(entries.remove(key), (missed) => missed === key),
-    clear: superseding(entries.clear, () => true)
+    setMany: (all) => ending(all.map(([key]) => key), (claims) => entries.setMany(all, claims)),
+    remove: (key) => ending([key], () => entries.remove(key)),
+    clear: ending(undefined, () => entries.clear)
   } satisfies Backing
 })
 
@@ -120,8 +122,8 @@ export const layerBacking: Layer.Layer<EffectPersistence.BackingPersistence, nev
  * **Details**
  *
  * A lookup doesn't store its result if any program has removed, cleared or set the key meanwhile.
- * A lookup is a `get` that finds nothing, followed by a `set` of that key in the same fiber, as in
- * `PersistedCache`. Such a `get` costs a write.
+ * A lookup is a read that finds nothing, followed by a write of that key in the same fiber, as in
+ * `PersistedCache` and `RequestResolver.persisted`. Such a read costs a write.
  *
  * **Example** (Remembering the results of a slow request for an hour)
  *

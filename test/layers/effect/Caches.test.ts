@@ -158,6 +158,32 @@ describe("Persistence.layer", () => {
       })
   )
 
+  it.effect("stores only those results of a batch whose keys no other program has changed", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start(1)
+      const program = Effect.flatMap(
+        Layer.build(Layer.fresh(on(store, Persistence.layer))),
+        (context) => Context.get(context, EffectPersistence.Persistence).make({ storeId: "squares" })
+      )
+      const [squares, other] = [yield* program, yield* program]
+      const keys = Array.from({ length: 100 }, (_, n) => new Square({ n }))
+      const lookup = yield* Effect.forkChild(Effect.gen(function*() {
+        yield* squares.getMany(keys)
+        yield* Effect.sleep("2 seconds")
+        yield* squares.setMany(keys.slice(0, 99).map((key) => [key, Exit.succeed(key.n ** 2)]))
+      }))
+      yield* TestClock.adjust("1 second")
+      yield* whileTimePasses(other.remove(new Square({ n: 1 })))
+      yield* whileTimePasses(other.set(new Square({ n: 2 }), Exit.succeed(5)))
+      yield* whileTimePasses(Fiber.join(lookup))
+      yield* TestClock.adjust("1 second")
+      assert.lengthOf((yield* whileTimePasses(store.range("_titan/caches/"))).items, 98)
+      assert.deepStrictEqual(
+        yield* whileTimePasses(other.getMany(keys.slice(0, 4))),
+        [Exit.succeed(0), undefined, Exit.succeed(5), Exit.succeed(9)]
+      )
+    }))
+
   it.effect("stores what a fiber sets after its own removal, and leaves no key after a miss", () =>
     Effect.gen(function*() {
       const { store } = yield* start(1)
