@@ -78,12 +78,26 @@ groups:
           action: "titan status names the voters that the leader does not hear. Start them, or repair their connections. Replace those that will not come back: titan member replace OLD NEW. Stop no other server until then."
 
       - alert: TitanLeaderChangesOften
-        expr: increase(titan_raft_leader_changes_total[15m]) > 4
+        # Prometheus extrapolates, so that 4 changes count as a little more.
+        expr: round(increase(titan_raft_leader_changes_total[15m])) > 4
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} saw {{ $value | humanize }} changes of leader in 15 minutes"
           action: "Restarts and titan transfer-leader also count, and need nothing. Otherwise titan doctor and the logs name the cause: a blocked event loop, a slow or full disk, a slow network, or a server that keeps crashing. For slow machines and networks, see docs/how-to/timeouts.md."
+
+      - alert: TitanServerCopied
+        expr: >-
+          max by (cluster, exported_cluster, peer) (
+            (titan_peer_copy_refused == 1)
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: "Two processes ran as {{ $labels.peer }} from copies of one data directory, and one was refused"
+          action: "titan status names both addresses. Leave the original running, stop the copy, and delete its data directory. To use its machine for another server, give that a new id, an empty directory and --join. The alert ends 15 minutes after the last refusal."
 
       - alert: TitanClocksDiffer
         expr: abs(titan_peer_clock_offset_seconds) >= 1 < 60
@@ -130,13 +144,18 @@ groups:
           action: "The server applies nothing and answers no queries meanwhile. Its log says whether it is at a command, a query or the copy for a snapshot. Find out what that waits for; a restart applies the same commands again."
 
       - alert: TitanDiskSlow
-        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(titan_wal_fsync_duration_seconds_bucket[5m]))) > 0.1
+        # One or two slow writes of a quiet server are chance.
+        expr: >-
+          histogram_quantile(0.99, sum by (job, instance, le) (rate(titan_wal_fsync_duration_seconds_bucket[5m]))) > 0.1
+          and on (job, instance)
+          increase(titan_wal_fsync_duration_seconds_count[5m])
+          - ignoring (le) increase(titan_wal_fsync_duration_seconds_bucket{le="0.1"}[5m]) >= 3
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "One in a hundred writes to the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
-          action: "Every write of a client waits for a majority of disks. Give the data directory a faster disk, or one without other load such as backups. titan doctor measures it."
+          action: "Every write of a client waits for a majority of disks. Give the data directory a faster disk, or one without other load such as backups. A machine without spare processor time has the same effect: titan doctor on that machine measures both."
 
       - alert: TitanDiskFull
         expr: titan_disk_full == 1
@@ -244,11 +263,12 @@ groups:
           action: "Let clients share connections, and look for a program that does not close them. Or raise --connections-max and the limit on open files, which also caps connections."
 
       - alert: TitanEventLoopBlocked
-        expr: increase(titan_event_loop_blocked_total[10m]) > 2
+        # Shorter pauses are normal on a busy machine. If they cause elections, TitanLeaderChangesOften fires.
+        expr: round(increase(titan_event_loop_long_pauses_total[10m])) > 2
         labels:
           severity: warning
         annotations:
-          summary: "The event loop of {{ $labels.instance }} was repeatedly blocked for longer than the shortest election timeout"
+          summary: "The event loop of {{ $labels.instance }} was repeatedly blocked for longer than a second"
           action: "The process gets too little processor time, or one step takes that long: code of a program that embeds the server, a state machine's apply or query, a very large value, or garbage collection. The log says when and for how long. See docs/how-to/timeouts.md."
 
       - alert: TitanHeapRunsOut
@@ -289,16 +309,17 @@ groups:
           action: "If TitanBackupFails fires too, follow its advice. Otherwise the server waits: its /readyz says whether it lacks a leader or is no member any more. If it is ready, check whether the file system of --backup-dir hangs."
 
   # Only the leader reports these metrics. The rules name the cluster instead of the server, so that an alert outlasts a change of leader.
+  # They look back for a minute, because no server has the series between the scrapes of the old leader and the new one.
   # An empty name stands for all queues, jobs or locks beyond the limit in docs/reference/metrics.md.
   - name: titan-workload
     rules:
       - alert: TitanJobsFailed
         expr: >-
-          max by (cluster, exported_cluster, queue) (
+          max_over_time(max by (cluster, exported_cluster, queue) (
             (titan_queue_jobs{state="failed"} > 0)
             * on (job, instance) group_left (cluster, exported_cluster)
             max by (job, instance, cluster, exported_cluster) (titan_build_info)
-          )
+          )[1m:])
         for: 5m
         labels:
           severity: warning
@@ -308,11 +329,11 @@ groups:
 
       - alert: TitanQueueWithoutWorkers
         expr: >-
-          max by (cluster, exported_cluster, queue) (
+          max_over_time(max by (cluster, exported_cluster, queue) (
             (titan_queue_oldest_waiting_seconds > 0 and titan_queue_workers == 0 and titan_queue_paused == 0)
             * on (job, instance) group_left (cluster, exported_cluster)
             max by (job, instance, cluster, exported_cluster) (titan_build_info)
-          )
+          )[1m:])
         for: 5m
         labels:
           severity: warning
@@ -322,11 +343,11 @@ groups:
 
       - alert: TitanQueueStalled
         expr: >-
-          max by (cluster, exported_cluster, queue) (
+          max_over_time(max by (cluster, exported_cluster, queue) (
             (titan_queue_oldest_waiting_seconds > 900 and titan_queue_workers > 0 and titan_queue_paused == 0)
             * on (job, instance) group_left (cluster, exported_cluster)
             max by (job, instance, cluster, exported_cluster) (titan_build_info)
-          )
+          )[1m:])
         for: 5m
         labels:
           severity: warning
@@ -336,11 +357,11 @@ groups:
 
       - alert: TitanScheduledJobFails
         expr: >-
-          max by (cluster, exported_cluster, name) (
+          max_over_time(max by (cluster, exported_cluster, name) (
             (titan_cron_failed_runs > 0)
             * on (job, instance) group_left (cluster, exported_cluster)
             max by (job, instance, cluster, exported_cluster) (titan_build_info)
-          )
+          )[1m:])
         for: 5m
         labels:
           severity: warning
@@ -350,11 +371,11 @@ groups:
 
       - alert: TitanScheduledJobOverdue
         expr: >-
-          max by (cluster, exported_cluster, name) (
+          max_over_time(max by (cluster, exported_cluster, name) (
             (titan_cron_overdue_seconds > 600)
             * on (job, instance) group_left (cluster, exported_cluster)
             max by (job, instance, cluster, exported_cluster) (titan_build_info)
-          )
+          )[1m:])
         for: 5m
         labels:
           severity: warning
@@ -365,11 +386,11 @@ groups:
       - alert: TitanLockWaitsLong
         # The candidates of an election are meant to wait.
         expr: >-
-          max by (cluster, exported_cluster, kind, name) (
+          max_over_time(max by (cluster, exported_cluster, kind, name) (
             (titan_lock_longest_wait_seconds{kind!="election"} > 900)
             * on (job, instance) group_left (cluster, exported_cluster)
             max by (job, instance, cluster, exported_cluster) (titan_build_info)
-          )
+          )[1m:])
         for: 5m
         labels:
           severity: warning

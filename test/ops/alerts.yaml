@@ -94,3 +94,32 @@ tests:
         exp_samples:
           - { labels: '{alertname="TitanClocksDiffer", peer="n3"}', value: 1 }
           - { labels: '{alertname="TitanClocksFarApart", peer="n4"}', value: 1 }
+
+  - name: two servers have refused the same copy
+    interval: 1m
+    input_series:
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="c"}', values: "1x20" }
+      - { series: 'titan_build_info{job="titan", instance="b", cluster="c"}', values: "1x20" }
+      - { series: 'titan_peer_copy_refused{job="titan", instance="a", peer="n2"}', values: "0x20" }
+      - { series: 'titan_peer_copy_refused{job="titan", instance="a", peer="n3"}', values: "0x9 1x10" }
+      - { series: 'titan_peer_copy_refused{job="titan", instance="b", peer="n3"}', values: "0x9 1x10" }
+    promql_expr_test:
+      - expr: count by (alertname, peer) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{ labels: '{alertname="TitanServerCopied", peer="n3"}', value: 1 }]
+
+  - name: one quiet server has a slow write now and then, and another one has only slow writes
+    interval: 1m
+    input_series:
+      - { series: 'titan_wal_fsync_duration_seconds_bucket{job="titan", instance="a", le="0.1"}', values: "0+9.75x20" }
+      - { series: 'titan_wal_fsync_duration_seconds_bucket{job="titan", instance="a", le="0.25"}', values: "0+10x20" }
+      - { series: 'titan_wal_fsync_duration_seconds_bucket{job="titan", instance="a", le="+Inf"}', values: "0+10x20" }
+      - { series: 'titan_wal_fsync_duration_seconds_count{job="titan", instance="a"}', values: "0+10x20" }
+      - { series: 'titan_wal_fsync_duration_seconds_bucket{job="titan", instance="b", le="0.1"}', values: "0x20" }
+      - { series: 'titan_wal_fsync_duration_seconds_bucket{job="titan", instance="b", le="0.25"}', values: "0+10x20" }
+      - { series: 'titan_wal_fsync_duration_seconds_bucket{job="titan", instance="b", le="+Inf"}', values: "0+10x20" }
+      - { series: 'titan_wal_fsync_duration_seconds_count{job="titan", instance="b"}', values: "0+10x20" }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{ labels: '{alertname="TitanDiskSlow", instance="b"}', value: 1 }]

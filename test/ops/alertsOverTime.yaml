@@ -171,6 +171,30 @@ tests:
               summary: 300 jobs of the queue emails have failed for good
               action: "titan queue list QUEUE --state failed shows their errors. Remove the cause, then run titan queue retry QUEUE --failed. The alert lasts until they are retried, or removed with titan queue remove QUEUE --failed."
 
+  - name: the new leader is scraped later than the old one, and the alert goes on
+    interval: 15s
+    input_series:
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="c"}', values: "1x40" }
+      - { series: 'titan_build_info{job="titan", instance="b", cluster="c"}', values: "1x40" }
+      - { series: 'titan_cron_failed_runs{job="titan", instance="a", name="report"}', values: "2x27 stale" }
+      - { series: 'titan_cron_failed_runs{job="titan", instance="b", name="report"}', values: "_x29 2x11" }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples: [{ labels: '{alertname="TitanScheduledJobFails"}', value: 1 }]
+
+  - name: a busy machine has short pauses, two long ones and four elections, and raises no alert
+    interval: 15s
+    input_series:
+      - { series: 'titan_event_loop_blocked_total{job="titan", instance="a"}', values: "0+1x80" }
+      - { series: 'titan_event_loop_long_pauses_total{job="titan", instance="a"}', values: "0x69 2x10" }
+      - { series: 'titan_raft_leader_changes_total{job="titan", instance="a"}', values: "1x69 5x10" }
+      - { series: 'titan_event_loop_long_pauses_total{job="titan", instance="b"}', values: "0x69 3x10" }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples: [{ labels: '{alertname="TitanEventLoopBlocked", instance="b"}', value: 1 }]
+
   - name: a CA has expired, and a certificate expires soon
     interval: 1m
     input_series:

@@ -73,6 +73,12 @@ const raft: ReadonlyArray<Metric> = [
     "peer"
   ),
   gauge(
+    "titan_peer_copy_refused",
+    "1 for 15 minutes after this server has met two processes with copies of another server's data directory",
+    ({ status }) => status.peers.flatMap(({ copy, id }) => copy ? [{ labels: { peer: id }, value: 1 }] : []),
+    "peer"
+  ),
+  gauge(
     "titan_raft_role",
     "1 for the role that this server has: follower, precandidate, candidate or leader",
     ({ status }) =>
@@ -336,7 +342,7 @@ export const catalogue: ReadonlyArray<Metric> = [
   ...requests,
   ...limits,
   ...disk,
-  ...BackupMetrics.backups,
+  ...BackupMetrics.all,
   ...network,
   ...WorkloadMetrics.workload,
   ...ProcessMetrics.processes

@@ -22,6 +22,8 @@ const lookMs = 1000
  */
 const windowMs = 30_000
 const lineMs = 5000
+/** A merely busy machine causes shorter pauses, and the grace of the timeouts bridges them. */
+const longPauseSeconds = 1
 
 /** In seconds. */
 export interface Delay {
@@ -37,6 +39,8 @@ export interface EventLoop {
    * once a second.
    */
   readonly blocked: () => number
+  /** Returns how many of these blocks also lasted longer than a second. */
+  readonly longPauses: () => number
 }
 
 /**
@@ -85,7 +89,7 @@ const warning = (node: string, seconds: number, electionMs: number) =>
     Effect.logWarning(
       `the event loop was blocked for ${
         seconds.toFixed(1)
-      } s: during that time this server sent, received and answered nothing, and a leader is replaced after ` +
+      } s: during that time this server sent, received and answered nothing, and a leader may be replaced after ` +
         `${electionMs} ms. Either an operation in this process took that long, such as a state machine's apply or query, or the process was ` +
         "paused or got too little CPU time"
     ),
@@ -99,7 +103,7 @@ export const make = (
   Effect.gen(function*() {
     const { electionMs, node } = options
     const [recent, window] = [yield* monitoring, yield* monitoring]
-    let [blocked, saidMs, windowBeganMs] = [0, -Infinity, yield* Clock.currentTimeMillis]
+    let [blocked, longPauses, saidMs, windowBeganMs] = [0, 0, -Infinity, yield* Clock.currentTimeMillis]
     let last = summarizeDelays(window)
     const look = Effect.gen(function*() {
       const beginning = yield* sleepLateSeconds(2 * resolutionMs)
@@ -114,10 +118,11 @@ export const make = (
       }
       if (seconds * 1000 <= electionMs) return
       blocked++
+      if (seconds > longPauseSeconds) longPauses++
       if (nowMs - saidMs < lineMs) return
       saidMs = nowMs
       yield* warning(node, seconds, electionMs)
     })
     yield* Effect.forkScoped(Effect.forever(look))
-    return { delay: () => worse(last, summarizeDelays(window)), blocked: () => blocked }
+    return { delay: () => worse(last, summarizeDelays(window)), blocked: () => blocked, longPauses: () => longPauses }
   })

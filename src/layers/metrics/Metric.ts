@@ -20,24 +20,14 @@ export interface Sources {
     readonly delay: () => { readonly median: number; readonly p99: number; readonly max: number }
     /** Returns how often the event loop was blocked for longer than an election timeout. */
     readonly blocked: () => number
+    /** Returns how many of these blocks also lasted longer than a second. */
+    readonly longPauses?: () => number
   }
-  /** @internal */
-  readonly backup?: () => BackupState | undefined
   /** @internal */
   readonly workload?: Effect.Effect<Workload | undefined>
 }
 
-export interface BackupState {
-  readonly everyMs: number
-  /** Counts from the start of the server if there is no backup. */
-  readonly ageMs: number
-  readonly sizeBytes: number | undefined
-  /** The number of failures since the last success. */
-  readonly failures: number
-}
-
-export interface Seen extends Omit<Sources, "backup" | "workload"> {
-  readonly backup: BackupState | undefined
+export interface Seen extends Omit<Sources, "workload"> {
   readonly workload: Workload | undefined
   readonly status: Status
   readonly measures: Measures

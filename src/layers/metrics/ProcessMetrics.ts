@@ -17,6 +17,11 @@ export const processes: ReadonlyArray<Metric> = [
     "How often the event loop was blocked for longer than an election timeout",
     ({ eventLoop }) => eventLoop?.blocked()
   ),
+  counter(
+    "titan_event_loop_long_pauses_total",
+    "How often the event loop was blocked for longer than an election timeout and longer than a second",
+    ({ eventLoop }) => eventLoop?.longPauses?.()
+  ),
   counter("process_cpu_user_seconds_total", "User CPU time of this process", ({ use }) => use.cpu.user / 1e6),
   counter(
     "process_cpu_system_seconds_total",

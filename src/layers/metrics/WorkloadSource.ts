@@ -24,6 +24,9 @@ const waitMs = 1000
 /** The pause after a long reading, as a multiple of its duration. */
 const pauseFactor = 20
 
+/** A busy machine or a pause of the process lengthens a reading, and must not freeze the values. */
+const pauseMsMax = 120_000
+
 /** A reading up to this duration needs no pause. */
 const shortMs = 100
 
@@ -67,7 +70,7 @@ export const make = Effect.fnUntraced(function*(
       Effect.catchCause((cause) => Effect.as(Effect.logDebug("could not read queues and locks", cause), undefined))
     )
     const tookMs = monotonicMs(clock) - beganMs
-    next = { term, atMs: monotonicMs(clock) + pauseFactor * Math.max(0, tookMs - shortMs) }
+    next = { term, atMs: monotonicMs(clock) + Math.min(pauseMsMax, pauseFactor * Math.max(0, tookMs - shortMs)) }
   })
   const workload = Effect.gen(function*() {
     const { role, term } = yield* node.status

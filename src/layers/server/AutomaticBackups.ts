@@ -16,8 +16,8 @@ import * as Backup from "../../services/node/Backup.ts"
 import { noQuery } from "../../services/node/NoQuery.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
 import { RaftNode } from "../../services/RaftNode.ts"
+import type { Backups } from "../../services/status/NodeStatus.ts"
 import { Storage } from "../../services/Storage.ts"
-import type { BackupState } from "../metrics/Metric.ts"
 import * as BackupDirectory from "../storage/BackupDirectory.ts"
 import { invalid } from "./ServerError.ts"
 import { type Complete, complete } from "./ServerSettings.ts"
@@ -29,7 +29,7 @@ export interface Options extends Omit<BackupDirectory.Options, "identity"> {
 
 /** Returns the state of the backups, or `undefined` if this server saves none. */
 export class AutomaticBackups
-  extends Context.Service<AutomaticBackups, () => BackupState | undefined>()("titan/layers/server/AutomaticBackups")
+  extends Context.Service<AutomaticBackups, () => Backups | undefined>()("titan/layers/server/AutomaticBackups")
 {}
 
 const isWithin = (outer: string, path: string): boolean => Path.relative(outer, path).split(Path.sep)[0] !== ".."
@@ -78,9 +78,10 @@ const save = Effect.fnUntraced(function*(node: Node, place: BackupDirectory.Opti
 export const run = Effect.fnUntraced(function*(
   node: Node,
   { everyMs, ...place }: Options & BackupDirectory.Options
-): Effect.fn.Return<() => BackupState, never, Scope.Scope> {
+): Effect.fn.Return<() => Backups, never, Scope.Scope> {
   const clock = yield* Clock.Clock
   let latest: BackupDirectory.Verified | undefined
+  let problem = ""
   let [savedMs, dueMs, failures] = [bootMs(clock), -Infinity, 0]
   /** Continues the interval from before a restart, so that a crash loop replaces no backups. */
   const resume = Effect.gen(function*() {
@@ -106,7 +107,7 @@ export const run = Effect.fnUntraced(function*(
     const pauseMs = Math.min(everyMs, retryMsMax, retryMsMin * 2 ** failures++)
     // A backup that is saved stays valid if old ones can't be deleted.
     dueMs = Math.max(dueMs, bootMs(clock) + pauseMs)
-    const problem = Cause.prettyErrors(cause).map(({ message, name }) => message || name).join("; ")
+    problem = Cause.prettyErrors(cause).map(({ message, name }) => message || name).join("; ")
     return Effect.logError(`an automatic backup has failed; the server goes on, and tries again: ${problem}`)
   }
   const reported = Effect.catchCause((cause: Cause.Cause<unknown>) =>
@@ -118,7 +119,13 @@ export const run = Effect.fnUntraced(function*(
     Effect.annotateLogs({ node: place.identity.nodeId }),
     Effect.forkScoped
   )
-  return () => ({ everyMs, ageMs: bootMs(clock) - savedMs, sizeBytes: latest?.sizeBytes, failures })
+  return () => ({
+    everyMs,
+    ageMs: Math.round(bootMs(clock) - savedMs),
+    failures,
+    ...(latest === undefined ? {} : { sizeBytes: latest.sizeBytes }),
+    ...(failures === 0 ? {} : { problem })
+  })
 })
 
 export const layer = (options: Options | undefined): Layer.Layer<AutomaticBackups, never, RaftNode | Storage> =>

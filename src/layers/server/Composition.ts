@@ -131,7 +131,6 @@ const observed = (connections: Connections.Connections, eventLoop: EventLoop.Eve
     return Metrics.layer({
       connections: () => connections.counts,
       eventLoop,
-      backup: yield* AutomaticBackups.AutomaticBackups,
       ...(valueBytesMax === undefined ? {} : yield* WorkloadSource.make(yield* RaftNode.RaftNode))
     })
   }))
@@ -221,8 +220,9 @@ export const served = <E, R>(
     const electionMs = options.settings.electionTimeoutMsMin ?? defaults.electionTimeoutMsMin
     const eventLoop = yield* EventLoop.make({ node: id, electionMs })
     const counted = yield* SymptomReport.watched(limited, {
-      eventLoopBlocks: eventLoop.blocked,
-      connectionsRefused: () => connections.counts.refused
+      eventLoop,
+      connectionsRefused: () => connections.counts.refused,
+      backups: yield* AutomaticBackups.AutomaticBackups
     })
     const { events, node: raftNode } = yield* RecentEvents.record(counted)
     const urlOf = yield* TransportSocket.urlOf

@@ -8,11 +8,13 @@ import type { RaftNode, Status } from "../../services/RaftNode.ts"
 import * as Histogram from "../../services/status/Histogram.ts"
 import type { Measures } from "../../services/status/Measures.ts"
 import { clockAdvice, type Counted, describeOffset, thresholds, windowMinutes } from "../../services/status/Symptoms.ts"
+import type { EventLoop } from "../metrics/EventLoop.ts"
 
-/** Counters since the start, which the node doesn't know. */
+/** Facts that the node doesn't know. The counters begin at the start. */
 export interface Sources {
-  readonly eventLoopBlocks: () => number
+  readonly eventLoop: Pick<EventLoop, "blocked" | "longPauses">
   readonly connectionsRefused: () => number
+  readonly backups?: () => Status["backups"]
 }
 
 type Totals = Readonly<Record<Counted, number>>
@@ -28,7 +30,8 @@ const readTotals = ({ counts, writes }: Measures, sources: Sources): Totals => (
   leaderChanges: counts.leaderChanges,
   logWrites: writes === undefined ? 0 : Histogram.total(writes.seconds).count,
   slowLogWrites: writes === undefined ? 0 : countSlow(writes.seconds),
-  eventLoopBlocks: sources.eventLoopBlocks(),
+  eventLoopBlocks: sources.eventLoop.blocked(),
+  longPauses: sources.eventLoop.longPauses(),
   snapshotsFailed: counts.snapshotsFailed,
   outcomesUnknown: counts.unknown,
   overloaded: counts.refused.Overloaded,
@@ -60,7 +63,7 @@ const makeClockReport = () => {
     }, { discard: true })
 }
 
-/** Returns the node with its recent events in its status. Samples them while the scope lasts. */
+/** Returns the node with its recent events and its backups in its status. Samples them while the scope lasts. */
 export const watched = Effect.fnUntraced(function*(
   node: RaftNode["Service"],
   sources: Sources
@@ -74,10 +77,9 @@ export const watched = Effect.fnUntraced(function*(
     yield* reportClocks(yield* node.status)
   })
   yield* Effect.forkScoped(Effect.forever(sample))
-  const status = Effect.zipWith(
-    node.status,
-    totals,
-    (status, now) => ({ ...status, recent: countRecent(now, samples) })
-  )
+  const status = Effect.zipWith(node.status, totals, (status, now) => {
+    const backups = sources.backups?.()
+    return { ...status, recent: countRecent(now, samples), ...(backups === undefined ? {} : { backups }) }
+  })
   return { ...node, status }
 })

@@ -94,6 +94,8 @@ export interface Status {
   readonly lastEvent?: string
   /** How often some events have happened within their windows (`Symptoms.windowMinutes`). */
   readonly recent?: Readonly<Record<string, number>>
+  /** The automatic backups of this server, if it saves any. */
+  readonly backups?: Backups
   /** The limits of this server, and how much of each is in use. */
   readonly limits?: ReadonlyArray<Limit>
   /** The id of the cluster's present timeline (`StateMachine.Timelines`), if there is one. */
@@ -114,6 +116,23 @@ export interface Certificate {
   readonly validUntilMs: number
 }
 
+/**
+ * The state of a server's automatic backups.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Backups {
+  readonly everyMs: number
+  /** The age of the latest backup. Counts from the start of the server if there is none. */
+  readonly ageMs: number
+  readonly sizeBytes?: number
+  /** The number of failures since the last success. */
+  readonly failures: number
+  /** The cause of the latest of these failures. */
+  readonly problem?: string
+}
+
 /** The fields that the core doesn't know. */
 type Around =
   | "supportedLevels"
@@ -129,6 +148,7 @@ type Around =
   | "timeMs"
   | "isStopped"
   | "recent"
+  | "backups"
   | "limits"
   | "timeline"
   | "certificates"

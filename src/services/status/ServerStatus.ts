@@ -91,6 +91,17 @@ const addedFields = {
   lastEvent: Schema.optionalKey(Schema.String),
   /** How often some events have happened lately, such as `leaderChanges` in 15 minutes. */
   recent: Schema.optionalKey(Schema.Record(Schema.String, Schema.Finite)),
+  /**
+   * Its automatic backups, if it saves any. Without a backup, `ageMs` counts from its start.
+   * `failures` counts since the last success, and `problem` is the cause of the latest one.
+   */
+  backups: Schema.optionalKey(Schema.Struct({
+    everyMs: Schema.Finite,
+    ageMs: Schema.Finite,
+    sizeBytes: Schema.optionalKey(Schema.Int),
+    failures: Schema.Int,
+    problem: Schema.optionalKey(Schema.String)
+  })),
   /** The feature level in force. */
   level: Schema.optionalKey(Schema.Int),
   /** The feature levels that this server and the members it is connected to support. */
@@ -232,6 +243,7 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
   ...(status.answered === undefined ? {} : { answered: status.answered }),
   ...(status.lastEvent === undefined ? {} : { lastEvent: status.lastEvent }),
   ...(status.recent === undefined ? {} : { recent: status.recent }),
+  ...(status.backups === undefined ? {} : { backups: status.backups }),
   level: status.level ?? 0,
   supportedLevels: Object.fromEntries(status.supportedLevels ?? []),
   ...(status.limits === undefined ? {} : { limits: status.limits }),

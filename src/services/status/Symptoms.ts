@@ -13,6 +13,7 @@ export const windowMinutes = {
   logWrites: 5,
   slowLogWrites: 5,
   eventLoopBlocks: 10,
+  longPauses: 10,
   snapshotsFailed: 15,
   outcomesUnknown: 5,
   overloaded: 5,
@@ -98,6 +99,27 @@ const copies = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Symptom> =
   }))
 }
 
+/** The time that a backup may take before it counts as late, if its interval is shorter. */
+const savingMs = 60_000
+
+/** Finds the servers whose automatic backups fail, or have not been saved for two intervals. */
+const backups = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Symptom> =>
+  statuses.flatMap(({ backups, id }) => {
+    if (backups === undefined) return []
+    const { ageMs, everyMs, failures, problem, sizeBytes } = backups
+    if (failures === 0 && ageMs <= everyMs + Math.max(everyMs, savingMs)) return []
+    const latest = sizeBytes === undefined
+      ? `it has saved none since its start ${amount(ageMs)} ago`
+      : `its latest is ${amount(ageMs)} old`
+    const text = failures === 0
+      ? `the automatic backups of ${id} are late, and ${latest}`
+      : `the automatic backups of ${id} fail (${problem}), and ${latest}`
+    const advice = failures === 0
+      ? "a backup waits for a leader. If the server has one, check whether the file system of --backup-dir hangs"
+      : "check that --backup-dir is mounted, has room, and lets the server's user create and delete files. The server tries again by itself"
+    return [{ check: "backups", ids: [id], text, advice, isReached: false }]
+  })
+
 const count = ({ recent }: ServerStatus, name: Counted): number => recent?.[name] ?? 0
 
 const lately = (name: Counted): string => `in the last ${windowMinutes[name]} minutes`
@@ -145,12 +167,10 @@ const rules: ReadonlyArray<Rule> = [
   },
   {
     check: "pauses",
-    value: (status) => count(status, "eventLoopBlocks"),
+    value: (status) => count(status, "longPauses"),
     max: 2,
     text: (ids, times) =>
-      `the event loop of ${ids} was blocked for longer than an election timeout, ${times} times ${
-        lately("eventLoopBlocks")
-      }`,
+      `the event loop of ${ids} was blocked for longer than a second, ${times} times ${lately("longPauses")}`,
     advice: () =>
       "the server answers nothing meanwhile: give it more processor time, or shorten long steps of work in its process. Its log has the times"
   },
@@ -198,6 +218,7 @@ const rules: ReadonlyArray<Rule> = [
 export const find = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Symptom> => [
   ...copies(statuses),
   ...clocks(statuses),
+  ...backups(statuses),
   ...rules.flatMap(({ advice, check, max, text, value }) => {
     const found = statuses.filter((status) => value(status) > max)
     if (found.length === 0) return []

@@ -37,7 +37,7 @@ describe("a symptom", () => {
     ["fail", "clocks differ: n3 is 2.0 h ahead of n1 and n2", ahead(7_200_000)],
     ["warn", "leader has changed 5 times in the last 15 minutes", { recent: { leaderChanges: 5 } }],
     ["warn", "disk of n1 and n2 is slow: 2 % of the writes", { recent: { logWrites: 1000, slowLogWrites: 20 } }],
-    ["warn", "event loop of n1 and n2 was blocked", { recent: { eventLoopBlocks: 3 } }],
+    ["warn", "event loop of n1 and n2 was blocked", { recent: { longPauses: 3 } }],
     ["warn", "state machine of n1 and n2 is 10001 entries behind", { commitIndex: 10_101 }]
   ]
   for (const [level, text, fields] of situations) {

@@ -31,6 +31,7 @@ describe("a blocked event loop", () => {
         assert.isAtLeast(Number(line?.annotations["seconds"]), 1.4)
         assert.isAtLeast(loop.delay().max, 1.4)
         assert.isAtLeast(loop.blocked(), 1)
+        assert.isAtLeast(loop.longPauses(), 1)
       })
     ))
 

@@ -120,15 +120,16 @@ describe("GET /metrics", () => {
       assert.isAtLeast(seen["process_max_fds"] ?? 0, seen["process_open_fds"] ?? 0)
     }))
 
-  it.live("reports limits, certificates, and the versions of connected servers", () =>
+  it.live("reports limits, certificates, refused copies, and the versions of connected servers", () =>
     Effect.gen(function*() {
       const { node, url } = yield* serving()
       const peer = { problem: undefined, reason: undefined, ageMs: 0, roundTripMs: undefined }
+      const copy = { originalUrl: "http://127.0.0.1:7102", url: "http://127.0.0.1:7105", ageMs: 0 }
       node.status = {
         ...node.status,
         limits: [{ name: "store-bytes", used: 5, max: 100 }],
         certificates: [{ name: "ca", validUntilMs: 1_700_000_000_000 }],
-        peers: [{ ...peer, id: "n2", version: "0.2.0" }, { ...peer, id: "n3" }, {
+        peers: [{ ...peer, id: "n2", version: "0.2.0", copy }, { ...peer, id: "n3" }, {
           ...peer,
           id: "n4",
           problem: "Silent"
@@ -139,6 +140,7 @@ describe("GET /metrics", () => {
         "titan_limit_used{limit=\"store-bytes\"}": 5,
         "titan_limit_max{limit=\"store-bytes\"}": 100,
         "titan_certificate_expiry_timestamp_seconds{certificate=\"ca\"}": 1_700_000_000,
+        "titan_peer_copy_refused{peer=\"n2\"}": 1,
         "titan_peer_info{peer=\"n2\",version=\"0.2.0\"}": 1,
         "titan_peer_info{peer=\"n3\",version=\"unknown\"}": 1
       })

@@ -143,6 +143,16 @@ describe("a slow reading", () => {
       assert.lengthOf((yield* run(workload))?.queues ?? [], 0)
       yield* TestClock.adjust("15 seconds")
       assert.lengthOf((yield* run(workload))?.queues ?? [], 1)
+      // After a reading of 20 seconds, the pause has its greatest length.
+      isOpen.closeUnsafe()
+      yield* TestClock.adjust("10 seconds")
+      yield* run(workload)
+      yield* TestClock.adjust("20 seconds")
+      isOpen.openUnsafe()
+      yield* run(workload)
+      yield* run(Effect.flatMap(JobQueue.make({ name: "newer" }), (queue) => queue.add("job")))
+      yield* TestClock.adjust("2 minutes")
+      assert.lengthOf((yield* run(workload))?.queues ?? [], 2)
     }))
 })
 

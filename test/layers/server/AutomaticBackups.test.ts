@@ -104,7 +104,8 @@ describe("the timer of backups", () => {
       const state = yield* start
       yield* until(() => cluster.reads > 0)
       yield* TestClock.adjust("30 seconds")
-      assert.deepInclude(state(), { ageMs: 30_000, failures: 0, sizeBytes: undefined })
+      assert.deepInclude(state(), { ageMs: 30_000, failures: 0 })
+      assert.isUndefined(state().sizeBytes)
       cluster.hasMajority = true
       yield* TestClock.adjust("1 second")
       yield* until(() => state().sizeBytes !== undefined)
@@ -125,6 +126,7 @@ describe("the timer of backups", () => {
       yield* TestClock.adjust("10 seconds")
       yield* until(() => lines.length === 2)
       assert.strictEqual(state().failures, 2)
+      assert.isNotEmpty(state().problem)
       rmSync(backups)
       yield* TestClock.adjust("20 seconds")
       yield* until(() => state().failures === 0)

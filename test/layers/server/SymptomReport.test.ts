@@ -4,10 +4,13 @@ import * as Queue from "effect/Queue"
 import * as TestClock from "effect/testing/TestClock"
 import * as SymptomReport from "../../../src/layers/server/SymptomReport.ts"
 import * as Histogram from "../../../src/services/status/Histogram.ts"
+import type { Backups } from "../../../src/services/status/NodeStatus.ts"
 import { report } from "../../../src/services/status/ServerStatus.ts"
 import * as Symptoms from "../../../src/services/status/Symptoms.ts"
 import * as FakeNode from "../fakeNode.ts"
 import { withLog } from "../peerNode.ts"
+
+const quiet = { eventLoop: { blocked: () => 0, longPauses: () => 0 }, connectionsRefused: () => 0 }
 
 describe("a server", () => {
   it.effect("reports each symptom at once, and until the window of its alert has passed", () =>
@@ -17,7 +20,8 @@ describe("a server", () => {
       fake.measures = { ...fake.measures, writes: { seconds, bytes: Histogram.make([]) } }
       let [blocks, refused] = [0, 0]
       const node = yield* SymptomReport.watched(fake.service, {
-        eventLoopBlocks: () => blocks,
+        // A busy machine has many short blocks, which are no symptom.
+        eventLoop: { blocked: () => 50 * blocks, longPauses: () => blocks },
         connectionsRefused: () => refused
       })
       const after = Effect.fnUntraced(function*(minutes: number) {
@@ -42,11 +46,28 @@ describe("a server", () => {
       assert.strictEqual(yield* after(5), "")
     }))
 
+  it.effect("reports backups that fail, with the cause, and backups that are two intervals late", () =>
+    Effect.gen(function*() {
+      const good: Backups = { everyMs: 3_600_000, ageMs: 7_200_000, sizeBytes: 1, failures: 0 }
+      const textsOf = Effect.fnUntraced(function*(backups: Backups) {
+        const sources = { ...quiet, backups: () => backups }
+        const node = yield* SymptomReport.watched(FakeNode.make().service, sources)
+        return Symptoms.find([report(yield* node.status, () => undefined)]).map(({ text }) => text)
+      })
+      assert.deepStrictEqual([yield* textsOf(good), yield* textsOf({ ...good, everyMs: 1000, ageMs: 5000 })], [[], []])
+      assert.deepStrictEqual(yield* textsOf({ ...good, ageMs: 7_200_001 }), [
+        "the automatic backups of n1 are late, and its latest is 2.0 h old"
+      ])
+      assert.deepStrictEqual(yield* textsOf({ everyMs: 3_600_000, ageMs: 500, failures: 1, problem: "no room" }), [
+        "the automatic backups of n1 fail (no room), and it has saved none since its start 0.5 s ago"
+      ])
+    }))
+
   it.effect("logs once that the clock of a peer differs, and once that it agrees again", () =>
     withLog((lines) =>
       Effect.gen(function*() {
         const fake = FakeNode.make()
-        yield* SymptomReport.watched(fake.service, { eventLoopBlocks: () => 0, connectionsRefused: () => 0 })
+        yield* SymptomReport.watched(fake.service, quiet)
         for (const clockAheadMs of [999, -1500, -900, undefined, -1500, 0, 0]) {
           const peer = { id: "n2", problem: undefined, reason: undefined, ageMs: 0, roundTripMs: 1, clockAheadMs }
           fake.status = { ...fake.status, peers: [peer] }

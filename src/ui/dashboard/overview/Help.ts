@@ -10,6 +10,7 @@ export type Topic =
   | "limits"
   | "certificates"
   | "clocks"
+  | "backups"
   | "strain"
   | "clusters"
   | "copies"
@@ -100,6 +101,13 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
       "Writes and locks don't depend on the time of day. But while a server with a wrong clock leads, jobs run too early or too late.",
     steps: ["Until the clock is right, titan transfer-leader makes another server the leader."],
     page: "docs/how-to/monitor.md"
+  },
+  backups: {
+    title: "A server saves no backups",
+    meaning:
+      "The cluster works, and the server keeps its earlier backups. But a restore from them would lose all later writes.",
+    steps: ["Until the cause is removed, save a backup with titan snapshot save."],
+    page: "docs/how-to/backup.md"
   },
   strain: {
     title: "A server has trouble keeping up",

@@ -10,7 +10,7 @@ import * as LimitProblems from "../../../services/status/LimitProblems.ts"
 import { listed } from "../../../services/status/Readiness.ts"
 import * as Symptoms from "../../../services/status/Symptoms.ts"
 import { answering, toAnswers, toFound } from "./Answers.ts"
-import type { Topic } from "./Help.ts"
+import { isTopic, type Topic } from "./Help.ts"
 import { count, duration } from "./Numbers.ts"
 
 export interface Problem {
@@ -208,9 +208,7 @@ export const findProblems = (view: ClusterView): ReadonlyArray<Problem> => {
     ...findIll(view),
     ...fromLimits(LimitProblems.limits(statuses), "limits"),
     ...fromLimits(LimitProblems.certificates(statuses), "certificates"),
-    ...Symptoms.find(statuses).flatMap((one) =>
-      fromLimits([one], one.check === "clocks" || one.check === "copies" ? one.check : "strain")
-    ),
+    ...Symptoms.find(statuses).flatMap((one) => fromLimits([one], isTopic(one.check) ? one.check : "strain")),
     ...findLag(view),
     ...findDifferences(view)
   ].toSorted((a, b) => Number(b.level === "fail") - Number(a.level === "fail"))
