@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueStore from "../../../src/layers/kv/Store.ts"
 import { depthOf } from "../../../src/services/machine/DeepJson.ts"
@@ -117,7 +118,8 @@ describe("a state machine that is a plain object", () => {
       const steps = {
         spoil: (state: Rods) => void (state.other.length = Number.NaN),
         copy: (state: Rods) => void (state.rod.length = state.standard),
-        has: (state: Rods) => "constructor" in state
+        has: (state: Rods) => "constructor" in state,
+        copyAndShow: (state: Rods) => Object.assign(state.other, { length: state.standard })
       }
       const rods = {
         initial: { standard: { mm: 100 }, rod: {}, other: {} },
@@ -134,12 +136,16 @@ describe("a state machine that is a plain object", () => {
         read: (query) => machine.query(NamedRequests.decode(query).request)
       }, "rods")
       machine.onStoreLevel?.(2)
+      // Earlier versions can't encode a draft that is left in a result or in the state.
+      assert.include(String(yield* Effect.flip(client.propose("copyAndShow"))), "its state is unchanged")
       yield* client.propose("spoil")
       yield* client.propose("copy")
       assert.isTrue(yield* client.propose("has"))
+      assert.strictEqual((yield* Effect.exit(Effect.flatMap(machine.snapshot, Stream.runDrain)))._tag, "Failure")
       machine.onStoreLevel?.(3)
       assert.deepStrictEqual(yield* client.read(undefined), [true, ["mm"]])
       assert.isFalse(yield* client.propose("has"))
+      assert.deepStrictEqual(yield* client.propose("copyAndShow"), { length: { mm: 100 } })
       assert.include(String(yield* Effect.flip(client.propose("spoil"))), "state.other.length is NaN")
     }))
 
