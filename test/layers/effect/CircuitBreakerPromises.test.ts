@@ -10,6 +10,7 @@ import { start } from "./storeCluster.ts"
 
 const down = new Error("down")
 const timedOut = new DOMException("too slow", "TimeoutError")
+const makeController = (): AbortController => new AbortController()
 const fail = (): Promise<string> => Promise.reject(down)
 
 describe("titan.circuitBreaker", () => {
@@ -137,7 +138,7 @@ describe("titan.circuitBreaker", () => {
       Effect.gen(function*() {
         const { store } = yield* start(1)
         let [isSilent, runs] = [moment === "before", 0]
-        const abort = new AbortController()
+        const abort = makeController()
         const silence = Effect.andThen(Effect.sleep(100), Effect.callback<never>(() => abort.abort(timedOut)))
         const get = ((key: string) => isSilent ? silence : store.get(key)) as typeof store.get
         const txn = ((given: never) => isSilent ? silence : store.txn(given)) as typeof store.txn
