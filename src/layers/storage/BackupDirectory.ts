@@ -11,6 +11,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import type * as Stream from "effect/Stream"
 import { readdir, rm, stat, statfs } from "node:fs/promises"
 import * as Path from "node:path"
@@ -67,6 +68,21 @@ const remove = (path: string): Effect.Effect<void, StorageError> =>
 const verify = ({ path, timeMs }: Omit<Verified, "sizeBytes">): Effect.Effect<Verified, StorageError> =>
   Effect.scoped(Effect.map(BackupFile.open(path), ({ snapshot: { sizeBytes } }) => ({ path, timeMs, sizeBytes })))
 
+/** The time that a server which stops waits for the directory, in milliseconds. */
+const stopMsMax = 2000
+
+/** A system call on a share that hangs can't be interrupted, so a server stops without it. */
+const abandonable = <A, E>(effect: Effect.Effect<A, E>, { directory }: Options): Effect.Effect<A, E> =>
+  Effect.acquireUseRelease(
+    Effect.forkDetach(effect),
+    Fiber.join,
+    (fiber) =>
+      Effect.timeoutOrElse(Fiber.interrupt(fiber), {
+        duration: stopMsMax,
+        orElse: () => Effect.logWarning(`${directory} does not answer, so the server stops without it; check its mount`)
+      })
+  )
+
 /** Returns the latest backup that is not damaged. */
 export const findLatest = Effect.fnUntraced(function*(options: Options) {
   for (const file of yield* list(options)) {
@@ -75,7 +91,7 @@ export const findLatest = Effect.fnUntraced(function*(options: Options) {
     if (found !== undefined) return found
   }
   return undefined
-})
+}, abandonable)
 
 /** Deletes the files that a crash has left, and all but the latest backups. `good` always stays. */
 export const prune = Effect.fnUntraced(function*(options: Options, good: Verified | undefined) {
@@ -84,7 +100,7 @@ export const prune = Effect.fnUntraced(function*(options: Options, good: Verifie
   // A backup that can't be read now may be readable later, so only a good one replaces it.
   const surplus = good === undefined ? [] : others.slice(options.keep - 1)
   for (const { path } of [...files.filter(({ isPartial }) => isPartial), ...surplus]) yield* remove(path)
-})
+}, (pruning, options) => abandonable(pruning, options))
 
 /** The room for the log to grow, unless that is more than a tenth of the disk. */
 const logRoomBytes = 1 << 30
@@ -117,6 +133,6 @@ export const add = Effect.fnUntraced(function*<E>(
   const timeMs = yield* Clock.currentTimeMillis
   const parts = [options.identity.nodeId, formatTime(timeMs), diskOf(options), (latest?.number ?? 0) + 1]
   const path = Path.join(options.directory, `titan-${parts.join("-")}.snapshot`)
-  yield* BackupFile.write(path, sizeBytes, bytes)
-  return yield* Effect.tapError(verify({ path, timeMs }), () => Effect.ignore(remove(path)))
-})
+  const saved = Effect.andThen(BackupFile.write(path, sizeBytes, bytes), verify({ path, timeMs }))
+  return yield* Effect.tapError(saved, () => Effect.ignore(remove(path)))
+}, (adding, options) => abandonable(adding, options))

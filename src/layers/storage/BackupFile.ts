@@ -109,6 +109,11 @@ const isOurs = async ({ file, path }: PartialFile): Promise<boolean> => {
   return there?.ino === (await file.stat()).ino
 }
 
+/** Backups often go to shares such as SMB, and some of them can't sync a directory. */
+const ignoreUnsupported = (error: NodeJS.ErrnoException): void => {
+  if (error.code !== "EINVAL" && error.code !== "ENOTSUP") throw error
+}
+
 const publish = (growing: PartialFile, path: string): Effect.Effect<void, StorageError> =>
   Effect.uninterruptible(Effect.gen(function*() {
     yield* attempt("sync", growing.path, () => growing.file.sync())
@@ -123,7 +128,7 @@ const publish = (growing: PartialFile, path: string): Effect.Effect<void, Storag
     growing.isNamed = true
     yield* attempt("sync the directory of", path, async () => {
       const directory = await openFile(Path.dirname(path), "r")
-      await directory.sync().finally(() => directory.close())
+      await directory.sync().catch(ignoreUnsupported).finally(() => directory.close())
     })
   }))
 

@@ -1,13 +1,16 @@
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe, it, onTestFinished, vi } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { readdirSync, statfsSync, truncateSync, writeFileSync } from "node:fs"
+import { type FileHandle, open } from "node:fs/promises"
 import { basename, join } from "node:path"
 import * as BackupDirectory from "../../../src/layers/storage/BackupDirectory.ts"
 import { directory } from "../../cli/titan.ts"
 import { bytesOf, some } from "../backups.ts"
 import { quietly } from "../storageDirectory.ts"
+import { warnings } from "../warnings.ts"
 
 const prepare = Effect.gen(function*() {
   const [root, bytes] = [yield* directory, yield* bytesOf(some)]
@@ -19,6 +22,16 @@ const prepare = Effect.gen(function*() {
     assert.sameMembers(readdirSync(options.directory), expected.map(({ path }) => basename(path)))
   return { options, bytes, add, assertFiles }
 })
+
+/** Makes the sync of each directory fail with `code`, until the test ends. */
+const failSyncOfDirectories = async (code: string): Promise<void> => {
+  await using any = await open(import.meta.dirname)
+  const handles: FileHandle = Object.getPrototypeOf(any)
+  const spy = vi.spyOn(handles, "sync").mockImplementation(async function(this: FileHandle) {
+    if ((await this.stat()).isDirectory()) throw Object.assign(new Error(code), { code })
+  })
+  onTestFinished(() => spy.mockRestore())
+}
 
 describe("a directory of backups", () => {
   it.effect("keeps the backups that were saved last, also if the clock was set back", () =>
@@ -64,6 +77,35 @@ describe("a directory of backups", () => {
       const error = yield* Effect.flip(BackupDirectory.add(options, bytes.length, Stream.succeed(bytes.subarray(1))))
       assert.strictEqual(error.reason, "Corrupt")
       assertFiles()
+    }))
+
+  it.effect("saves a backup on a share that can't sync directories", () =>
+    Effect.gen(function*() {
+      const { add, assertFiles } = yield* prepare
+      yield* Effect.promise(() => failSyncOfDirectories("EINVAL"))
+      assertFiles(yield* add())
+    }))
+
+  it.effect("leaves no file of a backup that fails after it has got its name", () =>
+    Effect.gen(function*() {
+      const { add, assertFiles } = yield* prepare
+      yield* Effect.promise(() => failSyncOfDirectories("EIO"))
+      assert.include((yield* Effect.flip(add())).message, "could not sync the directory")
+      assertFiles()
+    }))
+
+  it.effect("lets its server stop while a share hangs", () =>
+    Effect.gen(function*() {
+      const { options } = yield* prepare
+      const { lines, logged } = warnings()
+      const hangs = yield* Deferred.make<void>()
+      const stuck = Effect.uninterruptible(Effect.andThen(Deferred.succeed(hangs, undefined), Effect.never))
+      const adding = yield* Effect.forkDetach(logged(BackupDirectory.add(options, 1, Stream.fromEffect(stuck))))
+      yield* Deferred.await(hangs)
+      adding.interruptUnsafe()
+      yield* TestClock.adjust("2 seconds")
+      assert.isDefined(adding.pollUnsafe())
+      assert.include(lines.join(), `${options.directory} does not answer`)
     }))
 
   it.effect("refuses a backup that would fit, but take the room that the data directory needs", () =>
