@@ -6,6 +6,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Stream from "effect/Stream"
+import { bound } from "../../../services/BoundService.ts"
 import type { NoLeader, RaftClient } from "../../../services/RaftClient.ts"
 import type { Service } from "./Service.ts"
 import type { WatchOptions } from "./Watch.ts"
@@ -51,7 +52,7 @@ export const orderingWrites = (client: Client, make: (client: Client) => Service
         ? client.propose(command)
         : Effect.andThen(untilFixed(store, [...open]), () => client.propose(command))
     )
-  const store = make({ ...client, propose })
+  const store = make({ ...bound(client), propose })
   unfixed.set(store, open)
   return store
 }
