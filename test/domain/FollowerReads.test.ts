@@ -118,17 +118,6 @@ describe("thesis §6.4: a read on a server that does not lead", () => {
     assert.deepEqual(cluster.replies.get(later), served(1))
   })
 
-  it("waits longer for the leader's answer while the server has grace", () => {
-    const cluster = leading()
-    const lose = (packet: Packet): boolean => !isQuestion(packet)
-    cluster.step("n3", { _tag: "GraceChanged", graceMs: 1000 })
-    const read = cluster.read("n3", "Leader")
-    cluster.run(2 * cluster.settings.electionTimeoutMsMax + 999, lose)
-    assert.isUndefined(cluster.replies.get(read))
-    cluster.run(cluster.settings.heartbeatIntervalMs, lose)
-    assert.deepEqual(cluster.replies.get(read), refused("n1"))
-  })
-
   it("is refused if no leader is known", () => {
     const cluster = new PureCluster({ voters: ["n1", "n2", "n3"] })
     assert.deepEqual(cluster.replies.get(cluster.read("n1", "Leader")), refused(undefined))

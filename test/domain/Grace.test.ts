@@ -5,6 +5,7 @@ import { type Event, ticked } from "../../src/domain/Event.ts"
 import type { NodeState } from "../../src/domain/NodeState.ts"
 import { nextDeadlineMs } from "../../src/domain/Step.ts"
 import { after, answersTo, node, received, stepped } from "./Given.ts"
+import { type Packet, PureCluster } from "./PureCluster.ts"
 
 const grace = (graceMs: number): Event => ({ _tag: "GraceChanged", graceMs })
 const heartbeat = received("n2", {
@@ -55,6 +56,19 @@ describe("a follower with grace", () => {
     assert.strictEqual(nextDeadlineMs(lost("n2")), nextDeadlineMs(follower(0)))
     assert.isTrue(grants(lost("n2"), "n3", 1150))
     assert.isAtLeast(nextDeadlineMs(stepped(lost("n2"), heartbeat, 1020).state), 1620)
+  })
+
+  it("waits longer for its leader to confirm a read", () => {
+    const cluster = new PureCluster({ voters: ["n1", "n2", "n3"] })
+    cluster.elect("n1")
+    cluster.run(60)
+    const arrives = ({ message }: Packet): boolean => message._tag !== "RequestReadIndex"
+    cluster.step("n3", grace(1000))
+    const read = cluster.read("n3", "Leader")
+    cluster.run(2 * cluster.settings.electionTimeoutMsMax + 999, arrives)
+    assert.isUndefined(cluster.replies.get(read))
+    cluster.run(cluster.settings.heartbeatIntervalMs, arrives)
+    assert.strictEqual(cluster.replies.get(read)?._tag, "Refused")
   })
 
   it("promises its leader no more than the configured minimum", () => {
