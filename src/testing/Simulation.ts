@@ -9,7 +9,6 @@ import * as Effect from "effect/Effect"
 import * as Formatter from "effect/Formatter"
 import * as Schema from "effect/Schema"
 import * as KnownOptions from "../services/KnownOptions.ts"
-import type * as StateMachine from "../services/StateMachine.ts"
 import { savePicture } from "./picture/Pictures.ts"
 import * as Faults from "./simulation/Faults.ts"
 import * as Operator from "./simulation/Operator.ts"
@@ -17,6 +16,7 @@ import { workloadOf, type WorkloadOptions } from "./simulation/ReducerWorkload.t
 import * as Run from "./simulation/Run.ts"
 import { shrunk } from "./simulation/Shrinking.ts"
 import * as Swarm from "./simulation/Swarm.ts"
+import type { TestedMachine } from "./simulation/TestedMachine.ts"
 import * as Trace from "./simulation/Trace.ts"
 import type { Workload } from "./simulation/Workload.ts"
 
@@ -359,7 +359,8 @@ export interface CheckOptions extends Swarm.Overrides {
 }
 
 /**
- * Runs clusters of your state machine under faults, one seed after another.
+ * Runs clusters of your state machine under faults, one seed after another. It may also be a plain
+ * object, as `titan-raft/promise` takes it.
  *
  * **Details**
  *
@@ -400,7 +401,7 @@ export interface CheckOptions extends Swarm.Overrides {
  * @since 0.1.0
  */
 export const check = <S, const C, R, const Q, A>(
-  machine: StateMachine.Machine<S, C, R, Q, A>,
+  machine: TestedMachine<S, C, R, Q, A>,
   // The type parameters are `const` because of this option: otherwise the tag of `{ _tag: "Add" }`
   // would be inferred as `string`.
   workload: WorkloadOptions<C, R, Q, A, S>,

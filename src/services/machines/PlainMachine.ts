@@ -104,33 +104,39 @@ const finished = (state: object, name: string): object => Object(JsonDraft.finis
 /** The feature level of the store from which drafts are not legacy drafts (`JsonDraft.make`). */
 const strictLevel = 3
 
-const makeLayer = (given: PlainMachine): Layer.Layer<StateMachine.StateMachine> => {
-  let isLegacy = true
-  let hasApplied = false
-  const { layer } = StateMachine.make({
+/** Returns a plain object as a reducer, which reads and updates `mode` at each command. */
+export const reducerOf = (
+  given: PlainMachine,
+  mode = { isLegacy: false, hasApplied: false }
+): StateMachine.Machine<object, unknown, unknown, unknown, unknown> =>
+  StateMachine.make({
     ...schemas,
     // Below the strict level, a state with a draft in it has no snapshot, as in earlier versions.
     // A server that started from one would answer later commands differently than the others.
-    state: jsonBy((state) => DeepJson.stringify(state, !isLegacy)) as Schema.Codec<object, string>,
+    state: jsonBy((state) => DeepJson.stringify(state, !mode.isLegacy)) as Schema.Codec<object, string>,
     initial: finished(given.initial, "initial"),
     apply: (before, command, { index }) => {
-      hasApplied = true
-      const draft = JsonDraft.make(before, isLegacy)
+      mode.hasApplied = true
+      const draft = JsonDraft.make(before, mode.isLegacy)
       const result = JsonDraft.finish(given.apply(draft, command, { index }), "result")
       return { state: finished(draft, "state"), result }
     },
     respond: (state, question) => {
       if (given.query === undefined) throw new TypeError("this state machine has no query")
       // Drops what the query changes by mistake.
-      return JsonDraft.finish(given.query(JsonDraft.make(state, isLegacy), question), "answer")
+      return JsonDraft.finish(given.query(JsonDraft.make(state, mode.isLegacy), question), "answer")
     }
   })
+
+const makeLayer = (given: PlainMachine): Layer.Layer<StateMachine.StateMachine> => {
+  const mode = { isLegacy: true, hasApplied: false }
+  const { layer } = reducerOf(given, mode)
   const onStoreLevel = ({ format }: StateMachine.StateMachine["Service"], level: number): void => {
-    if (!isLegacy || level < strictLevel) return
-    isLegacy = false
+    if (!mode.isLegacy || level < strictLevel) return
+    mode.isLegacy = false
     // Legacy drafts may have left values that a snapshot changes, such as NaN. Every server goes on
     // with the state that a snapshot has, whether it has started from one or not.
-    const encoded = hasApplied ? format?.initial?.encoded() : undefined
+    const encoded = mode.hasApplied ? format?.initial?.encoded() : undefined
     if (encoded !== undefined) format?.initial?.replace(encoded)
   }
   return Layer.effect(

@@ -8,6 +8,7 @@
  * does not give an answer, or that it contradicts real time.
  */
 import type { LogIndex, Term } from "../../domain/Entry.ts"
+import { describe } from "../../services/machine/Reply.ts"
 import type { Reducer } from "../../services/StateMachine.ts"
 import type { Outcome } from "../simulation/Clients.ts"
 
@@ -120,10 +121,25 @@ class Judge<S, C, R, Q, A> {
         this.found.push(`every command in the log comes from a client: entry ${index} does not`)
       }
     }
+    const first = options.log.find(({ id }) => options.commands.has(id))
+    if (first !== undefined && this.#replayed.length === 0) this.#explainFailure(first)
     for (const [i, { id, index }] of this.#replayed.entries()) {
       if (this.#positions.has(id)) {
         this.found.push(`a command is applied at most once: request ${id} again, as entry ${index}`)
       } else this.#positions.set(id, i + 1)
+    }
+  }
+
+  /** Reports an `apply` that always throws, because such a run checks nothing. */
+  #explainFailure({ id, index, term }: Applied): void {
+    const { commands, format, reducer } = this.#options
+    const command = commands.get(id) as C
+    try {
+      reducer.apply(reducer.initial, command, { index, term })
+    } catch (error) {
+      this.found.push(
+        `some command succeeds: apply throws at every command, such as ${format(command)}: ${describe(error)}`
+      )
     }
   }
 

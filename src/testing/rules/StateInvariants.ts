@@ -3,8 +3,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { describe } from "../../services/machine/Reply.ts"
 import { SettingsError } from "../../services/RaftErrors.ts"
-import { type Change, type Machine, StateMachine } from "../../services/StateMachine.ts"
+import { type Change, StateMachine } from "../../services/StateMachine.ts"
 import { lineOf } from "../picture/Values.ts"
+import { machineOf, type TestedMachine } from "../simulation/TestedMachine.ts"
 
 type Rule<S, C, R> = (state: S, change: Change<S, C, R>) => boolean
 
@@ -84,7 +85,7 @@ const evidenceOf = (state: unknown, { before, command, index, result }: Change):
  * @since 0.2.0
  */
 export const withInvariant = <S, C, R, Q, A>(
-  machine: Machine<S, C, R, Q, A>,
+  machine: TestedMachine<S, C, R, Q, A>,
   invariant: Invariant<NoInfer<S>, NoInfer<C>, NoInfer<R>>
 ): Layer.Layer<StateMachine> => {
   // The machine passes values of these types.
@@ -100,5 +101,7 @@ export const withInvariant = <S, C, R, Q, A>(
         }
       })
   })
-  return Layer.fresh(Layer.provide(Layer.effect(StateMachine, Effect.map(StateMachine, checked)), machine.layer))
+  return Layer.fresh(
+    Layer.provide(Layer.effect(StateMachine, Effect.map(StateMachine, checked)), machineOf(machine).layer)
+  )
 }

@@ -9,6 +9,7 @@ import * as Fiber from "effect/Fiber"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as Settings from "../../domain/Settings.ts"
+import { Malformed } from "../../services/machine/Reply.ts"
 import type * as RaftNode from "../../services/RaftNode.ts"
 import { Violation } from "../rules/Figure3.ts"
 import type * as TestCluster from "../TestCluster.ts"
@@ -169,7 +170,8 @@ export const becomeWhole = Effect.fnUntraced(function*(running: Running) {
 
 /**
  * Makes a request to the leader, which must be answered. A request that certainly had no effect is
- * repeated. The workload checks the answer.
+ * repeated. The workload checks the answer. A state machine may refuse all further commands, such
+ * as one that is sold out, so its error also counts as the answer to a write.
  */
 const mustAnswer = Effect.fnUntraced(function*(running: Running, draws: Draws, isRead: boolean) {
   const { cluster, plan, session, simulator } = running
@@ -177,11 +179,19 @@ const mustAnswer = Effect.fnUntraced(function*(running: Running, draws: Draws, i
   for (;;) {
     // For a moment, a deposed leader may have looked like the only one.
     const leader = yield* cluster.leader
-    const ask = Clients.askNode(cluster, leader, patienceMs(plan))
+    let thrown: string | undefined
+    const note = (error: unknown) =>
+      Effect.sync(() => {
+        if (error instanceof Malformed && error.reason === "Failed") thrown = error.message
+      })
+    const askLeader = Clients.askNode(cluster, leader, patienceMs(plan))
+    const ask: Clients.Client["ask"] = (request) => askLeader((asked) => Effect.tapError(request(asked), note))
     const outcome = yield* session.request({ number: 0, draws, isBurst: false, ask }, isRead)
     if (outcome._tag === "Done") return
     if (outcome._tag === "Unknown" || simulator.nowMs > untilMs) {
-      const detail = `no ${isRead ? "read" : "write"} is answered in ${patienceMs(plan)} ms without faults`
+      if (thrown !== undefined && !isRead) return
+      const detail = `no ${isRead ? "read" : "write"} is answered in ${patienceMs(plan)} ms without faults` +
+        (thrown === undefined ? "" : `; ${thrown}`)
       return yield* Effect.fail(new Violation("Liveness", detail))
     }
     yield* Effect.sleep(10)

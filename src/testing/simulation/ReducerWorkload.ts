@@ -1,6 +1,6 @@
 /**
- * Clients of any state machine that `StateMachine.make` made. The right answers come from the
- * machine's own reducer, applied to the log in order.
+ * Clients of a state machine from `StateMachine.make`, or of a plain object. The right answers come
+ * from the machine's own reducer, applied to the log in order.
  *
  * @since 0.1.0
  */
@@ -10,6 +10,7 @@ import * as Formatter from "effect/Formatter"
 import * as Layer from "effect/Layer"
 import type { LogIndex } from "../../domain/Entry.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
+import { SettingsError } from "../../services/RaftErrors.ts"
 import * as StateMachine from "../../services/StateMachine.ts"
 import * as LogOrder from "../history/LogOrder.ts"
 import { Calls } from "../picture/Calls.ts"
@@ -18,6 +19,7 @@ import { type Invariant, withInvariant } from "../rules/StateInvariants.ts"
 import { type Client, drawMode, type Outcome, type RequestTarget } from "./Clients.ts"
 import type { Draws } from "./Draws.ts"
 import type { RequestFailure } from "./SessionClient.ts"
+import { machineOf, type TestedMachine } from "./TestedMachine.ts"
 import type { Session, Workload } from "./Workload.ts"
 
 /**
@@ -101,8 +103,13 @@ const answersOf = <S, C, R, Q, A>(
   probes: Iterable<Q>
 ): Effect.Effect<string> => {
   const local = machine.on({ propose: () => Effect.never, read: query })
-  const answers = Effect.forEach(probes, (probe) => local.read(probe))
-  return answers.pipe(Effect.map((all) => Formatter.format(all)), Effect.orDie)
+  // A query may throw, for example at an unknown key. It must then do so on every node.
+  const answerTo = (probe: Q) =>
+    Effect.catch(
+      local.read(probe),
+      (error) => error.reason === "Failed" ? Effect.succeed(error.message) : Effect.die(error)
+    )
+  return Effect.map(Effect.forEach(probes, answerTo), (all) => Formatter.format(all))
 }
 
 const textOf = <C, Q>(request: LogOrder.Request<C, Q>): string =>
@@ -237,11 +244,17 @@ const traceLine = <C, R, Q, A>({ call, client, outcome, request, return: end }: 
  * @since 0.1.0
  */
 export const workloadOf = <S, C, R, Q, A>(
-  machine: StateMachine.Machine<S, C, R, Q, A>,
+  tested: TestedMachine<S, C, R, Q, A>,
   options: WorkloadOptions<C, R, Q, A, S>
 ): Workload => {
   KnownOptions.check(options, { command: true, query: true, isSame: true, invariant: true }, "a workload")
-  const { invariant } = options
+  for (const name of ["command", "query"] as const) {
+    if (typeof options[name] === "function") continue
+    throw new SettingsError({
+      message: `a workload needs the function ${name}, such as (draws) => draws.between(1, 9)`
+    })
+  }
+  const [machine, { invariant }] = [machineOf(tested), options]
   const checked = invariant === undefined ? machine : { ...machine, layer: withInvariant(machine, invariant) }
   return { start: (parts) => makeSession(checked, options, parts) }
 }

@@ -80,6 +80,45 @@ describe("an invariant", () => {
       assert.include(yield* violationOf(() => undefined as never), "the rule returns nothing instead of true or false")
     }))
 
+  it.effect("checks a plain object, also one that throws or has no query", () =>
+    Effect.gen(function*() {
+      const plainOf = (least: number) => ({
+        initial: { count: 2 },
+        apply(state: { count: number }, taken: number) {
+          state.count -= taken
+          if (state.count < least) throw new Error("sold out")
+          return state.count
+        }
+      })
+      const answering = { ...plainOf(0), query: ({ count }: { count: number }) => count }
+      const { totals } = yield* Simulation.check(answering, { ...requests, invariant }, short)
+      assert.isAbove(totals.done, 3)
+      const picture = yield* pictureFile
+      const failed = yield* Effect.flip(Simulation.check(plainOf(-1), {
+        ...requests,
+        invariant: (state, { result }) => state.count >= 0 && result >= 0
+      }, { ...short, picture }))
+      assert.include(failed.message, "result: -1\nstate before: {\"count\":0}\nstate after: {\"count\":-1}")
+    }))
+
+  it.effect("names the error of an apply or a query that always throws, and passes a query that sometimes does", () =>
+    Effect.gen(function*() {
+      const options = { ...short, size: 1, picture: yield* pictureFile }
+      const [initial, broken] = [{}, (): number => assert.fail("a typo")]
+      for (const machine of [{ initial, apply: broken, query: () => 1 }, { initial, apply: () => 1, query: broken }]) {
+        const { message } = yield* Effect.flip(Simulation.check(machine, requests, options))
+        assert.include(message.split("\n")[1], "AssertionError: a typo")
+      }
+      const choosy = { initial, apply: () => 1, query: (_: object, key: number) => key === 1 ? 1 : broken() }
+      yield* Simulation.check(choosy, { ...requests, query: (draws) => draws.between(1, 2) }, options)
+    }))
+
+  it("needs a state machine and both kinds of requests, and says so", () => {
+    assert.throws(() => workloadOf(Right.layer as never, requests), "not its layer")
+    assert.throws(() => TestCluster.withInvariant({ initial: {} } as never, () => true), "apply must be a function")
+    assert.throws(() => workloadOf(Right, { command: requests.command } as never), "needs the function query")
+  })
+
   it("is never ignored because of its name or its form", () => {
     const misspelt = { ...requests, invariants: invariant }
     assert.throws(() => workloadOf(Right, misspelt), "a workload has no option \"invariants\"")

@@ -1,0 +1,25 @@
+/** Accepts both kinds of state machines that users can test. */
+import * as PlainMachine from "../../services/machines/PlainMachine.ts"
+import { SettingsError } from "../../services/RaftErrors.ts"
+import type { Machine } from "../../services/StateMachine.ts"
+
+/** A machine from `StateMachine.make`, or a plain object as `titan-raft/promise` takes it. */
+export type TestedMachine<S, C, R, Q, A> = Machine<S, C, R, Q, A> | {
+  readonly initial: S
+  apply(state: S, command: C, at: { readonly index: number }): R
+  query?(state: Readonly<S>, question: Q): A
+}
+
+/** Throws a `SettingsError` if `given` is neither. */
+export const machineOf = <S, C, R, Q, A>(given: TestedMachine<S, C, R, Q, A>): Machine<S, C, R, Q, A> => {
+  if (typeof given === "object" && given !== null && "reducer" in given) return given
+  const problem = typeof given === "object" && given !== null && "initial" in given
+    ? PlainMachine.problem(given)
+    : "expected the result of StateMachine.make, not its layer, or an object with initial, apply and query"
+  if (problem !== undefined) throw new SettingsError({ message: `the state machine: ${problem}` })
+  const plain = given as PlainMachine.PlainMachine
+  // A simulation compares the servers by their answers, so it needs a query.
+  const answering = plain.query === undefined ? { ...plain, query: (state: object) => state } : plain
+  // The reducer passes on the values of `given`.
+  return PlainMachine.reducerOf(answering) as unknown as Machine<S, C, R, Q, A>
+}
