@@ -19,6 +19,44 @@ const inWords = (names: ReadonlyArray<string>): string =>
 const plain = (name: string): string => name.replaceAll(/[^\p{L}\p{N}]/gu, "").toLowerCase()
 
 /**
+ * Returns the Levenshtein distance: how many letters to insert, delete or replace to turn one text
+ * into the other.
+ */
+const distance = (a: string, b: string): number => {
+  let above = Array.from({ length: b.length + 1 }, (_, j) => j)
+  for (const [i, letter] of [...a].entries()) {
+    const row = [i + 1]
+    for (let j = 0; j < b.length; j++) {
+      const replaced = (above[j] ?? 0) + (letter === b[j] ? 0 : 1)
+      row.push(Math.min(replaced, (above[j + 1] ?? 0) + 1, (row[j] ?? 0) + 1))
+    }
+    above = row
+  }
+  return above[b.length] ?? 0
+}
+
+/**
+ * Like `distance`, but a name without its end, such as its unit, counts as close. So does a long
+ * name whose last word is written out, such as `backupDirectory`.
+ */
+const apart = (given: string, name: string): number =>
+  (given.length > 2 && name.startsWith(given)) || (name.length > 6 && given.startsWith(name))
+    ? 1
+    : distance(given, name)
+
+/** Returns the most similar of `names`, or the shortest of several, if any is similar enough. */
+export const nearest = (given: string, names: ReadonlyArray<string>): string | undefined => {
+  const ranked = names
+    .map((name) => ({ name, apart: apart(plain(given), plain(name)) }))
+    .toSorted((a, b) => a.apart - b.apart || a.name.length - b.name.length)
+  const [first] = ranked
+  return first !== undefined && first.apart <= plain(given).length * 0.4 ? first.name : undefined
+}
+
+/** A longer list of all names would hide the one that the caller wants. */
+const listedMax = 20
+
+/**
  * Returns the problem with the first option that has no such name, or `undefined`.
  *
  * **Details**
@@ -35,7 +73,8 @@ export const problem = <O extends object>(
   const unknown = Object.entries(given).find(([name, value]) => value !== undefined && !Object.hasOwn(names, name))?.[0]
   if (unknown === undefined) return undefined
   const shown = JSON.stringify(unknown.slice(0, 60))
-  const meant = known.find((name) => plain(name) === plain(unknown))
+  const meant = known.find((name) => plain(name) === plain(unknown)) ??
+    (known.length > listedMax ? nearest(unknown.slice(0, 60), known) : undefined)
   if (meant !== undefined) return `${what} has no option ${shown}; did you mean ${meant}?`
   return known.length === 0
     ? `${what} has no option ${shown}, and no others`

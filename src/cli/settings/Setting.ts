@@ -138,35 +138,3 @@ export const describe = (setting: Setting): string => {
     setting.type.kind === "list" ? ", separated by commas" : ""
   })`
 }
-
-/**
- * Returns the Levenshtein distance: how many letters to insert, delete or replace to turn one text
- * into the other.
- */
-const distance = (a: string, b: string): number => {
-  let above = Array.from({ length: b.length + 1 }, (_, j) => j)
-  for (const [i, letter] of [...a].entries()) {
-    const row = [i + 1]
-    for (let j = 0; j < b.length; j++) {
-      const replaced = (above[j] ?? 0) + (letter === b[j] ? 0 : 1)
-      row.push(Math.min(replaced, (above[j + 1] ?? 0) + 1, (row[j] ?? 0) + 1))
-    }
-    above = row
-  }
-  return above[b.length] ?? 0
-}
-
-const normalized = (name: string): string => name.toLowerCase().replaceAll(/[^a-z0-9]/g, "")
-
-/** Like `distance`, but a name without its end, such as its unit, counts as close. */
-const apart = (given: string, name: string): number =>
-  given.length > 2 && name.startsWith(given) ? 1 : distance(given, name)
-
-/** Returns the most similar of `names`, or the shortest of several, if any is similar enough. */
-export const nearest = (given: string, names: ReadonlyArray<string>): string | undefined => {
-  const ranked = names
-    .map((name) => ({ name, apart: apart(normalized(given), normalized(name)) }))
-    .toSorted((a, b) => a.apart - b.apart || a.name.length - b.name.length)
-  const [first] = ranked
-  return first !== undefined && first.apart <= normalized(given).length * 0.4 ? first.name : undefined
-}

@@ -8,6 +8,7 @@ import * as Toml from "effect/encoding/Toml"
 import * as Yaml from "effect/encoding/Yaml"
 import * as Result from "effect/Result"
 import { readFileSync } from "node:fs"
+import { nearest } from "../../domain/KnownOptions.ts"
 import * as TextFile from "../../layers/wire/TextFile.ts"
 import { type CommandFailed, usageError } from "../Outcome.ts"
 import * as Setting from "./Setting.ts"
@@ -94,7 +95,7 @@ const settingProblem = (key: string, value: unknown): string | undefined => {
   if (elsewhere !== undefined && elsewhere.key === undefined) {
     return `${key}: cannot be set in a file; set the variable ${elsewhere.variable}`
   }
-  const near = Setting.nearest(key, Setting.all().flatMap((one) => one.key ?? []))
+  const near = nearest(key, Setting.all().flatMap((one) => one.key ?? []))
   return near === undefined
     ? `${key}: no such setting; docs/reference/settings.md lists all settings`
     : `${key}: no such setting; did you mean ${near}?`

@@ -10,6 +10,7 @@ import * as Flag from "effect/cli/Flag"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
+import { nearest } from "../../domain/KnownOptions.ts"
 import { unixLines } from "../../layers/server/Expected.ts"
 import { variableName } from "../../layers/server/VariableName.ts"
 import * as PemText from "../../layers/wire/PemText.ts"
@@ -93,7 +94,7 @@ export const unknownVariables = (environment: Opened["environment"]): Array<stri
     if (!name.startsWith("TITAN_") || known.includes(name) || isOfKubernetes(name, value) || isFromTitan(name)) {
       return []
     }
-    const near = Setting.nearest(name.slice("TITAN_".length), known.map((one) => one.slice("TITAN_".length)))
+    const near = nearest(name.slice("TITAN_".length), known.map((one) => one.slice("TITAN_".length)))
     return [`${name} has no effect${near === undefined ? "" : `; did you mean TITAN_${near}?`}`]
   })
 }

@@ -16,6 +16,7 @@ export const unixLines = "text without a carriage return at its end; save the en
  */
 export const unitOf = (name: string): string => {
   const [, unit = "", perSecond = ""] = /([a-z]+)(-per-second)?(?:-max)?$/.exec(name) ?? []
+  if (name === "backup-keep") return "backups"
   return unit === "ms" ? "milliseconds" : `${unit}${perSecond.replaceAll("-", " ")}`
 }
 

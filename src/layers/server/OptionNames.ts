@@ -40,8 +40,17 @@ export const names: Readonly<Record<string, true>> = Object.fromEntries(
 const valueAt = (options: object, name: string): unknown =>
   name.split(".").reduce<unknown>((outer, part) => Reflect.get(Object(outer), part), options)
 
-/** Programs have always been able to give these as any value that counts as true or false. */
-const untyped: ReadonlySet<string> = new Set(["learner", "allowPlaintext"])
+/** Programs have always been able to give these with other types, such as 1 for true. */
+const untyped: ReadonlySet<string> = new Set(["learner", "allowPlaintext", "cluster"])
+
+/** Settings that are text, although programs often try a number. */
+const examples: { readonly [K in Key]?: string } = {
+  id: "n1",
+  listen: "127.0.0.1:7101",
+  etcdListen: "127.0.0.1:2379",
+  backupEvery: "6h",
+  electionTimeoutMs: "1000-2000"
+}
 
 /** Describes the valid values of a setting if `value` is invalid. */
 const expected = (key: Key, value: unknown): string | undefined => {
@@ -50,7 +59,14 @@ const expected = (key: Key, value: unknown): string | undefined => {
   if (type === "number") return typeof value === "number" ? undefined : Expected.wholeNumberOf(flag)
   if (type === "switch") return typeof value === "boolean" ? undefined : Expected.trueOrFalse
   if (type === "list") return [value].flat().every((one) => typeof one === "string") ? undefined : "a list of texts"
-  return typeof value === "string" ? undefined : "text"
+  if (typeof value === "string") return undefined
+  return Object.hasOwn(examples, key) ? `text, such as "${examples[key]}"` : "text"
+}
+
+/** Programs may give durations in milliseconds, and host names from unset variables. */
+const normalized = (key: Key, value: unknown): unknown => {
+  if (key === "backupEvery" && typeof value === "number") return `${value}ms`
+  return key === "allowedHosts" && Array.isArray(value) ? value.filter((one) => one !== undefined) : value
 }
 
 /** The settings among the options of a program, and the name under which each was given. */
@@ -66,7 +82,7 @@ export const find = (options: object): Found | { readonly problem: string } => {
     const [name, other] = namesOf(key).filter((one) => (valueAt(options, one) ?? undefined) !== undefined)
     if (name === undefined || name.startsWith("settings.")) continue
     if (other !== undefined) return { problem: `${name} and ${other} set the same thing; give only one of them` }
-    const value = valueAt(options, name)
+    const value = normalized(key, valueAt(options, name))
     // `tls` may have the bytes of a key, which no message may show.
     const wanted = untyped.has(name) || name.startsWith("tls.") ? undefined : expected(key, value)
     if (wanted !== undefined) return { problem: `${name}: expected ${wanted}, but it is ${shown(value)}` }

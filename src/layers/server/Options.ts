@@ -23,7 +23,7 @@ import * as SettingNames from "./SettingNames.ts"
  * @category options
  * @since 0.2.0
  */
-export interface Options extends Omit<OptionNames.FlagOptions, "peers" | keyof StoreLimits> {
+export interface Options extends Omit<OptionNames.FlagOptions, "peers" | "backupEvery" | keyof StoreLimits> {
   /** The id of this server, such as `n1`. */
   readonly id: string
   /**
@@ -33,6 +33,8 @@ export interface Options extends Omit<OptionNames.FlagOptions, "peers" | keyof S
   readonly peers?: Readonly<Record<string, string>> | undefined
   /** The directory of the log and the snapshots. Each server needs a directory of its own. */
   readonly directory: string
+  /** With `backupDir`: the time between backups, such as "6h", or milliseconds. Default: "1h". */
+  readonly backupEvery?: string | number | undefined
   /**
    * Base URLs of servers of an existing cluster, which this server joins. Then `peers` has only
    * this server.
@@ -193,8 +195,8 @@ export const describe = Effect.fnUntraced(function*(options: Given): Effect.fn.R
  * A `heartbeatMs` that is too slow for the default election timeout brings its own, with the same
  * ratio as the defaults have.
  */
-const withElectionTimeout = ({ heartbeatMs, settings = {} }: Given, described: Described): Described => {
-  const { description } = described
+const withElectionTimeout = ({ heartbeatMs, ...others }: Given, described: Described): Described => {
+  const [{ description }, settings] = [described, others.settings ?? {}]
   const given = description.values.electionTimeoutMs ?? settings.electionTimeoutMsMin ?? settings.electionTimeoutMsMax
   if (heartbeatMs === undefined || given !== undefined || 2 * heartbeatMs <= defaults.electionTimeoutMsMin) {
     return described

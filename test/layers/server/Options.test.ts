@@ -81,6 +81,11 @@ const problems: ReadonlyArray<readonly [name: string, options: Server.StoreOptio
   ],
   ["a token beside its file", { ...valid, token: "a", tokenFile: "b" }, "token and tokenFile set the same thing"],
   ["text as a number", { ...valid, heartbeatMs: "100" as never }, "heartbeatMs: expected a whole number of milli"],
+  ["a misspelt option", Object.assign({ backupDirectory: "b" }, valid), "did you mean backupDir?"],
+  ["an option without its unit", Object.assign({ electionTimeout: "1s" }, valid), "did you mean electionTimeoutMs?"],
+  ["a port as an address", { ...valid, listen: 7101 as never }, "listen: expected text, such as \"127.0.0.1:7101\""],
+  ["a duration as a count", { ...valid, backupKeep: "7d" as never }, "expected a whole number of backups"],
+  ["seconds as milliseconds", { ...valid, backupDir: "b", backupEvery: 60 }, "backupEvery 60ms: expected a duration"],
   ["text as a switch", { ...valid, leaseReads: "no" as never }, "leaseReads: expected true or false"],
   ["an unknown word", { ...valid, peerProtocol: "udp" as never }, "peerProtocol: expected one of frames, rpc"],
   [
@@ -114,6 +119,13 @@ describe("the options of a server", () => {
           assert.deepStrictEqual([description.values, name(key)], [{ [key]: value }, option])
         }
       })))
+
+  it.effect("may have null as settings, a host from an unset variable, and a number as the name of the cluster", () =>
+    Effect.gen(function*() {
+      const loose = { settings: null, allowedHosts: [unset, "a"], cluster: 5 } as object
+      const { description: { values } } = yield* read({ ...valid, ...loose })
+      assert.deepStrictEqual([values.allowedHosts, String(values.cluster)], [["a"], "5"])
+    }))
 
   it.effect("raise the default election timeout only for a heartbeatMs that is too slow for it", () =>
     Effect.gen(function*() {
