@@ -99,6 +99,20 @@ export const typed = <C, R, Q, A>(codecs: Codecs<C, R, Q, A>, machine: Typed<C, 
 interface Failure {
   readonly index: LogIndex
   readonly message: string
+  readonly cause: unknown
+}
+
+/**
+ * Returns the place where an error was thrown. Only the log gets it, because the reply to a command
+ * must be the same on all servers.
+ */
+const placeOf = (cause: unknown): { readonly at?: string } => {
+  try {
+    const at = cause instanceof Error ? /^ +at (.+)$/m.exec(cause.stack ?? "")?.[1] : undefined
+    return at === undefined ? {} : { at }
+  } catch {
+    return {}
+  }
 }
 
 /** Logs one line per batch, because a client may repeat a failing command many times. */
@@ -110,6 +124,7 @@ const report = ([first, ...others]: ReadonlyArray<Failure>): Effect.Effect<void>
     {
       index: first.index,
       problem: first.message,
+      ...placeOf(first.cause),
       ...(others.length === 0 ? {} : { more: others.length, lastIndex: others.at(-1)?.index })
     }
   )
@@ -143,7 +158,7 @@ export const reducer = <S, C, R, Q, A>(
     } catch (cause) {
       if (Reply.isLocal(cause)) throw shortOfResources(`apply at entry ${index}`, cause)
       const message = Reply.describe(cause)
-      failures.push({ index, message })
+      failures.push({ index, message, cause })
       return Reply.failure(`the state machine failed at this command, and its state is unchanged: ${message}`)
     } finally {
       held.audit?.applied(index, before, next)

@@ -75,6 +75,13 @@ export class MachineOpenings {
     if (servers.length === 0) return "Soon"
     const what = level === 0 ? `the state machine ${name}` : `feature level ${level} of the state machine ${name}`
     const message = `${what} takes commands once every member has it: ${listToUpgrade(servers, announced)}`
-    return Reply.tooNew({ message, servers })
+    if ([...announced.values()].some((supported) => levelIn(supported, name) !== undefined)) {
+      return Reply.tooNew({ message, servers })
+    }
+    // The name is more likely wrong than new.
+    const names = [...new Set([...announced.values()].flatMap(Object.keys))].toSorted()
+    const others = names.length === 0 ? "none" : names.join(", ")
+    const unknown = `no server has a state machine ${JSON.stringify(name)}; the servers have ${others}`
+    return Reply.tooNew({ message: `${unknown}. Check the name. If it is new, ${message}`, servers })
   }
 }

@@ -102,10 +102,13 @@ export const describeLeaderless = (status: Status, nameOf?: (id: NodeId) => stri
  * Returns a sentence for a server that others refuse, or "". A server that was down when it was
  * removed doesn't know it. The others then refuse it.
  */
-export const refusalAdvice = ({ id, peers }: Status): string =>
-  peers.some(({ problem }) => problem === "Unwanted")
-    ? `. Its log has the reason. It may have been removed: run titan member list on another server. If ${id} is not listed, stop it, and start a server with a new id, an empty data directory and --join`
-    : ""
+export const refusalAdvice = ({ id, lastLogIndex, peers }: Status): string => {
+  if (!peers.some(({ problem }) => problem === "Unwanted")) return ""
+  // A server without entries has never been a member, so it can't have been removed.
+  return lastLogIndex === 0
+    ? ". The lines \"a peer refused this server\" in its log have the reason. All servers of a new cluster need the same list of peers, and each its own id from that list"
+    : `. Its log has the reason. It may have been removed: run titan member list on another server. If ${id} is not listed, stop it, and start a server with a new id, an empty data directory and --join`
+}
 
 const leader = (status: Status): Check => {
   const { electionTimeoutMsMax, id, leaderId, leaderless, role, term } = status

@@ -5,6 +5,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Logger from "effect/Logger"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as SchemaLayout from "../../../src/services/machine/SchemaLayout.ts"
@@ -68,6 +69,16 @@ describe("a command at which apply throws", () => {
         assert.match(error.message, why)
       }
       assert.strictEqual(yield* machine.propose("add"), 2)
+    }))
+
+  it.effect("is logged with the line that threw, which the reply leaves out", () =>
+    Effect.gen(function*() {
+      const places: Array<unknown> = []
+      const logger = Logger.make((line) => places.push(Logger.formatStructured.log(line).annotations["at"]))
+      const machine = yield* started(Fragile)
+      const error = yield* Effect.provide(Effect.flip(machine.propose("throw")), Logger.layer([logger]))
+      assert.match(places.join(), /TypedMachine\.test\.ts:\d+:\d+/)
+      assert.notInclude(error.message, "TypedMachine.test.ts")
     }))
 
   it.effect("has a reply of a fixed size, whatever the error", () =>

@@ -68,6 +68,8 @@ describe("state machines beside the store", () => {
         yield* whileTimePasses(store.put("a", id))
       }
       assert.strictEqual(yield* whileTimePasses(orders.propose({ add: 1 })), 1)
+      const misspelt = yield* failureOf(Counter.on(cluster.client, "order").propose({ add: 1 }))
+      assert.include(misspelt.message, "no server has a state machine \"order\"; the servers have orders. Check")
       yield* TestClock.adjust("1 second")
       for (const id of [first, second, leader]) assert.strictEqual(yield* totalAt(id, "orders"), 1, id)
     }))

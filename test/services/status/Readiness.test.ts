@@ -57,7 +57,10 @@ describe("the readiness of a server", () => {
     assert.include(removed, "n1 was removed from its cluster. Stop it")
     const leaderless = { forMs: 60_000, wasLed: false }
     const unwanted = follower(["n1", "n2"], { leaderId: undefined, leaderless, peers: [peer("n2", "Unwanted")] })
-    assert.include(problem(unwanted) ?? "", "It may have been removed: run titan member list")
+    assert.include(problem({ ...unwanted, lastLogIndex: 5 }) ?? "", "It may have been removed: run titan member list")
+    const isNew = problem({ ...unwanted, lastLogIndex: 0 }) ?? ""
+    assert.include(isNew, "All servers of a new cluster need the same list of peers")
+    assert.notInclude(isNew, "removed")
   })
 
   it("waits after a recovery until the recovered state is saved", () => {

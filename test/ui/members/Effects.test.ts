@@ -1,6 +1,12 @@
 import { assert, describe, it } from "@effect/vitest"
 import { majority } from "../../../src/domain/Quorum.ts"
-import { describeVoters, judge, notesOn, type Situation } from "../../../src/ui/dashboard/members/Effects.ts"
+import {
+  describeQuorum,
+  describeVoters,
+  judge,
+  notesOn,
+  type Situation
+} from "../../../src/ui/dashboard/members/Effects.ts"
 import type { Voters } from "../../../src/ui/dashboard/members/MemberChange.ts"
 
 const voters = (ids: string, learners = ""): Voters => {
@@ -18,6 +24,14 @@ const situation = (...silent: ReadonlyArray<string>): Situation => ({
 const describeChange = (before: Voters, after: Voters) => describeVoters({ before, after })
 
 describe("Effects", () => {
+  it("says that members can't change without a leader, instead of how many may fail", () => {
+    assert.strictEqual(describeQuorum(3, true), "2 of 3 voters must run, so 1 may fail.")
+    assert.strictEqual(
+      describeQuorum(3, false),
+      "No server leads, so members can't be added or removed. 2 of 3 voters must run."
+    )
+  })
+
   it("compares the quorum and the failures before and after", () => {
     const three = voters("n1 n2 n3")
     assert.strictEqual(

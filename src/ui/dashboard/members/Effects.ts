@@ -1,4 +1,5 @@
 /** Says in plain sentences what a change does, and whether it is safe. */
+import { majority } from "../../../domain/Quorum.ts"
 import type { MemberChange, Preview, Voters } from "./MemberChange.ts"
 
 /** The facts about the cluster on which the effect of a change depends. */
@@ -115,4 +116,14 @@ export const doneText = (change: MemberChange): string => {
     remove: `${id} is no longer a member. You can stop it.`,
     lead: `The leadership was handed to ${id}.`
   }[kind]
+}
+
+/** Example: "2 of 3 voters must run, so 1 may fail." */
+export const describeQuorum = (voters: number, hasLeader: boolean): string => {
+  const needed = majority(voters)
+  if (!hasLeader) {
+    return `No server leads, so members can't be added or removed. ${needed} of ${voters} voters must run.`
+  }
+  if (voters === 1) return "The only voter must always run. With three, one may fail."
+  return `${needed} of ${voters} voters must run, so ${voters === needed ? "none" : voters - needed} may fail.`
 }

@@ -1,20 +1,12 @@
 /** The page that adds, promotes, demotes and removes servers, and transfers the leadership. */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
-import { majority } from "../../../domain/Quorum.ts"
 import { AddServer } from "../members/AddServer.tsx"
 import { ChangeDialog } from "../members/ChangeDialog.tsx"
-import { titleOf } from "../members/Effects.ts"
+import { describeQuorum, titleOf } from "../members/Effects.ts"
 import type { MemberChange } from "../members/MemberChange.ts"
 import { MemberTable } from "../members/MemberTable.tsx"
 import { useSituation } from "../members/useSituation.ts"
-
-/** Example: "2 of 3 servers must run, so 1 may fail." */
-const describeQuorum = (voters: number): string => {
-  const needed = majority(voters)
-  if (voters === 1) return "The only voter must always run. With three, one may fail."
-  return `${needed} of ${voters} voters must run, so ${voters === needed ? "none" : voters - needed} may fail.`
-}
 
 export const Members = (): VNode => {
   const situation = useSituation()
@@ -31,7 +23,7 @@ export const Members = (): VNode => {
     <section class="panel members" aria-labelledby="members-title">
       <div class="top">
         <h2 id="members-title">Members</h2>
-        {voters === 0 ? null : <span class="muted">{describeQuorum(voters)}</span>}
+        {voters === 0 ? null : <span class="muted">{describeQuorum(voters, situation.leader !== null)}</span>}
         <button type="button" class="primary" onClick={() => choose("add")}>Add a server…</button>
       </div>
       <p role="status" class={result === "" ? "" : "notice ok"}>{result}</p>
