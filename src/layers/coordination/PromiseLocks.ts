@@ -4,6 +4,7 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
+import { shown } from "../kv/Arguments.ts"
 import { KeyValueClient, type Service } from "../kv/Client.ts"
 import { Closed, withStatus } from "../kv/client/PromiseErrors.ts"
 import {
@@ -15,6 +16,7 @@ import {
   timeLimitReached
 } from "../kv/client/Promises.ts"
 import * as PromiseStore from "../kv/client/PromiseStore.ts"
+import { refuseIf } from "../kv/client/StoreAccess.ts"
 import type * as Txn from "../kv/Txn.ts"
 import * as Barrier from "./Barrier.ts"
 import type { Contender, Standing } from "./Contender.ts"
@@ -147,6 +149,12 @@ export interface PromiseLocks {
 const on = (store: Service) => <A, E>(effect: Effect.Effect<A, E, KeyValueClient>): Effect.Effect<A, E> =>
   Effect.provideService(effect, KeyValueClient, store)
 
+/** Like `on`. Refuses work that is no function, before the program waits for its turn. */
+const withWork = (store: Service, work: unknown) => <A, E>(effect: Effect.Effect<A, E, KeyValueClient>) => {
+  const problem = `the work must be a function, and precede the options, but is ${shown(work)}`
+  return Effect.andThen(refuseIf(typeof work === "function" ? undefined : problem), on(store)(effect))
+}
+
 /** Returns the loss of a lock, if it is lost by now. */
 const awaitLoss = ({ lost }: Held) => Effect.raceFirst(Effect.flip(lost), Effect.void)
 
@@ -218,7 +226,7 @@ export const make = (promises: Promises): PromiseLocks => {
   const lock: PromiseLocks["lock"] = (name, given, options) =>
     work(
       { kind: "lock", name },
-      (store, others, signal) => on(store)(Lock.withLock(name, during(given, signal), others)),
+      (store, others, signal) => withWork(store, given)(Lock.withLock(name, during(given, signal), others)),
       options
     )
   return {
@@ -227,7 +235,7 @@ export const make = (promises: Promises): PromiseLocks => {
     tryLock: (name, given, options) =>
       work({ kind: "lock", name }, (store, others, signal) =>
         Effect.map(
-          on(store)(Lock.tryLock(name, during(given, signal), others)),
+          withWork(store, given)(Lock.tryLock(name, during(given, signal), others)),
           Option.match({
             onNone: () => ({ hasRun: false }) as const,
             onSome: (result) => ({ hasRun: true, result }) as const
@@ -236,14 +244,14 @@ export const make = (promises: Promises): PromiseLocks => {
     readLock: (name, given, options) =>
       work(
         { kind: "lock", name },
-        (store, others, signal) => on(store)(Lock.withReadLock(name, during(given, signal), others)),
+        (store, others, signal) => withWork(store, given)(Lock.withReadLock(name, during(given, signal), others)),
         options
       ),
     lockStatus: (name, options) => run(onlySignal((store) => on(store)(Lock.list(name))), options),
     elect: (name, given, options) =>
       work({ kind: "election", name, isLasting: true }, (store, others, signal) => {
         const lead = during(stoppingWith(promises.stopping, given), signal)
-        return on(store)(Election.whileElected(name, lead, others))
+        return withWork(store, given)(Election.whileElected(name, lead, others))
       }, options),
     leader: (name, options) =>
       run(onlySignal((store) => Effect.map(on(store)(Election.leader(name)), Option.getOrUndefined)), options),
@@ -257,7 +265,7 @@ export const make = (promises: Promises): PromiseLocks => {
     semaphore: (name, permits, given, options) =>
       work({ kind: "semaphore", name }, (store, others, signal) => {
         const wanted = typeof permits === "number" ? { permits } : permits
-        return on(store)(Semaphore.withPermits(name, wanted, during(given, signal), others))
+        return withWork(store, given)(Semaphore.withPermits(name, wanted, during(given, signal), others))
       }, options),
     semaphoreStatus: (name, options) => run(onlySignal((store) => on(store)(Semaphore.list(name))), options),
     barrier: (name, parties, options) =>

@@ -39,6 +39,18 @@ describe("locks of titan-raft/promise", () => {
       assert.deepStrictEqual(await other.tryLock("a", () => 2), { hasRun: true, result: 2 })
     }))
 
+  it.live("refuse work that is no function, without waiting for the holder", () =>
+    withClients((one, other) =>
+      one.lock("a", async () => {
+        const work = { ttl: "5s" } as never
+        const calls = [other.lock, other.tryLock, other.readLock, other.elect].map((call) => call("a", work))
+        for (const refused of await Promise.allSettled([...calls, other.semaphore("a", 1, work)])) {
+          assert(refused.status === "rejected")
+          assert.include(String(refused.reason), "Malformed: not applied: the work must be a function")
+        }
+      })
+    ))
+
   it.live("abort the signal and refuse writes when they are lost", () =>
     withClients(async (one, other) => {
       const { ended, lock } = await begin(one, async ({ signal, store }) => {

@@ -88,9 +88,12 @@ const isCloseOptions = (given: unknown): given is CloseOptions =>
 
 /**
  * Returns the time for running work. Earlier programs pass `close` itself as a callback, such as
- * `process.once("SIGTERM", titan.close)`, so it ignores all values but plain objects.
+ * `process.once("SIGTERM", titan.close)`, so it ignores all values but plain objects, and
+ * text that is a duration.
  */
 const finishTime = (given: unknown): Durations.Input | undefined => {
+  // `close("30s")` must not abort the work at once.
+  if (typeof given === "string" && Durations.toMs(given) > 0) return Durations.toMs(given)
   if (!isCloseOptions(given)) return undefined
   const problem = KnownOptions.problem<CloseOptions>(given, { finishWithin: true }, "close") ??
     Arguments.duration("finishWithin", given.finishWithin, "30 seconds")
@@ -168,6 +171,8 @@ const checked = <O extends Abortable>(closed: AbortSignal, options: O | undefine
   return parts
 }
 
+const noCallback = "this function takes no callback; read its result with for await (const change of …)"
+
 /** Returns the functions that run streams as async iterators. */
 const iterating = (runtime: Runtime, closed: AbortSignal) => {
   const open = <A, E, O extends Abortable>(
@@ -204,6 +209,8 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
       options: O | undefined
     ): AsyncIterableIterator<A> => {
       const site = callSite()
+      // A caller with a callback never reads the iterator, so it would not see an error there.
+      if (typeof options === "function") throw forCaller(malformed(noCallback), site)
       return PromiseIterators.make(() => {
         const start = WatchStart.isOpen(options) && !closed.aborted
           ? Effect.flatten(Fiber.join(runtime.runFork(Effect.flatMap(KeyValueClient, WatchStart.begin))))

@@ -91,7 +91,7 @@ export interface WatchOptions {
   /**
    * Delivers what follows this position. It comes from a change that an earlier watch delivered.
    */
-  readonly after?: string
+  readonly after?: string | undefined
   /** Adds each key as it was before the change. */
   readonly previous?: boolean
   /** Delivers only puts, or only deletes. */

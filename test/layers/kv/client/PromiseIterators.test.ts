@@ -74,6 +74,14 @@ describe.each(endless)("$name", ({ first, open }) => {
 })
 
 describe("an iterator of changes", () => {
+  it.live("refuses a callback at once, because its caller never reads it", () =>
+    withClients(async (titan) => {
+      const callback = (() => {}) as never
+      assert.throws(() => titan.watch("a", callback), "takes no callback")
+      assert.throws(() => titan.queue("emails").events(callback), "takes no callback")
+      await titan.close()
+    }))
+
   it.live("begins at its call, and uses no server until its first next", () =>
     withClients(async (titan, _, subscriptions) => {
       const keyOf = async (changes: AsyncIterator<{ readonly key: string }>) => (await changes.next()).value.key

@@ -37,6 +37,16 @@ describe("close with finishWithin", () => {
       assert.deepStrictEqual(await other.tryLock("report", () => "free"), { hasRun: true, result: "free" })
     }))
 
+  it.live("also takes the time alone, as text", () =>
+    withClients(async (one) => {
+      const { ended } = await begin(one, async ({ store }) => {
+        await aborted(one.closing)
+        return (await store.put("a", "1")).revision
+      })
+      await one.close("1min" as never)
+      assert.isAbove(await ended, 0)
+    }))
+
   it.live("ends the wait for work that has not begun", () =>
     withClients(async (one, other) => {
       const holding = await begin(other, () => aborted(other.closing))
