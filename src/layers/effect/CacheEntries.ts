@@ -1,6 +1,6 @@
 /**
  * The entries of a cache in the key-value store. An entry is the JSON of its value, the time at
- * which it expires, and the time at which it was written. Version 0.2.0 writes only the first two.
+ * which it expires, and the time at which it was written. Earlier versions write the first two.
  *
  * Before a lookup, a program writes a placeholder, and the value may replace only that. So an
  * invalidation during the lookup keeps the old value out, whichever program or version deletes the

@@ -30,7 +30,7 @@ interface HalfOpen extends Common {
   readonly is: "HalfOpen"
   /** The probe holds the circuit until this time, unless it renews that. */
   readonly probeUntilMs: number
-  /** The time at which the latest probe began. Version 0.2.0 doesn't write it. */
+  /** The time at which the latest probe began. Earlier versions don't write it. */
   readonly probeSinceMs?: number
   /** The generation of the first probe since the circuit was open. */
   readonly firstProbe?: number
@@ -119,7 +119,7 @@ export const admit = (times: Times) => (present: Present<Circuit>): Step<Circuit
   const remainingMs = refusingMs(state, nowMs, times)
   if (remainingMs > 0) {
     if (state.is === "Open") return { result: { _tag: "Open", remainingMs } }
-    // A probe of version 0.2.0 renews its time for ever, but keeps this field.
+    // A probe of an earlier version renews its time for ever, but keeps this field.
     const next = { state: { ...state, probeSinceMs: nowMs }, expiresMs }
     return { result: { _tag: "Probing" }, ...(state.probeSinceMs === undefined ? { next } : {}) }
   }

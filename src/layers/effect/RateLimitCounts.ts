@@ -2,7 +2,7 @@
  * The arithmetic of rate limits: fixed windows and token buckets.
  *
  * States remember the options that wrote them, so that a program with other options is not held to
- * the earlier ones. States of version 0.2.0 lack those fields.
+ * the earlier ones. Earlier versions write states without those fields.
  */
 import type { Present, Step } from "./TimedStates.ts"
 

@@ -297,7 +297,7 @@ const checkBytes = (field: DescField, value: JsonValue): JsonValue => {
   throw new Error(`${field.name} is not in Base64, as JSON requests need it: send "Zm9v" for the text foo`)
 }
 
-/** Version 0.2.0 has another name for the alarm type `NONE`, which its clients may send. */
+/** Earlier versions have another name for the alarm type `NONE`, which clients may still send. */
 const withCurrentName = (field: DescField, value: JsonValue): JsonValue =>
   value === "NO_ALARM" && field.enum?.name === "AlarmType" ? "NONE" : value
 

@@ -7,7 +7,7 @@
  * | `_titan/cron/jobs/NAME/TIME` | a run that lasts. Belongs to the lease of the machine that runs it |
  * | `_titan/cron/jobs/NAME/paused` | exists while the job is paused. Earlier versions take it for a run that lasts, so they wait, too, unless runs may overlap |
  * | `_titan/cron/runs/NAME/SLOT` | a past or present run. The slots are used in turn |
- * | `_titan/cron/programs/NAME/ID~MARK` | the label of a program that has the job. Belongs to its lease. The mark stands for its schedule; versions up to 0.2.0 write none |
+ * | `_titan/cron/programs/NAME/ID~MARK` | the label of a program that has the job. Belongs to its lease. The mark stands for its schedule; earlier versions write none |
  *
  * A run whose record has no end is under way if its key exists. Otherwise, its machine has died.
  */
