@@ -259,7 +259,7 @@ export class CacheEntries implements EffectPersistence.BackingPersistenceStore {
     return Txn.value(this.#prefix + key).is(placeholder)
   }
 
-  /** Returns the write of a placeholder, which counts only if the key is still as it was `found`. */
+  /** Returns the write of a placeholder, which requires the key to be as it was `found`. */
   #claiming(claim: Claim, found: Stored | undefined): Write & { readonly condition: Txn.Condition } {
     const key = this.#prefix + claim.key
     const condition = claim.version === undefined ? this.#holds(claim) : Txn.revision(key).is(found?.revision ?? 0)
