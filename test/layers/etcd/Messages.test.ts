@@ -49,3 +49,10 @@ it("messages have etcd's names and numbers of fields and enum values", () => {
   }
   assert.isAbove(all.size, 70)
 })
+
+it("JSON requests may name the absence of an alarm as etcd or as earlier versions do", () => {
+  for (const alarm of ["NONE", "NO_ALARM"]) {
+    assert.strictEqual(Protobuf.decodeJson(Messages.AlarmRequest, { alarm }).alarm, 0)
+  }
+  assert.throws(() => Protobuf.decodeJson(Messages.AlarmRequest, { action: "NO_ALARM" }), /NO_ALARM/)
+})
