@@ -11,7 +11,7 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus gets no metrics from {{ $labels.instance }}"
-          action: "If titan status shows it as healthy, check the network, the token and the CA of Prometheus. If it is a member that is down, start it with its data directory; if that is lost, run titan member replace OLD NEW. If it was removed or replaced, or belongs to a cluster from before a restore or a recovery, leave it stopped and delete it from the targets of Prometheus."
+          action: "If titan status shows it as healthy, check the network, the token and the CA of Prometheus. If it is a member that is down, start it with its data directory; if that is lost, run titan member replace OLD NEW, or without a majority see docs/how-to/lost-quorum.md. If it was removed or replaced, or belongs to a cluster from before a restore or a recovery, leave it stopped and delete it from the targets of Prometheus."
 
       - alert: TitanAllServersDown
         # No server is left to say that there is no leader.

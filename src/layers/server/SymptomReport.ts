@@ -63,7 +63,7 @@ const makeClockReport = () => {
     }, { discard: true })
 }
 
-/** Returns the node with its recent events and its backups in its status. Samples them while the scope lasts. */
+/** Returns the node with recent events and backups in its status. Samples while the scope lasts. */
 export const watched = Effect.fnUntraced(function*(
   node: RaftNode["Service"],
   sources: Sources

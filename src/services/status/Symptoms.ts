@@ -129,7 +129,9 @@ interface Rule {
   readonly value: (status: ServerStatus) => number
   /** A server has the symptom if its value is higher. */
   readonly max: number
-  /** Gets the servers that have the symptom, and the highest of their values. */
+  /** True if all servers count the same events, so that none is worse than another. */
+  readonly isShared?: true
+  /** Gets the servers with the highest value, and that value. */
   readonly text: (ids: string, value: number) => string
   readonly advice: (statuses: ReadonlyArray<ServerStatus>) => string
 }
@@ -147,6 +149,7 @@ const rules: ReadonlyArray<Rule> = [
     check: "elections",
     value: (status) => count(status, "leaderChanges"),
     max: 4,
+    isShared: true,
     text: (_, times) => `the leader has changed ${times} times ${lately("leaderChanges")}`,
     advice: electionAdvice
   },
@@ -219,11 +222,14 @@ export const find = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Sympt
   ...copies(statuses),
   ...clocks(statuses),
   ...backups(statuses),
-  ...rules.flatMap(({ advice, check, max, text, value }) => {
+  ...rules.flatMap(({ advice, check, isShared, max, text, value }) => {
     const found = statuses.filter((status) => value(status) > max)
     if (found.length === 0) return []
     const ids = found.map(({ id }) => id)
     const worst = Math.max(...found.map(value))
-    return [{ check, ids, text: text(listed(ids), worst), advice: advice(statuses), isReached: false }]
+    const milder = found.filter((one) => !isShared && text("", value(one)) !== text("", worst)).map(({ id }) => id)
+    const said = text(listed(ids.filter((id) => !milder.includes(id))), worst)
+    const others = milder.length === 0 ? "" : ` (fewer on ${listed(milder)})`
+    return [{ check, ids, text: said + others, advice: advice(statuses), isReached: false }]
   })
 ]

@@ -55,6 +55,18 @@ describe("a symptom", () => {
     })
   }
 
+  it("has the figure of the worst server, and doesn't claim it for the others", () => {
+    const slow = (id: string, slowLogWrites: number, leaderChanges: number) =>
+      up(id, { recent: { logWrites: 100, slowLogWrites, leaderChanges } })
+    assert.deepStrictEqual(
+      findProblems(view([slow("n1", 3, 8), slow("n2", 100, 8), slow("n3", 4, 9)])).map(({ text }) => text),
+      [
+        "The leader has changed 9 times in the last 15 minutes",
+        "The disk of n2 is slow: 100 % of the writes in the last 5 minutes took more than 100 ms (fewer on n1 and n3)"
+      ]
+    )
+  })
+
   it("is not reported below the threshold of its alert", () => {
     const fields = { ...ahead(999), recent: { logWrites: 1000, slowLogWrites: 10, leaderChanges: 4 } }
     assert.deepStrictEqual(findProblems(view([up("n1", fields), up("n2"), up("n3")])), [])
