@@ -47,6 +47,10 @@ export const foreignProblem = (
     ? !isMemberOfOther(known, peer, others)
     : known.disks.haveMet(peer, diskId, others, known.identity.diskId)
   if (own !== "Member" || isVoter || mayBeNew || isKnown) return undefined
+  // A server that is catching up has met nobody yet, which proves nothing about `peer`.
+  if (known.disks.known.size === 0 && !configuration.voters.includes(known.id)) {
+    return `${known.id} is still joining its cluster, and does not know ${peer} yet. This passes by itself once ${known.id} has caught up with the leader`
+  }
   const { clusterId } = known.identity
   if (standing === "Member") return TwoClusters.sameId(peer, voters, { clusterId, id: known.id })
   return `${peer} is not part of the cluster of ${known.id}, although both have the id ${
