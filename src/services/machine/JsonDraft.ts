@@ -2,6 +2,7 @@
  * Lets a function change a JSON value in place, although the value itself never changes. The
  * function gets a draft, which copies only what is changed.
  */
+import * as InheritedFunctions from "./InheritedFunctions.ts"
 
 /** A value, or a part of one, that is no JSON. `message` begins with the path of the part. */
 export class NoJson extends TypeError {}
@@ -112,6 +113,8 @@ class Changes {
   readonly #base: object
   readonly #isLegacy: boolean
   #isCopied = false
+  /** `Object.defineProperty` makes properties that can't be finished in place. */
+  #mayBeFixed = false
   /** The drafts of parts that were read. */
   readonly #parts = new Map<string, object>()
   /** The properties that may differ from those of `#base`. */
@@ -144,6 +147,11 @@ class Changes {
     return Reflect.defineProperty(own, key, descriptor)
   }
 
+  define(key: string | symbol, descriptor: PropertyDescriptor): boolean {
+    this.#mayBeFixed = !this.#isLegacy
+    return this.put(key, descriptor)
+  }
+
   copy(): object {
     const [own, base] = [this.own, this.#base]
     if (this.finished !== undefined) throw new TypeError("the state can't change after its command has ended")
@@ -163,13 +171,20 @@ class Changes {
 
   read(key: string | symbol): unknown {
     const { holder } = this
-    if (!Object.hasOwn(holder, key)) return key === "__proto__" ? undefined : Reflect.get(holder, key)
+    if (!Object.hasOwn(holder, key)) return key === "__proto__" ? undefined : this.#inherited(key)
     const value: unknown = Reflect.get(holder, key)
     if (typeof key === "symbol" || !isObject(value) || Reflect.get(this.#base, key) !== value) return value
     const part = this.#parts.get(key) ?? make(value, this.#isLegacy)
     this.#parts.set(key, part)
     if (this.#isCopied) this.put(key, data(part))
     return part
+  }
+
+  #inherited(key: string | symbol): unknown {
+    const value: unknown = Reflect.get(this.holder, key)
+    const isGuarded = typeof value === "function" && !this.#isLegacy && !Array.isArray(this.own)
+    if (isGuarded) InheritedFunctions.lend(String(key), value)
+    return value
   }
 
   /** Returns the changed value, or the one before if nothing has changed. */
@@ -185,6 +200,8 @@ class Changes {
     const own = this.copy()
     return this.finished = yield* Array.isArray(own) && Array.isArray(base)
       ? finishArray(own, base, path)
+      : this.#mayBeFixed
+      ? finishObject(own, path)
       : finishSome(own, this.#touched, path)
   }
 }
@@ -213,7 +230,7 @@ export const make = (base: object, isLegacy = false): object => {
     ownKeys: () => Reflect.ownKeys(changes.copy()),
     set: (_, key, value) =>
       changes.isLength(key) ? Reflect.set(changes.copy(), key, value) : changes.put(key, data(value)),
-    defineProperty: (_, key, descriptor) => changes.put(key, descriptor),
+    defineProperty: (_, key, descriptor) => changes.define(key, descriptor),
     deleteProperty: (_, key) => Reflect.deleteProperty(changes.copy(), key),
     // A snapshot has no prototypes.
     setPrototypeOf: (own, prototype) => isLegacy && Reflect.setPrototypeOf(own, prototype),

@@ -4,6 +4,7 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as SchemaTransformation from "effect/SchemaTransformation"
 import * as DeepJson from "../machine/DeepJson.ts"
+import { guard } from "../machine/InheritedFunctions.ts"
 import * as JsonDraft from "../machine/JsonDraft.ts"
 import * as StateMachine from "../StateMachine.ts"
 
@@ -27,7 +28,11 @@ import * as StateMachine from "../StateMachine.ts"
  * dates, are refused. Values may have any depth.
  *
  * Every object inherits `constructor`, `toString` and other names. So check a key that comes from a
- * user with `Object.hasOwn` before you read it.
+ * user with `Object.hasOwn` before you read it. `Object.create(null)` doesn't help, because JSON
+ * keeps no prototypes.
+ *
+ * `state` is a proxy, which `structuredClone` and `Object.freeze` refuse. Titan copies results, so
+ * `apply` and `query` may return parts of it.
  *
  * **Example** (Orders with numbers)
  *
@@ -118,13 +123,14 @@ export const reducerOf = (
     apply: (before, command, { index }) => {
       mode.hasApplied = true
       const draft = JsonDraft.make(before, mode.isLegacy)
-      const result = JsonDraft.finish(given.apply(draft, command, { index }), "result")
+      const result = JsonDraft.finish(guard(() => given.apply(draft, command, { index })), "result")
       return { state: finished(draft, "state"), result }
     },
     respond: (state, question) => {
       if (given.query === undefined) throw new TypeError("this state machine has no query")
       // Drops what the query changes by mistake.
-      return JsonDraft.finish(given.query(JsonDraft.make(state, mode.isLegacy), question), "answer")
+      const draft = JsonDraft.make(state, mode.isLegacy)
+      return JsonDraft.finish(guard(() => given.query?.(draft, question)), "answer")
     }
   })
 

@@ -130,6 +130,15 @@ describe("a draft of a JSON value", () => {
     assert.deepStrictEqual(Reflect.ownKeys(finished(draft)), ["a"])
   })
 
+  it("keeps a defined property only as JSON does, and lets later commands change it", () => {
+    const draft = draftOf(finished({ standard: { mm: 100 } }))
+    Object.defineProperties(draft, { rod: { value: draft["standard"], enumerable: true }, hidden: { value: 1 } })
+    const next = draftOf(finished(draft))
+    assert.isUndefined(next["hidden"])
+    at(next, "rod")["mm"] = 5
+    assert.deepStrictEqual(finished(next), { standard: { mm: 100 }, rod: { mm: 5 } })
+  })
+
   it("changes the end of a chain that is deeper than the stack", () => {
     const text = (last: number) => `${"{\"a\":[1,\"\\\"\"],\"next\":".repeat(20_000)}{"a":${last}}${"}".repeat(20_000)}`
     const state = finished(JSON.parse(text(1)))
