@@ -9,6 +9,7 @@ import * as Equal from "effect/Equal"
 import * as Formatter from "effect/Formatter"
 import * as Layer from "effect/Layer"
 import type { LogIndex } from "../../domain/Entry.ts"
+import { nearest } from "../../domain/KnownOptions.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import { SettingsError } from "../../services/RaftErrors.ts"
 import * as StateMachine from "../../services/StateMachine.ts"
@@ -111,6 +112,8 @@ const answersOf = <S, C, R, Q, A>(
     )
   return Effect.map(Effect.forEach(probes, answerTo), (all) => Formatter.format(all))
 }
+
+const workloadNames = { command: true, query: true, isSame: true, invariant: true } as const
 
 const textOf = <C, Q>(request: LogOrder.Request<C, Q>): string =>
   request._tag === "Query" ? `read ${lineOf(request.query)}` : lineOf(request.command)
@@ -247,7 +250,9 @@ export const workloadOf = <S, C, R, Q, A>(
   tested: TestedMachine<S, C, R, Q, A>,
   options: WorkloadOptions<C, R, Q, A, S>
 ): Workload => {
-  KnownOptions.check(options, { command: true, query: true, isSame: true, invariant: true }, "a workload")
+  // A misspelt rule would check nothing. Other properties have always been allowed.
+  const alike = Object.entries(options).filter(([name]) => nearest(name, ["invariant", "rules"]) !== undefined)
+  KnownOptions.check<object>(Object.fromEntries(alike), workloadNames, "a workload")
   for (const name of ["command", "query"] as const) {
     if (typeof options[name] === "function") continue
     throw new SettingsError({

@@ -122,6 +122,9 @@ describe("an invariant", () => {
   it("is never ignored because of its name or its form", () => {
     const misspelt = { ...requests, invariants: invariant }
     assert.throws(() => workloadOf(Right, misspelt), "a workload has no option \"invariants\"")
+    const [renamed, titled] = [{ ...requests, rule: invariant }, { ...requests, title: "seats" }]
+    assert.throws(() => workloadOf(Right, renamed), "no option \"rule\"")
+    assert.doesNotThrow(() => workloadOf(Right, titled))
     for (const given of [{}, null, true, { rule: true }]) {
       assert.throws(() => workloadOf(Right, { ...requests, invariant: given as never }), "invariant must be a function")
     }

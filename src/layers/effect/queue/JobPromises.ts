@@ -8,13 +8,7 @@ import * as Stream from "effect/Stream"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import type { Service } from "../../kv/Client.ts"
 import { withCaller } from "../../kv/client/PromiseErrors.ts"
-import {
-  type Abortable,
-  onlySignal,
-  type Promises,
-  streamWithOnlySignal,
-  timeLimitReached
-} from "../../kv/client/Promises.ts"
+import { type Abortable, onlySignal, type Promises, timeLimitReached } from "../../kv/client/Promises.ts"
 import { formatOf, type Given } from "../../kv/client/PromiseTyped.ts"
 import { refuseIf } from "../../kv/client/StoreAccess.ts"
 import type * as Txn from "../../kv/Txn.ts"
@@ -127,7 +121,7 @@ const nameProblem = (called: string, more: ReadonlyArray<unknown>): string | und
     ? undefined
     : `${called} takes only a job and its options, and jobs have no name: ${called}({ to: "ada@example.org" }, { delay: 5000 })`
 
-const eventsOf = (name: string) => (store: Service, from: number | undefined) =>
+const eventsOf = (name: string) => (store: Service, _options: unknown, from?: number) =>
   Stream.unwrap(Effect.map(makeKeys(name), (keys) => JobEvents.events(store, keys, from)))
 
 const optionNames: KnownOptions.Names<QueueOptions> = { ...jobNames, groupLimit: true, schema: true }
@@ -188,10 +182,7 @@ export const make =
         }, options),
       get: (id, options) => run(alone((queue) => Effect.map(queue.get(id), Option.getOrUndefined)), options),
       jobs: (state, options) =>
-        iterate(
-          streamWithOnlySignal((store) => Stream.unwrap(Effect.map(on(store), (queue) => queue.jobs(state)))),
-          options
-        ),
+        iterate((store) => Stream.unwrap(Effect.map(on(store), (queue) => queue.jobs(state))), options),
       remove: (id, options) => run(alone((queue) => queue.remove(id)), options),
       retry: (id, options) => run(alone((queue) => queue.retry(id)), options),
       retryFailed: (options) => run(alone((queue) => queue.retryFailed), options),
@@ -199,6 +190,6 @@ export const make =
       counts: (options) => run(alone((queue) => queue.counts), options),
       pause: (options) => run(alone((queue) => queue.pause), options),
       resume: (options) => run(alone((queue) => queue.resume), options),
-      events: (options) => follow(streamWithOnlySignal(eventsOf(name)), options)
+      events: (options) => follow(eventsOf(name), options)
     }
   }

@@ -9,6 +9,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import { PersistedQueueError, PersistedQueueStore } from "effect/persistence/PersistedQueue"
 import * as Result from "effect/Result"
+import type * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as KeyValueClient from "../../kv/Client.ts"
 import { LeaderClock } from "../LeaderClock.ts"
@@ -172,4 +173,3 @@ export {
   type JobCounts,
   retryJob
 } from "./QueueJobs.ts"
-import type * as Durations from "../../../services/Durations.ts"

@@ -126,13 +126,16 @@ describe("an iterator of changes", () => {
     }))
 })
 
-it.live("every iterator refuses unknown options", () =>
+it.live("iterators refuse unknown options, apart from those of queues, which have always allowed them", () =>
   withClients(async (titan) => {
-    const finite: ReadonlyArray<Open> = [
-      (client, options) => client.scan("a", options),
-      (client, options) => client.queue("a").jobs("failed", options)
-    ]
-    for (const open of [...endless.map((one) => one.open), ...finite]) {
-      assert.match(String(await failure(open(titan, { since: 1 } as Abortable).next())), /no option "?since/)
+    const unknown = { since: 1 } as Abortable
+    const strict = endless.filter(({ name }) => name !== "events").map(({ open }) => open(titan, unknown))
+    for (const iterator of [...strict, titan.scan("a", unknown)]) {
+      assert.match(String(await failure(iterator.next())), /no option "?since/)
     }
+    const events = titan.queue("a").events(unknown)
+    const { id } = await titan.queue("a").add(1)
+    assert.deepInclude((await events.next()).value, { id })
+    await events.return?.()
+    assert.deepStrictEqual(await titan.queue("a").jobs("failed", unknown).next(), done)
   }))
