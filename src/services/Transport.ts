@@ -123,8 +123,8 @@ export interface Contact {
   /** The recent average round-trip time in milliseconds; `undefined` if it was not measured. */
   readonly roundTripMs: number | undefined
   /**
-   * How far its wall clock is ahead of this server's at least, in milliseconds; negative if it is
-   * behind. Missing if it isn't connected or doesn't tell its time.
+   * The least offset of its wall clock from this server's, in milliseconds; positive if it is
+   * ahead. Missing if it isn't connected or doesn't tell its time.
    */
   readonly clockAheadMs?: number | undefined
   /** The version of the server's program, if it is connected and has told it. */
@@ -133,7 +133,7 @@ export interface Contact {
   readonly etcdUrl?: string | undefined
   /**
    * Present if two processes have lately run as this server, from copies of one disk. `url` is the
-   * address of the copy, unless it reports that of the original.
+   * address of the copy, unless the copy reports the original's address.
    */
   readonly copy?: { readonly originalUrl: string; readonly url: string | undefined; readonly ageMs: number }
 }

@@ -64,7 +64,7 @@ export class Delays {
 
   /**
    * Notes that something came `lateMs` late. Ignores an outage that no grace could have bridged,
-   * such as that of a suspended machine, because it says nothing about the load.
+   * as after a suspension of the machine, because it says nothing about the load.
    */
   late(lateMs: number, nowMs: number): void {
     const { electionGraceMsMax, electionTimeoutMsMax, electionTimeoutMsMin } = this.#settings

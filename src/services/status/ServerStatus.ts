@@ -47,13 +47,13 @@ const Peer = Schema.Struct({
   contactAgeMs: Schema.NullOr(Schema.Int),
   /** The round trip in milliseconds; null if it hasn't been measured. */
   roundTripMs: Schema.NullOr(Schema.Finite),
-  /** How far its clock is ahead at least, in milliseconds; negative if it is behind. */
+  /** The least offset of its clock, in milliseconds; positive if it is ahead. */
   clockAheadMs: Schema.optionalKey(Schema.Finite),
   /** The version that it runs; missing if it isn't connected or runs a version before 0.2.0. */
   version: Schema.optionalKey(Schema.String),
   /**
    * Present if two processes have lately run as this member, from copies of one data directory.
-   * `url` is the address of the copy; null if it reports that of the original.
+   * `url` is the address of the copy; null if the copy reports the original's address.
    */
   copy: Schema.optionalKey(
     Schema.Struct({ originalUrl: Schema.String, url: Schema.NullOr(Schema.String), ageMs: Schema.Int })

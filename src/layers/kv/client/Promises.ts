@@ -161,9 +161,7 @@ const closeWith = (
   }
 }
 
-/**
- * Separates the signal from the other options. Throws if it is none, or if the client is closed.
- */
+/** Separates the signal from the other options. Throws for an invalid signal or a closed client. */
 const checked = <O extends Abortable>(closed: AbortSignal, options: O | undefined): readonly [Others<O>, Abortable] => {
   if (closed.aborted) throw forCaller(new Closed({ outcome: "not-applied" }))
   const parts = split(options)
