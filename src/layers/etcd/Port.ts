@@ -15,7 +15,7 @@ import type { GrpcServer } from "./GrpcServer.ts"
 const http2Preface = "PRI "
 
 /**
- * In the order of preference. Some gRPC clients, such as that of .NET, offer both and need `h2`.
+ * In the order of preference. Some gRPC clients, such as .NET's, offer both and need `h2`.
  * Clients of the gateway may use either.
  */
 const protocols = ["h2", "http/1.1"]

@@ -92,7 +92,7 @@ export interface Status {
   readonly isStopped: boolean
   /** The id of the latest of the server's recent events. */
   readonly lastEvent?: string
-  /** How often some events have happened within their windows (`Symptoms.windowMinutes`). */
+  /** Counts of recent events, each within its window (`Symptoms.windowMinutes`). */
   readonly recent?: Readonly<Record<string, number>>
   /** The automatic backups of this server, if it saves any. */
   readonly backups?: Backups
@@ -124,7 +124,7 @@ export interface Certificate {
  */
 export interface Backups {
   readonly everyMs: number
-  /** The age of the latest backup. Counts from the start of the server if there is none. */
+  /** The age of the latest backup, or the uptime of a server without a backup. */
   readonly ageMs: number
   readonly sizeBytes?: number
   /** The number of failures since the last success. */

@@ -89,7 +89,7 @@ const addedFields = {
   answered: Schema.optionalKey(Schema.Struct({ commands: Schema.Int, seconds: Schema.Finite })),
   /** The id of its latest event (`GET /v1/events`). */
   lastEvent: Schema.optionalKey(Schema.String),
-  /** How often some events have happened lately, such as `leaderChanges` in 15 minutes. */
+  /** Counts of recent events, such as `leaderChanges` in 15 minutes. */
   recent: Schema.optionalKey(Schema.Record(Schema.String, Schema.Finite)),
   /**
    * Its automatic backups, if it saves any. Without a backup, `ageMs` counts from its start.

@@ -59,7 +59,7 @@ export type Fault =
   | { readonly _tag: "Pause"; readonly node: Target }
   /**
    * The node shares its processor with other work: it runs briefly between pauses of up to
-   * `pauseMsMax`, most of which are short.
+   * `pauseMsMax`. Most pauses are short.
    */
   | { readonly _tag: "Busy"; readonly node: Target; readonly pauseMsMax: number }
   | { readonly _tag: "ClockRate"; readonly node: NodeId; readonly rate: number }
