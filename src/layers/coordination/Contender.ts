@@ -4,7 +4,7 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Entry, RangeError, Service } from "../kv/Client.ts"
-import { prefixOf } from "./Names.ts"
+import { prefixOf } from "../kv/Names.ts"
 
 /**
  * A program that holds a lock or waits for it.

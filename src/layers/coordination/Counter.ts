@@ -6,9 +6,9 @@
 import * as Effect from "effect/Effect"
 import { KeyValueClient } from "../kv/Client.ts"
 import { malformed, refuseIf } from "../kv/client/StoreAccess.ts"
+import { prefixOf } from "../kv/Names.ts"
 import * as Txn from "../kv/Txn.ts"
 import { nameProblem } from "./LockOptions.ts"
-import { prefixOf } from "./Names.ts"
 import type { RequestError } from "./PassingFailures.ts"
 
 /**

@@ -5,9 +5,9 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { KeyRange, Lease, Service } from "../kv/Client.ts"
+import { prefixOf } from "../kv/Names.ts"
 import * as Txn from "../kv/Txn.ts"
 import type { Request } from "./LockOptions.ts"
-import { prefixOf } from "./Names.ts"
 import { type RequestError, untilAnswered } from "./PassingFailures.ts"
 import type { SharedLease } from "./SharedLeases.ts"
 

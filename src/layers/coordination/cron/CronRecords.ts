@@ -15,7 +15,7 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { createHash } from "node:crypto"
 import type { Entry } from "../../kv/Client.ts"
-import { prefixOf } from "../Names.ts"
+import { prefixOf } from "../../kv/Names.ts"
 import { StoredSchedule } from "./CronSchedule.ts"
 
 /** The number of runs of each job that the store remembers. */

@@ -14,7 +14,7 @@
  * | `done/TYPE/REPLY` | a completed request, in the order of its final reply |
  */
 import * as Effect from "effect/Effect"
-import { nameIn, prefixOf } from "../../coordination/Names.ts"
+import { nameIn, prefixOf } from "../../kv/Names.ts"
 
 /** The keys of one shard. */
 export interface ShardKeys {

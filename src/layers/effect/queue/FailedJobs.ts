@@ -6,11 +6,11 @@ import * as Array from "effect/Array"
 import * as Effect from "effect/Effect"
 import type * as KeyValueClient from "../../kv/Client.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
+import { type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
+import { decodeFailure } from "../../kv/jobs/QueueRecords.ts"
 import * as Txn from "../../kv/Txn.ts"
 import { wait } from "./QueueClaims.ts"
 import { removeFailed } from "./QueueCleanup.ts"
-import { type QueueKeys, splitKey } from "./QueueKeys.ts"
-import { decodeFailure } from "./QueueRecords.ts"
 import { idleWorkers, mapped, run, wake } from "./QueueWakes.ts"
 
 /** The number of jobs that one transaction changes. */

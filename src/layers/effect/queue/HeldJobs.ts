@@ -6,11 +6,11 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as KeyValueClient from "../../kv/Client.ts"
+import { type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
+import { decodeTicket } from "../../kv/jobs/QueueRecords.ts"
 import type { LeaderClock } from "../LeaderClock.ts"
 import { endAttempt, type Ending, type InBackground, release, settle, type Taken, unclaim } from "./QueueClaims.ts"
-import { type QueueKeys, splitKey } from "./QueueKeys.ts"
 import { pauses } from "./QueueLease.ts"
-import { decodeTicket } from "./QueueRecords.ts"
 import type { Ended } from "./QueueRounds.ts"
 
 /** Jobs that take less time are quick. Other jobs can keep the program busy meanwhile. */

@@ -3,8 +3,8 @@
  */
 import * as Stream from "effect/Stream"
 import type * as KeyValueClient from "../../kv/Client.ts"
-import { type QueueKeys, splitKey } from "./QueueKeys.ts"
-import { decodeFailure, readProgress } from "./QueueRecords.ts"
+import { type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
+import { decodeFailure, readProgress } from "../../kv/jobs/QueueRecords.ts"
 
 /**
  * Something that has happened to a job. `retrying` says that an attempt has failed and another one

@@ -4,8 +4,8 @@
 import * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as Arguments from "../../kv/Arguments.ts"
-import { priorityMax, timeMax } from "./QueueKeys.ts"
-import type { Backoff, Terms } from "./QueueRecords.ts"
+import { priorityMax, timeMax } from "../../kv/jobs/QueueKeys.ts"
+import type { Backoff, Terms } from "../../kv/jobs/QueueRecords.ts"
 
 /**
  * Pauses that grow with each attempt.

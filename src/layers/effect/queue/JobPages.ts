@@ -7,10 +7,10 @@ import * as Option from "effect/Option"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
+import { type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
+import { decodeEnd } from "../../kv/jobs/QueueRecords.ts"
 import type * as Txn from "../../kv/Txn.ts"
 import * as States from "./JobStates.ts"
-import { type QueueKeys, splitKey } from "./QueueKeys.ts"
-import { decodeEnd } from "./QueueRecords.ts"
 import { count, run } from "./QueueWakes.ts"
 
 /** A job in a list. Its payload is left out if it is long. */

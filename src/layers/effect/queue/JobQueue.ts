@@ -10,9 +10,9 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Malformed } from "../../../services/StateMachine.ts"
-import { prefixOf } from "../../coordination/Names.ts"
 import { namesBelow } from "../../coordination/NamesBelow.ts"
 import * as KeyValueClient from "../../kv/Client.ts"
+import { prefixOf } from "../../kv/Names.ts"
 import { formatsOf, type JobQueue, makeWith, type Options } from "./Jobs.ts"
 
 export { JobFailed, JobNotFound, JobRunning, JobTimedOut, Unrecoverable } from "./JobErrors.ts"

@@ -5,11 +5,18 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type * as KeyValueClient from "../../kv/Client.ts"
+import { placeAfter, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
+import {
+  decodeEnd,
+  decodeFailure,
+  decodeTicket,
+  readDelayedError,
+  readProgress,
+  type Ticket
+} from "../../kv/jobs/QueueRecords.ts"
 import * as Txn from "../../kv/Txn.ts"
 import { JobNotFound, JobRunning } from "./JobErrors.ts"
 import { endTurn, wait } from "./QueueClaims.ts"
-import { placeAfter, type QueueKeys, splitKey } from "./QueueKeys.ts"
-import { decodeEnd, decodeFailure, decodeTicket, readDelayedError, readProgress, type Ticket } from "./QueueRecords.ts"
 import { count, idleWorkers, run, wake } from "./QueueWakes.ts"
 
 /**

@@ -4,9 +4,9 @@
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as KeyValueClient from "../../kv/Client.ts"
+import type { QueueKeys } from "../../kv/jobs/QueueKeys.ts"
 import * as Txn from "../../kv/Txn.ts"
 import { stillHeld, type Taken } from "./QueueClaims.ts"
-import type { QueueKeys } from "./QueueKeys.ts"
 import { pauses, type Worker } from "./QueueLease.ts"
 import {
   type Candidate,

@@ -6,10 +6,17 @@
  */
 import * as Effect from "effect/Effect"
 import type * as KeyValueClient from "../../kv/Client.ts"
+import { placeAfter, type QueueKeys } from "../../kv/jobs/QueueKeys.ts"
+import {
+  encodeDelayed,
+  encodeEnd,
+  encodeFailure,
+  encodeTicket,
+  type End,
+  type Ticket
+} from "../../kv/jobs/QueueRecords.ts"
 import * as Txn from "../../kv/Txn.ts"
-import { placeAfter, type QueueKeys } from "./QueueKeys.ts"
 import { pauses, type Worker } from "./QueueLease.ts"
-import { encodeDelayed, encodeEnd, encodeFailure, encodeTicket, type End, type Ticket } from "./QueueRecords.ts"
 import { idleWorkers, run, wake } from "./QueueWakes.ts"
 
 /** A job that a worker has claimed. */

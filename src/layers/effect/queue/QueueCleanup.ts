@@ -4,13 +4,13 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { prefixOf } from "../../coordination/Names.ts"
 import { namesBelow } from "../../coordination/NamesBelow.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
+import { QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
+import { decodeEnd } from "../../kv/jobs/QueueRecords.ts"
+import { prefixOf } from "../../kv/Names.ts"
 import * as Txn from "../../kv/Txn.ts"
 import type { LeaderClock } from "../LeaderClock.ts"
-import { QueueKeys, splitKey } from "./QueueKeys.ts"
-import { decodeEnd } from "./QueueRecords.ts"
 import { run } from "./QueueWakes.ts"
 
 /** The number of jobs that one transaction removes. */

@@ -6,9 +6,9 @@
  * this value by the job, and the worker watches its key. Workers of earlier versions leave the
  * value empty: they are only woken, and then claim the job.
  */
+import type { QueueKeys } from "../../kv/jobs/QueueKeys.ts"
+import { encodeTicket, parseTicket, type Terms, type Ticket } from "../../kv/jobs/QueueRecords.ts"
 import * as Txn from "../../kv/Txn.ts"
-import type { QueueKeys } from "./QueueKeys.ts"
-import { encodeTicket, parseTicket, type Terms, type Ticket } from "./QueueRecords.ts"
 import { isAlive, nothingWaits } from "./QueueWakes.ts"
 
 /** An idle worker that can be given a job. */

@@ -6,11 +6,11 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as KeyValueClient from "../../kv/Client.ts"
+import { makeKeys, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
+import { decodeEnd, decodeFailure } from "../../kv/jobs/QueueRecords.ts"
 import * as Txn from "../../kv/Txn.ts"
 import { wait } from "./QueueClaims.ts"
 import { removeFailed } from "./QueueCleanup.ts"
-import { makeKeys, type QueueKeys, splitKey } from "./QueueKeys.ts"
-import { decodeEnd, decodeFailure } from "./QueueRecords.ts"
 import { count, idleWorkers, run, wake } from "./QueueWakes.ts"
 
 /**

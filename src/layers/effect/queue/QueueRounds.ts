@@ -4,10 +4,10 @@
  */
 import type * as Deferred from "effect/Deferred"
 import type * as KeyValueClient from "../../kv/Client.ts"
+import type { QueueKeys } from "../../kv/jobs/QueueKeys.ts"
+import { encodeTicket, type Ticket } from "../../kv/jobs/QueueRecords.ts"
 import * as Txn from "../../kv/Txn.ts"
 import { type Claim, endAttempt, type Ending } from "./QueueClaims.ts"
-import type { QueueKeys } from "./QueueKeys.ts"
-import { encodeTicket, type Ticket } from "./QueueRecords.ts"
 import { type IdleState, isAlive, mapped } from "./QueueWakes.ts"
 
 /** The end of an attempt that waits for the next transaction. */

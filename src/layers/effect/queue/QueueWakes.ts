@@ -9,8 +9,8 @@
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import type * as KeyValueClient from "../../kv/Client.ts"
+import type { QueueKeys } from "../../kv/jobs/QueueKeys.ts"
 import * as Txn from "../../kv/Txn.ts"
-import type { QueueKeys } from "./QueueKeys.ts"
 
 /** Runs operations without conditions. If they only read, this adds nothing to the log. */
 export const run = <const Ops extends ReadonlyArray<Txn.Operation<unknown>>>(

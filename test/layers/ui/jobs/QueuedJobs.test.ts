@@ -6,8 +6,8 @@ import { chunksOf } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
-import { QueueKeys } from "../../../../src/layers/effect/queue/QueueKeys.ts"
-import { encodeEnd, encodeFailure } from "../../../../src/layers/effect/queue/QueueRecords.ts"
+import { QueueKeys } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
+import { encodeEnd, encodeFailure } from "../../../../src/layers/kv/jobs/QueueRecords.ts"
 import * as Txn from "../../../../src/layers/kv/Txn.ts"
 import type {
   FailedJobsChanged,

@@ -18,9 +18,9 @@
  */
 import * as Effect from "effect/Effect"
 import type { Malformed } from "../../../services/StateMachine.ts"
-import { escape, prefixOf } from "../../coordination/Names.ts"
-import { malformed } from "../../kv/client/StoreAccess.ts"
-import { byteKey } from "../../kv/client/StoreArguments.ts"
+import { malformed } from "../client/StoreAccess.ts"
+import { byteKey } from "../client/StoreArguments.ts"
+import { escape, prefixOf } from "../Names.ts"
 
 const digits = 16
 

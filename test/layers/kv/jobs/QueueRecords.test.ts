@@ -2,7 +2,7 @@
  * Records of queues that programs of several versions share.
  */
 import { assert, describe, it } from "@effect/vitest"
-import * as Records from "../../../../src/layers/effect/queue/QueueRecords.ts"
+import * as Records from "../../../../src/layers/kv/jobs/QueueRecords.ts"
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text)
 
