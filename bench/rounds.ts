@@ -1,10 +1,9 @@
 /**
  * The rounds of a benchmark, as its processes see them. A process reads one round as JSON from each
- * input line. It answers each with one line of JSON: a `Load`, or the problem that prevented it. It
+ * input line. It answers each with one IPC message: a `Load`, or the problem that prevented it. It
  * keeps running between rounds, so that later rounds do not measure a process start.
  */
 import * as Cause from "effect/Cause"
-import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { createInterface } from "node:readline"
@@ -51,6 +50,6 @@ export const answer = <Round, E, R>(run: (round: Round) => Effect.Effect<Outcome
     (line) =>
       run(JSON.parse(line)).pipe(
         Effect.catchCause((cause) => Effect.succeed({ problem: String(Cause.squash(cause)) })),
-        Effect.flatMap((outcome) => Console.log(JSON.stringify(outcome)))
+        Effect.map((outcome) => process.send?.(outcome))
       )
   )
