@@ -13,7 +13,7 @@
  * | `heads/SHARD/` | written with each message to the shard, so that polls find shards with news |
  * | `done/TYPE/REPLY` | a completed request, in the order of its final reply |
  */
-import * as Effect from "effect/Effect"
+import { createHash } from "node:crypto"
 import { nameIn, prefixOf } from "../../kv/Names.ts"
 
 /** The keys of one shard. */
@@ -34,15 +34,9 @@ export const toSnowflake = (text: string): string => String(BigInt(`0x${text}`) 
 /** The longest part of a primary key that an index key contains as it is. */
 const plainMax = 1000
 
-const hex = (bytes: ArrayBuffer): string =>
-  Array.from(new Uint8Array(bytes), (byte) => byte.toString(16).padStart(2, "0")).join("")
-
 /** Shortens a long primary key. Different keys stay different, and begin alike. */
-const shortened = (text: string): Effect.Effect<string> =>
-  text.length <= plainMax ? Effect.succeed(text) : Effect.map(
-    Effect.promise(() => crypto.subtle.digest("SHA-256", new TextEncoder().encode(text))),
-    (hash) => `${text.slice(0, plainMax)}#${hex(hash)}`
-  )
+const shortened = (text: string): string =>
+  text.length <= plainMax ? text : `${text.slice(0, plainMax)}#${createHash("sha256").update(text).digest("hex")}`
 
 export class ClusterKeys {
   readonly runners: string
@@ -99,13 +93,13 @@ export class ClusterKeys {
   }
 
   /** The index key of a request with a primary key. */
-  byPrimaryKey(primaryKey: string): Effect.Effect<string> {
-    return Effect.map(shortened(primaryKey), (text) => `${this.#index}k${text}`)
+  byPrimaryKey(primaryKey: string): string {
+    return `${this.#index}k${shortened(primaryKey)}`
   }
 
   /** The index key of a request without a primary key. */
-  byId(address: string, requestId: string): Effect.Effect<string> {
-    return Effect.map(shortened(address), (text) => `${this.#index}n${text}${ordered(requestId)}`)
+  byId(address: string, requestId: string): string {
+    return `${this.#index}n${shortened(address)}${ordered(requestId)}`
   }
 
   /** The prefixes of all index keys for an address, and of some for similar addresses. */

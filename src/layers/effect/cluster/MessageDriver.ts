@@ -66,7 +66,7 @@ export const make = (
       persistent(removal.clearReplies(String(requestId), options?.expectedReplyId?.toString())),
     requestIdForPrimaryKey: (primaryKey) =>
       persistent(Effect.map(
-        Effect.flatMap(mail.keys.byPrimaryKey(primaryKey), (index) => mail.store.get(index)),
+        mail.store.get(mail.keys.byPrimaryKey(primaryKey)),
         Option.map(({ value }) => Snowflake.Snowflake(new TextDecoder().decode(value)))
       )),
     requestsForAddress: ({ address, tag }) =>

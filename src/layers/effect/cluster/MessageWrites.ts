@@ -41,7 +41,7 @@ export class MessageWrites {
     return Effect.gen({ self: this }, function*() {
       const { keys } = this.#mail
       const { requestId } = envelope
-      const index = yield* primaryKey === null
+      const index = primaryKey === null
         ? keys.byId(addressText(envelope.address, envelope.tag), requestId)
         : keys.byPrimaryKey(primaryKey)
       const shard = formatShard(envelope)
