@@ -20,8 +20,17 @@ const withinStack = <A>(recursive: () => A): A | undefined => {
   }
 }
 
+/**
+ * Returns `undefined` if a value is too deep. `Formatter.format` then marks the place where the
+ * stack overflowed, which varies between calls, because optimized code needs less stack.
+ */
+const formatted = (value: unknown): string | undefined => {
+  const text = withinStack(() => Formatter.format(value))
+  return text === undefined || /\[(?:inspection|ownKeys|property access) threw\]/.test(text) ? undefined : text
+}
+
 const shown = (value: unknown): string => {
-  const text = withinStack(() => Formatter.format(value)) ?? "a value that is too deep to be shown"
+  const text = formatted(value) ?? "a value that is too deep to be shown"
   return text.length > 300 ? `${text.slice(0, 300)}…` : text
 }
 
@@ -32,9 +41,9 @@ export const encodingProblem = <T>(value: T, { decode, encode }: Codec<T>): stri
     const copy = decode(bytes)
     if (withinStack(() => Equal.equals(copy, value)) === true) return undefined
     // Some values, such as URLs, are equal only to themselves.
-    if (
-      areSame(encode(copy), bytes) && withinStack(() => Formatter.format(copy) === Formatter.format(value)) !== false
-    ) return undefined
+    const [before, after] = [formatted(value), formatted(copy)]
+    const looksSame = before === undefined || after === undefined || before === after
+    if (looksSame && areSame(encode(copy), bytes)) return undefined
     return `encoding and decoding changes it: ${shown(value)} becomes ${shown(copy)}`
   } catch (cause) {
     return `its schema refuses it (${Reply.describe(cause)}): ${shown(value)}`

@@ -163,6 +163,11 @@ export class ClusterPicture {
         replay: null,
         calls: this.#recordedCalls()
       }), { file: picture, name: `cluster-seed-${seed}` })
-    if (violation !== undefined) violation.message += `\n${saved}`
+    if (violation === undefined) return
+    violation.message += `\n${saved}`
+    // A test runner shows only the first error, such as the timeout of a request to the stopped node.
+    if (Exit.isFailure(exit) && Cause.hasFails(exit.cause)) {
+      process.stderr.write(`The test failed after its cluster had broken a rule: ${violation.message}\n`)
+    }
   }
 }

@@ -9,6 +9,7 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import { encodingProblem } from "../../../src/services/machine/StateAudit.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 
@@ -86,6 +87,27 @@ describe("a test cluster", () => {
         assert.strictEqual(violation?.property, "the functions of a state machine are pure and match its schemas")
       }))
   }
+})
+
+describe("a value that is deeper than the stack", () => {
+  /** Overflows the stack at a chosen depth. A real stack ends at a depth that varies. */
+  const overflowingAt = (depth: number): unknown =>
+    depth > 0 ? [overflowingAt(depth - 1)] : {
+      get deeper(): never {
+        throw new RangeError("Maximum call stack size exceeded")
+      }
+    }
+
+  it("survives encoding, wherever the stack ends for the value and for its copy", () => {
+    const deep = (depth: number) => [overflowingAt(0), overflowingAt(depth)]
+    assert.isUndefined(encodingProblem(deep(1), { encode: () => Uint8Array.of(1), decode: () => deep(2) }))
+  })
+
+  it("does not survive if its copy has another encoding", () => {
+    let count = 0
+    const codec = { encode: () => Uint8Array.of(count++), decode: () => overflowingAt(1) }
+    assert.include(encodingProblem(overflowingAt(1), codec), "changes it: a value that is too deep to be shown")
+  })
 })
 
 describe("a test cluster with a machine that manages its own state", () => {

@@ -4,6 +4,7 @@ import * as Exit from "effect/Exit"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { vi } from "vitest"
 import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
 import * as Store from "../../../src/layers/kv/Store.ts"
 import { demand } from "../../../src/testing/rules/Figure3.ts"
@@ -43,6 +44,22 @@ describe("a test cluster", () => {
         return yield* Effect.die(new Error("expected 1 to equal 2"))
       })))
       assert.strictEqual(readPicture(picture).title, "a test cluster, whose test failed: expected 1 to equal 2")
+    }))
+
+  it.effect("prints a violation if the test fails with another error, which hides it", () =>
+    Effect.gen(function*() {
+      const write = yield* Effect.acquireRelease(
+        Effect.sync(() => vi.spyOn(process.stderr, "write").mockReturnValue(true)),
+        (spy) => Effect.sync(() => spy.mockRestore())
+      )
+      yield* Effect.exit(Effect.scoped(Effect.gen(function*() {
+        const cluster = yield* TestCluster.make(options)
+        assert.throws(() => cluster.guard(() => demand(false, "a property of the test", () => "planted")))
+        return yield* Effect.fail("no answer")
+      })))
+      const printed = write.mock.calls.map(([text]) => text).join("")
+      assert.match(printed, /had broken a rule: .*planted/)
+      rmSync(/\npicture: (.+\.html)/.exec(printed)?.[1] ?? "")
     }))
 
   it.effect("names the picture of a violation in the error", () =>
