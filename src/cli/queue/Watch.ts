@@ -3,14 +3,18 @@ import * as Command from "effect/cli/Command"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { JobEvent } from "../../layers/effect/queue/JobQueue.ts"
+import * as JobEvents from "../../layers/effect/queue/JobEvents.ts"
+import { KeyValueClient } from "../../layers/kv/Client.ts"
+import * as WatchStart from "../../layers/kv/client/WatchStart.ts"
+import { QueueKeys } from "../../layers/kv/jobs/QueueKeys.ts"
 import * as Client from "../Client.ts"
 import { stopGracefully, stopOnHangUps } from "../Signals.ts"
 import * as Shown from "../store/Shown.ts"
+import * as StoreRequest from "../store/StoreRequest.ts"
 import * as Output from "../text/Output.ts"
 import * as Options from "./Options.ts"
 
-const detail = (event: JobEvent): ReadonlyArray<string> => {
+const detail = (event: JobEvents.JobEvent): ReadonlyArray<string> => {
   switch (event.type) {
     case "progress":
       return [JSON.stringify(event.progress)]
@@ -24,7 +28,7 @@ const detail = (event: JobEvent): ReadonlyArray<string> => {
 }
 
 /** Example: `completed  welcome-ada`. */
-const text = (event: JobEvent): string =>
+const text = (event: JobEvents.JobEvent): string =>
   [event.type.padEnd("completed".length), Shown.text(event.id), ...detail(event)].join("  ")
 
 export const command = Command.make(
@@ -34,11 +38,16 @@ export const command = Command.make(
     Effect.gen(function*() {
       yield* stopGracefully
       yield* stopOnHangUps
-      if (!flags.json) yield* Console.error(`watching the jobs of ${Shown.text(flags.name)}; Ctrl-C ends it`)
-      const events = Options.read(
+      const events = StoreRequest.read(
         flags,
-        flags.name,
-        (queue) => Stream.runForEach(queue.events, (event) => Client.print(flags, event, text(event)))
+        Effect.fnUntraced(function*(store) {
+          const { name } = yield* Effect.provideService(Options.open(flags.name), KeyValueClient, store)
+          const announce = Console.error(`watching the jobs of ${Shown.text(name)}; Ctrl-C ends it`)
+          // Scripts wait for this line before they add jobs, so the start must be fixed by then.
+          const start = Effect.tap(Effect.flatten(WatchStart.begin(store)), flags.json ? Effect.void : announce)
+          const all = WatchStart.openAt(start, (from) => JobEvents.events(store, new QueueKeys(name), from))
+          yield* Stream.runForEach(all, (event) => Client.print(flags, event, text(event)))
+        })
       )
       yield* Effect.raceFirst(events, Output.closed)
     })

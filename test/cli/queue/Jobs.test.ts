@@ -56,15 +56,10 @@ describe("titan queue", () => {
     Effect.gen(function*() {
       const { titan, url } = yield* serve([])
       const watch = yield* Titan.start(["queue", "watch", "emails", "--endpoint", url])
-      // It does not print what has happened before it began.
-      const jobs = Effect.forever(Effect.delay(
-        Effect.andThen(
-          titan("queue", "add", "emails", "x", "--id", "job"),
-          titan("queue", "remove", "emails", "job")
-        ),
-        100
-      ))
-      yield* Effect.raceFirst(watch.printed(/^added {6}job\nremoved {4}job$/m), jobs)
+      yield* watch.printed(/watching the jobs of emails/)
+      yield* titan("queue", "add", "emails", "x", "--id", "job")
+      yield* titan("queue", "remove", "emails", "job")
+      yield* watch.printed(/^added {6}job\nremoved {4}job$/m)
       watch.process.kill("SIGTERM")
       assert.strictEqual((yield* watch.ended).code, 0)
     }).pipe(Effect.scoped), 30_000)

@@ -1,8 +1,10 @@
 /**
  * Events of a queue, read from the changes of its keys.
  */
+import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type * as KeyValueClient from "../../kv/Client.ts"
+import * as WatchStart from "../../kv/client/WatchStart.ts"
 import { type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
 import { decodeFailure, readProgress } from "../../kv/jobs/QueueRecords.ts"
 
@@ -19,43 +21,48 @@ export type JobEvent =
   | { readonly type: "retrying"; readonly id: string; readonly at: Date }
   | { readonly type: "failed"; readonly id: string; readonly error: string }
 
-type Put = Extract<KeyValueClient.Change, { readonly type: "put" }>
-
-const eventOfPut = (keys: QueueKeys, { createRevision, key, revision, value }: Put, stopped: ReadonlySet<string>) => {
-  const isNew = createRevision === revision
-  if (key.startsWith(keys.jobs)) return { type: "added", id: key.slice(keys.jobs.length) } as const
-  if (key.startsWith(keys.running)) {
-    const { id } = splitKey(keys.running, key)
-    return isNew ? { type: "started", id } as const : { type: "progress", id, progress: readProgress(value) } as const
-  }
-  if (key.startsWith(keys.failed)) {
-    return { type: "failed", id: splitKey(keys.failed, key).id, error: decodeFailure(value).error } as const
-  }
-  if (!key.startsWith(keys.delayed)) return undefined
-  const { id, part } = splitKey(keys.delayed, key)
-  return stopped.has(id) ? { type: "retrying", id, at: new Date(Number(part)) } as const : undefined
-}
-
-/** Returns the events of one revision. */
-const eventsOf = (keys: QueueKeys, { changes }: KeyValueClient.Changes): ReadonlyArray<JobEvent> => {
-  const deleted = changes.filter(({ type }) => type === "delete").map(({ key }) => key)
-  const stopped = new Set(
-    deleted.filter((key) => key.startsWith(keys.running)).map((key) => splitKey(keys.running, key).id)
-  )
-  const ends = deleted.filter((key) => key.startsWith(keys.jobs)).map((key): JobEvent => {
+/**
+ * Returns the event of a change. `stopped` has the jobs whose attempt has ended in this revision:
+ * every writer deletes the running key first, and then says what becomes of the job.
+ */
+const eventOf = (keys: QueueKeys, change: KeyValueClient.Change, stopped: Set<string>): JobEvent | undefined => {
+  const { key } = change
+  if (key.startsWith(keys.jobs)) {
     const id = key.slice(keys.jobs.length)
-    return { type: stopped.has(id) ? "completed" : "removed", id }
-  })
-  const others = changes.flatMap((change): ReadonlyArray<JobEvent> => {
-    const event = change.type === "put" ? eventOfPut(keys, change, stopped) : undefined
-    return event === undefined ? [] : [event]
-  })
-  return [...ends, ...others]
+    return { type: change.type === "put" ? "added" : stopped.delete(id) ? "completed" : "removed", id }
+  }
+  const prefix = [keys.running, keys.failed, keys.delayed].find((one) => key.startsWith(one))
+  if (prefix === undefined) return undefined
+  const { id, part } = splitKey(prefix, key)
+  if (change.type === "delete") return void (prefix === keys.running && stopped.add(id))
+  const hasStopped = stopped.delete(id)
+  if (prefix === keys.failed) return { type: "failed", id, error: decodeFailure(change.value).error }
+  if (prefix === keys.delayed) return hasStopped ? { type: "retrying", id, at: new Date(Number(part)) } : undefined
+  return change.version === 1 ? { type: "started", id } : { type: "progress", id, progress: readProgress(change.value) }
 }
 
-/** Returns all events from now on, or from the revision `from` on. */
-export const events = (store: KeyValueClient.Service, keys: QueueKeys, from?: number) =>
-  Stream.flatMap(
-    store.watchRevisions({ prefix: keys.root }, from === undefined ? {} : { from }),
-    (changes) => Stream.fromIterable(eventsOf(keys, changes))
+/** Returns all events from the revision `from` on. Payloads and results stay on the servers. */
+const eventsFrom = (store: KeyValueClient.Service, keys: QueueKeys, from: number | undefined) =>
+  Stream.mapAccum(
+    store.watch({ prefix: keys.root }, { ...WatchStart.from(from, {}), valuesOf: [keys.running, keys.failed] }),
+    () => ({ revision: 0, stopped: new Set<string>() }),
+    (before, change) => {
+      const { revision } = change
+      const state = revision === before.revision ? before : { revision, stopped: new Set<string>() }
+      const event = eventOf(keys, change, state.stopped)
+      return [state, event === undefined ? [] : [event]]
+    }
   )
+
+/**
+ * Returns all events from the revision `from` on. Without it, they include those of every write
+ * that this client begins after the stream, even if the watch has not reached a server by then.
+ */
+export const events = (
+  store: KeyValueClient.Service,
+  keys: QueueKeys,
+  from?: number
+): Stream.Stream<JobEvent, KeyValueClient.WatchError> =>
+  from === undefined
+    ? WatchStart.openAt(Effect.flatten(WatchStart.begin(store)), (first) => eventsFrom(store, keys, first))
+    : eventsFrom(store, keys, from)

@@ -67,7 +67,7 @@ export interface PromiseTypedStore<in In, out Out> {
    */
   readonly watch: (
     keys: KeyRange,
-    options?: Omit<WatchOptions, "previous"> & Abortable
+    options?: Omit<WatchOptions, "previous" | "valuesOf"> & Abortable
   ) => AsyncIterableIterator<TypedChange<Out>>
 }
 

@@ -160,7 +160,7 @@ export interface TypedStore<T, in In = T> {
   >
   readonly watch: (
     keys: KeyRange,
-    options?: Omit<WatchOptions, "previous">
+    options?: Omit<WatchOptions, "previous" | "valuesOf">
   ) => Stream.Stream<TypedChange<T>, WatchError>
 }
 

@@ -10,10 +10,10 @@ import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import * as Pauses from "../../../services/RestartPauses.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { store } from "../v1/Protocol.ts"
-import { type WatchRequest, watchRequest } from "../v2/Messages.ts"
+import { valuesOfMax, type WatchRequest, watchRequest } from "../v2/Messages.ts"
 import { positionAfter, startAfter } from "../v2/ResumePosition.ts"
 import * as WatchFrames from "../v2/WatchFrames.ts"
-import { decodeKey, type Entry, type KeyRange, toEntry, toKeys } from "./KeyRange.ts"
+import { decodeKey, encodeKey, type Entry, type KeyRange, toEntry, toKeys } from "./KeyRange.ts"
 import { readable } from "./ReadableValue.ts"
 import { malformed } from "./StoreAccess.ts"
 import * as Arguments from "./StoreArguments.ts"
@@ -97,6 +97,11 @@ export interface WatchOptions {
   /** Delivers only puts, or only deletes. */
   readonly only?: "put" | "delete"
   /**
+   * Saves traffic: only keys that begin with one of these prefixes, at most 8, have their values.
+   * The others have empty ones, unless the server is of an earlier version.
+   */
+  readonly valuesOf?: ReadonlyArray<string>
+  /**
    * Watches at the leader if possible. It learns of changes some milliseconds before the
    * others, but has more to do than they have.
    */
@@ -114,7 +119,7 @@ export type WatchError = SubscriptionFailed | Compacted | Malformed
 const only: ReadonlySet<unknown> = new Set(["put", "delete", undefined])
 
 const names: ReadonlySet<string> = new Set(
-  ["from", "after", "previous", "only", "atLeader"] satisfies Array<keyof WatchOptions>
+  ["from", "after", "previous", "only", "valuesOf", "atLeader"] satisfies Array<keyof WatchOptions>
 )
 
 /** Refuses names such as `revision`, because a watch that ignores them would leave out changes. */
@@ -123,9 +128,14 @@ const unknownOption = (options: WatchOptions): string | undefined => {
   return unknown === undefined ? undefined : `a watch has no option ${unknown}; it has ${[...names].join(", ")}`
 }
 
+const valuesProblem = ({ valuesOf = [] }: WatchOptions): string | undefined =>
+  Array.isArray(valuesOf) && valuesOf.length <= valuesOfMax && valuesOf.every((one) => typeof one === "string")
+    ? valuesOf.map(Arguments.range).find((problem) => problem !== undefined)
+    : `valuesOf must be a list of at most ${valuesOfMax} prefixes`
+
 const watchProblem = (keys: KeyRange, options: WatchOptions): string | undefined =>
   Arguments.range(keys) ?? Arguments.flags(options, ["previous", "atLeader"]) ?? unknownOption(options)
-    ?? Arguments.wholeNumber("from", options.from)
+    ?? Arguments.wholeNumber("from", options.from) ?? valuesProblem(options)
     ?? (only.has(options.only) ? undefined : "only must be \"put\" or \"delete\"")
     ?? (options.from !== undefined && options.after !== undefined ? "give either from or after, not both" : undefined)
     ?? (options.after !== undefined && startAfter(String(options.after)) === undefined
@@ -271,6 +281,19 @@ const ended = new SubscriptionFailed({ reason: "Interrupted", message: "the serv
 /** The pause before a watch connects again grows from 50 ms to 2 s. */
 const pauses = Schedule.jittered(Pauses.growing({ firstMs: 50, longestMs: 2000 }))
 
+/** Servers of earlier versions refuse `valuesOf`, so they are asked again for all values. */
+const subscribe = (
+  client: RaftClient.RaftClient["Service"],
+  request: WatchRequest,
+  atLeader: boolean | undefined
+): Stream.Stream<Uint8Array, SubscriptionFailed> => {
+  const { valuesOf, ...plain } = request
+  const messages = RaftClient.subscribe(client, watchRequest.encode(request), { atLeader })
+  return valuesOf === undefined
+    ? messages
+    : Stream.catchIf(messages, ({ reason }) => reason === "Refused", () => subscribe(client, plain, atLeader))
+}
+
 /**
  * Returns the changes of `keys`, revision by revision. The first element tells where the watch has
  * started.
@@ -283,15 +306,16 @@ export const revisions = (
   Stream.suspend((): Stream.Stream<Changes, WatchError> => {
     const problem = watchProblem(keys, options)
     if (problem !== undefined) return Stream.fail(malformed(problem))
-    const { after, atLeader, from, previous, only } = options
+    const { after, atLeader, from, previous, only, valuesOf } = options
     const cursor = new Cursor({
       keys: toKeys(keys),
       ...(after === undefined ? from === undefined ? {} : { from } : startAfter(after)),
       ...(previous === undefined ? {} : { previous }),
-      ...(only === undefined ? {} : { only })
+      ...(only === undefined ? {} : { only }),
+      ...(valuesOf === undefined ? {} : { valuesOf: valuesOf.map(encodeKey) })
     })
     const start = new Start(client)
-    return Stream.suspend(() => RaftClient.subscribe(client, watchRequest.encode(cursor.connect()), { atLeader })).pipe(
+    return Stream.suspend(() => subscribe(client, cursor.connect(), atLeader)).pipe(
       Stream.concat(Stream.fail(ended)),
       Stream.map((message) => {
         start.accepted()

@@ -8,7 +8,7 @@ import * as StoredValue from "../store/StoredValue.ts"
 import { hasPreviousFlag, headerBytes, isLastFlag, itemHeaderBytes, kinds } from "../v2/WatchFrames.ts"
 import type { ChangeLog, KeyChange } from "./ChangeLog.ts"
 import type { SliceRoom } from "./SliceRoom.ts"
-import type { Delivered } from "./Watcher.ts"
+import type { Delivered, Form } from "./Watcher.ts"
 
 /** Writes the beginning of a frame of `length` bytes, which is at `at`. */
 export const writeHeader = (bytes: Buffer, at: number, length: number, kind: number, revision: LogIndex): void => {
@@ -17,36 +17,40 @@ export const writeHeader = (bytes: Buffer, at: number, length: number, kind: num
   bytes.writeDoubleBE(revision, at + 5)
 }
 
-const itemBytes = (stored: StoredValue.StoredValue | undefined): number =>
-  stored === undefined ? 0 : itemHeaderBytes + StoredValue.valueBytes(stored)
+const hasValues = ({ valuesOf }: Form, { key }: KeyChange): boolean =>
+  valuesOf === undefined || valuesOf.some((prefix) => key.startsWith(prefix))
 
-const writeItem = (bytes: Buffer, at: number, stored: StoredValue.StoredValue): number => {
-  const length = StoredValue.valueBytes(stored)
+const itemBytes = (stored: StoredValue.StoredValue | undefined, hasValue: boolean): number =>
+  stored === undefined ? 0 : itemHeaderBytes + (hasValue ? StoredValue.valueBytes(stored) : 0)
+
+const writeItem = (bytes: Buffer, at: number, stored: StoredValue.StoredValue, hasValue: boolean): number => {
+  const length = hasValue ? StoredValue.valueBytes(stored) : 0
   bytes.writeDoubleBE(StoredValue.createRevision(stored), at)
   bytes.writeDoubleBE(StoredValue.revision(stored), at + 8)
   bytes.writeDoubleBE(StoredValue.version(stored), at + 16)
   bytes.writeDoubleBE(StoredValue.lease(stored), at + 24)
   bytes.writeUInt32BE(length, at + 32)
-  bytes.set(StoredValue.value(stored), at + itemHeaderBytes)
+  if (hasValue) bytes.set(StoredValue.value(stored), at + itemHeaderBytes)
   return at + itemHeaderBytes + length
 }
 
-const frameBytes = ({ current, key, previous }: KeyChange, hasPrevious: boolean): number =>
-  headerBytes + 2 + key.length + itemBytes(current) + (hasPrevious ? itemBytes(previous) : 0)
+const frameBytes = ({ current, key, previous }: KeyChange, form: Form, hasValue: boolean): number =>
+  headerBytes + 2 + key.length + itemBytes(current, hasValue) + (form.hasPrevious ? itemBytes(previous, hasValue) : 0)
 
 /** Writes a change, and returns the position after it. */
-const writeChange = (bytes: Buffer, at: number, change: KeyChange, hasPrevious: boolean, isLast: boolean): number => {
+const writeChange = (bytes: Buffer, at: number, change: KeyChange, form: Form, isLast: boolean): number => {
   const { current, key, revision } = change
-  const previous = hasPrevious ? change.previous : undefined
+  const hasValue = hasValues(form, change)
+  const previous = form.hasPrevious ? change.previous : undefined
   const flags = (isLast ? isLastFlag : 0) + (previous === undefined ? 0 : hasPreviousFlag)
   const kind = (current === undefined ? kinds.Delete : kinds.Put) + flags
-  writeHeader(bytes, at, frameBytes(change, hasPrevious), kind, revision)
+  writeHeader(bytes, at, frameBytes(change, form, hasValue), kind, revision)
   const keyAt = at + headerBytes + 2
   bytes.writeUInt16BE(key.length, keyAt - 2)
   bytes.write(key, keyAt, "latin1")
   const end = keyAt + key.length
-  const next = current === undefined ? end : writeItem(bytes, end, current)
-  return previous === undefined ? next : writeItem(bytes, next, previous)
+  const next = current === undefined ? end : writeItem(bytes, end, current, hasValue)
+  return previous === undefined ? next : writeItem(bytes, next, previous, hasValue)
 }
 
 /** Neighbouring changes, encoded together. */
@@ -66,11 +70,19 @@ const blockBytes = 64 << 10
 /** The blocks that are kept for other watches, in bytes. */
 const keptBytesMax = 4 << 20
 
+type BlockId = number | string
+
+/** Adds the form to an even number that stands for some changes. */
+const idOf = (changes: number, { hasPrevious, valuesOf }: Form): BlockId => {
+  const id = changes + (hasPrevious ? 1 : 0)
+  return valuesOf === undefined ? id : JSON.stringify([id, valuesOf])
+}
+
 export class ChangeBlocks {
   readonly #changes: ChangeLog
   readonly #room: SliceRoom
   /** By position and form. A position never stands for two changes. */
-  readonly #kept = new Map<number, Block>()
+  readonly #kept = new Map<BlockId, Block>()
   #keptBytes = 0
 
   constructor(changes: ChangeLog, room: SliceRoom) {
@@ -84,24 +96,24 @@ export class ChangeBlocks {
   }
 
   /** Returns one change. `isLast` says whether it is the last of its revision for the watch. */
-  single(position: number, hasPrevious: boolean, isLast: boolean, isShared: boolean): Block {
-    const id = position * 8 + (isLast ? 6 : 4) + (hasPrevious ? 1 : 0)
-    return this.#kept.get(id) ?? this.#keep(id, this.#encode(position, position + 1, hasPrevious, 0, isLast), isShared)
+  single(position: number, form: Form, isLast: boolean, isShared: boolean): Block {
+    const id = idOf(position * 8 + (isLast ? 6 : 4), form)
+    return this.#kept.get(id) ?? this.#keep(id, this.#encode(position, position + 1, form, 0, isLast), isShared)
   }
 
   /**
    * Returns some changes from `first` on, at least one, and none from `end` on. The watch must also
    * want the change at `end`. A new block ends after about `bytesMax`.
    */
-  several(first: number, end: number, hasPrevious: boolean, bytesMax: number, isShared: boolean): Block {
-    const id = first * 8 + (hasPrevious ? 1 : 0)
+  several(first: number, end: number, form: Form, bytesMax: number, isShared: boolean): Block {
+    const id = idOf(first * 8, form)
     const known = this.#kept.get(id)
     if (known !== undefined && first + known.count <= end) return known
     const blockEnd = Math.min(end, first - first % blockChanges + blockChanges)
-    return this.#keep(id, this.#encode(first, blockEnd, hasPrevious, Math.min(bytesMax, blockBytes)), isShared)
+    return this.#keep(id, this.#encode(first, blockEnd, form, Math.min(bytesMax, blockBytes)), isShared)
   }
 
-  #keep(id: number, block: Block, isShared: boolean): Block {
+  #keep(id: BlockId, block: Block, isShared: boolean): Block {
     if (!isShared) return block
     if (this.#keptBytes > keptBytesMax) {
       this.#kept.clear()
@@ -113,20 +125,20 @@ export class ChangeBlocks {
   }
 
   /** `isLast` belongs to the last change. If it is absent, the next change in the log decides. */
-  #encode(first: number, end: number, hasPrevious: boolean, bytesMax: number, isLast?: boolean): Block {
+  #encode(first: number, end: number, form: Form, bytesMax: number, isLast?: boolean): Block {
     const changes: Array<KeyChange> = []
     let size = 0
     for (let position = first; position < end && (size < bytesMax || position === first); position++) {
       const change = this.#changes.at(position)
       if (change === undefined) break
       changes.push(change)
-      size += frameBytes(change, hasPrevious)
+      size += frameBytes(change, form, hasValues(form, change))
     }
     const bytes = Buffer.allocUnsafe(size)
     let [at, ahead, revision] = [0, 0, 0]
     for (const [i, change] of changes.entries()) {
       const isComplete = isLast ?? !this.continues(change.revision, first + i + 1)
-      at = writeChange(bytes, at, change, hasPrevious, isComplete)
+      at = writeChange(bytes, at, change, form, isComplete)
       ahead = isComplete ? 0 : ahead + 1
       if (isComplete) revision = change.revision
     }

@@ -67,13 +67,13 @@ export class WatchMessages {
 
   /** Returns the changes from `first` on, or `undefined` if the watcher has to wait. */
   #next(watcher: Watcher, first: number, searchedTo: number, { bytesMax, isShared }: Size): Block | undefined {
-    const { found, hasPrevious } = watcher
+    const { found } = watcher
     // The last one of neighbours is encoded alone: its flag depends on the keys of the watch.
     const last = found.firstEnd - 1
-    if (first < last) return this.#blocks.several(first, last, hasPrevious, bytesMax, isShared)
+    if (first < last) return this.#blocks.several(first, last, watcher, bytesMax, isShared)
     const isLast = this.#isLast(watcher, first, searchedTo)
     return isLast || found.second !== undefined
-      ? this.#blocks.single(first, hasPrevious, isLast, isShared)
+      ? this.#blocks.single(first, watcher, isLast, isShared)
       : undefined
   }
 

@@ -3,10 +3,11 @@
  * reader costs little memory, and finally finds that its changes are compacted.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
+import * as ByteKeys from "../store/ByteKeys.ts"
 import type { Range } from "../store/Reads.ts"
 import { isLost } from "../store/Timeline.ts"
 import type { Timeline, WatchRequest } from "../v2/Messages.ts"
-import type { KeyChange } from "./ChangeLog.ts"
+import type { ByteKey, KeyChange } from "./ChangeLog.ts"
 import { type WatchedKeys, watchedKeys } from "./WatchIndex.ts"
 import { WatchPositions } from "./WatchPositions.ts"
 
@@ -55,10 +56,18 @@ export interface Delivered {
   readonly ahead: number
 }
 
-export class Watcher implements WatchedKeys {
+/** The parts of a change that a watch receives. */
+export interface Form {
+  readonly hasPrevious: boolean
+  /** The prefixes of the keys whose values it receives, or `undefined` for all keys. */
+  readonly valuesOf: ReadonlyArray<ByteKey> | undefined
+}
+
+export class Watcher implements WatchedKeys, Form {
   readonly range: Range
   readonly kind: WatchedKeys["kind"]
   readonly hasPrevious: boolean
+  readonly valuesOf: Form["valuesOf"]
   /**
    * The timeline that the first revision comes from. It is unknown if the client does not name it.
    * The revision may then be one that no longer exists.
@@ -91,6 +100,7 @@ export class Watcher implements WatchedKeys {
     this.range = range
     this.kind = kind
     this.hasPrevious = request.previous === true
+    this.valuesOf = request.valuesOf?.map(ByteKeys.ofBytes)
     this.origin = watchOrigin(request, latest, place)
     this.lostRevision = this.origin === "elsewhere" ? Math.max(0, (place.timeline?.revision ?? 0) - 1) : 0
     this.#only = request.only

@@ -90,6 +90,26 @@ describe("watch", () => {
       ])
     }))
 
+  it.effect("asks for all values at a server that refuses valuesOf, and for few at the next one", () =>
+    Effect.gen(function*() {
+      const { asked, client } = scripted(
+        { error: new SubscriptionFailed({ reason: "Refused", message: "the request is no watch" }) },
+        { events: [[started(4), changed(5, [put("a", "1", 5)])]] },
+        { events: [[started(5), changed(6, [put("b", "", 6)])]] }
+      )
+      const changes = yield* collect(Watch.changes(client, "", { valuesOf: [] }), 2)
+      assert.deepStrictEqual(changes.map(shown), ["a@5 5@c1", "b@6 6@c1"])
+      assert.deepStrictEqual(asked.map(({ valuesOf }) => valuesOf), [[], undefined, []])
+    }))
+
+  it.effect("refuses a valuesOf that is no short list of prefixes", () =>
+    Effect.gen(function*() {
+      for (const valuesOf of ["a", [1], Array.from("123456789")]) {
+        const watch = Watch.changes(scripted().client, "", { valuesOf: valuesOf as never })
+        assert.include((yield* Effect.flip(Stream.runDrain(watch))).message, "a list of at most 8 prefixes")
+      }
+    }))
+
   it.effect("takes positions from a timeline that begins later", () =>
     Effect.gen(function*() {
       const begun: WatchEvent = { _tag: "Started", revision: 4, clusterId: "t1" }
