@@ -69,7 +69,8 @@ const compile = async ({ commit, directory }: Release): Promise<void> => {
     await run(join(root, "node_modules/.bin/tsc"), ["-p", "tsconfig.build.json", ...onlyCode], { cwd })
     if (existsSync(join(cwd, "bundle.ts"))) await run(process.execPath, ["bundle.ts"], { cwd })
     for (const name of ["package.json", "dist"]) cpSync(join(cwd, name), join(built, name), { recursive: true })
-    renameSync(built, directory)
+    // Another test may have built the release meanwhile.
+    if (!existsSync(directory)) renameSync(built, directory)
   } finally {
     for (const path of [cwd, built]) rmSync(path, { recursive: true, force: true })
   }

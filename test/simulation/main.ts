@@ -7,6 +7,8 @@
  *   N` (default 1)
  * - `--programs` simulates programs that use locks and the other features of the store, instead of
  *   the core; it takes all options but `--history` and `--rate`
+ * - `--queues` is like `--programs`, but simulates only job queues, with the clients and servers of
+ *   earlier releases among those of this version; it needs the git history
  * - `--rate` measures how much faster than real time five nodes are simulated, without faults
  * - `--picture FILE` writes the run of `--seed`, or the failing run, as an HTML file that shows
  *   what each server did; by default, a failing run gets a file in `node_modules/.cache/titan-raft`
@@ -26,7 +28,7 @@ import { workload, workloadWith } from "./workload.ts"
 
 const usage =
   "usage: npm run simulate -- [--seed N [--keep 1,2] [--history FILE] | --seeds N | --minutes M | --rate] " +
-  "[--programs] [--first N] [--lines N] [--picture FILE] [--json]"
+  "[--programs | --queues] [--first N] [--lines N] [--picture FILE] [--json]"
 
 class UsageError extends Error {}
 
@@ -51,14 +53,16 @@ const readFlags = () => {
       picture: { type: "string" },
       rate: { type: "boolean", default: false },
       programs: { type: "boolean", default: false },
+      queues: { type: "boolean", default: false },
       json: { type: "boolean", default: false }
     }
   })
   if (values.seed === undefined && (values.keep !== undefined || values.history !== undefined)) {
     throw new UsageError("--keep and --history need --seed")
   }
-  if (values.programs && (values.rate || values.history !== undefined || values.picture !== undefined)) {
-    throw new UsageError("--programs can't be combined with --rate, --history or --picture")
+  const other = values.queues ? "--queues" : values.programs ? "--programs" : undefined
+  if (other !== undefined && (values.rate || values.history !== undefined || values.picture !== undefined)) {
+    throw new UsageError(`${other} can't be combined with --rate, --history or --picture`)
   }
   if (values.rate && values.picture !== undefined) throw new UsageError("--rate can't be combined with --picture")
   const minutes = values.minutes === undefined ? undefined : Number(values.minutes)
@@ -78,6 +82,7 @@ const readFlags = () => {
     picture: values.picture,
     rate: values.rate,
     programs: values.programs,
+    queues: values.queues,
     json: values.json
   }
 }
@@ -263,8 +268,8 @@ const campaign = (flags: Flags): number => {
 
 try {
   const flags = readFlags()
-  process.exitCode = flags.programs
-    ? Programs.main(flags, print)
+  process.exitCode = flags.programs || flags.queues
+    ? Programs.main(flags, print, flags.queues ? await Programs.withReleasedQueues() : {})
     : flags.rate
     ? rate(flags)
     : flags.seed === undefined

@@ -2,6 +2,7 @@
  * Runs programs that use locks, jobs and other features on simulated clusters.
  */
 import { assert, describe, it } from "@effect/vitest"
+import { isHistoryMissing, skipped } from "../processes/releases.ts"
 import * as Programs from "./programs/campaign.ts"
 
 const seedsFrom = (first: number, count: number) => Array.from({ length: count }, (_, i) => first + i)
@@ -14,6 +15,18 @@ describe("programs on a simulated cluster", () => {
   it("break no property", { timeout: 120_000 }, () => {
     assertHeld(Programs.hunt(seedsFrom(1, 12), { shrink: false }))
   })
+
+  it.skipIf(isHistoryMissing)(
+    `share a queue with releases${skipped}`,
+    { tags: ["slow"], timeout: 120_000 },
+    async () => {
+      const options = await Programs.withReleasedQueues()
+      assertHeld(Programs.hunt(seedsFrom(1, 40), { ...options, shrink: false }))
+      for (const seed of [1, 2, 3]) {
+        assert.deepStrictEqual(Programs.runSeed(seed, options, true), Programs.runSeed(seed, options, true))
+      }
+    }
+  )
 
   it("do exactly the same for the same seed", () => {
     const [one, other] = [Programs.runSeed(3, {}, true), Programs.runSeed(3, {}, true)]

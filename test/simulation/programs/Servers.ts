@@ -7,7 +7,7 @@
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import type * as Layer from "effect/Layer"
+import * as Layer from "effect/Layer"
 import type * as Scheduler from "effect/Scheduler"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
@@ -22,7 +22,7 @@ import * as LostQuorum from "../../../src/layers/storage/LostQuorum.ts"
 import * as Restore from "../../../src/layers/storage/Restore.ts"
 import * as StorageMemory from "../../../src/layers/storage/StorageMemory.ts"
 import type { StateMachine } from "../../../src/services/StateMachine.ts"
-import { Nodes, type Watching } from "../../../src/testing/simulation/Nodes.ts"
+import { Nodes, StartingNode, type Watching } from "../../../src/testing/simulation/Nodes.ts"
 import { Process } from "../../../src/testing/simulation/Process.ts"
 import { recoverDisk } from "../../../src/testing/simulation/RecoveredDisk.ts"
 import type { Simulator } from "../../../src/testing/simulation/Simulator.ts"
@@ -32,6 +32,8 @@ import type { Simulator } from "../../../src/testing/simulation/Simulator.ts"
  * is more time between two clusters than the simulation takes.
  */
 const betweenMs = 24 * 3_600_000
+
+export const storeBytesMax = 1 << 20
 
 /** Finds only defects. */
 const watching = (defect: (text: string) => void): Watching => ({
@@ -75,6 +77,8 @@ export class Servers {
   readonly #options: Options
   /** Called when a server stops because of a defect. */
   onDefect: (text: string) => void = () => {}
+  /** The servers that start with the state machine of a release. */
+  readonly earlier = new Map<NodeId, Layer.Layer<StateMachine>>()
   #cluster: Cluster | undefined
   #clusters = 0
 
@@ -160,7 +164,7 @@ export class Servers {
       const nodes = new Nodes({
         size: ids.length,
         seed: seed + number,
-        stateMachine,
+        stateMachine: Layer.unwrap(StartingNode.useSync((id) => this.earlier.get(id) ?? stateMachine)),
         settings: {
           electionTimeoutMsMin: electionTimeoutMs,
           electionTimeoutMsMax: 2 * electionTimeoutMs,

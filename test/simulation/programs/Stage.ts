@@ -14,7 +14,7 @@ import type { Draws } from "../../../src/testing/simulation/Draws.ts"
 import { Process } from "../../../src/testing/simulation/Process.ts"
 import type { Simulator } from "../../../src/testing/simulation/Simulator.ts"
 import { Link } from "./Link.ts"
-import type { Fault } from "./plan.ts"
+import type { Fault, Plan, Scale } from "./plan.ts"
 import { inProcess, type Needs, Program } from "./Program.ts"
 import type { Servers } from "./Servers.ts"
 import { type Kind, Troubles } from "./Troubles.ts"
@@ -23,6 +23,8 @@ import { type Kind, Troubles } from "./Troubles.ts"
 export interface Session {
   /** The work of one program. It ends soon after `stage.isOver`. */
   readonly work: (program: Program) => Effect.Effect<void, unknown, Needs>
+  /** Runs in a program without faults, from the beginning of the run. */
+  readonly operate?: (program: Program) => Effect.Effect<void, unknown, Needs>
   /** Runs in one more program when all others have ended. */
   readonly end?: (program: Program) => Effect.Effect<void, unknown, Needs>
 }
@@ -34,7 +36,10 @@ export interface Feature {
   readonly without?: ReadonlyArray<Fault["_tag"]>
   /** The state machines that the servers have beside the store. */
   readonly machines?: Machines
-  readonly start: (stage: Stage, draws: Draws) => Session
+  readonly scale?: Scale
+  /** The option of `npm run simulate` that runs the feature. Default: `--programs`. */
+  readonly flag?: string
+  readonly start: (stage: Stage, draws: Draws, plan: Plan) => Session
 }
 
 interface Parts {

@@ -3,11 +3,20 @@
  */
 import { shrunk } from "../../../src/testing/simulation/Shrinking.ts"
 import { features } from "./features/all.ts"
+import { queuesWith } from "./features/queues.ts"
 import { describe, type Overrides, type Plan, plan as planOf } from "./plan.ts"
 import { type Report, run } from "./run.ts"
 import type { Feature } from "./Stage.ts"
 
 const byName = new Map(features.map((feature) => [feature.name, feature]))
+
+/** Adds the simulation of queues with the clients and servers of releases. Returns its options. */
+export const withReleasedQueues = async (): Promise<Options> => {
+  const { load } = await import("./features/queues/releasedVersions.ts")
+  const feature = { ...queuesWith(await load()), name: "queues with releases", flag: "--queues" }
+  byName.set(feature.name, feature)
+  return { features: [feature.name] }
+}
 
 const featureOf = ({ feature }: Plan): Feature => {
   const found = byName.get(feature)
@@ -20,9 +29,11 @@ export interface Options extends Overrides {
   readonly features?: ReadonlyArray<string>
 }
 
-const planned = (seed: number, { features = [...byName.keys()], ...overrides }: Options): Plan => {
-  const plan = planOf(seed, features, overrides)
-  const { without = [] } = featureOf(plan)
+const names = features.map(({ name }) => name)
+
+const planned = (seed: number, { features = names, ...overrides }: Options): Plan => {
+  const { scale, without = [] } = featureOf(planOf(seed, features, overrides))
+  const plan = planOf(seed, features, { scale, ...overrides })
   return { ...plan, faults: plan.faults.filter(({ fault }) => !without.includes(fault._tag)) }
 }
 
@@ -45,7 +56,7 @@ const shrink = (failing: Report): Report => {
 }
 
 const replayOf = ({ plan }: Report): string =>
-  `npm run simulate -- --programs --seed ${plan.seed} --keep ${
+  `npm run simulate -- ${featureOf(plan).flag ?? "--programs"} --seed ${plan.seed} --keep ${
     plan.faults.map(({ number }) => number).join(",") || "0"
   }`
 
@@ -106,14 +117,16 @@ function* seedsFrom(first: number, count: number) {
   for (let i = 0; i < count; i++) yield first + i
 }
 
-/** Carries out `npm run simulate -- --programs`. Returns the exit code. */
-export const main = (flags: Flags, print: (text: string) => void): number => {
+/** Carries out `npm run simulate` with `--programs` or `--queues`. Returns the exit code. */
+export const main = (flags: Flags, print: (text: string) => void, options: Options = {}): number => {
   const { first, keep, lines, minutes, seed, seeds } = flags
   const startMs = performance.now()
   const elapsedMs = () => performance.now() - startMs
-  const replayed = seed === undefined ? undefined : runSeed(seed, keep === undefined ? {} : { keep }, true)
+  const replayed = seed === undefined
+    ? undefined
+    : runSeed(seed, keep === undefined ? options : { ...options, keep }, true)
   const { failure, runs, simulatedMs } = replayed === undefined
-    ? hunt(seedsFrom(first, seeds), { onRun: () => elapsedMs() < minutes * 60_000 })
+    ? hunt(seedsFrom(first, seeds), { ...options, onRun: () => elapsedMs() < minutes * 60_000 })
     : { failure: replayed.violation === undefined ? undefined : replayed, runs: 1, simulatedMs: replayed.simulatedMs }
   const shown = replayed ?? failure
   if (shown !== undefined) print(format(shown, lines))

@@ -7,6 +7,8 @@ import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import crypto from "node:crypto"
+import { syncBuiltinESMExports } from "node:module"
 import * as KeyValueStore from "../../../src/layers/kv/Store.ts"
 import { Violation } from "../../../src/testing/rules/Figure3.ts"
 import { Draws } from "../../../src/testing/simulation/Draws.ts"
@@ -14,7 +16,7 @@ import { Deadlock, Livelock, Simulator } from "../../../src/testing/simulation/S
 import { Injector } from "./Injector.ts"
 import type { Plan } from "./plan.ts"
 import type { Program } from "./Program.ts"
-import { Servers } from "./Servers.ts"
+import { Servers, storeBytesMax } from "./Servers.ts"
 import { type Feature, Stage } from "./Stage.ts"
 
 export interface Report {
@@ -38,10 +40,20 @@ const startingAt = (clock: Clock.Clock, epochMs: number): Clock.Clock => {
   }
 }
 
+/** Makes `randomUUID` count, because the ids of jobs decide their order. Returns what undoes that. */
+const countIds = (): () => void => {
+  const { randomUUID } = crypto
+  const use = (make: typeof randomUUID) => {
+    crypto.randomUUID = make
+    syncBuiltinESMExports()
+  }
+  let ids = 0
+  use(() => `0-0-0-0-${++ids}`)
+  return () => use(randomUUID)
+}
+
 /** The time in which every program must end once the faults are over, in milliseconds. */
 const patienceMs = 120_000
-
-const storeBytesMax = 1 << 20
 
 /** Waits until all programs that are alive have ended. */
 const ended = (stage: Stage): Effect.Effect<void> => {
@@ -71,7 +83,7 @@ const describeStore = (stage: Stage, operator: Program): Effect.Effect<void> => 
 
 const scenario = Effect.fnUntraced(function*(stage: Stage, plan: Plan, feature: Feature, draws: Draws) {
   const { servers } = stage
-  const { work, end } = feature.start(stage, draws.fork())
+  const { end, operate, work } = feature.start(stage, draws.fork(), plan)
   const start = Effect.fnUntraced(function*(place: number) {
     if (stage.isOver) return
     const program: Program = yield* stage.program(place, draws.fork())
@@ -80,6 +92,7 @@ const scenario = Effect.fnUntraced(function*(stage: Stage, plan: Plan, feature: 
   })
   const operator = yield* stage.program(0, draws.fork())
   const injector = new Injector({ stage, draws: draws.fork(), operator, succeed: start })
+  if (operate !== undefined) yield* stage.start(operator, operate(operator))
   const isMissing = stage.troubles.begin("Unreachable")
   const creating = Effect.andThen(
     Effect.sleep(plan.clusterFromMs),
@@ -98,6 +111,7 @@ const scenario = Effect.fnUntraced(function*(stage: Stage, plan: Plan, feature: 
   if (end !== undefined && stage.violation === undefined) {
     yield* stage.start(operator, end(operator))
     yield* ended(stage)
+    if (stage.violation !== undefined) yield* describeStore(stage, operator)
   }
 })
 
@@ -127,6 +141,7 @@ export const run = (plan: Plan, feature: Feature, options: { readonly trace?: bo
     const { stackTraceLimit } = Error
     // Refusals are errors, and most of their cost would be a trace that nobody reads.
     if (options.trace !== true) Error.stackTraceLimit = 0
+    const restoreIds = countIds()
     try {
       const program = Effect.provideService(scenario(stage, plan, feature, draws), Clock.Clock, clock)
       const exit = simulator.run(program, { until: () => stage.violation !== undefined && !stage.isOver })
@@ -137,6 +152,7 @@ export const run = (plan: Plan, feature: Feature, options: { readonly trace?: bo
       return new Violation("no defects", error instanceof Error ? error.stack ?? error.message : String(error))
     } finally {
       Error.stackTraceLimit = stackTraceLimit
+      restoreIds()
     }
   }
   const violation = found()

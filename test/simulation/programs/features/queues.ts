@@ -1,144 +1,170 @@
 /**
- * Programs that add jobs to a queue and work them off. Some jobs fail in their first attempts. Some
- * programs use `JobQueue`, and others Effect's `PersistedQueue` on the same queue.
+ * Programs that add jobs to one queue and work them off, with `JobQueue` or with Effect's
+ * `PersistedQueue`. Programs and servers can be those of earlier releases.
+ *
+ * The runs are short, because a fault of a queue needs many different runs rather than long ones.
  */
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
-import * as PersistedQueue from "effect/persistence/PersistedQueue"
-import * as Schedule from "effect/Schedule"
-import * as Schema from "effect/Schema"
-import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
-import * as Queue from "../../../../src/layers/effect/queue/Queue.ts"
 import type { Draws } from "../../../../src/testing/simulation/Draws.ts"
+import type { Plan, Scale } from "../plan.ts"
 import type { Program } from "../Program.ts"
-import type { Feature, Stage } from "../Stage.ts"
+import { storeBytesMax } from "../Servers.ts"
+import type { Feature, Session, Stage } from "../Stage.ts"
+import { checkHistory } from "./queues/history.ts"
+import { type Conditions, Ledger } from "./queues/Ledger.ts"
+import * as Operator from "./queues/operator.ts"
+import { orders, Producer, type Use, uses } from "./queues/Producer.ts"
+import { type Client, current, jobQueue, persistedQueue, type Version } from "./queues/Version.ts"
 
-interface Attempt {
-  readonly program: Program
-  readonly fromMs: number
-  toMs: number
-  result: "done" | "failed" | undefined
+const scale: Scale = {
+  sizes: [1, 1, 3],
+  programsMin: 1,
+  faultyMs: [2000, 4000, 6000],
+  faults: 3,
+  longestMs: [300, 2000, 5000],
+  lateMsMax: 3000
 }
 
-interface Job {
-  readonly id: string
-  readonly cluster: number
-  /** The number of attempts that fail. */
-  readonly failures: number
-  /** True once the queue has confirmed that it has the job. */
-  isAdded: boolean
-  readonly attempts: Array<Attempt>
-}
+const has = ({ faults }: Plan, ...kinds: ReadonlyArray<string>): boolean =>
+  faults.some(({ fault }) => kinds.includes(fault._tag))
 
-interface Jobs {
-  readonly add: (id: string) => Effect.Effect<unknown, unknown>
-}
+class QueueRun implements Session {
+  readonly #stage: Stage
+  readonly #draws: Draws
+  readonly #plan: Plan
+  readonly #versions: ReadonlyArray<Version>
+  readonly #uses: Set<Use>
+  readonly #conditions: Conditions
+  readonly #ledger: Ledger
+  readonly #hasOneWorker: boolean
+  /** The programs that add jobs, or wait for the answers. */
+  readonly #producing = new Set<Program>()
+  #isDrained = false
+  #failed: ReadonlySet<string | undefined> = new Set()
 
-/** More than workers can fail or die. So each job must be done in the end. */
-const maxAttempts = 100
-
-const start = (stage: Stage, draws: Draws) => {
-  const ttl = draws.pick([1500, 3000, 10_000])
-  const jobs = new Map<string, Job>()
-
-  /** A job may run again if its worker could not confirm the end. */
-  const isSettled = ({ fromMs, program, result }: Attempt): boolean =>
-    result === "done" && !stage.isTroubled(program, fromMs - 2 * ttl)
-
-  const begins = (program: Program, job: Job): Attempt => {
-    const done = job.attempts.find(isSettled)
-    if (done !== undefined) {
-      stage.fail("a job is completed once", `${program.name} runs ${job.id} again, which ${done.program.name} has done`)
-    }
-    const other = job.attempts.find((one) =>
-      one.result === undefined && !stage.isTroubled(one.program, one.fromMs - 2 * ttl)
-    )
-    if (other !== undefined && !stage.isTroubled(program, stage.nowMs - 2 * ttl)) {
-      stage.fail("a job has one worker at a time", `${other.program.name} and ${program.name} run ${job.id}`)
-    }
-    const attempt: Attempt = { program, fromMs: stage.nowMs, toMs: Infinity, result: undefined }
-    job.attempts.push(attempt)
-    return attempt
-  }
-
-  const work = (program: Program, id: string) =>
-    Effect.gen(function*() {
-      const job = jobs.get(id)
-      if (job === undefined) return stage.fail("a queue has only jobs that were added", id)
-      const attempt = begins(program, job)
-      stage.note(`${program.name} runs ${id}, attempt ${job.attempts.length}`)
-      yield* Effect.onInterrupt(
-        Effect.sleep(program.draws.between(1, program.draws.pick([50, 500, 3000]))),
-        () => Effect.sync(() => void (attempt.result = "failed"))
-      )
-      const isDone = job.attempts.length > job.failures
-      attempt.result = isDone ? "done" : "failed"
-      attempt.toMs = stage.nowMs
-      stage.note(`${program.name} has ${isDone ? "done" : "not done"} ${id}`)
-      if (!isDone) return yield* Effect.fail("the job fails")
-    })
-
-  const isOpen = ({ attempts, cluster, isAdded }: Job): boolean =>
-    isAdded && cluster === stage.servers.clusters && !attempts.some(({ result }) => result === "done")
-
-  const add = Effect.fnUntraced(
-    function*(program: Program, queue: Jobs, number: number) {
-      const id = `${program.name}-${number}`
-      const failures = program.draws.pick([0, 0, 0, 1, 2])
-      const job: Job = { id, failures, cluster: stage.servers.clusters, isAdded: false, attempts: [] }
-      jobs.set(id, job)
-      const added = yield* Effect.exit(program.waitingFor(`the queue to take ${id}`, queue.add(id)))
-      job.isAdded = added._tag === "Success"
-      stage.note(`${program.name} ${job.isAdded ? "adds" : "can't add"} ${id}`)
-    }
-  )
-
-  /** Works with Effect's `PersistedQueue`. */
-  const persistedQueue = Effect.fnUntraced(function*(program: Program) {
-    const services = PersistedQueue.layer.pipe(Layer.provide(Queue.layerPersistedQueueStore({ ttl })), Layer.fresh)
-    const factory = Context.get(yield* Layer.build(services), PersistedQueue.PersistedQueueFactory)
-    const retrySchedule = Schedule.spaced(500)
-    const queue = yield* factory.make({ name: "a", schema: Schema.String, maxAttempts, retrySchedule })
-    const take = Effect.forever(Effect.ignore(queue.take((_, { id }) => work(program, id))))
-    for (let i = 0; i < program.draws.between(1, 2); i++) yield* Effect.forkScoped(take)
-    return { add: (id: string) => queue.offer("", { id }) }
-  })
-
-  /** Works with `JobQueue`. Some jobs belong to a group that has one turn at a time. */
-  const jobQueue = Effect.fnUntraced(function*(program: Program) {
-    const queue = yield* JobQueue.make({ name: "a", attempts: maxAttempts, backoff: 500 })
-    const concurrency = program.draws.between(1, 2)
-    yield* Effect.forkScoped(queue.work((_, { id }) => work(program, id), { concurrency, ttl }))
-    return {
-      add: (id: string) =>
-        queue.add("", {
-          id,
-          ...program.draws.pick([{}, {}, { group: "b" }, { group: "c" }]),
-          priority: program.draws.between(0, 1),
-          keep: "1 hour"
-        })
-    }
-  })
-
-  return {
-    work: Effect.fnUntraced(function*(program: Program) {
-      const queue: Jobs = yield* program.draws.pick([persistedQueue, jobQueue])(program)
-      for (let number = 1; !stage.isOver; number++) {
-        yield* add(program, queue, number)
-        yield* Effect.sleep(program.draws.between(1, program.draws.pick([100, 3000])))
+  constructor(stage: Stage, draws: Draws, plan: Plan, released: ReadonlyArray<Version>) {
+    this.#stage = stage
+    this.#draws = draws
+    this.#plan = plan
+    this.#versions = [current, ...released.filter(() => draws.happens(0.6))]
+    this.#uses = new Set(uses.filter(() => draws.happens(0.5)))
+    this.#hasOneWorker = draws.happens(0.3)
+    // A backup of this version would not fit the servers of a release.
+    if (released.length > 0 && draws.happens(0.4) && !has(plan, "Restore", "Recover", "CreateAnew")) {
+      const { KeyValueStore, level } = draws.pick([...released, ...released.slice(-1)])
+      for (const id of draws.shuffled(stage.servers.ids).slice(0, draws.between(1, plan.size))) {
+        stage.servers.earlier.set(id, KeyValueStore.layerWithLimits({ storeBytesMax }))
+        stage.note(`${id} supports level ${level}`)
       }
-      // Takes part until all jobs are done.
-      const open = Effect.sync(() => [...jobs.values()].filter(isOpen))
-      yield* Effect.repeat(
-        Effect.tap(open, (some) =>
-          Effect.sync(() => {
-            program.waitsFor = `the end of ${some.map(({ id }) => id).slice(0, 5).join(", ")}`
-          })),
-        { until: (some) => some.length === 0, schedule: Schedule.spaced(200) }
+      // Clients of level 2 need servers of that level.
+      this.#versions = this.#versions.filter((version) => version === current || version.level <= level)
+    }
+    this.#conditions = {
+      ttl: draws.pick([1500, 3000]),
+      groupLimit: draws.between(1, 2),
+      hasLevel1: this.#versions.some(({ level }) => level === 1),
+      isCurrent: this.#versions.length === 1 && stage.servers.earlier.size === 0,
+      hasWrongClock: has(plan, "WallClock")
+    }
+    this.#ledger = new Ledger(stage, this.#conditions)
+    for (const { reset } of this.#versions) reset?.()
+  }
+
+  #perform(program: Program, name: string): Effect.Effect<string, string> {
+    return Effect.suspend(() => {
+      const job = this.#ledger.jobs.get(name)
+      if (job === undefined) return Effect.as(Effect.sync(() => this.#stage.fail("no job is invented", name)), "")
+      const attempt = this.#ledger.begin(program, job)
+      const end = (result: "done" | "failed" | "interrupted") => this.#ledger.end(job, attempt, result)
+      return Effect.onInterrupt(
+        Effect.flatMap(job.workMs === 0 ? Effect.void : Effect.sleep(job.workMs), () => {
+          const fails = job.attempts.filter(({ result }) => result === "failed").length < job.failures
+          end(fails ? "failed" : "done")
+          return fails ? Effect.fail("the job fails") : Effect.succeed(name)
+        }),
+        () => Effect.sync(() => attempt.result ?? end("interrupted"))
       )
     })
   }
+
+  readonly work = Effect.fnUntraced({ self: this }, function*(this: QueueRun, program: Program) {
+    const { draws, name, place } = program
+    const [stage, ledger] = [this.#stage, this.#ledger]
+    // Below level 3, only workers give turns to groups, and those of level 1 can't.
+    const needsTurns = place === 1 && this.#uses.has("groups") && stage.servers.earlier.size > 0
+    const version = draws.pick(this.#versions.filter(({ level }) => level > 1 || !needsTurns))
+    const connect = version.JobQueue !== undefined && draws.happens(0.75) ? jobQueue : persistedQueue
+    const concurrency = place === 1 || (!this.#hasOneWorker && draws.happens(0.8)) ? draws.pick([1, 1, 2, 4]) : 0
+    stage.note(
+      `${name} has level ${version.level}, ${
+        connect === jobQueue ? "JobQueue" : "PersistedQueue"
+      } and ${concurrency} workers`
+    )
+    const client: Client = yield* connect(version, program, this.#conditions)
+    if (concurrency > 0) {
+      yield* Effect.forkScoped(client.work((job) => this.#perform(program, job), concurrency))
+      ledger.room.set(program, concurrency)
+    }
+    this.#producing.add(program)
+    yield* Effect.addFinalizer(() => Effect.sync(() => [ledger.room.delete(program), this.#producing.delete(program)]))
+    yield* new Producer(stage, ledger, this.#uses, program, client).run(this.#plan.faultyMs * this.#plan.programs / 10)
+    this.#producing.delete(program)
+    yield* this.#until(() => this.#isDrained)
+  })
+
+  #until(isTrue: () => boolean): Effect.Effect<void> {
+    return Effect.whileLoop({ while: () => !isTrue(), body: () => Effect.sleep(200), step: () => {} })
+  }
+
+  readonly operate = Effect.fnUntraced({ self: this }, function*(this: QueueRun, program: Program) {
+    const [stage, draws] = [this.#stage, this.#draws]
+    const { earlier, ids } = stage.servers
+    const look = (): void => {
+      if (this.#isDrained) return
+      this.#ledger.checkWaiting()
+      stage.simulator.after(250, look)
+    }
+    look()
+    const restarted = earlier.size > 0
+      ? draws.pick([[], [...earlier.keys()], [...earlier.keys()]])
+      : draws.pick([[], [], [], [draws.pick(ids)]])
+    for (const id of restarted) {
+      yield* Effect.sleep(draws.between(1, Math.floor(this.#plan.faultyMs / restarted.length)))
+      yield* Operator.restart(stage, id, draws.happens(0.5))
+    }
+    // No request is under way then, so no job can arrive later.
+    yield* this.#until(() =>
+      stage.isOver && [...this.#producing].every(({ isDead }) => isDead) && this.#ledger.isCalm(stage.nowMs - 50)
+    )
+    const { queue } = yield* jobQueue(current, program, this.#conditions)
+    this.#failed = yield* Operator.drain(program, queue)
+    this.#isDrained = true
+  })
+
+  readonly end = Effect.fnUntraced({ self: this }, function*(this: QueueRun, program: Program) {
+    const [stage, ledger, conditions] = [this.#stage, this.#ledger, this.#conditions]
+    const { queue } = yield* jobQueue(current, program, conditions)
+    ledger.checkEnds(this.#failed)
+    // Workers of level 1 end a job without its turn, and below level 3 only a worker notices that.
+    const mayStay = (key: string) =>
+      key.startsWith("groups/turns/") && conditions.hasLevel1 && stage.servers.earlier.size > 0
+    // Another cluster, or a full store, leaves only a part of the history.
+    if (stage.servers.clusters === 1 && !has(this.#plan, "FullStore")) {
+      const stored = checkHistory(stage, ledger, conditions, yield* Operator.history(program))
+      for (const { key } of (yield* program.store.range({ prefix: orders })).items) {
+        if (!stored.has(key.slice(orders.length))) stage.fail("a transaction adds its job", key)
+      }
+    }
+    yield* Operator.compareServers(stage, program)
+    yield* Operator.empty(program, queue, mayStay)
+  })
 }
 
-export const queues: Feature = { name: "queues", start }
+/** Returns the feature, with programs and servers of this version and of the `released` ones. */
+export const queuesWith = (released: ReadonlyArray<Version>): Feature => ({
+  name: "queues",
+  scale,
+  start: (stage, draws, plan) => new QueueRun(stage, draws, plan, released)
+})
+
+export const queues: Feature = queuesWith([])

@@ -1,0 +1,109 @@
+/**
+ * The parts of a version of Titan that simulated queues use, and a client of the queue on top of them.
+ */
+import * as Context from "effect/Context"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as PersistedQueue from "effect/persistence/PersistedQueue"
+import * as Schedule from "effect/Schedule"
+import * as Schema from "effect/Schema"
+import * as Persistence from "../../../../../src/layers/effect/Persistence.ts"
+import * as JobQueue from "../../../../../src/layers/effect/queue/JobQueue.ts"
+import * as KeyValueClient from "../../../../../src/layers/kv/Client.ts"
+import * as KeyValueStore from "../../../../../src/layers/kv/Store.ts"
+import * as Txn from "../../../../../src/layers/kv/Txn.ts"
+import { levelMax } from "../../../../../src/layers/kv/v2/Messages.ts"
+import type { Program } from "../../Program.ts"
+
+/** The modules of a release have only a part of today's members. */
+export interface Version {
+  /** The highest feature level of its servers. */
+  readonly level: number
+  readonly KeyValueClient: typeof KeyValueClient
+  readonly KeyValueStore: typeof KeyValueStore
+  readonly Persistence: typeof Persistence
+  readonly Txn: typeof Txn
+  /** Absent at level 1. */
+  readonly JobQueue?: typeof JobQueue
+  /** Resets the state of its modules, so that a run does not depend on the runs before it. */
+  readonly reset?: () => void
+}
+
+export const current: Version = { level: levelMax, JobQueue, KeyValueClient, KeyValueStore, Persistence, Txn }
+
+export const queueName = "a"
+
+/** More than workers can fail or die. So a job without a limit of its own must be done in the end. */
+export const attemptsMax = 100
+
+export const backoffMs = 200
+
+/** The settings that all programs of a run share. */
+export interface Settings {
+  readonly ttl: number
+  readonly groupLimit: number
+}
+
+export interface Client {
+  readonly version: Version
+  readonly store: KeyValueClient.Service
+  /** Absent if the program uses Effect's `PersistedQueue`. */
+  readonly queue?: JobQueue.JobQueue<string, string>
+  readonly add: (name: string, options: JobQueue.AddOptions) => Effect.Effect<unknown, unknown>
+  readonly work: (
+    perform: (name: string) => Effect.Effect<string, string>,
+    concurrency: number
+  ) => Effect.Effect<void, unknown>
+}
+
+/** Returns a client that uses `JobQueue`. */
+export const jobQueue = Effect.fnUntraced(function*(version: Version, program: Program, { groupLimit, ttl }: Settings) {
+  const store = version.KeyValueClient.make(program.client)
+  const making = (version.JobQueue ?? JobQueue).make<string, string>({ name: queueName, groupLimit })
+  const queue = yield* Effect.provideService(making, version.KeyValueClient.KeyValueClient, store)
+  const finishWithin = program.draws.pick([0, 2000])
+  return {
+    version,
+    store,
+    queue,
+    add: (name, options) => queue.add(name, options),
+    work: (perform, concurrency) =>
+      queue.work(perform, { attempts: attemptsMax, backoff: backoffMs, concurrency, finishWithin, ttl })
+  } satisfies Client
+})
+
+/** Returns a client that uses Effect's `PersistedQueue`. */
+export const persistedQueue = Effect.fnUntraced(function*(version: Version, program: Program, { ttl }: Settings) {
+  const store = version.KeyValueClient.make(program.client)
+  const services = yield* Layer.build(PersistedQueue.layer.pipe(
+    Layer.provideMerge(version.Persistence.layerPersistedQueueStore({ ttl })),
+    Layer.provide(Layer.succeed(version.KeyValueClient.KeyValueClient, store)),
+    Layer.fresh
+  ))
+  const queue = yield* Context.get(services, PersistedQueue.PersistedQueueFactory).make({
+    name: queueName,
+    schema: Schema.String,
+    maxAttempts: attemptsMax,
+    retrySchedule: Schedule.spaced(backoffMs)
+  })
+  const { offer } = Context.get(services, PersistedQueue.PersistedQueueStore)
+  return {
+    version,
+    store,
+    // The queue would make ids that no seed decides.
+    add: (name, { delay, id }) =>
+      offer({
+        name: queueName,
+        id: name,
+        element: name,
+        isCustomId: id !== undefined,
+        delay: typeof delay === "number" ? Duration.millis(delay) : undefined
+      }),
+    work: (perform, concurrency) =>
+      Effect.all(Array.from({ length: concurrency }, () => Effect.forever(Effect.ignore(queue.take(perform)))), {
+        concurrency: "unbounded",
+        discard: true
+      })
+  } satisfies Client
+})

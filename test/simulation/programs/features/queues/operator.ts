@@ -1,0 +1,73 @@
+/**
+ * The operator of a simulated queue: restarts and upgrades servers, and inspects them at the end.
+ */
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
+import type { NodeId } from "../../../../../src/domain/NodeId.ts"
+import type * as JobQueue from "../../../../../src/layers/effect/queue/JobQueue.ts"
+import type { Program } from "../../Program.ts"
+import type { Stage } from "../../Stage.ts"
+import { root } from "./history.ts"
+
+type Queue = JobQueue.JobQueue<string, string>
+
+/** Repeats a request until it succeeds, and its answer is the wanted one. */
+export const eventually = <A, E>(request: Effect.Effect<A, E>, isWanted: (answer: A) => boolean = () => true) =>
+  Effect.retry(Effect.filterOrFail(request, isWanted), Schedule.spaced(300))
+
+/** Restarts a server with this version, from its log or from a snapshot. */
+export const restart = Effect.fnUntraced(function*({ note, servers, troubles }: Stage, id: NodeId, isFromLog: boolean) {
+  if (!isFromLog) yield* servers.backup(id)
+  note(`${id} restarts with this version`)
+  const end = troubles.begin("Unreachable")
+  servers.earlier.delete(id)
+  yield* servers.crash(id)
+  yield* servers.start
+  end()
+})
+
+/** Waits until only failed jobs are left, and returns their names. */
+export const drain = Effect.fnUntraced(function*(program: Program, queue: Queue) {
+  const counts = Effect.tap(queue.counts, (counts) => {
+    program.waitsFor = `the end of all jobs: ${JSON.stringify(counts)}`
+    return counts.isPaused ? queue.resume : Effect.void
+  })
+  yield* eventually(counts, ({ delayed, running, waiting }) => delayed + running + waiting === 0)
+  return new Set((yield* eventually(Stream.runCollect(queue.jobs("failed")))).map(({ payload }) => payload))
+})
+
+/** Removes all records, and waits until the queue has no keys but those that `mayStay` allows. */
+export const empty = Effect.fnUntraced(function*(program: Program, queue: Queue, mayStay: (key: string) => boolean) {
+  yield* queue.removeFailed
+  const records = yield* Stream.runCollect(queue.jobs("completed"))
+  yield* Effect.forEach(records, ({ id }) => queue.remove(id), { concurrency: "unbounded" })
+  yield* eventually(program.store.range({ prefix: root }, { keysOnly: true }), ({ items }) => {
+    const left = items.map(({ key }) => key.slice(root.length)).filter((key) => !mayStay(key))
+    program.waitsFor = `the deletion of ${left.join(", ")}`
+    return left.length === 0
+  })
+})
+
+/** Returns all revisions of the queue. */
+export const history = Effect.fnUntraced(function*({ store }: Program) {
+  yield* store.put(`${root}end`, "")
+  const { revision } = yield* store.delete(`${root}end`)
+  return yield* store.watchRevisions({ prefix: root }, { from: 1 }).pipe(
+    Stream.takeWhile((one) => one.revision < revision || one.changes.length === 0),
+    Stream.runCollect
+  )
+})
+
+/** Compares the snapshots of all servers byte by byte. */
+export const compareServers = Effect.fnUntraced(function*(stage: Stage, program: Program) {
+  const { servers } = stage
+  if (servers.members.length === 1) return
+  program.waitsFor = "all servers to apply the log"
+  const backups = yield* eventually(
+    Effect.delay(Effect.forEach(servers.members, servers.backup), 20),
+    (all) => all.every((one) => one !== undefined && one.snapshot.last.index === all[0]?.snapshot.last.index)
+  )
+  const states = new Set(backups.map((backup) => Buffer.concat(backup?.content ?? []).toString("latin1")))
+  if (states.size > 1) stage.fail("all servers have the same state", `${states.size} different snapshots`)
+})
