@@ -82,13 +82,13 @@ const hasBody = (request: HttpServerRequest.HttpServerRequest): boolean =>
  */
 export const unread = (request: HttpServerRequest.HttpServerRequest): Effect.Effect<string | undefined> =>
   hasBody(request)
-    ? Effect.map(Effect.orDie(read(request, jsonBytesMax)), ({ _tag }) => _tag === "TooLong" ? tooLong : undefined)
+    ? Effect.map(Effect.orDie(read(request, jsonBytesMax)), ({ _tag }) => _tag === "TooLong" ? tooLong() : undefined)
     : Effect.undefined
 
-/** More than any JSON body that this server expects, in bytes. */
+/** More than any JSON body without data of users, in bytes. */
 const jsonBytesMax = 64 << 10
 
-const tooLong = `body: at most ${jsonBytesMax} bytes are taken`
+const tooLong = (bytesMax: number = jsonBytesMax): string => `body: at most ${bytesMax} bytes are taken`
 
 export type Json = { readonly value: unknown } | { readonly problem: string } | "NoLength"
 
@@ -96,9 +96,12 @@ export type Json = { readonly value: unknown } | { readonly problem: string } | 
  * Reads the body as JSON, whatever its content type is, because `curl -d` declares a form. A
  * missing body counts as `{}`, unless a content type says that there was one.
  */
-export const json = (request: HttpServerRequest.HttpServerRequest): Effect.Effect<Json> =>
-  Effect.map(Effect.orDie(read(request, jsonBytesMax)), (body): Json => {
-    if (body._tag === "TooLong") return { problem: tooLong }
+export const json = (
+  request: HttpServerRequest.HttpServerRequest,
+  bytesMax: number = jsonBytesMax
+): Effect.Effect<Json> =>
+  Effect.map(Effect.orDie(read(request, bytesMax)), (body): Json => {
+    if (body._tag === "TooLong") return { problem: tooLong(bytesMax) }
     if (body._tag === "NoLength") return request.headers["content-type"] === undefined ? { value: {} } : "NoLength"
     return parseJson(body.bytes)
   })

@@ -8,15 +8,14 @@ import type { Malformed } from "../../../services/StateMachine.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import { type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
-import { decodeEnd } from "../../kv/jobs/QueueRecords.ts"
-import type * as Txn from "../../kv/Txn.ts"
+import { decodeEnd, type Terms } from "../../kv/jobs/QueueRecords.ts"
 import * as States from "./JobStates.ts"
-import { count, run } from "./QueueWakes.ts"
 
 /** A job in a list. Its payload is left out if it is long. */
 export interface ListedJob extends States.StoredJob {
   /** The size of the payload as JSON, or `undefined` if the record does not say it. */
   readonly elementBytes: number | undefined
+  readonly terms: Terms | undefined
   /** The number of attempts after which the job fails, or `undefined` if the worker decides. */
   readonly maxAttempts: number | undefined
   /** The worker that runs the job, by its label or its id. */
@@ -39,119 +38,72 @@ export interface PageOptions {
   readonly elementBytesMax: number
 }
 
-/** Requests that run at the same time. */
-const concurrency = 16
+type Store = KeyValueClient.Service
 
-interface Places {
-  readonly places: ReadonlyArray<States.Place>
-  readonly next: string | undefined
-}
+const noPosition: Malformed = malformed("after must be the field next of the previous page")
 
-/** Returns jobs whose keys are in the order of the list. The position is the last key. */
+/** Returns at least `limit` jobs after a key, if there are so many, in the order of their keys. */
 const inOrder = Effect.fnUntraced(function*(
-  store: KeyValueClient.Service,
+  store: Store,
   keys: QueueKeys,
   state: States.JobState,
-  { after, limit }: PageOptions
+  after: string | undefined,
+  limit: number
 ) {
   const all = States.prefixes(keys, state)
   const first = after === undefined ? 0 : all.findIndex((prefix) => after.startsWith(prefix))
   if (first === -1) return yield* noPosition
   const places: Array<States.Place> = []
-  for (const [i, prefix] of all.slice(first).entries()) {
-    const begin = i === 0 && after !== undefined ? { after } : {}
-    const options = { ...begin, limit: limit - places.length, descending: state === "failed" }
-    const { items, more, revision } = yield* store.range({ prefix }, options)
-    for (const entry of items) {
-      places.push({ at: revision, state, id: States.idIn(keys, state, prefix, entry.key), entry })
+  for (const prefix of all.slice(first)) {
+    for (let more = true, last = after?.startsWith(prefix) ? after : undefined; more && places.length < limit;) {
+      // One revision, because a job that gets the turn of its group moves to the other prefix.
+      const revision = places[0]?.at
+      const options = {
+        limit,
+        descending: state === "failed",
+        ...(last && { after: last }),
+        ...(revision && { revision })
+      }
+      const found = yield* store.range({ prefix }, options)
+      const at = revision ?? found.revision
+      for (const entry of found.items) {
+        places.push({ at, state, id: States.idIn(keys, state, prefix, entry.key), entry })
+      }
+      more = found.more
+      last = found.items.at(-1)?.key
     }
-    const isLast = first + i === all.length - 1
-    if (more || (places.length >= limit && !isLast)) return { places, next: places.at(-1)?.entry.key } as Places
   }
-  return { places, next: undefined } as Places
+  return places
 })
 
-/** Failed jobs have the same kind of key. At most so many ranges are read to find others. */
-const rangesMax = 10
-
-/** The number of keys of one revision that earlier pages have seen. */
-interface Position {
-  readonly revision: number
-  readonly seen: number
-}
-
-const readPosition = (after: string): Position | undefined => {
-  const [, revision, seen] = /^(\d{1,16})-(\d{1,4})$/.exec(after) ?? []
-  return revision === undefined || seen === undefined ? undefined : { revision: Number(revision), seen: Number(seen) }
-}
-
-/** So many completed jobs are found among any number of failed ones. */
-const fewMax = 1000
-
-/**
- * Returns completed jobs, the latest first. `total` is their number in the queue. The values of
- * their keys begin with `completed`, so they come before those of failed jobs.
- */
-const fewCompleted = Effect.fnUntraced(function*(
-  store: KeyValueClient.Service,
-  keys: QueueKeys,
-  total: number,
-  { revision: last, seen }: Position,
-  limit: number
-) {
-  if (total === 0) return { places: [], next: undefined } as Places
-  const { items, revision } = yield* store.range({ prefix: keys.ended }, {
-    sortBy: "value",
-    limit: total,
-    keysOnly: true
-  })
-  const latest = items.toSorted((a, b) => b.revision - a.revision)
-  const rest = last === 0 ? latest : [
-    ...latest.filter((entry) => entry.revision === last).slice(seen),
-    ...latest.filter((entry) => entry.revision < last)
-  ]
-  const shown = rest.slice(0, limit)
-  const pages = yield* Effect.forEach(shown, ({ key }) => store.range({ key }, { revision }), { concurrency })
-  const places = pages.flatMap((found) => found.items)
-    .filter(({ value }) => decodeEnd(value).type === "completed")
-    .map((entry): States.Place => ({ at: revision, state: "completed", id: entry.key.slice(keys.ended.length), entry }))
-  const end = shown.at(-1)
-  if (end === undefined || rest.length <= limit) return { places, next: undefined } as Places
-  const atEnd = shown.filter((entry) => entry.revision === end.revision).length
-  return { places, next: `${end.revision}-${atEnd + (end.revision === last ? seen : 0)}` } as Places
-})
-
-/** Returns completed jobs, the latest first. */
-const latestCompleted = Effect.fnUntraced(function*(
-  store: KeyValueClient.Service,
-  keys: QueueKeys,
-  { after, limit }: PageOptions
-) {
-  let position = after === undefined ? { revision: 0, seen: 0 } : readPosition(after)
-  if (position === undefined) return yield* noPosition
-  const { results: [ended, failed] } = yield* run(store, count(keys.ended), count(keys.failed))
-  const total = Math.max(0, ended.count - failed.count)
-  if (total <= fewMax) return yield* fewCompleted(store, keys, total, position, limit)
-  const places: Array<States.Place> = []
-  for (let ranges = 0; ranges < rangesMax && places.length < limit; ranges++) {
-    const { revision, seen }: Position = position
-    const page: Txn.Page & { readonly revision: number } = yield* store.range({ prefix: keys.ended }, {
-      sortBy: "revision",
-      descending: true,
-      limit: seen + limit - places.length,
-      maxRevision: revision
-    })
-    for (const entry of page.items.slice(seen)) {
-      position = { revision: entry.revision, seen: entry.revision === position.revision ? position.seen + 1 : 1 }
-      if (decodeEnd(entry.value).type !== "completed") continue
-      places.push({ at: page.revision, state: "completed", id: entry.key.slice(keys.ended.length), entry })
+/** Does the same for completed jobs, the latest first. Their position is `REVISION/ID`. */
+const latestCompleted = Effect.fnUntraced(
+  function*(store: Store, keys: QueueKeys, after: string | undefined, limit: number) {
+    const [, digits, afterId] = /^(\d{1,15})\/(.+)$/s.exec(after ?? "") ?? []
+    if (after !== undefined && digits === undefined) return yield* noPosition
+    const places: Array<States.Place> = []
+    // With `id`, a range has the rest of its revision. Failed jobs have the same kind of key,
+    // so the ranges grow with the number of those.
+    for (let [maxRevision, id, skipped] = [Number(digits ?? 0), afterId, 0]; places.length < limit;) {
+      const { items, more, revision: at } = yield* store.range({ prefix: keys.ended }, {
+        ...(id === undefined
+          ? { sortBy: "revision", descending: true }
+          : { minRevision: maxRevision, after: keys.endOf(id) }),
+        maxRevision,
+        limit: limit - places.length + 3 * skipped
+      })
+      for (const entry of items) {
+        if (decodeEnd(entry.value).type === "failed") skipped++
+        else places.push({ at, state: "completed", id: entry.key.slice(keys.ended.length), entry })
+      }
+      const last = more ? items.at(-1) : undefined
+      if (last === undefined && id === undefined) break
+      maxRevision = last?.revision ?? maxRevision - 1
+      id = last?.key.slice(keys.ended.length)
     }
-    if (!page.more) return { places, next: undefined } as Places
+    return places
   }
-  return { places, next: `${position.revision}-${position.seen}` } as Places
-})
-
-const noPosition: Malformed = malformed("after must be the field next of the previous page")
+)
 
 /** Adds the payload, unless it is long. Returns nothing if the job has changed its state. */
 const complete = Effect.fnUntraced(function*(
@@ -176,6 +128,7 @@ const complete = Effect.fnUntraced(function*(
   const listed: ListedJob = {
     ...States.toJob(place, found, element),
     elementBytes,
+    terms: found.ticket?.terms,
     maxAttempts: found.ticket?.terms?.attempts ?? (found.ticket?.maxAttempts || undefined),
     worker: label || id,
     isWorkerLost: worker !== undefined && Option.isNone(worker)
@@ -193,11 +146,14 @@ export const page = Effect.fnUntraced(function*(
   state: States.JobState,
   options: PageOptions
 ) {
-  const { next, places } = state === "completed"
-    ? yield* latestCompleted(store, keys, options)
-    : yield* inOrder(store, keys, state, options)
-  const jobs = yield* Effect.forEach(places, (place) => complete(store, keys, place, options.elementBytesMax), {
-    concurrency
+  const { after, elementBytesMax, limit } = options
+  const places = state === "completed"
+    ? yield* latestCompleted(store, keys, after, limit + 1)
+    : yield* inOrder(store, keys, state, after, limit + 1)
+  const jobs = yield* Effect.forEach(places.slice(0, limit), (place) => complete(store, keys, place, elementBytesMax), {
+    concurrency: 16
   })
+  const last = places.length > limit ? places[limit - 1] : undefined
+  const next = last?.state === "completed" ? `${last.entry.revision}/${last.id}` : last?.entry.key
   return { jobs: jobs.flat(), next } as Page
 })

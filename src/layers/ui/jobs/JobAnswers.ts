@@ -42,9 +42,9 @@ export const query = <S extends Schema.Codec<unknown, unknown>>(schema: S) =>
   })
 
 /** Returns the JSON in the body of the request. */
-export const body = <S extends Schema.Codec<unknown, unknown>>(schema: S) =>
+export const body = <S extends Schema.Codec<unknown, unknown>>(schema: S, bytesMax?: number) =>
   Effect.gen(function*() {
-    const found = yield* RequestBody.json(yield* HttpServerRequest.HttpServerRequest)
+    const found = yield* RequestBody.json(yield* HttpServerRequest.HttpServerRequest, bytesMax)
     if (found === "NoLength") return yield* new BadRequest({ message: RequestBody.noLength })
     return "problem" in found
       ? yield* new BadRequest({ message: found.problem })

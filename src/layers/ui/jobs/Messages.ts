@@ -3,6 +3,7 @@
  * 1970.
  */
 import type { Counts, JobState } from "../../effect/queue/JobQueue.ts"
+import type { Terms } from "../../kv/jobs/QueueRecords.ts"
 
 /** The answer if nothing has changed since the answer with the `tag` that the page sends. */
 export interface Unchanged {
@@ -71,6 +72,8 @@ export interface QueuedJobView {
   readonly attemptsMax: number | null
   readonly priority: number
   readonly group: string | null
+  /** The options with which the job was added. */
+  readonly terms: Terms | null
   /** When a delayed job is due, or when the job has ended. */
   readonly atMs: number | null
   readonly worker: string | null
@@ -93,8 +96,17 @@ export interface QueuedJobs extends Live {
   readonly next: string | null
 }
 
-/** The answer to a change of many failed jobs. */
-export interface FailedJobsChanged {
+/** The request that adds a job. */
+export interface NewJob {
+  readonly queue: string
+  /** JSON, as text, so that no digits of large numbers are lost. */
+  readonly payload: string
+  /** The options of `add`, and `groupLimit`. */
+  readonly options: Readonly<Record<string, unknown>>
+}
+
+/** The answer to a change of many jobs. */
+export interface JobsChanged {
   readonly count: number
   /** The field `upTo` of the next request, or null if all jobs are done. */
   readonly upTo: string | null

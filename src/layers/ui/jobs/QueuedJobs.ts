@@ -59,6 +59,7 @@ const toJob = (job: States.StoredJob & Partial<Pages.ListedJob>, max: number): Q
     attemptsMax: maxAttempts ?? null,
     priority: others.priority,
     group: others.group ?? null,
+    terms: others.terms ?? null,
     atMs: others.at?.getTime() ?? null,
     worker: others.worker ?? null,
     isWorkerLost: others.isWorkerLost ?? false,

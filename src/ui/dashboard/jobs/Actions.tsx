@@ -14,7 +14,7 @@ export interface Actions {
   /** True while a change is under way. */
   readonly isBusy: boolean
   readonly result: Result | undefined
-  /** Performs a change, and shows the sentence that it returns. */
+  /** Performs a change, and shows the sentence that it returns, unless that is empty. */
   readonly run: (change: (show: (text: string) => void) => Promise<string>) => void
 }
 
@@ -51,7 +51,9 @@ export const useActions = (onDone: () => void): Actions => {
 /** The result of the last change, which screen readers read aloud. */
 export const ResultNotice = ({ result }: Pick<Actions, "result">): VNode => (
   <div role="status">
-    {result !== undefined && <p class={`notice ${result.isFailed ? "fail" : "ok"}`}>{result.text}</p>}
+    {result !== undefined && result.text !== "" && (
+      <p class={`notice ${result.isFailed ? "fail" : "ok"}`}>{result.text}</p>
+    )}
   </div>
 )
 
@@ -116,5 +118,31 @@ export const Confirm = ({ action, children, onClose, onConfirm, title }: Confirm
         </div>
       </form>
     </dialog>
+  )
+}
+
+interface ConfirmedProps extends Omit<ButtonProps, "onClick">, Pick<ConfirmProps, "title" | "action"> {
+  /** The text of the button. `children` are the text of the question. */
+  readonly text: string
+  readonly change: Parameters<Actions["run"]>[0]
+}
+
+/** A button that asks before it makes its change. */
+export const ConfirmedButton = ({ action, change, children, text, title, ...button }: ConfirmedProps): VNode => {
+  const [isAsking, ask] = useState(false)
+  return (
+    <>
+      <ActionButton {...button} onClick={() => ask(true)}>{text}</ActionButton>
+      {isAsking && (
+        <Confirm
+          title={title}
+          action={action}
+          onConfirm={() => button.actions.run(change)}
+          onClose={() => ask(false)}
+        >
+          {children}
+        </Confirm>
+      )}
+    </>
   )
 }

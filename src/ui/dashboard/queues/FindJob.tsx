@@ -2,9 +2,8 @@
 import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
 import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
-import type { Actions } from "../jobs/Actions.tsx"
 import { toFailure } from "../jobs/Polling.ts"
-import { Job, requestJob } from "./Job.tsx"
+import { Job, type PageProps, requestJob } from "./Job.tsx"
 
 interface Search {
   readonly job?: QueuedJobView
@@ -12,12 +11,8 @@ interface Search {
 }
 
 /** `children` are shown beside the search. */
-export const FindJob = ({ actions, children, nowMs, queue }: {
-  readonly queue: string
-  readonly nowMs: number
-  readonly actions: Actions
-  readonly children: ComponentChildren
-}): VNode => {
+export const FindJob = ({ children, ...page }: PageProps & { readonly children: ComponentChildren }): VNode => {
+  const { actions, queue } = page
   const [id, setId] = useState("")
   const [found, set] = useState<Search>({})
   /** The latest search. Answers to others are late. */
@@ -68,7 +63,7 @@ export const FindJob = ({ actions, children, nowMs, queue }: {
         {found.problem !== undefined && <p class="notice">{found.problem}</p>}
         {found.job !== undefined && (
           <ul class="jobs-list jobs-found">
-            <Job isOpen queue={queue} job={found.job} nowMs={nowMs} actions={actions} />
+            <Job isOpen job={found.job} {...page} />
           </ul>
         )}
       </div>

@@ -2,7 +2,7 @@
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
 import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
-import { ActionButton, type Actions, Confirm } from "../jobs/Actions.tsx"
+import { ActionButton, type Actions, ConfirmedButton } from "../jobs/Actions.tsx"
 import { toFailure } from "../jobs/Polling.ts"
 import { Time } from "../jobs/Times.tsx"
 import { useChanges } from "../state/Changes.ts"
@@ -10,52 +10,61 @@ import { json } from "../state/Requests.ts"
 import { JobFacts } from "./JobFacts.tsx"
 import { hasOnlyId } from "./States.ts"
 
-interface JobProps {
+/** The properties that all jobs of a page share. */
+export interface PageProps {
   readonly queue: string
-  readonly job: QueuedJobView
   readonly nowMs: number
   readonly actions: Actions
+  readonly onCopy: (job: QueuedJobView) => void
+}
+
+interface JobProps extends PageProps {
+  readonly job: QueuedJobView
   readonly isOpen?: boolean
 }
 
 export const requestJob = (queue: string, id: string): Promise<QueuedJobView> =>
   json<QueuedJobView>(`queues/job?${new URLSearchParams({ queue, id })}`)
 
-const Buttons = ({ actions, job, queue }: JobProps): VNode | null => {
-  const [isAsking, ask] = useState(false)
-  const { isEnabled } = useChanges()
+const Buttons = ({ actions, job, onCopy, queue }: JobProps): VNode | null => {
   const { id, state } = job
   // The hint above the list says how to get them.
-  if (state === "running" || !isEnabled) return null
-  const change = (action: "retry" | "remove", text: string) =>
-    actions.run(async () => {
-      await json(`queues/${action}`, "POST", { queue, id })
-      return text
-    })
+  if (!useChanges().isEnabled) return null
+  const change = (action: "retry" | "remove", text: string) => async () => {
+    await json(`queues/${action}`, "POST", { queue, id })
+    return text
+  }
+  const copy = async () => {
+    onCopy(job.isCut ? { ...job, payload: (await requestJob(queue, id)).payload } : job)
+    return ""
+  }
   const retry = state === "delayed" ? "Run now" : state === "completed" ? "Run again" : "Retry"
   return (
     <div class="actions jobs-buttons">
-      {state !== "waiting" && !hasOnlyId(job) && (
+      {state !== "waiting" && state !== "running" && !hasOnlyId(job) && (
         <ActionButton
           actions={actions}
           label={`${retry}: ${id}`}
-          onClick={() => change("retry", `The job ${id} waits for a worker.`)}
+          onClick={() => actions.run(change("retry", `The job ${id} waits for a worker.`))}
         >
           {retry}
         </ActionButton>
       )}
-      <ActionButton actions={actions} class="danger" label={`Delete ${id}`} onClick={() => ask(true)}>
-        Delete
-      </ActionButton>
-      {isAsking && (
-        <Confirm
+      {!hasOnlyId(job) && (
+        <ActionButton actions={actions} label={`Copy ${id}`} onClick={() => actions.run(copy)}>Copy</ActionButton>
+      )}
+      {state !== "running" && (
+        <ConfirmedButton
+          actions={actions}
+          class="danger"
+          text="Delete"
+          label={`Delete ${id}`}
           title={`Delete the job ${id}?`}
           action="Delete the job"
-          onConfirm={() => change("remove", `The job ${id} is deleted.`)}
-          onClose={() => ask(false)}
+          change={change("remove", `The job ${id} is deleted.`)}
         >
           {state === "waiting" || state === "delayed" ? "It will not run." : "Its record is lost."}
-        </Confirm>
+        </ConfirmedButton>
       )}
     </div>
   )

@@ -9,9 +9,11 @@ import { Problem } from "../jobs/Problem.tsx"
 import { count } from "../overview/Numbers.ts"
 import { json } from "../state/Requests.ts"
 import { linkTo } from "../state/Route.ts"
-import { FailedButtons } from "./FailedButtons.tsx"
+import { AddJob } from "./AddJob.tsx"
+import { AllButtons } from "./AllButtons.tsx"
 import { FindJob } from "./FindJob.tsx"
-import { Job } from "./Job.tsx"
+import { Job, type PageProps } from "./Job.tsx"
+import { copyOf, type Form } from "./JobForm.ts"
 import { Pager } from "./Pager.tsx"
 import { linkToQueue, states } from "./States.ts"
 
@@ -76,6 +78,8 @@ export const QueueDetails = ({ name, state }: { readonly name: string; readonly 
   if (data !== undefined && data.queue !== known) setKnown(data.queue)
   const nowMs = useServerTime(aheadMs)
   const actions = useActions(refresh)
+  const [form, setForm] = useState<Form>()
+  const page: PageProps = { queue: name, nowMs, actions, onCopy: (job) => setForm(copyOf(job)) }
   return (
     <section class="panel jobs" aria-labelledby="queue-title">
       <a href={linkTo("queues")}>← All queues</a>
@@ -84,32 +88,29 @@ export const QueueDetails = ({ name, state }: { readonly name: string; readonly 
         {known !== undefined && (
           <>
             <span class="muted">{known.workers === 1 ? "1 worker" : `${count(known.workers)} workers`}</span>
-            <PauseButton queue={known} actions={actions} />
+            <div class="actions">
+              <ActionButton actions={actions} onClick={() => setForm({})}>Add a job</ActionButton>
+              <PauseButton queue={known} actions={actions} />
+            </div>
           </>
         )}
       </div>
       {known !== undefined && <Standstill queue={known} />}
       <StateLinks name={name} queue={known} state={state} />
-      <ReadOnlyHint what="retry, pause or delete" />
+      <ReadOnlyHint what="add, retry, pause or delete" />
       <ResultNotice result={actions.result} />
-      <FindJob queue={name} nowMs={nowMs} actions={actions}>
-        {state === "failed" && (known?.failed ?? 0) > 0 && (
-          <FailedButtons queue={name} failed={known?.failed ?? 0} actions={actions} />
-        )}
-      </FindJob>
-      <Problem problem={problem} hasData={data !== undefined} />
-      {data?.jobs.length === 0 && (
-        <p class="empty">
-          {data.next !== null
-            ? "Many other jobs have ended since. Look for more with “Next”."
-            : last === undefined
-            ? empty[state]
-            : "No more jobs."}
-        </p>
+      {form !== undefined && (
+        <AddJob
+          queue={name}
+          initial={form}
+          actions={actions}
+          onClose={() => setForm(undefined)}
+        />
       )}
-      <ul class="jobs-list">
-        {data?.jobs.map((job) => <Job key={job.id} queue={name} job={job} nowMs={nowMs} actions={actions} />)}
-      </ul>
+      <FindJob {...page}>{known !== undefined && <AllButtons queue={known} state={state} actions={actions} />}</FindJob>
+      <Problem problem={problem} hasData={data !== undefined} />
+      {data?.jobs.length === 0 && <p class="empty">{last === undefined ? empty[state] : "No more jobs."}</p>}
+      <ul class="jobs-list">{data?.jobs.map((job) => <Job key={job.id} job={job} {...page} />)}</ul>
       <Pager after={after} next={data?.next ?? null} onChange={setAfter} />
     </section>
   )

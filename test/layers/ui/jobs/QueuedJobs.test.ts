@@ -10,7 +10,7 @@ import { QueueKeys } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
 import { encodeEnd, encodeFailure } from "../../../../src/layers/kv/jobs/QueueRecords.ts"
 import * as Txn from "../../../../src/layers/kv/Txn.ts"
 import type {
-  FailedJobsChanged,
+  JobsChanged,
   QueuedJobs,
   QueuedJobView,
   Queues,
@@ -136,6 +136,17 @@ describe("GET /ui/queues/jobs", () => {
       assert.deepStrictEqual((yield* idsIn("completed")).toSorted(), ids.toSorted())
     }))
 
+  it.effect("skips no completed job if others of the same command are removed between two pages", () =>
+    Effect.gen(function*() {
+      const { idsIn, jobs, putEnds, queue, run, store } = yield* startQueue
+      const ids = yield* putEnds("completed", 80)
+      const { json: first } = yield* jobs("completed")
+      yield* run(queue.remove(first.jobs[40]?.id ?? ""))
+      yield* run(store.put(keys.endOf("new"), encodeEnd({ type: "completed", at: 2000 })))
+      const shown = [...first.jobs.map(({ id }) => id), ...yield* idsIn("completed", first.next ?? "")]
+      assert.deepStrictEqual(shown.toSorted(), ids.toSorted())
+    }))
+
   it.effect("returns completed jobs in several pages", () =>
     Effect.gen(function*() {
       const { idsIn, queue, run } = yield* startQueue
@@ -200,6 +211,39 @@ describe("POST /ui/queues", () => {
       assert.isFalse((yield* run(queue.counts)).isPaused)
     }))
 
+  it.effect("adds a job with its options, and keeps the digits of its payload", () =>
+    Effect.gen(function*() {
+      const { jobs, post } = yield* startQueue
+      const long = "x".repeat(100_000)
+      const options = { id: "a", delay: "10min", priority: 3, group: "ada", groupLimit: 2 }
+      const job = { queue: name, payload: "[\n  12345678901234567890\n]\n", options }
+      assert.deepStrictEqual((yield* post("/ui/queues/add", job)).json, { id: "a", isNew: true })
+      assert.deepStrictEqual((yield* post("/ui/queues/add", job)).json, { id: "a", isNew: false })
+      assert.deepInclude((yield* jobs("delayed")).json.jobs[0], {
+        payload: "[12345678901234567890]",
+        terms: { priority: 3, group: { name: "ada", limit: 2 }, keepMs: 86_400_000 }
+      })
+      assert.strictEqual((yield* post("/ui/queues/add", { queue: name, payload: `"${long}"` })).status, 200)
+    }))
+
+  it.effect("adds no job whose payload or options are not valid", () =>
+    Effect.gen(function*() {
+      const { post, run, store } = yield* startQueue
+      const mistakes = [
+        ["{a: 1}", {}, "the payload must be JSON"],
+        ["1", { delay: "soon" }, "delay must be"],
+        ["1", { priority: "high" }, "priority must be"],
+        ["1", { groupLimit: 0 }, "groupLimit must be"],
+        ["1", { jobId: "a" }, "jobId"]
+      ] as const
+      for (const [payload, options, message] of mistakes) {
+        const { json, status } = yield* post<{ message: string }>("/ui/queues/add", { queue: name, payload, options })
+        assert.deepInclude({ status, ...json }, { status: 400, outcome: "not-applied" })
+        assert.include(json.message, message)
+      }
+      assert.strictEqual((yield* run(store.range(keys.root))).count, 0)
+    }))
+
   it.effect("refuses a body that names no job, or is no JSON", () =>
     Effect.gen(function*() {
       const { post, send } = yield* start
@@ -217,7 +261,7 @@ describe("POST /ui/queues", () => {
       yield* inBackground(queue.work(() => Effect.fail("no"), { attempts: 1 }))
       yield* run(queue.add("bad"))
       yield* TestClock.adjust("1 second")
-      assert.deepStrictEqual((yield* post<FailedJobsChanged>("/ui/queues/retry-failed", all)).json, {
+      assert.deepStrictEqual((yield* post<JobsChanged>("/ui/queues/retry-failed", all)).json, {
         count: 1,
         upTo: null
       })

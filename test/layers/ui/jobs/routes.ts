@@ -21,7 +21,7 @@ export const start = Effect.gen(function*() {
     const request = HttpServerRequest.fromWeb(
       new Request(`http://127.0.0.1${path}`, {
         method,
-        ...(body === undefined ? {} : { body, headers: { "content-length": String(body.length) } })
+        ...(body === undefined ? {} : { body, headers: { "content-length": String(Buffer.byteLength(body)) } })
       })
     )
     const route = JobRoutes.find(request)

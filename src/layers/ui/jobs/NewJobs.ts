@@ -1,0 +1,31 @@
+/** The route that adds a job. */
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import * as Jobs from "../../effect/queue/Jobs.ts"
+import { answer, BadRequest, body } from "./JobAnswers.ts"
+
+/** The store refuses a payload above its own limit, which is lower by default. */
+const bodyBytesMax = 16 << 20
+
+const NewJob = Schema.Struct({
+  queue: Schema.String,
+  payload: Schema.String,
+  options: Schema.optionalKey(Schema.Record(Schema.String, Schema.Unknown))
+})
+
+const unchanged = { encode: Effect.succeed<string>, decode: Effect.succeed<string> }
+
+/** `POST /ui/queues/add`, with `NewJob` of `Messages.ts` in the body. The queue checks the options. */
+export const add = Effect.gen(function*() {
+  const { options: { groupLimit, ...options } = {}, payload, queue: name } = yield* body(NewJob, bodyBytesMax)
+  yield* Effect.try({
+    try: (): unknown => JSON.parse(payload),
+    catch: (error) => new BadRequest({ message: `the payload must be JSON, with text in quotes: ${String(error)}` })
+  })
+  const queue = yield* Jobs.makeWith(
+    { name, groupLimit: groupLimit as number | undefined },
+    { payload: unchanged, result: unchanged }
+  )
+  // Workers of earlier versions read a payload only up to its first line break.
+  return yield* queue.add(payload.trim().replace(/[\r\n][ \t]*/g, ""), options)
+}).pipe(answer)

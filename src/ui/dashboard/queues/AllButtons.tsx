@@ -1,0 +1,61 @@
+/** Buttons that change all jobs of a queue in one state, step by step. */
+import type { VNode } from "preact"
+import type { JobState } from "../../../layers/effect/queue/JobQueue.ts"
+import type { JobsChanged, QueueView } from "../../../layers/ui/jobs/Messages.ts"
+import { ActionButton, type Actions, ConfirmedButton } from "../jobs/Actions.tsx"
+import { toFailure } from "../jobs/Polling.ts"
+import { count } from "../overview/Numbers.ts"
+import { json, RequestFailed } from "../state/Requests.ts"
+
+const jobs = (number: number): string => number === 1 ? "1 job" : `${count(number)} jobs`
+
+/** Adds what earlier steps have changed, so that the page does not say that nothing has. */
+const afterSteps = (error: unknown, changed: string): RequestFailed => {
+  const { message, outcome, status, tag } = toFailure(error)
+  return new RequestFailed(status, {
+    _tag: tag,
+    message: `${changed}, but not the others: ${message.replace(/^not applied: /, "")}`,
+    ...(outcome === "unknown" ? { outcome } : {})
+  })
+}
+
+/** Sends requests until all jobs are changed, and returns the sentence for the result. */
+const inSteps = (queue: string, route: string, done: string) => async (show: (text: string) => void) => {
+  let sum = 0
+  for (let upTo: string | null | undefined; upTo !== null;) {
+    const body = { queue, ...(upTo === undefined ? {} : { upTo }) }
+    const step = await json<JobsChanged>(`queues/${route}`, "POST", body).catch((error: unknown) => {
+      throw sum === 0 ? error : afterSteps(error, `${jobs(sum)} ${done}`)
+    })
+    sum += step.count
+    upTo = step.upTo
+    if (upTo !== null) show(`${jobs(sum)} ${done} so far…`)
+  }
+  return `${jobs(sum)} ${done}.`
+}
+
+export const AllButtons = ({ actions, queue, state }: {
+  readonly queue: QueueView
+  readonly state: JobState
+  readonly actions: Actions
+}): VNode | null => {
+  const { name, [state]: number } = queue
+  if (number === 0) return null
+  return state !== "failed" ? null : (
+    <div class="actions">
+      <ActionButton actions={actions} onClick={() => actions.run(inSteps(name, "retry-failed", "retried"))}>
+        Retry all {count(number)}
+      </ActionButton>
+      <ConfirmedButton
+        actions={actions}
+        class="danger"
+        text={`Delete all ${count(number)}`}
+        title={`Delete all failed jobs of ${name}?`}
+        action={`Delete ${jobs(number)}`}
+        change={inSteps(name, "remove-failed", "deleted")}
+      >
+        Their payloads and errors are lost.
+      </ConfirmedButton>
+    </div>
+  )
+}
