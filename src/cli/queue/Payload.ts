@@ -19,13 +19,19 @@ export const formats: Formats<string, string> = {
 const withoutLineBreak = (text: string): string => text.replace(/\r?\n$/, "")
 
 /**
+ * Removes the line breaks of JSON, which occur only between its tokens. Workers of earlier versions
+ * read a payload only up to the first one.
+ */
+export const inOneLine = (json: string): string => json.replace(/[\r\n][ \t]*/g, "")
+
+/**
  * Returns the JSON of a payload. Text that is not JSON becomes a string of JSON, unless it begins
  * like an object, a list or a string. That is a mistake, such as quotes that the shell has removed.
  */
 export const toJson = (text: string): Result.Result<string, string> => {
   const trimmed = text.trim()
   const parsed = JsonText.parse(trimmed)
-  if (Result.isSuccess(parsed)) return Result.succeed(trimmed)
+  if (Result.isSuccess(parsed)) return Result.succeed(inOneLine(trimmed))
   return /^[[{"]/.test(trimmed) ? Result.fail(parsed.failure) : Result.succeed(JSON.stringify(withoutLineBreak(text)))
 }
 

@@ -17,6 +17,11 @@ describe("the text of a payload", () => {
     }
   })
 
+  it("is stored in one line, with its digits and the spaces of its strings", () => {
+    const text = "{\r\n\t\"a\": [\n    12345678901234567890,\r  \"b\\n  c\"\n  ]\n}\n"
+    assert.deepStrictEqual(Payload.toJson(text), Result.succeed("{\"a\": [12345678901234567890,\"b\\n  c\"]}"))
+  })
+
   it("is refused if it looks like JSON with a mistake", () => {
     for (const text of ["{to:ada}", "[1,2", "\"ada", "{\"a\":1,\"a\":2}"]) {
       assert.isTrue(Result.isFailure(Payload.toJson(text)), text)
