@@ -10,7 +10,7 @@ const passedOn = (isFirstOfSession: boolean) => {
   const source = `
     const { add } = await import(${JSON.stringify(import.meta.resolve("../../src/cli/coordination/Relay.ts"))})
     const end = (name) => name === "SIGTERM" && process.exit()
-    add({ isLeader: false, isEnding: false, receive: (name) => { console.log(name); end(name) } })
+    add({ isLeader: false, isEnding: false, receive: (name, isDelivered) => { if (!isDelivered) console.log(name); end(name) } })
     process.kill(process.pid, "SIGHUP")
     process.kill(process.pid, "SIGTERM")
     setInterval(() => {}, 1000)`

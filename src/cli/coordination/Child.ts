@@ -50,6 +50,8 @@ export type Ended = { readonly exitCode: number } | { readonly problem: string }
 /** A command that runs with its guard. */
 export class Child implements Relay.Recipient {
   readonly isLeader: boolean = !hasTerminal()
+  /** True if the command has got a signal that asks this program to stop. */
+  isAskedToStop = false
   #order: Guard.Order
   #process: ChildProcess | undefined
   #leaveRelay = (): void => {}
@@ -106,14 +108,18 @@ export class Child implements Relay.Recipient {
    * Passes on a signal that this program has got. One that asks it to stop only arrives after the
    * time to finish, or when a second one comes.
    */
-  receive(name: NodeJS.Signals): void {
-    if (!postponable.has(name) || this.#finishMs === 0 || this.isEnding) return this.signal(name)
+  receive(name: NodeJS.Signals, isDelivered: boolean): void {
+    const pass = (): void => {
+      this.isAskedToStop ||= Relay.stops.has(name)
+      if (!isDelivered) this.signal(name)
+    }
+    if (isDelivered || !postponable.has(name) || this.#finishMs === 0 || this.isEnding) return pass()
     if (this.#postponed === undefined) {
-      const timer = setTimeout(() => this.signal(name), Math.min(this.#finishMs, timerMsMax))
+      const timer = setTimeout(pass, Math.min(this.#finishMs, timerMsMax))
       this.#postponed = { timer, sinceMs: performance.now() }
     } else if (performance.now() - this.#postponed.sinceMs > sameSignalMs) {
       clearTimeout(this.#postponed.timer)
-      this.signal(name)
+      pass()
     }
   }
 

@@ -157,9 +157,9 @@ const run = Effect.fnUntraced(function*(flags: RunFlags) {
   const stopping = yield* Stopping
   stopping.exitCode = 0
   const perform = Effect.fnUntraced(function*(held: CronJob.Run) {
-    const exitCode = yield* Run.run({ ...command, environment: { TITAN_CRON_TIME: time(held.at) } }, held)
-    // The signal that stops this program has ended the command, too.
-    if (Relay.hasCaused(exitCode)) return yield* Effect.interrupt
+    const environment = { TITAN_CRON_TIME: time(held.at) }
+    const { exitCode, isStopped } = yield* Run.run({ ...command, environment }, held)
+    if (isStopped) return yield* Effect.interrupt
     if (exitCode !== 0) return yield* new CommandFailed({ exitCode, message: `exit code ${exitCode}` })
   })
   const limit = Option.isNone(flags.timeLimit)

@@ -32,7 +32,7 @@ const elect = Effect.fnUntraced(function*(flags: Flags) {
   stopping.exitCode = 0
   const lead = (term: Held) =>
     Run.run(command, term).pipe(
-      Effect.map((exitCode) => Relay.hasCaused(exitCode) ? 0 : exitCode),
+      Effect.map(({ exitCode }) => Relay.hasCaused(exitCode) ? 0 : exitCode),
       Effect.tap(Run.keepExitCode),
       Effect.onInterrupt(() => Relay.stopIfAsked)
     )

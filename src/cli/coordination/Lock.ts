@@ -59,7 +59,8 @@ const lock = Effect.fnUntraced(function*(given: Flags) {
     Option.map(flags.oncePer, (text) => Duration.parseMs("--once-per", text))
   )
   const once = yield* Effect.transposeOption(Option.map(periodMs, (ms) => Once.oncePer(ms, command.ttlMs)))
-  const run = (held: Lock.Held) => Effect.tap(Run.run(command, held), Run.keepExitCode)
+  const run = (held: Lock.Held) =>
+    Run.run(command, held).pipe(Effect.map(({ exitCode }) => exitCode), Effect.tap(Run.keepExitCode))
   const options = { ...Options.ofLock(flags, command), wait }
   const whileLocked = flags.shared ? Lock.withReadLock : Lock.withLock
   if (Option.isSome(flags.permits)) {

@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import { constants } from "node:os"
-import { replaceListeners } from "../Signals.ts"
+import { replaceListeners, sameSignalMs } from "../Signals.ts"
 import { ownSession } from "./Processes.ts"
 
 /** A command that runs. */
@@ -13,7 +13,8 @@ export interface Recipient {
   readonly isLeader: boolean
   /** True if the command has to end, because its lock is lost. */
   readonly isEnding: boolean
-  readonly receive: (name: NodeJS.Signals) => void
+  /** `isDelivered` is true if the command has got the signal from its terminal. */
+  readonly receive: (name: NodeJS.Signals, isDelivered: boolean) => void
 }
 
 /** Signals that a terminal never sends. */
@@ -23,7 +24,7 @@ const directed = ["SIGTERM", "SIGUSR1", "SIGUSR2"] as const
 const shared = ["SIGINT", "SIGQUIT", "SIGHUP"] as const
 
 /** Signals that ask a program to stop. */
-const stops: ReadonlySet<NodeJS.Signals> = new Set(["SIGTERM", "SIGINT", "SIGHUP"])
+export const stops: ReadonlySet<NodeJS.Signals> = new Set(["SIGTERM", "SIGINT", "SIGHUP"])
 
 const recipients = new Set<Recipient>()
 const restore: Array<() => void> = []
@@ -42,7 +43,7 @@ const isSentToAll = (name: NodeJS.Signals): boolean =>
 
 const receive = (name: NodeJS.Signals): void => {
   const isShared = isSentToAll(name)
-  for (const one of recipients) if (one.isLeader || !isShared) one.receive(name)
+  for (const one of recipients) one.receive(name, isShared && !one.isLeader)
   if (!stops.has(name)) return
   latest = name
   // The command may go on after the other signals: it can take SIGHUP as an order to reload files.
@@ -75,6 +76,15 @@ export const stopAsked: Effect.Effect<void> = Effect.callback((resume) => {
 /** Returns whether the signal that asks this program to stop has ended a command with this code. */
 export const hasCaused = (exitCode: number): boolean =>
   latest !== undefined && exitCode === 128 + constants.signals[latest]
+
+/**
+ * Waits briefly for a signal to this program if one has ended its command. A service manager may
+ * signal all processes of a service, in any order.
+ */
+export const awaitSameSignal = (exitCode: number): Effect.Effect<void> =>
+  latest === undefined && [...stops].some((name) => exitCode === 128 + constants.signals[name])
+    ? Effect.asVoid(Effect.timeoutOption(stopAsked, sameSignalMs))
+    : Effect.void
 
 /** Returns whether this program was asked to stop while the last command ran. */
 export const isStopAsked = (): boolean => mustStop

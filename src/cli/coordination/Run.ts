@@ -14,6 +14,7 @@ import { stopOnHangUps, Stopping } from "../Signals.ts"
 import * as StandardError from "../text/StandardError.ts"
 import { Child, type Ended, type Options } from "./Child.ts"
 import * as Executable from "./Executable.ts"
+import * as Relay from "./Relay.ts"
 
 /** A command with its arguments, and the time to live of its lock. */
 export interface Command {
@@ -114,20 +115,33 @@ const end = Effect.fnUntraced(function*(child: Child, { remainingMs }: Purpose, 
   }
 })
 
+/** The end of a command. */
+export interface Outcome {
+  readonly exitCode: number
+  /** True if the command has failed after a signal that asks this program to stop has reached it. */
+  readonly isStopped: boolean
+}
+
 /**
- * Runs the command until it has ended by itself, and returns its exit code. An interruption ends
- * the command before the lock's deadline.
+ * Runs the command until it has ended by itself. An interruption ends the command before the lock's
+ * deadline.
  */
-export const runFor = (command: Command, purpose: Purpose): Effect.Effect<number, CommandFailed> =>
+export const runFor = (command: Command, purpose: Purpose): Effect.Effect<Outcome, CommandFailed> =>
   Effect.uninterruptibleMask((restore) =>
     Effect.gen(function*() {
       const { child, ended } = yield* start(command, purpose)
-      const all = Effect.tap(ended, () => purpose.afterwards(child))
+      const all = ended.pipe(
+        Effect.tap((how) => "exitCode" in how ? Relay.awaitSameSignal(how.exitCode) : Effect.void),
+        Effect.tap(() => purpose.afterwards(child))
+      )
       const how = yield* restore(Effect.raceFirst(all, inform(child, purpose, command.ttlMs))).pipe(
         Effect.onInterrupt(() => end(child, purpose, command)),
         Effect.ensuring(Effect.sync(() => child.close()))
       )
-      if ("exitCode" in how) return how.exitCode
+      if ("exitCode" in how) {
+        const { exitCode } = how
+        return { exitCode, isStopped: exitCode !== 0 && (child.isAskedToStop || Relay.hasCaused(exitCode)) }
+      }
       return yield* new CommandFailed({
         exitCode: Executable.notExecutable,
         message: `${JSON.stringify(command.words[0])} could not be started: ${how.problem}`,
@@ -137,7 +151,7 @@ export const runFor = (command: Command, purpose: Purpose): Effect.Effect<number
   )
 
 /** Runs the command, and waits for its background jobs, too. */
-export const run = (command: Command, { key, name, remainingMs, token }: Held): Effect.Effect<number, CommandFailed> =>
+export const run = (command: Command, { key, name, remainingMs, token }: Held): Effect.Effect<Outcome, CommandFailed> =>
   runFor(command, {
     environment: { TITAN_LOCK_NAME: name, TITAN_LOCK_KEY: key, TITAN_LOCK_TOKEN: String(token) },
     mark: "TITAN_LOCK_KEY",

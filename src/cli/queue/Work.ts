@@ -11,6 +11,7 @@ import type { ChildProcess } from "node:child_process"
 import { Unrecoverable, withoutStack } from "../../layers/effect/queue/JobErrors.ts"
 import type { RunningJob } from "../../layers/effect/queue/JobQueue.ts"
 import { valueBytesMax } from "../../layers/kv/v1/Protocol.ts"
+import { bootTimeMs } from "../../services/BootTime.ts"
 import { StopRequest } from "../../services/StopRequest.ts"
 import * as Client from "../Client.ts"
 import * as Guards from "../coordination/Guards.ts"
@@ -80,8 +81,26 @@ const idVariable = (id: string): Readonly<Record<string, string>> =>
 
 const inputOf = (payload: string, { attempt, attempts, id }: RunningJob, { json, name }: Flags): string =>
   json
-    ? `${JSON.stringify({ queue: name, id, attempt, attempts }).slice(0, -1)},"payload":${payload || "null"}}\n`
+    ? `${JSON.stringify({ queue: name, id, attempt, attempts }).slice(0, -1)},"payload":${
+      Payload.inOneLine(payload) || "null"
+    }}\n`
     : Payload.toText(payload)
+
+/** The part of the ttl that is always left, because a worker renews its lease after a third. */
+const certainPart = 0.6
+
+/**
+ * Returns the time after which others may get the job if this program is paused now. It stays 0
+ * after a longer pause. It ignores failed renewals, because jobs go on while the cluster is down.
+ */
+const timeLeft = (ttlMs: number): Effect.Effect<number> => {
+  let endMs = Infinity
+  return Effect.sync(() => {
+    const nowMs = bootTimeMs()
+    if (nowMs < endMs) endMs = nowMs + certainPart * ttlMs
+    return Math.max(0, endMs - nowMs)
+  })
+}
 
 /** Runs one attempt, and returns what the command has printed as JSON. */
 const perform = Effect.fnUntraced(function*(flags: Flags, command: Run.Command, payload: string, job: RunningJob) {
@@ -99,7 +118,7 @@ const perform = Effect.fnUntraced(function*(flags: Flags, command: Run.Command, 
       process.stderr.write(chunk)
     })
   }
-  const exitCode = yield* Run.runFor(command, {
+  const { exitCode, isStopped } = yield* Run.runFor(command, {
     environment: {
       ...idVariable(job.id),
       TITAN_JOB_QUEUE: flags.name,
@@ -108,13 +127,12 @@ const perform = Effect.fnUntraced(function*(flags: Flags, command: Run.Command, 
       TITAN_JOB_RUN: SecureRandom.uuidV4Unsafe()
     },
     mark: "TITAN_JOB_RUN",
-    remainingMs: Effect.succeed(command.ttlMs),
+    remainingMs: timeLeft(command.ttlMs),
     onStart,
     afterwards: () => Effect.void
   })
   if (exitCode === 0) return Payload.resultToJson(output.text)
-  // The signal that stops this program has ended the command, too.
-  if (Relay.hasCaused(exitCode)) return yield* Effect.interrupt
+  if (isStopped && exitCode !== dataError) return yield* Effect.interrupt
   const message = describe(exitCode, errors.text)
   const isLast = exitCode === dataError || job.attempt >= job.attempts
   yield* StandardError.warn(

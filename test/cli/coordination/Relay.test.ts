@@ -172,7 +172,7 @@ describe("a command with a time to finish", () => {
 
   it.live("gets the signal when the time is over, or at a second signal", () =>
     Effect.gen(function*() {
-      const { directory, url } = yield* serve([])
+      const { directory, titan, url } = yield* serve([])
       for (const [called, code] of commands) {
         for (const time of ["1ms", "1h"]) {
           const program = yield* start(called, url, time, join(directory, "none"))
@@ -184,5 +184,6 @@ describe("a command with a time to finish", () => {
           assert.deepStrictEqual([ended, stdout], [code, "begun\nasked\n"], `${called} ${time}`)
         }
       }
+      assert.notMatch((yield* titan("cron", "a")).stdout, /failed/)
     }).pipe(Effect.scoped), 120_000)
 })
