@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import { KeyValueClient, type Service } from "../../kv/Client.ts"
 import { type Abortable, onlySignal, type Promises } from "../../kv/client/Promises.ts"
 import { refuseIf } from "../../kv/client/StoreAccess.ts"
+import { noticingEnd } from "../../kv/client/Workload.ts"
 import * as Locks from "../PromiseLocks.ts"
 import * as CronJob from "./CronJob.ts"
 import * as CronRun from "./CronRun.ts"
@@ -74,10 +75,7 @@ export const make = (promises: Promises): CronPromises => {
         const perform = ({ at, starts, ...held }: CronJob.Run, finish: () => void) =>
           Locks.running(
             held,
-            async (lock) => {
-              await given({ ...lock, at, starts })
-              finish()
-            },
+            (lock) => noticingEnd({ ...lock, at, starts }, given, finish),
             promises,
             signal
           )

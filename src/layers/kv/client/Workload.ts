@@ -104,3 +104,24 @@ export class Workload {
     return names.slice(0, 10).join(", ") + more
   }
 }
+
+/**
+ * Runs work, and calls `finish` if it has certainly finished. Work that has read its signal may
+ * return early after an abort, and nothing tells that from a finish.
+ */
+export const noticingEnd = async <G extends { readonly signal: AbortSignal }, A>(
+  given: G,
+  work: (given: G) => Promise<A> | A,
+  finish: (result: A) => void
+): Promise<A> => {
+  let isRead = false
+  const result = await work({
+    ...given,
+    get signal() {
+      isRead = true
+      return given.signal
+    }
+  })
+  if (!isRead || !given.signal.aborted) finish(result)
+  return result
+}

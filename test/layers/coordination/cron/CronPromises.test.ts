@@ -4,6 +4,7 @@
  * @module-tag slow
  */
 import { assert, describe, it } from "@effect/vitest"
+import { once } from "node:events"
 import { setTimeout as sleep } from "node:timers/promises"
 import type { ScheduledRun } from "../../../../src/promise.ts"
 import { withClients } from "../promiseClients.ts"
@@ -65,6 +66,20 @@ describe("the scheduled jobs of titan-raft/promise", () => {
       controller.abort()
       const [first] = (await one.cron.runs("stuck")).toReversed()
       assert.deepStrictEqual([first?.at, first?.status], [times[0], "failed"])
+    }))
+
+  it.live("are interrupted if they return because their signal has aborted", () =>
+    withClients(async (one, other) => {
+      let isBegun = false
+      void one.cron.run("report", "* * * * * *", async ({ signal }) => {
+        isBegun = true
+        await once(signal, "abort")
+      })
+      while (!isBegun) await sleep(20)
+      await one.close()
+      const statusOf = async () => (await other.cron.runs("report"))[0]?.status
+      while (await statusOf() === "running") await sleep(20)
+      assert.strictEqual(await statusOf(), "interrupted")
     }))
 
   it.live("end without an error when the client is closed", () =>
