@@ -10,7 +10,8 @@ import * as Fiber from "effect/Fiber"
 import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
 import * as ErrorResponse from "../../services/ErrorResponse.ts"
-import type { Lease } from "../kv/Client.ts"
+import type { Lease, Service } from "../kv/Client.ts"
+import { briefly } from "../kv/client/ClosingTime.ts"
 import { type Held, hold } from "./HeldLock.ts"
 import type { Request } from "./LockOptions.ts"
 import { isNotReady, isPassing, pauses, type RequestError } from "./PassingFailures.ts"
@@ -25,10 +26,10 @@ export class PlaceLost extends Data.TaggedError("PlaceLost") {}
 const releaseMsMax = 1000
 
 /** Runs `effect` to its end, but waits for it only a limited time. */
-export const inBackground = (effect: Effect.Effect<void>): Effect.Effect<void> =>
+export const inBackground = (store: Service, effect: Effect.Effect<void>): Effect.Effect<void> =>
   Effect.flatMap(
     Effect.forkDetach(effect, { startImmediately: true }),
-    (fiber) => Effect.asVoid(Effect.timeoutOption(Fiber.await(fiber), releaseMsMax))
+    (fiber) => briefly(store, Fiber.await(fiber), releaseMsMax)
   )
 
 /** A place that an attempt has taken. */
@@ -52,7 +53,7 @@ export const take = Effect.fnUntraced(function*(
   let place: Place | undefined
   const shared = yield* Effect.acquireRelease(
     enter(request.store, request.ttlMs),
-    (shared) => inBackground(shared.leaveAfter(Effect.suspend(() => place?.remove ?? Effect.void)))
+    (shared) => inBackground(request.store, shared.leaveAfter(Effect.suspend(() => place?.remove ?? Effect.void)))
   )
   const lease = yield* patience.inTime(shared.granted)
   const own = place = new Place(request, shared, lease)

@@ -117,7 +117,7 @@ export const wait = Effect.fnUntraced(function*(
       return yield* new PlaceLost()
     }
     arrivals = [{ key: place.key, token }]
-    const passing = Effect.onInterrupt(gate.pass(taken, token), () => inBackground(gate.abandon(place.key)))
+    const passing = Effect.onInterrupt(gate.pass(taken, token), () => inBackground(store, gate.abandon(place.key)))
     const result = yield* whileLeased(lease, passing)
     if (result === "Late") return yield* timeout()
     if (result === "Lost") return yield* new PlaceLost()

@@ -21,7 +21,7 @@ export const claimant = Effect.fnUntraced(function*(
   store: Service,
   ttlMs: number
 ): Effect.fn.Return<Claimant, RequestError, Scope.Scope> {
-  const shared = yield* Effect.acquireRelease(enter(store, ttlMs), ({ leave }) => inBackground(leave))
+  const shared = yield* Effect.acquireRelease(enter(store, ttlMs), ({ leave }) => inBackground(store, leave))
   const lease = yield* shared.granted
   return { lease, nextId: () => shared.nextId(lease), giveUp: shared.giveUp("Ended") }
 })

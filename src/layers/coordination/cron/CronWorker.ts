@@ -16,6 +16,7 @@ import * as Stream from "effect/Stream"
 import * as FailureLog from "../../../services/FailureLog.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { KeyValueClient, type Lease, type LeaseLost, type Service } from "../../kv/Client.ts"
+import { briefly } from "../../kv/client/ClosingTime.ts"
 import { untilReliable } from "../Acquisition.ts"
 import { type Held, hold, whileHeld } from "../HeldLock.ts"
 import { isPassing, type RequestError, untilAnswered } from "../PassingFailures.ts"
@@ -249,7 +250,7 @@ class Worker<E, R> {
         Fiber.join(starting),
         (started) => started === undefined ? Effect.void : this.#changes.giveBack(started)
       )
-      const started = yield* Effect.onInterrupt(Fiber.join(starting), () => atStop(giveBack))
+      const started = yield* Effect.onInterrupt(Fiber.join(starting), () => atStop(this.#store, giveBack))
       unstarted.delete(id)
       yield* Deferred.succeed(decided, decision)
       if (started === undefined) return
@@ -304,13 +305,13 @@ class Worker<E, R> {
           return Effect.logWarning(`${run} has ended, but that could not be recorded${consequence}: ${message}`)
         }
       )
-    }).pipe(Effect.onInterrupt(() => atStop(recorded)))
+    }).pipe(Effect.onInterrupt(() => atStop(this.#store, recorded)))
   })
 }
 
 /** Sends the last request of a run while this program stops. */
-const atStop = <E>(request: Effect.Effect<void, E>): Effect.Effect<void> =>
-  Effect.ignore(Effect.timeoutOption(request, stopMsMax))
+const atStop = <E>(store: Service, request: Effect.Effect<void, E>): Effect.Effect<void> =>
+  Effect.ignore(briefly(store, request))
 
 /**
  * Runs one copy of a job. Fails only if the store refuses the job. When `requested` completes, no

@@ -17,6 +17,7 @@ import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { toMs } from "../Arguments.ts"
 import type { StoreResult } from "../v2/Messages.ts"
+import { briefly, type Client } from "./ClosingTime.ts"
 import { decodeKey, type Key } from "./KeyRange.ts"
 import { LeaseId } from "./LeaseId.ts"
 import { instant, KeptLease, LeaseRenewals, retryMs } from "./LeaseRenewals.ts"
@@ -222,20 +223,16 @@ export const setResting = (lease: Lease, isResting: boolean): boolean => {
 
 type Granted = Extract<StoreResult, { readonly _tag: "Granted" }>
 
-/** The longest time for which a closing scope waits for the end of its lease, in milliseconds. */
-const endMsMax = 5000
-
 /**
  * Ends this lease, but not a later one that has the same id. Goes on in the background during an
  * outage, because the lease can outlast it: a new leader starts its time to live again.
  */
-const toEnd = (store: StoreAccess, { grantRevision, lease, ttlMs }: Granted): Effect.Effect<void> =>
+const toEnd = (store: StoreAccess, client: Client, { grantRevision, lease, ttlMs }: Granted): Effect.Effect<void> =>
   store.write({ _tag: "RevokeLease", lease, grantRevision }, ["Revoked"]).pipe(
     Effect.retry({ while: ({ _tag }) => passing.has(_tag), schedule: Schedule.spaced("1 second") }),
     Effect.ignore,
     Effect.forkDetach({ startImmediately: true }),
-    Effect.flatMap((ending) => Effect.timeoutOption(Fiber.await(ending), Math.min(ttlMs, endMsMax))),
-    Effect.asVoid
+    Effect.flatMap((ending) => briefly(client, Fiber.await(ending), ttlMs))
   )
 
 /**
@@ -245,11 +242,14 @@ const toEnd = (store: StoreAccess, { grantRevision, lease, ttlMs }: Granted): Ef
  */
 export const scoped = (store: StoreAccess) => {
   const renewals = new LeaseRenewals(store)
-  return Effect.fnUntraced(function*(
+  const open = Effect.fnUntraced(function*(
     options: LeaseOptions
   ): Effect.fn.Return<Lease, ProposeError | ReadError | StoreError | Malformed, Scope.Scope> {
     const clock = yield* Clock.Clock
-    const { lease: id } = yield* Effect.acquireRelease(grant(store, options), (granted) => toEnd(store, granted))
+    const { lease: id } = yield* Effect.acquireRelease(
+      grant(store, options),
+      (granted) => toEnd(store, { lease: open }, granted)
+    )
     // Servers tell their drift limit only with a renewal.
     const first = yield* renew(store, id)
     const lost = yield* Deferred.make<never, LeaseLost>()
@@ -277,4 +277,5 @@ export const scoped = (store: StoreAccess) => {
     restingOf.set(lease, (isResting) => renewals.setResting(kept, isResting))
     return lease
   })
+  return open
 }

@@ -1,0 +1,41 @@
+/**
+ * Limits the time for which a program waits for its last requests, such as the release of a lock.
+ *
+ * Finalizers run one after the other. Without a cluster, their limits would add up until a service
+ * manager kills the program. So the waits of one client that expire in a row share one limit.
+ */
+import * as Effect from "effect/Effect"
+import { monotonicMs } from "../../../services/MonotonicClock.ts"
+
+/** The limit of all waits in a row. It allows for an election. */
+const totalMs = 2000
+
+/** A wait that begins within this time after another one has expired continues its row. */
+const gapMs = 100
+
+/** Every wait has this time, in which its request is sent. */
+const shortestMs = 10
+
+/** A client is identified by its function `lease`, which its wrappers share. */
+export interface Client {
+  readonly lease: object
+}
+
+const rows = new WeakMap<object, { readonly beganMs: number; readonly expiredMs: number }>()
+
+/** Runs `wait`, and interrupts it after `limitMs`, or earlier if other waits have just expired. */
+export const briefly = <E, R>(
+  { lease: client }: Client,
+  wait: Effect.Effect<unknown, E, R>,
+  limitMs: number = totalMs
+): Effect.Effect<void, E, R> =>
+  Effect.clockWith((clock) => {
+    const [nowMs, row] = [monotonicMs(clock), rows.get(client)]
+    // A row must end, because its short waits also expire when the cluster is back.
+    const isInRow = row !== undefined && nowMs - row.expiredMs <= gapMs && nowMs - row.beganMs < 2 * totalMs
+    const beganMs = isInRow ? row.beganMs : nowMs
+    return Effect.timeoutOrElse(Effect.asVoid(wait), {
+      duration: Math.min(limitMs, Math.max(shortestMs, beganMs + totalMs - nowMs)),
+      orElse: () => Effect.sync(() => void rows.set(client, { beganMs, expiredMs: monotonicMs(clock) }))
+    })
+  })
