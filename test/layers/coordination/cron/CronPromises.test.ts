@@ -70,12 +70,12 @@ describe("the scheduled jobs of titan-raft/promise", () => {
 
   it.live("are interrupted if they return because their signal has aborted", () =>
     withClients(async (one, other) => {
-      let isBegun = false
-      void one.cron.run("report", "* * * * * *", async ({ signal }) => {
-        isBegun = true
+      const times: Array<Date> = []
+      void one.cron.run("report", "* * * * * *", async ({ at, signal }) => {
+        times.push(at)
         await once(signal, "abort")
       })
-      while (!isBegun) await sleep(20)
+      while (times.length === 0) await sleep(20)
       await one.close()
       const statusOf = async () => (await other.cron.runs("report"))[0]?.status
       while (await statusOf() === "running") await sleep(20)
