@@ -6,7 +6,7 @@ import * as Stream from "effect/Stream"
 import * as JobEvents from "../../layers/effect/queue/JobEvents.ts"
 import { KeyValueClient } from "../../layers/kv/Client.ts"
 import * as WatchStart from "../../layers/kv/client/WatchStart.ts"
-import { QueueKeys } from "../../layers/kv/jobs/QueueKeys.ts"
+import { keysOf } from "../../layers/kv/jobs/QueueKeys.ts"
 import * as Client from "../Client.ts"
 import { stopGracefully, stopOnHangUps } from "../Signals.ts"
 import * as Shown from "../store/Shown.ts"
@@ -45,7 +45,7 @@ export const command = Command.make(
           const announce = Console.error(`watching the jobs of ${Shown.text(name)}; Ctrl-C ends it`)
           // Scripts wait for this line before they add jobs, so the start must be fixed by then.
           const start = Effect.tap(Effect.flatten(WatchStart.begin(store)), flags.json ? Effect.void : announce)
-          const all = WatchStart.openAt(start, (from) => JobEvents.events(store, new QueueKeys(name), from))
+          const all = WatchStart.openAt(start, (from) => JobEvents.events(store, keysOf(name), from))
           yield* Stream.runForEach(all, (event) => Client.print(flags, event, text(event)))
         })
       )

@@ -13,7 +13,7 @@ import { namesBelow } from "../coordination/NamesBelow.ts"
 import { isHolder } from "../coordination/SeatKeys.ts"
 import * as JobQueue from "../effect/queue/JobQueue.ts"
 import { KeyValueClient, type RangeError, type Service } from "../kv/Client.ts"
-import { QueueKeys, splitKey } from "../kv/jobs/QueueKeys.ts"
+import { keysOf, type QueueKeys, splitKey } from "../kv/jobs/QueueKeys.ts"
 import { prefixOf, unescape } from "../kv/Names.ts"
 import * as NameLimit from "./NameLimit.ts"
 import type { CronField, LockField, QueueField, Row, Workload } from "./Workload.ts"
@@ -49,7 +49,7 @@ const overdueMs = Effect.fnUntraced(function*(store: Service, { delayed }: Queue
 
 const readQueue = Effect.fnUntraced(function*(store: Service, name: string, ageOf: AgeOf) {
   const { isPaused, ...counts } = yield* (yield* JobQueue.make({ name })).counts
-  const keys = new QueueKeys(name)
+  const keys = keysOf(name)
   const revision = counts.waiting === 0 ? Infinity : Math.min(
     yield* oldestFirst(store, keys.waiting, (rest) => `${/^[+~]\d+-/.exec(rest)?.[0] ?? ""}:`),
     yield* oldestFirst(store, keys.waitingInGroups, (rest) => `${rest.split("/")[0]}0`)

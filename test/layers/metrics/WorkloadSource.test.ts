@@ -13,7 +13,7 @@ import * as Semaphore from "../../../src/layers/coordination/Semaphore.ts"
 import * as JobQueue from "../../../src/layers/effect/queue/JobQueue.ts"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
 import { KeyValueClient } from "../../../src/layers/kv/Client.ts"
-import { QueueKeys } from "../../../src/layers/kv/jobs/QueueKeys.ts"
+import { keysOf } from "../../../src/layers/kv/jobs/QueueKeys.ts"
 import * as Txn from "../../../src/layers/kv/Txn.ts"
 import * as Metrics from "../../../src/layers/metrics/Metrics.ts"
 // Loaded beforehand, because simulated time does not wait for an import.
@@ -103,8 +103,8 @@ describe("metrics of queues", () => {
         "_titan/locks/a"
       ]
       const keys = [
-        ...Array.from({ length: 150 }, (_, i) => new QueueKeys(`q${i}`).endOf("job")),
-        ...Array.from({ length: 300 }, (_, i) => new QueueKeys("z").failedAt(1, `job${i}`)),
+        ...Array.from({ length: 150 }, (_, i) => keysOf(`q${i}`).endOf("job")),
+        ...Array.from({ length: 300 }, (_, i) => keysOf("z").failedAt(1, `job${i}`)),
         ...strays,
         Uint8Array.of(...new TextEncoder().encode("_titan/queues/"), 0xff, 0x2f)
       ]

@@ -3,18 +3,19 @@
  * queue with 100,000 of them.
  */
 import * as Array from "effect/Array"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { namesBelow } from "../../coordination/NamesBelow.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
-import { type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
-import { decodeFailure } from "../../kv/jobs/QueueRecords.ts"
-import * as Txn from "../../kv/Txn.ts"
-import { wait } from "./QueueClaims.ts"
-import { removeFailed } from "./QueueCleanup.ts"
-import { idleWorkers, mapped, run, wake } from "./QueueWakes.ts"
+import { allQueues, keysOf, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
+import type { LeaderClock } from "../LeaderClock.ts"
+import * as States from "./JobStates.ts"
+import { run } from "./QueueAccess.ts"
 
 /** The number of jobs that one transaction changes. */
-const batch = 24
+const batch = 18
 
 /** The number of transactions that are sent at the same time. */
 const concurrency = 8
@@ -35,18 +36,13 @@ export interface Options {
   readonly limit?: number
 }
 
-const retryOne = (keys: QueueKeys, { key, value }: KeyValueClient.Entry, revision: number, next: number) => {
-  const { id } = splitKey(keys.failed, key)
-  const { error: _, ...ticket } = decodeFailure(value)
-  return Txn.if(Txn.exists(key)).then(
-    Txn.delete(key),
-    Txn.delete(keys.endOf(id)),
-    wait(keys, id, { ...ticket, attempts: 0 }, revision, next)
-  )
-}
-
-const succeeded = (operation: ReturnType<typeof removeFailed> | ReturnType<typeof retryOne>): Txn.Operation<boolean> =>
-  mapped<{ readonly succeeded: boolean }, boolean>(operation, (result) => result.succeeded)
+/** Changes jobs in one transaction, and returns their number. */
+const changeSome =
+  (store: KeyValueClient.Service, keys: QueueKeys, how: States.Change) => (places: ReadonlyArray<States.Place>) =>
+    Effect.map(
+      run(store, ...places.map((place) => States.changing(keys, place, how))),
+      ({ results }) => results.filter(({ succeeded }) => succeeded).length
+    )
 
 const readRevision = (upTo: string | undefined) => {
   if (upTo === undefined) return Effect.succeed(Infinity)
@@ -63,30 +59,20 @@ const readRevision = (upTo: string | undefined) => {
 export const change = Effect.fnUntraced(function*(
   store: KeyValueClient.Service,
   keys: QueueKeys,
-  action: "retry" | "remove",
+  action: States.Change,
   { limit = Infinity, upTo }: Options = {}
 ) {
   let begun = yield* readRevision(upTo)
   let count = 0
   for (let position = {}; count < limit;) {
-    const { results: [failed, idle], revision } = yield* run(
-      store,
-      Txn.range({ prefix: keys.failed }, { ...position, limit: concurrency * batch, keysOnly: action === "remove" }),
-      idleWorkers(keys)
-    )
-    begun = Math.min(begun, revision)
-    const changes = failed.items.filter((entry) => entry.revision <= begun).map((entry, i) =>
-      succeeded(action === "remove" ? removeFailed(keys, entry.key) : retryOne(keys, entry, revision, i))
-    )
-    const changeSome = Effect.fnUntraced(function*(some: typeof changes) {
-      // In the same transaction, so that no worker sleeps while jobs wait.
-      const woken = action === "remove" ? [] : [yield* wake(keys, idle, some.length)]
-      const { results } = yield* run(store, Txn.all(...some), ...woken)
-      return results[0].results.filter(Boolean).length
-    })
+    const failed = yield* store.range({ prefix: keys.failed }, { ...position, limit: concurrency * batch })
+    begun = Math.min(begun, failed.revision)
+    const places = failed.items.filter(({ revision }) => revision <= begun).map((entry): States.Place => (
+      { at: failed.revision, state: "failed", id: splitKey(keys.failed, entry.key).id, entry }
+    ))
     const results = yield* Effect.forEach(
-      Array.chunksOf(changes, batch),
-      (some) => Effect.result(changeSome(some)),
+      Array.chunksOf(places, batch),
+      (some) => Effect.result(changeSome(store, keys, action)(some)),
       { concurrency }
     )
     const [counts, problems] = Array.separate(results)
@@ -102,8 +88,31 @@ export const change = Effect.fnUntraced(function*(
 })
 
 /** Changes all failed jobs of a queue, and returns their number. */
-export const changeAll = (store: KeyValueClient.Service, keys: QueueKeys, action: "retry" | "remove") =>
+export const changeAll = (store: KeyValueClient.Service, keys: QueueKeys, action: States.Change) =>
   Effect.flatMap(
     change(store, keys, action),
     ({ count, problem }) => problem === undefined ? Effect.succeed(count) : Effect.fail(problem)
   )
+
+/** Removes old records in all queues, except those that say how long they are kept. */
+export const cleanup = Effect.fnUntraced(function*(
+  store: KeyValueClient.Service,
+  clock: LeaderClock,
+  options: { readonly timeToLive: Duration.Duration; readonly failedTimeToLive: Duration.Duration | undefined }
+) {
+  const nowMs = yield* clock.nowMs
+  const remove = (keys: QueueKeys, state: States.JobState, age: Duration.Duration | undefined) =>
+    age === undefined ? Effect.void : States.places(store, keys, state).pipe(
+      Stream.filter((place) => {
+        const { at = 0, ticket } = States.read(keys, place)
+        return at <= nowMs - Duration.toMillis(age) && (state === "failed" || ticket?.terms?.keepMs === undefined)
+      }),
+      Stream.grouped(batch),
+      Stream.runForEach(changeSome(store, keys, "remove"))
+    )
+  yield* Stream.runForEach(
+    Stream.map(namesBelow(store, allQueues), keysOf),
+    (keys) =>
+      Effect.andThen(remove(keys, "completed", options.timeToLive), remove(keys, "failed", options.failedTimeToLive))
+  )
+})

@@ -1,7 +1,9 @@
 /**
  * The errors of job queues.
  */
+import * as Cause from "effect/Cause"
 import * as Schema from "effect/Schema"
+import { errorMax } from "../../kv/jobs/JobMoves.ts"
 
 const named = ({ id, queue }: { readonly id: string; readonly queue: string }): string =>
   `job ${JSON.stringify(id)} of queue ${JSON.stringify(queue)}`
@@ -10,6 +12,15 @@ const named = ({ id, queue }: { readonly id: string; readonly queue: string }): 
 export const withoutStack = <E extends Error>(error: E): E => {
   error.stack = `${error.name}: ${error.message}`
   return error
+}
+
+/** Returns the error of an attempt as text. Reading an error can throw another one. */
+export const errorText = (cause: Cause.Cause<unknown>): string => {
+  try {
+    return Cause.pretty(cause).slice(0, errorMax).toWellFormed()
+  } catch {
+    return "the attempt has failed with an error that throws when it is read; check its message and its toString"
+  }
 }
 
 /**
@@ -88,3 +99,6 @@ export class Unrecoverable extends Error {
   readonly _tag = "Unrecoverable"
   override readonly name = "Unrecoverable"
 }
+
+/** The schema of a worker refuses a job. A worker with another version of it may know the job. */
+export class Declined extends Unrecoverable {}

@@ -6,7 +6,7 @@ import * as Stream from "effect/Stream"
 import type * as KeyValueClient from "../../kv/Client.ts"
 import * as WatchStart from "../../kv/client/WatchStart.ts"
 import { type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
-import { decodeFailure, readProgress } from "../../kv/jobs/QueueRecords.ts"
+import { decodeFailure, readDetail } from "../../kv/jobs/QueueRecords.ts"
 
 /**
  * Something that has happened to a job. `retrying` says that an attempt has failed and another one
@@ -38,7 +38,7 @@ const eventOf = (keys: QueueKeys, change: KeyValueClient.Change, stopped: Set<st
   const hasStopped = stopped.delete(id)
   if (prefix === keys.failed) return { type: "failed", id, error: decodeFailure(change.value).error }
   if (prefix === keys.delayed) return hasStopped ? { type: "retrying", id, at: new Date(Number(part)) } : undefined
-  return change.version === 1 ? { type: "started", id } : { type: "progress", id, progress: readProgress(change.value) }
+  return change.version === 1 ? { type: "started", id } : { type: "progress", id, progress: readDetail(change.value) }
 }
 
 /** Returns all events from the revision `from` on. Payloads and results stay on the servers. */

@@ -11,13 +11,13 @@ import { withCaller } from "../../kv/client/PromiseErrors.ts"
 import { type Abortable, onlySignal, type Promises, timeLimitReached } from "../../kv/client/Promises.ts"
 import { formatOf, type Given } from "../../kv/client/PromiseTyped.ts"
 import { refuseIf } from "../../kv/client/StoreAccess.ts"
-import { makeKeys } from "../../kv/jobs/QueueKeys.ts"
 import type * as Txn from "../../kv/Txn.ts"
 import * as PromiseServices from "../PromiseServices.ts"
 import * as JobEvents from "./JobEvents.ts"
 import { jobNames } from "./JobOptions.ts"
 import type * as JobQueue from "./JobQueue.ts"
 import * as Jobs from "./Jobs.ts"
+import { makeKeys } from "./QueueAccess.ts"
 
 /**
  * Any value of JSON. A program that names no type for its jobs uses them without checks.

@@ -5,19 +5,19 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type * as KeyValueClient from "../../kv/Client.ts"
-import { placeAfter, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
+import { type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
 import {
   decodeEnd,
   decodeFailure,
-  decodeTicket,
-  readDelayedError,
-  readProgress,
+  decodeOutcome,
+  decodeTimed,
+  keepMsOf,
+  readDetail,
   type Ticket
 } from "../../kv/jobs/QueueRecords.ts"
 import * as Txn from "../../kv/Txn.ts"
 import { JobNotFound, JobRunning } from "./JobErrors.ts"
-import { endTurn, wait } from "./QueueClaims.ts"
-import { count, idleWorkers, run, wake } from "./QueueWakes.ts"
+import { findJob, operationsOf, run } from "./QueueAccess.ts"
 
 /**
  * The states of a job. A delayed job waits for its time, or for its next attempt.
@@ -38,7 +38,7 @@ export interface StoredJob {
   readonly attempts: number
   readonly priority: number
   readonly group: string | undefined
-  /** When a delayed job is due, or when the job has ended. */
+  /** When a delayed job is due, when a running one has begun, or when the job has ended. */
   readonly at: Date | undefined
   readonly progress: unknown
   /** The error of the last attempt of a failed job, or of one that waits for its next attempt. */
@@ -78,24 +78,24 @@ export const idIn = (keys: QueueKeys, state: JobState, prefix: string, key: stri
 }
 
 /** Returns the jobs of a queue that had this state at a revision. */
-const places = (store: KeyValueClient.Service, keys: QueueKeys, state: JobState, at: number) =>
+export const places = (store: KeyValueClient.Service, keys: QueueKeys, state: JobState, at: number = 0) =>
   Stream.fromIterable(prefixes(keys, state)).pipe(
     Stream.flatMap((prefix) =>
-      Stream.map(store.scan({ prefix }, { revision: at }), (entry): Place => ({
+      Stream.map(store.scan({ prefix }, at === 0 ? {} : { revision: at }), (entry): Place => ({
         at,
         state,
         id: idIn(keys, state, prefix, entry.key),
         entry
       }))
     ),
-    Stream.filter(({ entry }) => state !== "completed" || decodeEnd(entry.value).type === "completed")
+    Stream.filter(({ entry }) => state !== "completed" || decodeOutcome(entry.value).type === "completed")
   )
 
 /** The details of a job that its key contains. */
 export interface Found {
   readonly ticket: Ticket | undefined
   readonly element?: string | undefined
-  readonly at?: number
+  readonly at?: number | undefined
   readonly progress?: unknown
   readonly error?: string | undefined
   readonly result?: string | undefined
@@ -110,10 +110,10 @@ export const read = (keys: QueueKeys, { entry: { key, value }, state }: Place): 
     const { error, ...ticket } = decodeFailure(value)
     return { ticket, error, at: Number(splitKey(keys.failed, key).part) }
   }
-  const ticket = decodeTicket(value)
-  if (state === "running") return { ticket, progress: readProgress(value) }
+  const { ticket, timeMs } = decodeTimed(value)
+  if (state === "running") return { ticket, at: timeMs || undefined, progress: readDetail(value) }
   if (state === "waiting") return { ticket }
-  return { ticket, at: Number(splitKey(keys.delayed, key).part), error: readDelayedError(value) }
+  return { ticket, at: Number(splitKey(keys.delayed, key).part), error: readDetail(value) as string | undefined }
 }
 
 /**
@@ -155,60 +155,35 @@ export const toJob = (place: Place, found: Found, element: string | undefined): 
  * state meanwhile would appear twice, or not at all.
  */
 export const list = (store: KeyValueClient.Service, keys: QueueKeys, chosen: ReadonlyArray<JobState>) =>
-  Stream.unwrap(Effect.map(run(store, count(keys.running)), ({ revision }) =>
+  Stream.unwrap(Effect.map(store.range({ key: keys.paused }), ({ revision }) =>
     Stream.fromIterable(chosen).pipe(
       Stream.flatMap((state) => places(store, keys, state, revision)),
       Stream.mapEffect((place) => complete(store, keys, place), { concurrency: 16 }),
       Stream.flatMap((jobs) => Stream.fromIterable<StoredJob>(jobs))
     )))
 
-/** The number of jobs around its first place among which a waiting job is looked for first. */
-const nearby = 100
-
-/** Looks where a job waits that has waited since it was added. */
-const findNearby = Effect.fnUntraced(function*(
-  store: KeyValueClient.Service,
-  keys: QueueKeys,
-  id: string,
-  addedAt: number,
-  revision: number
-) {
-  const to = `${keys.waiting}${placeAfter(addedAt, 0)}`
-  const { items } = yield* store.range({ from: keys.waiting, to }, { limit: nearby, descending: true, revision })
-  const entry = items.find(({ key }) => splitKey(keys.waiting, key).id === id)
-  return entry === undefined ? undefined : { at: revision, state: "waiting", id, entry } as const
-})
-
-const findAmong = (
-  store: KeyValueClient.Service,
-  keys: QueueKeys,
-  id: string,
-  revision: number,
-  [state, ...others]: ReadonlyArray<JobState>
-): Effect.Effect<Place | undefined, KeyValueClient.RangeError> =>
-  state === undefined
-    ? Effect.undefined
-    : Effect.flatMap(
-      Stream.runHead(Stream.filter(places(store, keys, state, revision), (place) => place.id === id)),
-      Option.match({ onNone: () => findAmong(store, keys, id, revision, others), onSome: Effect.succeed })
-    )
-
 /**
- * Finds the key that says in which state a job is. The id alone does not say where a job waits, so
- * this may read all keys of a long queue. It reads them at one revision, because the job can have
- * another state by the next one.
+ * Finds the key that says in which state a job is. Servers of earlier versions can't, so the client
+ * reads the keys of the queue then, at one revision.
  */
 const find = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
-  const { results: [job, ended], revision } = yield* run(store, Txn.get(keys.job(id)), Txn.get(keys.endOf(id)))
+  const found = yield* findJob(store, keys, id)
+  const state = states.find((one) => prefixes(keys, one).some((prefix) => found?.entry.key.startsWith(prefix)))
+  if (found !== undefined && state !== undefined) return { ...found, state, id }
+  const { results: [job, ended], revision: at } = yield* run(
+    store,
+    Txn.range({ key: keys.job(id) }, { countOnly: true }),
+    Txn.get(keys.endOf(id))
+  )
   if (ended !== undefined) {
-    const { at, type } = decodeEnd(ended.value)
-    if (type === "completed") return { at: revision, state: "completed", id, entry: ended } as const
-    const { items: [failed] } = yield* store.range({ key: keys.failedAt(at, id) }, { revision })
-    if (failed !== undefined) return { at: revision, state: "failed", id, entry: failed } as const
+    const end = decodeOutcome(ended.value)
+    if (end.type === "completed") return { at, state: "completed", id, entry: ended } as Place
+    const { items: [failed] } = yield* store.range({ key: keys.failedAt(end.at, id) }, { revision: at })
+    if (failed !== undefined) return { at, state: "failed", id, entry: failed } as Place
   }
-  if (job === undefined) return undefined
-  return (yield* findNearby(store, keys, id, job.createRevision, revision))
-    ?? (yield* findAmong(store, keys, id, revision, ["running", "delayed", "waiting"]))
+  if (job.count === 0) return undefined
+  const all = Stream.flatMap(Stream.make("running", "delayed", "waiting"), (one) => places(store, keys, one, at))
+  return Option.getOrUndefined(yield* Stream.runHead(Stream.filter(all, (place) => place.id === id)))
 })
 
 export const get = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
@@ -218,55 +193,47 @@ export const get = Effect.fnUntraced(function*(store: KeyValueClient.Service, ke
   return Option.fromUndefinedOr<StoredJob | undefined>(job)
 })
 
-/** Changes a job that does not run, unless it has another state by then. */
-const change = Effect.fnUntraced(function*<E>(
+export type Change = "retry" | "remove"
+
+/**
+ * Returns the transaction that removes a job which does not run, or lets it run again: from its
+ * first attempt if it has ended, and now if it is delayed. It fails if the job has changed since.
+ */
+export const changing = (keys: QueueKeys, place: Place, change: Change) => {
+  const { at, entry: { key, revision }, id, state } = place
+  const { at: endedAt = 0, element, ticket } = read(keys, place)
+  const moved = ticket === undefined ? [] : operationsOf(keys, at, (moves) => {
+    if (change === "remove") return moves.endTurn(id, ticket)
+    const terms = ticket.terms && { ...ticket.terms, declines: undefined }
+    moves.wait(id, { ...ticket, attempts: state === "delayed" ? ticket.attempts : 0, terms })
+  })
+  const others = [
+    state === "failed" && Txn.delete(keys.endOf(id)),
+    state === "completed" && ticket !== undefined && Txn.delete(keys.expiringAt(endedAt + keepMsOf(ticket), id)),
+    change === "remove" ? Txn.delete(keys.job(id)) : element !== undefined && Txn.put(keys.job(id), element)
+  ]
+  return Txn.if(Txn.revision(key).is(revision)).then(
+    Txn.delete(key),
+    ...others.filter((one) => one !== false),
+    ...moved
+  )
+}
+
+/** Changes a job that does not run. With `only`, a job in another state counts as missing. */
+export const change = Effect.fnUntraced(function*(
   store: KeyValueClient.Service,
   keys: QueueKeys,
-  queue: string,
   id: string,
-  operationsFor: (place: Place) => Effect.Effect<ReadonlyArray<Txn.Operation<unknown>> | undefined, E>
+  how: Change,
+  only?: JobState
 ) {
+  const job = { queue: keys.name, id }
   for (;;) {
     const place = yield* find(store, keys, id)
-    if (place === undefined) return yield* new JobNotFound({ queue, id })
-    if (place.state === "running") return yield* new JobRunning({ queue, id })
-    const { key, revision } = place.entry
-    const operations = yield* operationsFor(place)
-    if (operations === undefined) return
-    const { succeeded } = yield* store.txn(
-      Txn.if(Txn.revision(key).is(revision)).then(Txn.delete(key), ...operations)
-    )
-    if (succeeded) return
+    if (place === undefined || place.state !== (only ?? place.state)) return yield* new JobNotFound(job)
+    if (place.state === "running") return yield* new JobRunning(job)
+    if (how === "retry" && place.state === "waiting") return
+    if (how === "retry" && read(keys, place).ticket === undefined) return yield* new JobNotFound(job)
+    if ((yield* store.txn(changing(keys, place, how))).succeeded) return
   }
 })
-
-/** Removes a job that does not run, or its record. */
-export const remove = (store: KeyValueClient.Service, keys: QueueKeys, queue: string, id: string) =>
-  change(store, keys, queue, id, (place) => {
-    const { ticket } = read(keys, place)
-    if (place.state === "completed" || ticket === undefined) return Effect.succeed([])
-    const others = place.state === "failed" ? [Txn.delete(keys.endOf(id))] : endTurn(keys, id, ticket)
-    return Effect.succeed([Txn.delete(keys.job(id)), ...others])
-  })
-
-/** Lets a job run again that has ended, and a delayed one now. */
-export const retry = (store: KeyValueClient.Service, keys: QueueKeys, queue: string, id: string) =>
-  change(
-    store,
-    keys,
-    queue,
-    id,
-    Effect.fnUntraced(function*(place) {
-      if (place.state === "waiting") return undefined
-      const { element, ticket } = read(keys, place)
-      if (ticket === undefined) return yield* new JobNotFound({ queue, id })
-      const { results: [idle], revision } = yield* run(store, idleWorkers(keys))
-      const hasEnded = place.state !== "delayed"
-      return [
-        wait(keys, id, hasEnded ? { ...ticket, attempts: 0 } : ticket, revision, 0),
-        yield* wake(keys, idle),
-        ...(element === undefined ? [] : [Txn.put(keys.job(id), element)]),
-        ...(place.state === "failed" ? [Txn.delete(keys.endOf(id))] : [])
-      ]
-    })
-  )

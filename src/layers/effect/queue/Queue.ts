@@ -3,22 +3,28 @@
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
+import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
+import type * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import { PersistedQueueError, PersistedQueueStore } from "effect/persistence/PersistedQueue"
+import * as RcMap from "effect/RcMap"
 import * as Result from "effect/Result"
 import type * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as KeyValueClient from "../../kv/Client.ts"
-import { makeKeys } from "../../kv/jobs/QueueKeys.ts"
+import type { Outcome } from "../../kv/jobs/JobCommands.ts"
+import { keysOf } from "../../kv/jobs/QueueKeys.ts"
+import { textOf } from "../../kv/jobs/QueueRecords.ts"
 import { LeaderClock } from "../LeaderClock.ts"
-import * as Claims from "./QueueClaims.ts"
-import { cleanup } from "./QueueCleanup.ts"
-import * as Offers from "./QueueOffers.ts"
-import type { QueueTakers } from "./QueueTakers.ts"
-import * as Workers from "./QueueWorkers.ts"
+import { cleanup } from "./FailedJobs.ts"
+import { errorText } from "./JobErrors.ts"
+import { toMs } from "./JobOptions.ts"
+import { delayed } from "./JobWork.ts"
+import { makeKeys, QueueAccess } from "./QueueAccess.ts"
+import * as Adder from "./QueueAdder.ts"
+import { QueueWorker, type Taken } from "./QueueWorker.ts"
 
 /**
  * Options of the queue store.
@@ -57,68 +63,65 @@ const toError = (action: string) => (error: unknown): PersistedQueueError =>
   })
 
 const parse = (element: Uint8Array): Result.Result<unknown, unknown> =>
-  Result.try(() => element.length === 0 ? undefined : JSON.parse(new TextDecoder().decode(element)))
+  Result.try(() => element.length === 0 ? undefined : JSON.parse(textOf(element)))
 
 type TakeOptions = Parameters<PersistedQueueStore["Service"]["take"]>[0]
 
-/** Stores how an attempt has ended. */
-const end = Effect.fnUntraced(function*(
-  clock: LeaderClock,
-  takers: QueueTakers,
-  job: Claims.Taken,
+const outcomeOf = Effect.fnUntraced(function*(
+  queue: QueueAccess,
+  { ticket: { attempts } }: Taken,
   exit: Exit.Exit<unknown, unknown>,
   { maxAttempts, retryDelay }: TakeOptions
-) {
-  const { id, keys, ticket } = job
-  if (exit._tag === "Success") {
-    const at = yield* clock.nowMs
-    const ending = Claims.complete(job, ticket.isCustomId ? { type: "completed", at } : undefined)
-    return yield* takers.end(
-      job,
-      Effect.succeed(ending),
-      // A full store accepts only deletions.
-      (error) => Claims.isStoreFull(error) ? Effect.succeed(Claims.complete(job)) : undefined
-    )
-  }
+): Effect.fn.Return<Outcome> {
+  if (exit._tag === "Success") return { _tag: "Completed" }
   const dead = undecodable(exit.cause)
-  if (dead === undefined && Cause.hasInterruptsOnly(exit.cause)) return yield* takers.release(job)
-  const { attempts } = ticket
-  if (dead !== undefined || attempts >= maxAttempts) {
-    const letter = Claims.bury(keys, id, ticket, Cause.pretty(dead ?? exit.cause), yield* clock.nowMs)
-    return yield* takers.end(job, Effect.succeed(letter))
-  }
+  if (dead === undefined && Cause.hasInterruptsOnly(exit.cause)) return { _tag: "Released", isCounted: false }
+  if (dead !== undefined || attempts >= maxAttempts) return { _tag: "Failed", error: errorText(dead ?? exit.cause) }
   const delayMs = Duration.toMillis(yield* retryDelay(attempts))
-  if (delayMs <= 0) return yield* takers.release(job, attempts)
-  const again = Claims.retryAt(job, yield* clock.after(delayMs), delayMs, Cause.pretty(exit.cause))
-  return yield* takers.end(job, Effect.succeed(again))
+  return delayMs <= 0 ? { _tag: "Released", isCounted: true } : yield* delayed(queue, delayMs, errorText(exit.cause))
 })
+
+/** `take` waits so long until the end of its job is stored. The worker goes on trying. */
+const endsWithin = "2 seconds"
 
 const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOptions) {
   const store = yield* KeyValueClient.KeyValueClient
   const clock = new LeaderClock(store, yield* Clock.Clock)
-  const takersOf = yield* Workers.make(store, clock, { ttl })
-  const offer = Offers.make(store, clock)
+  const workers = yield* RcMap.make({
+    lookup: (name: string) => QueueWorker.make(new QueueAccess(store, clock, keysOf(name)), { ttl }),
+    idleTimeToLive: "30 seconds"
+  })
   const take = (options: TakeOptions): ReturnType<PersistedQueueStore["Service"]["take"]> =>
     Effect.uninterruptibleMask(Effect.fnUntraced(function*(restore) {
       yield* Effect.mapError(makeKeys(options.name), toError("no job was taken"))
-      const takers = yield* takersOf(options.name)
+      const worker = yield* RcMap.get(workers, options.name)
       for (;;) {
-        const job = yield* takers.take(options.maxAttempts, restore)
-        const { attempts } = job.ticket
+        const job = yield* worker.take(options.maxAttempts, restore)
         const element = parse(job.element)
         if (Result.isSuccess(element)) {
-          yield* Effect.addFinalizer((exit) => end(clock, takers, job, exit, options))
-          return { id: job.id, attempts, element: element.success }
+          yield* Effect.addFinalizer((exit) =>
+            Effect.flatMap(
+              outcomeOf(worker.queue, job, exit, options),
+              (outcome) =>
+                Effect.timeoutOption(
+                  Effect.interruptible(Deferred.await(worker.end(job, outcome, options.maxAttempts > 1))),
+                  endsWithin
+                )
+            )
+          )
+          return { id: job.id, attempts: job.ticket.attempts, element: element.success }
         }
-        yield* end(clock, takers, job, Exit.die(element.failure), { ...options, maxAttempts: attempts })
+        worker.end(job, { _tag: "Failed", error: errorText(Cause.die(element.failure)) })
       }
     }))
   return PersistedQueueStore.of({
-    offer: ({ name, ...job }) =>
-      Effect.mapError(
-        Effect.flatMap(makeKeys(name), (keys) => offer(keys, { ...job, id: job.id.toWellFormed() })),
-        toError(`job ${shown(job.id)} was not added to queue ${shown(name)}`)
-      ),
+    offer: ({ deduplicate, delay, element, id, isCustomId, name }) =>
+      Effect.gen(function*() {
+        const queue = new QueueAccess(store, clock, yield* makeKeys(name))
+        const [value, delayMs] = [JSON.stringify(element) ?? "", delay && toMs(delay)]
+        const offer = { id: id.toWellFormed(), value, isCustomId, delayMs, replaces: deduplicate === "untilExecuted" }
+        yield* queue.send({ _tag: "Add", jobs: [yield* Adder.toNewJob(queue, offer)] })
+      }).pipe(Effect.mapError(toError(`job ${shown(id)} was not added to queue ${shown(name)}`))),
     take,
     cleanup: (options) => Effect.mapError(cleanup(store, clock, options), toError("old jobs were not removed"))
   })
@@ -129,8 +132,8 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
  *
  * **Details**
  *
- * All queues of the layer share one lease. If the process dies, other workers get its jobs when the
- * lease ends. A new job wakes one waiting process.
+ * If the process dies, other workers get its jobs when its lease ends. A new job wakes one waiting
+ * process.
  *
  * **Example** (Sending emails in the background)
  *

@@ -2,16 +2,11 @@
  * Counts the jobs of a queue, and lets operators handle those that have failed.
  */
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as KeyValueClient from "../../kv/Client.ts"
-import { makeKeys, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
-import { decodeEnd, decodeFailure } from "../../kv/jobs/QueueRecords.ts"
-import * as Txn from "../../kv/Txn.ts"
-import { wait } from "./QueueClaims.ts"
-import { removeFailed } from "./QueueCleanup.ts"
-import { count, idleWorkers, run, wake } from "./QueueWakes.ts"
+import * as States from "./JobStates.ts"
+import { count, makeKeys, run } from "./QueueAccess.ts"
 
 /**
  * A job that has failed in its last attempt, and is not tried again.
@@ -100,8 +95,6 @@ export const countJobs = Effect.fnUntraced(function*(queue: string) {
   return counts
 })
 
-const decodeText = (value: Uint8Array): string => new TextDecoder().decode(value)
-
 const parsed = (text: string): unknown => {
   try {
     return text === "" ? undefined : JSON.parse(text)
@@ -134,46 +127,17 @@ export const failedJobs = (
   Stream.unwrap(Effect.gen(function*() {
     const store = yield* KeyValueClient.KeyValueClient
     const keys = yield* makeKeys(queue)
-    return store.scan({ prefix: keys.failed }).pipe(
-      Stream.mapEffect(({ key, value }) => {
-        const { id, part } = splitKey(keys.failed, key)
-        const { attempts, error } = decodeFailure(value)
-        return Effect.map(
-          store.get(keys.job(id)),
-          Option.map((job): FailedJob => ({
-            id,
-            element: parsed(decodeText(job.value)),
-            attempts,
-            error,
-            failedAt: new Date(Number(part))
-          }))
-        )
-      }, { concurrency: 16 }),
-      // Jobs that were deleted since the scan began have no element any more.
-      Stream.flatMap((job) => Option.isSome(job) ? Stream.succeed(job.value) : Stream.empty)
+    return Stream.map(
+      States.list(store, keys, ["failed"]),
+      ({ at = new Date(0), attempts, element = "", error = "", id }): FailedJob => (
+        { id, element: parsed(element), attempts, error, failedAt: at }
+      )
     )
   }))
 
-/** Changes a failed job, unless somebody else does so at the same time. */
-const change = Effect.fnUntraced(function*(
-  queue: string,
-  id: string,
-  operationsFor: (
-    store: KeyValueClient.Service,
-    keys: QueueKeys,
-    failed: string
-  ) => Effect.Effect<ReadonlyArray<Txn.Operation<unknown>>, KeyValueClient.WriteError>
-) {
-  const store = yield* KeyValueClient.KeyValueClient
-  const keys = yield* makeKeys(queue)
-  for (;;) {
-    const { results: [ended] } = yield* run(store, Txn.get(keys.endOf(id)))
-    const end = ended === undefined ? undefined : decodeEnd(ended.value)
-    if (ended === undefined || end?.type !== "failed") return yield* new FailedJobNotFound({ queue, id })
-    const operations = yield* operationsFor(store, keys, keys.failedAt(end.at, id))
-    const { succeeded } = yield* store.txn(Txn.if(Txn.revision(keys.endOf(id)).is(ended.revision)).then(...operations))
-    if (succeeded) return
-  }
+const change = Effect.fnUntraced(function*(queue: string, id: string, how: States.Change) {
+  const changed = States.change(yield* KeyValueClient.KeyValueClient, yield* makeKeys(queue), id, how, "failed")
+  yield* Effect.catchTag(changed, ["JobNotFound", "JobRunning"], () => new FailedJobNotFound({ queue, id }))
 })
 
 /**
@@ -193,18 +157,7 @@ const change = Effect.fnUntraced(function*(
  * @category jobs
  * @since 0.2.0
  */
-export const retryJob = (queue: string, id: string) =>
-  change(
-    queue,
-    id,
-    Effect.fnUntraced(function*(store, keys, failed) {
-      const { results: [letter, idle], revision } = yield* run(store, Txn.get(failed), idleWorkers(keys))
-      if (letter === undefined) return []
-      const { error: _, ...ticket } = decodeFailure(letter.value)
-      const waiting = wait(keys, id, { ...ticket, attempts: 0 }, revision, 0)
-      return [Txn.delete(failed), Txn.delete(keys.endOf(id)), waiting, yield* wake(keys, idle)]
-    })
-  )
+export const retryJob = (queue: string, id: string) => change(queue, id, "retry")
 
 /**
  * Deletes a failed job. Its id can then be used for another job.
@@ -227,5 +180,4 @@ export const retryJob = (queue: string, id: string) =>
  * @category jobs
  * @since 0.2.0
  */
-export const deleteJob = (queue: string, id: string) =>
-  change(queue, id, (_, keys, failed) => Effect.succeed([removeFailed(keys, failed)]))
+export const deleteJob = (queue: string, id: string) => change(queue, id, "remove")

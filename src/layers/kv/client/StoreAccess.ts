@@ -27,6 +27,9 @@ import type {
 import * as LeaseTimelines from "./LeaseTimelines.ts"
 import { Compacted, FutureRevision, KeyNotFound, LeaseExists, LeaseNotFound, type StoreError } from "./StoreErrors.ts"
 
+/** The property of a store that has its `RaftClient`, for the commands of job queues. */
+export const connection = Symbol.for("titan/kv/connection")
+
 /** Servers may have added spaces to the message. */
 export const malformed = (message: string): Malformed =>
   new Malformed({ message: `not applied: ${message.trimEnd()}`, reason: "Unencodable" })

@@ -4,23 +4,27 @@
  * | key | exists while | value |
  * | --- | --- | --- |
  * | `jobs/ID` | the job is not completed | the element as JSON |
- * | `waiting/PLACE/ID` | the job can be claimed | its ticket |
+ * | `waiting/PLACE/ID` | a worker can get the job | its ticket |
  * | `groups/waiting/GROUP/PLACE/ID` | the job waits for its turn in its group | its ticket |
- * | `groups/turns/GROUP/ID` | the job has its turn: it can be claimed, or runs | empty |
+ * | `groups/turns/GROUP/ID` | the job has its turn: it waits for a worker, or runs | empty |
  * | `delayed/TIME/ID` | the job must wait until this time | its ticket and its delay |
- * | `running/WORKER/ID` | a worker has claimed the job | its ticket and its progress |
+ * | `running/WORKER/ID` | a worker has the job | its ticket, its start and its progress |
  * | `failed/TIME/ID` | the job is a dead letter | its failure |
  * | `ended/ID` | the job has failed, or completed and its record is kept | its end |
- * | `workers/WORKER` | the worker's lease lasts | the label of its program. Empty in earlier versions |
- * | `idle/WORKER` | the worker waits for a job, or has just been given one | see `QueueGifts.ts` |
- * | `coordinator` | one worker looks after delays, groups and dead workers | the worker, and `groups` |
- * | `paused` | no worker may claim jobs | empty |
+ * | `expiring/TIME/ID` | the record of the completed job is kept | empty |
+ * | `workers/WORKER` | the worker's lease lasts | the label of its program |
+ * | `hosts/WORKER` | the same, except for earlier versions | its process and its machine |
+ * | `receiver` | the only worker gets jobs without asking | the worker, its capacity and its attempts |
+ * | `paused` | no job may begin | empty |
+ * | `idle/WORKER` | a worker of an earlier version sleeps | one line, or more if it has got a job |
+ * | `coordinator` | such a worker moves jobs, too | the worker, and `groups` if it gives turns |
  */
-import * as Effect from "effect/Effect"
-import type { Malformed } from "../../../services/StateMachine.ts"
-import { malformed } from "../client/StoreAccess.ts"
-import { byteKey } from "../client/StoreArguments.ts"
+import { Buffer } from "node:buffer"
 import { escape, prefixOf } from "../Names.ts"
+import { keyBytesMax } from "../v1/Protocol.ts"
+
+/** The beginning of the keys of all queues. */
+export const allQueues = prefixOf("queues")
 
 const digits = 16
 
@@ -51,67 +55,43 @@ const priorityOf = (priority: number): string => {
 export const placeAfter = (revision: number, next: number, priority: number = 0): string =>
   `${priorityOf(priority)}${padded(revision)}-${String(next % 1e6).padStart(6, "0")}`
 
-/**
- * Returns the keys below `prefix` at this place and behind it, with the same priority.
- */
-export const keysFrom = (prefix: string, revision: number, next: number, priority: number = 0) => ({
-  from: `${prefix}${placeAfter(revision, next, priority)}`,
-  // Places go on with digits, and this character follows them.
-  to: `${prefix}${priorityOf(priority)}:`
-})
-
-/** The keys of one queue. */
-export class QueueKeys {
-  readonly root: string
-  readonly jobs: string
-  readonly waiting: string
-  readonly groups: string
-  readonly waitingInGroups: string
-  readonly turns: string
-  readonly delayed: string
-  readonly running: string
-  readonly failed: string
-  readonly ended: string
-  readonly workers: string
-  readonly idle: string
-  readonly coordinator: string
-  readonly paused: string
-
-  constructor(name: string) {
-    const root = prefixOf("queues", name)
-    this.root = root
-    this.jobs = `${root}jobs/`
-    this.waiting = `${root}waiting/`
-    this.groups = `${root}groups/`
-    this.waitingInGroups = `${this.groups}waiting/`
-    this.turns = `${this.groups}turns/`
-    this.delayed = `${root}delayed/`
-    this.running = `${root}running/`
-    this.failed = `${root}failed/`
-    this.ended = `${root}ended/`
-    this.workers = `${root}workers/`
-    this.idle = `${root}idle/`
-    this.coordinator = `${root}coordinator`
-    this.paused = `${root}paused`
-  }
-
-  readonly job = (id: string): string => `${this.jobs}${id}`
-  readonly waitingAt = (place: string, id: string): string => `${this.waiting}${place}/${id}`
-  readonly waitingIn = (group: string): string => `${this.waitingInGroups}${escape(group)}/`
-  readonly turnsOf = (group: string): string => `${this.turns}${escape(group)}/`
-  readonly delayedUntil = (atMs: number, id: string): string => `${this.delayed}${time(atMs)}/${id}`
-  readonly runningAt = (worker: string, id: string): string => `${this.running}${worker}/${id}`
-  readonly failedAt = (atMs: number, id: string): string => `${this.failed}${time(atMs)}/${id}`
-  readonly endOf = (id: string): string => `${this.ended}${id}`
-  readonly worker = (worker: string): string => `${this.workers}${worker}`
-  readonly idleWorker = (worker: string): string => `${this.idle}${worker}`
+/** Returns the keys of a queue. */
+export const keysOf = (name: string) => {
+  const root = prefixOf("queues", name)
+  return {
+    name,
+    root,
+    jobs: `${root}jobs/`,
+    waiting: `${root}waiting/`,
+    groups: `${root}groups/`,
+    waitingInGroups: `${root}groups/waiting/`,
+    turns: `${root}groups/turns/`,
+    delayed: `${root}delayed/`,
+    running: `${root}running/`,
+    failed: `${root}failed/`,
+    ended: `${root}ended/`,
+    expiring: `${root}expiring/`,
+    workers: `${root}workers/`,
+    hosts: `${root}hosts/`,
+    receiver: `${root}receiver`,
+    paused: `${root}paused`,
+    idle: `${root}idle/`,
+    coordinator: `${root}coordinator`,
+    job: (id: string): string => `${root}jobs/${id}`,
+    waitingAt: (place: string, id: string): string => `${root}waiting/${place}/${id}`,
+    waitingIn: (group: string): string => `${root}groups/waiting/${escape(group)}/`,
+    turnsOf: (group: string): string => `${root}groups/turns/${escape(group)}/`,
+    delayedUntil: (atMs: number, id: string): string => `${root}delayed/${time(atMs)}/${id}`,
+    runningAt: (worker: string, id: string): string => `${root}running/${worker}/${id}`,
+    failedAt: (atMs: number, id: string): string => `${root}failed/${time(atMs)}/${id}`,
+    endOf: (id: string): string => `${root}ended/${id}`,
+    expiringAt: (atMs: number, id: string): string => `${root}expiring/${time(atMs)}/${id}`,
+    worker: (worker: string): string => `${root}workers/${worker}`,
+    hostOf: (worker: string): string => `${root}hosts/${worker}`
+  } as const
 }
 
-/**
- * Returns the value of the coordinator's key. Earlier versions know no groups, and store the worker
- * alone.
- */
-export const coordinatorValue = (worker: string): string => `${worker} groups`
+export type QueueKeys = ReturnType<typeof keysOf>
 
 /** Splits the rest of a key, behind a prefix such as `waiting`, into its first part and the id. */
 export const splitKey = (prefix: string, key: string): { readonly part: string; readonly id: string } => {
@@ -119,14 +99,11 @@ export const splitKey = (prefix: string, key: string): { readonly part: string; 
   return { part: key.slice(prefix.length, end), id: key.slice(end + 1) }
 }
 
-/** Returns the keys of a queue, or the problem with its name. */
-export const makeKeys = (name: string): Effect.Effect<QueueKeys, Malformed> => {
-  if (typeof name !== "string") return Effect.fail(malformed("the name of a queue must be a string"))
-  if (name === "") return Effect.fail(malformed("the name of a queue must not be empty"))
-  const keys = new QueueKeys(name)
-  // The key of a job adds a place and an id to the name.
-  const problem = byteKey(keys.waitingAt(placeAfter(0, 0), "-"))
-  return problem === undefined
-    ? Effect.succeed(keys)
-    : Effect.fail(malformed(`the name of the queue can't be part of a key: ${problem}`))
-}
+/** Returns the longest key that a job can get. */
+export const longestKey = (keys: QueueKeys, id: string, group?: string): string =>
+  `${group === undefined ? keys.waiting : keys.waitingIn(group)}${longestPlace}/${id}`
+
+const longestPlace = placeAfter(0, 0, 1)
+
+/** Returns true if a key is short enough for the store. */
+export const fits = (key: string): boolean => 3 * key.length <= keyBytesMax || Buffer.byteLength(key) <= keyBytesMax

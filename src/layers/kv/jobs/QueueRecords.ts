@@ -1,6 +1,7 @@
 /**
  * The values of a queue's keys.
  */
+import { Buffer } from "node:buffer"
 
 /** The pauses before further attempts: the first one, and then each `factor` times as long. */
 export interface Backoff {
@@ -28,6 +29,8 @@ export interface Terms {
   readonly timeLimitMs?: number | undefined
   /** The time for which the record of the completed job is kept. */
   readonly keepMs?: number | undefined
+  /** The number of times that a worker has left the job to others, because its schema refused it. */
+  readonly declines?: number | undefined
 }
 
 /** The part of a job that changes, without its element. */
@@ -37,80 +40,81 @@ export interface Ticket {
   readonly elementBytes: number
   /** True if the caller chose the id, which then stays reserved after the job is completed. */
   readonly isCustomId: boolean
-  /** The limit of the worker that has claimed the job. */
+  /** The limit of the worker that has got the job. */
   readonly maxAttempts: number
   readonly terms?: Terms | undefined
 }
 
-const ticketParts = ({ attempts, elementBytes, isCustomId, maxAttempts }: Ticket): ReadonlyArray<number> => [
-  attempts,
-  elementBytes,
-  isCustomId ? 1 : 0,
-  maxAttempts
-]
-
-export const encodeTicket = (ticket: Ticket): string =>
-  JSON.stringify(ticket.terms === undefined ? ticketParts(ticket) : [...ticketParts(ticket), 0, ticket.terms])
-
 /**
- * Returns the value of a delayed job, with the error of its last attempt if there was one. Earlier
- * versions ignore the delay and the error.
+ * Returns `[attempts, elementBytes, isCustomId, maxAttempts, time, terms, detail]`, without the
+ * parts at the end that are not needed. A delayed job has its delay and the error of its last
+ * attempt there, and a running one its start and its progress.
  */
-export const encodeDelayed = (ticket: Ticket, delayMs: number, error?: string): string => {
-  const terms = ticket.terms === undefined && error === undefined ? [] : [ticket.terms ?? null]
-  return JSON.stringify([
-    ...ticketParts(ticket),
-    delayMs,
-    ...terms,
-    ...(error === undefined ? [] : [error.slice(0, delayedErrorMax)])
-  ])
+export const encodeTicket = (ticket: Ticket, timeMs?: number, detail?: unknown): string => {
+  const { attempts, elementBytes, isCustomId, maxAttempts, terms } = ticket
+  const head = `[${attempts},${elementBytes},${isCustomId ? 1 : 0},${maxAttempts}`
+  if (detail !== undefined) return `${head},${timeMs ?? 0},${JSON.stringify([terms ?? null, detail]).slice(1)}`
+  if (terms !== undefined) return `${head},${timeMs ?? 0},${JSON.stringify(terms)}]`
+  return timeMs === undefined ? `${head}]` : `${head},${timeMs}]`
 }
-
-/** A job can be delayed many times, so less of its error is kept than at the end, in characters. */
-const delayedErrorMax = 2048
 
 const decoder = new TextDecoder()
 
-const parse = (value: Uint8Array) => JSON.parse(decoder.decode(value))
+export const textOf = (value: Uint8Array | undefined): string => decoder.decode(value)
 
-/** Returns the value of a running job that has told its progress. Earlier versions ignore it. */
-export const encodeRunning = (ticket: Ticket, progress: unknown): string =>
-  JSON.stringify([...ticketParts(ticket), 0, ticket.terms ?? null, progress])
+/** Returns the last part of the value of a delayed or running job. */
+export const readDetail = (value: Uint8Array): unknown => JSON.parse(textOf(value))[6]
 
-/** Returns the delay of a job, or `undefined` if an earlier version has added it. */
-export const readDelay = (value: Uint8Array): number | undefined => parse(value)[4]
+/** A ticket with its delay or its start. Earlier versions have 0 or nothing there. */
+export interface TimedTicket {
+  readonly ticket: Ticket
+  readonly timeMs: number | undefined
+}
 
-/** Returns the error of the last attempt of a delayed job. */
-export const readDelayedError = (value: Uint8Array): string | undefined => parse(value)[6]
+const plain = String.raw`"(?:[^"\\]|\\.)*"|[^"{}[\]]`
 
-/** Returns the progress that a running job has told last. */
-export const readProgress = (value: Uint8Array): unknown => parse(value)[6]
+/** Finds a ticket without its detail, which can be long and deep. Terms have two levels. */
+const ticketPattern = new RegExp(
+  String.raw`^\[(\d+),(\d+),([01]),(\d+)(?:,([\d.e+-]+)(?:,(\{(?:${plain}|\{(?:${plain})*\})*\}))?)?`,
+  "s"
+)
 
-export const decodeTicket = (value: Uint8Array): Ticket => parseTicket(decoder.decode(value))
+const ticketBytesMax = 32 << 10
 
-export const parseTicket = (text: string): Ticket => {
-  const [attempts, elementBytes, isCustomId, maxAttempts, , terms] = JSON.parse(text)
-  return {
-    attempts,
-    elementBytes,
-    isCustomId: isCustomId === 1,
-    maxAttempts,
-    ...(terms === undefined || terms === null ? {} : { terms })
+const parseTerms = (text: string | undefined): Terms | undefined => {
+  try {
+    const terms: Terms | undefined = text === undefined ? undefined : JSON.parse(text)
+    return terms?.group === undefined || typeof terms.group.name === "string" ? terms : undefined
+  } catch {
+    return undefined
   }
 }
+
+/** Takes any value for a ticket, because a damaged one must not block the jobs behind it. */
+export const decodeTimed = (value: Uint8Array): TimedTicket => {
+  const head = textOf(value.length > ticketBytesMax ? value.subarray(0, ticketBytesMax) : value)
+  const [, attempts = 0, elementBytes = 0, isCustomId, maxAttempts = 0, time, text] = ticketPattern.exec(head) ?? []
+  const terms = parseTerms(text)
+  const ticket = {
+    attempts: Number(attempts),
+    elementBytes: Number(elementBytes),
+    isCustomId: isCustomId === "1",
+    maxAttempts: Number(maxAttempts)
+  }
+  return {
+    ticket: terms === undefined ? ticket : { ...ticket, terms },
+    timeMs: time === undefined ? time : Number(time)
+  }
+}
+
+export const decodeTicket = (value: Uint8Array): Ticket => decodeTimed(value).ticket
 
 /** A dead letter. Its element is still in the job's own key. */
 export interface Failure extends Ticket {
   readonly error: string
 }
 
-/** The longest error that is kept, in characters. */
-const errorMax = 16_384
-
-export const encodeFailure = ({ error, ...ticket }: Failure): string =>
-  JSON.stringify({ ...ticket, error: error.slice(0, errorMax) })
-
-export const decodeFailure = (value: Uint8Array): Failure => parse(value)
+export const decodeFailure = (value: Uint8Array): Failure => JSON.parse(textOf(value))
 
 /** The content of the record of a completed job. Earlier versions ignore it. */
 export interface Kept {
@@ -128,15 +132,30 @@ export interface End {
   readonly kept?: Kept | undefined
 }
 
-export const encodeEnd = ({ at, kept, type }: End): string => {
-  const end = `${type} ${Math.ceil(at)}`
-  return kept === undefined ? end : `${end} [${kept.result},${kept.element},${JSON.stringify(kept.ticket)}]`
+/** Returns the record of a completed job with its result. Servers copy the JSON without reading it. */
+export const encodeKept = (at: number, result: Uint8Array, element: Uint8Array, ticket: Ticket): Uint8Array => {
+  const parts = [
+    `completed ${at} [`,
+    result,
+    ",",
+    element.length === 0 ? "null" : element,
+    `,${JSON.stringify(ticket)}]`
+  ]
+  return Buffer.concat(parts.map((part) => typeof part === "string" ? Buffer.from(part) : part))
+}
+
+/** Returns the outcome and its time, without reading the rest. */
+export const decodeOutcome = (value: Uint8Array): End => {
+  const [type, at] = textOf(value.subarray(0, 32)).split(" ")
+  return { type: type === "failed" ? "failed" : "completed", at: Number(at) }
 }
 
 export const decodeEnd = (value: Uint8Array): End => {
-  const [type, at, ...rest] = decoder.decode(value).split(" ")
-  const end = { type: type === "failed" ? "failed" : "completed", at: Number(at) } as const
-  if (rest.length === 0) return end
-  const [result, element, ticket] = JSON.parse(rest.join(" "))
-  return { ...end, kept: { result: JSON.stringify(result), element: JSON.stringify(element), ticket } }
+  const start = value.indexOf("[".charCodeAt(0))
+  if (start === -1) return decodeOutcome(value)
+  const [result, element, ticket] = JSON.parse(textOf(value.subarray(start)))
+  return { ...decodeOutcome(value), kept: { result: JSON.stringify(result), element: JSON.stringify(element), ticket } }
 }
+
+/** Returns how long the record of a completed job is kept. */
+export const keepMsOf = ({ isCustomId, terms }: Ticket): number => terms?.keepMs ?? (isCustomId ? Infinity : 0)

@@ -3,6 +3,9 @@
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ReadContext } from "../../../services/StateMachine.ts"
+import { grows } from "../jobs/JobCommands.ts"
+import * as Jobs from "../jobs/JobExecution.ts"
+import { prefixOf } from "../Names.ts"
 import type {
   BasicCommand,
   BasicQuery,
@@ -95,6 +98,8 @@ export function* execute(state: State, command: StoreCommand, index: LogIndex): 
       return state.timeline?.id === command.timeline
         ? yield* executeBasic(state, command.command, index)
         : checkTimeline(state)
+    case "Jobs":
+      return Jobs.execute(state, command, index)
     default:
       return yield* executeBasic(state, command, index)
   }
@@ -104,6 +109,8 @@ export function* execute(state: State, command: StoreCommand, index: LogIndex): 
 export const growsStore = (command: StoreCommand): boolean =>
   command._tag === "InTimeline"
     ? growsStore(command.command)
+    : command._tag === "Jobs"
+    ? grows(command)
     : command._tag === "GrantLease" || ("operation" in command && mayGrow(command.operation))
 
 /** Returns `view()`. If it is large, the node applies commands while the caller reads it. */
@@ -249,6 +256,11 @@ export function* answer(
       return yield* run(state, query)
     case "CompactedDeletions":
       return yield* compactedDeletions(state, query)
+    case "FindJob": {
+      const root = ByteKeys.ofText(prefixOf("queues", query.queue))
+      const from = ByteKeys.toBytes(state.jobs.find(root, ByteKeys.ofText(query.id)) ?? root)
+      return yield* run(state, { _tag: "Run", operation: { _tag: "Get", keys: { from } } })
+    }
     default:
       return yield* answerBasic(state, query, clock, read)
   }

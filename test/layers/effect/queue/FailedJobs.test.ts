@@ -7,14 +7,13 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import * as FailedJobs from "../../../../src/layers/effect/queue/FailedJobs.ts"
 import type * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
-import { QueueKeys, splitKey } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
-import { encodeEnd } from "../../../../src/layers/kv/jobs/QueueRecords.ts"
+import { keysOf, splitKey } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
 import * as Txn from "../../../../src/layers/kv/Txn.ts"
 import { DiskFull } from "../../../../src/services/RaftErrors.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { inBackground, startQueues } from "../QueueProcesses.ts"
 
-const keys = new QueueKeys("jobs")
+const keys = keysOf("jobs")
 
 const failJobs = Effect.gen(function*() {
   const { queue, store } = yield* startQueues
@@ -67,7 +66,7 @@ describe("many failed jobs", () => {
       yield* whileTimePasses(store.txn(Txn.all(
         Txn.delete(letter.key),
         Txn.put(keys.failedAt(at, id), letter.value),
-        Txn.put(keys.endOf(id), encodeEnd({ type: "failed", at }))
+        Txn.put(keys.endOf(id), `failed ${at}`)
       )))
       const { upTo } = yield* whileTimePasses(FailedJobs.change(store, keys, "retry", { limit: 24 }))
       yield* TestClock.adjust("2 seconds")

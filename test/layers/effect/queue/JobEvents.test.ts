@@ -9,12 +9,12 @@ import * as TestClock from "effect/testing/TestClock"
 import * as JobEvents from "../../../../src/layers/effect/queue/JobEvents.ts"
 import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
-import { QueueKeys } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
+import { keysOf } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
 import { type RaftClient, subscribe } from "../../../../src/services/RaftClient.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { inBackground, startQueues } from "../QueueProcesses.ts"
 
-const keys = new QueueKeys("jobs")
+const keys = keysOf("jobs")
 
 /** Returns a queue whose subscriptions pass through `change`. */
 const queueWith = (

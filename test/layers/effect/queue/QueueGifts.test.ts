@@ -8,7 +8,7 @@ import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import type * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
-import { QueueKeys } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
+import { keysOf } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
 import * as Txn from "../../../../src/layers/kv/Txn.ts"
 import { subscribe } from "../../../../src/services/RaftClient.ts"
 import { SubscriptionFailed } from "../../../../src/services/RaftErrors.ts"
@@ -153,7 +153,7 @@ describe("a job for an idle worker", () => {
         yield* whileTimePasses(source.add("text"))
         yield* TestClock.adjust("1 second")
         // Clients read only the first few of these keys.
-        const idle = yield* whileTimePasses(store.range({ prefix: new QueueKeys("jobs").idle }))
+        const idle = yield* whileTimePasses(store.range({ prefix: keysOf("jobs").idle }))
         assert.strictEqual(idle.count, 4 - busy)
       }
     }))
@@ -215,9 +215,9 @@ describe("a job for an idle worker", () => {
     Effect.gen(function*() {
       const { queue, store } = yield* startQueues
       const source = yield* queue()
-      const keys = new QueueKeys("jobs")
+      const keys = keysOf("jobs")
       const { id } = yield* whileTimePasses(store.leases.grant({ ttl: "1 hour" }))
-      for (const key of [keys.worker(String(id)), keys.idleWorker(String(id))]) {
+      for (const key of [keys.worker(String(id)), ((worker: string) => keys.idle + worker)(String(id))]) {
         yield* whileTimePasses(store.put(key, "", { lease: id }))
       }
       yield* whileTimePasses(source.add("a"))

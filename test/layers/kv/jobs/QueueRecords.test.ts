@@ -10,11 +10,11 @@ describe("a delayed job with the error of its last attempt", () => {
   const plain: Records.Ticket = { attempts: 1, elementBytes: 5, isCustomId: true, maxAttempts: 3 }
 
   for (const ticket of [plain, { ...plain, terms: { priority: 5 } }]) {
-    const value = encode(Records.encodeDelayed(ticket, 1000, "no paper"))
+    const value = encode(Records.encodeTicket(ticket, 1000, "no paper"))
 
     it(`has its delay, its error and its options: ${JSON.stringify(ticket.terms)}`, () => {
-      assert.strictEqual(Records.readDelay(value), 1000)
-      assert.strictEqual(Records.readDelayedError(value), "no paper")
+      assert.strictEqual(Records.decodeTimed(value).timeMs, 1000)
+      assert.strictEqual(Records.readDetail(value), "no paper")
     })
 
     // Version 0.1.0 moves the value as it is, and reads its first four parts.

@@ -6,8 +6,7 @@ import { chunksOf } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
-import { QueueKeys } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
-import { encodeEnd, encodeFailure } from "../../../../src/layers/kv/jobs/QueueRecords.ts"
+import { keysOf } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
 import * as Txn from "../../../../src/layers/kv/Txn.ts"
 import type {
   JobsChanged,
@@ -22,7 +21,7 @@ import { start } from "./routes.ts"
 /** Any text can be the name of a queue. */
 const name = "../a/b?<b>&%2F ü"
 
-const keys = new QueueKeys(name)
+const keys = keysOf(name)
 
 const startQueue = Effect.gen(function*() {
   const started = yield* start
@@ -41,8 +40,8 @@ const startQueue = Effect.gen(function*() {
     const ids = Array.from({ length: count }, (_, i) => `${type} ${i}`)
     const ticket = { attempts: 1, elementBytes: 2, isCustomId: true, maxAttempts: 1 }
     const puts = ids.map((id) => [
-      Txn.put(keys.endOf(id), encodeEnd({ type, at: 1000 })),
-      ...(type === "failed" ? [Txn.put(keys.failedAt(1000, id), encodeFailure({ ...ticket, error: "no" }))] : [])
+      Txn.put(keys.endOf(id), `${type} 1000`),
+      ...(type === "failed" ? [Txn.put(keys.failedAt(1000, id), JSON.stringify({ ...ticket, error: "no" }))] : [])
     ])
     for (const some of chunksOf(puts, 50)) yield* run(started.store.txn(Txn.all(...some.flat())))
     return ids
@@ -142,7 +141,7 @@ describe("GET /ui/queues/jobs", () => {
       const ids = yield* putEnds("completed", 80)
       const { json: first } = yield* jobs("completed")
       yield* run(queue.remove(first.jobs[40]?.id ?? ""))
-      yield* run(store.put(keys.endOf("new"), encodeEnd({ type: "completed", at: 2000 })))
+      yield* run(store.put(keys.endOf("new"), "completed 2000"))
       const shown = [...first.jobs.map(({ id }) => id), ...yield* idsIn("completed", first.next ?? "")]
       assert.deepStrictEqual(shown.toSorted(), ids.toSorted())
     }))

@@ -1,0 +1,136 @@
+/**
+ * One queue as a program reaches it: its keys, the leader's clock, and its commands.
+ */
+import * as Effect from "effect/Effect"
+import * as Semaphore from "effect/Semaphore"
+import * as Stream from "effect/Stream"
+import * as RaftClient from "../../../services/RaftClient.ts"
+import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import type { Malformed } from "../../../services/StateMachine.ts"
+import type * as KeyValueClient from "../../kv/Client.ts"
+import { toEntry } from "../../kv/client/KeyRange.ts"
+import { connection, direct, malformed } from "../../kv/client/StoreAccess.ts"
+import { byteKey } from "../../kv/client/StoreArguments.ts"
+import type { Action, Delivery } from "../../kv/jobs/JobCommands.ts"
+import { Moves } from "../../kv/jobs/JobMoves.ts"
+import { keysOf, placeAfter, type QueueKeys } from "../../kv/jobs/QueueKeys.ts"
+import * as Txn from "../../kv/Txn.ts"
+import { deliveries, deliveryRequest } from "../../kv/v2/Messages.ts"
+import type { LeaderClock } from "../LeaderClock.ts"
+import * as Fallback from "./QueueFallback.ts"
+
+/** The errors of a request to the store. */
+export type RequestError = KeyValueClient.WriteError | KeyValueClient.RangeError
+
+/** Returns the keys of a queue, or the problem with its name. */
+export const makeKeys = (name: string): Effect.Effect<QueueKeys, Malformed> => {
+  if (typeof name !== "string") return Effect.fail(malformed("the name of a queue must be a string"))
+  if (name === "") return Effect.fail(malformed("the name of a queue must not be empty"))
+  const keys = keysOf(name)
+  // The key of a job adds a place and an id to the name.
+  const problem = byteKey(keys.waitingAt(placeAfter(0, 0), "-"))
+  return problem === undefined
+    ? Effect.succeed(keys)
+    : Effect.fail(malformed(`the name of the queue can't be part of a key: ${problem}`))
+}
+
+/** Runs operations without conditions. If they only read, this adds nothing to the log. */
+export const run = <const Ops extends ReadonlyArray<Txn.Operation<unknown>>>(
+  store: KeyValueClient.Service,
+  ...operations: Ops
+) =>
+  // Without conditions, a transaction always succeeds.
+  Effect.map(store.txn(Txn.all(...operations)), ({ results, revision }) => ({
+    results: results as Txn.Results<Ops>,
+    revision
+  }))
+
+/** Counts the keys below a prefix. */
+export const count = (prefix: string) => Txn.range({ prefix }, { countOnly: true })
+
+let latest = 0
+
+/** Returns moves as the operations of a transaction. Jobs wait behind those up to `revision`. */
+export const operationsOf = (keys: QueueKeys, revision: number, move: (moves: Moves) => void) => {
+  const operations: Array<Txn.Operation<unknown>> = []
+  const writer = {
+    put: (key: string, value: string | Uint8Array) => void operations.push(Txn.put(key, value)),
+    delete: (key: string) => void operations.push(Txn.delete(key))
+  }
+  const moves = new Moves(writer, keys, revision, latest++)
+  move(moves)
+  // The servers wake only workers of this version after a transaction.
+  return moves.waiting === 0 ? operations : [...operations, Txn.delete({ prefix: keys.idle })]
+}
+
+/** Returns whether the store has no room for a command. */
+export const isRefused = (error: RequestError): boolean =>
+  error._tag === "TooLarge" || (error._tag === "DiskFull" && error.isStoreFull === true)
+
+const isTooNew = (error: RequestError): boolean =>
+  error._tag === "Malformed" && (error.reason === "TooNew" || error.reason === "Unreadable")
+
+const clientOf = (store: KeyValueClient.Service): RaftClient.RaftClient["Service"] | undefined =>
+  Reflect.get(store, connection)
+
+/** Returns the key of a job that has not ended, if the servers can find it by its id. */
+export const findJob = (store: KeyValueClient.Service, { name: queue }: QueueKeys, id: string) =>
+  Effect.gen(function*() {
+    const client = clientOf(store)
+    if (client === undefined) return undefined
+    const { result, revision } = yield* direct(client).read({ _tag: "FindJob", queue, id }, ["Done"])
+    const [item] = result._tag === "Got" ? result.items : []
+    return item && { entry: toEntry(item), at: revision }
+  }).pipe(Effect.catchIf(isTooNew, () => Effect.undefined))
+
+/** After servers have refused a command as too new, the next one is tried after this time. */
+export const upgradeMs = 5000
+
+const fallbackUntilMs = new WeakMap<KeyValueClient.Service, number>()
+
+export class QueueAccess {
+  readonly store: KeyValueClient.Service
+  readonly clock: LeaderClock
+  readonly keys: QueueKeys
+  readonly #commands: ReturnType<typeof commandsOf>
+  readonly #inOrder = Semaphore.makeUnsafe(1)
+
+  constructor(store: KeyValueClient.Service, clock: LeaderClock, keys: QueueKeys) {
+    this.store = store
+    this.clock = clock
+    this.keys = keys
+    this.#commands = commandsOf(store)
+  }
+
+  /** Executes a command, at the servers if their feature level allows it. Returns its flags. */
+  send(action: Action): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
+    const { clock, keys, store } = this
+    return Effect.flatMap(clock.nowMs, (nowMs) => {
+      const command = { _tag: "Jobs", queue: keys.name, timeMs: Math.max(0, Math.ceil(nowMs)), action } as const
+      const here = () => this.#inOrder.withPermit(Fallback.execute(store, keys, command))
+      if (this.#commands === undefined || clock.elapsedMs < (fallbackUntilMs.get(store) ?? -Infinity)) return here()
+      return Effect.catchIf(Effect.map(this.#commands(command, ["Jobs"]), ({ flags }) => flags), isTooNew, () => {
+        fallbackUntilMs.set(store, clock.elapsedMs + upgradeMs)
+        return here()
+      })
+    })
+  }
+
+  /** Returns the messages for a worker. Servers below feature level 3 refuse it. */
+  deliveries(worker: string): Stream.Stream<Delivery, SubscriptionFailed> {
+    const client = clientOf(this.store)
+    if (client === undefined) {
+      return Stream.fail(new SubscriptionFailed({ reason: "Refused", message: "no connection" }))
+    }
+    const request = deliveryRequest.encode({ queue: this.keys.name, worker })
+    return Stream.map(RaftClient.subscribe(client, request, { atLeader: true }), (message) => {
+      fallbackUntilMs.delete(this.store)
+      return deliveries.decode(message)
+    })
+  }
+}
+
+const commandsOf = (store: KeyValueClient.Service) => {
+  const client = clientOf(store)
+  return client && direct(client).write
+}

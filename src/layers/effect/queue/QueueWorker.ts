@@ -1,0 +1,243 @@
+/**
+ * The jobs that one worker holds. It hands them to the fibers that wait for one, and tells the
+ * servers in one command after the other how attempts have ended, and how many jobs it can hold.
+ */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
+import * as Latch from "effect/Latch"
+import * as Result from "effect/Result"
+import type * as Scope from "effect/Scope"
+import { type Given, jobsMax, type Outcome, shortTextMax, textSize } from "../../kv/jobs/JobCommands.ts"
+import { decodeTimed, keepMsOf, type TimedTicket } from "../../kv/jobs/QueueRecords.ts"
+import { isRefused, type QueueAccess, type RequestError } from "./QueueAccess.ts"
+import { toCommands } from "./QueueAdder.ts"
+import { type Holder, type MemberOptions, Membership, nameOf } from "./QueueMembership.ts"
+
+/** A job that a worker has got. Its revision is the fencing token of the attempt. */
+export interface Taken extends Omit<Given, "ticket">, TimedTicket {
+  readonly worker: string
+  /** When the job has arrived, and then when it has begun. */
+  sinceMs: number
+}
+
+interface Taker {
+  readonly attempts: number
+  readonly resume: (job: Effect.Effect<Taken>) => void
+  job?: Taken
+}
+
+interface Ended {
+  readonly job: Taken
+  readonly outcome: Outcome
+  readonly isStored: Deferred.Deferred<void>
+  readonly takesNext: boolean
+  /** True if the servers have refused a command with this end. */
+  readonly isAlone?: boolean
+}
+
+/** After quicker jobs, the worker asks for the next ones in advance. */
+const quickMs = 20
+
+/** The worker returns jobs that have not begun after this time. */
+const unstartedMs = 50
+
+const retryMs = 500
+
+export class QueueWorker implements Holder {
+  readonly queue: QueueAccess
+  readonly #member: Membership
+  readonly #later: (effect: Effect.Effect<void>) => void
+  readonly #takers = new Set<Taker>()
+  /** The jobs whose end is not stored, by revision and id. */
+  readonly held = new Map<string, Taken>()
+  readonly #running = new Set<Taken>()
+  #ready: Array<Taken> = []
+  #ended: Array<Ended> = []
+  readonly #changed = Latch.makeUnsafe()
+  readonly #isQuiet = Latch.makeUnsafe(true)
+  /** The capacity that the servers know, or -1 if the worker must ask for jobs. */
+  #told = 0
+  #attempts = 1
+  #quickEnds = 0
+  #isStopping = false
+
+  private constructor(queue: QueueAccess, options: MemberOptions, later: (effect: Effect.Effect<void>) => void) {
+    this.queue = queue
+    this.#later = later
+    this.#member = new Membership(queue, this, options)
+  }
+
+  /** Starts a worker. When the scope closes, it stores its ends and returns its other jobs. */
+  static readonly make = Effect.fnUntraced(function*(
+    queue: QueueAccess,
+    options: MemberOptions
+  ): Effect.fn.Return<QueueWorker, never, Scope.Scope> {
+    const later = yield* FiberSet.makeRuntime()
+    const worker = new QueueWorker(queue, options, later)
+    later(worker.#member.run)
+    later(Effect.forever(worker.#tell()))
+    yield* Effect.addFinalizer(() => worker.#stop())
+    return worker
+  })
+
+  /** Waits for a job. Call it without interruption, and `end` afterwards. */
+  take(attempts: number, restore: (wait: Effect.Effect<Taken>) => Effect.Effect<Taken>): Effect.Effect<Taken> {
+    return Effect.suspend(() => {
+      if (this.#isStopping) return Effect.interrupt
+      this.#returnUnstarted()
+      const job = this.#ready.shift()
+      if (job !== undefined) return Effect.succeed(this.#begin(job))
+      const got = Deferred.makeUnsafe<Taken>()
+      const taker: Taker = { attempts, resume: (given) => void Deferred.doneUnsafe(got, given) }
+      this.#takers.add(taker)
+      this.#change()
+      return Effect.onError(restore(Deferred.await(got)), () =>
+        Effect.sync(() => {
+          this.#takers.delete(taker)
+          if (taker.job !== undefined) this.end(taker.job, { _tag: "Returned" })
+          this.#change()
+        }))
+    })
+  }
+
+  /**
+   * Stores how an attempt has ended, and repeats that until the servers have confirmed it.
+   * `takesNext` says that the caller waits for that, and then probably takes another job.
+   */
+  end(job: Taken, outcome: Outcome, takesNext: boolean = false): Deferred.Deferred<void> {
+    const isStored = Deferred.makeUnsafe<void>()
+    if (this.#running.delete(job) && this.queue.clock.elapsedMs - job.sinceMs < quickMs) this.#quickEnds++
+    this.#ended.push({ job, outcome, isStored, takesNext })
+    // More ends follow in a moment, or the unstarted jobs are returned.
+    if (this.#ready.length === 0) this.#change()
+    return isStored
+  }
+
+  /** Lets no more jobs begin, and interrupts the fibers that wait for one. */
+  refuseJobs(): void {
+    this.#isStopping = true
+    for (const { resume } of this.#takers) resume(Effect.interrupt)
+    this.#takers.clear()
+    this.#returnUnstarted()
+    this.#change()
+  }
+
+  receive(worker: string, jobs: ReadonlyArray<Given>): void {
+    const sinceMs = this.queue.clock.elapsedMs
+    for (const { element, id, revision, ticket } of jobs) {
+      const job = { id, revision, element, worker, sinceMs, ...decodeTimed(ticket) }
+      if (this.held.has(nameOf(job))) continue
+      this.held.set(nameOf(job), job)
+      this.#ready.push(job)
+    }
+    for (const taker of this.#takers) {
+      const job = this.#ready.shift()
+      if (job === undefined) break
+      this.#takers.delete(taker)
+      taker.job = this.#begin(job)
+      taker.resume(Effect.succeed(job))
+    }
+    if (this.#ready.length > 0) this.#later(Effect.delay(Effect.sync(() => this.#returnUnstarted()), unstartedMs + 1))
+  }
+
+  keepOnly(names: ReadonlySet<string>, revision: number): void {
+    for (const job of this.#running) if (job.revision <= revision && !names.has(nameOf(job))) this.#running.delete(job)
+  }
+
+  ask(): void {
+    this.#told = -1
+    this.#change()
+  }
+
+  #change(): void {
+    this.#isQuiet.closeUnsafe()
+    this.#changed.openUnsafe()
+  }
+
+  #begin(job: Taken): Taken {
+    job.sinceMs = this.queue.clock.elapsedMs
+    this.#running.add(job)
+    return job
+  }
+
+  #returnUnstarted(): void {
+    const [first] = this.#ready
+    if (first === undefined || (!this.#isStopping && this.queue.clock.elapsedMs - first.sinceMs < unstartedMs)) return
+    for (const job of this.#ready.splice(0)) this.end(job, { _tag: "Returned" })
+    this.#quickEnds = 0
+  }
+
+  /** Sends the next command, when there is something to tell. */
+  readonly #tell = Effect.fnUntraced({ self: this }, function*(this: QueueWorker) {
+    yield* this.#changed.await
+    // A fiber that has ended a job asks for the next one in a moment.
+    if (this.#takers.size === 0 || this.#running.size > 0) yield* Effect.yieldNow
+    this.#changed.closeUnsafe()
+    const [part = []] = toCommands(this.#ended.slice(0, jobsMax), bytesOf)
+    const ended = this.#ended.splice(0, part.some(({ isAlone }) => isAlone) ? 1 : part.length)
+    const capacity = this.#isStopping
+      ? 0
+      : this.#takers.size + this.#running.size + this.#ended.length + ended.filter(({ takesNext }) => takesNext).length
+    // The worker returns a job for which it has no room any more, so a lower capacity can wait.
+    const isKnown = this.#isStopping ? this.#told === 0 : capacity <= this.#told
+    const { canReceive, id: worker } = this.#member
+    if (worker === undefined || (ended.length === 0 && isKnown)) return void this.#isQuiet.openUnsafe()
+    const [taker] = this.#takers
+    const attempts = this.#attempts = taker?.attempts ?? this.#attempts
+    const ahead = this.#isStopping ? 0 : Math.min(jobsMax, 2 * this.#quickEnds)
+    this.#quickEnds = 0
+    this.#told = capacity
+    const ends = ended.map(({ job: { id, revision }, outcome }) => ({ id, revision, outcome }))
+    const sent = yield* Effect.result(
+      this.queue.send({ _tag: "Work", worker, ends, capacity, ahead, attempts, canReceive })
+    )
+    if (Result.isFailure(sent)) return yield* this.#tryAgain(ended, sent.failure)
+    for (const { isStored, job } of ended) {
+      this.held.delete(nameOf(job))
+      Deferred.doneUnsafe(isStored, Effect.void)
+    }
+    if (this.#ready.length === 0) this.#change()
+    if (capacity > 0) yield* this.#member.answered(sent.success.at(-1) === true)
+  })
+
+  #tryAgain(ended: ReadonlyArray<Ended>, error: RequestError): Effect.Effect<void> {
+    const again = (some: ReadonlyArray<Ended>) =>
+      Effect.sync(() => {
+        this.#ended.unshift(...some)
+        this.ask()
+      })
+    const [one] = ended
+    if (one === undefined || !isRefused(error)) return Effect.andThen(again(ended), Effect.sleep(retryMs))
+    if (one.isAlone !== true) return again(ended.map((each) => ({ ...each, isAlone: true })))
+    const { job, outcome } = one
+    if ("error" in outcome && textSize(outcome) > shortTextMax) {
+      return again([{ ...one, outcome: { ...outcome, error: outcome.error.slice(0, shortTextMax).toWellFormed() } }])
+    }
+    if (error._tag === "TooLarge" && outcome._tag === "Completed") {
+      const reason =
+        `the work is done, but its result is too large; store it elsewhere, and return where: ${error.message}`
+      return again([{ ...one, outcome: { _tag: "Failed", error: reason } }])
+    }
+    this.#later(Effect.delay(again(ended), 4 * retryMs))
+    const warning = `the end of job ${
+      JSON.stringify(job.id)
+    } can't be stored yet, because the store is full; trying again`
+    return Effect.andThen(again([]), Effect.logWarning(warning))
+  }
+
+  /** Without an answer, the end of the lease returns the jobs. Finished work is worth more time. */
+  #stop(): Effect.Effect<void> {
+    const hasWork = this.held.size > this.#ready.length
+    const flush = Effect.suspend(() => {
+      this.refuseJobs()
+      return this.#isQuiet.await
+    })
+    const leave = Effect.all([flush, this.#member.readJobs, flush, this.#member.leave], { discard: true })
+    return Effect.ignore(Effect.timeoutOption(Effect.interruptible(leave), hasWork ? "5 seconds" : "2 seconds"))
+  }
+}
+
+/** The servers copy the payload into the record of a job. */
+const bytesOf = ({ job, outcome }: Ended): number =>
+  job.id.length + textSize(outcome) + (keepMsOf(job.ticket) > 0 ? job.element.length : 0)

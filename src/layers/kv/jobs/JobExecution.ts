@@ -1,0 +1,94 @@
+/**
+ * Runs the rules of job queues on the state of a server.
+ */
+import { describe, isLocal } from "../../../services/machine/Reply.ts"
+import * as ByteKeys from "../store/ByteKeys.ts"
+import { invalid } from "../store/Results.ts"
+import type { State } from "../store/State.ts"
+import { finish } from "../store/Steps.ts"
+import * as StoredValue from "../store/StoredValue.ts"
+import { write } from "../store/Transactions.ts"
+import { keyBytesMax, valueBytesMax } from "../v1/Protocol.ts"
+import type { StoreResult } from "../v2/Messages.ts"
+import { type JobCommand, jobsMax } from "./JobCommands.ts"
+import { type Keys, Rules, type Stored } from "./JobRules.ts"
+import { keysOf } from "./QueueKeys.ts"
+
+const encoder = new TextEncoder()
+
+const toStored = (key: string, stored: StoredValue.StoredValue): Stored => ({
+  key,
+  value: StoredValue.value(stored),
+  createRevision: StoredValue.createRevision(stored),
+  lease: StoredValue.lease(stored)
+})
+
+/** Returns the first keys below a prefix, or those from `from` on. Skips keys that are no text. */
+export const firstKeys = (state: State, prefix: string, count: number, from: string = prefix): Array<Stored> => {
+  const found: Array<Stored> = []
+  const start = ByteKeys.ofText(prefix)
+  for (const [bytes, stored] of count > 0 ? state.keys.entries(ByteKeys.ofText(from)) : []) {
+    if (!bytes.startsWith(start)) break
+    const key = ByteKeys.toText(bytes)
+    if (key !== undefined && found.push(toStored(key, stored)) >= count) break
+  }
+  return found
+}
+
+/** Returns the keys of a state, as the command of entry `revision` reads and changes them. */
+export const keysIn = (state: State, revision: number = state.revision): Keys => ({
+  revision,
+  get: (key) => {
+    const stored = state.keys.get(ByteKeys.ofText(key))
+    return stored === undefined ? undefined : toStored(key, stored)
+  },
+  first: (prefix, count) => firstKeys(state, prefix, count),
+  count: (prefix) => state.keys.count(ByteKeys.ofText(prefix), ByteKeys.ofText(prefix) + ByteKeys.end),
+  put: (text, value, lease) => {
+    const key = ByteKeys.ofText(text)
+    if (key.length > keyBytesMax || value.length > valueBytesMax) throw new Error("a key or a value is too long")
+    write(state, key, state.keys.get(key), typeof value === "string" ? encoder.encode(value) : value, revision, lease)
+  },
+  delete: (text) => {
+    const key = ByteKeys.ofText(text)
+    const stored = state.keys.get(key)
+    if (stored !== undefined) state.change(key, stored, undefined, revision)
+  }
+})
+
+/**
+ * Wakes workers of earlier versions, by deleting their keys. No rule puts these keys, so each
+ * changes once in a revision, as such workers expect.
+ */
+const wakeEarlier = (store: Keys, idle: string, jobs: number): void => {
+  const found = store.first(idle, jobsMax)
+  // A worker that has got a job has several lines there, and sleeps no more.
+  const sleeping = found.filter(({ value }) => !value.includes(10))
+  for (const { key } of sleeping.length < jobs ? found : sleeping.slice(0, jobs)) store.delete(key)
+}
+
+/** Executes the command of entry `index`. After an exception, it has changed nothing. */
+export const execute = (state: State, command: JobCommand, index: number): StoreResult => {
+  const { action, queue } = command
+  const size = action._tag === "Add" ? action.jobs : action._tag === "Work" ? action.ends : action.keys
+  if (size.length > jobsMax) return invalid(`a command changes at most ${jobsMax} jobs`)
+  const { served } = state.jobs.news
+  const [position, revision, before] = [state.history.endPosition, state.revision, served.length]
+  try {
+    const { idle, root } = keysOf(queue)
+    const store = keysIn(state, index)
+    const rules = new Rules(
+      { ...store, deliver: (worker, jobs, room) => void served.push({ root, worker, jobs, room }) },
+      command
+    )
+    const flags = rules.execute(action)
+    if (rules.moves.waiting > 0) wakeEarlier(store, idle, rules.moves.waiting)
+    return { _tag: "Jobs", flags }
+  } catch (cause) {
+    // Other servers may have enough memory, so this one must not go on with another state.
+    if (isLocal(cause)) throw cause
+    finish(state.undoTo(position, revision))
+    served.length = before
+    return invalid(`the queue can't execute this command: ${describe(cause)}`)
+  }
+}

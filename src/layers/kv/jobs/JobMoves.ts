@@ -1,0 +1,78 @@
+/**
+ * The changes that move a job into a state. They read nothing, so both the rules of the servers and
+ * the transactions of clients consist of them.
+ */
+import { fits, longestKey, placeAfter, type QueueKeys } from "./QueueKeys.ts"
+import { encodeTicket, type Ticket } from "./QueueRecords.ts"
+
+export interface Writer {
+  readonly put: (key: string, value: string | Uint8Array, lease?: number) => void
+  readonly delete: (key: string) => void
+}
+
+/** The longest errors that are kept, in characters. A job can be delayed many times. */
+export const errorMax = 16_384
+const delayedErrorMax = 2048
+
+export class Moves {
+  readonly #writer: Writer
+  readonly #keys: QueueKeys
+  readonly #revision: number
+  #next: number
+  /** The groups in which a job may get a turn now. */
+  readonly groups = new Set<string>()
+  /** The number of jobs that have begun to wait for a worker. */
+  waiting = 0
+
+  /** Jobs wait behind those that were added up to `revision`. `next` orders them. */
+  constructor(writer: Writer, keys: QueueKeys, revision: number, next: number = 0) {
+    this.#writer = writer
+    this.#keys = keys
+    this.#revision = revision
+    this.#next = next
+  }
+
+  /** Earlier versions accepted groups that are too long for a key. Such jobs need no turn. */
+  #groupOf(id: string, { terms }: Ticket): string | undefined {
+    const group = terms?.group?.name
+    return group !== undefined && fits(longestKey(this.#keys, id, group)) ? group : undefined
+  }
+
+  /** Lets a job wait for a worker. If it belongs to a group, it must have its turn. */
+  offer(id: string, ticket: Ticket, revision: number = this.#revision): void {
+    const place = placeAfter(revision, this.#next++, ticket.terms?.priority)
+    this.#writer.put(this.#keys.waitingAt(place, id), encodeTicket(ticket))
+    this.waiting++
+  }
+
+  /** Lets a job wait for a worker, or first for its turn. */
+  wait(id: string, ticket: Ticket): void {
+    const group = this.#groupOf(id, ticket)
+    if (group === undefined) return this.offer(id, ticket)
+    const place = placeAfter(this.#revision, this.#next++, ticket.terms?.priority)
+    this.#writer.put(`${this.#keys.waitingIn(group)}${place}/${id}`, encodeTicket(ticket))
+    this.groups.add(group)
+  }
+
+  endTurn(id: string, ticket: Ticket): void {
+    const group = this.#groupOf(id, ticket)
+    if (group === undefined) return
+    this.#writer.delete(`${this.#keys.turnsOf(group)}${id}`)
+    this.groups.add(group)
+  }
+
+  delay(id: string, ticket: Ticket, dueMs: number, delayMs: number, error?: string): void {
+    this.#writer.put(
+      this.#keys.delayedUntil(dueMs, id),
+      encodeTicket(ticket, delayMs, error?.slice(0, delayedErrorMax))
+    )
+    this.endTurn(id, ticket)
+  }
+
+  /** Turns a job into a dead letter. */
+  bury(id: string, ticket: Ticket, error: string, atMs: number): void {
+    this.#writer.put(this.#keys.failedAt(atMs, id), JSON.stringify({ ...ticket, error: error.slice(0, errorMax) }))
+    this.#writer.put(this.#keys.endOf(id), `failed ${atMs}`)
+    this.endTurn(id, ticket)
+  }
+}

@@ -1,0 +1,257 @@
+/**
+ * The rules of job queues: they execute a command on the keys of its queue, and know nothing else.
+ * Every server runs them, so what they compute is fixed for each feature level. Below level 3,
+ * clients run them (`QueueFallback.ts`).
+ */
+import { unescape } from "../Names.ts"
+import { valueBytesMax } from "../v1/Protocol.ts"
+import { type Action, type AttemptEnd, type Given, type JobCommand, jobsMax, type NewJob } from "./JobCommands.ts"
+import { Moves, type Writer } from "./JobMoves.ts"
+import { keysOf, type QueueKeys, splitKey, timeMax } from "./QueueKeys.ts"
+import * as Records from "./QueueRecords.ts"
+
+export interface Stored {
+  readonly key: string
+  readonly value: Uint8Array
+  readonly createRevision: number
+  readonly lease: number
+}
+
+/** The store during one command. Reads see its earlier changes. */
+export interface Keys extends Writer {
+  /** The revision of the command. */
+  readonly revision: number
+  readonly get: (key: string) => Stored | undefined
+  readonly first: (prefix: string, count: number) => ReadonlyArray<Stored>
+  readonly count: (prefix: string) => number
+  /** Tells a worker of its new jobs. `room` is the number of further ones that it can take. */
+  readonly deliver?: (worker: string, jobs: ReadonlyArray<Given>, room: number) => void
+}
+
+type Work = Extract<Action, { readonly _tag: "Work" }>
+
+/** A delay that seems to begin so far in the future shows that the clock was set back. */
+export const clockStepMs = 10_000
+
+/** Larger jobs are not given in advance, because the worker keeps them in its memory. */
+const aheadBytesMax = 16 << 10
+
+const encoder = new TextEncoder()
+
+export class Rules {
+  readonly #store: Keys
+  readonly #keys: QueueKeys
+  readonly #timeMs: number
+  readonly #jobsMax: number
+  /** The number of jobs that the command may still move by itself. The leader moves the rest. */
+  #left: number
+  readonly moves: Moves
+
+  constructor(store: Keys, { queue, timeMs }: Omit<JobCommand, "action">, limit: number = jobsMax) {
+    this.#store = store
+    this.#keys = keysOf(queue)
+    this.#timeMs = Math.min(timeMs, timeMax)
+    this.#left = this.#jobsMax = limit
+    this.moves = new Moves(store, this.#keys, store.revision - 1)
+  }
+
+  /** Returns the flags of the result. */
+  execute(action: Action): ReadonlyArray<boolean> {
+    if (action._tag === "Work") return [this.#work(action)]
+    if (action._tag === "Keep") this.#keep(action.keys)
+    const areNew = action._tag === "Add" ? action.jobs.map((job) => this.#add(job)) : []
+    this.#giveTurns()
+    if (this.moves.waiting > 0) this.#giveToReceiver()
+    return areNew
+  }
+
+  #add({ dueMs, element, id, replaces, ticket: value }: NewJob): boolean {
+    const [store, keys] = [this.#store, this.#keys]
+    const ticket = Records.decodeTicket(value)
+    const ended = ticket.isCustomId ? store.get(keys.endOf(id)) : undefined
+    if (ended === undefined ? ticket.isCustomId && store.get(keys.job(id)) !== undefined : replaces !== true) {
+      return false
+    }
+    if (ended !== undefined) {
+      store.delete(keys.failedAt(Records.decodeOutcome(ended.value).at, id))
+      store.delete(ended.key)
+    }
+    store.put(keys.job(id), element)
+    if (dueMs === undefined) this.moves.wait(id, ticket)
+    else store.put(keys.delayedUntil(dueMs, id), value)
+    return true
+  }
+
+  /** A worker whose lease has ended can still end the jobs that nobody has taken over. */
+  #work(work: Work): boolean {
+    const [store, keys] = [this.#store, this.#keys]
+    const { attempts, canReceive, capacity, ends, worker } = work
+    for (const end of ends) this.#end(worker, end)
+    this.#giveTurns()
+    const registration = store.get(keys.worker(worker))
+    if (registration === undefined) return false
+    const isAlone = store.count(keys.workers) === 1
+    this.#give(isAlone ? work : { ...work, ahead: 0 }, true)
+    const [receiver, offer] = [this.#receiver(), `${worker} ${capacity} ${attempts}`]
+    if (isAlone && canReceive && capacity > 0) {
+      if (receiver !== offer) store.put(keys.receiver, offer, registration.lease)
+    } else if (receiver.startsWith(`${worker} `)) store.delete(keys.receiver)
+    return true
+  }
+
+  #end(worker: string, { id, outcome, revision }: AttemptEnd): void {
+    const running = this.#store.get(this.#keys.runningAt(worker, id))
+    if (running?.createRevision !== revision) return
+    this.#store.delete(running.key)
+    const ticket = Records.decodeTicket(running.value)
+    if (outcome._tag === "Completed") return this.#complete(id, ticket, outcome.result)
+    if (outcome._tag === "Failed") return this.moves.bury(id, ticket, outcome.error, this.#timeMs)
+    const isCounted = outcome._tag !== "Returned" && outcome.isCounted
+    const next = isCounted ? ticket : { ...ticket, attempts: Math.max(0, ticket.attempts - 1) }
+    if (outcome._tag !== "Delayed") return this.moves.offer(id, next, outcome._tag === "Returned" ? 0 : revision)
+    const terms = outcome.isDeclined === true
+      ? { ...next.terms, declines: (next.terms?.declines ?? 0) + 1 }
+      : next.terms
+    this.moves.delay(id, { ...next, terms }, outcome.dueMs, outcome.delayMs, outcome.error)
+  }
+
+  #complete(id: string, ticket: Records.Ticket, result: Uint8Array | undefined): void {
+    const [store, keys, atMs] = [this.#store, this.#keys, this.#timeMs]
+    const keepMs = Records.keepMsOf(ticket)
+    if (keepMs > 0) {
+      const record = result === undefined
+        ? `completed ${atMs}`
+        : Records.encodeKept(atMs, result, store.get(keys.job(id))?.value ?? new Uint8Array(), ticket)
+      if (record.length > valueBytesMax) {
+        const error = `the work is done, but its payload and result together exceed ${valueBytesMax} bytes`
+        return this.moves.bury(id, ticket, error, atMs)
+      }
+      store.put(keys.endOf(id), record)
+      if (atMs + keepMs < timeMax) store.put(keys.expiringAt(atMs + keepMs, id), "")
+    }
+    store.delete(keys.job(id))
+    this.moves.endTurn(id, ticket)
+  }
+
+  #receiver(): string {
+    const receiver = this.#store.get(this.#keys.receiver)
+    return receiver === undefined ? "" : Records.textOf(receiver.value)
+  }
+
+  /**
+   * Gives jobs to the only worker. Several workers have to ask, so that one that is paused or cut
+   * off keeps no job from the others.
+   */
+  #giveToReceiver(): void {
+    if (this.#store.deliver === undefined) return
+    const [, worker, capacity, attempts] = /^(\S+) (\d+) (\d+)$/.exec(this.#receiver()) ?? []
+    if (worker === undefined || this.#store.count(this.#keys.workers) !== 1) return
+    this.#give({ worker, capacity: Number(capacity), attempts: Number(attempts), ahead: 0 }, false)
+  }
+
+  #give({ ahead, attempts, capacity, worker }: Omit<Work, "_tag" | "ends" | "canReceive">, hasAsked: boolean): void {
+    const [store, keys] = [this.#store, this.#keys]
+    const room = capacity - store.count(keys.runningAt(worker, ""))
+    const count = store.get(keys.paused) === undefined ? Math.min(room + ahead, this.#jobsMax) : 0
+    const jobs: Array<Given> = []
+    for (const { key, value } of store.first(keys.waiting, count)) {
+      const { id } = splitKey(keys.waiting, key)
+      const before = Records.decodeTicket(value)
+      const maxAttempts = before.terms?.attempts ?? attempts
+      const isAhead = jobs.length >= room
+      // A worker that dies uses up the attempt, so it gets the last one only to begin it at once.
+      if (before.attempts + 1 >= maxAttempts && (isAhead || !hasAsked)) break
+      if (isAhead && before.elementBytes > aheadBytesMax) break
+      store.delete(key)
+      const job = store.get(keys.job(id))
+      if (job === undefined) this.moves.endTurn(id, before)
+      else if (before.attempts >= maxAttempts) {
+        const error = `the job had ${before.attempts} attempts, the maximum of this worker`
+        this.moves.bury(id, { ...before, maxAttempts }, error, this.#timeMs)
+      } else {
+        const begun = { ...before, attempts: before.attempts + 1, maxAttempts }
+        const ticket = encoder.encode(Records.encodeTicket(begun, this.#timeMs))
+        store.put(keys.runningAt(worker, id), ticket)
+        jobs.push({ id, revision: store.revision, ticket, element: job.value })
+      }
+    }
+    store.deliver?.(worker, jobs, room - jobs.length)
+  }
+
+  /** Leaves the turns to a coordinator of an earlier version, which relies on being alone. */
+  #giveTurns(): void {
+    const [store, keys] = [this.#store, this.#keys]
+    if (this.moves.groups.size === 0) return
+    const coordinator = store.get(keys.coordinator)
+    if (coordinator !== undefined && Records.textOf(coordinator.value).endsWith(" groups")) return
+    for (const group of this.moves.groups) {
+      const [waiting, turns] = [keys.waitingIn(group), keys.turnsOf(group)]
+      const [next] = store.first(waiting, 1)
+      if (next === undefined) continue
+      const free = (Records.decodeTicket(next.value).terms?.group?.limit ?? 1) - store.count(turns)
+      for (const { key, value } of store.first(waiting, Math.min(free, this.#left))) {
+        const { id } = splitKey(waiting, key)
+        this.#take(key)
+        store.put(`${turns}${id}`, "")
+        this.moves.offer(id, Records.decodeTicket(value))
+      }
+    }
+  }
+
+  #take(key: string): void {
+    this.#left--
+    this.#store.delete(key)
+  }
+
+  /** Takes the keys below `prefix` whose time has come. */
+  #takeDue(prefix: string, count: number): ReadonlyArray<Stored> {
+    const isDue = ({ key }: Stored): boolean => !(Number(splitKey(prefix, key).part) > this.#timeMs)
+    const due = this.#store.first(prefix, 1).some(isDue) ? this.#store.first(prefix, count).filter(isDue) : []
+    for (const { key } of due) this.#take(key)
+    return due
+  }
+
+  #keep(suspects: ReadonlyArray<string>): void {
+    const [store, keys] = [this.#store, this.#keys]
+    for (const { key, value } of this.#takeDue(keys.delayed, this.#left / 2)) {
+      this.moves.wait(splitKey(keys.delayed, key).id, Records.decodeTicket(value))
+    }
+    for (const { createRevision, key } of this.#takeDue(keys.expiring, Math.floor(this.#left / 2))) {
+      const ended = store.get(keys.endOf(splitKey(keys.expiring, key).id))
+      // Otherwise, the record belongs to a later job with this id.
+      if (ended?.createRevision === createRevision) store.delete(ended.key)
+    }
+    for (const key of suspects) if (this.#left > 0) this.#correct(key)
+  }
+
+  #correct(key: string): void {
+    const [store, keys] = [this.#store, this.#keys]
+    const found = store.get(key)
+    if (key.startsWith(keys.groups)) {
+      const { id, part } = splitKey(key.startsWith(keys.turns) ? keys.turns : keys.waitingInGroups, key)
+      this.moves.groups.add(unescape(part))
+      if (found === undefined || !key.startsWith(keys.turns)) return
+      // Workers of version 0.1.0 end a job without its turn.
+      if (store.get(keys.job(id)) === undefined || store.get(keys.endOf(id)) !== undefined) this.#take(key)
+    } else if (found === undefined) return
+    else if (key === keys.receiver) this.#take(key)
+    else if (key.startsWith(keys.running)) this.#recover(found)
+    else if (key.startsWith(keys.delayed)) {
+      const { id, part } = splitKey(keys.delayed, key)
+      const delayMs = Records.decodeTimed(found.value).timeMs ?? Infinity
+      if (!(Number(part) - delayMs > this.#timeMs + clockStepMs)) return
+      this.#take(key)
+      store.put(keys.delayedUntil(this.#timeMs + delayMs, id), found.value)
+    }
+  }
+
+  /** Takes a job from a dead worker once there is another one. Until then, the first may return. */
+  #recover({ createRevision, key, value }: Stored): void {
+    const { id, part } = splitKey(this.#keys.running, key)
+    if (this.#store.get(this.#keys.worker(part)) !== undefined || this.#store.count(this.#keys.hosts) === 0) return
+    const ticket = Records.decodeTicket(value)
+    this.#take(key)
+    if (ticket.attempts < ticket.maxAttempts) this.moves.offer(id, ticket, createRevision)
+    else this.moves.bury(id, ticket, "the worker stopped during the last attempt", this.#timeMs)
+  }
+}
