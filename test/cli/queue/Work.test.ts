@@ -41,7 +41,7 @@ interface Job {
 describe("titan queue work", () => {
   it.live("stores the results of commands, and how they have failed", () =>
     Effect.gen(function*() {
-      const { add, cwd, titan, work } = yield* setUp
+      const { add, titan, work } = yield* setUp
       const script = `read -r what
         case "$what $TITAN_JOB_ATTEMPT" in
           "sum "*) echo '{"sum":6}';;
@@ -49,14 +49,12 @@ describe("titan queue work", () => {
           "lines "*) printf 'one\\ntwo\\n' >&2; exit 65;;
           "later 1") exit 75;;
           "slow "*) sleep 60;;
-          big*) echo "$what";;
+          "big "*) printf %1100000s x;;
           *) echo "$TITAN_JOB_QUEUE $TITAN_JOB_ID $TITAN_JOB_ATTEMPT/$TITAN_JOB_ATTEMPTS";;
         esac`
       for (const id of ["wrong", "later"]) yield* add(id, "--id", id, "--attempts", "3", "--backoff", "0")
       yield* add("slow", "--id", "slow", "--attempts", "1", "--time-limit", "1ms")
-      // Its record would have the payload and the result, which is too large for the server.
-      writeFileSync(join(cwd, "big"), `big${"x".repeat(600_000)}`)
-      yield* add("--file", join(cwd, "big"), "--id", "big")
+      yield* add("big", "--id", "big")
       const worker = yield* work(script, "--concurrency", "4")
       assert.strictEqual((yield* add("sum", "--wait")).stdout, "{\"sum\":6}")
       const failure = yield* add("wrong", "--wait")
@@ -72,12 +70,12 @@ describe("titan queue work", () => {
         id,
         state,
         attempts,
-        error?.replace(/ to keep: .*/, "") ?? result
+        error?.replace(/; store it elsewhere.*/, "") ?? result
       ])
       assert.sameDeepMembers(shown, [
         ["later", "completed", 2, "a later 2/3"],
         ["wrong", "failed", 1, "Unrecoverable: exit code 65: no such address"],
-        ["big", "failed", 1, "the work is done, but its payload and result are together too large"],
+        ["big", "failed", 1, "the work is done, but its result is too large"],
         ["slow", "failed", 1, "JobTimedOut: the attempt was ended after its time limit of 1 ms"]
       ])
     }).pipe(Effect.scoped), 60_000)
@@ -100,6 +98,57 @@ describe("titan queue work", () => {
       while (!(yield* isCompleted)) {
         yield* Effect.sleep(20)
       }
+    }).pipe(Effect.scoped), 60_000)
+
+  it.live("is paused, and another one runs its job after the command has ended", () =>
+    Effect.gen(function*() {
+      const { add, lines, work } = yield* setUp
+      const script = `trap '' TERM
+        echo "$TITAN_JOB_ATTEMPT" >> log
+        while [ "$TITAN_JOB_ATTEMPT" = 1 ]; do echo 1 >> log; sleep 0.02; done
+        sleep 0.5; echo end >> log`
+      yield* add("job")
+      const paused = yield* work(script, "--ttl", "6s")
+      // Shortly before a renewal, the lease has the least time left.
+      yield* until(() => lines().length > 70)
+      paused.process.kill("SIGSTOP")
+      yield* work(script, "--ttl", "6s")
+      yield* until(() => lines().includes("end"))
+      assert.deepStrictEqual(lines().slice(-2), ["2", "end"])
+    }).pipe(Effect.scoped), 60_000)
+
+  it.live(
+    "returns a job without counting the attempt if a signal stops both it and the command",
+    () =>
+      Effect.gen(function*() {
+        const { add, titan, work } = yield* setUp
+        yield* add("job", "--id", "job", "--attempts", "1")
+        const stops = [
+          "kill -TERM $PPID",
+          "kill -INT $PPID",
+          "kill -HUP $PPID",
+          "trap 'exit 1' TERM; kill -TERM $PPID",
+          // A service manager may signal the command first.
+          "(sleep 0.02; kill -TERM $PPID) > /dev/null 2>&1 & kill -TERM $$"
+        ]
+        for (const stop of stops) {
+          const worker = yield* work(`${stop}; while :; do sleep 0.05; done`)
+          assert.strictEqual((yield* worker.ended).code, 0, stop)
+          const job: Job = JSON.parse((yield* titan("queue", "get", "a", "job", "--json")).stdout)
+          assert.deepInclude(job, { state: "waiting", attempts: 0 }, stop)
+        }
+        const failing = yield* work("kill -TERM $PPID; sleep 0.2; exit 1", "--finish-within", "1min")
+        assert.match((yield* failing.ended).stderr, /has failed in attempt 1 of 1/)
+      }).pipe(Effect.scoped),
+    60_000
+  )
+
+  it.live("keeps a result as large as the servers allow", () =>
+    Effect.gen(function*() {
+      const { titan, url } = yield* serve(["--value-bytes-max", String(4 << 20)])
+      const script = `head -c ${2 << 20} /dev/zero | tr '\\0' x`
+      yield* Titan.start(["queue", "work", "a", "--endpoint", url, "--", "sh", "-c", script])
+      assert.strictEqual((yield* titan("queue", "add", "a", "job", "--wait")).stdout.length, 2 << 20)
     }).pipe(Effect.scoped), 60_000)
 
   it.live("lets the command finish when it is asked to stop, and begins no other one", () =>

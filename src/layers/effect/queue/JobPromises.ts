@@ -11,6 +11,7 @@ import { withCaller } from "../../kv/client/PromiseErrors.ts"
 import { type Abortable, onlySignal, type Promises, timeLimitReached } from "../../kv/client/Promises.ts"
 import { formatOf, type Given } from "../../kv/client/PromiseTyped.ts"
 import { refuseIf } from "../../kv/client/StoreAccess.ts"
+import { noticingEnd } from "../../kv/client/Workload.ts"
 import type * as Txn from "../../kv/Txn.ts"
 import * as PromiseServices from "../PromiseServices.ts"
 import * as JobEvents from "./JobEvents.ts"
@@ -50,12 +51,13 @@ export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
  *
  * A promise can't be interrupted. The work has to stop by itself when `signal` aborts: pass it on
  * to `fetch`, for example, and check `signal.aborted` in loops. A second later, the attempt has
- * ended for the queue, and work that still goes on can overlap with the next attempt.
+ * ended for the queue, and work that still goes on can overlap with the next attempt. If the
+ * worker stops, work that returns within that second completes its job, unless it has read `signal`.
  *
  * @category models
  * @since 0.2.0
  */
-export interface RunningJob extends Omit<JobQueue.RunningJob, "progress"> {
+export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "finish"> {
   /** Aborts when the attempt must end: after its time limit, or when the client closes. */
   readonly signal: AbortSignal
   /** Shows others how far the job is, with any value that JSON has. */
@@ -161,7 +163,7 @@ export const make =
       work: (perform, options) =>
         workUntilClosed({ kind: "jobs of queue", name }, (store, others, signal) => {
           const problem = typeof perform === "function" ? undefined : "the first argument must be the function to run"
-          const attempt = (payload: A, job: JobQueue.RunningJob) =>
+          const attempt = (payload: A, { finish = () => {}, ...job }: JobQueue.RunningJob) =>
             Effect.contextWith((context: Context.Context<never>) => {
               const controller = new AbortController()
               const running = {
@@ -173,7 +175,8 @@ export const make =
                 reason: signal.aborted ? signal.reason : timeLimitReached(),
                 isPatient: false
               }))
-              return untilSettled(() => perform(payload, running), controller, ending)
+              const work = () => noticingEnd(running, (given) => perform(payload, given), finish)
+              return untilSettled(work, controller, ending)
             })
           return Effect.andThen(
             refuseIf(problem),

@@ -14,6 +14,7 @@ import * as Result from "effect/Result"
 import type * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as KeyValueClient from "../../kv/Client.ts"
+import { briefly } from "../../kv/client/ClosingTime.ts"
 import type { Outcome } from "../../kv/jobs/JobCommands.ts"
 import { keysOf } from "../../kv/jobs/QueueKeys.ts"
 import { textOf } from "../../kv/jobs/QueueRecords.ts"
@@ -81,9 +82,6 @@ const outcomeOf = Effect.fnUntraced(function*(
   return delayMs <= 0 ? { _tag: "Released", isCounted: true } : yield* delayed(queue, delayMs, errorText(exit.cause))
 })
 
-/** `take` waits so long until the end of its job is stored. The worker goes on trying. */
-const endsWithin = "2 seconds"
-
 const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOptions) {
   const store = yield* KeyValueClient.KeyValueClient
   const clock = new LeaderClock(store, yield* Clock.Clock)
@@ -103,10 +101,8 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
             Effect.flatMap(
               outcomeOf(worker.queue, job, exit, options),
               (outcome) =>
-                Effect.timeoutOption(
-                  Effect.interruptible(Deferred.await(worker.end(job, outcome, options.maxAttempts > 1))),
-                  endsWithin
-                )
+                // After this wait, the worker goes on trying.
+                briefly(store, Effect.interruptible(Deferred.await(worker.end(job, outcome, options.maxAttempts > 1))))
             )
           )
           return { id: job.id, attempts: job.ticket.attempts, element: element.success }

@@ -8,6 +8,7 @@ import * as FiberSet from "effect/FiberSet"
 import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
+import { briefly } from "../../kv/client/ClosingTime.ts"
 import { type Given, jobsMax, type Outcome, shortTextMax, textSize } from "../../kv/jobs/JobCommands.ts"
 import { decodeTimed, keepMsOf, type TimedTicket } from "../../kv/jobs/QueueRecords.ts"
 import { isRefused, type QueueAccess, type RequestError } from "./QueueAccess.ts"
@@ -19,6 +20,7 @@ export interface Taken extends Omit<Given, "ticket">, TimedTicket {
   readonly worker: string
   /** When the job has arrived, and then when it has begun. */
   sinceMs: number
+  isCompleted?: boolean
 }
 
 interface Taker {
@@ -60,7 +62,7 @@ export class QueueWorker implements Holder {
   #told = 0
   #attempts = 1
   #quickEnds = 0
-  #isStopping = false
+  isStopping = false
 
   private constructor(queue: QueueAccess, options: MemberOptions, later: (effect: Effect.Effect<void>) => void) {
     this.queue = queue
@@ -84,7 +86,7 @@ export class QueueWorker implements Holder {
   /** Waits for a job. Call it without interruption, and `end` afterwards. */
   take(attempts: number, restore: (wait: Effect.Effect<Taken>) => Effect.Effect<Taken>): Effect.Effect<Taken> {
     return Effect.suspend(() => {
-      if (this.#isStopping) return Effect.interrupt
+      if (this.isStopping) return Effect.interrupt
       this.#returnUnstarted()
       const job = this.#ready.shift()
       if (job !== undefined) return Effect.succeed(this.#begin(job))
@@ -107,6 +109,7 @@ export class QueueWorker implements Holder {
    */
   end(job: Taken, outcome: Outcome, takesNext: boolean = false): Deferred.Deferred<void> {
     const isStored = Deferred.makeUnsafe<void>()
+    job.isCompleted = outcome._tag === "Completed"
     if (this.#running.delete(job) && this.queue.clock.elapsedMs - job.sinceMs < quickMs) this.#quickEnds++
     this.#ended.push({ job, outcome, isStored, takesNext })
     // More ends follow in a moment, or the unstarted jobs are returned.
@@ -116,7 +119,7 @@ export class QueueWorker implements Holder {
 
   /** Lets no more jobs begin, and interrupts the fibers that wait for one. */
   refuseJobs(): void {
-    this.#isStopping = true
+    this.isStopping = true
     for (const { resume } of this.#takers) resume(Effect.interrupt)
     this.#takers.clear()
     this.#returnUnstarted()
@@ -163,7 +166,7 @@ export class QueueWorker implements Holder {
 
   #returnUnstarted(): void {
     const [first] = this.#ready
-    if (first === undefined || (!this.#isStopping && this.queue.clock.elapsedMs - first.sinceMs < unstartedMs)) return
+    if (first === undefined || (!this.isStopping && this.queue.clock.elapsedMs - first.sinceMs < unstartedMs)) return
     for (const job of this.#ready.splice(0)) this.end(job, { _tag: "Returned" })
     this.#quickEnds = 0
   }
@@ -176,16 +179,16 @@ export class QueueWorker implements Holder {
     this.#changed.closeUnsafe()
     const [part = []] = toCommands(this.#ended.slice(0, jobsMax), bytesOf)
     const ended = this.#ended.splice(0, part.some(({ isAlone }) => isAlone) ? 1 : part.length)
-    const capacity = this.#isStopping
+    const capacity = this.isStopping
       ? 0
       : this.#takers.size + this.#running.size + this.#ended.length + ended.filter(({ takesNext }) => takesNext).length
     // The worker returns a job for which it has no room any more, so a lower capacity can wait.
-    const isKnown = this.#isStopping ? this.#told === 0 : capacity <= this.#told
+    const isKnown = this.isStopping ? this.#told === 0 : capacity <= this.#told
     const { canReceive, id: worker } = this.#member
     if (worker === undefined || (ended.length === 0 && isKnown)) return void this.#isQuiet.openUnsafe()
     const [taker] = this.#takers
     const attempts = this.#attempts = taker?.attempts ?? this.#attempts
-    const ahead = this.#isStopping ? 0 : Math.min(jobsMax, 2 * this.#quickEnds)
+    const ahead = this.isStopping ? 0 : Math.min(jobsMax, 2 * this.#quickEnds)
     this.#quickEnds = 0
     this.#told = capacity
     const ends = ended.map(({ job: { id, revision }, outcome }) => ({ id, revision, outcome }))
@@ -228,13 +231,13 @@ export class QueueWorker implements Holder {
 
   /** Without an answer, the end of the lease returns the jobs. Finished work is worth more time. */
   #stop(): Effect.Effect<void> {
-    const hasWork = this.held.size > this.#ready.length
+    const limitMs = [...this.held.values()].some(({ isCompleted }) => isCompleted) ? 5000 : undefined
     const flush = Effect.suspend(() => {
       this.refuseJobs()
       return this.#isQuiet.await
     })
     const leave = Effect.all([flush, this.#member.readJobs, flush, this.#member.leave], { discard: true })
-    return Effect.ignore(Effect.timeoutOption(Effect.interruptible(leave), hasWork ? "5 seconds" : "2 seconds"))
+    return Effect.ignore(briefly(this.queue.store, Effect.interruptible(leave), limitMs))
   }
 }
 

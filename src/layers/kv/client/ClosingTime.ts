@@ -7,8 +7,11 @@
 import * as Effect from "effect/Effect"
 import { monotonicMs } from "../../../services/MonotonicClock.ts"
 
-/** The limit of all waits in a row. It allows for an election. */
-const totalMs = 2000
+/** The limit of all waits in a row, unless one has a longer limit. It allows for an election. */
+export const totalMs = 2000
+
+/** A row must end, because its short waits also expire when the cluster is back. */
+const rowMsMax = 8000
 
 /** A wait that begins within this time after another one has expired continues its row. */
 const gapMs = 100
@@ -31,11 +34,10 @@ export const briefly = <E, R>(
 ): Effect.Effect<void, E, R> =>
   Effect.clockWith((clock) => {
     const [nowMs, row] = [monotonicMs(clock), rows.get(client)]
-    // A row must end, because its short waits also expire when the cluster is back.
-    const isInRow = row !== undefined && nowMs - row.expiredMs <= gapMs && nowMs - row.beganMs < 2 * totalMs
+    const isInRow = row !== undefined && nowMs - row.expiredMs <= gapMs && nowMs - row.beganMs < rowMsMax
     const beganMs = isInRow ? row.beganMs : nowMs
     return Effect.timeoutOrElse(Effect.asVoid(wait), {
-      duration: Math.min(limitMs, Math.max(shortestMs, beganMs + totalMs - nowMs)),
+      duration: Math.min(limitMs, Math.max(shortestMs, beganMs + Math.max(totalMs, limitMs) - nowMs)),
       orElse: () => Effect.sync(() => void rows.set(client, { beganMs, expiredMs: monotonicMs(clock) }))
     })
   })

@@ -17,7 +17,7 @@ import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { toMs } from "../Arguments.ts"
 import type { StoreResult } from "../v2/Messages.ts"
-import { briefly, type Client } from "./ClosingTime.ts"
+import { briefly, type Client, totalMs } from "./ClosingTime.ts"
 import { decodeKey, type Key } from "./KeyRange.ts"
 import { LeaseId } from "./LeaseId.ts"
 import { instant, KeptLease, LeaseRenewals, retryMs } from "./LeaseRenewals.ts"
@@ -232,7 +232,7 @@ const toEnd = (store: StoreAccess, client: Client, { grantRevision, lease, ttlMs
     Effect.retry({ while: ({ _tag }) => passing.has(_tag), schedule: Schedule.spaced("1 second") }),
     Effect.ignore,
     Effect.forkDetach({ startImmediately: true }),
-    Effect.flatMap((ending) => briefly(client, Fiber.await(ending), ttlMs))
+    Effect.flatMap((ending) => briefly(client, Fiber.await(ending), Math.min(ttlMs, totalMs)))
   )
 
 /**

@@ -99,6 +99,34 @@ describe("a job queue with promises", () => {
       assert.deepStrictEqual(started, ["a"])
     }))
 
+  it.effect("completes work that ends while the client closes, unless it may have given up", () =>
+    Effect.gen(function*() {
+      const { cluster } = yield* start(1)
+      const open = Effect.suspend(() => program(KeyValueClient.make(cluster.client)))
+      const [promises, other] = [yield* open, yield* open]
+      const jobs = JobPromises.make(promises)("jobs", { attempts: 1 })
+      const ends: Array<() => void> = []
+      void jobs.work(async (payload, job) => {
+        await new Promise<void>((resolve) => ends.push(resolve))
+        if (payload === "throws") throw new Error("closed")
+        return payload === "gives up" && job.signal.aborted ? "half" : "whole"
+      }, { concurrency: 4 })
+      const ids = ["ends", "limited", "gives up", "throws"]
+      for (const id of ids) yield* settled(() => jobs.add(id, { id, timeLimit: id === "limited" ? "1h" : undefined }))
+      yield* TestClock.adjust("1 second")
+      const closed = promises.close()
+      yield* TestClock.adjust(500)
+      for (const end of ends) end()
+      yield* settled(() => closed)
+      const found = yield* settled(() => Promise.all(ids.map((id) => JobPromises.make(other)("jobs").get(id))))
+      assert.deepStrictEqual(found.map((job) => [job?.state, job?.attempts, job?.result]), [
+        ["completed", 1, "whole"],
+        ["completed", 1, "whole"],
+        ["waiting", 0, undefined],
+        ["waiting", 0, undefined]
+      ])
+    }))
+
   it.effect("refuses payloads that its schema refuses, and options that make no sense", () =>
     Effect.gen(function*() {
       const { queue } = yield* startProgram

@@ -2,10 +2,15 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as PersistedQueue from "effect/persistence/PersistedQueue"
+import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import * as CronJob from "../../../../src/layers/coordination/cron/CronJob.ts"
 import * as Election from "../../../../src/layers/coordination/Election.ts"
 import * as Lock from "../../../../src/layers/coordination/Lock.ts"
+import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
+import { layerPersistedQueueStore } from "../../../../src/layers/effect/queue/Queue.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
 import { briefly } from "../../../../src/layers/kv/client/ClosingTime.ts"
 import * as KeyValueStore from "../../../../src/layers/kv/Store.ts"
@@ -18,6 +23,12 @@ const useAll = Effect.fnUntraced(function*(name: string) {
   yield* Lock.acquire(name, { ttl: "1 minute" })
   yield* Effect.forkScoped(Election.whileElected(name, () => Effect.never))
   yield* Effect.forkScoped(CronJob.run(name, "* * * * * *", () => Effect.never))
+  const jobs = yield* JobQueue.make({ name })
+  yield* jobs.add("job")
+  yield* Effect.forkScoped(jobs.work(() => Effect.never))
+  const letters = yield* PersistedQueue.make({ name: `letters of ${name}`, schema: Schema.String })
+  yield* letters.offer("letter")
+  yield* Effect.forkScoped(letters.take(() => Effect.never))
 })
 
 describe("a program that closes", () => {
@@ -32,6 +43,7 @@ describe("a program that closes", () => {
         const cluster = yield* TestCluster.make({ size: 3, stateMachine: KeyValueStore.layer, seed: 1 })
         const program = yield* Effect.andThen(Effect.forEach(["a", "b", "c"], useAll), Effect.never).pipe(
           Effect.scoped,
+          Effect.provide(Layer.provide(PersistedQueue.layer, layerPersistedQueueStore())),
           Effect.provideService(KeyValueClient.KeyValueClient, KeyValueClient.make(cluster.client)),
           Effect.forkDetach
         )
@@ -66,7 +78,7 @@ describe("a program that closes", () => {
       let answers = 0
       yield* TestCluster.whileTimePasses(Effect.gen(function*() {
         yield* briefly(client, Effect.never)
-        for (let i = 0; i < 210; i++) yield* briefly(client, Effect.delay(Effect.sync(() => answers++), 50))
+        for (let i = 0; i < 610; i++) yield* briefly(client, Effect.delay(Effect.sync(() => answers++), 50))
       }))
       assert.strictEqual(answers, 10)
     }))
