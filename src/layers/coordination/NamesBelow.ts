@@ -8,29 +8,36 @@ import { escape, nameIn } from "../kv/Names.ts"
 /** Returns the first key behind everything that begins with `prefix`, which ends with "/". */
 const behind = (prefix: string): string => `${prefix.slice(0, -1)}0`
 
-/** The keys that are not read yet. */
+/** The keys that are not read yet, and the size of the next page. */
 interface Rest {
   readonly from: string
   readonly after?: Key
+  readonly limit: number
 }
+
+/** A page has so many keys for each name that the previous one had. */
+const keysPerName = 8
+const keysMax = 512
 
 /**
  * Returns the next part of all keys that begin with `prefix`, or only those behind `after`. Reads
- * one key for each name. Skips keys that belong to no name, which any client can write.
+ * few keys of each name. Skips keys that belong to no name, which any client can write.
  */
 export const namesBelow = (store: Service, prefix: string, after?: string): Stream.Stream<string, RangeError> =>
   Stream.paginate<Rest, string, RangeError>(
-    { from: after === undefined ? prefix : behind(`${prefix}${escape(after)}/`) },
+    { from: after === undefined ? prefix : behind(`${prefix}${escape(after)}/`), limit: keysPerName },
     ({ from, ...rest }) =>
-      Effect.map(
-        store.range({ from, to: behind(prefix) }, { ...rest, limit: 1, keysOnly: true }),
-        ({ items: [first] }) => {
-          if (first === undefined) return [[], Option.none()]
-          const found = first.key.slice(0, first.key.indexOf("/", prefix.length) + 1)
+      Effect.map(store.range({ from, to: behind(prefix) }, { ...rest, keysOnly: true }), ({ items, more }) => {
+        const names = new Set<string>()
+        let next: Omit<Rest, "limit"> = { from }
+        for (const { key, keyBytes } of items) {
+          const found = key.slice(0, key.indexOf("/", prefix.length) + 1)
           const name = nameIn(prefix, found)
-          return name !== "" && found === `${prefix}${escape(name)}/`
-            ? [[name], Option.some({ from: behind(found) })]
-            : [[], Option.some({ from, after: first.keyBytes })]
+          const isName = name !== "" && found === `${prefix}${escape(name)}/`
+          if (isName) names.add(name)
+          next = isName ? { from: behind(found) } : { from, after: keyBytes }
         }
-      )
+        const limit = Math.min(keysMax, keysPerName * Math.max(1, names.size))
+        return [[...names], more ? Option.some({ ...next, limit }) : Option.none()]
+      })
   )

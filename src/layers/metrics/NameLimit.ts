@@ -10,12 +10,12 @@ import type { Row } from "./Workload.ts"
 export const namesMax = 100
 
 /** A name that has been gone for this long gives its place to another one. */
-const goneMs = 3_600_000
+export const goneMs = 3_600_000
 
 const nameLengthMax = 200
 
 /** Shortens a long name. The hash keeps names with the same beginning apart. */
-const shortened = (name: string): string =>
+export const shortened = (name: string): string =>
   name.length <= nameLengthMax
     ? name
     : `${name.slice(0, nameLengthMax).toWellFormed()}…${createHash("sha256").update(name).digest("hex").slice(0, 12)}`

@@ -5,7 +5,7 @@ export const contentType = "text/plain; version=0.0.4; charset=utf-8"
 
 export interface Sample {
   readonly labels?: Readonly<Record<string, string>>
-  readonly value: number
+  readonly value: number | Histogram
 }
 
 export interface Family {
@@ -27,23 +27,22 @@ const labelled = (labels: Readonly<Record<string, string>> = {}): string => {
 const formatNumber = (value: number): string =>
   value === Infinity ? "+Inf" : value === -Infinity ? "-Inf" : String(value)
 
-const formatSamples = (name: string, samples: Family["samples"]): ReadonlyArray<string> => {
-  if (!("bounds" in samples)) {
-    return samples.map(({ labels, value }) => `${name}${labelled(labels)} ${formatNumber(value)}`)
-  }
-  const { bounds, counts, sum } = samples
+const formatSample = (name: string, { labels, value }: Sample): ReadonlyArray<string> => {
+  const named = labelled(labels)
+  if (typeof value === "number") return [`${name}${named} ${formatNumber(value)}`]
+  const { bounds, counts, sum } = value
   let below = 0
   const buckets = Array.from(counts, (count, i) => {
     below += count
-    return `${name}_bucket{le="${formatNumber(bounds[i] ?? Infinity)}"} ${below}`
+    return `${name}_bucket${labelled({ ...labels, le: formatNumber(bounds[i] ?? Infinity) })} ${below}`
   })
-  return [...buckets, `${name}_sum ${formatNumber(sum)}`, `${name}_count ${below}`]
+  return [...buckets, `${name}_sum${named} ${formatNumber(sum)}`, `${name}_count${named} ${below}`]
 }
 
 export const format = (families: Iterable<Family>): string => {
   let text = ""
   for (const { help, name, samples, type } of families) {
-    const lines = formatSamples(name, samples)
+    const lines = ("bounds" in samples ? [{ value: samples }] : samples).flatMap((one) => formatSample(name, one))
     if (lines.length > 0) text += `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join("\n")}\n`
   }
   return text

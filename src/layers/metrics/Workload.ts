@@ -1,4 +1,5 @@
 /** The state of queues, scheduled jobs and locks, as the metrics show it. */
+import type { Histogram } from "../../services/status/Histogram.ts"
 
 /** The numbers of one queue, scheduled job or lock. Those that end with `Ms` are times. */
 export type Row<Field extends string> = {
@@ -19,7 +20,15 @@ export type QueueField =
 export type CronField = "failed" | "overdueMs" | "runningMs" | "succeededAtMs" | "programs" | "paused"
 export type LockField = "holders" | "waiters" | "heldMs" | "waitedMs"
 
+/** The durations of the attempts in one queue, in seconds. */
+export interface Durations {
+  readonly name: string
+  readonly waited: Histogram
+  readonly ran: Histogram
+}
+
 export interface Workload {
+  readonly durations?: ReadonlyArray<Durations>
   readonly queues: ReadonlyArray<Row<QueueField>>
   readonly cron: ReadonlyArray<Row<CronField>>
   readonly locks: ReadonlyArray<Row<LockField>>

@@ -19,6 +19,14 @@ const ofQueues = gaugesOf(({ queues }) => queues, "queue")
 const ofCron = gaugesOf(({ cron }) => cron, "name")
 const ofLocks = gaugesOf(({ locks }) => locks, "kind", "name")
 
+const duration = (name: string, field: "waited" | "ran", help: string): Metric => ({
+  name,
+  type: "histogram",
+  help,
+  labels: ["queue"],
+  read: ({ workload }) => workload?.durations?.map((one) => ({ labels: { queue: one.name }, value: one[field] }))
+})
+
 const states = ["waiting", "delayed", "running", "failed", "completed"] as const
 
 export const workload: ReadonlyArray<Metric> = [
@@ -37,6 +45,8 @@ export const workload: ReadonlyArray<Metric> = [
     "oldestMs",
     "How long the oldest job has waited since it was added or became due; 0 if none waits"
   ),
+  duration("titan_queue_wait_duration_seconds", "waited", "How long jobs waited for a worker before an attempt"),
+  duration("titan_queue_run_duration_seconds", "ran", "How long workers held jobs in an attempt, whatever its outcome"),
   ofQueues("titan_queue_workers", "workers", "Programs that work on a queue"),
   ofQueues("titan_queue_paused", "paused", "1 if a queue is paused"),
   ofCron(

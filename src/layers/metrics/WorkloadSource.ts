@@ -12,7 +12,9 @@ import { monotonicMs } from "../../services/MonotonicClock.ts"
 import * as RaftClient from "../../services/RaftClient.ts"
 import { RaftNode } from "../../services/RaftNode.ts"
 import * as KeyValueClient from "../kv/Client.ts"
+import type { ChangeLog } from "../kv/watches/ChangeLog.ts"
 import { IndexAges } from "./IndexAges.ts"
+import { JobDurations } from "./JobDurations.ts"
 import type { Workload } from "./Workload.ts"
 import type { AgeOf } from "./WorkloadReader.ts"
 
@@ -50,6 +52,12 @@ const load = Effect.fnUntraced(function*(node: RaftNode["Service"], ageOf: AgeOf
   return { read: make(localStore(Context.get(client, RaftClient.RaftClient)), ageOf) }
 })
 
+/** Measures jobs whenever this server leads, so that the sum of all servers counts each once. */
+const measureJobs = (node: RaftNode["Service"], durations: JobDurations, now: () => number) =>
+  node.changes === undefined ?
+    Effect.void :
+    node.whileLeading(() => Effect.callback<never>(() => Effect.sync(durations.follow(node.changes as ChangeLog, now))))
+
 /** Returns the source for scrapes. It has no result on other servers, or if the reading fails. */
 export const make = Effect.fnUntraced(function*(
   node: RaftNode["Service"]
@@ -58,6 +66,9 @@ export const make = Effect.fnUntraced(function*(
   const mark = Effect.map(node.status, ({ lastApplied }) => ages.mark(lastApplied, monotonicMs(clock)))
   yield* Effect.forkScoped(Effect.forever(Effect.andThen(mark, Effect.sleep(markEveryMs))))
   const loaded = yield* Effect.cached(Scope.provide(load(node, (at) => ages.ageMs(at, monotonicMs(clock))), scope))
+  const durations = new JobDurations(ages)
+  // Without scrapes, nobody pays for this.
+  const measure = yield* Effect.cached(Effect.forkIn(measureJobs(node, durations, () => monotonicMs(clock)), scope))
   let latest: { readonly workload: Workload; readonly term: number } | undefined
   let reading: Fiber.Fiber<void> | undefined
   /** The end of the pause. It does not apply to a later term, which has no values yet. */
@@ -73,6 +84,7 @@ export const make = Effect.fnUntraced(function*(
     next = { term, atMs: monotonicMs(clock) + Math.min(pauseMsMax, pauseFactor * Math.max(0, tookMs - shortMs)) }
   })
   const workload = Effect.gen(function*() {
+    yield* measure
     const { role, term } = yield* node.status
     if (role !== "Leader") return undefined
     const isDue = term !== next.term || monotonicMs(clock) >= next.atMs
@@ -80,7 +92,7 @@ export const make = Effect.fnUntraced(function*(
       reading = yield* Effect.forkIn(readIn(term), scope)
     }
     if (reading !== undefined) yield* Effect.timeoutOption(Fiber.await(reading), waitMs)
-    return latest?.term === term ? latest.workload : undefined
+    return latest?.term === term ? { ...latest.workload, durations: durations.read(monotonicMs(clock)) } : undefined
   })
   return { workload }
 })

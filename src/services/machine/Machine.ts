@@ -175,6 +175,12 @@ export class StateMachine extends Context.Service<StateMachine, {
   ) => void
   /** Shows commands and the state in pictures of test runs. `make` provides it. */
   readonly inspect?: Inspection
+  /**
+   * The change log of the key-value store, for metrics.
+   *
+   * @internal
+   */
+  readonly changes?: unknown
 }>()("titan/StateMachine") {}
 
 /**

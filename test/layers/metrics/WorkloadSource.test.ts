@@ -92,6 +92,32 @@ describe("metrics of queues", () => {
       }
     }))
 
+  it.effect("have the durations of waits and attempts, and count each once under changing leaders", () =>
+    Effect.gen(function*() {
+      const { cluster, fork, run, scrape } = yield* start
+      yield* scrape
+      const queue = yield* run(JobQueue.make<number, void>({ name: "ü/a" }))
+      const totals = Effect.map(
+        scrape,
+        (seen) =>
+          ["wait", "run"].flatMap((kind) =>
+            ["count", "sum"].map((part) => Math.round(seen[`queue_${kind}_duration_seconds_${part}{queue="ü/a"}`] ?? 0))
+          )
+      )
+      for (const ms of [2000, 7000]) yield* run(queue.add(ms))
+      yield* run(queue.remove((yield* run(queue.add(0))).id))
+      yield* TestClock.adjust("3 seconds")
+      yield* fork(queue.work((ms, { progress }) => Effect.andThen(progress(0), Effect.sleep(ms))))
+      yield* TestClock.adjust("10 seconds")
+      assert.deepStrictEqual(yield* totals, [2, 3 + 5, 2, 2 + 7])
+      assert.strictEqual((yield* scrape)["queue_run_duration_seconds_bucket{queue=\"ü/a\",le=\"5\"}"], 1)
+      yield* run(cluster.client.transferLeadership())
+      yield* TestClock.adjust("1 second")
+      yield* run(queue.add(1000))
+      yield* TestClock.adjust("2 seconds")
+      assert.deepStrictEqual(yield* totals, [1, 0, 1, 1])
+    }))
+
   it.effect("show the failed jobs of one queue among many, and ignore keys that belong to no queue", () =>
     Effect.gen(function*() {
       const { run, scrape, store } = yield* start
@@ -137,7 +163,7 @@ describe("a slow reading", () => {
       yield* isAsked.await
       assert.deepStrictEqual([yield* run(workload), yield* Fiber.join(first), reads], [undefined, undefined, 1])
       isOpen.openUnsafe()
-      assert.deepStrictEqual(yield* run(workload), { queues: [], cron: [], locks: [] })
+      assert.deepStrictEqual(yield* run(workload), { queues: [], cron: [], locks: [], durations: [] })
       yield* run(Effect.flatMap(JobQueue.make({ name: "new" }), (queue) => queue.add("job")))
       yield* TestClock.adjust("10 seconds")
       assert.lengthOf((yield* run(workload))?.queues ?? [], 0)

@@ -236,7 +236,11 @@ describe("POST /ui/queues", () => {
         ["1", { jobId: "a" }, "jobId"]
       ] as const
       for (const [payload, options, message] of mistakes) {
-        const { json, status } = yield* post<{ message: string }>("/ui/queues/add", { queue: name, payload, options })
+        const { json, status } = yield* post<{ message: string; outcome: string }>("/ui/queues/add", {
+          queue: name,
+          payload,
+          options
+        })
         assert.deepInclude({ status, ...json }, { status: 400, outcome: "not-applied" })
         assert.include(json.message, message)
       }
