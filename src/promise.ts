@@ -41,6 +41,7 @@ export {
   JobRunning,
   type JobState,
   JobTimedOut,
+  type JobWorker,
   Unrecoverable
 } from "./layers/effect/queue/JobQueue.ts"
 export type { RateLimit, RateLimitOptions, RateLimitResult } from "./layers/effect/RateLimitPromises.ts"

@@ -6,6 +6,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"
+import { hostname } from "node:os"
 import { join } from "node:path"
 import type { Page } from "playwright-core"
 import { serve } from "../cli/singleServer.ts"
@@ -68,38 +69,58 @@ describe.skipIf(Browser.isMissing)(`the page Queues${Browser.skipped}`, () => {
       assert.deepStrictEqual(problems, [])
     }).pipe(Effect.scoped), 180_000)
 
-  it.live("adds a job, keeps the form after a mistake, and copies the job", () =>
-    Effect.gen(function*() {
-      const { titan, url } = yield* serve([])
-      const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
-      const add = () => page.getByRole("button", { name: "Add the job" }).click()
-      const field = (label: string) => page.getByRole("dialog").getByLabel(label, { exact: true })
-      // Lists leave out a payload of this length.
-      const long = JSON.stringify(payload.repeat(200))
-      yield* Effect.promise(async () => {
-        await page.goto(`${url}/ui#/queues/delayed/letters`)
-        await page.getByLabel("Allow changes").check()
-        await page.getByRole("button", { name: "Add a job" }).click()
-        const given = { "Payload as JSON": long, id: "first", delay: "soon", priority: "5" }
-        for (const [label, text] of Object.entries(given)) await field(label).fill(text)
-        await add()
-        await page.getByRole("dialog").getByText(/delay must be .* Nothing was changed/i).waitFor()
-        await field("delay").fill("1h")
-        await add()
-        await page.getByText("The job first is added.").waitFor()
-        await page.getByRole("button", { name: "Copy first" }).click()
-        await field("id").fill("first")
-        await field("delay").fill("2h")
-        await add()
-        await page.getByText("The queue already has a job with the id first").waitFor()
-        await field("id").fill("second")
-        await add()
-        await page.getByRole("link", { name: "Delayed 2" }).waitFor()
-      })
-      const { stdout } = yield* titan("queue", "get", "letters", "second", "--json")
-      assert.deepInclude(JSON.parse(stdout), { payload: JSON.parse(long), priority: 5 })
-      assert.deepStrictEqual(problems, [])
-    }).pipe(Effect.scoped), 180_000)
+  it.live(
+    "adds a job, keeps the form after a mistake, copies the job, and runs both now",
+    () =>
+      Effect.gen(function*() {
+        const { titan, url } = yield* serve([])
+        const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+        const add = () => page.getByRole("button", { name: "Add the job" }).click()
+        const field = (label: string) => page.getByRole("dialog").getByLabel(label, { exact: true })
+        // Lists leave out a payload of this length.
+        const long = JSON.stringify(payload.repeat(200))
+        yield* Effect.promise(async () => {
+          await page.goto(`${url}/ui#/queues/delayed/letters`)
+          await page.getByLabel("Allow changes").check()
+          await page.getByRole("button", { name: "Add a job" }).click()
+          const given = { "Payload as JSON": long, id: "first", delay: "soon", priority: "5" }
+          for (const [label, text] of Object.entries(given)) await field(label).fill(text)
+          await add()
+          await page.getByRole("dialog").getByText(/delay must be .* Nothing was changed/i).waitFor()
+          await field("delay").fill("1h")
+          await add()
+          await page.getByText("The job first is added.").waitFor()
+          await page.getByRole("button", { name: "Copy first" }).click()
+          await field("id").fill("first")
+          await field("delay").fill("2h")
+          await add()
+          await page.getByText("The queue already has a job with the id first").waitFor()
+          await field("id").fill("second")
+          await add()
+          await page.getByRole("link", { name: "Delayed 2" }).waitFor()
+        })
+        const { stdout } = yield* titan("queue", "get", "letters", "second", "--json")
+        assert.deepInclude(JSON.parse(stdout), { payload: JSON.parse(long), priority: 5 })
+        const worker = yield* Titan.start(["queue", "work", "letters", "--endpoint", url, "--", "sleep", "600"])
+        const process = `process ${worker.process.pid} on ${hostname()}`
+        yield* Effect.promise(async () => {
+          await page.getByRole("button", { name: "Run all 2 now" }).click()
+          await page.getByRole("button", { name: "Run 2 jobs now" }).click()
+          await page.getByText("2 jobs moved to Waiting.").waitFor()
+          await page.getByRole("link", { name: "Running 1" }).click()
+          await page.getByText(process).first().click()
+          await page.getByText("Began").waitFor()
+          await page.screenshot({ path: "/tmp/views-1.png" }) // SHOT
+        })
+        assert.include((yield* titan("queue", "list", "letters")).stdout, process)
+        assert.match(
+          (yield* titan("queue", "get", "letters", "first")).stdout,
+          /^began +20.*\nworker .*process \d+ on/m
+        )
+        assert.deepStrictEqual(problems, [])
+      }).pipe(Effect.scoped),
+    180_000
+  )
 
   it.live("lets only those change jobs whose token allows it", () =>
     Effect.gen(function*() {

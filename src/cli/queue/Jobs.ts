@@ -8,6 +8,7 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as JobQueue from "../../layers/effect/queue/JobQueue.ts"
 import { states } from "../../layers/effect/queue/JobStates.ts"
+import { describeWorker } from "../../layers/effect/queue/JobWorker.ts"
 import { KeyValueClient } from "../../layers/kv/Client.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, notMet, usageError } from "../Outcome.ts"
@@ -35,13 +36,16 @@ const time = ({ at }: Job): string => at === undefined ? "-" : at.toISOString()
 
 const shown = (text: string): string => Shown.value(new TextEncoder().encode(text))
 
+const worker = (job: Job): string => job.worker === undefined ? "gone" : Shown.text(describeWorker(job.worker))
+
 const row = (job: Job): ReadonlyArray<string> => [
   Shown.text(job.id),
   job.state,
   String(job.attempts),
   time(job),
   shown(job.payload ?? ""),
-  shown(job.error?.split("\n", 1)[0] ?? "")
+  shown(job.error?.split("\n", 1)[0] ?? ""),
+  ...(job.state === "running" ? [worker(job)] : [])
 ]
 
 const listQueues = Effect.fnUntraced(function*(flags: Client.Flags) {
@@ -88,10 +92,11 @@ const listJobs = Effect.fnUntraced(function*(flags: ListFlags, name: string) {
     return yield* new CommandFailed({ exitCode: notMet, message, tag: "QueueNotFound" })
   }
   const jobs = found.slice(0, limit)
+  const workers = jobs.some((job) => job.state === "running") ? ["WORKER"] : []
   yield* Client.print(
     flags,
     jobs.map(json),
-    Table.format([["ID", "STATE", "ATTEMPTS", "TIME", "PAYLOAD", "ERROR"], ...jobs.map(row)])
+    Table.format([["ID", "STATE", "ATTEMPTS", "TIME", "PAYLOAD", "ERROR", ...workers], ...jobs.map(row)])
   )
   if (flags.json) return
   if (counts.isPaused) yield* Console.error(`the queue is paused: titan queue resume ${name}`)
@@ -128,7 +133,10 @@ const describe = (job: Job): string =>
     ["attempts", String(job.attempts)],
     ...(job.priority === 0 ? [] : [["priority", String(job.priority)]]),
     ...(job.group === undefined ? [] : [["group", Shown.text(job.group)]]),
-    ...(job.at === undefined ? [] : [[job.state === "delayed" ? "due" : "ended", time(job)]]),
+    ...(job.at === undefined
+      ? []
+      : [[job.state === "delayed" ? "due" : job.state === "running" ? "began" : "ended", time(job)]]),
+    ...(job.state === "running" ? [["worker", worker(job)]] : []),
     ["payload", job.payload ?? ""],
     ...(job.progress === undefined ? [] : [["progress", JSON.stringify(job.progress)]]),
     ...(job.result === undefined ? [] : [["result", job.result]]),

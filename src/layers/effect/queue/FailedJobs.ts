@@ -1,5 +1,5 @@
 /**
- * Retries or removes many failed jobs, in batches. One request for each job would take minutes in a
+ * Retries or removes many failed or delayed jobs, in batches. One request for each job would take minutes in a
  * queue with 100,000 of them.
  */
 import * as Array from "effect/Array"
@@ -30,6 +30,8 @@ export interface Progress {
 }
 
 export interface Options {
+  /** Default: failed. */
+  readonly state?: "failed" | "delayed"
   /** Continues an earlier call. Jobs that have failed since are left out. */
   readonly upTo?: string | undefined
   /** Returns after so many jobs. Default: no limit. */
@@ -60,15 +62,15 @@ export const change = Effect.fnUntraced(function*(
   store: KeyValueClient.Service,
   keys: QueueKeys,
   action: States.Change,
-  { limit = Infinity, upTo }: Options = {}
+  { limit = Infinity, state = "failed", upTo }: Options = {}
 ) {
   let begun = yield* readRevision(upTo)
   let count = 0
   for (let position = {}; count < limit;) {
-    const failed = yield* store.range({ prefix: keys.failed }, { ...position, limit: concurrency * batch })
-    begun = Math.min(begun, failed.revision)
-    const places = failed.items.filter(({ revision }) => revision <= begun).map((entry): States.Place => (
-      { at: failed.revision, state: "failed", id: splitKey(keys.failed, entry.key).id, entry }
+    const found = yield* store.range({ prefix: keys[state] }, { ...position, limit: concurrency * batch })
+    begun = Math.min(begun, found.revision)
+    const places = found.items.filter(({ revision }) => revision <= begun).map((entry): States.Place => (
+      { at: found.revision, state, id: splitKey(keys[state], entry.key).id, entry }
     ))
     const results = yield* Effect.forEach(
       Array.chunksOf(places, batch),
@@ -80,8 +82,8 @@ export const change = Effect.fnUntraced(function*(
     const [problem] = problems
     if (problem !== undefined && count === 0) return yield* problem
     if (problem !== undefined) return { count, upTo: String(begun), problem } as Progress
-    const last = failed.items.at(-1)
-    if (!failed.more || last === undefined) return { count, upTo: undefined } as Progress
+    const last = found.items.at(-1)
+    if (!found.more || last === undefined) return { count, upTo: undefined } as Progress
     position = { after: last.key }
   }
   return { count, upTo: String(begun) } as Progress

@@ -21,6 +21,7 @@ export type { AddOptions, GrowingPauses, JobOptions } from "./JobOptions.ts"
 export type { Added, Counts, Job, JobQueue, Options } from "./Jobs.ts"
 export type { JobState } from "./JobStates.ts"
 export type { RunningJob, WorkOptions } from "./JobWork.ts"
+export type { JobWorker } from "./JobWorker.ts"
 
 /**
  * Returns a job queue. Queues with the same name share their jobs, in all programs.

@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type * as KeyValueClient from "../../kv/Client.ts"
+import { encodeKey } from "../../kv/client/KeyRange.ts"
 import { type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
 import {
   decodeEnd,
@@ -13,11 +14,13 @@ import {
   decodeTimed,
   keepMsOf,
   readDetail,
+  textOf,
   type Ticket
 } from "../../kv/jobs/QueueRecords.ts"
 import * as Txn from "../../kv/Txn.ts"
-import { JobNotFound, JobRunning } from "./JobErrors.ts"
-import { findJob, operationsOf, run } from "./QueueAccess.ts"
+import { JobFailed, JobNotFound, JobRunning } from "./JobErrors.ts"
+import type { JobWorker } from "./JobWorker.ts"
+import { findKey, operationsOf, readAll } from "./QueueAccess.ts"
 
 /**
  * The states of a job. A delayed job waits for its time, or for its next attempt.
@@ -33,8 +36,10 @@ export const states: ReadonlyArray<JobState> = ["waiting", "delayed", "running",
 export interface StoredJob {
   readonly id: string
   readonly state: JobState
-  /** The element as JSON. `undefined` if the job was completed by an earlier version. */
+  /** The element as JSON. `undefined` if it is left out, or if an earlier version completed the job. */
   readonly element: string | undefined
+  readonly ticket: Ticket | undefined
+  readonly worker: JobWorker | undefined
   readonly attempts: number
   readonly priority: number
   readonly group: string | undefined
@@ -120,57 +125,88 @@ export const read = (keys: QueueKeys, { entry: { key, value }, state }: Place): 
  * Reads the element of a job, which has its own key. If the job has ended since the revision, the
  * element is only in the history, which may be compacted.
  */
-export const readElement = Effect.fnUntraced(function*(store: KeyValueClient.Service, key: string, revision: number) {
-  const now = yield* store.get(key)
-  const found = Option.isSome(now)
-    ? now
-    : yield* Effect.catchTag(store.get(key, { revision }), "Compacted", () => Effect.succeedNone)
-  return Option.getOrUndefined(Option.map(found, ({ value }) => new TextDecoder().decode(value)))
+const readElement = Effect.fnUntraced(function*(store: KeyValueClient.Service, key: string, revision: number) {
+  const { items: [now] } = yield* store.range({ key })
+  // A later job can have the same id.
+  if (now !== undefined && now.createRevision <= revision) return textOf(now.value)
+  const past = yield* Effect.catchTag(store.get(key, { revision }), "Compacted", () => Effect.succeedNone)
+  return Option.getOrUndefined(Option.map(past, ({ value }) => textOf(value)))
 })
 
-/** Adds the element. Returns nothing if the job is gone by now, and the history, too. */
-const complete = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, place: Place) {
-  const found = read(keys, place)
-  const isKept = found.element !== undefined || place.state === "completed"
-  const element = isKept ? found.element : yield* readElement(store, keys.job(place.id), place.at)
-  return element === undefined && !isKept ? [] : [toJob(place, found, element)]
+const readWorker = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, { entry }: Place) {
+  const id = splitKey(keys.running, entry.key).part
+  const { results: [worker, process] } = yield* readAll(store, Txn.get(keys.worker(id)), Txn.get(keys.hostOf(id)))
+  const [, pid, host] = /^(\d+) (.*)$/s.exec(textOf(process?.value)) ?? []
+  return worker && { label: textOf(worker.value), host, pid: pid === undefined ? pid : Number(pid) }
 })
 
-export const toJob = (place: Place, found: Found, element: string | undefined): StoredJob => ({
-  id: place.id,
-  state: place.state,
-  element,
-  attempts: found.ticket?.attempts ?? 0,
-  priority: found.ticket?.terms?.priority ?? 0,
-  group: found.ticket?.terms?.group?.name,
-  at: found.at === undefined ? undefined : new Date(found.at),
-  progress: found.progress,
-  error: found.error,
-  result: found.result
+/**
+ * Adds the worker, and the element unless it is longer than `bytesMax`. Returns nothing if the job
+ * is gone by now, and the history, too.
+ */
+export const complete = Effect.fnUntraced(function*(
+  store: KeyValueClient.Service,
+  keys: QueueKeys,
+  place: Place,
+  bytesMax: number = Infinity
+): Effect.fn.Return<StoredJob | undefined, KeyValueClient.RangeError> {
+  const { id, state } = place
+  const { at, element: kept, error, progress, result, ticket } = read(keys, place)
+  const isNeeded = state !== "completed" && (ticket?.elementBytes ?? 0) <= bytesMax
+  const element = isNeeded ? yield* readElement(store, keys.job(id), place.at) : kept
+  if (isNeeded && element === undefined) return undefined
+  return {
+    id,
+    state,
+    element,
+    ticket,
+    attempts: ticket?.attempts ?? 0,
+    priority: ticket?.terms?.priority ?? 0,
+    group: ticket?.terms?.group?.name,
+    at: at === undefined ? undefined : new Date(at),
+    worker: state === "running" ? yield* readWorker(store, keys, place) : undefined,
+    progress,
+    error,
+    result
+  }
 })
 
 /**
  * Returns the jobs of a queue in these states, one state after the other, and each in the order in
  * which they run or have ended. Reads all of them at one revision, because a job that changes its
- * state meanwhile would appear twice, or not at all.
+ * state meanwhile would appear twice, or not at all. If that revision is compacted before the end,
+ * reads the jobs that are left at once, as they are then.
  */
 export const list = (store: KeyValueClient.Service, keys: QueueKeys, chosen: ReadonlyArray<JobState>) =>
-  Stream.unwrap(Effect.map(store.range({ key: keys.paused }), ({ revision }) =>
-    Stream.fromIterable(chosen).pipe(
-      Stream.flatMap((state) => places(store, keys, state, revision)),
-      Stream.mapEffect((place) => complete(store, keys, place), { concurrency: 16 }),
-      Stream.flatMap((jobs) => Stream.fromIterable<StoredJob>(jobs))
-    )))
+  Stream.suspend(() => {
+    const seen = new Set<string>()
+    const unseen = Stream.unwrap(
+      Effect.map(
+        store.range({ key: keys.paused }),
+        ({ revision }) =>
+          Stream.flatMap(Stream.fromIterable(new Set(chosen)), (state) => places(store, keys, state, revision))
+      )
+    ).pipe(Stream.filter(({ id }) => !seen.has(id)))
+    const rest = Effect.retry(Stream.runCollect(unseen), { times: 5, while: ({ _tag }) => _tag === "Compacted" })
+    const jobAt = Effect.fnUntraced(function*(place: Place) {
+      return (yield* complete(store, keys, place)) ?? (yield* get(store, keys, place.id))
+    })
+    return Stream.tap(unseen, ({ id }) => Effect.succeed(seen.add(id))).pipe(
+      Stream.catchTag("Compacted", () => Stream.fromIterableEffect(rest)),
+      Stream.mapEffect(jobAt, { concurrency: 16 }),
+      Stream.filter((job): job is StoredJob => job !== undefined && chosen.includes(job.state))
+    )
+  })
 
 /**
  * Finds the key that says in which state a job is. Servers of earlier versions can't, so the client
  * reads the keys of the queue then, at one revision.
  */
 const find = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
-  const found = yield* findJob(store, keys, id)
+  const found = yield* findKey(store, { _tag: "FindJob", queue: keys.name, id })
   const state = states.find((one) => prefixes(keys, one).some((prefix) => found?.entry.key.startsWith(prefix)))
   if (found !== undefined && state !== undefined) return { ...found, state, id }
-  const { results: [job, ended], revision: at } = yield* run(
+  const { results: [job, ended], revision: at } = yield* readAll(
     store,
     Txn.range({ key: keys.job(id) }, { countOnly: true }),
     Txn.get(keys.endOf(id))
@@ -186,11 +222,33 @@ const find = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: Qu
   return Option.getOrUndefined(yield* Stream.runHead(Stream.filter(all, (place) => place.id === id)))
 })
 
-export const get = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
-  const place = yield* find(store, keys, id)
-  if (place === undefined) return Option.none<StoredJob>()
-  const [job] = yield* complete(store, keys, place)
-  return Option.fromUndefinedOr<StoredJob | undefined>(job)
+export const get = (store: KeyValueClient.Service, keys: QueueKeys, id: string, bytesMax?: number) =>
+  Effect.flatMap(find(store, keys, id), (place) => place ? complete(store, keys, place, bytesMax) : Effect.undefined)
+
+/** A job can be removed without a trace, so a waiting program also looks for it now and then. */
+const lookEvery = "10 seconds"
+
+/** Waits for the end of a job, and returns its result as JSON. The element stays on the servers. */
+export const result = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
+  const [queue, key] = [keys.name, keys.endOf(id)]
+  for (;;) {
+    const counts = [keys.job(id), key].map((one) => Txn.range({ key: one }, { countOnly: true }))
+    const { results: [present, ended], revision } = yield* readAll(store, ...counts)
+    if (ended?.count === 0) {
+      if (present?.count === 0) return yield* new JobNotFound({ queue, id })
+      const ends = store.watch({ key }, { from: revision + 1, only: "put", valuesOf: [], atLeader: true })
+      const end = Effect.catch(Stream.runHead(ends), () => Effect.as(Effect.sleep("1 second"), Option.none()))
+      if (Option.isNone(Option.flatten(yield* Effect.timeoutOption(end, lookEvery)))) continue
+    }
+    const found = yield* findKey(store, { _tag: "JobEnd", key: encodeKey(key) })
+    const { kept, type } = found === undefined ? {} : decodeEnd(found.entry.value)
+    const job = type === "completed" ? { state: type, result: kept?.result } : yield* get(store, keys, id, -1)
+    if (job === undefined) return yield* new JobNotFound({ queue, id })
+    if (job.state === "completed") return job.result ?? ""
+    if (job.state === "failed") {
+      return yield* new JobFailed({ queue, id, attempts: job.attempts, error: job.error ?? "" })
+    }
+  }
 })
 
 export type Change = "retry" | "remove"

@@ -15,7 +15,7 @@ import type { Action, Delivery } from "../../kv/jobs/JobCommands.ts"
 import { Moves } from "../../kv/jobs/JobMoves.ts"
 import { keysOf, placeAfter, type QueueKeys } from "../../kv/jobs/QueueKeys.ts"
 import * as Txn from "../../kv/Txn.ts"
-import { deliveries, deliveryRequest } from "../../kv/v2/Messages.ts"
+import { deliveries, deliveryRequest, type StoreQuery } from "../../kv/v2/Messages.ts"
 import type { LeaderClock } from "../LeaderClock.ts"
 import * as Fallback from "./QueueFallback.ts"
 
@@ -45,6 +45,12 @@ export const run = <const Ops extends ReadonlyArray<Txn.Operation<unknown>>>(
     revision
   }))
 
+/** Does the same with operations that only read, and so can't have the errors of writes. */
+export const readAll = run as <const Ops extends ReadonlyArray<Txn.Operation<unknown>>>(
+  store: KeyValueClient.Service,
+  ...operations: Ops
+) => Effect.Effect<{ readonly results: Txn.Results<Ops>; readonly revision: number }, KeyValueClient.RangeError>
+
 /** Counts the keys below a prefix. */
 export const count = (prefix: string) => Txn.range({ prefix }, { countOnly: true })
 
@@ -73,12 +79,12 @@ const isTooNew = (error: RequestError): boolean =>
 const clientOf = (store: KeyValueClient.Service): RaftClient.RaftClient["Service"] | undefined =>
   Reflect.get(store, connection)
 
-/** Returns the key of a job that has not ended, if the servers can find it by its id. */
-export const findJob = (store: KeyValueClient.Service, { name: queue }: QueueKeys, id: string) =>
+/** Returns the key that a query finds, or `undefined` if there is none or the servers are too old. */
+export const findKey = (store: KeyValueClient.Service, query: StoreQuery & { readonly _tag: "FindJob" | "JobEnd" }) =>
   Effect.gen(function*() {
     const client = clientOf(store)
     if (client === undefined) return undefined
-    const { result, revision } = yield* direct(client).read({ _tag: "FindJob", queue, id }, ["Done"])
+    const { result, revision } = yield* direct(client).read(query, ["Done"])
     const [item] = result._tag === "Got" ? result.items : []
     return item && { entry: toEntry(item), at: revision }
   }).pipe(Effect.catchIf(isTooNew, () => Effect.undefined))

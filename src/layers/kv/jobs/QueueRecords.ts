@@ -150,11 +150,38 @@ export const decodeOutcome = (value: Uint8Array): End => {
   return { type: type === "failed" ? "failed" : "completed", at: Number(at) }
 }
 
+/** Returns the position of the comma behind the JSON at `from`. Parsing would lose digits. */
+const endOfJson = (value: Uint8Array, from: number): number => {
+  let [at, depth, isText] = [from, 0, false]
+  for (; at < value.length; at++) {
+    const character = String.fromCharCode(value[at] ?? 0)
+    if (character === "\\") at++
+    else if (character === "\"") isText = !isText
+    else if (isText) continue
+    else if (character === "," && depth === 0) break
+    else depth += Number("[{".includes(character)) - Number("]}".includes(character))
+  }
+  return at
+}
+
+const startOfKept = (value: Uint8Array): number => value.indexOf("[".charCodeAt(0)) + 1
+
 export const decodeEnd = (value: Uint8Array): End => {
-  const start = value.indexOf("[".charCodeAt(0))
-  if (start === -1) return decodeOutcome(value)
-  const [result, element, ticket] = JSON.parse(textOf(value.subarray(start)))
-  return { ...decodeOutcome(value), kept: { result: JSON.stringify(result), element: JSON.stringify(element), ticket } }
+  const start = startOfKept(value)
+  if (start === 0) return decodeOutcome(value)
+  const first = endOfJson(value, start)
+  const second = endOfJson(value, first + 1)
+  const [result, element] = [textOf(value.subarray(start, first)), textOf(value.subarray(first + 1, second))]
+  return {
+    ...decodeOutcome(value),
+    kept: { result, element, ticket: JSON.parse(textOf(value.subarray(second + 1, -1))) }
+  }
+}
+
+/** Returns a record with nothing but its outcome and its result. */
+export const withoutElement = (value: Uint8Array): Uint8Array => {
+  const start = startOfKept(value)
+  return start === 0 ? value : Buffer.concat([value.subarray(0, endOfJson(value, start)), Buffer.from(",null,{}]")])
 }
 
 /** Returns how long the record of a completed job is kept. */

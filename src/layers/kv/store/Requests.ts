@@ -5,6 +5,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ReadContext } from "../../../services/StateMachine.ts"
 import { grows } from "../jobs/JobCommands.ts"
 import * as Jobs from "../jobs/JobExecution.ts"
+import { withoutElement } from "../jobs/QueueRecords.ts"
 import { prefixOf } from "../Names.ts"
 import type {
   BasicCommand,
@@ -260,6 +261,12 @@ export function* answer(
       const root = ByteKeys.ofText(prefixOf("queues", query.queue))
       const from = ByteKeys.toBytes(state.jobs.find(root, ByteKeys.ofText(query.id)) ?? root)
       return yield* run(state, { _tag: "Run", operation: { _tag: "Get", keys: { from } } })
+    }
+    case "JobEnd": {
+      const got = yield* run(state, { _tag: "Run", operation: { _tag: "Get", keys: { from: query.key } } })
+      if (got._tag !== "Done" || got.result._tag !== "Got") return got
+      const items = got.result.items.map((item) => ({ ...item, value: withoutElement(item.value) }))
+      return { ...got, result: { ...got.result, items } }
     }
     default:
       return yield* answerBasic(state, query, clock, read)

@@ -2,7 +2,7 @@
  * The answers of the routes for scheduled jobs and queues, as JSON. Times are in milliseconds since
  * 1970.
  */
-import type { Counts, JobState } from "../../effect/queue/JobQueue.ts"
+import type { Counts, JobState, JobWorker } from "../../effect/queue/JobQueue.ts"
 import type { Terms } from "../../kv/jobs/QueueRecords.ts"
 
 /** The answer if nothing has changed since the answer with the `tag` that the page sends. */
@@ -74,11 +74,10 @@ export interface QueuedJobView {
   readonly group: string | null
   /** The options with which the job was added. */
   readonly terms: Terms | null
-  /** When a delayed job is due, or when the job has ended. */
+  /** When a delayed job is due, when a running one has begun, or when the job has ended. */
   readonly atMs: number | null
-  readonly worker: string | null
-  /** True if the worker has lost its lease, so that another one gets the job. */
-  readonly isWorkerLost: boolean
+  /** A running job has none if its worker has lost its lease, so that another one gets the job. */
+  readonly worker: JobWorker | null
   readonly progress: unknown
   readonly error: string | null
   /** JSON. */

@@ -1,6 +1,5 @@
 /** The routes of queues and their jobs. */
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { namesBelow } from "../../coordination/NamesBelow.ts"
@@ -50,26 +49,22 @@ export const list = Effect.flatMap(query(Schema.Struct(Live)), ({ after, since }
 const unlessLong = (text: string | undefined, max: number): string | null =>
   text === undefined || text.length > max ? null : text
 
-const toJob = (job: States.StoredJob & Partial<Pages.ListedJob>, max: number): QueuedJobView => {
-  const { element, elementBytes = 0, maxAttempts, result, ...others } = job
-  return {
-    id: others.id,
-    state: others.state,
-    attempts: others.attempts,
-    attemptsMax: maxAttempts ?? null,
-    priority: others.priority,
-    group: others.group ?? null,
-    terms: others.terms ?? null,
-    atMs: others.at?.getTime() ?? null,
-    worker: others.worker ?? null,
-    isWorkerLost: others.isWorkerLost ?? false,
-    progress: others.progress ?? null,
-    error: others.error ?? null,
-    payload: unlessLong(element, max),
-    result: unlessLong(result, max),
-    isCut: [elementBytes, element?.length ?? 0, result?.length ?? 0].some((length) => length > max)
-  }
-}
+const toJob = ({ element, result, ticket, ...job }: States.StoredJob, max: number): QueuedJobView => ({
+  id: job.id,
+  state: job.state,
+  attempts: job.attempts,
+  attemptsMax: ticket?.terms?.attempts ?? (ticket?.maxAttempts || null),
+  priority: job.priority,
+  group: job.group ?? null,
+  terms: ticket?.terms ?? null,
+  atMs: job.at?.getTime() ?? null,
+  worker: job.worker ?? null,
+  progress: job.progress ?? null,
+  error: job.error ?? null,
+  payload: unlessLong(element, max),
+  result: unlessLong(result, max),
+  isCut: [ticket?.elementBytes ?? 0, element?.length ?? 0, result?.length ?? 0].some((length) => length > max)
+})
 
 const JobsOfQueue = Schema.Struct({ ...Live, queue: Schema.String, state: Schema.Literals(States.states) })
 
@@ -77,7 +72,7 @@ const JobsOfQueue = Schema.Struct({ ...Live, queue: Schema.String, state: Schema
 export const jobs = Effect.flatMap(query(JobsOfQueue), ({ after, queue, since, state }) => {
   const read = Effect.gen(function*() {
     const keys = yield* makeKeys(queue)
-    const options = { after, limit: jobsMax, elementBytesMax: shownMax }
+    const options = { after, limit: jobsMax, bytesMax: shownMax }
     const page = yield* Pages.page(yield* KeyValueClient, keys, state, options)
     return {
       queue: yield* countsOf(queue),
@@ -94,7 +89,7 @@ const OneJob = Schema.Struct({ queue: Schema.String, id: Schema.String })
 export const job = Effect.gen(function*() {
   const { id, queue } = yield* query(OneJob)
   const found = yield* States.get(yield* KeyValueClient, yield* makeKeys(queue), id)
-  return Option.isSome(found) ? toJob(found.value, Infinity) : yield* new JobNotFound({ queue, id })
+  return found !== undefined ? toJob(found, Infinity) : yield* new JobNotFound({ queue, id })
 }).pipe(answer)
 
 /** `POST /ui/queues/retry` and `/ui/queues/remove`, with the queue and the id in the body. */
@@ -116,13 +111,13 @@ export const changeQueue = (action: "pause" | "resume") =>
 /** The number of jobs after which the answer reports the progress. */
 const changedMax = 1000
 
-const FailedJobsOfQueue = Schema.Struct({ queue: Schema.String, upTo: Schema.optionalKey(Schema.String) })
+const AllJobs = Schema.Struct({ queue: Schema.String, upTo: Schema.optionalKey(Schema.String) })
 
-/** `POST /ui/queues/retry-failed` and `/ui/queues/remove-failed`, with the queue in the body. */
-export const changeFailed = (action: "retry" | "remove") =>
+/** `POST /ui/queues/retry-failed`, `remove-failed` and `retry-delayed`, with the queue in the body. */
+export const changeAll = (action: "retry" | "remove", state: "failed" | "delayed") =>
   Effect.gen(function*() {
-    const { queue, upTo } = yield* body(FailedJobsOfQueue)
+    const { queue, upTo } = yield* body(AllJobs)
     const keys = yield* makeKeys(queue)
-    const done = yield* FailedJobs.change(yield* KeyValueClient, keys, action, { upTo, limit: changedMax })
+    const done = yield* FailedJobs.change(yield* KeyValueClient, keys, action, { state, upTo, limit: changedMax })
     return { count: done.count, upTo: done.upTo ?? null }
   }).pipe(answer)

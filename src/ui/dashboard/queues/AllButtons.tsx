@@ -41,6 +41,19 @@ export const AllButtons = ({ actions, queue, state }: {
 }): VNode | null => {
   const { name, [state]: number } = queue
   if (number === 0) return null
+  if (state === "delayed") {
+    return (
+      <ConfirmedButton
+        actions={actions}
+        text={`Run all ${count(number)} now`}
+        title={`Run all delayed jobs of ${name} now?`}
+        action={`Run ${jobs(number)} now`}
+        change={inSteps(name, "retry-delayed", "moved to Waiting")}
+      >
+        Their delays are lost, and so are the pauses before further attempts.
+      </ConfirmedButton>
+    )
+  }
   return state !== "failed" ? null : (
     <div class="actions">
       <ActionButton actions={actions} onClick={() => actions.run(inSteps(name, "retry-failed", "retried"))}>

@@ -7,7 +7,7 @@ import { toFailure } from "../jobs/Polling.ts"
 import { Time } from "../jobs/Times.tsx"
 import { useChanges } from "../state/Changes.ts"
 import { json } from "../state/Requests.ts"
-import { JobFacts } from "./JobFacts.tsx"
+import { JobFacts, Worker } from "./JobFacts.tsx"
 import { hasOnlyId } from "./States.ts"
 
 /** The properties that all jobs of a page share. */
@@ -35,7 +35,7 @@ const Buttons = ({ actions, job, onCopy, queue }: JobProps): VNode | null => {
     return text
   }
   const copy = async () => {
-    onCopy(job.isCut ? { ...job, payload: (await requestJob(queue, id)).payload } : job)
+    onCopy(job.isCut ? await requestJob(queue, id) : job)
     return ""
   }
   const retry = state === "delayed" ? "Run now" : state === "completed" ? "Run again" : "Retry"
@@ -90,7 +90,7 @@ export const Job = (props: JobProps): VNode => {
           </span>
           <span class="jobs-when">
             {job.atMs !== null && <Time atMs={job.atMs} nowMs={nowMs} />}
-            {job.worker !== null && <span class={job.isWorkerLost ? "warn" : "muted"}>{job.worker}</span>}
+            {job.state === "running" && <Worker worker={job.worker} />}
           </span>
         </summary>
         {problem !== undefined && <p class="notice">The payload can’t be read: {problem}</p>}

@@ -1,5 +1,6 @@
 /** All that is known about one job of a queue. */
 import type { ComponentChildren, VNode } from "preact"
+import { describeWorker } from "../../../layers/effect/queue/JobWorker.ts"
 import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
 import { Time } from "../jobs/Times.tsx"
 import { formatJson } from "./Payload.ts"
@@ -9,7 +10,7 @@ const attempts = ({ attempts, attemptsMax }: QueuedJobView): string =>
   attemptsMax === null || attemptsMax < attempts ? String(attempts) : `${attempts} of ${attemptsMax}`
 
 const timeName = ({ attempts, state }: QueuedJobView): string =>
-  state === "delayed" ? (attempts > 0 ? "Next attempt" : "Due") : "Ended"
+  state === "delayed" ? (attempts > 0 ? "Next attempt" : "Due") : state === "running" ? "Began" : "Ended"
 
 const Fact = ({ children, name }: { readonly name: string; readonly children: ComponentChildren }): VNode => (
   <div>
@@ -38,6 +39,11 @@ const Progress = ({ value }: { readonly value: unknown }): VNode => {
   )
 }
 
+export const Worker = ({ worker }: Pick<QueuedJobView, "worker">): VNode =>
+  worker === null
+    ? <span class="jobs-worker warn">The worker is gone, so another one gets the job.</span>
+    : <span class="jobs-worker">{describeWorker(worker)}</span>
+
 export const JobFacts = ({ job, nowMs }: { readonly job: QueuedJobView; readonly nowMs: number }): VNode => (
   <dl class="jobs-facts">
     <Fact name="State">{states.find(({ state }) => state === job.state)?.title}</Fact>
@@ -49,10 +55,9 @@ export const JobFacts = ({ job, nowMs }: { readonly job: QueuedJobView; readonly
         <Time atMs={job.atMs} nowMs={nowMs} />
       </Fact>
     )}
-    {job.worker !== null && (
+    {job.state === "running" && (
       <Fact name="Worker">
-        {job.worker}
-        {job.isWorkerLost && <span class="warn">is gone, so another one gets the job</span>}
+        <Worker worker={job.worker} />
       </Fact>
     )}
     {job.priority !== 0 && <Fact name="Priority">{job.priority}</Fact>}

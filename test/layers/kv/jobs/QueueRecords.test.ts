@@ -24,3 +24,16 @@ describe("a delayed job with the error of its last attempt", () => {
     })
   }
 })
+
+describe("the record of a completed job", () => {
+  const ticket: Records.Ticket = { attempts: 1, elementBytes: 5, isCustomId: true, maxAttempts: 3 }
+  const texts = ["12345678901234567890", String.raw`"a,\"]\\"`, `{"a": [1, {"ü": "}"}], "b": 2}`]
+
+  it("has its result and its element as they were written, also without the element", () => {
+    for (const [result, element] of texts.flatMap((one) => texts.map((other) => [one, other] as const))) {
+      const value = Records.encodeKept(7, encode(result), encode(element), ticket)
+      assert.deepStrictEqual(Records.decodeEnd(value), { type: "completed", at: 7, kept: { result, element, ticket } })
+      assert.deepInclude(Records.decodeEnd(Records.withoutElement(value)).kept, { result, element: "null" })
+    }
+  })
+})

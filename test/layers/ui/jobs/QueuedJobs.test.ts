@@ -5,6 +5,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { chunksOf } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
+import { hostname } from "node:os"
 import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
 import { keysOf } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
 import * as Txn from "../../../../src/layers/kv/Txn.ts"
@@ -165,7 +166,13 @@ describe("GET /ui/queues/jobs", () => {
       yield* run(queue.add("bad", { id: "bad", backoff: "1 minute" }))
       yield* TestClock.adjust("1 second")
       const { json: { jobs: [running] } } = yield* jobs("running")
-      assert.deepInclude(running, { id: "slow", worker: "web1", isWorkerLost: false, attempts: 1, attemptsMax: 10 })
+      assert.deepInclude(running, {
+        id: "slow",
+        worker: { label: "web1", host: hostname(), pid: process.pid },
+        attempts: 1,
+        attemptsMax: 10
+      })
+      assert.closeTo(running?.atMs ?? 0, 2000, 200)
       const { json: { jobs: [delayed] } } = yield* jobs("delayed")
       assert.deepInclude(delayed, { id: "bad", worker: null, attempts: 1 })
       assert.include(delayed?.error, "no address")
@@ -255,6 +262,14 @@ describe("POST /ui/queues", () => {
         json: { _tag: "BadRequest", message: "id: is missing", outcome: "not-applied" }
       })
       assert.strictEqual((yield* send("POST", "/ui/queues/remove", "{")).status, 400)
+    }))
+
+  it.effect("runs all delayed jobs now, in the order of their times", () =>
+    Effect.gen(function*() {
+      const { idsIn, post, queue, run } = yield* startQueue
+      for (const [id, delay] of [["later", "2h"], ["sooner", "1h"]] as const) yield* run(queue.add(id, { id, delay }))
+      assert.deepStrictEqual((yield* post("/ui/queues/retry-delayed", { queue: name })).json, { count: 2, upTo: null })
+      assert.deepStrictEqual([yield* idsIn("delayed"), yield* idsIn("waiting")], [[], ["sooner", "later"]])
     }))
 
   it.effect("retries or removes all failed jobs", () =>
