@@ -31,9 +31,10 @@ export class JobDurations {
   follow(changes: ChangeLog, now: () => number): () => void {
     let position = changes.endPosition
     return changes.onChanged((isRestored) => {
+      if (isRestored) position = changes.endPosition
       const nowMs = now()
       this.#ages.mark(changes.revision, nowMs)
-      for (let revision = 0, count = 0; !isRestored && position < changes.endPosition; position++) {
+      for (let revision = 0, count = 0; position < changes.endPosition; position++) {
         const change = changes.at(position)
         if (change === undefined) break
         count = change.revision === revision ? count + 1 : 0
