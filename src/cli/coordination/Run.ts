@@ -118,7 +118,7 @@ const end = Effect.fnUntraced(function*(child: Child, { remainingMs }: Purpose, 
 /** The end of a command. */
 export interface Outcome {
   readonly exitCode: number
-  /** True if the command has failed after a signal that asks this program to stop has reached it. */
+  /** True if the command has failed after it got the signal that stops this program. */
   readonly isStopped: boolean
 }
 

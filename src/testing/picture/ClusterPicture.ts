@@ -165,7 +165,7 @@ export class ClusterPicture {
       }), { file: picture, name: `cluster-seed-${seed}` })
     if (violation === undefined) return
     violation.message += `\n${saved}`
-    // A test runner shows only the first error, such as the timeout of a request to the stopped node.
+    // A test runner shows only the first error, such as a timeout at the stopped node.
     if (Exit.isFailure(exit) && Cause.hasFails(exit.cause)) {
       process.stderr.write(`The test failed after its cluster had broken a rule: ${violation.message}\n`)
     }

@@ -52,7 +52,7 @@ export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
  * A promise can't be interrupted. The work has to stop by itself when `signal` aborts: pass it on
  * to `fetch`, for example, and check `signal.aborted` in loops. A second later, the attempt has
  * ended for the queue, and work that still goes on can overlap with the next attempt. If the
- * worker stops, work that returns within that second completes its job, unless it has read `signal`.
+ * worker stops, work that returns in that second completes its job, unless it has read `signal`.
  *
  * @category models
  * @since 0.2.0

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import { monotonicMs } from "../../../services/MonotonicClock.ts"
 
 /** The limit of all waits in a row, unless one has a longer limit. It allows for an election. */
-export const totalMs = 2000
+const totalMs = 2000
 
 /** A row must end, because its short waits also expire when the cluster is back. */
 const rowMsMax = 8000

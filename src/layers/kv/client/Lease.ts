@@ -17,7 +17,7 @@ import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { toMs } from "../Arguments.ts"
 import type { StoreResult } from "../v2/Messages.ts"
-import { briefly, type Client, totalMs } from "./ClosingTime.ts"
+import { briefly, type Client } from "./ClosingTime.ts"
 import { decodeKey, type Key } from "./KeyRange.ts"
 import { LeaseId } from "./LeaseId.ts"
 import { instant, KeptLease, LeaseRenewals, retryMs } from "./LeaseRenewals.ts"
@@ -227,13 +227,25 @@ type Granted = Extract<StoreResult, { readonly _tag: "Granted" }>
  * Ends this lease, but not a later one that has the same id. Goes on in the background during an
  * outage, because the lease can outlast it: a new leader starts its time to live again.
  */
-const toEnd = (store: StoreAccess, client: Client, { grantRevision, lease, ttlMs }: Granted): Effect.Effect<void> =>
-  store.write({ _tag: "RevokeLease", lease, grantRevision }, ["Revoked"]).pipe(
-    Effect.retry({ while: ({ _tag }) => passing.has(_tag), schedule: Schedule.spaced("1 second") }),
-    Effect.ignore,
-    Effect.forkDetach({ startImmediately: true }),
-    Effect.flatMap((ending) => briefly(client, Fiber.await(ending), Math.min(ttlMs, totalMs)))
-  )
+const revoke = (store: StoreAccess, { grantRevision, lease }: Granted) =>
+  Effect.retry(store.write({ _tag: "RevokeLease", lease, grantRevision }, ["Revoked"]), {
+    while: ({ _tag }) => passing.has(_tag),
+    schedule: Schedule.spaced("1 second")
+  })
+
+/** Grants a lease, and ends it when the scope closes, or when the caller is interrupted before. */
+const acquire = (store: StoreAccess, client: Client, options: LeaseOptions) =>
+  Effect.uninterruptibleMask(Effect.fnUntraced(function*(restore) {
+    const granting = Fiber.join(yield* Effect.forkDetach(grant(store, options), { startImmediately: true }))
+    const end = Effect.flatMap(granting, (granted) => revoke(store, granted)).pipe(
+      Effect.ignore,
+      Effect.forkDetach({ startImmediately: true }),
+      Effect.flatMap((ending) => briefly(client, Fiber.await(ending)))
+    )
+    const granted = yield* Effect.onInterrupt(restore(granting), () => end)
+    yield* Effect.addFinalizer(() => end)
+    return granted
+  }))
 
 /**
  * Returns a function that grants a lease, renews it while the scope is open, and ends it when the
@@ -246,10 +258,7 @@ export const scoped = (store: StoreAccess) => {
     options: LeaseOptions
   ): Effect.fn.Return<Lease, ProposeError | ReadError | StoreError | Malformed, Scope.Scope> {
     const clock = yield* Clock.Clock
-    const { lease: id } = yield* Effect.acquireRelease(
-      grant(store, options),
-      (granted) => toEnd(store, { lease: open }, granted)
-    )
+    const { lease: id } = yield* acquire(store, { lease: open }, options)
     // Servers tell their drift limit only with a renewal.
     const first = yield* renew(store, id)
     const lost = yield* Deferred.make<never, LeaseLost>()

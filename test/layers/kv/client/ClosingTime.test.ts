@@ -58,6 +58,23 @@ describe("a program that closes", () => {
       }))
   }
 
+  it.effect("does not wait long for a lease that it has asked for, and ends it if it is granted later", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.make({ size: 1, stateMachine: KeyValueStore.layer, seed: 1 })
+      const store = KeyValueClient.make(cluster.client)
+      yield* TestCluster.whileTimePasses(store.lease({ ttl: "1 minute", id: 1 }))
+      yield* cluster.pause("n1")
+      const program = yield* Effect.forkDetach(Effect.scoped(store.lease({ ttl: "1 minute", id: 2 })))
+      yield* TestClock.adjust(100)
+      yield* Effect.forkDetach(Fiber.interrupt(program))
+      yield* TestClock.adjust("3 seconds")
+      const ended = program.pollUnsafe()
+      yield* cluster.resume("n1")
+      assert.isDefined(ended)
+      yield* TestClock.adjust("3 seconds")
+      assert.deepStrictEqual((yield* TestCluster.whileTimePasses(store.leases.list)).map(({ id }) => id), [1])
+    }))
+
   it.effect("waits in full for another client, and for the same one later", () =>
     Effect.gen(function*() {
       const [one, other] = [{ lease: {} }, { lease: {} }]
