@@ -41,20 +41,28 @@ const oldestFirst = Effect.fnUntraced(function*(store: Service, prefix: string, 
   return oldest
 })
 
-/** Workers move delayed jobs when they are due. Without one, a due job waits where it is. */
+/** Below feature level 3, only workers move delayed jobs. Without one, a due job waits where it is. */
 const overdueMs = Effect.fnUntraced(function*(store: Service, { delayed }: QueueKeys) {
   const { items: [first] } = yield* store.range({ prefix: delayed }, { limit: 1, keysOnly: true })
   return first === undefined ? 0 : (yield* Clock.currentTimeMillis) - Number(splitKey(delayed, first.key).part) || 0
 })
+
+const behindPart = (rest: string): string => `${rest.split("/")[0]}0`
 
 const readQueue = Effect.fnUntraced(function*(store: Service, name: string, ageOf: AgeOf) {
   const { isPaused, ...counts } = yield* (yield* JobQueue.make({ name })).counts
   const keys = keysOf(name)
   const revision = counts.waiting === 0 ? Infinity : Math.min(
     yield* oldestFirst(store, keys.waiting, (rest) => `${/^[+~]\d+-/.exec(rest)?.[0] ?? ""}:`),
-    yield* oldestFirst(store, keys.waitingInGroups, (rest) => `${rest.split("/")[0]}0`)
+    yield* oldestFirst(store, keys.waitingInGroups, behindPart)
   )
-  const oldestMs = Math.max(ageOf(revision), counts.delayed === 0 ? 0 : yield* overdueMs(store, keys))
+  // The jobs of dead workers stay among the running ones until there is another worker.
+  const isAbandoned = counts.workers === 0 && counts.running > 0
+  const abandoned = isAbandoned ? yield* oldestFirst(store, keys.running, behindPart) : Infinity
+  const oldestMs = Math.max(
+    ageOf(Math.min(revision, abandoned)),
+    counts.delayed === 0 ? 0 : yield* overdueMs(store, keys)
+  )
   return { labels: { name }, values: { ...counts, paused: Number(isPaused), oldestMs } } satisfies Row<QueueField>
 })
 

@@ -92,6 +92,15 @@ describe("metrics of queues", () => {
       }
     }))
 
+  it.effect("count the job of a dead worker as the oldest waiting one, so that the alert fires", () =>
+    Effect.gen(function*() {
+      const { fork, scrape, store } = yield* start
+      const keys = keysOf("a")
+      yield* fork(store.txn(Txn.all(Txn.put(keys.job("b"), "1"), Txn.put(keys.runningAt("dead", "b"), "[1,1,0,9]"))))
+      yield* TestClock.adjust("5 seconds")
+      assert.closeTo((yield* scrape)["queue_oldest_waiting_seconds{queue=\"a\"}"] ?? 0, 5, 1)
+    }))
+
   it.effect("have the durations of waits and attempts, and count each once under changing leaders", () =>
     Effect.gen(function*() {
       const { cluster, fork, run, scrape } = yield* start
