@@ -41,7 +41,7 @@ const oldestFirst = Effect.fnUntraced(function*(store: Service, prefix: string, 
   return oldest
 })
 
-/** Below feature level 3, only workers move delayed jobs. Without one, a due job waits where it is. */
+/** Below feature level 3, only workers move delayed jobs. Without one, due jobs stay there. */
 const overdueMs = Effect.fnUntraced(function*(store: Service, { delayed }: QueueKeys) {
   const { items: [first] } = yield* store.range({ prefix: delayed }, { limit: 1, keysOnly: true })
   return first === undefined ? 0 : (yield* Clock.currentTimeMillis) - Number(splitKey(delayed, first.key).part) || 0

@@ -15,7 +15,7 @@ const NewJob = Schema.Struct({
 
 const unchanged = { encode: Effect.succeed<string>, decode: Effect.succeed<string> }
 
-/** `POST /ui/queues/add`, with `NewJob` of `Messages.ts` in the body. The queue checks the options. */
+/** `POST /ui/queues/add`, with `NewJob` of `Messages.ts` in the body. */
 export const add = Effect.gen(function*() {
   const { options: { groupLimit, ...options } = {}, payload, queue: name } = yield* body(NewJob, bodyBytesMax)
   yield* Effect.try({

@@ -113,7 +113,7 @@ const changedMax = 1000
 
 const AllJobs = Schema.Struct({ queue: Schema.String, upTo: Schema.optionalKey(Schema.String) })
 
-/** `POST /ui/queues/retry-failed`, `remove-failed` and `retry-delayed`, with the queue in the body. */
+/** `POST /ui/queues/retry-failed`, `remove-failed` and `retry-delayed`. */
 export const changeAll = (action: "retry" | "remove", state: "failed" | "delayed") =>
   Effect.gen(function*() {
     const { queue, upTo } = yield* body(AllJobs)

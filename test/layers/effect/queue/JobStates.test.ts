@@ -15,7 +15,7 @@ import { inBackground, startQueues } from "../QueueProcesses.ts"
 const queueOn = (store: KeyValueClient.Service) =>
   Effect.provideService(JobQueue.make<string, string>({ name: "jobs" }), KeyValueClient.KeyValueClient, store)
 
-/** Returns a queue that runs `meanwhile` once, after it has read the keys with which a list begins. */
+/** Returns a queue that runs `meanwhile` once, after it has read the first keys of a list. */
 const interrupted = Effect.fnUntraced(function*(store: KeyValueClient.Service, meanwhile: Effect.Effect<unknown>) {
   const once = yield* Effect.cached(meanwhile)
   return yield* queueOn({ ...store, scan: (...given) => Stream.tap(store.scan(...given), () => once) })
