@@ -46,7 +46,9 @@ class QueueRun implements Session {
     this.#stage = stage
     this.#draws = draws
     this.#plan = plan
-    this.#versions = [current, ...released.filter(() => draws.happens(0.6))]
+    // Programs of level 1 store the times of their own clocks, so a wrong one delays a job for hours.
+    const fitting = released.filter(({ level }) => level > 1 || !has(plan, "WallClock"))
+    this.#versions = [current, ...fitting.filter(() => draws.happens(0.6))]
     this.#uses = new Set(uses.filter(() => draws.happens(0.5)))
     this.#hasOneWorker = draws.happens(0.3)
     // A backup of this version would not fit the servers of a release.
@@ -56,8 +58,6 @@ class QueueRun implements Session {
         stage.servers.earlier.set(id, KeyValueStore.layerWithLimits({ storeBytesMax }))
         stage.note(`${id} supports level ${level}`)
       }
-      // Clients of level 2 need servers of that level.
-      this.#versions = this.#versions.filter((version) => version === current || version.level <= level)
     }
     this.#conditions = {
       ttl: draws.pick([1500, 3000]),

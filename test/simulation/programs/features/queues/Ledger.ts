@@ -147,10 +147,10 @@ export class Ledger {
   }
 
   #checkDelay(job: Job): void {
-    const { hasLevel1, hasWrongClock, isCurrent } = this.#conditions
+    const { hasWrongClock, isCurrent } = this.#conditions
     const { nowMs } = this.#stage
     // A program that can't ask the leader for the time uses its own clock.
-    if (job.change === "retry" || (hasWrongClock && (hasLevel1 || !this.isCalm(0)))) return
+    if (job.change === "retry" || (hasWrongClock && !this.isCalm(0))) return
     const last = job.attempts.at(-1)
     const isPause = last?.result === "failed" && job.attempts.every((attempt) => this.#counts(attempt))
     const dueMs = isPause ? last.toMs + backoffMs : job.sentMs + job.delayMs

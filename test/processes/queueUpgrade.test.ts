@@ -1,0 +1,215 @@
+/**
+ * Programs of the releases and of this version share job queues while the servers are upgraded.
+ *
+ * @module-tag slow
+ */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { join } from "node:path"
+import { setTimeout as sleep } from "node:timers/promises"
+import { type TitanClient, Txn } from "../../src/promise.ts"
+import * as Titan from "../cli/titan.ts"
+import { connect, patienceMs, type QueueClient, queueClient } from "./queueClients.ts"
+import { build, current, isHistoryMissing, releases, skipped, type Version } from "./releases.ts"
+import * as VersionedCluster from "./VersionedCluster.ts"
+
+const withQueues = releases.filter(({ level }) => level > 0)
+const latest = withQueues.at(-1) ?? assert.fail("no release")
+
+const until = async (what: string, isTrue: () => boolean | Promise<boolean>): Promise<void> => {
+  for (let waitedMs = 0; !await isTrue(); waitedMs += 10) {
+    assert.isBelow(waitedMs, patienceMs / 2, `milliseconds until ${what}`)
+    await sleep(10)
+  }
+}
+
+const opened = <A extends { readonly close: () => Promise<unknown> }>(open: () => Promise<A>) =>
+  Effect.acquireRelease(Effect.promise(open), (client) => Effect.promise(() => client.close()))
+
+/** All clients add jobs to one queue without a break, and work on it. */
+const share = (clients: ReadonlyArray<QueueClient>) => {
+  const added: Array<string> = []
+  const ran: Array<string> = []
+  const stopping = new AbortController()
+  let arrived = 0
+  const add = async (client: QueueClient, job: string) => {
+    await client.add("shared", job)
+    added.push(job)
+  }
+  const adding = Promise.all(clients.map(async (client) => {
+    client.work("shared", async (job) => {
+      ran.push(job)
+      if (!job.startsWith("meet")) return
+      const all = Math.ceil(++arrived / clients.length) * clients.length
+      await until("all workers meet", () => arrived >= all)
+    })
+    for (let i = 0; !stopping.signal.aborted; i++) await add(client, `${client.level}-${i}`).then(() => sleep(50))
+  }))
+  return {
+    /** Adds jobs that end only when each worker has one. */
+    meet: async () => {
+      const all = arrived + clients.length
+      await Promise.all(clients.map((client) => add(client, `meet-${all}-${client.level}`)))
+      await until("each worker has a job", () => arrived === all)
+    },
+    close: () => (stopping.abort(), adding),
+    verify: async () => {
+      await until("all jobs have run", () => ran.length >= added.length)
+      assert.sameMembers(ran, added)
+    }
+  }
+}
+
+/** Returns a check that this version wakes a released worker, which is the only one of its queue. */
+const wakes = (worker: QueueClient, titan: TitanClient) => {
+  const name = `only-${worker.level}`
+  const queue = titan.queue<string>(name)
+  const ran: Array<string> = []
+  worker.work(name, (job) => void ran.push(job))
+  const hasKeys = async (kind: string) => (await titan.list(`_titan/queues/${name}/${kind}/`)).items.length > 0
+  const ways: Record<string, (job: string) => Promise<unknown>> = {
+    added: (job) => queue.add(job),
+    delayed: (job) => queue.add(job, { delay: 50 }),
+    transaction: async (job) => titan.txn(Txn.all(await queue.adding(job))),
+    retried: async (job) => queue.retry((await queue.add(job, { delay: "1 hour" })).id),
+    resumed: (job) => queue.pause().then(() => queue.add(job)).then(() => queue.resume()),
+    group: (job) => queue.add(job, { group: "g" })
+  }
+  return async (level: number) => {
+    for (const [way, add] of Object.entries(ways)) {
+      // Below level 3, only workers give turns, and those of level 1 know no groups.
+      if (way === "group" && worker.level === 1 && level < 3) continue
+      await until(`${name} is idle`, async () => !await hasKeys("jobs") && await hasKeys("idle"))
+      await add(way)
+      await until(`${name} runs the job "${way}"`, () => ran.length > 0)
+      assert.deepStrictEqual(ran.splice(0), [way])
+    }
+  }
+}
+
+/** Stores jobs of each state with a release. Returns a check that this version takes them over. */
+const storeJobs = async (old: TitanClient, titan: TitanClient) => {
+  const [before, after] = [old.queue<string, string>("stored"), titan.queue<string, string>("stored")]
+  const isUpgraded = Promise.withResolvers<void>()
+  const ran: Array<string> = []
+  void before.work(async (job) => {
+    ran.push(job)
+    if (job === "failed") throw new Error("it fails")
+    if (job === "running") await isUpgraded.promise
+    return `old ${job}`
+  }, { ttl: patienceMs })
+  const add = (id: string, options = {}) => before.add(id, { id, attempts: 1, ...options })
+  for (const id of ["completed", "failed", "running"]) await add(id, { group: "g" })
+  await until("a job runs", () => ran.includes("running"))
+  await add("turn", { group: "g" })
+  await add("waiting")
+  await add("urgent", { priority: 1 })
+  await add("delayed", { delay: "1 hour" })
+  const ids = ["completed", "failed", "running", "turn", "waiting", "urgent", "delayed"]
+  const views = (queue: typeof before) =>
+    Promise.all(ids.map(async (id) => {
+      const { attempts, error, group, payload, priority, result, state } = await queue.get(id) ?? assert.fail(id)
+      return { attempts, error, group, payload, priority, result, state }
+    }))
+  const stored = await views(before)
+  assert.deepStrictEqual(stored.map(({ state }) => state), [
+    ...ids.slice(0, 3),
+    "waiting",
+    "waiting",
+    "waiting",
+    "delayed"
+  ])
+  return async () => {
+    assert.deepStrictEqual(await views(after), stored)
+    assert.deepStrictEqual(await views(before), stored)
+    const closing = old.close({ finishWithin: patienceMs })
+    isUpgraded.resolve()
+    await closing
+    for (const id of ["delayed", "failed"]) await after.retry(id)
+    void after.work((job) => (ran.push(job), `new ${job}`))
+    const results = await Promise.all(ids.map((id) => after.result(id)))
+    assert.deepStrictEqual(results, ids.map((id) => `${id === "completed" || id === "running" ? "old" : "new"} ${id}`))
+    assert.deepStrictEqual(ran.slice(3, 5), ["urgent", "waiting"])
+    assert.lengthOf(ran, ids.length + 1)
+  }
+}
+
+describe.skipIf(isHistoryMissing)(`job queues in a rolling upgrade${skipped}`, () => {
+  it.live.each(withQueues)(
+    "from $name keep their jobs, run each once, and wake the workers of all versions",
+    (release) =>
+      Effect.gen(function*() {
+        yield* Effect.forEach(withQueues, build)
+        const cluster = yield* VersionedCluster.make([release, release, release])
+        const { urls } = cluster
+        yield* VersionedCluster.reachLevel(urls, release.level)
+        const clients = yield* Effect.forEach([...withQueues, current], (one) => opened(() => queueClient(one, urls)))
+        const old = yield* opened(() => connect(latest, urls))
+        const titan = yield* opened(() => connect(current, urls))
+        const checkStored = yield* Effect.promise(() => storeJobs(old, titan))
+        const shared = yield* opened(async () => share(clients))
+        const checks = clients.slice(0, -1).map((worker) => wakes(worker, titan))
+        const check = (level: number) =>
+          Effect.promise(() => Promise.all([shared.meet(), ...checks.map((one) => one(level))]))
+
+        yield* check(release.level)
+        yield* cluster.restart(0, current)
+        yield* cluster.lead(0)
+        yield* check(release.level)
+        yield* cluster.restart(1, current, "SIGKILL")
+        yield* cluster.lead(2)
+        yield* check(release.level)
+        yield* cluster.restart(2, current)
+        yield* VersionedCluster.reachLevel(urls, current.level)
+        yield* check(current.level)
+        yield* cluster.restart(yield* cluster.leader, current, "SIGKILL")
+        yield* check(current.level)
+
+        yield* Effect.promise(() => shared.close().then(shared.verify).then(checkStored))
+        yield* Effect.promise(() => Promise.all([...clients, old, titan].map((client) => client.close())))
+        yield* cluster.assertSameState
+      }).pipe(Effect.scoped),
+    300_000
+  )
+
+  it.live("run each job once in programs that are the servers", () =>
+    Effect.gen(function*() {
+      yield* build(latest)
+      const [root, port] = [yield* Titan.directory, yield* Titan.freePorts(3)]
+      const urls = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
+      const peers = Object.fromEntries(urls.map((url, i) => [`n${i}`, url]))
+      const program = join(import.meta.dirname, "embeddedQueueProgram.ts")
+      const start = (i: number, { directory, level }: Version) => {
+        const options = JSON.stringify({ id: `n${i}`, peers, directory: join(root, `n${i}`) })
+        return Titan.start([directory, `n${i}.${level}`, options], { program })
+      }
+      const isBusy = ({ printed }: Titan.Running) =>
+        Effect.andThen(printed(/(added [^]*){4}/), printed(/(ran [^]*){2}/))
+      const lines: Array<string> = []
+      const stop = Effect.fnUntraced(function*({ ended, process }: Titan.Running) {
+        process.kill("SIGTERM")
+        const { code, stderr, stdout } = yield* ended
+        assert.strictEqual(code, 0, stderr)
+        lines.push(...stdout.split("\n"))
+      })
+      const released = yield* Effect.forEach(urls, (_, i) => start(i, latest))
+      yield* Effect.forEach(released, isBusy)
+      const upgraded = yield* Effect.forEach(
+        released,
+        (old, i) => stop(old).pipe(Effect.andThen(start(i, current)), Effect.tap(isBusy))
+      )
+      yield* VersionedCluster.reachLevel(urls, current.level)
+
+      // The servers must stay while the last jobs run, so the programs only stop adding.
+      const titan = yield* opened(() => connect(current, urls))
+      for (const { process } of upgraded) process.kill("SIGHUP")
+      yield* Effect.forEach(upgraded, ({ printed }) => printed(/adds no more/))
+      yield* Effect.promise(() =>
+        until("the queue is empty", async () => (await titan.list("_titan/queues/shared/jobs/")).items.length === 0)
+      )
+      yield* Effect.forEach(upgraded, stop, { concurrency: "unbounded" })
+      const jobs = (verb: string) => lines.filter((line) => line.startsWith(verb)).map((line) => line.split(" ")[1])
+      assert.includeMembers(jobs("ran"), jobs("added"))
+      assert.sameMembers(jobs("ran"), [...new Set(jobs("ran"))])
+    }).pipe(Effect.scoped), 300_000)
+})
