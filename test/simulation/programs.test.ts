@@ -22,9 +22,10 @@ describe("programs on a simulated cluster", () => {
     async () => {
       const options = await Programs.withReleasedQueues()
       assertHeld(Programs.hunt(seedsFrom(1, 40), { ...options, shrink: false }))
-      for (const seed of [1, 2, 3]) {
-        assert.deepStrictEqual(Programs.runSeed(seed, options, true), Programs.runSeed(seed, options, true))
-      }
+      // The places of jobs have a number that counts in the whole process.
+      const traceOf = (seed: number) =>
+        Programs.runSeed(seed, options, true).trace.join("\n").replaceAll(/-\d{6}\//g, "/")
+      for (const seed of [1, 2, 3]) assert.strictEqual(traceOf(seed), traceOf(seed))
     }
   )
 

@@ -77,7 +77,7 @@ export class Stage {
 
   /** Reports a property that does not hold, which ends the run. */
   fail(property: string, detail: string): void {
-    this.note(`VIOLATION ${property}: ${detail}`)
+    if (this.violation?.property !== property) this.note(`VIOLATION ${property}: ${detail}`)
     this.violation ??= new Violation(property, detail)
   }
 

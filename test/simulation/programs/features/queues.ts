@@ -17,9 +17,9 @@ import { orders, Producer, type Use, uses } from "./queues/Producer.ts"
 import { type Client, current, jobQueue, persistedQueue, type Version } from "./queues/Version.ts"
 
 const scale: Scale = {
-  sizes: [1, 1, 3],
+  sizes: [1, 1, 1, 3],
   programsMin: 1,
-  faultyMs: [2000, 4000, 6000],
+  faultyMs: [1500, 3000, 5000],
   faults: 3,
   longestMs: [300, 2000, 5000],
   lateMsMax: 3000
@@ -107,7 +107,7 @@ class QueueRun implements Session {
     }
     this.#producing.add(program)
     yield* Effect.addFinalizer(() => Effect.sync(() => [ledger.room.delete(program), this.#producing.delete(program)]))
-    yield* new Producer(stage, ledger, this.#uses, program, client).run(this.#plan.faultyMs * this.#plan.programs / 10)
+    yield* new Producer(stage, ledger, this.#uses, program, client).run(this.#plan.faultyMs * this.#plan.programs / 7)
     this.#producing.delete(program)
     yield* this.#until(() => this.#isDrained)
   })
@@ -141,13 +141,18 @@ class QueueRun implements Session {
     this.#isDrained = true
   })
 
+  #mayStay(key: string): boolean {
+    const hasLevel3 = this.#stage.servers.earlier.size === 0
+    // A record can be removed without its key of expiry. Below level 3, only a worker deletes that.
+    if (key.startsWith("expiring/")) return !hasLevel3 || Number(key.split("/")[1]) > this.#plan.epochMs + 3_600_000
+    // Workers of level 1 end a job without its turn, and below level 3 only a worker notices that.
+    return key.startsWith("groups/turns/") && this.#conditions.hasLevel1 && !hasLevel3
+  }
+
   readonly end = Effect.fnUntraced({ self: this }, function*(this: QueueRun, program: Program) {
     const [stage, ledger, conditions] = [this.#stage, this.#ledger, this.#conditions]
     const { queue } = yield* jobQueue(current, program, conditions)
     ledger.checkEnds(this.#failed)
-    // Workers of level 1 end a job without its turn, and below level 3 only a worker notices that.
-    const mayStay = (key: string) =>
-      key.startsWith("groups/turns/") && conditions.hasLevel1 && stage.servers.earlier.size > 0
     // Another cluster, or a full store, leaves only a part of the history.
     if (stage.servers.clusters === 1 && !has(this.#plan, "FullStore")) {
       const stored = checkHistory(stage, ledger, conditions, yield* Operator.history(program))
@@ -156,7 +161,12 @@ class QueueRun implements Session {
       }
     }
     yield* Operator.compareServers(stage, program)
-    yield* Operator.empty(program, queue, mayStay)
+    yield* Operator.empty(
+      program,
+      queue,
+      (key) => this.#mayStay(key),
+      (id) => conditions.isCurrent && !ledger.jobs.has(id)
+    )
   })
 }
 

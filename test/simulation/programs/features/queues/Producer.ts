@@ -17,6 +17,7 @@ export const uses = [
   "failures",
   "fewAttempts",
   "ownIds",
+  "records",
   "transactions",
   "bursts",
   "pauses",
@@ -107,8 +108,10 @@ export class Producer {
     const job = this.#newJob(isQuick)
     const { delayMs, group, name, priority } = job
     const isChanged = queue !== undefined && this.#does("changes")
+    const id = isChanged || this.#does("ownIds") ? name : undefined
     const options: JobQueue.AddOptions = {
-      id: isChanged || this.#does("ownIds") ? name : undefined,
+      id,
+      keep: id === undefined && this.#does("records") ? draws.between(1, 1000) : undefined,
       delay: delayMs || undefined,
       attempts: job.attemptsMax === attemptsMax ? undefined : job.attemptsMax,
       group,

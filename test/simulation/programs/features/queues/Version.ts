@@ -10,7 +10,9 @@ import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import * as Persistence from "../../../../../src/layers/effect/Persistence.ts"
 import * as JobQueue from "../../../../../src/layers/effect/queue/JobQueue.ts"
+import { operationsOf } from "../../../../../src/layers/effect/queue/QueueAccess.ts"
 import * as KeyValueClient from "../../../../../src/layers/kv/Client.ts"
+import { keysOf } from "../../../../../src/layers/kv/jobs/QueueKeys.ts"
 import * as KeyValueStore from "../../../../../src/layers/kv/Store.ts"
 import * as Txn from "../../../../../src/layers/kv/Txn.ts"
 import { levelMax } from "../../../../../src/layers/kv/v2/Messages.ts"
@@ -31,6 +33,10 @@ export interface Version {
 }
 
 export const current: Version = { level: levelMax, JobQueue, KeyValueClient, KeyValueStore, Persistence, Txn }
+
+// This version counts the jobs that a process adds in transactions. Once that number exceeds those
+// of all other jobs, their order no longer depends on the runs before.
+for (let i = 0; i < 1000; i++) operationsOf(keysOf("unused"), 0, () => {})
 
 export const queueName = "a"
 

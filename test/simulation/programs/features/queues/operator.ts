@@ -37,17 +37,23 @@ export const drain = Effect.fnUntraced(function*(program: Program, queue: Queue)
   return new Set((yield* eventually(Stream.runCollect(queue.jobs("failed")))).map(({ payload }) => payload))
 })
 
-/** Removes all records, and waits until the queue has no keys but those that `mayStay` allows. */
-export const empty = Effect.fnUntraced(function*(program: Program, queue: Queue, mayStay: (key: string) => boolean) {
-  yield* queue.removeFailed
-  const records = yield* Stream.runCollect(queue.jobs("completed"))
-  yield* Effect.forEach(records, ({ id }) => queue.remove(id), { concurrency: "unbounded" })
-  yield* eventually(program.store.range({ prefix: root }, { keysOnly: true }), ({ items }) => {
-    const left = items.map(({ key }) => key.slice(root.length)).filter((key) => !mayStay(key))
-    program.waitsFor = `the deletion of ${left.join(", ")}`
-    return left.length === 0
-  })
-})
+/** Removes the records that don't expire soon, and waits until only keys that may stay are left. */
+export const empty = Effect.fnUntraced(
+  function*(program: Program, queue: Queue, mayStay: (key: string) => boolean, expires: (id: string) => boolean) {
+    yield* queue.removeFailed
+    const records = yield* Stream.runCollect(queue.jobs("completed"))
+    yield* Effect.forEach(
+      records.filter(({ id }) => !expires(id)),
+      ({ id }) => Effect.catchTag(queue.remove(id), "JobNotFound", () => Effect.void),
+      { concurrency: "unbounded" }
+    )
+    yield* eventually(program.store.range({ prefix: root }, { keysOnly: true }), ({ items }) => {
+      const left = items.map(({ key }) => key.slice(root.length)).filter((key) => !mayStay(key))
+      program.waitsFor = `the deletion of ${left.join(", ")}`
+      return left.length === 0
+    })
+  }
+)
 
 /** Returns all revisions of the queue. */
 export const history = Effect.fnUntraced(function*({ store }: Program) {
