@@ -23,7 +23,6 @@ const refuse = (value: unknown, expected: string): never => {
   throw new TypeError(`expected ${expected}, and got ${value === null ? "null" : typeof value}`)
 }
 
-const encoder = new TextEncoder()
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true })
 
 /** Writes and reads one type of value. Throws if a value has another type. */
@@ -56,7 +55,7 @@ export const bytes: Format<Uint8Array> = {
 }
 
 export const text: Format<string> = {
-  write: (out, value) => typeof value === "string" ? out.bytes(encoder.encode(value)) : refuse(value, "a string"),
+  write: (out, value) => typeof value === "string" ? out.text(value) : refuse(value, "a string"),
   read: (input) => decoder.decode(input.bytes())
 }
 

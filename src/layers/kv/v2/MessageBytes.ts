@@ -18,6 +18,23 @@ const scratchBytes = 4 << 10
 /** Memory for the messages that are being written. Allocating it takes longer than writing most. */
 let scratch: Uint8Array | undefined = new Uint8Array(scratchBytes)
 
+const encoder = new TextEncoder()
+
+/** The length of such a text takes one byte. */
+export const shortTextMax = 127
+
+/** Copies short ASCII text, much faster than a `TextEncoder`. Returns false for other text. */
+export const writeAscii = (text: string, bytes: Uint8Array, at: number): boolean => {
+  if (text.length > shortTextMax) return false
+  let all = 0
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i)
+    bytes[at + i] = code
+    all |= code
+  }
+  return all < 0x80
+}
+
 /** Collects the bytes of one message. */
 export class Output {
   #bytes: Uint8Array
@@ -58,10 +75,17 @@ export class Output {
     this.#at += value.length
   }
 
+  text(value: string): void {
+    this.#reserve(1 + shortTextMax)
+    if (!writeAscii(value, this.#bytes, this.#at + 1)) return this.bytes(encoder.encode(value))
+    this.#bytes[this.#at] = value.length
+    this.#at += 1 + value.length
+  }
+
   /** Returns the message in memory of its own. */
   done(): Uint8Array {
     const message = this.#bytes.slice(0, this.#at)
-    if (this.#bytes.length === scratchBytes) scratch = this.#bytes
+    if (this.#bytes.length <= 16 * scratchBytes) scratch = this.#bytes
     return message
   }
 }
