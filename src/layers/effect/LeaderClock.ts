@@ -34,15 +34,18 @@ export class LeaderClock {
     this.#clock = clock
   }
 
-  readonly #ask = Effect.suspend(() => {
+  readonly #askOnce = Effect.suspend(() => {
     const sentMs = bootMs(this.#clock)
     return Effect.map(this.#store.leaderTimeMs, (timeMs) => {
       const atMs = bootMs(this.#clock)
       // The leader may have read its clock a whole round trip ago.
       if (this.#latest !== undefined && timeMs + atMs - sentMs < this.#sinceMs(this.#latest) - stepMs) this.setBacks++
-      this.#latest = { timeMs, atMs, roundTripMs: atMs - sentMs }
+      return this.#latest = { timeMs, atMs, roundTripMs: atMs - sentMs }
     })
   })
+
+  /** Delays grow by the round trip, so an answer that has waited for a leader is replaced at once. */
+  readonly #ask = Effect.flatMap(this.#askOnce, ({ roundTripMs }) => roundTripMs > 100 ? this.#askOnce : Effect.void)
 
   /**
    * Asks the leader now and then. If it doesn't answer soon, the last answer counts. The request

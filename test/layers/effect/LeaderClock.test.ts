@@ -27,6 +27,15 @@ describe("the leader's clock", () => {
       assert.deepStrictEqual(now.pollUnsafe(), Exit.succeed(3_601_000))
     }))
 
+  it.effect("adds no outage of the cluster to later delays", () =>
+    Effect.gen(function*() {
+      let asked = 0
+      const clock = yield* make(Effect.suspend(() => Effect.delay(Clock.currentTimeMillis, asked++ === 0 ? 4000 : 10)))
+      yield* Effect.forkChild(clock.nowMs, { startImmediately: true })
+      yield* TestClock.adjust("5 seconds")
+      assert.strictEqual(yield* clock.after(200), 5000 + 200 + 10)
+    }))
+
   it.effect("is asked every ten seconds, and followed when it is set", () =>
     Effect.gen(function*() {
       let [asked, aheadMs] = [0, 3_600_000]
