@@ -100,6 +100,8 @@ export class QueueAccess {
   readonly keys: QueueKeys
   readonly #commands: ReturnType<typeof commandsOf>
   readonly #inOrder = Semaphore.makeUnsafe(1)
+  /** The number of commands that this program has executed itself, or has tried to. */
+  fallbacks = 0
 
   constructor(store: KeyValueClient.Service, clock: LeaderClock, keys: QueueKeys) {
     this.store = store
@@ -113,7 +115,10 @@ export class QueueAccess {
     const { clock, keys, store } = this
     return Effect.flatMap(clock.nowMs, (nowMs) => {
       const command = { _tag: "Jobs", queue: keys.name, timeMs: Math.max(0, Math.ceil(nowMs)), action } as const
-      const here = () => this.#inOrder.withPermit(Fallback.execute(store, keys, command))
+      const here = () =>
+        this.#inOrder.withPermit(
+          Effect.ensuring(Fallback.execute(store, keys, command), Effect.sync(() => this.fallbacks++))
+        )
       if (this.#commands === undefined || clock.elapsedMs < (fallbackUntilMs.get(store) ?? -Infinity)) return here()
       return Effect.catchIf(Effect.map(this.#commands(command, ["Jobs"]), ({ flags }) => flags), isTooNew, () => {
         fallbackUntilMs.set(store, clock.elapsedMs + upgradeMs)

@@ -69,6 +69,8 @@ export class Membership {
   /** Jobs up to this revision are known from a read. */
   #readAt = 0
   #isPolling = false
+  #hasBegun = false
+  #fallbacks = 0
   /** The name of the worker, once it has joined. */
   id: string | undefined
   canReceive = false
@@ -116,15 +118,15 @@ export class Membership {
     const { keys, store } = this.#queue
     const [label, options] = [this.#options.label ?? (yield* programLabel), { lease: this.#lease }]
     this.#isUnknown.closeUnsafe()
-    this.canReceive = this.#isPolling = false
+    this.canReceive = this.#isPolling = this.#hasBegun = false
+    this.#fallbacks = this.#queue.fallbacks
     const host = Txn.put(keys.hostOf(id), `${process.pid} ${hostname()}`, options)
     yield* run(store, Txn.put(keys.worker(id), label, options), host)
     this.id = id
-    let hasBegun = false
     const receive = Stream.runForEachWhile(this.#queue.deliveries(id), ({ isLeading, isWoken, jobs }) => {
       this.canReceive = isLeading
       if (!this.#isAlive) return Effect.succeed(false)
-      if (!hasBegun) return Effect.map(this.readJobs, () => (this.#holder.ask(), hasBegun = this.#isAlive))
+      if (!this.#hasBegun) return Effect.map(this.readJobs, () => (this.#holder.ask(), this.#hasBegun = this.#isAlive))
       this.#holder.receive(id, jobs.filter(({ revision }) => revision > this.#readAt))
       if (isWoken) this.#holder.ask()
       return Effect.succeed(true)
@@ -132,7 +134,7 @@ export class Membership {
       Effect.catchTag(
         "SubscriptionFailed",
         (error) =>
-          hasBegun
+          this.#hasBegun
             ? Effect.void
             : Effect.timeoutOption(this.#poll, upgradeMs).pipe(Effect.andThen(error.canRetry ? error : Effect.void))
       )
@@ -159,7 +161,8 @@ export class Membership {
 
   /** Called after a command that can have given jobs to the worker. */
   answered(isRegistered: boolean): Effect.Effect<void> {
-    if (!isRegistered) this.#isUnknown.openUnsafe()
+    // The servers don't deliver what a transaction has claimed. Joining again fences late ones.
+    if (!isRegistered || (this.#hasBegun && this.#queue.fallbacks > this.#fallbacks)) this.#isUnknown.openUnsafe()
     return this.#isPolling ? Effect.ignore(this.readJobs) : Effect.void
   }
 

@@ -28,6 +28,9 @@ const scale: Scale = {
 const has = ({ faults }: Plan, ...kinds: ReadonlyArray<string>): boolean =>
   faults.some(({ fault }) => kinds.includes(fault._tag))
 
+/** Ends the process of a program, so that it repeats no request. */
+const exit = (program: Program): void => void (program.isDead = program.link.isCut = true)
+
 class QueueRun implements Session {
   readonly #stage: Stage
   readonly #draws: Draws
@@ -87,30 +90,37 @@ class QueueRun implements Session {
     })
   }
 
-  readonly work = Effect.fnUntraced({ self: this }, function*(this: QueueRun, program: Program) {
-    const { draws, name, place } = program
-    const [stage, ledger] = [this.#stage, this.#ledger]
-    // Below level 3, only workers give turns to groups, and those of level 1 can't.
-    const needsTurns = place === 1 && this.#uses.has("groups") && stage.servers.earlier.size > 0
-    const version = draws.pick(this.#versions.filter(({ level }) => level > 1 || !needsTurns))
-    const connect = version.JobQueue !== undefined && draws.happens(0.75) ? jobQueue : persistedQueue
-    const concurrency = place === 1 || (!this.#hasOneWorker && draws.happens(0.8)) ? draws.pick([1, 1, 2, 4]) : 0
-    stage.note(
-      `${name} has level ${version.level}, ${
-        connect === jobQueue ? "JobQueue" : "PersistedQueue"
-      } and ${concurrency} workers`
-    )
-    const client: Client = yield* connect(version, program, this.#conditions)
-    if (concurrency > 0) {
-      yield* Effect.forkScoped(client.work((job) => this.#perform(program, job), concurrency))
-      ledger.room.set(program, concurrency)
-    }
-    this.#producing.add(program)
-    yield* Effect.addFinalizer(() => Effect.sync(() => [ledger.room.delete(program), this.#producing.delete(program)]))
-    yield* new Producer(stage, ledger, this.#uses, program, client).run(this.#plan.faultyMs * this.#plan.programs / 7)
-    this.#producing.delete(program)
-    yield* this.#until(() => this.#isDrained)
-  })
+  readonly work = Effect.fnUntraced(
+    { self: this },
+    function*(this: QueueRun, program: Program) {
+      const { draws, name, place } = program
+      const [stage, ledger] = [this.#stage, this.#ledger]
+      // Below level 3, only workers give turns to groups, and those of level 1 can't.
+      const needsTurns = place === 1 && this.#uses.has("groups") && stage.servers.earlier.size > 0
+      const version = draws.pick(this.#versions.filter(({ level }) => level > 1 || !needsTurns))
+      const connect = version.JobQueue !== undefined && draws.happens(0.75) ? jobQueue : persistedQueue
+      const concurrency = place === 1 || (!this.#hasOneWorker && draws.happens(0.8)) ? draws.pick([1, 1, 2, 4]) : 0
+      stage.note(
+        `${name} has level ${version.level}, ${
+          connect === jobQueue ? "JobQueue" : "PersistedQueue"
+        } and ${concurrency} workers`
+      )
+      const client: Client = yield* connect(version, program, this.#conditions)
+      if (concurrency > 0) {
+        yield* Effect.forkScoped(client.work((job) => this.#perform(program, job), concurrency))
+        ledger.room.set(program, concurrency)
+      }
+      this.#producing.add(program)
+      yield* Effect.addFinalizer(() =>
+        Effect.sync(() => [ledger.room.delete(program), this.#producing.delete(program)])
+      )
+      yield* new Producer(stage, ledger, this.#uses, program, client).run(this.#plan.faultyMs * this.#plan.programs / 7)
+      this.#producing.delete(program)
+      yield* this.#until(() => this.#isDrained)
+    },
+    Effect.scoped,
+    (work, program) => Effect.ensuring(work, Effect.sync(() => exit(program)))
+  )
 
   #until(isTrue: () => boolean): Effect.Effect<void> {
     return Effect.whileLoop({ while: () => !isTrue(), body: () => Effect.sleep(200), step: () => {} })
