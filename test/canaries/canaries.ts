@@ -29,6 +29,7 @@ import { canaries as membership } from "./canaries-membership.ts"
 import { inModel } from "./canaries-model.ts"
 import { canaries as programs } from "./canaries-programs.ts"
 import { canaries as progress } from "./canaries-progress.ts"
+import { canaries as queues } from "./canaries-queues.ts"
 import { canaries as reads } from "./canaries-reads.ts"
 import { canaries as removal } from "./canaries-removal.ts"
 import { canaries as sessions } from "./canaries-sessions.ts"
@@ -98,6 +99,7 @@ const single: ReadonlyArray<Canary> = [
   ...reads,
   ...leases,
   ...programs,
+  ...queues,
   ...driver,
   ...snapshots,
   ...steady,
