@@ -1,6 +1,7 @@
 /**
  * Programs that share a queue, on a cluster in simulated time.
  */
+import { it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -8,13 +9,17 @@ import * as Layer from "effect/Layer"
 import * as PersistedQueue from "effect/persistence/PersistedQueue"
 import type * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
+import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as JobQueue from "../../../src/layers/effect/queue/JobQueue.ts"
 import * as Queue from "../../../src/layers/effect/queue/Queue.ts"
 import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
 import * as KeyValueStore from "../../../src/layers/kv/Store.ts"
+import { codecs, decoded, levelMax } from "../../../src/layers/kv/v2/Messages.ts"
+import { unreadable } from "../../../src/services/machine/Reply.ts"
 import { type RaftClient, subscribe } from "../../../src/services/RaftClient.ts"
+import { StateMachine } from "../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 
 type Services = PersistedQueue.PersistedQueueFactory | PersistedQueue.PersistedQueueStore
@@ -89,9 +94,47 @@ export const startProgram = (client: RaftClient["Service"], link = new Link()) =
     Effect.map((context) => new Program(context, link))
   )
 
+/** The highest feature level of the servers that a test starts. */
+const Level = Context.Reference("test/queues/Level", { defaultValue: () => levelMax })
+
+/**
+ * Returns an `it` whose tests also run with servers of these earlier feature levels, for which the
+ * client executes the rules of queues.
+ */
+export const alsoAtLevels = (...levels: ReadonlyArray<number>) => ({
+  effect: <E>(title: string, test: () => Effect.Effect<void, E, Scope.Scope>): void => {
+    it.effect(title, test)
+    for (const level of levels) {
+      it.effect(`${title} (level ${level})`, () => Effect.provideService(test(), Level, level), { tags: "slow" })
+    }
+  }
+})
+
+/** Returns the store of servers that support the feature level that `level` returns at their start. */
+export const storeUpTo = (level: () => number, limits: KeyValueStore.Limits = {}): Layer.Layer<StateMachine> =>
+  Layer.effect(
+    StateMachine,
+    Effect.map(StateMachine, (machine) => {
+      const { levels, query } = machine
+      if (levels === undefined || level() === levelMax) return machine
+      return StateMachine.of({
+        ...machine,
+        levels: { ...levels, supported: level() },
+        query: (bytes) => decoded(codecs.query, bytes)?._tag === "FindJob" ? Effect.succeed(unreadable) : query(bytes)
+      })
+    })
+  ).pipe(Layer.provide(KeyValueStore.layerWithLimits(limits)), Layer.fresh)
+
+export interface ClusterOptions extends KeyValueStore.Limits {
+  /** One server simulates long times faster. Default: 3, and 1 at earlier levels. */
+  readonly size?: number
+}
+
 /** Starts a cluster. Its programs end with the test. */
-export const startCluster = Effect.fnUntraced(function*(seed = 1) {
-  const cluster = yield* TestCluster.make({ size: 3, stateMachine: KeyValueStore.layer, seed })
+export const startCluster = Effect.fnUntraced(function*(seed: number = 1, { size, ...limits }: ClusterOptions = {}) {
+  const level = yield* Level
+  const stateMachine = storeUpTo(() => level, limits)
+  const cluster = yield* TestCluster.make({ size: size ?? (level === levelMax ? 3 : 1), stateMachine, seed })
   yield* TestClock.adjust("2 seconds")
   const store = KeyValueClient.make(cluster.client)
   const program = TestCluster.whileTimePasses(Effect.suspend(() => startProgram(cluster.client)))
@@ -101,8 +144,8 @@ export const startCluster = Effect.fnUntraced(function*(seed = 1) {
 })
 
 /** Starts a cluster. Each queue belongs to a program of its own. */
-export const startQueues = Effect.gen(function*() {
-  const { cluster, store } = yield* startCluster()
+export const startQueuesWith = Effect.fnUntraced(function*(given: ClusterOptions) {
+  const { cluster, store } = yield* startCluster(1, given)
   const queue = <B = unknown>(options: Partial<JobQueue.Options<string, B>> = {}) =>
     Effect.provideService(
       JobQueue.make({ name: "jobs", payload: Schema.String, ...options }),
@@ -110,6 +153,15 @@ export const startQueues = Effect.gen(function*() {
       KeyValueClient.make(cluster.client)
     )
   return { cluster, store, queue }
+})
+
+export const startQueues = startQueuesWith({})
+
+/** Puts keys below `filler/` until the store has no room for a single byte. */
+export const fill = Effect.fnUntraced(function*(store: KeyValueClient.Service) {
+  for (const bytes of [1 << 16, 1 << 12, 1 << 8, 1]) {
+    for (let i = 0; (yield* Effect.exit(store.put(`filler/${bytes}/${i}`, "x".repeat(bytes))))._tag === "Success";) i++
+  }
 })
 
 /** Returns the queue of a program whose connection can be cut. */

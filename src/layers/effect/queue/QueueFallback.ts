@@ -10,7 +10,7 @@ import { namesBelow } from "../../coordination/NamesBelow.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
 import type { Action, JobCommand } from "../../kv/jobs/JobCommands.ts"
 import { type Keys, Rules, type Stored } from "../../kv/jobs/JobRules.ts"
-import type { QueueKeys } from "../../kv/jobs/QueueKeys.ts"
+import { fits, type QueueKeys } from "../../kv/jobs/QueueKeys.ts"
 import * as Txn from "../../kv/Txn.ts"
 
 /** A transaction has room for the changes of so many jobs. */
@@ -65,7 +65,7 @@ class Trial implements Keys {
 
   readonly put = (key: string, value: string | Uint8Array): void => {
     const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value
-    this.changes.set(key, { key, value: bytes, createRevision: this.revision, lease: 0 })
+    if (fits(key)) this.changes.set(key, { key, value: bytes, createRevision: this.revision, lease: 0 })
   }
 
   readonly delete = (key: string): void => void this.changes.set(key, undefined)

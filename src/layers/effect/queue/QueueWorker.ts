@@ -110,10 +110,11 @@ export class QueueWorker implements Holder {
   end(job: Taken, outcome: Outcome, takesNext: boolean = false): Deferred.Deferred<void> {
     const isStored = Deferred.makeUnsafe<void>()
     job.isCompleted = outcome._tag === "Completed"
-    if (this.#running.delete(job) && this.queue.clock.elapsedMs - job.sinceMs < quickMs) this.#quickEnds++
+    const isQuick = this.#running.delete(job) && this.queue.clock.elapsedMs - job.sinceMs < quickMs
+    if (isQuick && !takesNext) this.#quickEnds++
     this.#ended.push({ job, outcome, isStored, takesNext })
     // More ends follow in a moment, or the unstarted jobs are returned.
-    if (this.#ready.length === 0) this.#change()
+    if (this.#ready.length === 0 || takesNext) this.#change()
     return isStored
   }
 
@@ -134,6 +135,9 @@ export class QueueWorker implements Holder {
       this.held.set(nameOf(job), job)
       this.#ready.push(job)
     }
+    // The last of these jobs can be a slow one, for which the ends of the others must not wait.
+    const settle = Effect.sync(() => (this.#returnUnstarted(), this.#change()))
+    if (this.#ready.length > this.#takers.size) this.#later(Effect.delay(settle, unstartedMs + 1))
     for (const taker of this.#takers) {
       const job = this.#ready.shift()
       if (job === undefined) break
@@ -141,7 +145,6 @@ export class QueueWorker implements Holder {
       taker.job = this.#begin(job)
       taker.resume(Effect.succeed(job))
     }
-    if (this.#ready.length > 0) this.#later(Effect.delay(Effect.sync(() => this.#returnUnstarted()), unstartedMs + 1))
   }
 
   keepOnly(names: ReadonlySet<string>, revision: number): void {

@@ -10,9 +10,9 @@ import * as StoredValue from "../store/StoredValue.ts"
 import { write } from "../store/Transactions.ts"
 import { keyBytesMax, valueBytesMax } from "../v1/Protocol.ts"
 import type { StoreResult } from "../v2/Messages.ts"
-import { type JobCommand, jobsMax } from "./JobCommands.ts"
+import { type Action, type JobCommand, jobsMax } from "./JobCommands.ts"
 import { type Keys, Rules, type Stored } from "./JobRules.ts"
-import { keysOf } from "./QueueKeys.ts"
+import { fits, keysOf, longestKey, type QueueKeys, workerPattern } from "./QueueKeys.ts"
 
 const encoder = new TextEncoder()
 
@@ -23,14 +23,23 @@ const toStored = (key: string, stored: StoredValue.StoredValue): Stored => ({
   lease: StoredValue.lease(stored)
 })
 
-/** Returns the first keys below a prefix, or those from `from` on. Skips keys that are no text. */
-export const firstKeys = (state: State, prefix: string, count: number, from: string = prefix): Array<Stored> => {
+/**
+ * Returns the first keys below a prefix, or those from `from` on. Leaves out keys that are no text,
+ * and adds them to `damaged`.
+ */
+export const firstKeys = (
+  state: State,
+  prefix: string,
+  count: number,
+  from: string = prefix,
+  damaged: Array<string> = []
+): Array<Stored> => {
   const found: Array<Stored> = []
   const start = ByteKeys.ofText(prefix)
   for (const [bytes, stored] of count > 0 ? state.keys.entries(ByteKeys.ofText(from)) : []) {
     if (!bytes.startsWith(start)) break
     const key = ByteKeys.toText(bytes)
-    if (key !== undefined && found.push(toStored(key, stored)) >= count) break
+    if (key === undefined ? damaged.push(bytes) >= jobsMax : found.push(toStored(key, stored)) >= count) break
   }
   return found
 }
@@ -46,15 +55,18 @@ export const keysIn = (state: State, revision: number = state.revision): Keys =>
   count: (prefix) => state.keys.count(ByteKeys.ofText(prefix), ByteKeys.ofText(prefix) + ByteKeys.end),
   put: (text, value, lease) => {
     const key = ByteKeys.ofText(text)
-    if (key.length > keyBytesMax || value.length > valueBytesMax) throw new Error("a key or a value is too long")
+    // Only a damaged key leads to such a one. Its job is dropped, so that it blocks no others.
+    if (key.length > keyBytesMax) return
+    if (value.length > valueBytesMax) throw new Error("a value is too long")
     write(state, key, state.keys.get(key), typeof value === "string" ? encoder.encode(value) : value, revision, lease)
   },
-  delete: (text) => {
-    const key = ByteKeys.ofText(text)
-    const stored = state.keys.get(key)
-    if (stored !== undefined) state.change(key, stored, undefined, revision)
-  }
+  delete: (text) => remove(state, ByteKeys.ofText(text), revision)
 })
+
+const remove = (state: State, key: string, revision: number): void => {
+  const stored = state.keys.get(key)
+  if (stored !== undefined) state.change(key, stored, undefined, revision)
+}
 
 /**
  * Wakes workers of earlier versions, by deleting their keys. No rule puts these keys, so each
@@ -67,22 +79,35 @@ const wakeEarlier = (store: Keys, idle: string, jobs: number): void => {
   for (const { key } of sleeping.length < jobs ? found : sleeping.slice(0, jobs)) store.delete(key)
 }
 
+/** Returns why the rules can't execute a command. */
+const problemOf = (keys: QueueKeys, action: Action): string | undefined => {
+  const size = action._tag === "Add" ? action.jobs : action._tag === "Work" ? action.ends : action.keys
+  if (size.length > jobsMax) return `a command changes at most ${jobsMax} jobs`
+  if (action._tag === "Work" && !workerPattern.test(action.worker)) return "the name of the worker is not valid"
+  return action._tag === "Add" && !action.jobs.every(({ id }) => fits(longestKey(keys, id)))
+    ? "the id of a job must fit into a key"
+    : undefined
+}
+
 /** Executes the command of entry `index`. After an exception, it has changed nothing. */
 export const execute = (state: State, command: JobCommand, index: number): StoreResult => {
-  const { action, queue } = command
-  const size = action._tag === "Add" ? action.jobs : action._tag === "Work" ? action.ends : action.keys
-  if (size.length > jobsMax) return invalid(`a command changes at most ${jobsMax} jobs`)
+  const [{ action }, keys] = [command, keysOf(command.queue)]
+  const problem = problemOf(keys, action)
+  if (problem !== undefined) return invalid(problem)
   const { served } = state.jobs.news
   const [position, revision, before] = [state.history.endPosition, state.revision, served.length]
   try {
-    const { idle, root } = keysOf(queue)
-    const store = keysIn(state, index)
-    const rules = new Rules(
-      { ...store, deliver: (worker, jobs, room) => void served.push({ root, worker, jobs, room }) },
-      command
-    )
+    const damaged: Array<string> = []
+    const store: Keys = {
+      ...keysIn(state, index),
+      first: (prefix, count) => firstKeys(state, prefix, count, prefix, damaged),
+      deliver: (worker, jobs, room) => void served.push({ root: keys.root, worker, jobs, room })
+    }
+    const rules = new Rules(store, command)
     const flags = rules.execute(action)
-    if (rules.moves.waiting > 0) wakeEarlier(store, idle, rules.moves.waiting)
+    if (rules.moves.waiting > 0) wakeEarlier(store, keys.idle, rules.moves.waiting)
+    // They would count as waiting jobs, for which servers wake workers again and again.
+    for (const key of damaged) remove(state, key, index)
     return { _tag: "Jobs", flags }
   } catch (cause) {
     // Other servers may have enough memory, so this one must not go on with another state.

@@ -7,7 +7,7 @@ import { unescape } from "../Names.ts"
 import { valueBytesMax } from "../v1/Protocol.ts"
 import { type Action, type AttemptEnd, type Given, type JobCommand, jobsMax, type NewJob } from "./JobCommands.ts"
 import { Moves, type Writer } from "./JobMoves.ts"
-import { keysOf, type QueueKeys, splitKey, timeMax } from "./QueueKeys.ts"
+import { keysOf, type QueueKeys, splitKey, timeIn, timeMax, workerPattern } from "./QueueKeys.ts"
 import * as Records from "./QueueRecords.ts"
 
 export interface Stored {
@@ -144,8 +144,9 @@ export class Rules {
    */
   #giveToReceiver(): void {
     if (this.#store.deliver === undefined) return
-    const [, worker, capacity, attempts] = /^(\S+) (\d+) (\d+)$/.exec(this.#receiver()) ?? []
-    if (worker === undefined || this.#store.count(this.#keys.workers) !== 1) return
+    const [, worker = "", capacity, attempts] = /^(\S+) (\d+) (\d+)$/.exec(this.#receiver()) ?? []
+    if (!workerPattern.test(worker) || this.#store.count(this.#keys.workers) !== 1) return
+    if (this.#store.get(this.#keys.worker(worker)) === undefined) return
     this.#give({ worker, capacity: Number(capacity), attempts: Number(attempts), ahead: 0 }, false)
   }
 
@@ -191,9 +192,11 @@ export class Rules {
       const free = (Records.decodeTicket(next.value).terms?.group?.limit ?? 1) - store.count(turns)
       for (const { key, value } of store.first(waiting, Math.min(free, this.#left))) {
         const { id } = splitKey(waiting, key)
+        const ticket = Records.decodeTicket(value)
         this.#take(key)
-        store.put(`${turns}${id}`, "")
-        this.moves.offer(id, Records.decodeTicket(value))
+        // The end of a job with a damaged ticket would not end its turn.
+        if (ticket.terms?.group?.name === group) store.put(`${turns}${id}`, "")
+        this.moves.offer(id, ticket)
       }
     }
   }
@@ -205,7 +208,7 @@ export class Rules {
 
   /** Takes the keys below `prefix` whose time has come. */
   #takeDue(prefix: string, count: number): ReadonlyArray<Stored> {
-    const isDue = ({ key }: Stored): boolean => !(Number(splitKey(prefix, key).part) > this.#timeMs)
+    const isDue = ({ key }: Stored): boolean => timeIn(prefix, key) <= this.#timeMs
     const due = this.#store.first(prefix, 1).some(isDue) ? this.#store.first(prefix, count).filter(isDue) : []
     for (const { key } of due) this.#take(key)
     return due
@@ -237,11 +240,10 @@ export class Rules {
     else if (key === keys.receiver) this.#take(key)
     else if (key.startsWith(keys.running)) this.#recover(found)
     else if (key.startsWith(keys.delayed)) {
-      const { id, part } = splitKey(keys.delayed, key)
       const delayMs = Records.decodeTimed(found.value).timeMs ?? Infinity
-      if (!(Number(part) - delayMs > this.#timeMs + clockStepMs)) return
+      if (!(timeIn(keys.delayed, key) - Math.max(0, delayMs) > this.#timeMs + clockStepMs)) return
       this.#take(key)
-      store.put(keys.delayedUntil(this.#timeMs + delayMs, id), found.value)
+      store.put(keys.delayedUntil(this.#timeMs + delayMs, splitKey(keys.delayed, key).id), found.value)
     }
   }
 

@@ -99,6 +99,13 @@ export const splitKey = (prefix: string, key: string): { readonly part: string; 
   return { part: key.slice(prefix.length, end), id: key.slice(end + 1) }
 }
 
+/** Returns the time in a key below a prefix such as `delayed`. A damaged key is due at once. */
+export const timeIn = (prefix: string, key: string): number =>
+  Number(/^\d{16}(?=\/)/.exec(key.slice(prefix.length))?.[0] ?? 0)
+
+/** The name of a worker is at most as long as a place, so that a running job fits into a key. */
+export const workerPattern = /^[\w-]{1,23}$/
+
 /** Returns the longest key that a job can get. */
 export const longestKey = (keys: QueueKeys, id: string, group?: string): string =>
   `${group === undefined ? keys.waiting : keys.waitingIn(group)}${longestPlace}/${id}`
