@@ -139,8 +139,7 @@ export class Injector {
           process.pause()
           return {
             end: Effect.sync(() => {
-              if (program.isDead) return
-              process.resume()
+              if (!program.isDead) process.resume()
               end()
             })
           }

@@ -33,8 +33,6 @@ import type { Simulator } from "../../../src/testing/simulation/Simulator.ts"
  */
 const betweenMs = 24 * 3_600_000
 
-export const storeBytesMax = 1 << 20
-
 /** Finds only defects. */
 const watching = (defect: (text: string) => void): Watching => ({
   started: () => {},

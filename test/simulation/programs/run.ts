@@ -14,9 +14,9 @@ import { Violation } from "../../../src/testing/rules/Figure3.ts"
 import { Draws } from "../../../src/testing/simulation/Draws.ts"
 import { Deadlock, Livelock, Simulator } from "../../../src/testing/simulation/Simulator.ts"
 import { Injector } from "./Injector.ts"
-import type { Plan } from "./plan.ts"
+import { type Plan, scaleDefault } from "./plan.ts"
 import type { Program } from "./Program.ts"
-import { Servers, storeBytesMax } from "./Servers.ts"
+import { Servers } from "./Servers.ts"
 import { type Feature, Stage } from "./Stage.ts"
 
 export interface Report {
@@ -124,6 +124,7 @@ export const run = (plan: Plan, feature: Feature, options: { readonly trace?: bo
   const note = (text: string): void => {
     if (options.trace === true) trace.push(`${simulator.nowMs.toFixed(0).padStart(8)}  ${text}`)
   }
+  const { storeBytesMax } = feature.scale ?? scaleDefault
   const servers = new Servers({
     clock,
     scheduler: simulator,

@@ -8,7 +8,6 @@ import * as Effect from "effect/Effect"
 import type { Draws } from "../../../../src/testing/simulation/Draws.ts"
 import type { Plan, Scale } from "../plan.ts"
 import type { Program } from "../Program.ts"
-import { storeBytesMax } from "../Servers.ts"
 import type { Feature, Session, Stage } from "../Stage.ts"
 import { checkHistory } from "./queues/history.ts"
 import { type Conditions, Ledger } from "./queues/Ledger.ts"
@@ -17,12 +16,13 @@ import { orders, Producer, type Use, uses } from "./queues/Producer.ts"
 import { type Client, current, jobQueue, persistedQueue, type Version } from "./queues/Version.ts"
 
 const scale: Scale = {
-  sizes: [1, 1, 1, 3],
-  programsMin: 1,
-  faultyMs: [1500, 3000, 5000],
+  sizes: [1, 1, 1, 1, 3],
+  programs: [1, 2, 2, 3],
+  faultyMs: [1000, 2000, 4000],
   faults: 3,
   longestMs: [300, 2000, 5000],
-  lateMsMax: 3000
+  lateMsMax: 3000,
+  storeBytesMax: 1 << 19
 }
 
 const has = ({ faults }: Plan, ...kinds: ReadonlyArray<string>): boolean =>
@@ -56,9 +56,10 @@ class QueueRun implements Session {
     this.#hasOneWorker = draws.happens(0.3)
     // A backup of this version would not fit the servers of a release.
     if (released.length > 0 && draws.happens(0.4) && !has(plan, "Restore", "Recover", "CreateAnew")) {
+      const limits = { storeBytesMax: scale.storeBytesMax }
       const { KeyValueStore, level } = draws.pick([...released, ...released.slice(-1)])
       for (const id of draws.shuffled(stage.servers.ids).slice(0, draws.between(1, plan.size))) {
-        stage.servers.earlier.set(id, KeyValueStore.layerWithLimits({ storeBytesMax }))
+        stage.servers.earlier.set(id, KeyValueStore.layerWithLimits(limits))
         stage.note(`${id} supports level ${level}`)
       }
     }
@@ -114,7 +115,7 @@ class QueueRun implements Session {
       yield* Effect.addFinalizer(() =>
         Effect.sync(() => [ledger.room.delete(program), this.#producing.delete(program)])
       )
-      yield* new Producer(stage, ledger, this.#uses, program, client).run(this.#plan.faultyMs * this.#plan.programs / 7)
+      yield* new Producer(stage, ledger, this.#uses, program, client).run(this.#plan.faultyMs * this.#plan.programs / 5)
       this.#producing.delete(program)
       yield* this.#until(() => this.#isDrained)
     },
@@ -135,9 +136,9 @@ class QueueRun implements Session {
       stage.simulator.after(250, look)
     }
     look()
-    const restarted = earlier.size > 0
-      ? draws.pick([[], [...earlier.keys()], [...earlier.keys()]])
-      : draws.pick([[], [], [], [draws.pick(ids)]])
+    // Only servers of level 3 correct a delay that a program has taken from its wrong clock.
+    const isUpgraded = earlier.size > 0 && (draws.happens(0.7) || this.#conditions.hasWrongClock)
+    const restarted = isUpgraded ? [...earlier.keys()] : ids.filter((id) => !earlier.has(id) && draws.happens(0.2))
     for (const id of restarted) {
       yield* Effect.sleep(draws.between(1, Math.floor(this.#plan.faultyMs / restarted.length)))
       yield* Operator.restart(stage, id, draws.happens(0.5))

@@ -14,7 +14,7 @@ type Queue = JobQueue.JobQueue<string, string>
 
 /** Repeats a request until it succeeds, and its answer is the wanted one. */
 export const eventually = <A, E>(request: Effect.Effect<A, E>, isWanted: (answer: A) => boolean = () => true) =>
-  Effect.retry(Effect.filterOrFail(request, isWanted), Schedule.spaced(300))
+  Effect.retry(Effect.filterOrFail(request, isWanted), Schedule.spaced(400))
 
 /** Restarts a server with this version, from its log or from a snapshot. */
 export const restart = Effect.fnUntraced(function*({ note, servers, troubles }: Stage, id: NodeId, isFromLog: boolean) {
