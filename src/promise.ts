@@ -41,7 +41,11 @@ export {
   JobRunning,
   type JobState,
   JobTimedOut,
+  type JobToAdd,
   type JobWorker,
+  PartlyAdded,
+  QueueBusy,
+  RetryLater,
   Unrecoverable
 } from "./layers/effect/queue/JobQueue.ts"
 export type { RateLimit, RateLimitOptions, RateLimitResult } from "./layers/effect/RateLimitPromises.ts"

@@ -245,6 +245,7 @@ const exitCodes: Readonly<Record<string, number>> = {
   FutureRevision: notMet,
   JobNotFound: notMet,
   JobRunning: notMet,
+  QueueBusy: notMet,
   Malformed: usage
 }
 

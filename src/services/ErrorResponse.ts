@@ -80,6 +80,7 @@ export const responseTo = (
 const clientStatuses: Readonly<Record<string, number>> = {
   JobNotFound: 404,
   JobRunning: 409,
+  QueueBusy: 409,
   CircuitOpen: 503,
   Contended: 503,
   LeaseLost: 503,

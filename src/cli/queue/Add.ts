@@ -6,7 +6,6 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
-import * as Stream from "effect/Stream"
 import type * as JobQueue from "../../layers/effect/queue/JobQueue.ts"
 import * as TextFile from "../../layers/wire/TextFile.ts"
 import * as Client from "../Client.ts"
@@ -17,9 +16,6 @@ import * as TextLines from "../text/TextLines.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as Options from "./Options.ts"
 import * as Payload from "./Payload.ts"
-
-/** Jobs that are on their way to the cluster at the same time. The client sends them in batches. */
-const concurrency = 256
 
 interface Flags extends Client.Flags, Options.AttemptFlags {
   readonly name: string
@@ -124,23 +120,41 @@ const report = Effect.fnUntraced(function*(flags: Flags, { id, isNew }: JobQueue
 const addLines = Effect.fnUntraced(function*(flags: Flags, options: JobQueue.AddOptions) {
   if (flags.wait) return yield* usageError("--wait: not with --lines")
   const lines = yield* readLines(flags)
-  const addAll = (queue: JobQueue.JobQueue<string, string>) =>
-    Stream.fromIterable(lines).pipe(
-      Stream.mapEffect(({ number, payload }) =>
-        Effect.mapError(
-          queue.add(payload, options.id === undefined ? options : { ...options, id: `${options.id}-${number}` }),
-          (error) => {
-            const failure = Client.toFailed(error)
-            const again = options.id === undefined
-              ? "The ids of the lines before it were printed"
-              : "To go on, run the same command again"
-            return new CommandFailed({ ...failure, message: `line ${number}: ${failure.message}. ${again}` })
-          }
-        ), { concurrency }),
-      Stream.runForEachArray((added) =>
-        Console.log(added.map(({ id, isNew }) => flags.json ? JSON.stringify({ id, isNew }) : id).join("\n"))
-      )
+  const print = (added: ReadonlyArray<JobQueue.Added>) =>
+    added.length === 0
+      ? Effect.void
+      : Console.log(added.map(({ id, isNew }) => flags.json ? JSON.stringify({ id, isNew }) : id).join("\n"))
+  const jobs = lines.map(({ number, payload }) => ({
+    ...options,
+    payload,
+    id: options.id && `${options.id}-${number}`
+  }))
+  const stopped = ({ added, cause, uncertain }: JobQueue.PartlyAdded) => {
+    const failure = Client.toFailed(cause as Client.Refusal)
+    const numberAt = (index: number) => lines[added.length + index]?.number
+    const where = uncertain.length > 1
+      ? `lines ${numberAt(0)} to ${numberAt(uncertain.length - 1)}`
+      : `line ${numberAt(0)}`
+    const again = options.id === undefined
+      ? "The ids of the lines before it were printed"
+      : "To go on, run the same command again"
+    return Effect.andThen(
+      print(added),
+      new CommandFailed({ ...failure, message: `${where}: ${failure.message}. ${again}` })
     )
+  }
+  const inLine = (_: string, index: string) => `line ${lines[Number(index)]?.number}`
+  const refused = (error: Client.Refusal) => {
+    return new CommandFailed({
+      ...Client.toFailed(error),
+      message: error.message.replace(/job at index (\d+)/, inLine)
+    })
+  }
+  const addAll = (queue: JobQueue.JobQueue<string, string>) =>
+    Effect.matchEffect(queue.addMany(jobs), {
+      onSuccess: print,
+      onFailure: (error) => error._tag === "PartlyAdded" ? stopped(error) : Effect.fail(refused(error))
+    })
   yield* Options.write(flags, flags.name, addAll, { groupLimit: Option.getOrUndefined(flags.groupLimit) })
 })
 

@@ -126,7 +126,7 @@ export const list = Command.make("list", {
 
 const id = Argument.String("ID").pipe(Argument.withDescription("Id of the job, as titan queue add prints it"))
 
-const describe = (job: Job): string =>
+const describe = (job: Job, logs: ReadonlyArray<string>): string =>
   [
     ["id", Shown.text(job.id)],
     ["state", job.state],
@@ -140,20 +140,22 @@ const describe = (job: Job): string =>
     ["payload", job.payload ?? ""],
     ...(job.progress === undefined ? [] : [["progress", JSON.stringify(job.progress)]]),
     ...(job.result === undefined ? [] : [["result", job.result]]),
-    ...(job.error === undefined ? [] : [["error", job.error]])
+    ...(job.error === undefined ? [] : [["error", job.error]]),
+    ...logs.map((line, i) => [i === 0 ? "log" : "", Shown.text(line)])
   ].map(([name = "", value]) => `${name.padEnd(8)}  ${value}`).join("\n")
 
 export const get = Command.make("get", { name: Options.name, id, ...Client.flags }, (flags) =>
   Effect.gen(function*() {
-    const found = yield* Options.read(flags, flags.name, (queue) => queue.get(flags.id))
+    const [found, logs] = yield* Options.read(flags, flags.name, (queue) =>
+      Effect.all([queue.get(flags.id), queue.logs(flags.id)]))
     if (Option.isNone(found)) {
       return yield* Client.toReadFailure(
         new JobQueue.JobNotFound({ queue: flags.name, id: flags.id, outcome: "not-applied" })
       )
     }
-    yield* Client.print(flags, json(found.value), describe(found.value))
+    yield* Client.print(flags, { ...json(found.value), ...(logs.length > 0 && { logs }) }, describe(found.value, logs))
   })).pipe(
-    Command.withDescription("Show a job: its state, payload, progress, result or error. Exit code 3: no such job")
+    Command.withDescription("Show a job: its state, payload, progress, log, result or error. Exit code 3: no such job")
   )
 
 /** Returns a command that changes some jobs, or all failed ones. */

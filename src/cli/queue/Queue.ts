@@ -2,6 +2,7 @@
 import * as Command from "effect/cli/Command"
 import * as Add from "./Add.ts"
 import * as Jobs from "./Jobs.ts"
+import * as Removal from "./Removal.ts"
 import * as Watch from "./Watch.ts"
 import * as Work from "./Work.ts"
 
@@ -14,6 +15,8 @@ export const command = Command.make("queue").pipe(
     Jobs.get,
     Jobs.retry,
     Jobs.remove,
+    Removal.drain,
+    Removal.deleteQueue,
     Jobs.pause,
     Jobs.resume,
     Watch.command

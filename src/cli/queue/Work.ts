@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { ChildProcess } from "node:child_process"
-import { Unrecoverable, withoutStack } from "../../layers/effect/queue/JobErrors.ts"
+import { RetryLater, Unrecoverable, withoutStack } from "../../layers/effect/queue/JobErrors.ts"
 import type { RunningJob } from "../../layers/effect/queue/JobQueue.ts"
 import { valueBytesMax } from "../../layers/kv/v1/Protocol.ts"
 import { bootTimeMs } from "../../services/BootTime.ts"
@@ -19,10 +19,12 @@ import * as CommandOptions from "../coordination/Options.ts"
 import * as Refusal from "../coordination/Refusal.ts"
 import * as Relay from "../coordination/Relay.ts"
 import * as Run from "../coordination/Run.ts"
-import { CommandFailed } from "../Outcome.ts"
+import { CommandFailed, usageError } from "../Outcome.ts"
 import { Stopping } from "../Signals.ts"
+import * as Duration from "../text/Duration.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
+import * as ErrorLines from "./ErrorLines.ts"
 import * as Options from "./Options.ts"
 import * as Payload from "./Payload.ts"
 
@@ -70,6 +72,8 @@ interface Flags extends Client.Flags, Options.AttemptFlags {
   readonly name: string
   readonly command: ReadonlyArray<string>
   readonly concurrency: number
+  readonly limit: Option.Option<string>
+  readonly log: boolean
   readonly ttl: string
   readonly label: string
   readonly finishWithin: Option.Option<string>
@@ -106,7 +110,12 @@ const timeLeft = (ttlMs: number): Effect.Effect<number> => {
 const perform = Effect.fnUntraced(function*(flags: Flags, command: Run.Command, payload: string, job: RunningJob) {
   const output = new Kept(valueBytesMax, false)
   const errors = new Kept(errorBytesMax, true)
+  const fork = Effect.runForkWith(yield* Effect.context())
+  // The line is stored although nothing waits for it, so a command that prints much needs no memory.
+  const log = (line: string) => fork(job.log(line)).interruptUnsafe()
+  let logRest: (() => void) | undefined
   const onStart = ({ stderr, stdin, stdout }: ChildProcess) => {
+    if (flags.log && stderr !== null) logRest = ErrorLines.onLines(stderr, log)
     // A command need not read its input.
     stdin?.on("error", () => {}).end(inputOf(payload, job, flags))
     stdout?.on("data", (chunk: Buffer) => {
@@ -131,17 +140,28 @@ const perform = Effect.fnUntraced(function*(flags: Flags, command: Run.Command, 
     onStart,
     afterwards: () => Effect.void
   })
+  logRest?.()
   if (exitCode === 0) return Payload.resultToJson(output.text)
   if (isStopped && exitCode !== dataError) return yield* Effect.interrupt
-  const message = describe(exitCode, errors.text)
+  const later = exitCode === ErrorLines.temporaryFailure ? ErrorLines.retryIn(errors.text) : undefined
+  if (later instanceof RetryLater) return yield* Effect.fail(later)
+  const message = `${describe(exitCode, errors.text)}${later === undefined ? "" : ` (${later})`}`
   const isLast = exitCode === dataError || job.attempt >= job.attempts
   yield* StandardError.warn(
     `job ${JSON.stringify(job.id)} has failed in attempt ${job.attempt} of ${job.attempts}${
       isLast ? ", and is not tried again" : ""
-    }: exit code ${exitCode}`
+    }: exit code ${exitCode}${later === undefined ? "" : `; ${later}`}`
   )
   const error = exitCode === dataError ? new Unrecoverable(message) : new CommandFailed({ exitCode, message })
   return yield* Effect.fail(withoutStack(error))
+})
+
+const parseLimit = Effect.fnUntraced(function*(text: string) {
+  const [, jobs, per] = /^([1-9]\d{0,14})\/(.+)$/.exec(text) ?? []
+  if (per === undefined) {
+    return yield* usageError(`--limit ${text}: expected a number of jobs and a time, such as 10/1s`)
+  }
+  return { jobs: Number(jobs), per: yield* Duration.parseMs(`--limit ${text}:`, /^\d/.test(per) ? per : `1${per}`) }
 })
 
 const work = Effect.fnUntraced(function*(flags: Flags) {
@@ -151,6 +171,7 @@ const work = Effect.fnUntraced(function*(flags: Flags) {
     "QUEUE"
   )
   const attempts = yield* Options.parseAttempts(flags)
+  const limit = Option.isNone(flags.limit) ? undefined : yield* parseLimit(flags.limit.value)
   // A service manager that stops this program gets a success.
   const stopping = yield* Stopping
   stopping.exitCode = 0
@@ -163,6 +184,7 @@ const work = Effect.fnUntraced(function*(flags: Flags) {
     const asked = yield* Effect.forkScoped(Relay.stopAsked, { startImmediately: true })
     const jobs = queue.work((payload, job) => perform(flags, command, payload, job), {
       concurrency: flags.concurrency,
+      limit,
       ttl: command.ttlMs,
       label: flags.label
     })
@@ -188,6 +210,16 @@ export const command = Command.make("work", {
     Flag.withDefault(1),
     Flag.withDescription("Number of jobs that run at the same time; default 1")
   ),
+  limit: Flag.String("limit").pipe(
+    Flag.optional,
+    Flag.withDescription(
+      "At most so many jobs begin in a time, in all workers together, such as 10/1s; default: no limit"
+    )
+  ),
+  log: Flag.Boolean("log").pipe(
+    Flag.withDefault(false),
+    Flag.withDescription("Keep the lines of stderr as the log of the job, which titan queue get shows")
+  ),
   ...Options.attemptFlags,
   ttl: Flag.String("ttl").pipe(
     Flag.withDefault("30s"),
@@ -199,7 +231,8 @@ export const command = Command.make("work", {
 }, work).pipe(
   Command.withDescription(
     "Run a command for each job of a queue, until a signal ends this program. If the command ends with 0, the job is completed, and what it has printed is the result. " +
-      `With ${dataError} (EX_DATAERR), the job has failed and is not tried again. With any other exit code, the attempt has failed, and the end of stderr is its error`
+      `With ${dataError} (EX_DATAERR), the job has failed and is not tried again. ` +
+      `With ${ErrorLines.temporaryFailure} (EX_TEMPFAIL) and a last line on stderr such as "retry in 30s" or "retry at 2030-01-31T08:00:00Z", the job runs again then, and the attempt does not count. With any other exit code, the attempt has failed, and the end of stderr is its error`
   ),
   Command.withExamples([
     { command: "titan queue work emails --concurrency 3 -- ./send.sh", description: "Send three emails at a time" }

@@ -3,6 +3,9 @@
  */
 import * as Cause from "effect/Cause"
 import * as Schema from "effect/Schema"
+import * as Durations from "../../../services/Durations.ts"
+import * as KnownOptions from "../../../services/KnownOptions.ts"
+import * as Arguments from "../../kv/Arguments.ts"
 import { errorMax } from "../../kv/jobs/JobMoves.ts"
 
 const named = ({ id, queue }: { readonly id: string; readonly queue: string }): string =>
@@ -77,6 +80,45 @@ export class JobRunning extends Schema.TaggedError<JobRunning>()("JobRunning", {
 }
 
 /**
+ * The queue has running jobs, and was not deleted.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class QueueBusy extends Schema.TaggedError<QueueBusy>()("QueueBusy", {
+  queue: Schema.String,
+  running: Schema.Int,
+  outcome: Schema.tag("not-applied")
+}) {
+  override get message(): string {
+    const jobs = this.running === 1 ? "1 running job" : `${this.running} running jobs`
+    return `not applied: queue ${JSON.stringify(this.queue)} has ${jobs}; pause it and wait, or delete it with force`
+  }
+}
+
+/**
+ * `addMany` has stopped at the error `cause`. The first jobs of the list are `added`. The next ones
+ * have the ids in `uncertain`, and may have been added. The rest was not added.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class PartlyAdded extends Schema.TaggedError<PartlyAdded>()("PartlyAdded", {
+  queue: Schema.String,
+  added: Schema.Array(Schema.Struct({ id: Schema.String, isNew: Schema.Boolean })),
+  uncertain: Schema.Array(Schema.String),
+  cause: Schema.Defect(),
+  outcome: Schema.tag("unknown")
+}) {
+  override get message(): string {
+    const perhaps = this.uncertain.length === 0 ? "" : `, and perhaps the next ${this.uncertain.length}`
+    const reason = this.cause instanceof Error ? this.cause.message : String(this.cause)
+    return `queue ${JSON.stringify(this.queue)} has the first ${this.added.length} jobs of the list${perhaps}. `
+      + `Add the others again; jobs with an id are never added twice. The next request has failed: ${reason}`
+  }
+}
+
+/**
  * An attempt has taken longer than the job's `timeLimit`.
  *
  * @category errors
@@ -98,6 +140,40 @@ export class JobTimedOut extends Schema.TaggedError<JobTimedOut>()("JobTimedOut"
 export class Unrecoverable extends Error {
   readonly _tag = "Unrecoverable"
   override readonly name = "Unrecoverable"
+}
+
+type Later = { readonly delay: Durations.Input } | { readonly at: Date | number }
+
+const laterProblem = (given: Later): string | undefined => {
+  if (Arguments.options(given) !== undefined || Object.keys(given).length !== 1) {
+    return "it takes either { delay: \"1 minute\" } or { at: new Date(…) }"
+  }
+  if (!("at" in given)) {
+    return KnownOptions.problem<{ delay?: unknown; at?: unknown }>(given, { delay: true, at: true }, "RetryLater")
+      ?? Arguments.duration("delay", given.delay ?? null, "1 minute")
+  }
+  const isTime = (given.at instanceof Date || typeof given.at === "number") && new Date(given.at).getTime() >= 0
+  return isTime ? undefined : `at must be a valid Date, or milliseconds since 1970, but is ${Arguments.shown(given.at)}`
+}
+
+/**
+ * Fail with this error, or throw it, to run the job again after a `delay`, or `at` a time of the
+ * leader's clock. The attempt does not count. The constructor throws a `TypeError` for other values.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class RetryLater extends Error {
+  readonly _tag = "RetryLater"
+  override readonly name = "RetryLater"
+  readonly when: { readonly delayMs: number } | { readonly atMs: number }
+
+  constructor(when: { readonly delay: Durations.Input } | { readonly at: Date | number }) {
+    super("the job asks to run again later")
+    const problem = laterProblem(when)
+    if (problem !== undefined) throw new TypeError(`RetryLater: ${problem}`)
+    this.when = "at" in when ? { atMs: Math.ceil(Number(when.at)) } : { delayMs: Durations.toMs(when.delay) }
+  }
 }
 
 /** The schema of a worker refuses a job. A worker with another version of it may know the job. */

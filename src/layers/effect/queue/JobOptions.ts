@@ -67,6 +67,17 @@ export interface AddOptions extends JobOptions {
   readonly group?: string | undefined
 }
 
+/**
+ * At most `jobs` jobs begin in any stretch of the time `per`.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface Limit {
+  readonly jobs: number
+  readonly per: Durations.Input
+}
+
 /** The attempts of a job for which nobody has asked for another number. */
 export const attemptsDefault = 10
 
@@ -122,6 +133,14 @@ export const problem = ({ attempts = 1, backoff, keep, priority = 0, timeLimit }
 }
 
 const toMsOrZero = (given: Durations.Input): number => Arguments.duration("", given, "") === undefined ? toMs(given) : 0
+
+export const limitProblem = (given: Limit | undefined): string | undefined => {
+  if (given === undefined) return undefined
+  if (Arguments.options(given) !== undefined) return "limit must be an object, such as { jobs: 10, per: \"1 second\" }"
+  return KnownOptions.problem(given, { jobs: true, per: true }, "limit")
+    ?? (isWhole(given.jobs, 1, Number.MAX_SAFE_INTEGER) ? undefined : "limit.jobs must be a whole number from 1")
+    ?? (toMsOrZero(given.per) > 0 ? undefined : "limit.per must be a duration longer than 0, such as \"1 second\"")
+}
 
 export const addProblem = (given: AddOptions): string | undefined => {
   const { delay, group, id } = given

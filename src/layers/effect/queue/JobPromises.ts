@@ -57,11 +57,13 @@ export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
  * @category models
  * @since 0.2.0
  */
-export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "finish"> {
+export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log" | "finish"> {
   /** Aborts when the attempt must end: after its time limit, or when the client closes. */
   readonly signal: AbortSignal
   /** Shows others how far the job is, with any value that JSON has. */
   readonly progress: (value: unknown) => Promise<void>
+  /** Adds a line to the log of the job, while this attempt counts. A log keeps its latest 64 KiB. */
+  readonly log: (text: string) => Promise<void>
 }
 
 /**
@@ -74,6 +76,14 @@ export interface Queue<A = Json, B = Json> {
   readonly name: string
   /** Adds a job. It can be anything that JSON has. */
   readonly add: (payload: A, options?: JobQueue.AddOptions & Abortable) => Promise<JobQueue.Added>
+  /**
+   * Checks all jobs, and then adds them in order, with few requests. After any error other than
+   * `PartlyAdded` or an abort, no job was added.
+   */
+  readonly addMany: (
+    jobs: ReadonlyArray<JobQueue.JobToAdd<A>>,
+    options?: Abortable
+  ) => Promise<ReadonlyArray<JobQueue.Added>>
   /**
    * Returns an operation for `titan.txn` that adds a job, together with other changes of the store.
    * Its result is true if the job is new.
@@ -101,6 +111,8 @@ export interface Queue<A = Json, B = Json> {
     state: JobQueue.JobState | ReadonlyArray<JobQueue.JobState>,
     options?: Abortable
   ) => AsyncIterableIterator<JobQueue.Job<A, B>>
+  /** Returns the lines that the attempts of a job have logged. A job that is gone has none. */
+  readonly logs: (id: string, options?: Abortable) => Promise<ReadonlyArray<string>>
   /** Removes a job that does not run, or its record. */
   readonly remove: (id: string, options?: Abortable) => Promise<void>
   /** Lets a job run again that has ended, and a delayed one now. */
@@ -109,6 +121,10 @@ export interface Queue<A = Json, B = Json> {
   readonly retryFailed: (options?: Abortable) => Promise<number>
   /** Removes all failed jobs. Returns their number. */
   readonly removeFailed: (options?: Abortable) => Promise<number>
+  /** Removes the jobs that wait or are delayed. Returns their number. */
+  readonly drain: (options?: Abortable) => Promise<number>
+  /** Removes all jobs, records and logs, and ends a pause. Returns the number of jobs. Workers go on. */
+  readonly delete: (options?: JobQueue.DeleteOptions & Abortable) => Promise<number>
   readonly counts: (options?: Abortable) => Promise<JobQueue.Counts>
   /** Lets no more jobs begin. Those that run go on. */
   readonly pause: (options?: Abortable) => Promise<void>
@@ -127,6 +143,17 @@ const eventsOf = (name: string) => (store: Service, _options: unknown, from?: nu
   Stream.unwrap(Effect.map(makeKeys(name), (keys) => JobEvents.events(store, keys, from)))
 
 const optionNames: KnownOptions.Names<QueueOptions> = { ...jobNames, groupLimit: true, schema: true }
+
+const withPromises = (
+  job: Omit<JobQueue.RunningJob, "finish">,
+  context: Context.Context<never>,
+  signal: AbortSignal
+): RunningJob => ({
+  ...job,
+  signal,
+  log: (text) => withCaller(Effect.runPromiseWith(context)(job.log(text))),
+  progress: (value) => withCaller(Effect.runPromiseWith(context)(job.progress(value)))
+})
 
 /** Returns a function that makes queues. */
 export const make =
@@ -157,6 +184,7 @@ export const make =
     return {
       name,
       add: offering("add", (queue, payload, options) => queue.add(payload, options)),
+      addMany: (jobs, options) => run(alone((queue) => queue.addMany(jobs)), options),
       adding: offering("adding", (queue, payload, options) => queue.adding(payload, options)),
       run: offering("run", (queue, payload, options) => queue.run(payload, options)),
       result: (id, options) => run(alone((queue) => queue.result(id)), options),
@@ -166,11 +194,7 @@ export const make =
           const attempt = (payload: A, { finish = () => {}, ...job }: JobQueue.RunningJob) =>
             Effect.contextWith((context: Context.Context<never>) => {
               const controller = new AbortController()
-              const running = {
-                ...job,
-                signal: controller.signal,
-                progress: (value: unknown) => withCaller(Effect.runPromiseWith(context)(job.progress(value)))
-              }
+              const running = withPromises(job, context, controller.signal)
               const ending = Effect.sync(() => ({
                 reason: signal.aborted ? signal.reason : timeLimitReached(),
                 isPatient: false
@@ -190,6 +214,9 @@ export const make =
       retry: (id, options) => run(alone((queue) => queue.retry(id)), options),
       retryFailed: (options) => run(alone((queue) => queue.retryFailed), options),
       removeFailed: (options) => run(alone((queue) => queue.removeFailed), options),
+      logs: (id, options) => run(alone((queue) => queue.logs(id)), options),
+      drain: (options) => run(alone((queue) => queue.drain), options),
+      delete: (options) => run(using((queue, others?: JobQueue.DeleteOptions) => queue.delete(others)), options),
       counts: (options) => run(alone((queue) => queue.counts), options),
       pause: (options) => run(alone((queue) => queue.pause), options),
       resume: (options) => run(alone((queue) => queue.resume), options),

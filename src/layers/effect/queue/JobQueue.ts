@@ -15,13 +15,24 @@ import * as KeyValueClient from "../../kv/Client.ts"
 import { prefixOf } from "../../kv/Names.ts"
 import { formatsOf, type JobQueue, makeWith, type Options } from "./Jobs.ts"
 
-export { JobFailed, JobNotFound, JobRunning, JobTimedOut, Unrecoverable } from "./JobErrors.ts"
+export {
+  JobFailed,
+  JobNotFound,
+  JobRunning,
+  JobTimedOut,
+  PartlyAdded,
+  QueueBusy,
+  RetryLater,
+  Unrecoverable
+} from "./JobErrors.ts"
 export type { JobEvent } from "./JobEvents.ts"
-export type { AddOptions, GrowingPauses, JobOptions } from "./JobOptions.ts"
+export type { AddOptions, GrowingPauses, JobOptions, Limit } from "./JobOptions.ts"
 export type { Added, Counts, Job, JobQueue, Options } from "./Jobs.ts"
 export type { JobState } from "./JobStates.ts"
 export type { RunningJob, WorkOptions } from "./JobWork.ts"
 export type { JobWorker } from "./JobWorker.ts"
+export type { JobToAdd } from "./ManyJobs.ts"
+export type { DeleteOptions } from "./QueueRemoval.ts"
 
 /**
  * Returns a job queue. Queues with the same name share their jobs, in all programs.

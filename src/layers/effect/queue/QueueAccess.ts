@@ -110,6 +110,11 @@ export class QueueAccess {
     this.#commands = commandsOf(store)
   }
 
+  /** True while this program executes commands itself, because the servers can't. */
+  get isFallingBack(): boolean {
+    return this.#commands === undefined || fallbackUntilMs.has(this.store)
+  }
+
   /** Executes a command, at the servers if their feature level allows it. Returns its flags. */
   send(action: Action): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
     const { clock, keys, store } = this

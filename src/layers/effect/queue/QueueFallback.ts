@@ -103,11 +103,13 @@ const split = (action: Action): ReadonlyArray<Action> => {
   switch (action._tag) {
     case "Add":
       return Array.chunksOf(action.jobs, jobsMax).map((jobs) => ({ _tag: "Add", jobs }))
+    case "Log":
+      return [action]
     case "Keep":
       return [[], ...Array.chunksOf(action.keys, jobsMax)].map((keys) => ({ _tag: "Keep", keys }))
     case "Work": {
-      const claim = { ...action, ends: [], canReceive: false }
-      const ending = (ends: typeof action.ends): Action => ({ ...claim, ends, capacity: 0, ahead: 0 })
+      const claim = { ...action, ends: [], ahead: 0, canReceive: false }
+      const ending = (ends: typeof action.ends): Action => ({ ...claim, ends, capacity: 0 })
       return [...Array.chunksOf(action.ends, jobsMax).map(ending), claim]
     }
   }
@@ -119,9 +121,9 @@ export const execute = (store: KeyValueClient.Service, keys: QueueKeys, command:
     (flags): ReadonlyArray<boolean> => flags.flat()
   )
 
-/** Returns the keys that a leader would check: turns, running jobs, and groups that wait. */
+/** Returns the keys that a leader would check: turns, running jobs, logs, and groups that wait. */
 export const suspects = (store: KeyValueClient.Service, keys: QueueKeys) =>
-  Stream.fromIterable([keys.running, keys.turns]).pipe(
+  Stream.fromIterable([keys.running, keys.turns, keys.logs]).pipe(
     Stream.flatMap((prefix) => Stream.map(store.scan({ prefix }, { keysOnly: true }), ({ key }) => key)),
     Stream.concat(Stream.map(namesBelow(store, keys.waitingInGroups), keys.waitingIn))
   )

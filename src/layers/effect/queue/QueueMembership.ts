@@ -19,12 +19,14 @@ import { programLabel } from "../../coordination/ProgramLabel.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
 import { type Given, jobsMax } from "../../kv/jobs/JobCommands.ts"
 import * as Txn from "../../kv/Txn.ts"
+import { type Limit, toMs } from "./JobOptions.ts"
 import { type QueueAccess, run, upgradeMs } from "./QueueAccess.ts"
 import { suspects } from "./QueueFallback.ts"
 
 export interface MemberOptions {
   readonly ttl?: Durations.Input | undefined
   readonly label?: string | undefined
+  readonly limit?: Limit | undefined
 }
 
 /** The part of a worker that holds its jobs. */
@@ -113,6 +115,17 @@ export class Membership {
     return this.#queue.clock.elapsedMs < this.#aliveUntilMs
   }
 
+  /** Returns the operations that put the limit of this worker in force. */
+  #limiting(id: string): ReadonlyArray<Txn.Operation<unknown>> {
+    const [{ keys }, { limit }] = [this.#queue, this.#options]
+    if (limit === undefined) return []
+    const key = `${keys.limits}${limit.jobs}-${Math.ceil(toMs(limit.per))}`
+    return [
+      Txn.if(Txn.isMissing(key)).then(Txn.put(key, "")),
+      Txn.put(`${keys.limitedBy(key)}${id}`, "", { lease: this.#lease })
+    ]
+  }
+
   /** Joins the queue, and receives jobs until the connection ends. */
   readonly #connect = Effect.fnUntraced({ self: this }, function*(this: Membership, id: string) {
     const { keys, store } = this.#queue
@@ -121,7 +134,7 @@ export class Membership {
     this.canReceive = this.#isPolling = this.#hasBegun = false
     this.#fallbacks = this.#queue.fallbacks
     const host = Txn.put(keys.hostOf(id), `${process.pid} ${hostname()}`, options)
-    yield* run(store, Txn.put(keys.worker(id), label, options), host)
+    yield* run(store, Txn.put(keys.worker(id), label, options), host, ...this.#limiting(id))
     this.id = id
     const receive = Stream.runForEachWhile(this.#queue.deliveries(id), ({ isLeading, isWoken, jobs }) => {
       this.canReceive = isLeading

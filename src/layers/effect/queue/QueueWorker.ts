@@ -172,6 +172,8 @@ export class QueueWorker implements Holder {
     if (first === undefined || (!this.isStopping && this.queue.clock.elapsedMs - first.sinceMs < unstartedMs)) return
     for (const job of this.#ready.splice(0)) this.end(job, { _tag: "Returned" })
     this.#quickEnds = 0
+    // If a running job was deleted, the servers see room for one more, and would fill it for ever.
+    if (!this.isStopping) this.#later(Effect.ignore(this.#member.readJobs))
   }
 
   /** Sends the next command, when there is something to tell. */

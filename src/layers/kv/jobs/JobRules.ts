@@ -7,6 +7,8 @@ import { unescape } from "../Names.ts"
 import { valueBytesMax } from "../v1/Protocol.ts"
 import { type Action, type AttemptEnd, type Given, type JobCommand, jobsMax, type NewJob } from "./JobCommands.ts"
 import { Moves, type Writer } from "./JobMoves.ts"
+import * as Limits from "./LimitRules.ts"
+import * as Logs from "./LogRules.ts"
 import { keysOf, type QueueKeys, splitKey, timeIn, timeMax, workerPattern } from "./QueueKeys.ts"
 import * as Records from "./QueueRecords.ts"
 
@@ -58,7 +60,11 @@ export class Rules {
   /** Returns the flags of the result. */
   execute(action: Action): ReadonlyArray<boolean> {
     if (action._tag === "Work") return [this.#work(action)]
-    if (action._tag === "Keep") this.#keep(action.keys)
+    if (action._tag === "Log") Logs.append(this.#store, this.#keys, action)
+    if (action._tag === "Keep") {
+      Limits.keep(this.#store, this.#keys, this.#timeMs, action.seen)
+      this.#keep(action.keys)
+    }
     const areNew = action._tag === "Add" ? action.jobs.map((job) => this.#add(job)) : []
     this.#giveTurns()
     if (this.moves.waiting > 0) this.#giveToReceiver()
@@ -75,6 +81,7 @@ export class Rules {
     if (ended !== undefined) {
       store.delete(keys.failedAt(Records.decodeOutcome(ended.value).at, id))
       store.delete(ended.key)
+      Logs.sweep(store, keys, id, true)
     }
     store.put(keys.job(id), element)
     if (dueMs === undefined) this.moves.wait(id, ticket)
@@ -129,6 +136,7 @@ export class Rules {
       store.put(keys.endOf(id), record)
       if (atMs + keepMs < timeMax) store.put(keys.expiringAt(atMs + keepMs, id), "")
     }
+    Logs.sweep(store, keys, id, keepMs <= 0)
     store.delete(keys.job(id))
     this.moves.endTurn(id, ticket)
   }
@@ -153,7 +161,9 @@ export class Rules {
   #give({ ahead, attempts, capacity, worker }: Omit<Work, "_tag" | "ends" | "canReceive">, hasAsked: boolean): void {
     const [store, keys] = [this.#store, this.#keys]
     const room = capacity - store.count(keys.runningAt(worker, ""))
-    const count = store.get(keys.paused) === undefined ? Math.min(room + ahead, this.#jobsMax) : 0
+    const limits = Limits.inForce(store, keys)
+    const wanted = limits.length === 0 ? room + ahead : Math.min(room, Limits.allowance(limits))
+    const count = store.get(keys.paused) === undefined ? Math.min(wanted, this.#jobsMax) : 0
     const jobs: Array<Given> = []
     for (const { key, value } of store.first(keys.waiting, count)) {
       const { id } = splitKey(keys.waiting, key)
@@ -176,6 +186,7 @@ export class Rules {
         jobs.push({ id, revision: store.revision, ticket, element: job.value })
       }
     }
+    Limits.count(store, limits, jobs.length)
     store.deliver?.(worker, jobs, room - jobs.length)
   }
 
@@ -238,6 +249,7 @@ export class Rules {
       if (store.get(keys.job(id)) === undefined || store.get(keys.endOf(id)) !== undefined) this.#take(key)
     } else if (found === undefined) return
     else if (key === keys.receiver) this.#take(key)
+    else if (key.startsWith(keys.logs)) Logs.sweep(store, keys, key.slice(keys.logs.length))
     else if (key.startsWith(keys.running)) this.#recover(found)
     else if (key.startsWith(keys.delayed)) {
       const delayMs = Records.decodeTimed(found.value).timeMs ?? Infinity

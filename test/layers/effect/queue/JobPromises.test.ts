@@ -4,6 +4,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
+import { RetryLater } from "../../../../src/layers/effect/queue/JobErrors.ts"
 import * as JobPromises from "../../../../src/layers/effect/queue/JobPromises.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
 import { program, settled } from "../promisePrograms.ts"
@@ -32,6 +33,22 @@ describe("a job queue with promises", () => {
       assert.deepStrictEqual(attempts, [1, 2])
       const { id } = yield* settled(() => emails.add({ to: "bob" }, { delay: "1 hour" }))
       assert.deepInclude(yield* settled(() => emails.get(id)), { state: "delayed", payload: { to: "bob" } })
+    }))
+
+  it.effect("adds and removes many jobs, and keeps lines that the work does not await", () =>
+    Effect.gen(function*() {
+      const jobs = (yield* startProgram).queue("jobs")
+      void jobs.work((text, { log }) => {
+        for (const line of [text, "later"]) void log(line)
+        throw new RetryLater({ delay: "1 hour" })
+      }, { limit: { jobs: 1, per: "1 hour" } })
+      const { signal } = makeController()
+      yield* settled(() => jobs.addMany([{ payload: "first", id: "a" }, { payload: "second" }], { signal }))
+      yield* TestClock.adjust("1 second")
+      assert.deepStrictEqual(yield* settled(() => jobs.logs("a")), ["first", "later"])
+      assert.deepInclude(yield* settled(() => jobs.counts()), { waiting: 1, delayed: 1 })
+      assert.strictEqual(yield* settled(() => jobs.drain()), 2)
+      assert.strictEqual(yield* settled(() => jobs.delete({ force: true, signal })), 0)
     }))
 
   it.effect("aborts the signal of a job that takes too long", () =>

@@ -1,0 +1,36 @@
+/** What the command of a job says on standard error: lines for its log, and when to try again. */
+import type { Readable } from "node:stream"
+import { RetryLater } from "../../layers/effect/queue/JobErrors.ts"
+import * as Durations from "../../services/Durations.ts"
+
+/** The exit code for a temporary failure in `sysexits.h`. */
+export const temporaryFailure = 75
+
+const timePattern = /^\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/
+
+/** Returns the request in the last line of standard error, or the problem with it. */
+export const retryIn = (errors: string): RetryLater | string | undefined => {
+  const [, kind, text = ""] = /(?:^|\n)retry (in|at) (.*)$/.exec(errors.trimEnd()) ?? []
+  if (kind === undefined) return undefined
+  if (kind === "in") {
+    const delay = text === "0" ? 0 : Durations.toMs(text)
+    return delay >= 0 ? new RetryLater({ delay }) : "expected a duration with its unit, as in: retry in 30s"
+  }
+  const at = timePattern.test(text) ? Date.parse(text) : NaN
+  return at >= 0 ? new RetryLater({ at }) : "expected a time with its zone, as in: retry at 2030-01-31T08:00:00Z"
+}
+
+/** A log cuts longer lines anyway, so a line without an end needs no more memory. */
+const lineMax = 8192
+
+/** Calls `onLine` for each line of a stream. Returns a function that passes on an unfinished line. */
+export const onLines = (stream: Readable, onLine: (line: string) => void): () => void => {
+  const decoder = new TextDecoder()
+  let rest = ""
+  stream.on("data", (chunk: Buffer) => {
+    const lines = `${rest}${decoder.decode(chunk, { stream: true })}`.split(/\r?\n/)
+    rest = lines.pop()?.slice(0, lineMax) ?? ""
+    for (const line of lines) onLine(line)
+  })
+  return () => rest === "" ? undefined : onLine(rest)
+}

@@ -1,0 +1,43 @@
+/** `titan queue drain` and `titan queue delete`. */
+import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
+import * as Effect from "effect/Effect"
+import * as Client from "../Client.ts"
+import { CommandFailed } from "../Outcome.ts"
+import * as Shown from "../store/Shown.ts"
+import * as Options from "./Options.ts"
+
+const report = (flags: Client.Flags) => (removed: number) =>
+  Client.print(flags, { removed }, `${Shown.count(removed, "job")} removed`)
+
+export const drain = Command.make(
+  "drain",
+  { name: Options.name, ...Client.flags },
+  (flags) => Effect.flatMap(Options.write(flags, flags.name, (queue) => queue.drain), report(flags))
+).pipe(Command.withDescription("Remove all jobs of a queue that wait or are delayed"))
+
+export const deleteQueue = Command.make(
+  "delete",
+  {
+    name: Options.name,
+    force: Flag.Boolean("force").pipe(
+      Flag.withDefault(false),
+      Flag.withDescription("Also remove running jobs. Their work goes on, and its end is ignored")
+    ),
+    ...Client.flags
+  },
+  (flags) =>
+    Options.write(
+      flags,
+      flags.name,
+      (queue) =>
+        Effect.catchTag(queue.delete({ force: flags.force }), "QueueBusy", (error) =>
+          new CommandFailed({ ...Client.toFailed(error), message: error.message.replace(/force$/, "--force") }))
+    ).pipe(
+      Effect.flatMap(report(flags))
+    )
+).pipe(
+  Command.withDescription(
+    "Remove all jobs of a queue, with their records and logs. Its workers go on. Exit code 3: jobs are running"
+  )
+)

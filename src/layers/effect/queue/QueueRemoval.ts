@@ -1,0 +1,127 @@
+/**
+ * Empties and deletes queues. Short transactions remove one whole job after the other, so that the
+ * servers stay quick, and a call that ends early leaves a queue that works.
+ */
+import * as Array from "effect/Array"
+import * as Effect from "effect/Effect"
+import * as KnownOptions from "../../../services/KnownOptions.ts"
+import * as Arguments from "../../kv/Arguments.ts"
+import type * as KeyValueClient from "../../kv/Client.ts"
+import { refuseIf } from "../../kv/client/StoreAccess.ts"
+import { flags } from "../../kv/client/StoreArguments.ts"
+import * as Txn from "../../kv/Txn.ts"
+import { QueueBusy } from "./JobErrors.ts"
+import * as States from "./JobStates.ts"
+import { count, isRefused, type QueueAccess, run } from "./QueueAccess.ts"
+
+/**
+ * Options for deleting a queue.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface DeleteOptions {
+  /** Also removes running jobs. Their work goes on, and its end is ignored. Default: false. */
+  readonly force?: boolean | undefined
+}
+
+type Queue = Pick<QueueAccess, "keys" | "store">
+
+type Removal = Txn.Operation<boolean>
+
+/** The number of removals in one transaction, and the number of transactions under way. */
+const batch = 10
+const concurrency = 32
+
+const when = (condition: Txn.Condition, then: Txn.Txn<unknown, unknown>): Removal => {
+  const { operation, resultOf } = Txn.if(condition).then(then)
+  return { operation, resultOf: (result) => resultOf(result).results[0]?.succeeded === true }
+}
+
+/**
+ * Runs a removal for each key that a prefix has now, and counts those that succeed. It reads each
+ * page at the latest revision, because its own changes can push an earlier one out of the history.
+ */
+const removeEach = Effect.fnUntraced(function*(
+  store: KeyValueClient.Service,
+  prefix: string,
+  removal: (entry: KeyValueClient.Entry, at: number) => ReadonlyArray<Removal>
+) {
+  let [removed, begun] = [0, Infinity]
+  for (let position = {};;) {
+    const { items, more, revision } = yield* store.range({ prefix }, { ...position, limit: batch * concurrency })
+    begun = Math.min(begun, revision)
+    const removals = items.flatMap((entry) => entry.createRevision > begun ? [] : removal(entry, revision))
+    const done = yield* Effect.forEach(Array.chunksOf(removals, batch), (some) => run(store, ...some), { concurrency })
+    removed += done.flatMap(({ results }) => results).filter(Boolean).length
+    const last = items.at(-1)
+    if (!more || last === undefined) return removed
+    position = { after: last.key }
+  }
+})
+
+/** Removes the jobs in a state that were added up to a revision. */
+const removeState = Effect.fnUntraced(function*({ keys, store }: Queue, state: States.JobState, upTo: number) {
+  let removed = 0
+  // Each removal from the first prefix would give a turn to a job from the others.
+  for (const prefix of States.prefixes(keys, state).toReversed()) {
+    removed += yield* removeEach(store, prefix, (entry, at) => {
+      const id = States.idIn(keys, state, prefix, entry.key)
+      const removing = States.changing(keys, { at, state, id, entry }, "remove")
+      // Listeners take a job for completed if its running key goes first.
+      const whole = state === "running"
+        ? Txn.if(Txn.revision(entry.key).is(entry.revision)).then(Txn.delete(keys.job(id)), removing)
+        : removing
+      return [when(Txn.createRevision(keys.job(id)).isBelow(upTo + 1), whole)]
+    })
+  }
+  return removed
+})
+
+/** Jobs change their state meanwhile, so this repeats its work until it finds none. */
+const removeJobs = Effect.fnUntraced(function*(queue: Queue, states: ReadonlyArray<States.JobState>, upTo: number) {
+  for (let total = 0;;) {
+    const before = total
+    for (const state of states) total += yield* removeState(queue, state, upTo)
+    if (total === before) return total
+  }
+})
+
+/** Removes the jobs that wait or are delayed, and returns their number. */
+export const drain = (queue: Queue) =>
+  Effect.flatMap(
+    run(queue.store, Txn.get(queue.keys.paused)),
+    ({ revision }) => removeJobs(queue, ["delayed", "waiting"], revision)
+  )
+
+/** Pauses the queue unless jobs run, and returns the revision. A full store takes no pause. */
+const stop = Effect.fnUntraced(function*({ keys, store }: Queue, force: boolean) {
+  const ifIdle = (...operations: ReadonlyArray<Txn.Operation<unknown>>) => {
+    const conditions = force ? [] : [Txn.createRevision({ prefix: keys.running }).is(0)]
+    return store.txn(Txn.if(...conditions).then(...operations).else(count(keys.running)))
+  }
+  const stopped = yield* Effect.catchIf(ifIdle(Txn.put(keys.paused, "")), isRefused, () => ifIdle(count(keys.paused)))
+  if (!stopped.succeeded) return yield* new QueueBusy({ queue: keys.name, running: stopped.results[0].count })
+  return stopped.revision
+})
+
+/** Removes everything but the workers, and returns the number of jobs and records. */
+export const deleteQueue = Effect.fnUntraced(function*(queue: Queue, options: DeleteOptions = {}) {
+  const { keys, store } = queue
+  yield* refuseIf(
+    Arguments.options(options) ?? KnownOptions.problem(options, { force: true }, "delete") ?? flags(options, ["force"])
+  )
+  const upTo = yield* stop(queue, options.force === true)
+  const removed = yield* removeJobs(queue, ["running", "delayed", "waiting", "failed"], upTo)
+  const records = yield* removeState(queue, "completed", upTo)
+  // Keys with a lease belong to workers, and so does a limit that one of them has.
+  yield* removeEach(store, keys.root, ({ createRevision, key, lease, revision }) => {
+    if (lease !== 0 || createRevision > upTo || key === keys.paused) return []
+    const isUnused = key.startsWith(keys.limits)
+      ? Txn.createRevision({ prefix: keys.limitedBy(key) }).is(0)
+      : Txn.revision(key).is(revision)
+    return [when(isUnused, Txn.all(Txn.delete(key)))]
+  })
+  yield* run(store, Txn.delete(keys.paused), Txn.delete({ prefix: keys.idle }))
+  return removed + records
+})

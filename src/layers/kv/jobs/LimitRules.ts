@@ -1,0 +1,91 @@
+/**
+ * Limits the number of jobs that begin in a time. A limit applies to all workers while one of them
+ * has it.
+ *
+ * The command that gives out jobs only counts them, because it can be applied long after its
+ * sender has read the clock. The leader then adds its time with `Keep`, and removes them later.
+ */
+import type { Keys } from "./JobRules.ts"
+import type { QueueKeys } from "./QueueKeys.ts"
+import { textOf } from "./QueueRecords.ts"
+
+/** A revision or a time, and a number of jobs that have begun up to it. */
+type Starts = readonly [number, number]
+
+interface Limit {
+  readonly key: string
+  readonly jobs: number
+  readonly perMs: number
+  /** The starts by revision, until the leader has seen them, and then by time. */
+  readonly fresh: ReadonlyArray<Starts>
+  readonly timed: ReadonlyArray<Starts>
+}
+
+/** The number of different limits that a queue obeys. */
+const limitsMax = 16
+
+/** Starts in the same part of the time share an entry, so that a value stays short. */
+const parts = 50
+
+/** Starts so far in the future show that the clock was set back. */
+const setBackMs = 1000
+
+/** Returns the time for which a start counts. A worker needs a moment to begin its job. */
+const countsMs = (perMs: number): number => perMs + Math.min(25, Math.ceil(perMs / 10))
+
+const startsIn = (text: string = ""): ReadonlyArray<Starts> =>
+  Array.from(text.matchAll(/(\d{1,16}):(\d{1,16})/g), ([, at, count]) => [Number(at), Number(count)])
+
+const encode = (...lists: ReadonlyArray<ReadonlyArray<Starts>>): string =>
+  lists.map((list) => list.map((starts) => starts.join(":")).join(" ")).join("\n")
+
+const sum = (list: ReadonlyArray<Starts>): number => list.reduce((total, [, count]) => total + count, 0)
+
+/** Adds starts at the end of a list, or to its last entry. */
+const extended = (list: ReadonlyArray<Starts>, [at, count]: Starts, joins: (lastAt: number) => boolean) => {
+  const last = list.at(-1)
+  return last !== undefined && joins(last[0])
+    ? list.with(list.length - 1, [Math.max(at, last[0]), last[1] + count])
+    : [...list, [at, count] as const]
+}
+
+const limitsOf = (store: Keys, keys: QueueKeys): ReadonlyArray<Limit> =>
+  store.first(keys.limits, limitsMax).map(({ key, value }) => {
+    const [jobs = 0, perMs = 0] = key.slice(keys.limits.length).split("-").map(Number)
+    const [fresh, timed] = textOf(value.subarray(0, 4096)).split("\n", 2)
+    return { key, jobs: jobs || 0, perMs: perMs || 0, fresh: startsIn(fresh), timed: startsIn(timed) }
+  })
+
+/** Returns true if a worker has the limit with this key. */
+const isUsed = (store: Keys, keys: QueueKeys, key: string): boolean => store.count(keys.limitedBy(key)) > 0
+
+export const inForce = (store: Keys, keys: QueueKeys): ReadonlyArray<Limit> =>
+  limitsOf(store, keys).filter(({ key }) => isUsed(store, keys, key))
+
+/** Returns the number of jobs that may begin now. */
+export const allowance = (limits: ReadonlyArray<Limit>): number =>
+  Math.max(0, Math.min(...limits.map(({ fresh, jobs, timed }) => jobs - sum(fresh) - sum(timed))))
+
+export const count = (store: Keys, limits: ReadonlyArray<Limit>, jobs: number): void => {
+  for (const { fresh, key, timed } of jobs === 0 ? [] : limits) {
+    store.put(key, encode(extended(fresh, [store.revision, jobs], () => fresh.length >= parts), timed))
+  }
+}
+
+/** Gives this time to the starts up to the revision `seen`, and forgets those that are old enough. */
+export const keep = (store: Keys, keys: QueueKeys, timeMs: number, seen: number = Infinity): void => {
+  for (const { fresh, key, perMs, timed } of limitsOf(store, keys)) {
+    const isSeen = ([revision]: Starts): boolean => revision <= seen || revision > store.revision
+    const isAhead = ([atMs]: Starts): boolean => atMs > timeMs + setBackMs
+    const jobs = sum(fresh.filter(isSeen)) + sum(timed.filter(isAhead))
+    const left = timed.filter((starts) => !isAhead(starts) && starts[0] + countsMs(perMs) > timeMs)
+    const partOf = (atMs: number): number => Math.floor(atMs / Math.ceil(perMs / parts))
+    const next = jobs === 0 ? left : extended(left, [timeMs, jobs], (atMs) => partOf(atMs) >= partOf(timeMs))
+    if (fresh.length + next.length === 0 && !isUsed(store, keys, key)) store.delete(key)
+    else if (jobs > 0 || left.length < timed.length) store.put(key, encode(fresh.filter((one) => !isSeen(one)), next))
+  }
+}
+
+/** Returns the times at which `keep` forgets the next starts. */
+export const endsMs = (store: Keys, keys: QueueKeys): ReadonlyArray<number> =>
+  limitsOf(store, keys).flatMap(({ perMs, timed: [first] }) => first === undefined ? [] : [first[0] + countsMs(perMs)])
