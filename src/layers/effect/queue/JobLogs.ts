@@ -55,7 +55,9 @@ export class Writer {
     const [{ id, revision, worker }, before] = [this.#job, this.stored]
     const send = Effect.suspend(() => {
       this.#next = undefined
-      return Effect.asVoid(this.#queue.send({ _tag: "Log", worker, id, revision, lines: lastLines(batch.lines) }))
+      return Effect.asVoid(
+        this.#queue.send({ _tag: "Log", keys: [], worker, id, revision, lines: lastLines(batch.lines) })
+      )
     })
     this.stored = Effect.ignore(Deferred.await(batch.isStored))
     return Effect.forkDetach(Deferred.into(Effect.andThen(before, send), batch.isStored))
@@ -66,8 +68,8 @@ export class Writer {
 export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueAccess, "keys" | "store">, id: string) {
   const { results: [older, latest, { items: [job] }, ended] } = yield* run(
     store,
-    Txn.get(keys.olderLog(id)),
-    Txn.get(keys.log(id)),
+    Txn.get(`${keys.root}older-logs/${id}`),
+    Txn.get(`${keys.root}logs/${id}`),
     Txn.range({ key: keys.job(id) }, { keysOnly: true }),
     Txn.range({ key: keys.endOf(id) }, { countOnly: true })
   )

@@ -50,14 +50,15 @@ const extended = (list: ReadonlyArray<Starts>, [at, count]: Starts, joins: (last
 }
 
 const limitsOf = (store: Keys, keys: QueueKeys): ReadonlyArray<Limit> =>
-  store.first(keys.limits, limitsMax).map(({ key, value }) => {
-    const [jobs = 0, perMs = 0] = key.slice(keys.limits.length).split("-").map(Number)
+  store.first(`${keys.root}limits/`, limitsMax).map(({ key, value }) => {
+    const [jobs = 0, perMs = 0] = key.slice(`${keys.root}limits/`.length).split("-").map(Number)
     const [fresh, timed] = textOf(value.subarray(0, 4096)).split("\n", 2)
     return { key, jobs: jobs || 0, perMs: perMs || 0, fresh: startsIn(fresh), timed: startsIn(timed) }
   })
 
 /** Returns true if a worker has the limit with this key. */
-const isUsed = (store: Keys, keys: QueueKeys, key: string): boolean => store.count(keys.limitedBy(key)) > 0
+const isUsed = (store: Keys, keys: QueueKeys, key: string): boolean =>
+  store.count(key.replace(/limits\/([^/]*)$/, "limited/$1/")) > 0
 
 export const inForce = (store: Keys, keys: QueueKeys): ReadonlyArray<Limit> =>
   limitsOf(store, keys).filter(({ key }) => isUsed(store, keys, key))
