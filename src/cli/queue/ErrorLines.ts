@@ -23,7 +23,7 @@ export const retryIn = (errors: string): RetryLater | string | undefined => {
 /** A log cuts longer lines anyway, so a line without an end needs no more memory. */
 const lineMax = 8192
 
-/** Calls `onLine` for each line of a stream. Returns a function that passes on an unfinished line. */
+/** Calls `onLine` for each line of a stream. The returned function passes on the rest. */
 export const onLines = (stream: Readable, onLine: (line: string) => void): () => void => {
   const decoder = new TextDecoder()
   let rest = ""

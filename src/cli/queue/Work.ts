@@ -111,7 +111,7 @@ const perform = Effect.fnUntraced(function*(flags: Flags, command: Run.Command, 
   const output = new Kept(valueBytesMax, false)
   const errors = new Kept(errorBytesMax, true)
   const fork = Effect.runForkWith(yield* Effect.context())
-  // The line is stored although nothing waits for it, so a command that prints much needs no memory.
+  // Nothing waits until a line is stored, because a command can print very many.
   const log = (line: string) => fork(job.log(line)).interruptUnsafe()
   let logRest: (() => void) | undefined
   const onStart = ({ stderr, stdin, stdout }: ChildProcess) => {

@@ -158,7 +158,7 @@ const laterProblem = (given: Later): string | undefined => {
 
 /**
  * Fail with this error, or throw it, to run the job again after a `delay`, or `at` a time of the
- * leader's clock. The attempt does not count. The constructor throws a `TypeError` for other values.
+ * leader's clock. The attempt does not count. Other values cause a `TypeError`.
  *
  * @category errors
  * @since 0.2.0

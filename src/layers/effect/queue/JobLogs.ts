@@ -22,7 +22,7 @@ interface Batch {
   readonly isStored: Deferred.Deferred<void, RequestError>
 }
 
-/** The log of one attempt. It stores lines in their order, also if the work doesn't wait for them. */
+/** The log of one attempt. It stores lines in order, also if the work doesn't wait for them. */
 export class Writer {
   readonly #queue: QueueAccess
   readonly #job: Taken
@@ -64,7 +64,7 @@ export class Writer {
   }
 }
 
-/** Returns the lines of a job. The leader deletes a log a moment after its job, so this checks both. */
+/** Returns the lines of a job. It checks the job, too, because its log goes a moment later. */
 export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueAccess, "keys" | "store">, id: string) {
   const { results: [older, latest, { items: [job] }, ended] } = yield* run(
     store,

@@ -62,7 +62,7 @@ export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log"
   readonly signal: AbortSignal
   /** Shows others how far the job is, with any value that JSON has. */
   readonly progress: (value: unknown) => Promise<void>
-  /** Adds a line to the log of the job, while this attempt counts. A log keeps its latest 64 KiB. */
+  /** Adds a line to the log of the job, while this attempt counts. The latest 64 KiB stay. */
   readonly log: (text: string) => Promise<void>
 }
 
@@ -123,7 +123,7 @@ export interface Queue<A = Json, B = Json> {
   readonly removeFailed: (options?: Abortable) => Promise<number>
   /** Removes the jobs that wait or are delayed. Returns their number. */
   readonly drain: (options?: Abortable) => Promise<number>
-  /** Removes all jobs, records and logs, and ends a pause. Returns the number of jobs. Workers go on. */
+  /** Removes all jobs, records and logs, and ends a pause. Returns the number of jobs. */
   readonly delete: (options?: JobQueue.DeleteOptions & Abortable) => Promise<number>
   readonly counts: (options?: Abortable) => Promise<JobQueue.Counts>
   /** Lets no more jobs begin. Those that run go on. */

@@ -32,7 +32,7 @@ const at = (index: number) => (error: RequestError): RequestError =>
     ? malformed(`job at index ${index}: ${error.message.replace(/^not applied: /, "")}`)
     : error
 
-/** Only the servers know their largest value, so this asks them with a transaction that does nothing. */
+/** Only the servers know their largest value, so this sends them one that is never put. */
 const checkSize = ({ keys, store }: QueueAccess, jobs: ReadonlyArray<NewJob>): Effect.Effect<unknown, RequestError> => {
   const [first] = jobs
   if (first === undefined || jobs.length === 1) return Effect.void

@@ -2,12 +2,31 @@
  * The changes that move a job into a state. They read nothing, so both the rules of the servers and
  * the transactions of clients consist of them.
  */
+import type { Given } from "./JobCommands.ts"
 import { fits, longestKey, placeAfter, type QueueKeys } from "./QueueKeys.ts"
 import { encodeTicket, type Ticket } from "./QueueRecords.ts"
 
 export interface Writer {
   readonly put: (key: string, value: string | Uint8Array, lease?: number) => void
   readonly delete: (key: string) => void
+}
+
+export interface Stored {
+  readonly key: string
+  readonly value: Uint8Array
+  readonly createRevision: number
+  readonly lease: number
+}
+
+/** The store during one command. Reads see its earlier changes. */
+export interface Keys extends Writer {
+  /** The revision of the command. */
+  readonly revision: number
+  readonly get: (key: string) => Stored | undefined
+  readonly first: (prefix: string, count: number) => ReadonlyArray<Stored>
+  readonly count: (prefix: string) => number
+  /** Tells a worker of its new jobs. `room` is the number of further ones that it can take. */
+  readonly deliver?: (worker: string, jobs: ReadonlyArray<Given>, room: number) => void
 }
 
 /** The longest errors that are kept, in characters. A job can be delayed many times. */

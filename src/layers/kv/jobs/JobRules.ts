@@ -6,29 +6,13 @@
 import { unescape } from "../Names.ts"
 import { valueBytesMax } from "../v1/Protocol.ts"
 import { type Action, type AttemptEnd, type Given, type JobCommand, jobsMax, type NewJob } from "./JobCommands.ts"
-import { Moves, type Writer } from "./JobMoves.ts"
+import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import * as Limits from "./LimitRules.ts"
 import * as Logs from "./LogRules.ts"
 import { keysOf, type QueueKeys, splitKey, timeIn, timeMax, workerPattern } from "./QueueKeys.ts"
 import * as Records from "./QueueRecords.ts"
 
-export interface Stored {
-  readonly key: string
-  readonly value: Uint8Array
-  readonly createRevision: number
-  readonly lease: number
-}
-
-/** The store during one command. Reads see its earlier changes. */
-export interface Keys extends Writer {
-  /** The revision of the command. */
-  readonly revision: number
-  readonly get: (key: string) => Stored | undefined
-  readonly first: (prefix: string, count: number) => ReadonlyArray<Stored>
-  readonly count: (prefix: string) => number
-  /** Tells a worker of its new jobs. `room` is the number of further ones that it can take. */
-  readonly deliver?: (worker: string, jobs: ReadonlyArray<Given>, room: number) => void
-}
+export type { Keys, Stored }
 
 type Work = Extract<Action, { readonly _tag: "Work" }>
 
@@ -119,7 +103,7 @@ export class Rules {
     const terms = outcome.isDeclined === true
       ? { ...next.terms, declines: (next.terms?.declines ?? 0) + 1 }
       : next.terms
-    this.moves.delay(id, { ...next, terms }, outcome.dueMs, outcome.delayMs, outcome.error)
+    this.moves.delay(id, { ...next, terms }, outcome.dueMs, outcome.delayMs ?? outcome.dueMs, outcome.error)
   }
 
   #complete(id: string, ticket: Records.Ticket, result: Uint8Array | undefined): void {

@@ -5,7 +5,7 @@
  * The command that gives out jobs only counts them, because it can be applied long after its
  * sender has read the clock. The leader then adds its time with `Keep`, and removes them later.
  */
-import type { Keys } from "./JobRules.ts"
+import type { Keys } from "./JobMoves.ts"
 import type { QueueKeys } from "./QueueKeys.ts"
 import { textOf } from "./QueueRecords.ts"
 
@@ -73,7 +73,7 @@ export const count = (store: Keys, limits: ReadonlyArray<Limit>, jobs: number): 
   }
 }
 
-/** Gives this time to the starts up to the revision `seen`, and forgets those that are old enough. */
+/** Gives this time to the starts up to the revision `seen`, and forgets old ones. */
 export const keep = (store: Keys, keys: QueueKeys, timeMs: number, seen: number = Infinity): void => {
   for (const { fresh, key, perMs, timed } of limitsOf(store, keys)) {
     const isSeen = ([revision]: Starts): boolean => revision <= seen || revision > store.revision

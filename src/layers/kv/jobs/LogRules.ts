@@ -5,7 +5,7 @@
  */
 import { Buffer } from "node:buffer"
 import type { Action } from "./JobCommands.ts"
-import type { Keys } from "./JobRules.ts"
+import type { Keys } from "./JobMoves.ts"
 import type { QueueKeys } from "./QueueKeys.ts"
 
 /** A log keeps its latest lines up to this size. */

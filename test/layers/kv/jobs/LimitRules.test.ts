@@ -10,7 +10,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
 import { keysOf } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
-import { alsoAtLevels, inBackground, Link, queueOver, startCluster, startQueues } from "../QueueProcesses.ts"
+import { alsoAtLevels, inBackground, Link, queueOver, startCluster, startQueues } from "../../effect/QueueProcesses.ts"
 
 const hourMs = 3_600_000
 
