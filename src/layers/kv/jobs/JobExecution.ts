@@ -1,6 +1,7 @@
 /**
  * Runs the rules of job queues on the state of a server.
  */
+import { Buffer } from "node:buffer"
 import { describe, isLocal } from "../../../services/machine/Reply.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import { invalid } from "../store/Results.ts"
@@ -9,12 +10,22 @@ import { finish } from "../store/Steps.ts"
 import * as StoredValue from "../store/StoredValue.ts"
 import { write } from "../store/Transactions.ts"
 import { keyBytesMax, valueBytesMax } from "../v1/Protocol.ts"
+import { shortTextMax, writeAscii } from "../v2/MessageBytes.ts"
 import type { StoreResult } from "../v2/Messages.ts"
+import type { ByteKey } from "../watches/ChangeLog.ts"
 import { type Action, type JobCommand, jobsMax } from "./JobCommands.ts"
 import { type Keys, Rules, type Stored } from "./JobRules.ts"
 import { fits, keysOf, longestKey, type QueueKeys, workerPattern } from "./QueueKeys.ts"
 
-const encoder = new TextEncoder()
+const scratch = new Uint8Array(shortTextMax)
+
+/** Returns bytes that are valid until the next call. */
+const toBytes = (value: string | Uint8Array): Uint8Array =>
+  typeof value !== "string"
+    ? value
+    : writeAscii(value, scratch, 0)
+    ? scratch.subarray(0, value.length)
+    : Buffer.from(value)
 
 const toStored = (key: string, stored: StoredValue.StoredValue): Stored => ({
   key,
@@ -58,7 +69,7 @@ export const keysIn = (state: State, revision: number = state.revision): Keys =>
     // Only a damaged key leads to such a one. Its job is dropped, so that it blocks no others.
     if (key.length > keyBytesMax) return
     if (value.length > valueBytesMax) throw new Error("a value is too long")
-    write(state, key, state.keys.get(key), typeof value === "string" ? encoder.encode(value) : value, revision, lease)
+    write(state, key, state.keys.get(key), toBytes(value), revision, lease)
   },
   delete: (text) => remove(state, ByteKeys.ofText(text), revision)
 })
@@ -116,4 +127,12 @@ export const execute = (state: State, command: JobCommand, index: number): Store
     served.length = before
     return invalid(`the queue can't execute this command: ${describe(cause)}`)
   }
+}
+
+/** Returns the key of a job that has not ended. Few jobs run, so the index leaves them out. */
+export const findJob = (state: State, queue: string, id: string): ByteKey | undefined => {
+  const { root, runningAt, workers } = keysOf(queue)
+  return state.jobs.find(ByteKeys.ofText(root), ByteKeys.ofText(id))
+    ?? firstKeys(state, workers, 1000).map(({ key }) => ByteKeys.ofText(runningAt(key.slice(workers.length), id)))
+      .find((key) => state.keys.has(key))
 }

@@ -5,8 +5,8 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ReadContext } from "../../../services/StateMachine.ts"
 import { grows } from "../jobs/JobCommands.ts"
 import * as Jobs from "../jobs/JobExecution.ts"
+import { allQueues } from "../jobs/QueueKeys.ts"
 import { withoutElement } from "../jobs/QueueRecords.ts"
-import { prefixOf } from "../Names.ts"
 import type {
   BasicCommand,
   BasicQuery,
@@ -258,8 +258,7 @@ export function* answer(
     case "CompactedDeletions":
       return yield* compactedDeletions(state, query)
     case "FindJob": {
-      const root = ByteKeys.ofText(prefixOf("queues", query.queue))
-      const from = ByteKeys.toBytes(state.jobs.find(root, ByteKeys.ofText(query.id)) ?? root)
+      const from = ByteKeys.toBytes(Jobs.findJob(state, query.queue, query.id) ?? allQueues)
       return yield* run(state, { _tag: "Run", operation: { _tag: "Get", keys: { from } } })
     }
     case "JobEnd": {
