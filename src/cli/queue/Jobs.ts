@@ -138,6 +138,8 @@ const describe = (job: Job, logs: ReadonlyArray<string>): string =>
       : [[job.state === "delayed" ? "due" : job.state === "running" ? "began" : "ended", time(job)]]),
     ...(job.state === "running" ? [["worker", worker(job)]] : []),
     ["payload", job.payload ?? ""],
+    ...(job.parent === undefined ? [] : [["parent", `${Shown.text(job.parent.queue)} ${Shown.text(job.parent.id)}`]]),
+    ...(job.children ?? []).map(({ id, queue, state }) => ["child", `${Shown.text(queue)} ${Shown.text(id)} ${state}`]),
     ...(job.progress === undefined ? [] : [["progress", JSON.stringify(job.progress)]]),
     ...(job.result === undefined ? [] : [["result", job.result]]),
     ...(job.error === undefined ? [] : [["error", job.error]]),

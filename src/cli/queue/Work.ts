@@ -8,6 +8,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { ChildProcess } from "node:child_process"
+import { mkdtemp, rm, writeFile } from "node:fs/promises"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
 import { RetryLater, Unrecoverable, withoutStack } from "../../layers/effect/queue/JobErrors.ts"
 import type { RunningJob } from "../../layers/effect/queue/JobQueue.ts"
 import { valueBytesMax } from "../../layers/kv/v1/Protocol.ts"
@@ -83,12 +86,24 @@ interface Flags extends Client.Flags, Options.AttemptFlags {
 const idVariable = (id: string): Readonly<Record<string, string>> =>
   id.includes("\0") ? { TITAN_JOB_ID_BASE64: Buffer.from(id).toString("base64") } : { TITAN_JOB_ID: id }
 
-const inputOf = (payload: string, { attempt, attempts, id }: RunningJob, { json, name }: Flags): string =>
+const inputOf = (payload: string, { attempt, attempts, children, id }: RunningJob, { json, name }: Flags): string =>
   json
-    ? `${JSON.stringify({ queue: name, id, attempt, attempts }).slice(0, -1)},"payload":${
-      Payload.inOneLine(payload) || "null"
-    }}\n`
+    ? `${
+      JSON.stringify({ queue: name, id, attempt, attempts, ...(children.length > 0 && { children }) }).slice(0, -1)
+    },"payload":${Payload.inOneLine(payload) || "null"}}\n`
     : Payload.toText(payload)
+
+/** The results of children go into a file, because a variable holds only 128 KiB. */
+const childrenVariable = Effect.fnUntraced(function*({ children }: RunningJob) {
+  if (children.length === 0) return {}
+  const directory = yield* Effect.acquireRelease(
+    Effect.promise(() => mkdtemp(join(tmpdir(), "titan-job-"))),
+    (path) => Effect.ignore(Effect.tryPromise(() => rm(path, { recursive: true, force: true })))
+  )
+  const file = join(directory, "children.json")
+  yield* Effect.promise(() => writeFile(file, `${JSON.stringify(children)}\n`))
+  return { TITAN_JOB_CHILDREN_FILE: file }
+})
 
 /** The part of the ttl that is always left, because a worker renews its lease after a third. */
 const certainPart = 0.6
@@ -130,6 +145,7 @@ const perform = Effect.fnUntraced(function*(flags: Flags, command: Run.Command, 
   const { exitCode, isStopped } = yield* Run.runFor(command, {
     environment: {
       ...idVariable(job.id),
+      ...(yield* childrenVariable(job)),
       TITAN_JOB_QUEUE: flags.name,
       TITAN_JOB_ATTEMPT: String(job.attempt),
       TITAN_JOB_ATTEMPTS: String(job.attempts),
@@ -182,7 +198,7 @@ const work = Effect.fnUntraced(function*(flags: Flags) {
     }
     yield* Effect.acquireRelease(Effect.sync(Guards.keep), (release) => Effect.sync(release))
     const asked = yield* Effect.forkScoped(Relay.stopAsked, { startImmediately: true })
-    const jobs = queue.work((payload, job) => perform(flags, command, payload, job), {
+    const jobs = queue.work((payload, job) => Effect.scoped(perform(flags, command, payload, job)), {
       concurrency: flags.concurrency,
       limit,
       ttl: command.ttlMs,
@@ -203,7 +219,7 @@ export const command = Command.make("work", {
     Argument.variadic(),
     Argument.withDescription(
       "The command to run, after --, with its arguments. No shell is involved. It gets the payload on stdin (with --json, the whole job), and the variables " +
-        "TITAN_JOB_ID, TITAN_JOB_QUEUE, TITAN_JOB_ATTEMPT and TITAN_JOB_ATTEMPTS"
+        "TITAN_JOB_ID, TITAN_JOB_QUEUE, TITAN_JOB_ATTEMPT and TITAN_JOB_ATTEMPTS. For a parent, TITAN_JOB_CHILDREN_FILE names a JSON file with the results of its children"
     )
   ),
   concurrency: WholeNumber.flag("concurrency").pipe(

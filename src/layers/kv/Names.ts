@@ -13,6 +13,7 @@ export type Area =
   | "counters"
   | "cron"
   | "elections"
+  | "flows"
   | "limits"
   | "locks"
   | "queues"

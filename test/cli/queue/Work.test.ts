@@ -7,6 +7,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { connect } from "../../../src/promise.ts"
 import { serve } from "../singleServer.ts"
 import * as Titan from "../titan.ts"
 
@@ -21,6 +22,7 @@ const setUp = Effect.gen(function*() {
     lines: () => readFileSync(log, "utf8").trim().split("\n"),
     add: (...args: ReadonlyArray<string>) => titan("queue", "add", "a", ...args),
     titan,
+    url,
     work: (script: string, ...flags: ReadonlyArray<string>) =>
       Titan.start(["queue", "work", "a", ...flags, "--endpoint", url, "--", "sh", "-c", script], { cwd })
   }
@@ -39,6 +41,22 @@ interface Job {
 }
 
 describe("titan queue work", () => {
+  it.live("gives a parent the results of its children, which get shows", () =>
+    Effect.gen(function*() {
+      const { titan, url, work } = yield* setUp
+      yield* work(`cat "\${TITAN_JOB_CHILDREN_FILE:--}"`)
+      const client = yield* Effect.acquireRelease(Effect.sync(() => connect({ endpoints: [url] })), (one) =>
+        Effect.promise(() => one.close()))
+      const children = [{ payload: { a: 1 }, id: "first" }, { payload: "text" }]
+      assert.deepStrictEqual(
+        yield* Effect.promise(() =>
+          client.queue("a").run("root", { id: "r", children })
+        ),
+        [{ a: 1 }, "text"]
+      )
+      assert.match((yield* titan("queue", "get", "a", "r")).stdout, /^child +a first completed$/m)
+    }))
+
   it.live("stores the results of commands, and how they have failed", () =>
     Effect.gen(function*() {
       const { add, titan, work } = yield* setUp

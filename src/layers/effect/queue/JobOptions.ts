@@ -65,6 +65,23 @@ export interface AddOptions extends JobOptions {
    * of them run or are next at the same time.
    */
   readonly group?: string | undefined
+  /**
+   * Jobs that are added with this one, all or none. It begins when they have completed, and gets
+   * their results as `job.children`.
+   */
+  readonly children?: ReadonlyArray<ChildJob> | undefined
+}
+
+/**
+ * A job whose result another job waits for.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface ChildJob extends AddOptions {
+  readonly payload: unknown
+  /** The name of its queue. Default: the queue of its parent. */
+  readonly queue?: string | undefined
 }
 
 /**
@@ -118,7 +135,13 @@ export const jobNames: KnownOptions.Names<JobOptions> = {
   keep: true
 }
 
-export const addNames: KnownOptions.Names<AddOptions> = { ...jobNames, id: true, delay: true, group: true }
+export const addNames: KnownOptions.Names<AddOptions> = {
+  ...jobNames,
+  id: true,
+  delay: true,
+  group: true,
+  children: true
+}
 
 /** Returns the first problem with the values of the options. */
 export const problem = ({ attempts = 1, backoff, keep, priority = 0, timeLimit }: JobOptions): string | undefined => {

@@ -58,6 +58,8 @@ export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
  * @since 0.2.0
  */
 export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log" | "finish"> {
+  /** The results of its children, in their order. A child that was removed has `undefined`. */
+  readonly children: ReadonlyArray<Json>
   /** Aborts when the attempt must end: after its time limit, or when the client closes. */
   readonly signal: AbortSignal
   /** Shows others how far the job is, with any value that JSON has. */

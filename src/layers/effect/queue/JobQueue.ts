@@ -26,7 +26,7 @@ export {
   Unrecoverable
 } from "./JobErrors.ts"
 export type { JobEvent } from "./JobEvents.ts"
-export type { AddOptions, GrowingPauses, JobOptions, Limit } from "./JobOptions.ts"
+export type { AddOptions, ChildJob, GrowingPauses, JobOptions, Limit } from "./JobOptions.ts"
 export type { Added, Counts, Job, JobQueue, Options } from "./Jobs.ts"
 export type { JobState } from "./JobStates.ts"
 export type { RunningJob, WorkOptions } from "./JobWork.ts"

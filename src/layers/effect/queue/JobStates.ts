@@ -6,7 +6,9 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type * as KeyValueClient from "../../kv/Client.ts"
 import { encodeKey } from "../../kv/client/KeyRange.ts"
-import { type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
+import { decodeChild, flowKeysOf } from "../../kv/jobs/FlowRecords.ts"
+import type { JobRef } from "../../kv/jobs/JobCommands.ts"
+import { fits, keysOf, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
 import {
   decodeEnd,
   decodeFailure,
@@ -64,7 +66,7 @@ export interface Place {
 export const prefixes = (keys: QueueKeys, state: JobState): ReadonlyArray<string> => {
   switch (state) {
     case "waiting":
-      return [keys.waiting, keys.waitingInGroups]
+      return [keys.waiting, keys.waitingInGroups, keys.blocked]
     case "delayed":
       return [keys.delayed]
     case "running":
@@ -202,7 +204,7 @@ export const list = (store: KeyValueClient.Service, keys: QueueKeys, chosen: Rea
  * Finds the key that says in which state a job is. Servers of earlier versions can't, so the client
  * reads the keys of the queue then, at one revision.
  */
-const find = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
+export const find = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
   const found = yield* findKey(store, { _tag: "FindJob", queue: keys.name, id })
   const state = states.find((one) => prefixes(keys, one).some((prefix) => found?.entry.key.startsWith(prefix)))
   if (found !== undefined && state !== undefined) return { ...found, state, id }
@@ -225,18 +227,36 @@ const find = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: Qu
 export const get = (store: KeyValueClient.Service, keys: QueueKeys, id: string, bytesMax?: number) =>
   Effect.flatMap(find(store, keys, id), (place) => place ? complete(store, keys, place, bytesMax) : Effect.undefined)
 
+/** Returns the failure of a job that holds up a parent, from any level below it. */
+export const failureBelow = Effect.fnUntraced(function*(store: KeyValueClient.Service, parent: JobRef) {
+  const { items: [first] } = yield* store.range({ prefix: flowKeysOf(parent).failed }, { limit: 1 })
+  if (first === undefined) return undefined
+  const { id, queue } = decodeChild(first.value)
+  // The leader follows a retry a moment later.
+  const job = yield* get(store, keysOf(queue), id, -1)
+  return job?.state === "failed"
+    ? new JobFailed({ queue, id, attempts: job.attempts, error: job.error ?? "" })
+    : undefined
+})
+
 /** A job can be removed without a trace, so a waiting program also looks for it now and then. */
 const lookEvery = "10 seconds"
 
 /** Waits for the end of a job, and returns its result as JSON. The element stays on the servers. */
 export const result = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
-  const [queue, key] = [keys.name, keys.endOf(id)]
+  const [queue, key, flow] = [keys.name, keys.endOf(id), flowKeysOf({ queue: keys.name, id })]
   for (;;) {
-    const counts = [keys.job(id), key].map((one) => Txn.range({ key: one }, { countOnly: true }))
-    const { results: [present, ended], revision } = yield* readAll(store, ...counts)
+    const counts = [keys.job(id), key, fits(flow.member) ? flow.member : key].map((one) =>
+      Txn.range({ key: one }, { countOnly: true })
+    )
+    const { results: [present, ended, member], revision } = yield* readAll(store, ...counts)
     if (ended?.count === 0) {
       if (present?.count === 0) return yield* new JobNotFound({ queue, id })
-      const ends = store.watch({ key }, { from: revision + 1, only: "put", valuesOf: [], atLeader: true })
+      const failure = member?.count === 1 ? yield* failureBelow(store, { queue, id }) : undefined
+      if (failure !== undefined) return yield* failure
+      const options = { from: revision + 1, valuesOf: [], atLeader: true }
+      const own = store.watch({ key }, { ...options, only: "put" })
+      const ends = member?.count === 1 ? Stream.merge(own, store.watch({ prefix: flow.failed }, options)) : own
       const end = Effect.catch(Stream.runHead(ends), () => Effect.as(Effect.sleep("1 second"), Option.none()))
       if (Option.isNone(Option.flatten(yield* Effect.timeoutOption(end, lookEvery)))) continue
     }
@@ -292,6 +312,6 @@ export const change = Effect.fnUntraced(function*(
     if (place.state === "running") return yield* new JobRunning(job)
     if (how === "retry" && place.state === "waiting") return
     if (how === "retry" && read(keys, place).ticket === undefined) return yield* new JobNotFound(job)
-    if ((yield* store.txn(changing(keys, place, how))).succeeded) return
+    if ((yield* store.txn(changing(keys, place, how))).succeeded) return read(keys, place).ticket
   }
 })

@@ -105,6 +105,9 @@ const split = (action: Action): ReadonlyArray<Action> => {
       return Array.chunksOf(action.jobs, jobsMax).map((jobs) => ({ _tag: "Add", jobs }))
     case "Log":
       return [action]
+    case "Flow":
+      // Flows need a leader that follows them. Without flags, the caller knows that.
+      return []
     case "Keep":
       return [[], ...Array.chunksOf(action.keys, jobsMax)].map((keys) => ({ _tag: "Keep", keys }))
     case "Work": {

@@ -13,6 +13,7 @@ import { keyBytesMax, valueBytesMax } from "../v1/Protocol.ts"
 import { shortTextMax, writeAscii } from "../v2/MessageBytes.ts"
 import type { StoreResult } from "../v2/Messages.ts"
 import type { ByteKey } from "../watches/ChangeLog.ts"
+import { FlowRules } from "./FlowRules.ts"
 import { type Action, type JobCommand, jobsMax } from "./JobCommands.ts"
 import { type Keys, Rules, type Stored } from "./JobRules.ts"
 import { fits, keysOf, longestKey, type QueueKeys, workerPattern } from "./QueueKeys.ts"
@@ -92,6 +93,7 @@ const wakeEarlier = (store: Keys, idle: string, jobs: number): void => {
 
 /** Returns why the rules can't execute a command. */
 const problemOf = (keys: QueueKeys, action: Action): string | undefined => {
+  if (action._tag === "Flow") return undefined
   const size = action._tag === "Add" ? action.jobs : action._tag === "Work" ? action.ends : action.keys
   if (size.length > jobsMax) return `a command changes at most ${jobsMax} jobs`
   if (action._tag === "Work" && !workerPattern.test(action.worker)) return "the name of the worker is not valid"
@@ -113,6 +115,14 @@ export const execute = (state: State, command: JobCommand, index: number): Store
       ...keysIn(state, index),
       first: (prefix, count) => firstKeys(state, prefix, count, prefix, damaged),
       deliver: (worker, jobs, room) => void served.push({ root: keys.root, worker, jobs, room })
+    }
+    if (action._tag === "Flow") {
+      const flows = new FlowRules(keysIn(state, index), command.timeMs)
+      const flags = flows.execute(command.queue, action.step)
+      for (const { keys: { idle }, moves } of flows.queues.values()) {
+        if (moves.waiting > 0) wakeEarlier(store, idle, moves.waiting)
+      }
+      return { _tag: "Jobs", flags }
     }
     const rules = new Rules(store, command)
     const flags = rules.execute(action)

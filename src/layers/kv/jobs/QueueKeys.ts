@@ -7,6 +7,7 @@
  * | `waiting/PLACE/ID` | a worker can get the job | its ticket |
  * | `groups/waiting/GROUP/PLACE/ID` | the job waits for its turn in its group | its ticket |
  * | `groups/turns/GROUP/ID` | the job has its turn: it waits for a worker, or runs | empty |
+ * | `blocked/PLACE/ID` | the job waits for its children (`FlowRecords.ts`) | its ticket |
  * | `delayed/TIME/ID` | the job must wait until this time | its ticket and its delay |
  * | `running/WORKER/ID` | a worker has the job | its ticket, its start and its progress |
  * | `failed/TIME/ID` | the job is a dead letter | its failure |
@@ -66,6 +67,7 @@ export const keysOf = (name: string) => {
     groups: `${root}groups/`,
     waitingInGroups: `${root}groups/waiting/`,
     turns: `${root}groups/turns/`,
+    blocked: `${root}blocked/`,
     delayed: `${root}delayed/`,
     running: `${root}running/`,
     failed: `${root}failed/`,

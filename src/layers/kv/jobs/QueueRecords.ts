@@ -31,6 +31,8 @@ export interface Terms {
   readonly keepMs?: number | undefined
   /** The number of times that a worker has left the job to others, because its schema refused it. */
   readonly declines?: number | undefined
+  /** The number of children. Only the jobs of flows have it. */
+  readonly children?: number | undefined
 }
 
 /** The part of a job that changes, without its element. */

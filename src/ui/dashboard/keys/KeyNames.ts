@@ -81,6 +81,7 @@ const owners: Readonly<Record<Area, string>> = {
   counters: "counters",
   cron: "scheduled jobs",
   elections: "elections",
+  flows: "job queues",
   limits: "rate limits",
   locks: "locks",
   queues: "job queues",

@@ -1,0 +1,46 @@
+/**
+ * Workers of earlier releases run the children of a flow.
+ *
+ * @module-tag slow
+ */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
+import { whileTimePasses as run } from "../../src/testing/TestCluster.ts"
+import { inBackground, startQueues } from "../layers/effect/QueueProcesses.ts"
+import { load } from "../simulation/programs/features/queues/releasedVersions.ts"
+import { type Client, jobQueue, persistedQueue, queueName } from "../simulation/programs/features/queues/Version.ts"
+import type { Program } from "../simulation/programs/Program.ts"
+
+const versions = await load()
+
+describe("a flow", () => {
+  for (const version of versions) {
+    it.effect(`goes on when a worker of feature level ${version.level} fails and completes its children`, () =>
+      Effect.gen(function*() {
+        const { cluster, queue, store } = yield* startQueues
+        const [parents, parts] = [yield* queue(), yield* queue({ name: queueName })]
+        const program = { client: cluster.client, draws: { pick: () => 0 } } as unknown as Program
+        const making: (...given: Parameters<typeof jobQueue>) => Effect.Effect<Client, unknown, Scope.Scope> =
+          version.JobQueue === undefined ? persistedQueue : jobQueue
+        const old = yield* run(making(version, program, { groupLimit: 1, ttl: 10_000 }))
+        const tried = new Set<string>()
+        const perform = (name: string) =>
+          tried.has(name) ? Effect.succeed(`${name}!`) : Effect.fail(`${tried.add(name)}`)
+        yield* inBackground(old.work(perform, 1))
+        const got: Array<unknown> = []
+        yield* inBackground(parents.work((_, { children }) => Effect.sync(() => void got.push(children))))
+        const children = ["a", "b"].map((id) => ({ payload: id, id, keep: 0, attempts: 1, queue: queueName }))
+        yield* run(parents.add("root", { children }))
+        yield* TestClock.adjust("2 seconds")
+        // Level 1 ignores the attempts of a job, and has no results.
+        assert.strictEqual(yield* run(parts.retryFailed), version.level === 1 ? 0 : 2)
+        yield* TestClock.adjust("2 seconds")
+        assert.deepStrictEqual(got, [version.level === 1 ? [null, null] : ["a!", "b!"]])
+        const keys = (yield* run(Stream.runCollect(store.scan({ prefix: "_titan/" })))).map(({ key }) => key)
+        assert.deepStrictEqual(keys.filter((key) => /\/(flows|ended)\/|\/(a|jobs)\/jobs\//.test(key)), [])
+      }))
+  }
+})
