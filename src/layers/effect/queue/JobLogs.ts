@@ -56,7 +56,7 @@ export class Writer {
     const send = Effect.suspend(() => {
       this.#next = undefined
       return Effect.asVoid(
-        this.#queue.send({ _tag: "Log", keys: [], worker, id, revision, lines: lastLines(batch.lines) })
+        this.#queue.send({ _tag: "Log", worker, id, revision, lines: lastLines(batch.lines) })
       )
     })
     this.stored = Effect.ignore(Deferred.await(batch.isStored))
@@ -68,8 +68,8 @@ export class Writer {
 export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueAccess, "keys" | "store">, id: string) {
   const { results: [older, latest, { items: [job] }, ended] } = yield* run(
     store,
-    Txn.get(`${keys.root}older-logs/${id}`),
-    Txn.get(`${keys.root}logs/${id}`),
+    Txn.get(keys.olderLog(id)),
+    Txn.get(keys.log(id)),
     Txn.range({ key: keys.job(id) }, { keysOnly: true }),
     Txn.range({ key: keys.endOf(id) }, { countOnly: true })
   )

@@ -126,7 +126,7 @@ export const execute = (store: KeyValueClient.Service, keys: QueueKeys, command:
 
 /** Returns the keys that a leader would check: turns, running jobs, logs, and groups that wait. */
 export const suspects = (store: KeyValueClient.Service, keys: QueueKeys) =>
-  Stream.fromIterable([keys.running, keys.turns, `${keys.root}logs/`]).pipe(
+  Stream.fromIterable([keys.running, keys.turns, keys.logs]).pipe(
     Stream.flatMap((prefix) => Stream.map(store.scan({ prefix }, { keysOnly: true }), ({ key }) => key)),
     Stream.concat(Stream.map(namesBelow(store, keys.waitingInGroups), keys.waitingIn))
   )

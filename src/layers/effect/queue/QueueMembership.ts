@@ -119,10 +119,10 @@ export class Membership {
   #limiting(id: string): ReadonlyArray<Txn.Operation<unknown>> {
     const [{ keys }, { limit }] = [this.#queue, this.#options]
     if (limit === undefined) return []
-    const key = `${keys.root}limits/${limit.jobs}-${Math.ceil(toMs(limit.per))}`
+    const key = `${keys.limits}${limit.jobs}-${Math.ceil(toMs(limit.per))}`
     return [
       Txn.if(Txn.isMissing(key)).then(Txn.put(key, "")),
-      Txn.put(`${key.replace(/limits\/([^/]*)$/, "limited/$1/")}${id}`, "", { lease: this.#lease })
+      Txn.put(`${keys.limitedBy(key)}${id}`, "", { lease: this.#lease })
     ]
   }
 

@@ -117,8 +117,8 @@ export const deleteQueue = Effect.fnUntraced(function*(queue: Queue, options: De
   // Keys with a lease belong to workers, and so does a limit that one of them has.
   yield* removeEach(store, keys.root, ({ createRevision, key, lease, revision }) => {
     if (lease !== 0 || createRevision > upTo || key === keys.paused) return []
-    const isUnused = key.startsWith(`${keys.root}limits/`)
-      ? Txn.createRevision({ prefix: key.replace(/limits\/([^/]*)$/, "limited/$1/") }).is(0)
+    const isUnused = key.startsWith(keys.limits)
+      ? Txn.createRevision({ prefix: keys.limitedBy(key) }).is(0)
       : Txn.revision(key).is(revision)
     return [when(isUnused, Txn.all(Txn.delete(key)))]
   })

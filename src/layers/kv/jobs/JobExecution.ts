@@ -94,7 +94,13 @@ const wakeEarlier = (store: Keys, idle: string, jobs: number): void => {
 /** Returns why the rules can't execute a command. */
 const problemOf = (keys: QueueKeys, action: Action): string | undefined => {
   if (action._tag === "Flow") return undefined
-  const size = action._tag === "Add" ? action.jobs : action._tag === "Work" ? action.ends : action.keys
+  const size = action._tag === "Add"
+    ? action.jobs
+    : action._tag === "Work"
+    ? action.ends
+    : "keys" in action
+    ? action.keys
+    : []
   if (size.length > jobsMax) return `a command changes at most ${jobsMax} jobs`
   if (action._tag === "Work" && !workerPattern.test(action.worker)) return "the name of the worker is not valid"
   return action._tag === "Add" && !action.jobs.every(({ id }) => fits(longestKey(keys, id)))

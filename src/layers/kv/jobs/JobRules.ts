@@ -233,7 +233,7 @@ export class Rules {
       if (store.get(keys.job(id)) === undefined || store.get(keys.endOf(id)) !== undefined) this.#take(key)
     } else if (found === undefined) return
     else if (key === keys.receiver) this.#take(key)
-    else if (key.startsWith(`${keys.root}logs/`)) Logs.sweep(store, keys, key.slice(`${keys.root}logs/`.length))
+    else if (key.startsWith(keys.logs)) Logs.sweep(store, keys, key.slice(keys.logs.length))
     else if (key.startsWith(keys.running)) this.#recover(found)
     else if (key.startsWith(keys.delayed)) {
       const delayMs = Records.decodeTimed(found.value).timeMs ?? Infinity

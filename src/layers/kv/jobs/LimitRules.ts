@@ -50,17 +50,17 @@ const extended = (list: ReadonlyArray<Starts>, [at, count]: Starts, joins: (last
 }
 
 const limitsOf = (store: Keys, keys: QueueKeys): ReadonlyArray<Limit> =>
-  store.first(`${keys.root}limits/`, limitsMax).map(({ key, value }) => {
-    const [jobs = 0, perMs = 0] = key.slice(`${keys.root}limits/`.length).split("-").map(Number)
+  store.first(keys.limits, limitsMax).map(({ key, value }) => {
+    const [jobs = 0, perMs = 0] = key.slice(keys.limits.length).split("-").map(Number)
     const [fresh, timed] = textOf(value.subarray(0, 4096)).split("\n", 2)
     return { key, jobs: jobs || 0, perMs: perMs || 0, fresh: startsIn(fresh), timed: startsIn(timed) }
   })
 
 /** Returns true if a worker has the limit with this key. */
-const isUsed = (store: Keys, key: string): boolean => store.count(key.replace(/limits\/([^/]*)$/, "limited/$1/")) > 0
+const isUsed = (store: Keys, keys: QueueKeys, key: string): boolean => store.count(keys.limitedBy(key)) > 0
 
 export const inForce = (store: Keys, keys: QueueKeys): ReadonlyArray<Limit> =>
-  limitsOf(store, keys).filter(({ key }) => isUsed(store, key))
+  limitsOf(store, keys).filter(({ key }) => isUsed(store, keys, key))
 
 /** Returns the number of jobs that may begin now. */
 export const allowance = (limits: ReadonlyArray<Limit>): number =>
@@ -81,7 +81,7 @@ export const keep = (store: Keys, keys: QueueKeys, timeMs: number, seen: number 
     const left = timed.filter((starts) => !isAhead(starts) && starts[0] + countsMs(perMs) > timeMs)
     const partOf = (atMs: number): number => Math.floor(atMs / Math.ceil(perMs / parts))
     const next = jobs === 0 ? left : extended(left, [timeMs, jobs], (atMs) => partOf(atMs) >= partOf(timeMs))
-    if (fresh.length + next.length === 0 && !isUsed(store, key)) store.delete(key)
+    if (fresh.length + next.length === 0 && !isUsed(store, keys, key)) store.delete(key)
     else if (jobs > 0 || left.length < timed.length) store.put(key, encode(fresh.filter((one) => !isSeen(one)), next))
   }
 }

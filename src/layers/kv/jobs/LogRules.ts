@@ -39,18 +39,18 @@ export const append = (store: Keys, keys: QueueKeys, log: Extract<Action, { read
   const job = store.get(keys.job(id))?.createRevision
   if (job === undefined || store.get(keys.runningAt(worker, id))?.createRevision !== revision) return
   sweep(store, keys, id)
-  const latest = [linesIn(store.get(`${keys.root}logs/${id}`)?.value, job), lines]
+  const latest = [linesIn(store.get(keys.log(id))?.value, job), lines]
   const isFull = latest.reduce((sum, part) => sum + part.length, 0) > latestBytesMax
   if (isFull) {
-    const older = lastLines([linesIn(store.get(`${keys.root}older-logs/${id}`)?.value, job), ...latest])
-    store.put(`${keys.root}older-logs/${id}`, Buffer.concat([headOf(job), older]))
+    const older = lastLines([linesIn(store.get(keys.olderLog(id))?.value, job), ...latest])
+    store.put(keys.olderLog(id), Buffer.concat([headOf(job), older]))
   }
-  store.put(`${keys.root}logs/${id}`, Buffer.concat([headOf(job), ...isFull ? [] : latest]))
+  store.put(keys.log(id), Buffer.concat([headOf(job), ...isFull ? [] : latest]))
 }
 
 /** Deletes a log whose job has gone. With `isEnding`, the job goes in this command. */
 export const sweep = (store: Keys, keys: QueueKeys, id: string, isEnding: boolean = false): void => {
-  const log = store.get(`${keys.root}logs/${id}`)
+  const log = store.get(keys.log(id))
   if (log === undefined) return
   const job = store.get(keys.job(id))
   const isOwn = job === undefined
@@ -58,5 +58,5 @@ export const sweep = (store: Keys, keys: QueueKeys, id: string, isEnding: boolea
     : Number.parseInt(Buffer.from(log.value.subarray(0, 20)).toString()) === job.createRevision
   if (isOwn && !isEnding) return
   store.delete(log.key)
-  store.delete(`${keys.root}older-logs/${id}`)
+  store.delete(keys.olderLog(id))
 }

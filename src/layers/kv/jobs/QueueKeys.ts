@@ -16,6 +16,9 @@
  * | `workers/WORKER` | the worker's lease lasts | the label of its program |
  * | `hosts/WORKER` | the same, except for earlier versions | its process and its machine |
  * | `receiver` | the only worker gets jobs without asking | the worker, its capacity and its attempts |
+ * | `logs/ID`, `older-logs/ID` | the job or its record has a log | see `LogRules.ts` |
+ * | `limits/JOBS-MS` | a worker has this limit, or jobs have begun in its time | see `LimitRules.ts` |
+ * | `limited/JOBS-MS/WORKER` | the lease of a worker with this limit lasts | empty |
  * | `paused` | no job may begin | empty |
  * | `idle/WORKER` | a worker of an earlier version sleeps | one line, or more if it has got a job |
  * | `coordinator` | such a worker moves jobs, too | the worker, and `groups` if it gives turns |
@@ -76,6 +79,8 @@ export const keysOf = (name: string) => {
     workers: `${root}workers/`,
     hosts: `${root}hosts/`,
     receiver: `${root}receiver`,
+    logs: `${root}logs/`,
+    limits: `${root}limits/`,
     paused: `${root}paused`,
     idle: `${root}idle/`,
     coordinator: `${root}coordinator`,
@@ -88,6 +93,9 @@ export const keysOf = (name: string) => {
     failedAt: (atMs: number, id: string): string => `${root}failed/${time(atMs)}/${id}`,
     endOf: (id: string): string => `${root}ended/${id}`,
     expiringAt: (atMs: number, id: string): string => `${root}expiring/${time(atMs)}/${id}`,
+    log: (id: string): string => `${root}logs/${id}`,
+    olderLog: (id: string): string => `${root}older-logs/${id}`,
+    limitedBy: (limit: string): string => `${root}limited/${limit.slice(`${root}limits/`.length)}/`,
     worker: (worker: string): string => `${root}workers/${worker}`,
     hostOf: (worker: string): string => `${root}hosts/${worker}`
   } as const

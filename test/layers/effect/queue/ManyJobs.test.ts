@@ -155,6 +155,18 @@ describe("delete", () => {
       assert.deepInclude(yield* whileTimePasses(queue.counts), { completed: 1, failed: 0, workers: 1 })
     }))
 
+  it.effect("removes a flow without starting its parent, as drain does", () =>
+    Effect.gen(function*() {
+      const { queue: open, store } = yield* startQueues
+      const queue = yield* open()
+      for (const remove of [queue.drain, queue.delete()]) {
+        yield* whileTimePasses(queue.add("parent", { children: [...list(2), { payload: "", delay: "1 hour" }] }))
+        yield* whileTimePasses(remove)
+        yield* TestClock.adjust("2 seconds")
+        assert.deepStrictEqual((yield* whileTimePasses(store.range({ prefix: "_titan/" }))).items, [])
+      }
+    }))
+
   it.effect("makes room in a full store", () =>
     Effect.gen(function*() {
       const { queue: open, store } = yield* startQueuesWith({ storeBytesMax: 200_000 })
