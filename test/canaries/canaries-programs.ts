@@ -60,33 +60,77 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "PR7",
     rule: "programs",
-    bug: "a worker claims jobs again while an earlier claim has no answer",
-    file: "src/layers/effect/queue/QueueTakers.ts",
-    find: "yield* this.#claimed\n",
-    replace: "\n",
+    bug: "a worker does not read the jobs that it has got while it was not connected",
+    file: "src/layers/effect/queue/QueueMembership.ts",
+    find: "Effect.map(this.readJobs, ",
+    replace: "Effect.map(Effect.void, ",
     caughtBy: "tests",
-    tests: ["test/layers/effect/queue/QueueWorkers.test.ts"],
-    property: /^a worker runs the jobs that it was claiming when its watch failed/
+    tests: ["test/layers/effect/queue/QueueMembership.test.ts"],
+    property: /^a worker runs the jobs that were on their way/
   },
   {
     id: "PR8",
     rule: "programs",
     bug: "the jobs of a worker that lives are given to another one",
-    file: "src/layers/effect/queue/QueueCoordinator.ts",
-    find: "if (alive.has(keys.worker(part)) ||",
-    replace: "if ((alive.has(keys.worker(part)) && alive.size > 2) ||",
+    file: "src/layers/kv/jobs/JobRules.ts",
+    find: "this.#store.get(this.#keys.worker(part)) !== undefined || ",
+    replace: "",
     ...simulated("queues"),
     property: /^a job has one worker at a time|^a job is completed once/
   },
   {
     id: "PR9",
     rule: "programs",
-    bug: "a program adds a job before those that others have added since its last one",
-    file: "src/layers/effect/queue/QueueAdder.ts",
-    find: "...areLast(keys, jobs, revision), ",
+    bug: "a late end of an attempt ends a later one",
+    file: "src/layers/kv/jobs/JobRules.ts",
+    find: "running?.createRevision !== revision",
+    replace: "running === undefined",
+    caughtBy: "tests",
+    tests: ["test/layers/kv/jobs/JobExecution.test.ts"],
+    property: /can't end a later attempt/
+  },
+  {
+    id: "PR10",
+    rule: "programs",
+    bug: "a command of a queue keeps its changes after an exception",
+    file: "src/layers/kv/jobs/JobExecution.ts",
+    find: "finish(state.undoTo(position, revision))",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/layers/effect/queue/QueueGifts.test.ts"],
-    property: /^jobs run in the order in which programs have added them/
+    tests: ["test/layers/kv/jobs/JobExecution.test.ts"],
+    property: /changes nothing if it ends with an exception/
+  },
+  {
+    id: "PR11",
+    rule: "programs",
+    bug: "servers execute commands of queues below feature level 3",
+    file: "src/layers/kv/store/Machine.ts",
+    find: " || inner?._tag === \"Jobs\")",
+    replace: ")",
+    caughtBy: "tests",
+    tests: ["test/layers/kv/jobs/JobExecution.test.ts"],
+    property: /is unreadable at level/
+  },
+  {
+    id: "PR12",
+    rule: "programs",
+    bug: "the time of an earlier job removes the record of a later one with its id",
+    file: "src/layers/kv/jobs/JobRules.ts",
+    find: "ended?.createRevision === createRevision",
+    replace: "ended !== undefined",
+    caughtBy: "tests",
+    tests: ["test/layers/kv/jobs/JobExecution.test.ts"],
+    property: /keeps the record of a job/
+  },
+  {
+    id: "PR13",
+    rule: "programs",
+    bug: "a worker starts jobs that arrive after its lease has ended",
+    file: "src/layers/effect/queue/QueueMembership.ts",
+    find: "if (!this.#isAlive) return Effect.succeed(false)",
+    replace: "",
+    caughtBy: "tests",
+    tests: ["test/layers/effect/queue/QueueMembership.test.ts"],
+    property: /doesn't start a job that others have done/
   }
 ]

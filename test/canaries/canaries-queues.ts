@@ -30,8 +30,8 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JQ3",
     bug: "a delayed job is due a second early",
     file: rules,
-    find: "part) > this.#timeMs)",
-    replace: "part) > this.#timeMs + 1000)",
+    find: "key) <= this.#timeMs",
+    replace: "key) <= this.#timeMs + 1000",
     ...simulated,
     property: /^a delayed job does not begin early/
   },

@@ -110,7 +110,7 @@ export const alsoAtLevels = (...levels: ReadonlyArray<number>) => ({
   }
 })
 
-/** Returns the store of servers that support the feature level that `level` returns at their start. */
+/** Returns the store of servers that ask `level` at their start for their highest level. */
 export const storeUpTo = (level: () => number, limits: KeyValueStore.Limits = {}): Layer.Layer<StateMachine> =>
   Layer.effect(
     StateMachine,

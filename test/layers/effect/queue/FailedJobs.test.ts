@@ -33,11 +33,11 @@ describe("many failed jobs", () => {
     Effect.gen(function*() {
       const { attempts, jobs, store } = yield* failJobs
       const first = yield* whileTimePasses(FailedJobs.change(store, keys, "retry", { limit: 24 }))
-      assert.strictEqual(first.count, 192)
+      assert.strictEqual(first.count, 144)
       yield* TestClock.adjust("2 seconds")
       assert.deepInclude(yield* whileTimePasses(jobs.counts), { failed: 250, waiting: 0 })
       const rest = yield* whileTimePasses(FailedJobs.change(store, keys, "retry", { upTo: first.upTo }))
-      assert.deepStrictEqual(rest, { count: 58, upTo: undefined })
+      assert.deepStrictEqual(rest, { count: 106, upTo: undefined })
       yield* TestClock.adjust("2 seconds")
       assert.deepStrictEqual(attempts.toSorted(), [...attempts.slice(0, 250), ...attempts.slice(0, 250)].toSorted())
       assert.deepInclude(yield* whileTimePasses(jobs.counts), { failed: 250, waiting: 0 })

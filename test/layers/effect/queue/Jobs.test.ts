@@ -1,10 +1,11 @@
 /**
  * Results of jobs, and the records that keep them.
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
@@ -14,7 +15,9 @@ import { cleanup } from "../../../../src/layers/effect/queue/FailedJobs.ts"
 import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
-import { inBackground, startQueues as start } from "../QueueProcesses.ts"
+import { alsoAtLevels, inBackground, startQueues as start } from "../QueueProcesses.ts"
+
+const it = alsoAtLevels(2)
 
 describe("the result of a job", () => {
   it.effect("returns the result of a job, and keeps it for a while", () =>
@@ -42,12 +45,16 @@ describe("the result of a job", () => {
   it.effect("does not repeat a job whose result is too large", () =>
     Effect.gen(function*() {
       const queue = yield* (yield* start).queue({ keep: "1 hour" })
-      yield* inBackground(queue.work(() => Effect.succeed("x".repeat(1 << 20))))
-      yield* whileTimePasses(queue.add("a"))
-      yield* TestClock.adjust("1 second")
-      const [job] = yield* whileTimePasses(Stream.runCollect(queue.jobs("failed")))
-      assert.strictEqual(job?.attempts, 1)
-      assert.include(job?.error, "the result has 1048578 bytes, and at most 1048576 can be kept")
+      yield* inBackground(queue.work(() => Effect.succeed("x".repeat(8 << 20))))
+      const failed = yield* Effect.flip(whileTimePasses(queue.run("a")))
+      assert.match(failed.message, /has failed after 1 attempt: the work is done, but .*result/)
+    }))
+
+  it.effect("returns a result that is as large as the servers allow", () =>
+    Effect.gen(function*() {
+      const queue = yield* (yield* start).queue()
+      yield* inBackground(queue.work((text) => Effect.succeed(text.repeat(2 << 20))))
+      assert.lengthOf(String(yield* whileTimePasses(queue.run("x"))), 2 << 20)
     }))
 
   it.effect("fails a job whose payload and result are together too large for a record", () =>
@@ -55,19 +62,22 @@ describe("the result of a job", () => {
       const queue = yield* (yield* start).queue()
       yield* inBackground(queue.work(() => Effect.succeed("x".repeat(1 << 19))))
       const failed = yield* Effect.flip(whileTimePasses(queue.run("a".repeat(15 << 19))))
-      assert.include(failed.message, "the work is done, but its payload and result are together too large to keep")
+      assert.include(failed.message, "the work is done, but its payload and result together exceed 8388608 bytes")
     }))
 
-  it.effect("completes jobs after the lease of their records has ended", () =>
+  it.effect("removes each record when its time has passed", () =>
     Effect.gen(function*() {
       const { queue, store } = yield* start
       const jobs = yield* queue()
-      yield* inBackground(jobs.work(() => Effect.succeed(1)))
-      const { id } = yield* whileTimePasses(jobs.add("a", { keep: "1 day" }))
-      assert.strictEqual(yield* whileTimePasses(jobs.result(id)), 1)
-      const [record] = yield* whileTimePasses(Stream.runCollect(store.scan({ prefix: "_titan/queues/jobs/ended/" })))
-      yield* whileTimePasses(store.leases.revoke(record?.lease ?? 0))
-      assert.strictEqual(yield* whileTimePasses(jobs.run("b", { keep: "1 day" })), 1)
+      const working = yield* Effect.forkChild(jobs.work(() => Effect.succeed(1)))
+      for (const seconds of [5, 10]) yield* whileTimePasses(jobs.add("a", { id: `${seconds}`, keep: seconds * 1000 }))
+      yield* TestClock.adjust("4 seconds")
+      assert.deepInclude(yield* whileTimePasses(jobs.counts), { completed: 2 })
+      yield* TestClock.adjust("3 seconds")
+      assert.deepInclude(yield* whileTimePasses(jobs.counts), { completed: 1 })
+      yield* TestClock.adjust("5 seconds")
+      yield* whileTimePasses(Fiber.interrupt(working))
+      assert.deepStrictEqual((yield* whileTimePasses(store.range({ prefix: "_titan/queues/" }))).items, [])
     }))
 
   it.effect("outlasts the cleanup of PersistedQueue, if the job says how long it is kept", () =>
@@ -125,7 +135,8 @@ describe("the result of a job", () => {
       let attempts = 0
       yield* inBackground(queue.work(() => Effect.sync(() => ++attempts)))
       assert.strictEqual(yield* whileTimePasses(queue.run("a", { id: "x" })), 1)
-      yield* TestClock.adjust("5 minutes")
+      // The record of a job without an id would be gone by now.
+      yield* TestClock.adjust("70 seconds")
       assert.strictEqual(yield* whileTimePasses(queue.run("a", { id: "x" })), 1)
     }))
 })

@@ -2,7 +2,7 @@
  * The guarantees that the memory, Redis and SQL stores of `PersistedQueue` give, on a cluster in
  * simulated time.
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -10,7 +10,9 @@ import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
-import { inBackground, startCluster } from "../QueueProcesses.ts"
+import { alsoAtLevels, inBackground, startCluster } from "../QueueProcesses.ts"
+
+const it = alsoAtLevels(2, 1)
 
 const { whileTimePasses } = TestCluster
 
@@ -28,7 +30,11 @@ describe("the store of PersistedQueue", () => {
         yield* whileTimePasses(queue.offer(text))
       }
       const taken = []
-      for (const queue of [b, b, a, b]) taken.push(yield* whileTimePasses(queue.take(received)))
+      for (const queue of [b, b, a, b]) {
+        taken.push(yield* whileTimePasses(queue.take(received)))
+        // A program gets its next job with the end of the last one, and returns it soon.
+        yield* TestClock.adjust(500)
+      }
       assert.deepStrictEqual(taken, [["1", 1], ["2", 1], ["3", 1], ["4", 1]])
     }))
 

@@ -1,25 +1,20 @@
 /**
  * Queues whose workers and servers fail.
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import { Buffer } from "node:buffer"
 import * as Queue from "../../../../src/layers/effect/queue/Queue.ts"
-import * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
-import * as KeyValueStore from "../../../../src/layers/kv/Store.ts"
-import { codecs } from "../../../../src/layers/kv/v2/Messages.ts"
-import * as WatchMessages from "../../../../src/layers/kv/watches/WatchMessages.ts"
-import { subscribe } from "../../../../src/services/RaftClient.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { cuttable } from "../../coordination/programs.ts"
 import { warnings } from "../../warnings.ts"
-import { inBackground, startCluster, startProgram } from "../QueueProcesses.ts"
+import { alsoAtLevels, fill, inBackground, startCluster, startProgram } from "../QueueProcesses.ts"
+
+const it = alsoAtLevels(2)
 
 const { whileTimePasses } = TestCluster
 
@@ -75,7 +70,7 @@ describe("when the leader of the cluster crashes", () => {
   for (const afterMs of [0, 10, 20, 40, 80, 160]) {
     it.effect(`${afterMs} ms after a job was added, the job is completed once`, () =>
       Effect.gen(function*() {
-        const { cluster, program, run } = yield* startCluster()
+        const { cluster, program, run } = yield* startCluster(1, { size: 3 })
         const queue = yield* (yield* program).texts()
         const taken: Array<string> = []
         yield* inBackground(Effect.forever(queue.take((text) => Effect.sync(() => taken.push(text)))))
@@ -114,11 +109,9 @@ describe("a queue", () => {
       yield* TestClock.adjust("20 seconds")
       network.isCut = false
       yield* TestClock.adjust("20 seconds")
-      for (const text of ["a job queue has failed, and starts again", "job queues gets no lease, and tries again"]) {
-        const found = lines.filter((line) => line.includes(text))
-        assert.isNotEmpty(found, text)
-        for (const line of found) assert.match(line, /^.* again: not applied: .*$/)
-      }
+      const found = lines.filter((line) => line.includes("a job queue has failed, and starts again"))
+      assert.isNotEmpty(found)
+      for (const line of found) assert.match(line, /^.* again: not applied: .*$/)
     }))
 
   it.effect("runs a job once, although the cluster is down for longer than the lease of its worker", () =>
@@ -143,10 +136,7 @@ describe("a queue", () => {
 
   it.effect("runs a job once, although the store is full when it ends", () =>
     Effect.gen(function*() {
-      const stateMachine = KeyValueStore.layerWithLimits({ storeBytesMax: 1 << 20 })
-      const cluster = yield* TestCluster.make({ size: 1, stateMachine, seed: 1 })
-      yield* TestClock.adjust("2 seconds")
-      const store = KeyValueClient.make(cluster.client)
+      const { cluster, store } = yield* startCluster(1, { size: 1, storeBytesMax: 1 << 20 })
       const queue = yield* (yield* whileTimePasses(startProgram(cluster.client))).texts()
       yield* whileTimePasses(queue.offer("text", { id: "a" }))
       const taken: Array<number> = []
@@ -154,22 +144,16 @@ describe("a queue", () => {
         Effect.andThen(Effect.sync(() => taken.push(attempts)), Effect.sleep("5 seconds"))
       yield* inBackground(Effect.forever(queue.take(work)))
       yield* TestClock.adjust("1 second")
-      for (const bytes of [1 << 16, 1 << 12, 1]) {
-        const fill = (i: number) => Effect.exit(store.put(`${bytes}-${i}`, "x".repeat(bytes)))
-        for (let i = 0; (yield* whileTimePasses(fill(i)))._tag === "Success";) i++
-      }
+      yield* whileTimePasses(fill(store))
       yield* TestClock.adjust("20 seconds")
-      yield* whileTimePasses(store.deleteRange(`${1 << 16}-`))
+      yield* whileTimePasses(store.deleteRange("filler/"))
       yield* TestClock.adjust("20 seconds")
       assert.deepStrictEqual(taken, [1])
     }))
 
-  it.effect("runs a job once, although its worker asks for it several times while the store is full", () =>
+  it.effect("runs a job once, although the store becomes full while others run and wait", () =>
     Effect.gen(function*() {
-      const stateMachine = KeyValueStore.layerWithLimits({ storeBytesMax: 1 << 20 })
-      const cluster = yield* TestCluster.make({ size: 1, stateMachine, seed: 1 })
-      yield* TestClock.adjust("2 seconds")
-      const store = KeyValueClient.make(cluster.client)
+      const { cluster, store } = yield* startCluster(1, { size: 1, storeBytesMax: 1 << 20 })
       const queue = yield* (yield* whileTimePasses(startProgram(cluster.client))).texts({
         retrySchedule: Schedule.spaced("5 seconds")
       })
@@ -183,74 +167,30 @@ describe("a queue", () => {
       yield* whileTimePasses(queue.offer("fails"))
       for (let i = 0; i < 3; i++) yield* inBackground(Effect.forever(Effect.ignore(queue.take(work))))
       yield* TestClock.adjust("1 second")
-      // Shorter jobs would be given to the worker, which then claims nothing.
       for (const text of ["a", "b", "c", "d"]) yield* whileTimePasses(queue.offer(text.padEnd(2000)))
-      for (const bytes of [1 << 16, 1 << 12, 1]) {
-        const fill = (i: number) => Effect.exit(store.put(`${bytes}-${i}`, "x".repeat(bytes)))
-        for (let i = 0; (yield* whileTimePasses(fill(i)))._tag === "Success";) i++
-      }
-      // The delayed job can't be moved, so the worker begins anew, again and again.
+      yield* whileTimePasses(fill(store))
       yield* TestClock.adjust("30 seconds")
-      yield* whileTimePasses(store.deleteRange(`${1 << 16}-`))
+      yield* whileTimePasses(store.deleteRange("filler/"))
       yield* TestClock.adjust("30 seconds")
       assert.deepStrictEqual(started.toSorted(), ["a1", "b1", "c1", "d1", "fails1", "fails2"])
     }))
 
-  it.effect("does not read all jobs if a slow claim serves the last taker after the worker began anew", () =>
-    Effect.gen(function*() {
-      const { cluster, run } = yield* startCluster()
-      const [isLost, isSlow] = [yield* Deferred.make<void>(), yield* Deferred.make<void>()]
-      /** The limits of the program's reads of waiting jobs. */
-      const limits: Array<number | undefined> = []
-      let subscriptions = 0
-      const lost = Stream.fromEffect(Effect.as(Deferred.await(isLost), WatchMessages.event("Compacted", 1)))
-      const queue = yield* (yield* whileTimePasses(startProgram({
-        ...cluster.client,
-        propose: (command) =>
-          Buffer.from(command).includes("jobs/running/")
-            ? Effect.andThen(Deferred.await(isSlow), cluster.client.propose(command))
-            : cluster.client.propose(command),
-        read: (query, options) => {
-          const asked = codecs.query.decode(query)
-          const operation = asked._tag === "Run" ? asked.operation : undefined
-          if (operation?._tag === "Get" && Buffer.from(operation.keys.from).includes("/waiting/")) {
-            limits.push(operation.limit)
-          }
-          return cluster.client.read(query, options)
-        },
-        subscribe: (request) =>
-          subscriptions++ === 0
-            ? Stream.merge(subscribe(cluster.client, request), lost)
-            : subscribe(cluster.client, request)
-      }))).texts()
-      const taken = yield* Effect.forkChild(queue.take((text) => Effect.succeed(text)))
-      yield* TestClock.adjust("1 second")
-      const other = yield* (yield* whileTimePasses(startProgram(cluster.client))).texts()
-      for (const text of ["a", "b", "c"]) yield* whileTimePasses(other.offer(text))
-      yield* TestClock.adjust("1 second")
-      yield* Deferred.succeed(isLost, undefined)
-      yield* TestClock.adjust("1 second")
-      yield* Deferred.succeed(isSlow, undefined)
-      assert.strictEqual(yield* whileTimePasses(Fiber.join(taken)), "a")
-      yield* TestClock.adjust("1 second")
-      assert.deepStrictEqual(limits, limits.map(() => 1))
-      assert.deepInclude(yield* run(Queue.countJobs("jobs")), { waiting: 2, running: 0 })
-    }))
-
-  it.effect("finds another coordinator after somebody has deleted the keys of all idle workers", () =>
+  it.effect("takes few commands to go on after somebody has deleted the keys of all its workers", () =>
     Effect.gen(function*() {
       const { program, store } = yield* startCluster()
       const workers = [yield* program, yield* program]
+      const taken: Array<string> = []
       for (const worker of workers) {
-        yield* inBackground(Effect.flatMap(worker.texts(), (queue) => queue.take(() => Effect.void)))
+        yield* inBackground((yield* worker.texts()).take((text) => Effect.sync(() => taken.push(text))))
         yield* TestClock.adjust("1 second")
       }
       const before = workers.map(({ link }) => link.writes)
       yield* whileTimePasses(store.deleteRange("_titan/queues/jobs/workers/"))
-      yield* whileTimePasses(store.delete("_titan/queues/jobs/coordinator"))
+      const source = yield* (yield* program).texts()
+      for (const text of ["a", "b"]) yield* whileTimePasses(source.offer(text))
       yield* TestClock.adjust("5 seconds")
       for (const [i, { link }] of workers.entries()) assert.isBelow(link.writes - (before[i] ?? 0), 10)
-      assert.isTrue(Option.isSome(yield* whileTimePasses(store.get("_titan/queues/jobs/coordinator"))))
+      assert.sameMembers(taken, ["a", "b"])
     }))
 
   it.effect("goes on after somebody has deleted the key of its only worker", () =>

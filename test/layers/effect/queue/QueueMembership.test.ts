@@ -1,15 +1,13 @@
 /**
- * Workers that take jobs of several queues with one lease. Trouble in one queue leaves the jobs of
- * the others alone.
+ * Workers that join queues, leave them, and lose their connection. Trouble in one queue leaves the
+ * jobs of the others alone.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import { Buffer } from "node:buffer"
 import * as Queue from "../../../../src/layers/effect/queue/Queue.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
 import * as KeyValueStore from "../../../../src/layers/kv/Store.ts"
@@ -90,60 +88,46 @@ describe("a worker of several queues", () => {
       assert.deepStrictEqual(starts, [1])
     }))
 
-  it.effect("doesn't start a job that others have done before it learned of its claim", () =>
+  it.effect("doesn't start a job that others have done before it arrived", () =>
     Effect.gen(function*() {
-      const { cluster, program } = yield* startCluster()
-      const isConnected = Latch.makeUnsafe(true)
-      const isClaim = (command: Uint8Array) => Buffer.from(command).includes("/running/")
-      let isArmed = false
-      const cutOff = yield* whileTimePasses(startProgram({
-        ...cluster.client,
-        read: (query, options) => Effect.andThen(isConnected.await, cluster.client.read(query, options)),
-        propose: (command) =>
-          Effect.tap(cluster.client.propose(command), () => {
-            if (isArmed && isClaim(command)) isConnected.closeUnsafe()
-            return isConnected.await
-          })
-      }))
+      const { program } = yield* startCluster()
+      const [cutOff, other] = [yield* program, yield* (yield* program).texts()]
       const starts: Array<string> = []
-      const queue = yield* cutOff.texts()
-      const take = queue.take((text) => Effect.sync(() => void starts.push(`first ${text}`)))
-      yield* whileTimePasses(queue.offer("1"))
-      yield* whileTimePasses(take)
-      isArmed = true
-      // A shorter job would be given to the worker, which then claims nothing.
-      const long = "2".repeat(2000)
-      yield* whileTimePasses(queue.offer(long))
-      yield* inBackground(take)
+      const start = (worker: string) => (text: string) => Effect.sync(() => void starts.push(`${worker} ${text}`))
+      yield* inBackground((yield* cutOff.texts()).take(start("first")))
       yield* TestClock.adjust("1 second")
-      const other = yield* (yield* program).texts()
-      yield* inBackground(Effect.forever(other.take((text) => Effect.sync(() => void starts.push(`second ${text}`)))))
-      yield* TestClock.adjust("30 seconds")
-      isArmed = false
-      isConnected.openUnsafe()
+      cutOff.link.cut()
+      yield* whileTimePasses(other.offer("a"))
+      yield* inBackground(Effect.forever(other.take(start("second"))))
+      yield* TestClock.adjust("5 seconds")
+      assert.deepStrictEqual(starts, [])
       yield* TestClock.adjust("10 seconds")
-      assert.deepStrictEqual(starts, ["first 1", `second ${long}`])
+      cutOff.link.restore()
+      yield* TestClock.adjust("10 seconds")
+      assert.deepStrictEqual(starts, ["second a"])
     }))
 })
 
-it.effect("a worker runs the jobs that it was claiming when its watch failed", () =>
+it.effect("a worker runs the jobs that were on their way when its connection failed", () =>
   Effect.gen(function*() {
     const { cluster, run } = yield* startCluster()
     let [delayMs, broken] = [0, Deferred.makeUnsafe<never, SubscriptionFailed>()]
     const program = yield* whileTimePasses(startProgram({
       ...cluster.client,
-      propose: (command) => Effect.tap(cluster.client.propose(command), () => Effect.sleep(delayMs)),
-      subscribe: (request) =>
-        Stream.merge(subscribe(cluster.client, request), Stream.fromEffect(Deferred.await(broken)))
+      subscribe: (request, options) =>
+        Stream.merge(
+          Stream.tap(subscribe(cluster.client, request, options), () => Effect.sleep(delayMs)),
+          Stream.fromEffect(Deferred.await(broken))
+        )
     }))
-    const queue = yield* program.texts()
+    const queue = yield* program.texts({ maxAttempts: 1 })
     const taken = yield* Effect.forkChild(queue.take((text) => Effect.succeed(text)))
     yield* TestClock.adjust("1 second")
     delayMs = 500
-    // A shorter job would be given to the worker, which then claims nothing.
-    const offering = yield* Effect.forkChild(queue.offer("long".repeat(1000)))
-    yield* TestClock.adjust(300)
-    // Only the answer to the claim is late.
+    // The worker has to ask for a job with a single attempt.
+    const offering = yield* Effect.forkChild(queue.offer("text"))
+    yield* TestClock.adjust(700)
+    assert.deepInclude(yield* run(Queue.countJobs("jobs")), { running: 1 })
     delayMs = 0
     const failing = broken
     broken = Deferred.makeUnsafe()

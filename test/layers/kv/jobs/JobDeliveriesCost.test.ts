@@ -4,11 +4,11 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import { inBackground, type Program, startCluster } from "../QueueProcesses.ts"
+import { inBackground, type Program, startCluster } from "../../effect/QueueProcesses.ts"
 
 const sum = (programs: ReadonlyArray<Program>) => programs.reduce((total, { link }) => total + link.writes, 0)
 
-it.effect("a job takes two commands, however many programs wait for it", () =>
+it.effect("a job takes three commands, however many programs wait for it", () =>
   Effect.gen(function*() {
     const { program } = yield* startCluster()
     const programs: Array<Program> = []
@@ -30,7 +30,7 @@ it.effect("a job takes two commands, however many programs wait for it", () =>
     }
     assert.deepStrictEqual(taken, texts)
     assert.strictEqual(producer.link.writes, 10)
-    assert.strictEqual(sum(programs) - before, 10)
+    assert.strictEqual(sum(programs) - before, 20)
   }))
 
 it.effect("a worker gets a new job, even if others that have finished are woken first", () =>

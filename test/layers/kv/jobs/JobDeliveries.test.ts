@@ -1,5 +1,6 @@
 /**
- * Jobs that are given to an idle worker in the transaction that adds them.
+ * How jobs reach idle workers: the only one gets them in the command that adds them, and one of
+ * several is woken.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
@@ -13,7 +14,7 @@ import * as Txn from "../../../../src/layers/kv/Txn.ts"
 import { subscribe } from "../../../../src/services/RaftClient.ts"
 import { SubscriptionFailed } from "../../../../src/services/RaftErrors.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
-import { inBackground, Link, queueOver, startCluster, startProgram, startQueues } from "../QueueProcesses.ts"
+import { inBackground, Link, queueOver, startCluster, startProgram, startQueues } from "../../effect/QueueProcesses.ts"
 
 describe("a job for an idle worker", () => {
   it.effect("starts with the write that adds it, and needs one more to end", () =>
@@ -23,7 +24,6 @@ describe("a job for an idle worker", () => {
       const [source, queue] = [yield* queueOver(cluster.client, adding), yield* queueOver(cluster.client, working)]
       const started: Array<string> = []
       yield* inBackground(queue.work((text) => Effect.sync(() => void started.push(text))))
-      // The answer to the second job says that the worker is idle.
       for (const text of ["first", "second"]) {
         yield* TestClock.adjust("1 second")
         yield* whileTimePasses(source.add(text))
@@ -73,9 +73,9 @@ describe("a job for an idle worker", () => {
       let [isWatching, broken] = [true, Deferred.makeUnsafe<never, SubscriptionFailed>()]
       const queue = yield* queueOver({
         ...cluster.client,
-        subscribe: (request) =>
+        subscribe: (request, options) =>
           Stream.merge(
-            Stream.filter(subscribe(cluster.client, request), () => isWatching),
+            Stream.filter(subscribe(cluster.client, request, options), () => isWatching),
             Stream.fromEffect(Deferred.await(broken))
           )
       })
@@ -102,13 +102,14 @@ describe("a job for an idle worker", () => {
       let isWatching = true
       const queue = yield* queueOver({
         ...cluster.client,
-        subscribe: (request) => Stream.filter(subscribe(cluster.client, request), () => isWatching)
+        subscribe: (request, options) => Stream.filter(subscribe(cluster.client, request, options), () => isWatching)
       })
       const source = yield* queueOver(cluster.client)
       const working = yield* Effect.forkChild(queue.work(() => Effect.void))
       yield* TestClock.adjust("1 second")
       isWatching = false
-      yield* whileTimePasses(source.add("a", { id: "a", attempts: 1 }))
+      yield* whileTimePasses(source.add("a", { id: "a", attempts: 2 }))
+      assert.deepInclude(yield* whileTimePasses(source.counts), { running: 1 })
       yield* whileTimePasses(Fiber.interrupt(working))
       const counts = yield* whileTimePasses(source.counts)
       assert.deepInclude(counts, { waiting: 1, running: 0, failed: 0 })
@@ -144,7 +145,7 @@ describe("a job for an idle worker", () => {
 
   it.effect("is given to an idle one although many others are busy", () =>
     Effect.gen(function*() {
-      const { cluster, store } = yield* startCluster()
+      const { cluster } = yield* startCluster()
       const source = yield* queueOver(cluster.client)
       const work = Effect.flatMap(queueOver(cluster.client), (queue) => queue.work(() => Effect.sleep("1 hour")))
       for (let i = 0; i < 4; i++) yield* inBackground(work)
@@ -152,9 +153,7 @@ describe("a job for an idle worker", () => {
       for (let busy = 1; busy <= 4; busy++) {
         yield* whileTimePasses(source.add("text"))
         yield* TestClock.adjust("1 second")
-        // Clients read only the first few of these keys.
-        const idle = yield* whileTimePasses(store.range({ prefix: keysOf("jobs").idle }))
-        assert.strictEqual(idle.count, 4 - busy)
+        assert.deepInclude(yield* whileTimePasses(source.counts), { waiting: 0, running: busy })
       }
     }))
 
@@ -211,13 +210,45 @@ describe("a job for an idle worker", () => {
       })
   )
 
+  it.effect("does not wait for the lease of another idle worker that has died", () =>
+    Effect.gen(function*() {
+      const { cluster } = yield* startCluster()
+      const link = new Link()
+      const [dead, queue] = [yield* queueOver(cluster.client, link), yield* queueOver(cluster.client)]
+      const done: Array<string> = []
+      yield* inBackground(dead.work(() => Effect.void))
+      yield* TestClock.adjust("1 second")
+      yield* inBackground(queue.work((text, { attempt }) =>
+        text === "repeated" && attempt === 1 ? Effect.fail("once") : Effect.sync(() => void done.push(text))
+      ))
+      yield* TestClock.adjust("1 second")
+      link.cut()
+      const jobs = {
+        plain: {},
+        delayed: { delay: 500 },
+        repeated: { backoff: 500 },
+        a: { group: "g" },
+        b: { group: "g" }
+      }
+      for (const [text, options] of Object.entries(jobs)) {
+        yield* whileTimePasses(queue.add(text, options))
+        if (text === "plain") {
+          yield* TestClock.adjust("1 second")
+        }
+        assert.include(done, "plain")
+      }
+      yield* TestClock.adjust("2 seconds")
+      link.restore()
+      assert.sameMembers(done, Object.keys(jobs))
+    }))
+
   it.effect("is claimed by a worker of an earlier version, which only learns that it was woken", () =>
     Effect.gen(function*() {
       const { queue, store } = yield* startQueues
       const source = yield* queue()
       const keys = keysOf("jobs")
       const { id } = yield* whileTimePasses(store.leases.grant({ ttl: "1 hour" }))
-      for (const key of [keys.worker(String(id)), ((worker: string) => keys.idle + worker)(String(id))]) {
+      for (const key of [keys.worker(String(id)), `${keys.idle}${id}`]) {
         yield* whileTimePasses(store.put(key, "", { lease: id }))
       }
       yield* whileTimePasses(source.add("a"))

@@ -8,7 +8,7 @@ import * as Scheduler from "effect/Scheduler"
 import * as TestClock from "effect/testing/TestClock"
 import { Process } from "../../../../src/testing/simulation/Process.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
-import { inBackground, startCluster, startProgram } from "../QueueProcesses.ts"
+import { inBackground, startCluster, startProgram } from "../../effect/QueueProcesses.ts"
 
 const { whileTimePasses } = TestCluster
 

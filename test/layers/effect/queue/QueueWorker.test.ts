@@ -1,13 +1,16 @@
 /**
- * Jobs that a worker claims before it has time for them.
+ * Jobs that a worker gets before it has time for them, and the ends of its attempts.
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
+import { countJobs } from "../../../../src/layers/effect/queue/Queue.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
+import { subscribe } from "../../../../src/services/RaftClient.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { inBackground, Link, startCluster } from "../QueueProcesses.ts"
 
@@ -73,6 +76,49 @@ it.effect("a slow job does not hold up the jobs that were claimed with it", () =
     assert.deepStrictEqual(done.toSorted((a, b) => a - b), jobs.filter((job) => job !== 20))
   }))
 
+it.effect("the ends of quick jobs do not wait for a slow one that the worker has got with them", () =>
+  Effect.gen(function*() {
+    const { queue } = yield* (yield* start).program()
+    yield* add(queue, [0, 1, 2, 3])
+    yield* inBackground(queue.work((job) => job === 3 ? Effect.never : Effect.void))
+    yield* TestClock.adjust("1 second")
+    assert.deepInclude(yield* whileTimePasses(queue.counts), { waiting: 0, running: 1 })
+  }))
+
+it.effect("a worker that computes holds no other job while there is a second worker", () =>
+  Effect.gen(function*() {
+    const { program } = yield* start
+    const programs = [yield* program(), yield* program()]
+    const done: Array<number> = []
+    for (const { link, queue } of programs) {
+      // A program that computes sends nothing, and its timers don't help the others.
+      const work = (job: number) =>
+        Effect.suspend(() => job === 50 ? (link.cut(), Effect.never) : Effect.succeed(done.push(job)))
+      yield* inBackground(queue.work((job) => Effect.asVoid(work(job))))
+    }
+    yield* TestClock.adjust("1 second")
+    const { queue } = yield* program()
+    yield* add(queue, Array.from({ length: 100 }, (_, i) => i))
+    yield* TestClock.adjust("5 seconds")
+    const counts = yield* whileTimePasses(queue.counts)
+    for (const { link } of programs) link.restore()
+    assert.deepInclude(counts, { waiting: 0, running: 1 })
+    assert.lengthOf(done, 99)
+  }))
+
+it.effect("a worker of PersistedQueue needs one command for each quick job, and gets none in advance", () =>
+  Effect.gen(function*() {
+    const { program, run } = yield* startCluster(1, { size: 1 })
+    const worker = yield* program
+    const queue = yield* worker.texts()
+    yield* whileTimePasses(Effect.replicateEffect(queue.offer("text"), 30, { concurrency: "unbounded" }))
+    yield* whileTimePasses(queue.take(Effect.succeed))
+    const { writes } = worker.link
+    const takes = Effect.andThen(Effect.replicateEffect(queue.take(Effect.succeed), 20), countJobs("jobs"))
+    assert.isAtMost((yield* run(takes)).running, 1)
+    assert.isAtMost(worker.link.writes - writes, 22)
+  }))
+
 it.effect("a worker without a connection stops soon after the time to live of its lease", () =>
   Effect.gen(function*() {
     const { program } = yield* start
@@ -104,13 +150,14 @@ it.effect("a worker whose cluster is gone stops soon, although it can't store th
     assert.isDefined(stopped)
   }))
 
-it.effect("a worker that stops while it claims a job returns it, and uses up no attempt", () =>
+it.effect("a worker that stops while a job is on its way returns it, and uses up no attempt", () =>
   Effect.gen(function*() {
     const { cluster, store } = yield* startCluster()
     let delayMs = 0
     const slow = KeyValueClient.make({
       ...cluster.client,
-      propose: (command) => Effect.tap(cluster.client.propose(command), () => Effect.sleep(delayMs))
+      subscribe: (request, options) =>
+        Stream.tap(subscribe(cluster.client, request, options), () => Effect.sleep(delayMs))
     })
     const queueOn = (client: KeyValueClient.Service) =>
       Effect.provideService(
@@ -122,9 +169,9 @@ it.effect("a worker that stops while it claims a job returns it, and uses up no 
     const working = yield* Effect.forkChild(queue.work(() => Effect.void))
     yield* TestClock.adjust("1 second")
     delayMs = 500
-    // A shorter job would be given to the worker, which then claims nothing.
-    yield* whileTimePasses(source.add("long".repeat(1000), { id: "a" }))
-    yield* TestClock.adjust(200)
+    yield* whileTimePasses(source.add("text", { id: "a" }))
+    // One message wakes the worker, and the next one has the job.
+    yield* TestClock.adjust(700)
     assert.deepInclude(yield* whileTimePasses(source.counts), { running: 1 })
     yield* whileTimePasses(Fiber.interrupt(working))
     const job = Option.getOrThrow(yield* whileTimePasses(source.get("a")))
