@@ -143,7 +143,7 @@ export const followed = (store: Store, job: JobRef): Effect.Effect<void> =>
 
 const indexOf = ({ key }: KeyValueClient.Entry): number => Number(key.slice(key.lastIndexOf("/") + 1))
 
-/** Returns the results of a job's children. Reads again after errors, so that they cost no attempt. */
+/** Returns the results of the children. Reads again after errors, so that they cost no attempt. */
 export const results = (store: Store, job: JobRef, children: number) => {
   const keys = Records.flowKeysOf(job)
   const read = Effect.gen(function*() {
@@ -180,7 +180,7 @@ export interface Relatives {
   >
 }
 
-/** Returns the parent and the children of a job, and the error of a job below it that has failed. */
+/** Returns the parent and the children of a job, and the error of a failed job below it. */
 export const relatives = Effect.fnUntraced(function*(
   { keys: { name }, store }: Pick<QueueAccess, "keys" | "store">,
   { id, ticket }: States.StoredJob

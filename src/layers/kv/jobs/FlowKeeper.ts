@@ -29,7 +29,7 @@ const hasFlows = (store: LocalStore): boolean => store.level() >= 3 && firstKeys
 
 class Keeper {
   readonly #store: LocalStore
-  /** The first change in the history that was not read, or -1 if the keeper must check every flow. */
+  /** The first unread change in the history, or -1 if the keeper must check every flow. */
   position = -1
   /** The history is final up to here. Later changes can belong to a command that will be undone. */
   end: number

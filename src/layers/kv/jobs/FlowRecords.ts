@@ -1,6 +1,6 @@
 /**
- * The keys and values that connect the jobs of a flow. They are below `_titan/flows/QUEUE/ID/`, apart
- * from the job's queue, so that they outlive any removal there until the leader has followed it.
+ * The keys and values that connect the jobs of a flow. They are below `_titan/flows/QUEUE/ID/`,
+ * apart from the job's queue, so that they outlive a removal until the leader has followed it.
  *
  * | key | exists while | value |
  * | --- | --- | --- |

@@ -1,7 +1,7 @@
 /**
  * The rules of flows. Workers and clients of every version end, retry and remove the jobs of a flow
- * like any others. The leader then proposes `Follow`, which brings the flow up to date with the keys
- * of those jobs. Every server runs these rules, so what they compute is fixed for each feature level.
+ * like any others. The leader then proposes `Follow`, which brings the flow up to date with their
+ * keys. Every server runs these rules, so what they compute is fixed for each feature level.
  */
 import {
   childKeepMs,
@@ -108,7 +108,7 @@ export class FlowRules {
       const { keys } = this.#queue(queue)
       return store.get(keys.job(id)) !== undefined || store.get(keys.endOf(id)) !== undefined
     })
-    // An earlier flow can hold an id for a moment: it is still being added, or the leader clears it away.
+    // An earlier flow holds its ids while it is being added, and until the leader has cleared it.
     const isBusy = isFirst && before?.member.open !== undefined
       || !taken.includes(true) && jobs.some((job) => store.get(flowKeysOf(job).member) !== undefined)
     if (isBusy || taken.includes(true)) return [false, isBusy, ...taken]
@@ -169,7 +169,7 @@ export class FlowRules {
     this.#release(job, job.member.dueMs, job.blocked.value)
   }
 
-  /** Removes a job, whose key the leader has named. A job without one runs, and leaves its flow instead. */
+  /** Removes a job by the key that the leader names. A job without one runs, and leaves its flow. */
   #remove(job: Found, place: string | undefined): void {
     const [store, { blocked, ended, id, keys }] = [this.#store, job]
     const key = blocked?.key ?? (ended ? keys.failedAt(decodeOutcome(ended.value).at, id) : place)
@@ -189,7 +189,7 @@ export class FlowRules {
     this.#store.delete(childKey(failed, parent.index))
   }
 
-  /** Gives the parent the result of a job. The results of the job's own children last as long as its record. */
+  /** Gives the parent a job's result. The results of its own children last as long as its record. */
   #end(job: Found, waiter: Found | undefined): void {
     const [store, own, { ended, id, keys, member: { children, isBrief, parent } }] = [this.#store, flowKeysOf(job), job]
     if (waiter !== undefined) this.#unlink(job)

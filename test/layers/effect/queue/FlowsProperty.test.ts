@@ -1,5 +1,5 @@
 /**
- * Random flows against a model, while jobs fail and are removed, and servers restart from snapshots.
+ * Random flows against a model. Jobs fail and are removed, and servers restart from snapshots.
  *
  * @module-tag slow
  */
