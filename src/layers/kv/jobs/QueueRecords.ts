@@ -83,10 +83,20 @@ const ticketPattern = new RegExp(
 
 const ticketBytesMax = 32 << 10
 
+const isAmount = (value: unknown): boolean => typeof value === "number" && value >= 0 && value < Infinity
+
+/** Returns false for terms that no client writes. They could block a group, or stop a worker. */
+const areValid = (terms: Terms): boolean => {
+  const { attempts = 0, backoff, declines = 0, group, keepMs = 0, priority = 0, timeLimitMs = 0 } = terms
+  return [attempts, declines, keepMs, timeLimitMs].every(isAmount) && Number.isInteger(priority)
+    && (backoff === undefined || [backoff.firstMs, backoff.factor, backoff.longestMs].every(isAmount))
+    && (group === undefined || (group.name.isWellFormed() && isAmount(group.limit) && group.limit >= 1))
+}
+
 const parseTerms = (text: string | undefined): Terms | undefined => {
   try {
     const terms: Terms | undefined = text === undefined ? undefined : JSON.parse(text)
-    return terms?.group === undefined || typeof terms.group.name === "string" ? terms : undefined
+    return terms !== undefined && areValid(terms) ? terms : undefined
   } catch {
     return undefined
   }
