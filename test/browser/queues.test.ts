@@ -9,6 +9,7 @@ import { writeFileSync } from "node:fs"
 import { hostname } from "node:os"
 import { join } from "node:path"
 import type { Page } from "playwright-core"
+import { connect } from "../../src/promise.ts"
 import { serve } from "../cli/singleServer.ts"
 import * as Titan from "../cli/titan.ts"
 import * as Browser from "./Browser.ts"
@@ -117,6 +118,45 @@ describe.skipIf(Browser.isMissing)(`the page Queues${Browser.skipped}`, () => {
           (yield* titan("queue", "get", "letters", "first")).stdout,
           /^began +20.*\nworker .*process \d+ on/m
         )
+        assert.deepStrictEqual(problems, [])
+      }).pipe(Effect.scoped),
+    180_000
+  )
+
+  it.live(
+    "leads from a parent to the log of its child, and empties and deletes the queue",
+    () =>
+      Effect.gen(function*() {
+        const { url } = yield* serve([])
+        const titan = connect({ endpoints: [url], deadlineMs: 60_000 })
+        yield* Effect.addFinalizer(() => Effect.promise(() => titan.close()))
+        const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+        const click = (button: string) => page.getByRole("button", { name: button, exact: true }).click()
+        yield* Effect.promise(async () => {
+          const children = ["a/1", "a/2"].map((id) => ({ payload: id, id, queue: name, attempts: 1 }))
+          await titan.queue("books").add("book", { id: "book", children })
+          void titan.queue(name).work(async (id, job) => {
+            await job.log(payload)
+            if (id === "a/2") throw new Error("no paper")
+          })
+          await page.goto(`${url}/ui#/queues/waiting/books`)
+          await page.getByText("2 children").click()
+          await page.getByText("Children: 1 of 2 done").waitFor()
+          await page.getByLabel("Held up by").getByText("no paper").waitFor()
+          await page.screenshot({ path: "/tmp/views-1.png" }) // SHOT
+          await page.getByRole("link", { name: "a/2" }).click()
+          assert.strictEqual(await page.getByLabel("Log", { exact: true }).innerText(), payload)
+          await page.setViewportSize({ width: 390, height: 1300 }) // SHOT
+          await page.screenshot({ path: "/tmp/views-2.png" }) // SHOT
+          await page.getByLabel("Allow changes").check()
+          await titan.queue(name).add("later", { delay: "1 hour" })
+          await click("Empty the queue")
+          await click("Delete 1 job")
+          await page.getByText("1 job deleted.").waitFor()
+          await click("Delete the queue")
+          await click("Delete everything")
+          await page.getByRole("link", { name: "Failed 0" }).waitFor()
+        })
         assert.deepStrictEqual(problems, [])
       }).pipe(Effect.scoped),
     180_000

@@ -1,12 +1,14 @@
 /** The states of jobs, and links to them. */
 import { assert, describe, it } from "@effect/vitest"
-import { hasOnlyId, linkToQueue, parseRoute } from "../../../src/ui/dashboard/queues/States.ts"
+import { hasOnlyId, linkToJob, linkToQueue, parseRoute } from "../../../src/ui/dashboard/queues/States.ts"
 
 describe("the link to a queue", () => {
   it("keeps any name", () => {
     for (const name of ["emails", "failed/emails", "../a", "ü %2F?#", "/"]) {
       const rest = decodeURIComponent(linkToQueue(name, "failed").replace("#/queues/", ""))
       assert.deepStrictEqual(parseRoute(rest), { name, state: "failed" })
+      const toJob = decodeURIComponent(linkToJob(name, name).replace("#/queues/", ""))
+      assert.deepStrictEqual(parseRoute(toJob), { name, state: "waiting", id: name })
     }
   })
 })

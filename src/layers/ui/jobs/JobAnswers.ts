@@ -9,7 +9,7 @@ import * as HttpServerRespondable from "effect/http/HttpServerRespondable"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Schema from "effect/Schema"
 import { describeSchemaError } from "../../api/SchemaProblem.ts"
-import { JobNotFound, JobRunning } from "../../effect/queue/JobErrors.ts"
+import { JobNotFound, JobRunning, QueueBusy } from "../../effect/queue/JobErrors.ts"
 import * as RequestBody from "../../http/RequestBody.ts"
 import { KeyValueClient } from "../../kv/Client.ts"
 
@@ -54,7 +54,7 @@ export const body = <S extends Schema.Codec<unknown, unknown>>(schema: S, bytesM
 const statusOf = (error: unknown): Effect.Effect<number> => {
   if (error instanceof BadRequest) return Effect.succeed(400)
   if (error instanceof NotFound || error instanceof JobNotFound) return Effect.succeed(404)
-  if (error instanceof JobRunning) return Effect.succeed(409)
+  if (error instanceof JobRunning || error instanceof QueueBusy) return Effect.succeed(409)
   const other = HttpServerResponse.empty({ status: 500 })
   return Effect.map(HttpServerRespondable.toResponseOrElse(error, other), ({ status }) => status)
 }

@@ -2,6 +2,7 @@
  * The answers of the routes for scheduled jobs and queues, as JSON. Times are in milliseconds since
  * 1970.
  */
+import type { Relatives } from "../../effect/queue/Flows.ts"
 import type { Counts, JobState, JobWorker } from "../../effect/queue/JobQueue.ts"
 import type { Terms } from "../../kv/jobs/QueueRecords.ts"
 
@@ -93,6 +94,19 @@ export interface QueuedJobs extends Live {
   readonly jobs: ReadonlyArray<QueuedJobView>
   /** The parameter `after` of the next page, or null at the end. */
   readonly next: string | null
+}
+
+/** The flow and the log of a job. */
+export interface JobActivity extends Live {
+  readonly parent: NonNullable<Relatives["parent"]> | null
+  /** Some of the children, those that have not completed first. */
+  readonly children: NonNullable<Relatives["children"]>
+  readonly childCount: number
+  /** The number of children that have completed. */
+  readonly completed: number
+  /** Names the failed job below this one that keeps it waiting. */
+  readonly failure: string | null
+  readonly logs: ReadonlyArray<string>
 }
 
 /** The request that adds a job. */

@@ -108,6 +108,16 @@ export const changeQueue = (action: "pause" | "resume") =>
     return {}
   }).pipe(answer)
 
+const Removal = Schema.Struct({ queue: Schema.String, force: Schema.optionalKey(Schema.Boolean) })
+
+/** `POST /ui/queues/drain` and `/ui/queues/delete`, with the queue in the body. */
+export const removeJobs = (action: "drain" | "delete") =>
+  Effect.gen(function*() {
+    const { force, queue: name } = yield* body(Removal)
+    const queue = yield* JobQueue.make({ name })
+    return { count: yield* action === "drain" ? queue.drain : queue.delete({ force }) }
+  }).pipe(answer)
+
 /** The number of jobs after which the answer reports the progress. */
 const changedMax = 1000
 

@@ -8,6 +8,5 @@ import { useRoute } from "../state/Route.ts"
 export const Queues = (): VNode => {
   const { rest } = useRoute()
   if (rest === "") return <QueueList />
-  const { name, state } = parseRoute(rest)
-  return <QueueDetails key={rest} name={name} state={state} />
+  return <QueueDetails key={rest} route={parseRoute(rest)} />
 }

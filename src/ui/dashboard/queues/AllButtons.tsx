@@ -7,7 +7,7 @@ import { toFailure } from "../jobs/Polling.ts"
 import { count } from "../overview/Numbers.ts"
 import { json, RequestFailed } from "../state/Requests.ts"
 
-const jobs = (number: number): string => number === 1 ? "1 job" : `${count(number)} jobs`
+export const jobs = (number: number): string => number === 1 ? "1 job" : `${count(number)} jobs`
 
 /** Adds what earlier steps have changed, so that the page does not say that nothing has. */
 const afterSteps = (error: unknown, changed: string): RequestFailed => {

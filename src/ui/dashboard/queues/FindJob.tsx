@@ -10,10 +10,15 @@ interface Search {
   readonly problem?: string
 }
 
-/** `children` are shown beside the search. */
-export const FindJob = ({ children, ...page }: PageProps & { readonly children: ComponentChildren }): VNode => {
+/** `children` are shown beside the search. `linked` is the job that the URL names. */
+export const FindJob = (
+  { children, linked, ...page }: PageProps & {
+    readonly linked: string | undefined
+    readonly children: ComponentChildren
+  }
+): VNode => {
   const { actions, queue } = page
-  const [id, setId] = useState("")
+  const [id, setId] = useState(linked ?? "")
   const [found, set] = useState<Search>({})
   /** The latest search. Answers to others are late. */
   const latest = useRef({})
@@ -29,6 +34,9 @@ export const FindJob = ({ children, ...page }: PageProps & { readonly children: 
       showIfLatest({ problem: tag === "JobNotFound" ? `There is no job ${wanted}, or its record is gone.` : message })
     })
   }
+  useEffect(() => {
+    if (linked !== undefined) find(linked)
+  }, [])
   const shownId = found.job?.id
   // A change can have given the job another state.
   useEffect(() => {

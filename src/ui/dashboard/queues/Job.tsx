@@ -7,6 +7,7 @@ import { toFailure } from "../jobs/Polling.ts"
 import { Time } from "../jobs/Times.tsx"
 import { useChanges } from "../state/Changes.ts"
 import { json } from "../state/Requests.ts"
+import { JobActivity } from "./JobActivity.tsx"
 import { JobFacts, Worker } from "./JobFacts.tsx"
 import { hasOnlyId } from "./States.ts"
 
@@ -50,8 +51,15 @@ const Buttons = ({ actions, job, onCopy, queue }: JobProps): VNode | null => {
           {retry}
         </ActionButton>
       )}
-      {!hasOnlyId(job) && (
-        <ActionButton actions={actions} label={`Copy ${id}`} onClick={() => actions.run(copy)}>Copy</ActionButton>
+      {/* A copy of a parent would run without its children. */}
+      {!hasOnlyId(job) && !job.terms?.children && (
+        <ActionButton
+          actions={actions}
+          label={`Copy ${id}`}
+          onClick={() => actions.run(copy)}
+        >
+          Copy
+        </ActionButton>
       )}
       {state !== "running" && (
         <ConfirmedButton
@@ -71,7 +79,9 @@ const Buttons = ({ actions, job, onCopy, queue }: JobProps): VNode | null => {
 }
 
 export const Job = (props: JobProps): VNode => {
-  const { isOpen = false, job, nowMs, queue } = props
+  const { job, nowMs, queue } = props
+  const [isOpen, setOpen] = useState(props.isOpen === true)
+  const children = job.terms?.children ?? 0
   const [whole, setWhole] = useState<QueuedJobView>()
   const [problem, setProblem] = useState<string>()
   // Long payloads are not part of the list.
@@ -81,11 +91,18 @@ export const Job = (props: JobProps): VNode => {
   }
   return (
     <li>
-      <details open={isOpen} onToggle={({ currentTarget }) => currentTarget.open && loadOnce()}>
+      <details
+        open={isOpen}
+        onToggle={({ currentTarget }) => {
+          setOpen(currentTarget.open)
+          if (currentTarget.open) loadOnce()
+        }}
+      >
         <summary>
           <span class="mono jobs-id">{job.id}</span>
           <span class="jobs-preview">
             <span class="mono muted">{job.payload ?? (hasOnlyId(job) ? "" : "long payload")}</span>
+            {children > 0 && <span class="muted">{children === 1 ? "1 child" : `${children} children`}</span>}
             {job.error !== null && <span class="fail">{job.error.split("\n", 1)[0]}</span>}
           </span>
           <span class="jobs-when">
@@ -98,6 +115,7 @@ export const Job = (props: JobProps): VNode => {
           job={whole === undefined ? job : { ...job, payload: whole.payload, result: whole.result }}
           nowMs={nowMs}
         />
+        {isOpen && <JobActivity queue={queue} id={job.id} />}
       </details>
       <Buttons {...props} />
     </li>

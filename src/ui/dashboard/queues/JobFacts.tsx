@@ -12,14 +12,14 @@ const attempts = ({ attempts, attemptsMax }: QueuedJobView): string =>
 const timeName = ({ attempts, state }: QueuedJobView): string =>
   state === "delayed" ? (attempts > 0 ? "Next attempt" : "Due") : state === "running" ? "Began" : "Ended"
 
-const Fact = ({ children, name }: { readonly name: string; readonly children: ComponentChildren }): VNode => (
+export const Fact = ({ children, name }: { readonly name: string; readonly children: ComponentChildren }): VNode => (
   <div>
     <dt>{name}</dt>
     <dd class="jobs-name">{children}</dd>
   </div>
 )
 
-const Text = ({ name, text }: { readonly name: string; readonly text: string }): VNode => (
+export const Text = ({ name, text }: { readonly name: string; readonly text: string }): VNode => (
   <div class="jobs-wide">
     <dt>{name}</dt>
     <dd>

@@ -15,7 +15,8 @@ import { FindJob } from "./FindJob.tsx"
 import { Job, type PageProps } from "./Job.tsx"
 import { copyOf, type Form } from "./JobForm.ts"
 import { Pager } from "./Pager.tsx"
-import { linkToQueue, states } from "./States.ts"
+import { RemovalButtons } from "./RemovalButtons.tsx"
+import { linkToQueue, type QueueRoute, states } from "./States.ts"
 
 const PauseButton = (
   { actions, queue: { isPaused, name } }: { readonly queue: QueueView; readonly actions: Actions }
@@ -68,7 +69,7 @@ const Standstill = ({ queue }: { readonly queue: QueueView }): VNode | null => {
   )
 }
 
-export const QueueDetails = ({ name, state }: { readonly name: string; readonly state: JobState }): VNode => {
+export const QueueDetails = ({ route: { id, name, state } }: { readonly route: QueueRoute }): VNode => {
   const [after, setAfter] = useState<ReadonlyArray<string>>([])
   const parameters = new URLSearchParams({ queue: name, state })
   const last = after.at(-1)
@@ -91,6 +92,7 @@ export const QueueDetails = ({ name, state }: { readonly name: string; readonly 
             <div class="actions">
               <ActionButton actions={actions} onClick={() => setForm({})}>Add a job</ActionButton>
               <PauseButton queue={known} actions={actions} />
+              <RemovalButtons queue={known} actions={actions} />
             </div>
           </>
         )}
@@ -107,7 +109,9 @@ export const QueueDetails = ({ name, state }: { readonly name: string; readonly 
           onClose={() => setForm(undefined)}
         />
       )}
-      <FindJob {...page}>{known !== undefined && <AllButtons queue={known} state={state} actions={actions} />}</FindJob>
+      <FindJob linked={id} {...page}>
+        {known !== undefined && <AllButtons queue={known} state={state} actions={actions} />}
+      </FindJob>
       <Problem problem={problem} hasData={data !== undefined} />
       {data?.jobs.length === 0 && <p class="empty">{last === undefined ? empty[state] : "No more jobs."}</p>}
       <ul class="jobs-list">{data?.jobs.map((job) => <Job key={job.id} job={job} {...page} />)}</ul>

@@ -1,5 +1,6 @@
 /** The states of jobs as the page shows them, and links to their lists. */
 import type { JobState } from "../../../layers/effect/queue/JobQueue.ts"
+import { escape, unescape } from "../../../layers/kv/Names.ts"
 import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
 import { linkTo } from "../state/Route.ts"
 
@@ -20,8 +21,19 @@ export const hasOnlyId = ({ isCut, payload, state }: Pick<QueuedJobView, "isCut"
 
 export const linkToQueue = (name: string, state: JobState = "waiting"): string => linkTo("queues", `${state}/${name}`)
 
-/** Reads the part of the URL that `linkToQueue` writes. */
-export const parseRoute = (rest: string): { readonly name: string; readonly state: JobState } => {
+export const linkToJob = (queue: string, id: string): string => linkTo("queues", `job/${escape(id)}/${queue}`)
+
+export interface QueueRoute {
+  readonly name: string
+  readonly state: JobState
+  /** The job to find. */
+  readonly id?: string
+}
+
+/** Reads the part of the URL that `linkToQueue` and `linkToJob` write. */
+export const parseRoute = (rest: string): QueueRoute => {
+  const [, id, name] = /^job\/([^/]+)\/(.+)$/s.exec(rest) ?? []
+  if (id !== undefined && name !== undefined) return { name, state: "waiting", id: unescape(id) }
   const at = rest.indexOf("/")
   const state = states.find((one) => one.state === rest.slice(0, at))?.state
   return state === undefined ? { name: rest, state: "waiting" } : { name: rest.slice(at + 1), state }

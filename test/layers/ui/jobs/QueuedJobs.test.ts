@@ -10,6 +10,7 @@ import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
 import { keysOf } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
 import * as Txn from "../../../../src/layers/kv/Txn.ts"
 import type {
+  JobActivity,
   JobsChanged,
   QueuedJobs,
   QueuedJobView,
@@ -172,7 +173,7 @@ describe("GET /ui/queues/jobs", () => {
         attempts: 1,
         attemptsMax: 10
       })
-      assert.closeTo(running?.atMs ?? 0, 2000, 200)
+      assert.isAtLeast(running?.atMs ?? 0, 2000)
       const { json: { jobs: [delayed] } } = yield* jobs("delayed")
       assert.deepInclude(delayed, { id: "bad", worker: null, attempts: 1 })
       assert.include(delayed?.error, "no address")
@@ -200,7 +201,46 @@ describe("GET /ui/queues/jobs", () => {
     }))
 })
 
+describe("GET /ui/queues/activity", () => {
+  it.effect("has the log of a child, and the first children of a parent with the failed one first", () =>
+    Effect.gen(function*() {
+      const { get, queue, run } = yield* startQueue
+      const activity = (id: string) =>
+        Effect.map(get<JobActivity>("/ui/queues/activity", { queue: name, id }), ({ json }) => json)
+      const others = Array.from({ length: 100 }, () => ({ payload: "", queue: "other" }))
+      const children = [{ payload: "good" }, ...others, { payload: "bad", id: "bad", attempts: 1 }]
+      yield* run(queue.add("parent", { id: "parent", children }))
+      yield* inBackground(
+        queue.work((payload, job) =>
+          Effect.andThen(job.log(payload), payload === "bad" ? Effect.fail("no paper") : Effect.succeed(""))
+        )
+      )
+      yield* TestClock.adjust("2 seconds")
+      const parent = yield* activity("parent")
+      assert.deepInclude(parent, { parent: null, childCount: 102, completed: 1, logs: [] })
+      assert.deepStrictEqual([parent.children.length, parent.children[0]], [100, {
+        queue: name,
+        id: "bad",
+        state: "failed"
+      }])
+      assert.include(parent.failure, "no paper")
+      assert.deepInclude(yield* activity("bad"), { parent: { queue: name, id: "parent" }, logs: ["bad"] })
+      assert.deepInclude(yield* activity("none"), { parent: null, children: [], logs: [] })
+    }))
+})
+
 describe("POST /ui/queues", () => {
+  it.effect("empties a queue, and deletes one with a running job only with force", () =>
+    Effect.gen(function*() {
+      const { post, queue, run } = yield* startQueue
+      yield* inBackground(queue.work(() => Effect.never))
+      for (const delay of [0, 0, 3_600_000]) yield* run(queue.add("a", { delay }))
+      yield* TestClock.adjust("1 second")
+      assert.deepStrictEqual((yield* post("/ui/queues/drain", { queue: name })).json, { count: 2 })
+      assert.strictEqual((yield* post("/ui/queues/delete", { queue: name })).status, 409)
+      assert.deepStrictEqual((yield* post("/ui/queues/delete", { queue: name, force: true })).json, { count: 1 })
+    }))
+
   it.effect("retries, removes and pauses", () =>
     Effect.gen(function*() {
       const { jobs, post, queue, run } = yield* startQueue

@@ -1,0 +1,56 @@
+/** The flow and the log of a job, which the page asks for only while the job is open. */
+import type { VNode } from "preact"
+import type { JobActivity as Activity } from "../../../layers/ui/jobs/Messages.ts"
+import { usePolled } from "../jobs/Polling.ts"
+import { Problem } from "../jobs/Problem.tsx"
+import { count } from "../overview/Numbers.ts"
+import { Fact, Text } from "./JobFacts.tsx"
+import { linkToJob, states } from "./States.ts"
+
+const Link = ({ from, job }: { readonly from: string; readonly job: NonNullable<Activity["parent"]> }): VNode => (
+  <span>
+    <a class="mono" href={linkToJob(job.queue, job.id)}>{job.id}</a>
+    {job.queue !== from && <span class="muted">{` in ${job.queue}`}</span>}
+  </span>
+)
+
+const Children = ({ activity, queue }: { readonly activity: Activity; readonly queue: string }): VNode => (
+  <div class="jobs-wide">
+    <dt>Children: {count(activity.completed)} of {count(activity.childCount)} done</dt>
+    <dd>
+      <ul class="jobs-children" tabIndex={0} aria-label="Children">
+        {activity.children.map((child, i) => {
+          const { color = "muted", title = "Removed" } = states.find(({ state }) => state === child.state) ?? {}
+          return (
+            <li key={i}>
+              <span class={color}>{title}</span> <Link from={queue} job={child} />
+            </li>
+          )
+        })}
+      </ul>
+      {activity.childCount > activity.children.length &&
+        `and ${count(activity.childCount - activity.children.length)} more`}
+    </dd>
+  </div>
+)
+
+export const JobActivity = ({ id, queue }: { readonly queue: string; readonly id: string }): VNode => {
+  const { data, problem } = usePolled<Activity>(`queues/activity?${new URLSearchParams({ queue, id })}`)
+  return (
+    <>
+      <Problem problem={problem} hasData={data !== undefined} />
+      {data !== undefined && (
+        <dl class="jobs-facts">
+          {data.parent !== null && (
+            <Fact name="Parent">
+              <Link from={queue} job={data.parent} />
+            </Fact>
+          )}
+          {data.childCount > 0 && <Children activity={data} queue={queue} />}
+          {data.failure !== null && <Text name="Held up by" text={data.failure} />}
+          {data.logs.length > 0 && <Text name="Log" text={data.logs.join("\n")} />}
+        </dl>
+      )}
+    </>
+  )
+}
