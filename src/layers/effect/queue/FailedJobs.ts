@@ -1,5 +1,5 @@
 /**
- * Retries or removes many failed or delayed jobs, in batches. One request for each job would take minutes in a
+ * Retries or removes many jobs, in batches. One request for each job would take minutes in a
  * queue with 100,000 of them.
  */
 import * as Array from "effect/Array"

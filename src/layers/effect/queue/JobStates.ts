@@ -38,7 +38,7 @@ export const states: ReadonlyArray<JobState> = ["waiting", "delayed", "running",
 export interface StoredJob {
   readonly id: string
   readonly state: JobState
-  /** The element as JSON. `undefined` if it is left out, or if an earlier version completed the job. */
+  /** The element as JSON. `undefined` if it is left out, or if the record lacks it. */
   readonly element: string | undefined
   readonly ticket: Ticket | undefined
   readonly worker: JobWorker | undefined

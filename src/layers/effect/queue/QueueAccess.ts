@@ -79,7 +79,7 @@ const isTooNew = (error: RequestError): boolean =>
 const clientOf = (store: KeyValueClient.Service): RaftClient.RaftClient["Service"] | undefined =>
   Reflect.get(store, connection)
 
-/** Returns the key that a query finds, or `undefined` if there is none or the servers are too old. */
+/** Returns the key that a query finds. Servers of earlier versions find none. */
 export const findKey = (store: KeyValueClient.Service, query: StoreQuery & { readonly _tag: "FindJob" | "JobEnd" }) =>
   Effect.gen(function*() {
     const client = clientOf(store)
