@@ -25,9 +25,19 @@ const refusingLoss = (): Replacer => {
   }
 }
 
-const write = (value: unknown, replacer?: Replacer): Result.Result<string, string> => {
+/** Returns true for plain data of a few levels. That is quicker than a replacer. */
+const isSimple = (value: unknown, depth: number): boolean => {
+  if (typeof value !== "object" || value === null) return isKept(value) && typeof value !== "bigint"
+  return depth > 0 && isPlain(value) && !("toJSON" in value)
+    && Object.values(value).every((part) => isSimple(part, depth - 1))
+}
+
+const write = (value: unknown, isChecked: boolean): Result.Result<string, string> => {
   try {
-    const text: string | undefined = JSON.stringify(value, replacer)
+    const text: string | undefined = JSON.stringify(
+      value,
+      isChecked && !isSimple(value, 4) ? refusingLoss() : undefined
+    )
     return text === undefined ? Result.fail(noJson("the value", value).message) : Result.succeed(text)
   } catch (error) {
     if (error instanceof NoJson) return Result.fail(error.message)
@@ -39,7 +49,7 @@ const write = (value: unknown, replacer?: Replacer): Result.Result<string, strin
  * Returns the JSON of a value, or the reason why it has none. Refuses a value if a part of it, such
  * as a promise, would lose its content. A date has `toJSON`, and becomes text.
  */
-export const toText = (value: unknown): Result.Result<string, string> => write(value, refusingLoss())
+export const toText = (value: unknown): Result.Result<string, string> => write(value, true)
 
 /** Returns the JSON of what work has returned. The work is done, so it may lose parts. */
-export const resultToText = (value: unknown): Result.Result<string, string> => write(value)
+export const resultToText = (value: unknown): Result.Result<string, string> => write(value, false)

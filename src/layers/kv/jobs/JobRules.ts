@@ -3,6 +3,7 @@
  * Every server runs them, so what they compute is fixed for each feature level. Below level 3,
  * clients run them (`QueueFallback.ts`).
  */
+import { Buffer } from "node:buffer"
 import { unescape } from "../Names.ts"
 import { valueBytesMax } from "../v1/Protocol.ts"
 import { type Action, type AttemptEnd, type Given, type JobCommand, jobsMax, type NewJob } from "./JobCommands.ts"
@@ -21,8 +22,6 @@ export const clockStepMs = 10_000
 
 /** Larger jobs are not given in advance, because the worker keeps them in its memory. */
 const aheadBytesMax = 16 << 10
-
-const encoder = new TextEncoder()
 
 export class Rules {
   readonly #store: Keys
@@ -165,7 +164,7 @@ export class Rules {
         this.moves.bury(id, { ...before, maxAttempts }, error, this.#timeMs)
       } else {
         const begun = { ...before, attempts: before.attempts + 1, maxAttempts }
-        const ticket = encoder.encode(Records.encodeTicket(begun, this.#timeMs))
+        const ticket = Buffer.from(Records.encodeTicket(begun, this.#timeMs))
         store.put(keys.runningAt(worker, id), ticket)
         jobs.push({ id, revision: store.revision, ticket, element: job.value })
       }
