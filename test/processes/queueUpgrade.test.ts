@@ -5,6 +5,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { once } from "node:events"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import { type TitanClient, Txn } from "../../src/promise.ts"
@@ -90,12 +91,12 @@ const wakes = (worker: QueueClient, titan: TitanClient) => {
 /** Stores jobs of each state with a release. Returns a check that this version takes them over. */
 const storeJobs = async (old: TitanClient, titan: TitanClient) => {
   const [before, after] = [old.queue<string, string>("stored"), titan.queue<string, string>("stored")]
-  const isUpgraded = Promise.withResolvers<void>()
+  const upgrade = new EventTarget()
   const ran: Array<string> = []
   void before.work(async (job) => {
     ran.push(job)
     if (job === "failed") throw new Error("it fails")
-    if (job === "running") await isUpgraded.promise
+    if (job === "running") await once(upgrade, "done")
     return `old ${job}`
   }, { ttl: patienceMs })
   const add = (id: string, options = {}) => before.add(id, { id, attempts: 1, ...options })
@@ -123,7 +124,7 @@ const storeJobs = async (old: TitanClient, titan: TitanClient) => {
     assert.deepStrictEqual(await views(after), stored)
     assert.deepStrictEqual(await views(before), stored)
     const closing = old.close({ finishWithin: patienceMs })
-    isUpgraded.resolve()
+    upgrade.dispatchEvent(new Event("done"))
     await closing
     for (const id of ["delayed", "failed"]) await after.retry(id)
     void after.work((job) => (ran.push(job), `new ${job}`))

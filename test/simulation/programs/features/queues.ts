@@ -5,15 +5,16 @@
  * The runs are short, because a fault of a queue needs many different runs rather than long ones.
  */
 import * as Effect from "effect/Effect"
+import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
 import type { Draws } from "../../../../src/testing/simulation/Draws.ts"
 import type { Plan, Scale } from "../plan.ts"
 import type { Program } from "../Program.ts"
 import type { Feature, Session, Stage } from "../Stage.ts"
 import { checkHistory } from "./queues/history.ts"
-import { type Conditions, Ledger } from "./queues/Ledger.ts"
+import { type Attempt, type Conditions, Ledger } from "./queues/Ledger.ts"
 import * as Operator from "./queues/operator.ts"
 import { orders, Producer, type Use, uses } from "./queues/Producer.ts"
-import { type Client, current, jobQueue, persistedQueue, type Version } from "./queues/Version.ts"
+import { backoffMs, type Client, current, jobQueue, persistedQueue, type Version } from "./queues/Version.ts"
 
 const scale: Scale = {
   sizes: [1, 1, 1, 1, 3],
@@ -66,6 +67,7 @@ class QueueRun implements Session {
     this.#conditions = {
       ttl: draws.pick([1500, 3000]),
       groupLimit: draws.between(1, 2),
+      limit: draws.happens(0.15) ? { jobs: draws.between(2, 5), per: 500 } : undefined,
       hasLevel1: this.#versions.some(({ level }) => level === 1),
       isCurrent: this.#versions.length === 1 && stage.servers.earlier.size === 0,
       hasWrongClock: has(plan, "WallClock")
@@ -74,19 +76,25 @@ class QueueRun implements Session {
     for (const { reset } of this.#versions) reset?.()
   }
 
-  #perform(program: Program, name: string): Effect.Effect<string, string> {
+  #perform(program: Program, name: string, running?: JobQueue.RunningJob): Effect.Effect<string, unknown> {
     return Effect.suspend(() => {
       const job = this.#ledger.jobs.get(name)
       if (job === undefined) return Effect.as(Effect.sync(() => this.#stage.fail("no job is invented", name)), "")
-      const attempt = this.#ledger.begin(program, job)
-      const end = (result: "done" | "failed" | "interrupted") => this.#ledger.end(job, attempt, result)
-      return Effect.onInterrupt(
-        Effect.flatMap(job.workMs === 0 ? Effect.void : Effect.sleep(job.workMs), () => {
-          const fails = job.attempts.filter(({ result }) => result === "failed").length < job.failures
-          end(fails ? "failed" : "done")
-          return fails ? Effect.fail("the job fails") : Effect.succeed(name)
-        }),
-        () => Effect.sync(() => attempt.result ?? end("interrupted"))
+      const attempt = this.#ledger.begin(program, job, running && (running.children ?? []))
+      const end = (result: NonNullable<Attempt["result"]>) => this.#ledger.end(job, attempt, result)
+      const finish = (): Effect.Effect<string, unknown> => {
+        if (job.isPostponed && running !== undefined && job.attempts.length === 1) {
+          end("postponed")
+          return Effect.fail(new JobQueue.RetryLater({ delay: backoffMs }))
+        }
+        const fails = job.attempts.filter(({ result }) => result === "failed").length < job.failures
+        end(fails ? "failed" : "done")
+        return fails ? Effect.fail("the job fails") : Effect.succeed(name)
+      }
+      return (job.hasLog && running !== undefined ? Effect.ignore(running.log(name)) : Effect.void).pipe(
+        Effect.andThen(job.workMs === 0 ? Effect.void : Effect.sleep(job.workMs)),
+        Effect.flatMap(finish),
+        Effect.onInterrupt(() => Effect.sync(() => attempt.result ?? end("interrupted")))
       )
     })
   }
@@ -108,7 +116,7 @@ class QueueRun implements Session {
       )
       const client: Client = yield* connect(version, program, this.#conditions)
       if (concurrency > 0) {
-        yield* Effect.forkScoped(client.work((job) => this.#perform(program, job), concurrency))
+        yield* Effect.forkScoped(client.work((job, running) => this.#perform(program, job, running), concurrency))
         ledger.room.set(program, concurrency)
       }
       this.#producing.add(program)

@@ -8,15 +8,16 @@ import { backoffMs, type Settings } from "./Version.ts"
 
 export interface Attempt {
   readonly program: Program
+  /** True if the worker is a `JobQueue` of this version. */
+  readonly isCurrent: boolean
   readonly fromMs: number
   toMs: number
-  result: "done" | "failed" | "interrupted" | undefined
+  result: "done" | "failed" | "postponed" | "interrupted" | undefined
 }
 
 export interface Job {
   /** The payload of the job, and its id if the program chooses one. */
   readonly name: string
-  readonly adder: Program
   readonly cluster: number
   /** The number of attempts that fail, and the number that the job allows. */
   readonly failures: number
@@ -25,6 +26,10 @@ export interface Job {
   readonly delayMs: number
   readonly priority: number
   readonly group: string | undefined
+  /** True if the job writes a log, and if its first attempt asks to run again later. */
+  readonly hasLog: boolean
+  readonly isPostponed: boolean
+  readonly children: Array<Job>
   /** When the program began to add the job, and when the queue confirmed it. */
   readonly sentMs: number
   addedMs: number
@@ -47,6 +52,9 @@ export interface Conditions extends Settings {
 
 /** A job may wait so long beside a worker with room. */
 const promptMs = 1000
+
+/** A job begins at most so long after the queue has given it out. */
+const deliveryMs = 120
 
 /** Elections and retries after a trouble take up to this time, besides two lifetimes of a lease. */
 const settleMs = 6000
@@ -82,8 +90,9 @@ export class Ledger {
     return !this.#stage.isTroubled(program, fromMs - 2 * this.#conditions.ttl)
   }
 
-  begin(program: Program, job: Job): Attempt {
-    const attempt: Attempt = { program, fromMs: this.#stage.nowMs, toMs: Infinity, result: undefined }
+  /** Judges the beginning of an attempt. Only a `JobQueue` of this version has `results` of children. */
+  begin(program: Program, job: Job, results: ReadonlyArray<unknown> | undefined): Attempt {
+    const attempt: Attempt = { program, isCurrent: results !== undefined, fromMs: this.#stage.nowMs, toMs: Infinity, result: undefined }
     this.#stage.note(`${program.name} runs ${job.name}, attempt ${job.attempts.length + 1}`)
     if (this.#counts(attempt)) {
       this.#checkRepeat(job, program)
@@ -91,7 +100,9 @@ export class Ledger {
       this.#checkOrder(job)
     }
     this.#checkDelay(job)
+    this.#checkChildren(job, results)
     job.attempts.push(attempt)
+    this.#checkLimit()
     this.#waiting.delete(job)
     this.#addRoom(program, -1)
     return attempt
@@ -133,12 +144,34 @@ export class Ledger {
     this.#stage.fail("a group keeps its limit", `${name} runs beside ${others.map((job) => job.name).join(", ")}`)
   }
 
+  #checkChildren({ children, name }: Job, results: ReadonlyArray<unknown> | undefined): void {
+    for (const [i, child] of children.entries()) {
+      if (!isDone(child)) this.#stage.fail("a parent waits for its children", `${name} begins before ${child.name}`)
+      // Other workers may store no result, or forget that a job has children.
+      const hasResult = child.attempts.every(({ isCurrent }) => isCurrent) && !this.#conditions.hasLevel1
+      if (results === undefined || results[i] === child.name || !hasResult) continue
+      this.#stage.fail("a parent gets the results of its children", `${name} gets ${JSON.stringify(results)}`)
+    }
+  }
+
+  /** Returns the attempts that have begun since this time. */
+  #begunSince(sinceMs: number): ReadonlyArray<Attempt> {
+    return [...this.jobs.values()].flatMap(({ attempts }) => attempts.filter(({ fromMs }) => fromMs > sinceMs))
+  }
+
+  #checkLimit(): void {
+    const { limit, ttl } = this.#conditions
+    if (limit === undefined || !this.isCalm(this.#stage.nowMs - 2 * ttl - limit.per)) return
+    const begun = this.#begunSince(this.#stage.nowMs - limit.per + deliveryMs).filter(({ isCurrent }) => isCurrent)
+    if (begun.length > limit.jobs) this.#stage.fail("workers keep their limit", `${begun.length} jobs begin`)
+  }
+
   /** Several workers, and jobs that a worker gets in advance, make the order approximate. */
   #checkOrder(job: Job): void {
     const { nowMs, programs } = this.#stage
     if (this.#conditions.hasLevel1 || programs.length > 2 || !this.isCalm(nowMs - settleMs)) return
     for (const other of this.jobs.values()) {
-      const isPlain = other.group === undefined && other.attempts.length === 0 &&
+      const isPlain = other.group === undefined && other.children.length === 0 && other.attempts.length === 0 &&
         this.#readyMs(other) < nowMs - promptMs
       const isBefore = other.priority > job.priority
         || (other.priority === job.priority && other.delayMs === 0 && other.addedMs < job.sentMs)
@@ -152,7 +185,7 @@ export class Ledger {
     // A program that can't ask the leader for the time uses its own clock.
     if (job.change === "retry" || (hasWrongClock && !this.isCalm(0))) return
     const last = job.attempts.at(-1)
-    const isPause = last?.result === "failed" && job.attempts.every((attempt) => this.#counts(attempt))
+    const isPause = (last?.result === "failed" || last?.result === "postponed") && job.attempts.every((attempt) => this.#counts(attempt))
     const dueMs = isPause ? last.toMs + backoffMs : job.sentMs + job.delayMs
     // The clocks of programs run up to 3 % faster or slower.
     const errorMs = 2 + (isCurrent && isPause ? 0 : 0.07 * nowMs)
@@ -169,17 +202,19 @@ export class Ledger {
     if (isDone(job) || count(job, "failed") >= job.attemptsMax || (job.attemptsMax < 10 && !this.isCalm(0))) {
       return Infinity
     }
-    return last === undefined ? job.addedMs + job.delayMs : last.toMs + backoffMs
+    const endsMs = job.children.map((child) => isDone(child) ? child.attempts.at(-1)?.toMs ?? 0 : Infinity)
+    return last === undefined ? Math.max(job.addedMs + job.delayMs, ...endsMs) : last.toMs + backoffMs
   }
 
   /** Looks for jobs that wait without a reason. Call it several times in a second. */
   checkWaiting(): void {
     const { nowMs } = this.#stage
-    const { hasLevel1, hasWrongClock, ttl } = this.#conditions
+    const { hasLevel1, hasWrongClock, limit, ttl } = this.#conditions
     const free = [...this.room].find(([{ isDead }, room]) => !isDead && room > 0)?.[0]
     const before = this.#waiting
     this.#waiting = new Map()
     if (free === undefined || this.pauses > 0 || hasWrongClock || !this.isCalm(nowMs - 2 * ttl - settleMs)) return
+    if (limit !== undefined && this.#begunSince(nowMs - limit.per).length > 0) return
     const jobs = [...this.jobs.values()]
     const isBusy = (group: string) =>
       hasLevel1 || jobs.some((job) => job.group === group && job.attempts.some(({ toMs }) => toMs > nowMs - promptMs))

@@ -22,7 +22,9 @@ export const uses = [
   "bursts",
   "pauses",
   "changes",
-  "slowJobs"
+  "slowJobs",
+  "logs",
+  "postponements"
 ] as const
 
 export type Use = typeof uses[number]
@@ -72,7 +74,6 @@ export class Producer {
     const hasOptions = this.#client.queue !== undefined
     const job: Job = {
       name: `${name}-${++this.#added}`,
-      adder: this.#program,
       cluster: Math.max(1, this.#stage.servers.clusters),
       failures: this.#does("failures") ? draws.between(1, 2) : 0,
       attemptsMax: hasOptions && this.#does("fewAttempts") ? draws.between(1, 2) : attemptsMax,
@@ -80,6 +81,9 @@ export class Producer {
       delayMs: this.#does("delays") ? draws.between(1, 2000) : 0,
       priority: hasOptions && this.#does("priorities") ? draws.between(-1, 1) : 0,
       group: hasOptions && this.#does("groups", 0.7) ? draws.pick(["b", "b", "c"]) : undefined,
+      hasLog: this.#does("logs", 0.2),
+      isPostponed: this.#does("postponements", 0.2),
+      children: [],
       sentMs: this.#stage.nowMs,
       addedMs: Infinity,
       change: undefined,

@@ -49,6 +49,8 @@ export const backoffMs = 200
 export interface Settings {
   readonly ttl: number
   readonly groupLimit: number
+  /** The limit of the workers that know limits. */
+  readonly limit: { readonly jobs: number; readonly per: number } | undefined
 }
 
 export interface Client {
@@ -58,24 +60,27 @@ export interface Client {
   readonly queue?: JobQueue.JobQueue<string, string>
   readonly add: (name: string, options: JobQueue.AddOptions) => Effect.Effect<unknown, unknown>
   readonly work: (
-    perform: (name: string) => Effect.Effect<string, string>,
+    /** Only the `JobQueue` of this version passes the job. */
+    perform: (name: string, job?: JobQueue.RunningJob) => Effect.Effect<string, unknown>,
     concurrency: number
   ) => Effect.Effect<void, unknown>
 }
 
 /** Returns a client that uses `JobQueue`. */
-export const jobQueue = Effect.fnUntraced(function*(version: Version, program: Program, { groupLimit, ttl }: Settings) {
+export const jobQueue = Effect.fnUntraced(function*(version: Version, program: Program, { groupLimit, limit, ttl }: Settings) {
   const store = version.KeyValueClient.make(program.client)
   const making = (version.JobQueue ?? JobQueue).make<string, string>({ name: queueName, groupLimit })
   const queue = yield* Effect.provideService(making, version.KeyValueClient.KeyValueClient, store)
-  const finishWithin = program.draws.pick([0, 2000])
+  const options = { attempts: attemptsMax, backoff: backoffMs, finishWithin: program.draws.pick([0, 2000]), ttl }
   return {
     version,
     store,
     queue,
     add: (name, options) => queue.add(name, options),
     work: (perform, concurrency) =>
-      queue.work(perform, { attempts: attemptsMax, backoff: backoffMs, concurrency, finishWithin, ttl })
+      version === current
+        ? queue.work(perform, { ...options, concurrency, limit })
+        : queue.work((name) => perform(name), { ...options, concurrency })
   } satisfies Client
 })
 
@@ -107,7 +112,7 @@ export const persistedQueue = Effect.fnUntraced(function*(version: Version, prog
         delay: typeof delay === "number" ? Duration.millis(delay) : undefined
       }),
     work: (perform, concurrency) =>
-      Effect.all(Array.from({ length: concurrency }, () => Effect.forever(Effect.ignore(queue.take(perform)))), {
+      Effect.all(Array.from({ length: concurrency }, () => Effect.forever(Effect.ignore(queue.take((name) => perform(name))))), {
         concurrency: "unbounded",
         discard: true
       })
