@@ -64,6 +64,7 @@ class QueueRun implements Session {
         stage.note(`${id} supports level ${level}`)
       }
     }
+    if (stage.servers.earlier.size > 0) this.#uses.delete("flows")
     this.#conditions = {
       ttl: draws.pick([1500, 3000]),
       groupLimit: draws.between(1, 2),
@@ -80,7 +81,7 @@ class QueueRun implements Session {
     return Effect.suspend(() => {
       const job = this.#ledger.jobs.get(name)
       if (job === undefined) return Effect.as(Effect.sync(() => this.#stage.fail("no job is invented", name)), "")
-      const attempt = this.#ledger.begin(program, job, running && (running.children ?? []))
+      const attempt = this.#ledger.begin(program, job, running?.children)
       const end = (result: NonNullable<Attempt["result"]>) => this.#ledger.end(job, attempt, result)
       const finish = (): Effect.Effect<string, unknown> => {
         if (job.isPostponed && running !== undefined && job.attempts.length === 1) {
@@ -162,8 +163,10 @@ class QueueRun implements Session {
 
   #mayStay(key: string): boolean {
     const hasLevel3 = this.#stage.servers.earlier.size === 0
-    // A record can be removed without its key of expiry. Below level 3, only a worker deletes that.
-    if (key.startsWith("expiring/")) return !hasLevel3 || Number(key.split("/")[1]) > this.#plan.epochMs + 3_600_000
+    // These keys need a leader of level 3 if no worker is left.
+    if (!hasLevel3 && /^(expiring|limits|logs)\//.test(key)) return true
+    // A record can be removed without its key of expiry.
+    if (key.startsWith("expiring/")) return Number(key.split("/")[1]) > this.#plan.epochMs + 3_600_000
     // Workers of level 1 end a job without its turn, and below level 3 only a worker notices that.
     return key.startsWith("groups/turns/") && this.#conditions.hasLevel1 && !hasLevel3
   }
@@ -172,8 +175,8 @@ class QueueRun implements Session {
     const [stage, ledger, conditions] = [this.#stage, this.#ledger, this.#conditions]
     const { queue } = yield* jobQueue(current, program, conditions)
     ledger.checkEnds(this.#failed)
-    // Another cluster, or a full store, leaves only a part of the history.
-    if (stage.servers.clusters === 1 && !has(this.#plan, "FullStore")) {
+    // Another cluster, a full store, or very many jobs leave only a part of the history.
+    if (stage.servers.clusters === 1 && !has(this.#plan, "FullStore") && ledger.jobs.size < 50) {
       const stored = checkHistory(stage, ledger, conditions, yield* Operator.history(program))
       for (const { key } of (yield* program.store.range({ prefix: orders })).items) {
         if (!stored.has(key.slice(orders.length))) stage.fail("a transaction adds its job", key)

@@ -30,6 +30,7 @@ export interface Job {
   readonly hasLog: boolean
   readonly isPostponed: boolean
   readonly children: Array<Job>
+  isInFlow: boolean
   /** When the program began to add the job, and when the queue confirmed it. */
   readonly sentMs: number
   addedMs: number
@@ -92,7 +93,13 @@ export class Ledger {
 
   /** Judges the beginning of an attempt. Only a `JobQueue` of this version has `results` of children. */
   begin(program: Program, job: Job, results: ReadonlyArray<unknown> | undefined): Attempt {
-    const attempt: Attempt = { program, isCurrent: results !== undefined, fromMs: this.#stage.nowMs, toMs: Infinity, result: undefined }
+    const attempt: Attempt = {
+      program,
+      isCurrent: results !== undefined,
+      fromMs: this.#stage.nowMs,
+      toMs: Infinity,
+      result: undefined
+    }
     this.#stage.note(`${program.name} runs ${job.name}, attempt ${job.attempts.length + 1}`)
     if (this.#counts(attempt)) {
       this.#checkRepeat(job, program)
@@ -185,7 +192,8 @@ export class Ledger {
     // A program that can't ask the leader for the time uses its own clock.
     if (job.change === "retry" || (hasWrongClock && !this.isCalm(0))) return
     const last = job.attempts.at(-1)
-    const isPause = (last?.result === "failed" || last?.result === "postponed") && job.attempts.every((attempt) => this.#counts(attempt))
+    const isPause = (last?.result === "failed" || last?.result === "postponed") &&
+      job.attempts.every((attempt) => this.#counts(attempt))
     const dueMs = isPause ? last.toMs + backoffMs : job.sentMs + job.delayMs
     // The clocks of programs run up to 3 % faster or slower.
     const errorMs = 2 + (isCurrent && isPause ? 0 : 0.07 * nowMs)

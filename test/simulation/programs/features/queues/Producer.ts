@@ -7,7 +7,7 @@ import type * as JobQueue from "../../../../../src/layers/effect/queue/JobQueue.
 import type { Program } from "../../Program.ts"
 import type { Stage } from "../../Stage.ts"
 import type { Job, Ledger } from "./Ledger.ts"
-import { attemptsMax, type Client } from "./Version.ts"
+import { attemptsMax, type Client, current } from "./Version.ts"
 
 /** Each run uses only some of these, so that one does not hide the faults of another. */
 export const uses = [
@@ -24,13 +24,16 @@ export const uses = [
   "changes",
   "slowJobs",
   "logs",
-  "postponements"
+  "postponements",
+  "flows"
 ] as const
 
 export type Use = typeof uses[number]
 
 /** The transaction that adds a job also writes a key with this prefix and the job's name. */
 export const orders = "orders/"
+
+const withDescendants = (job: Job): ReadonlyArray<Job> => [job, ...job.children.flatMap(withDescendants)]
 
 export class Producer {
   readonly #stage: Stage
@@ -69,18 +72,19 @@ export class Producer {
     })
   }
 
-  #newJob(isQuick: boolean): Job {
+  #newJob(isQuick: boolean, isChild = false): Job {
     const { draws, name } = this.#program
     const hasOptions = this.#client.queue !== undefined
     const job: Job = {
       name: `${name}-${++this.#added}`,
       cluster: Math.max(1, this.#stage.servers.clusters),
       failures: this.#does("failures") ? draws.between(1, 2) : 0,
-      attemptsMax: hasOptions && this.#does("fewAttempts") ? draws.between(1, 2) : attemptsMax,
+      attemptsMax: hasOptions && !isChild && this.#does("fewAttempts") ? draws.between(1, 2) : attemptsMax,
       workMs: isQuick && !this.#does("slowJobs", 0.1) ? 0 : draws.between(0, this.#does("slowJobs") ? 1500 : 50),
       delayMs: this.#does("delays") ? draws.between(1, 2000) : 0,
       priority: hasOptions && this.#does("priorities") ? draws.between(-1, 1) : 0,
       group: hasOptions && this.#does("groups", 0.7) ? draws.pick(["b", "b", "c"]) : undefined,
+      isInFlow: isChild,
       hasLog: this.#does("logs", 0.2),
       isPostponed: this.#does("postponements", 0.2),
       children: [],
@@ -92,6 +96,30 @@ export class Producer {
     }
     this.#ledger.jobs.set(job.name, job)
     return job
+  }
+
+  #optionsOf(job: Job, hasId: boolean): JobQueue.AddOptions {
+    return {
+      id: hasId ? job.name : undefined,
+      keep: !hasId && this.#does("records") ? this.#program.draws.between(1, 1000) : undefined,
+      delay: job.delayMs || undefined,
+      attempts: job.attemptsMax === attemptsMax ? undefined : job.attemptsMax,
+      group: job.group,
+      priority: job.priority
+    }
+  }
+
+  /** Gives a job children, and returns them as the queue takes them. More than 32 need several commands. */
+  #childrenOf(parent: Job): NonNullable<JobQueue.AddOptions["children"]> {
+    const { draws } = this.#program
+    const count = draws.happens(0.02) ? 33 : draws.between(1, 2)
+    return Array.from({ length: count }, () => {
+      const child = this.#newJob(count > 2, true)
+      parent.children.push(child)
+      parent.isInFlow = true
+      const children = count <= 2 && draws.happens(0.2) ? { children: this.#childrenOf(child) } : {}
+      return { payload: child.name, ...this.#optionsOf(child, this.#does("ownIds")), ...children }
+    })
   }
 
   #inTransaction(queue: JobQueue.JobQueue<string, string>, job: Job, options: JobQueue.AddOptions) {
@@ -110,24 +138,23 @@ export class Producer {
     const { add, queue } = this.#client
     const { draws } = this.#program
     const job = this.#newJob(isQuick)
-    const { delayMs, group, name, priority } = job
+    const { name } = job
     const isChanged = queue !== undefined && this.#does("changes")
-    const id = isChanged || this.#does("ownIds") ? name : undefined
-    const options: JobQueue.AddOptions = {
-      id,
-      keep: id === undefined && this.#does("records") ? draws.between(1, 1000) : undefined,
-      delay: delayMs || undefined,
-      attempts: job.attemptsMax === attemptsMax ? undefined : job.attemptsMax,
-      group,
-      priority
+    const isFlow = queue !== undefined && this.#client.version === current && !isQuick && this.#does("flows")
+    const options = {
+      ...this.#optionsOf(job, isChanged || this.#does("ownIds")),
+      ...(isFlow ? { children: this.#childrenOf(job) } : {})
     }
-    const isInTransaction = queue !== undefined && this.#does("transactions")
+    const isInTransaction = queue !== undefined && !isFlow && this.#does("transactions")
     const adding = isInTransaction ? this.#inTransaction(queue, job, options) : add(name, options)
-    if (yield* this.#call(`adds ${name} ${JSON.stringify(options)}`, adding)) job.addedMs = this.#stage.nowMs
+    if (yield* this.#call(`adds ${name} ${JSON.stringify(options)}`, adding)) {
+      for (const one of withDescendants(job)) one.addedMs = this.#stage.nowMs
+    }
     if (options.id === undefined || isInTransaction || !(isChanged || draws.happens(0.3))) return
     yield* Effect.sleep(draws.between(1, draws.pick([20, 1000])))
     if (!isChanged) return yield* Effect.asVoid(this.#call(`adds ${name} again`, add(name, options)))
     job.change = draws.pick(["retry", "remove"])
+    if (job.change === "remove") { for (const one of withDescendants(job)) one.change = "remove" }
     const isConfirmed = yield* this.#call(`calls ${job.change} for ${name}`, queue[job.change](name))
     job.isGone = isConfirmed && job.change === "remove"
   })

@@ -67,22 +67,24 @@ export interface Client {
 }
 
 /** Returns a client that uses `JobQueue`. */
-export const jobQueue = Effect.fnUntraced(function*(version: Version, program: Program, { groupLimit, limit, ttl }: Settings) {
-  const store = version.KeyValueClient.make(program.client)
-  const making = (version.JobQueue ?? JobQueue).make<string, string>({ name: queueName, groupLimit })
-  const queue = yield* Effect.provideService(making, version.KeyValueClient.KeyValueClient, store)
-  const options = { attempts: attemptsMax, backoff: backoffMs, finishWithin: program.draws.pick([0, 2000]), ttl }
-  return {
-    version,
-    store,
-    queue,
-    add: (name, options) => queue.add(name, options),
-    work: (perform, concurrency) =>
-      version === current
-        ? queue.work(perform, { ...options, concurrency, limit })
-        : queue.work((name) => perform(name), { ...options, concurrency })
-  } satisfies Client
-})
+export const jobQueue = Effect.fnUntraced(
+  function*(version: Version, program: Program, { groupLimit, limit, ttl }: Settings) {
+    const store = version.KeyValueClient.make(program.client)
+    const making = (version.JobQueue ?? JobQueue).make<string, string>({ name: queueName, groupLimit })
+    const queue = yield* Effect.provideService(making, version.KeyValueClient.KeyValueClient, store)
+    const options = { attempts: attemptsMax, backoff: backoffMs, finishWithin: program.draws.pick([0, 2000]), ttl }
+    return {
+      version,
+      store,
+      queue,
+      add: (name, options) => queue.add(name, options),
+      work: (perform, concurrency) =>
+        version === current
+          ? queue.work(perform, { ...options, concurrency, limit })
+          : queue.work((name) => perform(name), { ...options, concurrency })
+    } satisfies Client
+  }
+)
 
 /** Returns a client that uses Effect's `PersistedQueue`. */
 export const persistedQueue = Effect.fnUntraced(function*(version: Version, program: Program, { ttl }: Settings) {
@@ -112,9 +114,12 @@ export const persistedQueue = Effect.fnUntraced(function*(version: Version, prog
         delay: typeof delay === "number" ? Duration.millis(delay) : undefined
       }),
     work: (perform, concurrency) =>
-      Effect.all(Array.from({ length: concurrency }, () => Effect.forever(Effect.ignore(queue.take((name) => perform(name))))), {
-        concurrency: "unbounded",
-        discard: true
-      })
+      Effect.all(
+        Array.from({ length: concurrency }, () => Effect.forever(Effect.ignore(queue.take((name) => perform(name))))),
+        {
+          concurrency: "unbounded",
+          discard: true
+        }
+      )
   } satisfies Client
 })

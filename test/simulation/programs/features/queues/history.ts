@@ -9,8 +9,8 @@ import { queueName } from "./Version.ts"
 
 export const root = `_titan/queues/${queueName}/`
 
-/** The keys that say in which state a job is. Released clients read them, so they are fixed. */
-const states = ["waiting/", "groups/waiting/", "delayed/", "running/", "failed/"]
+/** The keys that say in which state a job is. */
+const states = ["waiting/", "groups/waiting/", "delayed/", "running/", "failed/", "blocked/"]
 
 const decoder = new TextDecoder()
 
@@ -84,6 +84,8 @@ class Replay {
     if (value === undefined) {
       this.#names.delete(id)
       const done = job?.attempts.filter(({ result }) => result === "done").length ?? 0
+      // The leader removes a flow whose last part does not arrive.
+      if (job?.isInFlow === true && job.addedMs === Infinity) return
       if (done >= (this.additions.get(name) ?? 1) || job?.change === "remove") return
       return this.#fail("a job is completed only when it is done", name)
     }

@@ -47,8 +47,8 @@ export const empty = Effect.fnUntraced(
       ({ id }) => Effect.catchTag(queue.remove(id), "JobNotFound", () => Effect.void),
       { concurrency: "unbounded" }
     )
-    yield* eventually(program.store.range({ prefix: root }, { keysOnly: true }), ({ items }) => {
-      const left = items.map(({ key }) => key.slice(root.length)).filter((key) => !mayStay(key))
+    yield* eventually(program.store.range({ prefix: "_titan/" }, { keysOnly: true }), ({ items }) => {
+      const left = items.map(({ key }) => key.replace(root, "")).filter((key) => !mayStay(key))
       program.waitsFor = `the deletion of ${left.join(", ")}`
       return left.length === 0
     })
