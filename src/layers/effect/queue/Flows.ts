@@ -42,7 +42,7 @@ const shapeProblem = (children: unknown, level: number, size: { jobs: number }):
       ? `a flow has at most ${Records.flowLevelsMax} levels`
       : typeof child === "object" && child !== null && "payload" in child
       ? shapeProblem(child.children, level + 1, size)
-      : `a child must be an object such as { payload, queue }, but is ${Arguments.shown(child)}`
+      : `a child must be an object such as { payload, queue }, but ${Arguments.shown(child)} has no field payload`
     if (problem !== undefined) return problem
   }
   return undefined

@@ -149,7 +149,7 @@ const laterProblem = (given: Later): string | undefined => {
     return "it takes either { delay: \"1 minute\" } or { at: new Date(…) }"
   }
   if (!("at" in given)) {
-    return KnownOptions.problem<{ delay?: unknown; at?: unknown }>(given, { delay: true, at: true }, "RetryLater")
+    return KnownOptions.problem<{ delay?: unknown; at?: unknown }>(given, { delay: true, at: true }, "it")
       ?? Arguments.duration("delay", given.delay ?? null, "1 minute")
   }
   const isTime = (given.at instanceof Date || typeof given.at === "number") && new Date(given.at).getTime() >= 0

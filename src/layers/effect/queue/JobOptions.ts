@@ -109,7 +109,11 @@ const isGrowing = (given: JobOptions["backoff"]): given is GrowingPauses =>
 const backoffNames: KnownOptions.Names<GrowingPauses> = { first: true, factor: true, longest: true }
 
 const backoffProblem = (given: JobOptions["backoff"]): string | undefined => {
-  if (!isGrowing(given)) return Arguments.duration("backoff", given, "10 seconds")
+  if (!isGrowing(given)) {
+    return Arguments.duration("backoff", given, "10 seconds")?.concat(
+      "; for pauses that grow, write { first: \"1 second\", factor: 2 }"
+    )
+  }
   const { factor = 1, first, longest } = given
   return KnownOptions.problem(given, backoffNames, "backoff")
     ?? Arguments.duration("backoff.first", first, "1 second")

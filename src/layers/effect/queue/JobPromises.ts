@@ -5,7 +5,9 @@ import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
+import { format } from "node:util"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
+import * as Arguments from "../../kv/Arguments.ts"
 import type { Service } from "../../kv/Client.ts"
 import { withCaller } from "../../kv/client/PromiseErrors.ts"
 import { type Abortable, onlySignal, type Promises, timeLimitReached } from "../../kv/client/Promises.ts"
@@ -64,8 +66,8 @@ export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log"
   readonly signal: AbortSignal
   /** Shows others how far the job is, with any value that JSON has. */
   readonly progress: (value: unknown) => Promise<void>
-  /** Adds a line to the log of the job, while this attempt counts. The latest 64 KiB stay. */
-  readonly log: (text: string) => Promise<void>
+  /** Adds a line to the log of the job, formatted as by `console.log`. The latest 64 KiB stay. */
+  readonly log: (...values: ReadonlyArray<unknown>) => Promise<void>
 }
 
 /**
@@ -146,6 +148,19 @@ const eventsOf = (name: string) => (store: Service, _options: unknown, from?: nu
 
 const optionNames: KnownOptions.Names<QueueOptions> = { ...jobNames, groupLimit: true, schema: true }
 
+/** Returns the problem with an id. A number stands for its digits. */
+const idProblem = (id: unknown): string | undefined =>
+  typeof id === "string" || typeof id === "number"
+    ? undefined
+    : `the id of a job must be a string, as in const { id } = await add(…), but is ${Arguments.shown(id)}`
+
+/** Work often doesn't await its reports, and an unhandled rejection would end the process. */
+const report = (context: Context.Context<never>, effect: Effect.Effect<void, unknown>): Promise<void> => {
+  const stored = withCaller(Effect.runPromiseWith(context)(effect))
+  stored.catch(() => {})
+  return stored
+}
+
 const withPromises = (
   job: Omit<JobQueue.RunningJob, "finish">,
   context: Context.Context<never>,
@@ -153,8 +168,8 @@ const withPromises = (
 ): RunningJob => ({
   ...job,
   signal,
-  log: (text) => withCaller(Effect.runPromiseWith(context)(job.log(text))),
-  progress: (value) => withCaller(Effect.runPromiseWith(context)(job.progress(value)))
+  log: (...values) => report(context, job.log(format(...values))),
+  progress: (value) => report(context, job.progress(value))
 })
 
 /** Returns a function that makes queues. */
@@ -172,6 +187,10 @@ export const make =
       (store: Service, others: O) => Effect.flatMap(on(store), (queue) => ask(queue, others))
     const alone = <C, E>(ask: (queue: JobQueue.JobQueue<A, B>) => Effect.Effect<C, E>) =>
       onlySignal((store) => Effect.flatMap(on(store), ask))
+    const byId =
+      <C, E>(ask: (queue: JobQueue.JobQueue<A, B>, id: string) => Effect.Effect<C, E>) =>
+      (id: string, options?: Abortable) =>
+        run(alone((queue) => Effect.flatMap(refuseIf(idProblem(id)), () => ask(queue, String(id)))), options)
     const offering = <C, E>(
       called: "add" | "adding" | "run",
       ask: (queue: JobQueue.JobQueue<A, B>, payload: A, options?: JobQueue.AddOptions) => Effect.Effect<C, E>
@@ -189,7 +208,7 @@ export const make =
       addMany: (jobs, options) => run(alone((queue) => queue.addMany(jobs)), options),
       adding: offering("adding", (queue, payload, options) => queue.adding(payload, options)),
       run: offering("run", (queue, payload, options) => queue.run(payload, options)),
-      result: (id, options) => run(alone((queue) => queue.result(id)), options),
+      result: byId((queue, id) => queue.result(id)),
       work: (perform, options) =>
         workUntilClosed({ kind: "jobs of queue", name }, (store, others, signal) => {
           const problem = typeof perform === "function" ? undefined : "the first argument must be the function to run"
@@ -209,14 +228,14 @@ export const make =
             Effect.flatMap(on(store), (queue) => queue.work(attempt, others))
           )
         }, options),
-      get: (id, options) => run(alone((queue) => Effect.map(queue.get(id), Option.getOrUndefined)), options),
+      get: byId((queue, id) => Effect.map(queue.get(id), Option.getOrUndefined)),
       jobs: (state, options) =>
         iterate((store) => Stream.unwrap(Effect.map(on(store), (queue) => queue.jobs(state))), options),
-      remove: (id, options) => run(alone((queue) => queue.remove(id)), options),
-      retry: (id, options) => run(alone((queue) => queue.retry(id)), options),
+      remove: byId((queue, id) => queue.remove(id)),
+      retry: byId((queue, id) => queue.retry(id)),
       retryFailed: (options) => run(alone((queue) => queue.retryFailed), options),
       removeFailed: (options) => run(alone((queue) => queue.removeFailed), options),
-      logs: (id, options) => run(alone((queue) => queue.logs(id)), options),
+      logs: byId((queue, id) => queue.logs(id)),
       drain: (options) => run(alone((queue) => queue.drain), options),
       delete: (options) => run(using((queue, others?: JobQueue.DeleteOptions) => queue.delete(others)), options),
       counts: (options) => run(alone((queue) => queue.counts), options),
