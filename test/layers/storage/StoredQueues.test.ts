@@ -1,0 +1,49 @@
+/**
+ * Opens the job queues that `test/fixtures/queues.ts` has written. The log has commands of queues,
+ * so this fails if their format or their rules change.
+ *
+ * @module-tag slow
+ */
+import { assert, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Fs from "node:fs"
+import * as Path from "node:path"
+import * as JobQueue from "../../../src/layers/effect/queue/JobQueue.ts"
+import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
+import { clientOf, start } from "../soleServer.ts"
+import { temporaryDirectory } from "../storageDirectory.ts"
+
+const expected = {
+  completed: { state: "completed", attempts: 1, result: "result of completed" },
+  failed: { state: "failed", attempts: 1 },
+  parent: { state: "waiting", attempts: 0 },
+  running: { state: "running", attempts: 1, group: "g" },
+  turn: { state: "waiting", group: "g" },
+  urgent: { state: "waiting", priority: 1 },
+  delayed: { state: "delayed" }
+} as const
+
+it.live.each(["snapshot", "log"])(
+  "the jobs in the %s of a server at feature level 3 go on",
+  (name) =>
+    Effect.gen(function*() {
+      const directory = Path.join(yield* temporaryDirectory, "copy")
+      Fs.cpSync(Path.join(import.meta.dirname, "../../fixtures/queues-3"), directory, { recursive: true })
+      const server = yield* Effect.acquireRelease(start(directory), ({ stop }) => stop)
+      const store = KeyValueClient.make(yield* clientOf(() => server))
+      const making = JobQueue.make<string, string>({ name })
+      const queue = yield* Effect.provideService(making, KeyValueClient.KeyValueClient, store)
+      for (const [id, fields] of Object.entries(expected)) {
+        assert.deepInclude(Option.getOrThrow(yield* queue.get(id)), { payload: id, ...fields })
+      }
+      assert.deepStrictEqual(yield* queue.logs("failed"), ["line of failed"])
+      yield* queue.retry("failed")
+      yield* Effect.forkScoped(queue.work((id, { children }) => Effect.succeed([id, ...children].join(", "))))
+      assert.strictEqual(yield* queue.result("failed"), "failed")
+      assert.strictEqual(yield* queue.result("urgent"), "urgent")
+      // The leader needs a moment to notice that the child has not failed any more.
+      const parent = Effect.retry(Effect.delay(queue.result("parent"), 10), { times: 1000 })
+      assert.strictEqual(yield* parent, "parent, result of completed, failed")
+    }).pipe(Effect.scoped)
+)
