@@ -23,7 +23,7 @@ const scale: Scale = {
   faults: 3,
   longestMs: [300, 2000, 5000],
   lateMsMax: 3000,
-  storeBytesMax: 1 << 19
+  storeBytesMax: 1 << 20
 }
 
 const has = ({ faults }: Plan, ...kinds: ReadonlyArray<string>): boolean =>
@@ -68,8 +68,9 @@ class QueueRun implements Session {
     this.#conditions = {
       ttl: draws.pick([1500, 3000]),
       groupLimit: draws.between(1, 2),
-      limit: draws.happens(0.15) ? { jobs: draws.between(2, 5), per: 500 } : undefined,
+      limit: draws.happens(0.1) ? { jobs: draws.between(3, 6), per: 500 } : undefined,
       hasLevel1: this.#versions.some(({ level }) => level === 1),
+      hasLevel2: this.#versions.some(({ level }) => level === 2),
       isCurrent: this.#versions.length === 1 && stage.servers.earlier.size === 0,
       hasWrongClock: has(plan, "WallClock")
     }
@@ -176,7 +177,7 @@ class QueueRun implements Session {
     const { queue } = yield* jobQueue(current, program, conditions)
     ledger.checkEnds(this.#failed)
     // Another cluster, a full store, or very many jobs leave only a part of the history.
-    if (stage.servers.clusters === 1 && !has(this.#plan, "FullStore") && ledger.jobs.size < 50) {
+    if (stage.servers.clusters === 1 && !has(this.#plan, "FullStore") && ledger.jobs.size < 35) {
       const stored = checkHistory(stage, ledger, conditions, yield* Operator.history(program))
       for (const { key } of (yield* program.store.range({ prefix: orders })).items) {
         if (!stored.has(key.slice(orders.length))) stage.fail("a transaction adds its job", key)

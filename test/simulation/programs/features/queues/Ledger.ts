@@ -45,6 +45,7 @@ export interface Job {
 export interface Conditions extends Settings {
   /** True if programs of level 1 take part. They ignore pauses, forget options, and use their own clocks. */
   readonly hasLevel1: boolean
+  readonly hasLevel2: boolean
   /** True if the servers make all decisions, because all programs and servers are of this version. */
   readonly isCurrent: boolean
   /** True if the wall clock of a program jumps. */
@@ -72,13 +73,13 @@ export class Ledger {
   /** The number of pauses of the queue that may be in force. */
   pauses = 0
   readonly #stage: Stage
-  readonly #conditions: Conditions
+  readonly conditions: Conditions
   /** Since when each job has waited without a reason. */
   #waiting = new Map<Job, number>()
 
   constructor(stage: Stage, conditions: Conditions) {
     this.#stage = stage
-    this.#conditions = conditions
+    this.conditions = conditions
   }
 
   /** Returns true if nothing has disturbed the cluster or any program since this time. */
@@ -88,7 +89,7 @@ export class Ledger {
 
   /** Returns false if the worker may have lost the job, or may not have stored its end. */
   #counts({ fromMs, program }: Attempt): boolean {
-    return !this.#stage.isTroubled(program, fromMs - 2 * this.#conditions.ttl)
+    return !this.#stage.isTroubled(program, fromMs - 2 * this.conditions.ttl)
   }
 
   /** Judges the beginning of an attempt. Only a `JobQueue` of this version has `results` of children. */
@@ -137,17 +138,17 @@ export class Ledger {
     if (counted.filter(({ result }) => result === "done").length >= rounds) fail("a job is completed once", " again")
     if (job.isGone && this.#stage.servers.clusters === 1) fail("a removed job does not run", "")
     const failures = counted.filter(({ result }) => result === "failed").length
-    if (failures >= rounds * job.attemptsMax && !this.#conditions.hasLevel1) {
+    if (failures >= rounds * job.attemptsMax && !this.conditions.hasLevel1) {
       fail("a job has no more attempts than it allows", ` after ${failures} attempts`)
     }
   }
 
   #checkGroup({ group, name }: Job): void {
-    if (group === undefined || this.#conditions.hasLevel1) return
+    if (group === undefined || this.conditions.hasLevel1) return
     const others = [...this.jobs.values()].filter((job) =>
       job.group === group && job.attempts.some((attempt) => attempt.result === undefined && this.#counts(attempt))
     )
-    if (others.length < this.#conditions.groupLimit) return
+    if (others.length < this.conditions.groupLimit) return
     this.#stage.fail("a group keeps its limit", `${name} runs beside ${others.map((job) => job.name).join(", ")}`)
   }
 
@@ -155,7 +156,7 @@ export class Ledger {
     for (const [i, child] of children.entries()) {
       if (!isDone(child)) this.#stage.fail("a parent waits for its children", `${name} begins before ${child.name}`)
       // Other workers may store no result, or forget that a job has children.
-      const hasResult = child.attempts.every(({ isCurrent }) => isCurrent) && !this.#conditions.hasLevel1
+      const hasResult = child.attempts.every(({ isCurrent }) => isCurrent) && !this.conditions.hasLevel1
       if (results === undefined || results[i] === child.name || !hasResult) continue
       this.#stage.fail("a parent gets the results of its children", `${name} gets ${JSON.stringify(results)}`)
     }
@@ -167,7 +168,7 @@ export class Ledger {
   }
 
   #checkLimit(): void {
-    const { limit, ttl } = this.#conditions
+    const { limit, ttl } = this.conditions
     if (limit === undefined || !this.isCalm(this.#stage.nowMs - 2 * ttl - limit.per)) return
     const begun = this.#begunSince(this.#stage.nowMs - limit.per + deliveryMs).filter(({ isCurrent }) => isCurrent)
     if (begun.length > limit.jobs) this.#stage.fail("workers keep their limit", `${begun.length} jobs begin`)
@@ -176,7 +177,7 @@ export class Ledger {
   /** Several workers, and jobs that a worker gets in advance, make the order approximate. */
   #checkOrder(job: Job): void {
     const { nowMs, programs } = this.#stage
-    if (this.#conditions.hasLevel1 || programs.length > 2 || !this.isCalm(nowMs - settleMs)) return
+    if (this.conditions.hasLevel1 || programs.length > 2 || !this.isCalm(nowMs - settleMs)) return
     for (const other of this.jobs.values()) {
       const isPlain = other.group === undefined && other.children.length === 0 && other.attempts.length === 0 &&
         this.#readyMs(other) < nowMs - promptMs
@@ -187,7 +188,7 @@ export class Ledger {
   }
 
   #checkDelay(job: Job): void {
-    const { hasWrongClock, isCurrent } = this.#conditions
+    const { hasWrongClock, isCurrent } = this.conditions
     const { nowMs } = this.#stage
     // A program that can't ask the leader for the time uses its own clock.
     if (job.change === "retry" || (hasWrongClock && !this.isCalm(0))) return
@@ -217,7 +218,7 @@ export class Ledger {
   /** Looks for jobs that wait without a reason. Call it several times in a second. */
   checkWaiting(): void {
     const { nowMs } = this.#stage
-    const { hasLevel1, hasWrongClock, limit, ttl } = this.#conditions
+    const { hasLevel1, hasWrongClock, limit, ttl } = this.conditions
     const free = [...this.room].find(([{ isDead }, room]) => !isDead && room > 0)?.[0]
     const before = this.#waiting
     this.#waiting = new Map()

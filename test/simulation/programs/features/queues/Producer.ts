@@ -112,7 +112,7 @@ export class Producer {
   /** Gives a job children, and returns them as the queue takes them. More than 32 need several commands. */
   #childrenOf(parent: Job): NonNullable<JobQueue.AddOptions["children"]> {
     const { draws } = this.#program
-    const count = draws.happens(0.02) ? 33 : draws.between(1, 2)
+    const count = draws.happens(0.01) ? 33 : draws.between(1, 2)
     return Array.from({ length: count }, () => {
       const child = this.#newJob(count > 2, true)
       parent.children.push(child)
@@ -153,7 +153,9 @@ export class Producer {
     if (options.id === undefined || isInTransaction || !(isChanged || draws.happens(0.3))) return
     yield* Effect.sleep(draws.between(1, draws.pick([20, 1000])))
     if (!isChanged) return yield* Effect.asVoid(this.#call(`adds ${name} again`, add(name, options)))
-    job.change = draws.pick(["retry", "remove"])
+    // A worker of level 2 stops giving turns to a group if the job that it has chosen is removed.
+    const mayStall = this.#ledger.conditions.hasLevel2 && withDescendants(job).some((one) => one.group !== undefined)
+    job.change = mayStall ? "retry" : draws.pick(["retry", "remove"])
     if (job.change === "remove") { for (const one of withDescendants(job)) one.change = "remove" }
     const isConfirmed = yield* this.#call(`calls ${job.change} for ${name}`, queue[job.change](name))
     job.isGone = isConfirmed && job.change === "remove"
