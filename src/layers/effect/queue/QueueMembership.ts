@@ -20,7 +20,7 @@ import type * as KeyValueClient from "../../kv/Client.ts"
 import { type Given, jobsMax } from "../../kv/jobs/JobCommands.ts"
 import * as Txn from "../../kv/Txn.ts"
 import { type Limit, toMs } from "./JobOptions.ts"
-import { type QueueAccess, run, upgradeMs } from "./QueueAccess.ts"
+import { isRefused, type QueueAccess, run, upgradeMs } from "./QueueAccess.ts"
 import { suspects } from "./QueueFallback.ts"
 
 export interface MemberOptions {
@@ -67,9 +67,13 @@ export class Membership {
   readonly #isUnknown = Latch.makeUnsafe()
   readonly #reading = Semaphore.makeUnsafe(1)
   #lease = 0
+  /** True while the keys of this worker exist, as far as it knows. */
+  #hasJoined = false
   #aliveUntilMs = 0
   /** Jobs up to this revision are known from a read. */
   #readAt = 0
+  /** During a read, the jobs that the worker has had since it began. They can end before it does. */
+  #known: Set<string> | undefined
   #isPolling = false
   #hasBegun = false
   #fallbacks = 0
@@ -87,6 +91,7 @@ export class Membership {
     const sentMs = this.#queue.clock.elapsedMs
     const lease = yield* this.#queue.store.leases.grant({ ttl: this.#options.ttl ?? "30 seconds" })
     this.#lease = lease.id
+    this.#hasJoined = false
     this.#aliveUntilMs = sentMs + certainPart * lease.ttlMs
     // Another cluster can grant the same id again.
     const id = this.id ?? `${lease.id}-${(yield* Random.nextIntBetween(0x1000, 0xffff)).toString(16)}`
@@ -134,13 +139,18 @@ export class Membership {
     this.canReceive = this.#isPolling = this.#hasBegun = false
     this.#fallbacks = this.#queue.fallbacks
     const host = Txn.put(keys.hostOf(id), `${process.pid} ${hostname()}`, options)
-    yield* run(store, Txn.put(keys.worker(id), label, options), host, ...this.#limiting(id))
+    const join = run(store, Txn.put(keys.worker(id), label, options), host, ...this.#limiting(id))
+    // A full store refuses every put, and needs its workers to become emptier.
+    yield* Effect.catchIf(join, (error) => this.#hasJoined && isRefused(error), () => Effect.void)
+    this.#hasJoined = true
     this.id = id
     const receive = Stream.runForEachWhile(this.#queue.deliveries(id), ({ isLeading, isWoken, jobs }) => {
       this.canReceive = isLeading
       if (!this.#isAlive) return Effect.succeed(false)
       if (!this.#hasBegun) return Effect.map(this.readJobs, () => (this.#holder.ask(), this.#hasBegun = this.#isAlive))
-      this.#holder.receive(id, jobs.filter(({ revision }) => revision > this.#readAt))
+      const fresh = jobs.filter(({ revision }) => revision > this.#readAt)
+      for (const job of fresh) this.#known?.add(nameOf(job))
+      this.#holder.receive(id, fresh)
       if (isWoken) this.#holder.ask()
       return Effect.succeed(true)
     }).pipe(
@@ -174,35 +184,38 @@ export class Membership {
 
   /** Called after a command that can have given jobs to the worker. */
   answered(isRegistered: boolean): Effect.Effect<void> {
+    this.#hasJoined &&= isRegistered
     // The servers don't deliver what a transaction has claimed. Joining again fences late ones.
     if (!isRegistered || (this.#hasBegun && this.#queue.fallbacks > this.#fallbacks)) this.#isUnknown.openUnsafe()
     return this.#isPolling ? Effect.ignore(this.readJobs) : Effect.void
   }
 
   /** Reads the jobs that the worker has. */
-  readonly readJobs = this.#reading.withPermit(Effect.gen({ self: this }, function*() {
-    const { id: worker } = this
-    if (worker === undefined) return
-    const { keys, store } = this.#queue
-    // The end of a job can be stored before the answer arrives.
-    const [prefix, known] = [keys.runningAt(worker, ""), new Set(this.#holder.held.keys())]
-    const { revision } = yield* store.range({ key: keys.paused })
-    const running = (yield* Stream.runCollect(store.scan({ prefix }, { revision }))).map((entry) => (
-      { id: entry.key.slice(prefix.length), revision: entry.createRevision, ticket: entry.value }
-    ))
-    const withElement = (job: Omit<Given, "element">) =>
-      Effect.map(
-        store.get(keys.job(job.id)),
-        (found) => Option.isNone(found) ? [] : [{ ...job, element: found.value.value }]
-      )
-    const jobs = yield* Effect.forEach(running.filter((job) => !known.has(nameOf(job))), withElement, {
-      concurrency: 16
-    })
-    if (!this.#isAlive) return
-    this.#readAt = revision
-    this.#holder.keepOnly(new Set(running.map(nameOf)), revision)
-    this.#holder.receive(worker, jobs.flat().toSorted((a, b) => a.revision - b.revision))
-  }))
+  readonly readJobs = this.#reading.withPermit(
+    Effect.gen({ self: this }, function*() {
+      const { id: worker } = this
+      if (worker === undefined) return
+      const { keys, store } = this.#queue
+      const [prefix, known] = [keys.runningAt(worker, ""), this.#known = new Set(this.#holder.held.keys())]
+      const { revision } = yield* store.range({ key: keys.paused })
+      const running = (yield* Stream.runCollect(store.scan({ prefix }, { revision }))).map((entry) => (
+        { id: entry.key.slice(prefix.length), revision: entry.createRevision, ticket: entry.value }
+      ))
+      const withElement = (job: Omit<Given, "element">) =>
+        Effect.map(
+          store.get(keys.job(job.id)),
+          (found) => Option.isNone(found) ? [] : [{ ...job, element: found.value.value }]
+        )
+      const jobs = yield* Effect.forEach(running.filter((job) => !known.has(nameOf(job))), withElement, {
+        concurrency: 16
+      })
+      if (!this.#isAlive) return
+      this.#readAt = revision
+      this.#holder.keepOnly(new Set(running.map(nameOf)), revision)
+      const unknown = jobs.flat().filter((job) => !known.has(nameOf(job)))
+      this.#holder.receive(worker, unknown.toSorted((a, b) => a.revision - b.revision))
+    }).pipe(Effect.ensuring(Effect.sync(() => this.#known = undefined)))
+  )
 
   readonly leave = Effect.suspend(() => this.#lease === 0 ? Effect.void : this.#queue.store.leases.revoke(this.#lease))
 }
