@@ -80,7 +80,8 @@ const removeState = Effect.fnUntraced(function*({ keys, store }: Queue, state: S
 
 /** Jobs change their state meanwhile, so this repeats its work until it finds none. */
 const removeJobs = Effect.fnUntraced(function*(queue: Queue, states: ReadonlyArray<States.JobState>, upTo: number) {
-  for (let total = 0;;) {
+  // Parents go first, because the removal of their last child would let them run.
+  for (let total = yield* removeState(queue, "waiting", upTo);;) {
     const before = total
     for (const state of states) total += yield* removeState(queue, state, upTo)
     if (total === before) return total

@@ -55,6 +55,18 @@ describe("a flow", () => {
       assert.deepStrictEqual(yield* left, [])
     }))
 
+  it.effect("does not run a parent whose delayed children a drain removes", () =>
+    Effect.gen(function*() {
+      const { done, jobs, left, work } = yield* start
+      yield* work
+      yield* run(jobs.add("root", { children: [{ payload: "a", delay: "1 hour" }] }))
+      // The other jobs give the leader time to notice that the child is gone.
+      yield* run(jobs.addMany(Array.from({ length: 330 }, () => ({ payload: "b", delay: "2 hours" }))))
+      yield* run(jobs.drain)
+      yield* TestClock.adjust("1 second")
+      assert.deepStrictEqual([done, yield* left], [[], []])
+    }))
+
   it.effect("reports a failed job at the top, and goes on after its retry", () =>
     Effect.gen(function*() {
       const { failing, jobs, parts, work } = yield* start
