@@ -17,11 +17,11 @@ import * as KeyValueClient from "../../kv/Client.ts"
 import { briefly } from "../../kv/client/ClosingTime.ts"
 import type { Outcome } from "../../kv/jobs/JobCommands.ts"
 import { keysOf } from "../../kv/jobs/QueueKeys.ts"
-import { textOf } from "../../kv/jobs/QueueRecords.ts"
+import { textOf, wholeAttempts } from "../../kv/jobs/QueueRecords.ts"
 import { LeaderClock } from "../LeaderClock.ts"
 import { cleanup } from "./FailedJobs.ts"
 import { errorText } from "./JobErrors.ts"
-import { toMs } from "./JobOptions.ts"
+import { backoffDefault, pauseMs, toMs } from "./JobOptions.ts"
 import { delayed } from "./JobWork.ts"
 import { makeKeys, QueueAccess } from "./QueueAccess.ts"
 import * as Adder from "./QueueAdder.ts"
@@ -75,10 +75,12 @@ const outcomeOf = Effect.fnUntraced(function*(
   { maxAttempts, retryDelay }: TakeOptions
 ): Effect.fn.Return<Outcome> {
   if (exit._tag === "Success") return { _tag: "Completed" }
-  const dead = undecodable(exit.cause)
+  // The job must end even if the program's error or schedule throws.
+  const dead = Result.getOrUndefined(Result.try(() => undecodable(exit.cause)))
   if (dead === undefined && Cause.hasInterruptsOnly(exit.cause)) return { _tag: "Released", isCounted: false }
   if (dead !== undefined || attempts >= maxAttempts) return { _tag: "Failed", error: errorText(dead ?? exit.cause) }
-  const delayMs = Duration.toMillis(yield* retryDelay(attempts))
+  const pause = yield* Effect.exit(retryDelay(attempts))
+  const delayMs = pause._tag === "Success" ? Duration.toMillis(pause.value) : pauseMs(backoffDefault, attempts)
   return delayMs <= 0 ? { _tag: "Released", isCounted: true } : yield* delayed(queue, delayMs, errorText(exit.cause))
 })
 
@@ -94,7 +96,7 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
       yield* Effect.mapError(makeKeys(options.name), toError("no job was taken"))
       const worker = yield* RcMap.get(workers, options.name)
       for (;;) {
-        const job = yield* worker.take(options.maxAttempts, restore)
+        const job = yield* worker.take(wholeAttempts(options.maxAttempts), restore)
         const element = parse(job.element)
         if (Result.isSuccess(element)) {
           yield* Effect.addFinalizer((exit) =>

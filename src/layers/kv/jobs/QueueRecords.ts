@@ -77,7 +77,7 @@ const plain = String.raw`"(?:[^"\\]|\\.)*"|[^"{}[\]]`
 
 /** Finds a ticket without its detail, which can be long and deep. Terms have two levels. */
 const ticketPattern = new RegExp(
-  String.raw`^\[(\d+),(\d+),([01]),(\d+)(?:,([\d.e+-]+)(?:,(\{(?:${plain}|\{(?:${plain})*\})*\}))?)?`,
+  String.raw`^\[(\d+),(\d+),([01]),(null|[\d.e+-]+)(?:,([\d.e+-]+)(?:,(\{(?:${plain}|\{(?:${plain})*\})*\}))?)?`,
   "s"
 )
 
@@ -102,6 +102,10 @@ const parseTerms = (text: string | undefined): Terms | undefined => {
   }
 }
 
+/** `PersistedQueue` allows any number of attempts. Earlier versions write `null` for infinity. */
+export const wholeAttempts = (max: number): number =>
+  max < Number.MAX_SAFE_INTEGER ? Math.max(0, Math.ceil(max)) : Number.MAX_SAFE_INTEGER
+
 /** Takes any value for a ticket, because a damaged one must not block the jobs behind it. */
 export const decodeTimed = (value: Uint8Array): TimedTicket => {
   const head = textOf(value.length > ticketBytesMax ? value.subarray(0, ticketBytesMax) : value)
@@ -111,7 +115,7 @@ export const decodeTimed = (value: Uint8Array): TimedTicket => {
     attempts: Number(attempts),
     elementBytes: Number(elementBytes),
     isCustomId: isCustomId === "1",
-    maxAttempts: Number(maxAttempts)
+    maxAttempts: wholeAttempts(Number(maxAttempts))
   }
   return {
     ticket: terms === undefined ? ticket : { ...ticket, terms },

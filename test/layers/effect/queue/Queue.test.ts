@@ -38,6 +38,40 @@ describe("the store of PersistedQueue", () => {
       assert.deepStrictEqual(taken, [["1", 1], ["2", 1], ["3", 1], ["4", 1]])
     }))
 
+  for (const maxAttempts of [Infinity, 2.5]) {
+    it.effect(`takes jobs with maxAttempts ${maxAttempts}`, () =>
+      Effect.gen(function*() {
+        const queue = yield* (yield* (yield* startCluster()).program).texts({ maxAttempts })
+        yield* whileTimePasses(queue.offer("1"))
+        for (let i = 0; i < 2; i++) yield* whileTimePasses(Effect.flip(queue.take(failing)))
+        assert.deepStrictEqual(yield* whileTimePasses(queue.take(received)), ["1", 3])
+      }))
+  }
+
+  it.effect("tries a job again although its schedule dies, or its error can't be read", () =>
+    Effect.gen(function*() {
+      const worker = yield* (yield* startCluster()).program
+      const queue = yield* worker.texts()
+      const dying = yield* worker.texts({ retrySchedule: Schedule.modifyDelay(Schedule.forever, Effect.die) })
+      const unreadable = Object.defineProperty({}, "_tag", { get: () => assert.fail("no tag") })
+      yield* whileTimePasses(queue.offer("1"))
+      yield* whileTimePasses(Effect.exit(dying.take(failing)))
+      yield* whileTimePasses(Effect.exit(queue.take(() => Effect.fail(unreadable))))
+      assert.deepStrictEqual(yield* whileTimePasses(queue.take(received)), ["1", 3])
+    }))
+
+  it.effect("leaves the next job to others if a program takes only one and then computes", () =>
+    Effect.gen(function*() {
+      const { program } = yield* startCluster()
+      const [a, b] = [yield* program, yield* program]
+      const [first, second] = [yield* a.texts(), yield* b.texts()]
+      for (const text of ["1", "2"]) yield* whileTimePasses(first.offer(text))
+      yield* whileTimePasses(Effect.map(first.take(received), () => a.link.cut()))
+      const next = yield* whileTimePasses(second.take(received))
+      a.link.restore()
+      assert.deepStrictEqual(next, ["2", 1])
+    }))
+
   it.effect("a waiting worker gets a new job at once", () =>
     Effect.gen(function*() {
       const { program } = yield* startCluster()

@@ -25,6 +25,15 @@ describe("a delayed job with the error of its last attempt", () => {
   }
 })
 
+describe("a ticket of an earlier version", () => {
+  for (const [written, maxAttempts] of [["null", Number.MAX_SAFE_INTEGER], ["2.5", 3]] as const) {
+    it(`keeps its other parts if its worker has written ${written} for maxAttempts`, () => {
+      const ticket = { attempts: 1, elementBytes: 5, isCustomId: true, maxAttempts }
+      assert.deepStrictEqual(Records.decodeTimed(encode(`[1,5,1,${written},1000]`)), { ticket, timeMs: 1000 })
+    })
+  }
+})
+
 describe("the record of a completed job", () => {
   const ticket: Records.Ticket = { attempts: 1, elementBytes: 5, isCustomId: true, maxAttempts: 3 }
   const texts = ["12345678901234567890", String.raw`"a,\"]\\"`, `{"a": [1, {"ü": "}"}], "b": 2}`]
