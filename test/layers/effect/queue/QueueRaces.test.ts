@@ -48,6 +48,7 @@ it.effect("a worker that connects again goes on, although the store is full", ()
 it.effect("the job of a dead worker runs again while delays end without a pause", () =>
   Effect.gen(function*() {
     const { cluster, store } = yield* startCluster()
+    cluster.network.setFaults({ delayMsMin: 5, delayMsMax: 5 })
     const queue = yield* queueOver(cluster.client)
     const { workers } = keysOf("jobs")
     const attempts: Array<number> = []
@@ -58,7 +59,7 @@ it.effect("the job of a dead worker runs again while delays end without a pause"
     yield* inBackground(work)
     yield* TestClock.adjust("1 second")
     const [dead] = (yield* whileTimePasses(store.range({ prefix: workers }))).items
-    yield* whileTimePasses(queue.addMany(Array.from({ length: 600 }, (_, i) => ({ payload: "", delay: 1000 + i }))))
+    yield* whileTimePasses(queue.addMany(Array.from({ length: 120 }, (_, i) => ({ payload: "", delay: 1000 + 5 * i }))))
     yield* inBackground(work)
     yield* TestClock.adjust(1050)
     yield* whileTimePasses(store.leases.revoke(dead?.lease ?? 0))
