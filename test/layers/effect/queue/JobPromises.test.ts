@@ -171,6 +171,35 @@ describe("a job queue with promises", () => {
       }
     }))
 
+  it.effect("says what to write in place of the arguments of other queues", () =>
+    Effect.gen(function*() {
+      const jobs = (yield* startProgram).queue("jobs")
+      const refusal = (call: () => Promise<unknown>) => Effect.map(settled(call), String)
+      const backoff = { type: "exponential", delay: 1000 } as never
+      assert.include(yield* refusal(() => jobs.add(1, { backoff })), "{ first: \"1 second\", factor: 2 }")
+      assert.include(yield* refusal(() => jobs.add(1, { children: [{ data: 1 } as never] })), "has no field payload")
+      const added = yield* settled(() => jobs.add(1, { id: "7" }))
+      for (const call of [jobs.get, jobs.result, jobs.logs, jobs.retry, jobs.remove]) {
+        for (const id of [added, undefined]) assert.include(yield* refusal(() => call(id as never)), "must be a string")
+      }
+      void jobs.work(() => "done")
+      assert.strictEqual(yield* settled(() => jobs.result(7 as never)), "done")
+    }))
+
+  it.effect("logs any values, and survives a progress that fails without being awaited", () =>
+    Effect.gen(function*() {
+      const jobs = (yield* startProgram).queue("jobs")
+      void jobs.work(async (_, { log, progress }) => {
+        // Vitest fails the run after an unhandled rejection.
+        void progress(() => 1)
+        await log("got", { rows: 1 }, 2)
+        await log("100%% %s")
+        return progress(() => 1).catch(({ _tag }) => _tag)
+      }, { attempts: 1 })
+      assert.strictEqual(yield* settled(() => jobs.run(1, { id: "a" })), "Malformed")
+      assert.deepStrictEqual(yield* settled(() => jobs.logs("a")), ["got { rows: 1 } 2", "100%% %s"])
+    }))
+
   it.effect("completes a job although JSON does not have all of its result", () =>
     Effect.gen(function*() {
       const { queue } = yield* startProgram
