@@ -122,9 +122,7 @@ class QueueRun implements Session {
         ledger.room.set(program, concurrency)
       }
       this.#producing.add(program)
-      yield* Effect.addFinalizer(() =>
-        Effect.sync(() => [ledger.room.delete(program), this.#producing.delete(program)])
-      )
+      yield* Effect.addFinalizer(() => Effect.sync(() => ledger.room.delete(program)))
       yield* new Producer(stage, ledger, this.#uses, program, client).run(this.#plan.faultyMs * this.#plan.programs / 5)
       this.#producing.delete(program)
       yield* this.#until(() => this.#isDrained)
@@ -153,10 +151,11 @@ class QueueRun implements Session {
       yield* Effect.sleep(draws.between(1, Math.floor(this.#plan.faultyMs / restarted.length)))
       yield* Operator.restart(stage, id, draws.happens(0.5))
     }
-    // No request is under way then, so no job can arrive later.
+    // No job can be added after that, because the last requests need only a moment.
     yield* this.#until(() =>
       stage.isOver && [...this.#producing].every(({ isDead }) => isDead) && this.#ledger.isCalm(stage.nowMs - 50)
     )
+    yield* Effect.sleep(10)
     const { queue } = yield* jobQueue(current, program, this.#conditions)
     this.#failed = yield* Operator.drain(program, queue)
     this.#isDrained = true
