@@ -26,6 +26,8 @@
  * - `limits`: calls per second to rate limits, circuits and caches of Effect's services
  * - `workers`: jobs per second of up to 64 workers in one and in four processes, with 100,000 jobs
  *   waiting
+ * - `job-commands`: the processor time of each command of a queue with 200,000 jobs, on the state
+ *   machine alone, and the memory of a job
  * - `http`: puts over the HTTP API, by `wrk`
  * - `scaling`: the same load with ten times as many keys, connections, sessions, watches and leases
  * - `rolling`: the longest time without an acknowledgement while three servers are restarted one
@@ -67,6 +69,7 @@ import * as Entities from "./entities.ts"
 import * as Failover from "./failover.ts"
 import * as Http from "./http.ts"
 import * as Idle from "./idle.ts"
+import * as JobCommands from "./jobCommands.ts"
 import * as Leases from "./leases.ts"
 import * as Limits from "./limits.ts"
 import * as Locks from "./locks.ts"
@@ -143,7 +146,7 @@ const name = flags.vs === undefined ? positionals[0] ?? "cluster" : `--vs ${flag
  * Benchmarks that measure their own process, which must therefore run with the same options as a
  * server.
  */
-const inThisProcess: ReadonlyArray<string> = ["snapshot", "memory", "store"]
+const inThisProcess: ReadonlyArray<string> = ["snapshot", "memory", "store", "job-commands"]
 
 const benches = {
   cluster: Cluster.bench({
@@ -157,6 +160,7 @@ const benches = {
   coordination: Coordination.bench(options),
   leases: Leases.bench(options),
   locks: Locks.bench(options),
+  "job-commands": JobCommands.bench,
   limits: Limits.bench(options),
   failover: Failover.bench(options),
   busy: Busy.bench(options),

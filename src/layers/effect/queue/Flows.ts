@@ -12,7 +12,14 @@ import * as Json from "../../kv/client/Json.ts"
 import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import { byteKey } from "../../kv/client/StoreArguments.ts"
 import * as Records from "../../kv/jobs/FlowRecords.ts"
-import type { FlowJob, FlowStep, JobRef } from "../../kv/jobs/JobCommands.ts"
+import {
+  type FlowJob,
+  type FlowStep,
+  type JobRef,
+  jobsMax as commandJobs,
+  toCommands,
+  weightOf
+} from "../../kv/jobs/JobCommands.ts"
 import { keysOf } from "../../kv/jobs/QueueKeys.ts"
 import { decodeEnd } from "../../kv/jobs/QueueRecords.ts"
 import { Unrecoverable, withoutStack } from "./JobErrors.ts"
@@ -20,7 +27,7 @@ import { anyJson, type Input, toOffer } from "./JobInput.ts"
 import { type AddOptions, addProblem, type ChildJob } from "./JobOptions.ts"
 import * as States from "./JobStates.ts"
 import { count, makeKeys, QueueAccess, readAll, type RequestError } from "./QueueAccess.ts"
-import { commandBytes, toCommands, toNewJob } from "./QueueAdder.ts"
+import { toNewJob } from "./QueueAdder.ts"
 
 type Store = KeyValueClient.Service
 
@@ -80,12 +87,11 @@ const tooNew = new Malformed({
 
 const busyMs = 50
 
-/** A part is full with so many jobs, or with the bytes of a command. */
 const sizeOf = ({ element, id, parent, queue, ticket }: FlowJob): number =>
-  Math.max(
-    commandBytes / Records.flowPartMax,
-    element.length + ticket.length + 4 * (id.length + queue.length + (parent?.id.length ?? 0))
-  )
+  element.length + ticket.length + 4 * (id.length + queue.length + (parent?.id.length ?? 0))
+
+const jobsOf = ({ id, parent, queue }: FlowJob): number =>
+  weightOf(queue + id + (parent?.id ?? "")) * commandJobs / Records.flowPartMax
 
 /**
  * Adds a job with its children. A large flow takes several commands, and no job begins before the
@@ -95,7 +101,7 @@ export const add = Effect.fnUntraced(
   function*(queue: QueueAccess, input: Input, payload: unknown, options: AddOptions) {
     yield* refuseIf(addProblem(options) ?? shapeProblem(options.children, 1, { jobs: 1 }))
     const all = yield* flatten(queue, input, { ...options, payload })
-    const [parts, id, token] = [toCommands(all, sizeOf), all[0]?.id ?? "", randomUUID()]
+    const [parts, id, token] = [toCommands(all, sizeOf, jobsOf), all[0]?.id ?? "", randomUUID()]
     const send = (step: FlowStep) => queue.send({ _tag: "Flow", step })
     const addPart = Effect.fnUntraced(function*(jobs: ReadonlyArray<FlowJob>) {
       for (let waitedMs = 0;; waitedMs += busyMs) {

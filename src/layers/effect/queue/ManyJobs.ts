@@ -5,12 +5,11 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Arguments from "../../kv/Arguments.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
-import type { NewJob } from "../../kv/jobs/JobCommands.ts"
+import { commandBytes, type NewJob, toCommands, weightOf } from "../../kv/jobs/JobCommands.ts"
 import * as Txn from "../../kv/Txn.ts"
 import { PartlyAdded } from "./JobErrors.ts"
 import type { AddOptions } from "./JobOptions.ts"
 import type { QueueAccess, RequestError } from "./QueueAccess.ts"
-import { commandBytes, toCommands } from "./QueueAdder.ts"
 
 /**
  * A job in a list of new ones.
@@ -58,7 +57,7 @@ export const addMany = Effect.fnUntraced(function*<A>(
   })
   yield* checkSize(queue, jobs)
   const added: Array<{ readonly id: string; readonly isNew: boolean }> = []
-  const parts = toCommands(jobs, bytesOf).toReversed()
+  const parts = toCommands(jobs, bytesOf, ({ id }) => weightOf(queue.keys.root + id)).toReversed()
   for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
     const sent = yield* Effect.result(queue.send({ _tag: "Add", jobs: part }))
     if (Result.isSuccess(sent)) {

@@ -9,7 +9,7 @@ import * as RequestResolver from "effect/RequestResolver"
 import { Buffer } from "node:buffer"
 import { refuseIf } from "../../kv/client/StoreAccess.ts"
 import { byteKey } from "../../kv/client/StoreArguments.ts"
-import { jobsMax, type NewJob } from "../../kv/jobs/JobCommands.ts"
+import { type NewJob, toCommands, weightOf } from "../../kv/jobs/JobCommands.ts"
 import { longestKey, type QueueKeys, timeMax } from "../../kv/jobs/QueueKeys.ts"
 import { decodeTicket, encodeTicket, type Terms } from "../../kv/jobs/QueueRecords.ts"
 import * as Txn from "../../kv/Txn.ts"
@@ -24,9 +24,6 @@ export interface Offer {
   readonly terms?: Terms | undefined
   readonly replaces?: boolean
 }
-
-/** A command is full with so many bytes, so that the servers execute it quickly. */
-export const commandBytes = 256 << 10
 
 /** Checks the longest key of a job, because it gets that one later, when nobody could be told. */
 const keyProblem = (keys: QueueKeys, { id, terms }: Offer): string | undefined =>
@@ -62,21 +59,6 @@ export const adding = Effect.fnUntraced(
   }
 )
 
-/** Splits a list into parts that one command can have. */
-export const toCommands = <A>(all: ReadonlyArray<A>, bytesOf: (one: A) => number): Array<Array<A>> => {
-  const parts: Array<Array<A>> = []
-  let [part, bytes]: [Array<A>, number] = [[], Infinity]
-  for (const one of all) {
-    bytes += bytesOf(one)
-    if (bytes > commandBytes || part.length === jobsMax) {
-      parts.push(part = [])
-      bytes = bytesOf(one)
-    }
-    part.push(one)
-  }
-  return parts
-}
-
 /** Adds a job. Returns true if its id is new. */
 interface Add extends Request.Request<boolean, RequestError> {
   readonly job: NewJob
@@ -97,7 +79,11 @@ export const make = (queue: QueueAccess): (job: NewJob) => Effect.Effect<boolean
   let underWay = 0
   const resolver = RequestResolver.make<Add>((entries) => {
     underWay++
-    const parts = toCommands(entries, ({ request: { job } }) => job.element.length + job.id.length + job.ticket.length)
+    const parts = toCommands(
+      entries,
+      ({ request: { job } }) => job.element.length + job.id.length + job.ticket.length,
+      ({ request: { job } }) => weightOf(queue.keys.root + job.id)
+    )
     return Effect.forEach(parts, add, { concurrency: "unbounded", discard: true }).pipe(
       Effect.ensuring(Effect.sync(() => void underWay--))
     )

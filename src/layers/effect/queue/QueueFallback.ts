@@ -93,7 +93,9 @@ const executePart = Effect.fnUntraced(function*(store: KeyValueClient.Service, k
       one === undefined ? Txn.delete(key) : Txn.put(key, one.value)
     )
     const wakes = rules.moves.waiting === 0 ? [] : [Txn.delete({ prefix: keys.idle })]
-    if ((yield* store.txn(Txn.if(...trial.conditions.values()).then(...changes, ...wakes))).succeeded) return flags
+    const { succeeded } = yield* store.txn(Txn.if(...trial.conditions.values()).then(...changes, ...wakes))
+    // More jobs can be due than one transaction moves.
+    if (succeeded && command.action._tag !== "Keep") return flags
     pages.clear()
   }
 })

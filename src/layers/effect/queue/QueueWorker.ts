@@ -9,10 +9,17 @@ import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import { briefly } from "../../kv/client/ClosingTime.ts"
-import { type Given, jobsMax, type Outcome, shortTextMax, textSize } from "../../kv/jobs/JobCommands.ts"
+import {
+  type Given,
+  jobsMax,
+  type Outcome,
+  shortTextMax,
+  textSize,
+  toCommands,
+  weightOf
+} from "../../kv/jobs/JobCommands.ts"
 import { decodeTimed, keepMsOf, type TimedTicket } from "../../kv/jobs/QueueRecords.ts"
 import { isRefused, type QueueAccess, type RequestError } from "./QueueAccess.ts"
-import { toCommands } from "./QueueAdder.ts"
 import { type Holder, type MemberOptions, Membership, nameOf } from "./QueueMembership.ts"
 
 /** A job that a worker has got. Its revision is the fencing token of the attempt. */
@@ -186,7 +193,11 @@ export class QueueWorker implements Holder {
     // A fiber that has ended a job asks for the next one in a moment.
     if (this.#takers.size === 0 || this.#running.size > 0) yield* Effect.yieldNow
     this.#changed.closeUnsafe()
-    const [part = []] = toCommands(this.#ended.slice(0, jobsMax), bytesOf)
+    const [part = []] = toCommands(
+      this.#ended.slice(0, jobsMax),
+      bytesOf,
+      ({ job, outcome }) => jobsOf(this.queue.keys, job, outcome)
+    )
     const ended = this.#ended.splice(0, part.some(({ isAlone }) => isAlone) ? 1 : part.length)
     const capacity = this.isStopping
       ? 0
@@ -250,6 +261,13 @@ export class QueueWorker implements Holder {
     return Effect.ignore(briefly(this.queue.store, Effect.interruptible(leave), limitMs))
   }
 }
+
+/** A record, a failure or a delay doubles the changes of an end, and so does the next turn of a group. */
+export const jobsOf = (
+  { root }: QueueAccess["keys"],
+  { id, ticket }: Pick<Taken, "id" | "ticket">,
+  outcome: Outcome
+): number => weightOf(root + id) * (keepMsOf(ticket) > 0 || "error" in outcome ? 2 : 1) * (ticket.terms?.group ? 2 : 1)
 
 /** The servers copy the payload into the record of a job. */
 const bytesOf = ({ job, outcome }: Ended): number =>

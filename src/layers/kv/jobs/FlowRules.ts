@@ -13,7 +13,7 @@ import {
   flowPartMax,
   type Member
 } from "./FlowRecords.ts"
-import type { FlowJob, FlowPart, FlowStep, Followed, JobRef } from "./JobCommands.ts"
+import { type FlowJob, type FlowPart, type FlowStep, type Followed, type JobRef, weightOf } from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import { fits, keysOf, longestKey, placeAfter, type QueueKeys } from "./QueueKeys.ts"
 import { decodeOutcome, decodeTicket, textOf } from "./QueueRecords.ts"
@@ -45,11 +45,11 @@ export class FlowRules {
     this.#store = {
       ...store,
       put: (key, value) => {
-        this.#left -= 1 + value.length / changeBytes
+        this.#left -= weightOf(key) + value.length / changeBytes
         store.put(key, value)
       },
       delete: (key) => {
-        this.#left--
+        this.#left -= weightOf(key)
         store.delete(key)
       }
     }

@@ -6,7 +6,15 @@
 import { Buffer } from "node:buffer"
 import { unescape } from "../Names.ts"
 import { valueBytesMax } from "../v1/Protocol.ts"
-import { type Action, type AttemptEnd, type Given, type JobCommand, jobsMax, type NewJob } from "./JobCommands.ts"
+import {
+  type Action,
+  type AttemptEnd,
+  type Given,
+  type JobCommand,
+  jobsMax,
+  type NewJob,
+  weightOf
+} from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import * as Limits from "./LimitRules.ts"
 import * as Logs from "./LogRules.ts"
@@ -148,7 +156,9 @@ export class Rules {
     const wanted = limits.length === 0 ? room + ahead : Math.min(room, Limits.allowance(limits))
     const count = store.get(keys.paused) === undefined ? Math.min(wanted, this.#jobsMax) : 0
     const jobs: Array<Given> = []
+    let weight = 0
     for (const { key, value } of store.first(keys.waiting, count)) {
+      if ((weight += weightOf(key, value)) > jobsMax) break
       const { id } = splitKey(keys.waiting, key)
       const before = Records.decodeTicket(value)
       const maxAttempts = before.terms?.attempts ?? attempts
@@ -186,8 +196,9 @@ export class Rules {
       const free = (Records.decodeTicket(next.value).terms?.group?.limit ?? 1) - store.count(turns)
       for (const { key, value } of store.first(waiting, Math.min(free, this.#left))) {
         const { id } = splitKey(waiting, key)
+        if (this.#left <= 0) return
         const ticket = Records.decodeTicket(value)
-        this.#take(key)
+        this.#take(key, value)
         // The end of a job with a damaged ticket would not end its turn.
         if (ticket.terms?.group?.name === group) store.put(`${turns}${id}`, "")
         this.moves.offer(id, ticket)
@@ -195,25 +206,25 @@ export class Rules {
     }
   }
 
-  #take(key: string): void {
-    this.#left--
+  #take(key: string, ticket?: Uint8Array): void {
+    this.#left -= weightOf(key, ticket)
     this.#store.delete(key)
   }
 
-  /** Takes the keys below `prefix` whose time has come. */
-  #takeDue(prefix: string, count: number): ReadonlyArray<Stored> {
+  /** Takes the keys below `prefix` whose time has come, and leaves room for other work. */
+  #takeDue(prefix: string): ReadonlyArray<Stored> {
+    const rest = Math.ceil(this.#left / 2)
     const isDue = ({ key }: Stored): boolean => timeIn(prefix, key) <= this.#timeMs
-    const due = this.#store.first(prefix, 1).some(isDue) ? this.#store.first(prefix, count).filter(isDue) : []
-    for (const { key } of due) this.#take(key)
-    return due
+    const due = this.#store.first(prefix, 1).some(isDue) ? this.#store.first(prefix, rest).filter(isDue) : []
+    return due.filter(({ key, value }) => this.#left > rest && (this.#take(key, value), true))
   }
 
   #keep(suspects: ReadonlyArray<string>): void {
     const [store, keys] = [this.#store, this.#keys]
-    for (const { key, value } of this.#takeDue(keys.delayed, this.#left / 2)) {
+    for (const { key, value } of this.#takeDue(keys.delayed)) {
       this.moves.wait(splitKey(keys.delayed, key).id, Records.decodeTicket(value))
     }
-    for (const { createRevision, key } of this.#takeDue(keys.expiring, Math.floor(this.#left / 2))) {
+    for (const { createRevision, key } of this.#takeDue(keys.expiring)) {
       const ended = store.get(keys.endOf(splitKey(keys.expiring, key).id))
       // Otherwise, the record belongs to a later job with this id.
       if (ended?.createRevision === createRevision) store.delete(ended.key)
@@ -247,7 +258,7 @@ export class Rules {
     const { id, part } = splitKey(this.#keys.running, key)
     if (this.#store.get(this.#keys.worker(part)) !== undefined || this.#store.count(this.#keys.hosts) === 0) return
     const ticket = Records.decodeTicket(value)
-    this.#take(key)
+    this.#take(key, value)
     if (ticket.attempts < ticket.maxAttempts) this.moves.offer(id, ticket, createRevision)
     else this.moves.bury(id, ticket, "the worker stopped during the last attempt", this.#timeMs)
   }

@@ -72,3 +72,14 @@ it.effect.each([1, 2])("jobs in every state run once while the level rises from 
     yield* TestClock.adjust("2 seconds")
     assert.strictEqual(link.writes, writes)
   }))
+
+it.effect("many jobs that are due at once begin soon below feature level 3", () =>
+  Effect.gen(function*() {
+    const cluster = yield* TestCluster.make({ size: 1, stateMachine: storeUpTo(() => 2), seed: 1 })
+    yield* TestClock.adjust("2 seconds")
+    const queue = yield* queueOver(cluster.client, new Link())
+    yield* whileTimePasses(queue.addMany(Array.from({ length: 80 }, () => ({ payload: "text", delay: 1000 }))))
+    yield* inBackground(queue.work(() => Effect.never))
+    yield* TestClock.adjust("2 seconds")
+    assert.deepInclude(yield* whileTimePasses(queue.counts), { delayed: 0, waiting: 79 })
+  }))

@@ -94,6 +94,34 @@ describe("a command of a queue", () => {
       assert.strictEqual(yield* contentOf(server), before)
     }))
 
+  it.effect.each(
+    [
+      ["long ids", 3900, undefined, 8],
+      ["many options", 1, { group: { name: "customer", limit: 500 } }, jobsMax / 2]
+    ] as const
+  )(
+    "moves and gives out fewer jobs with %s, and the next ones do the rest",
+    ([, length, terms, most]) =>
+      Effect.gen(function*() {
+        const server = make({ level: 3 })
+        const jobs = Array.from(
+          { length: jobsMax },
+          (_, i) => ({ ...job(`${i}`.padEnd(length, "x"), terms), dueMs: 1 })
+        )
+        for (const each of [join("w"), command(add(...jobs))]) yield* server.execute(each)
+        const steps = [[{ _tag: "Keep", keys: [] }, keys.waiting], [
+          work("w", { capacity: 500 }),
+          keys.running
+        ]] as const
+        for (const [action, prefix] of steps) {
+          for (let moved = 0; moved < jobsMax; moved = below(server, prefix).length) {
+            yield* server.execute(command(action))
+            assert.closeTo(below(server, prefix).length - moved, (1 + most) / 2, (most - 1) / 2)
+          }
+        }
+      })
+  )
+
   it.effect("can't end a later attempt of the same job at the same worker", () =>
     Effect.gen(function*() {
       const server = make({ level: 3 })
