@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import * as Arguments from "../../kv/Arguments.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
-import { lastLines, linesIn, logBytesMax } from "../../kv/jobs/LogRules.ts"
+import { lastLines, logBytesMax } from "../../kv/jobs/LogRules.ts"
 import { textOf } from "../../kv/jobs/QueueRecords.ts"
 import * as Txn from "../../kv/Txn.ts"
 import { type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
@@ -74,7 +74,10 @@ export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueAcces
     Txn.range({ key: keys.endOf(id) }, { countOnly: true })
   )
   const parts = job === undefined && ended.count === 0 ? [] : [older, latest]
-  const text = textOf(lastLines(parts.map((part) => linesIn(part?.value, job?.createRevision))))
+  const since = job?.createRevision ?? 0
+  const text = textOf(
+    lastLines(parts.flatMap((part) => part !== undefined && part.revision > since ? [part.value] : []))
+  )
   return text.split("\n").slice(0, -1).map(parse)
 })
 

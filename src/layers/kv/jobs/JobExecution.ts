@@ -31,6 +31,7 @@ const toBytes = (value: string | Uint8Array): Uint8Array =>
 const toStored = (key: string, stored: StoredValue.StoredValue): Stored => ({
   key,
   value: StoredValue.value(stored),
+  revision: StoredValue.revision(stored),
   createRevision: StoredValue.createRevision(stored),
   lease: StoredValue.lease(stored)
 })

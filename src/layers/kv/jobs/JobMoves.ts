@@ -14,6 +14,7 @@ export interface Writer {
 export interface Stored {
   readonly key: string
   readonly value: Uint8Array
+  readonly revision: number
   readonly createRevision: number
   readonly lease: number
 }
