@@ -124,8 +124,11 @@ export class QueueAccess {
         this.#inOrder.withPermit(
           Effect.ensuring(Fallback.execute(store, keys, command), Effect.sync(() => this.fallbacks++))
         )
-      if (this.#commands === undefined || clock.elapsedMs < (fallbackUntilMs.get(store) ?? -Infinity)) return here()
-      return Effect.catchIf(Effect.map(this.#commands(command, ["Jobs"]), ({ flags }) => flags), isTooNew, () => {
+      // Only servers can execute flows.
+      const isTooSoon = action._tag !== "Flow" && clock.elapsedMs < (fallbackUntilMs.get(store) ?? -Infinity)
+      if (this.#commands === undefined || isTooSoon) return here()
+      const sent = Effect.map(this.#commands(command, ["Jobs"]), ({ flags }) => (fallbackUntilMs.delete(store), flags))
+      return Effect.catchIf(sent, isTooNew, () => {
         fallbackUntilMs.set(store, clock.elapsedMs + upgradeMs)
         return here()
       })

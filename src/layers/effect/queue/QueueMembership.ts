@@ -95,7 +95,10 @@ export class Membership {
     this.#aliveUntilMs = sentMs + certainPart * lease.ttlMs
     // Another cluster can grant the same id again.
     const id = this.id ?? `${lease.id}-${(yield* Random.nextIntBetween(0x1000, 0xffff)).toString(16)}`
-    yield* Effect.raceFirst(this.#renew(lease), forever(this.#connect(id)))
+    // A restore or a recovery ends the lease long before its next renewal.
+    const isOver = Latch.makeUnsafe()
+    const connect = Effect.catchTag(this.#connect(id), "LeaseNotFound", () => isOver.open)
+    yield* Effect.raceAllFirst([this.#renew(lease), isOver.await, forever(connect)])
   }))
 
   /** Renews a lease until the cluster has ended it. */
