@@ -16,6 +16,9 @@ import * as Txn from "../../kv/Txn.ts"
 /** A transaction has room for the changes of so many jobs. */
 const jobsMax = 8
 
+/** A worker begins its jobs after at most so many transactions. */
+const claimsMax = 8
+
 type Page = Txn.Page & { readonly revision: number }
 
 /** One run of the rules. A key that was not read yet counts as missing, and the run is repeated. */
@@ -65,7 +68,8 @@ class Trial implements Keys {
 
   readonly put = (key: string, value: string | Uint8Array): void => {
     const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value
-    if (fits(key)) this.changes.set(key, { key, value: bytes, createRevision: this.revision, lease: 0 })
+    const { revision } = this
+    if (fits(key)) this.changes.set(key, { key, value: bytes, revision, createRevision: revision, lease: 0 })
   }
 
   readonly delete = (key: string): void => void this.changes.set(key, undefined)
@@ -78,7 +82,7 @@ const executePart = Effect.fnUntraced(function*(store: KeyValueClient.Service, k
       store.range(name.startsWith("=") ? { key: name.slice(1) } : { prefix: name.slice(1) }, { limit: 2 * jobsMax }),
       (page) => pages.set(name, page)
     )
-  for (;;) {
+  for (let claims = 0;;) {
     const trial = new Trial(pages)
     const rules = new Rules(trial, command, jobsMax)
     const flags = rules.execute(command.action)
@@ -94,8 +98,10 @@ const executePart = Effect.fnUntraced(function*(store: KeyValueClient.Service, k
     )
     const wakes = rules.moves.waiting === 0 ? [] : [Txn.delete({ prefix: keys.idle })]
     const { succeeded } = yield* store.txn(Txn.if(...trial.conditions.values()).then(...changes, ...wakes))
-    // More jobs can be due than one transaction moves.
-    if (succeeded && command.action._tag !== "Keep") return flags
+    // More jobs can be due, or wanted, than one transaction moves.
+    const { action } = command
+    const isClaimCut = action._tag === "Work" && action.capacity > 0 && changes.length >= 2 * jobsMax
+    if (succeeded && action._tag !== "Keep" && !(isClaimCut && ++claims < claimsMax)) return flags
     pages.clear()
   }
 })
@@ -113,8 +119,8 @@ const split = (action: Action): ReadonlyArray<Action> => {
     case "Keep":
       return [[], ...Array.chunksOf(action.keys, jobsMax)].map((keys) => ({ _tag: "Keep", keys }))
     case "Work": {
-      const claim = { ...action, ends: [], ahead: 0, canReceive: false }
-      const ending = (ends: typeof action.ends): Action => ({ ...claim, ends, capacity: 0 })
+      const claim = { ...action, ends: [], canReceive: false }
+      const ending = (ends: typeof action.ends): Action => ({ ...claim, ends, capacity: 0, ahead: 0 })
       return [...Array.chunksOf(action.ends, jobsMax).map(ending), claim]
     }
   }

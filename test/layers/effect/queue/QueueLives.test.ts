@@ -56,7 +56,7 @@ it.effect("a worker whose lease is gone takes another one before its next renewa
     yield* inBackground(queue.work((text) => Effect.sync(() => void done.push(text)), { ttl: "5 minutes" }))
     yield* TestClock.adjust("1 second")
     const { items: [worker] } = yield* whileTimePasses(store.range({ prefix: keys.workers }))
-    yield* whileTimePasses(Effect.andThen(store.leases.revoke(worker!.lease as never), queue.add("a")))
+    yield* whileTimePasses(Effect.andThen(store.leases.revoke(worker?.lease ?? 0), queue.add("a")))
     yield* TestClock.adjust("3 seconds")
     assert.deepStrictEqual(done, ["a"])
   }))
@@ -73,3 +73,20 @@ it.effect("a program adds a flow as soon as the servers can", () =>
     yield* TestClock.adjust("2 seconds")
     assert.isTrue((yield* add).isNew)
   }))
+
+it.effect(
+  "below level 3, a worker runs many due jobs without a pause or a transaction for each",
+  () =>
+    Effect.gen(function*() {
+      const cluster = yield* startAt(() => 2)
+      let [writes, done] = [0, 0]
+      const queue = yield* queueOver({ ...cluster.client, propose: (one) => (writes++, cluster.client.propose(one)) })
+      yield* whileTimePasses(queue.addMany(Array.from({ length: 64 }, () => ({ payload: "", delay: 1 }))))
+      writes = 0
+      yield* inBackground(queue.work(() => Effect.sync(() => void done++)))
+      yield* TestClock.adjust("2 seconds")
+      assert.strictEqual(done, 64)
+      assert.isBelow(writes, 64)
+    }),
+  { tags: "slow" }
+)
