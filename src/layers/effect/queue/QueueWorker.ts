@@ -70,7 +70,7 @@ export class QueueWorker implements Holder {
   #attempts = 1
   #quickEnds = 0
   #storedMs = -Infinity
-  /** True if the latest `take` has followed a stored end at once, so that the next one will, too. */
+  /** True if the latest `take` has followed a stored end at once. The next one probably will. */
   #isLooping = false
   isStopping = false
 

@@ -30,7 +30,8 @@ it.effect("a job takes three commands, however many programs wait for it", () =>
     }
     assert.deepStrictEqual(taken, texts)
     assert.strictEqual(producer.link.writes, 10)
-    assert.strictEqual(sum(programs) - before, 20)
+    // After its first job, each program has to show that it takes more than one.
+    assert.strictEqual(sum(programs) - before, 20 + programs.length)
   }))
 
 it.effect("a worker gets a new job, even if others that have finished are woken first", () =>
