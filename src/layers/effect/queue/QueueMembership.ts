@@ -72,7 +72,7 @@ export class Membership {
   #aliveUntilMs = 0
   /** Jobs up to this revision are known from a read. */
   #readAt = 0
-  /** During a read, the jobs that the worker has had since it began. They can end before it does. */
+  /** The jobs that the worker has held during the present read, including ended ones. */
   #known: Set<string> | undefined
   #isPolling = false
   #hasBegun = false
