@@ -69,9 +69,8 @@ export class QueueWorker implements Holder {
   #told = 0
   #attempts = 1
   #quickEnds = 0
-  #storedMs = -Infinity
-  /** True if the latest `take` has followed a stored end at once. The next one probably will. */
-  #isLooping = false
+  /** A program that has called `take` only once may never call it again. */
+  #takes = 0
   isStopping = false
 
   private constructor(queue: QueueAccess, options: MemberOptions, later: (effect: Effect.Effect<void>) => void) {
@@ -97,7 +96,7 @@ export class QueueWorker implements Holder {
   take(attempts: number, restore: (wait: Effect.Effect<Taken>) => Effect.Effect<Taken>): Effect.Effect<Taken> {
     return Effect.suspend(() => {
       if (this.isStopping) return Effect.interrupt
-      this.#isLooping = this.queue.clock.elapsedMs - this.#storedMs < quickMs
+      this.#takes++
       this.#returnUnstarted()
       const job = this.#ready.shift()
       if (job !== undefined) return Effect.succeed(this.#begin(job))
@@ -123,7 +122,7 @@ export class QueueWorker implements Holder {
     job.isCompleted = outcome._tag === "Completed"
     const isQuick = this.#running.delete(job) && this.queue.clock.elapsedMs - job.sinceMs < quickMs
     if (isQuick && !takesNext) this.#quickEnds++
-    this.#ended.push({ job, outcome, isStored, takesNext: takesNext && this.#isLooping })
+    this.#ended.push({ job, outcome, isStored, takesNext: takesNext && this.#takes > 1 })
     // More ends follow in a moment, or the unstarted jobs are returned.
     if (this.#ready.length === 0 || takesNext) this.#change()
     return isStored
@@ -216,7 +215,6 @@ export class QueueWorker implements Holder {
       this.queue.send({ _tag: "Work", worker, ends, capacity, ahead, attempts, canReceive })
     )
     if (Result.isFailure(sent)) return yield* this.#tryAgain(ended, sent.failure)
-    if (ended.length > 0) this.#storedMs = this.queue.clock.elapsedMs
     for (const { isStored, job } of ended) {
       this.held.delete(nameOf(job))
       Deferred.doneUnsafe(isStored, Effect.void)
