@@ -60,7 +60,7 @@ interface Jobs {
 /** A store with one queue. It gets the commands that clients and the leader would send. */
 class Machine {
   readonly store = new LocalStore(64 << 20)
-  /** The milliseconds of each command by its kind, without those that the garbage collector took. */
+  /** The milliseconds of each command without a garbage collection, by its kind. */
   readonly times = new Map<string, Array<number>>()
   nowMs = 1.8e12
   #index = 0

@@ -260,7 +260,7 @@ export class QueueWorker implements Holder {
   }
 }
 
-/** A record, a failure or a delay doubles the changes of an end, and so does the next turn of a group. */
+/** A record or an error doubles the changes of an end, and so does the next turn of a group. */
 export const jobsOf = (
   { root }: QueueAccess["keys"],
   { id, ticket }: Pick<Taken, "id" | "ticket">,
