@@ -5,6 +5,7 @@
  * lock must, would lose all jobs whenever the cluster is down for long. With its next lease, the
  * worker keeps its name, and the jobs that nobody has taken over.
  */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
@@ -51,7 +52,8 @@ const forever = Effect.fnUntraced(function*<E>(effect: Effect.Effect<unknown, E>
   for (let failures = 0;;) {
     const exit = yield* Effect.exit(effect)
     failures = exit._tag === "Success" ? 0 : failures + 1
-    if (exit._tag === "Failure") {
+    // A closed client interrupts its requests, which is no failure to report.
+    if (exit._tag === "Failure" && !Cause.hasInterruptsOnly(exit.cause)) {
       yield* Effect.logWarning(
         ...FailureLog.formatFailure("A worker of a job queue has failed, and starts again", exit.cause)
       )

@@ -114,6 +114,17 @@ describe("a queue", () => {
       for (const line of found) assert.match(line, /^.* again: not applied: .*$/)
     }))
 
+  it.effect("does not warn when a closed client interrupts its requests", () =>
+    Effect.gen(function*() {
+      const { lines, logged } = warnings()
+      const { cluster } = yield* startCluster()
+      const closed = { ...cluster.client, propose: () => Effect.interrupt }
+      const program = yield* whileTimePasses(logged(startProgram(closed)))
+      yield* inBackground((yield* program.texts()).take(() => Effect.void))
+      yield* TestClock.adjust("2 seconds")
+      assert.deepStrictEqual(lines, [])
+    }))
+
   it.effect("runs a job once, although the cluster is down for longer than the lease of its worker", () =>
     Effect.gen(function*() {
       const { cluster, program, run } = yield* startCluster()
