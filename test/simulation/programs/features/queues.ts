@@ -53,7 +53,7 @@ class QueueRun implements Session {
     // Programs of level 1 store the times of their own clocks, so a wrong one delays a job for hours.
     const fitting = released.filter(({ level }) => level > 1 || !has(plan, "WallClock"))
     this.#versions = [current, ...fitting.filter(() => draws.happens(0.6))]
-    this.#uses = new Set(uses.filter(() => draws.happens(0.5)))
+    this.#uses = new Set(uses.filter(() => draws.happens(0.4)))
     this.#hasOneWorker = draws.happens(0.3)
     // A backup of this version would not fit the servers of a release.
     if (released.length > 0 && draws.happens(0.4) && !has(plan, "Restore", "Recover", "CreateAnew")) {
@@ -123,7 +123,7 @@ class QueueRun implements Session {
       }
       this.#producing.add(program)
       yield* Effect.addFinalizer(() => Effect.sync(() => ledger.room.delete(program)))
-      yield* new Producer(stage, ledger, this.#uses, program, client).run(this.#plan.faultyMs * this.#plan.programs / 5)
+      yield* new Producer(stage, ledger, this.#uses, program, client).run(this.#plan.faultyMs * this.#plan.programs / 4)
       this.#producing.delete(program)
       yield* this.#until(() => this.#isDrained)
     },
