@@ -50,7 +50,7 @@ export interface Settings {
   readonly ttl: number
   readonly groupLimit: number
   /** The limit of the workers that know limits. */
-  readonly limit: { readonly jobs: number; readonly per: number } | undefined
+  readonly limit?: { readonly jobs: number; readonly per: number } | undefined
 }
 
 export interface Client {
