@@ -8,9 +8,9 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { namesBelow } from "../../coordination/NamesBelow.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
-import type { Action, JobCommand } from "../../kv/jobs/JobCommands.ts"
+import type { Action, Given, JobCommand } from "../../kv/jobs/JobCommands.ts"
 import { type Keys, Rules, type Stored } from "../../kv/jobs/JobRules.ts"
-import { fits, type QueueKeys } from "../../kv/jobs/QueueKeys.ts"
+import { fits, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
 import * as Txn from "../../kv/Txn.ts"
 
 /** A transaction has room for the changes of so many jobs. */
@@ -75,36 +75,40 @@ class Trial implements Keys {
   readonly delete = (key: string): void => void this.changes.set(key, undefined)
 }
 
-const executePart = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, command: JobCommand) {
-  const pages = new Map<string, Page>()
-  const read = (name: string) =>
-    Effect.map(
-      store.range(name.startsWith("=") ? { key: name.slice(1) } : { prefix: name.slice(1) }, { limit: 2 * jobsMax }),
-      (page) => pages.set(name, page)
-    )
-  for (let claims = 0;;) {
-    const trial = new Trial(pages)
-    const rules = new Rules(trial, command, jobsMax)
-    const flags = rules.execute(command.action)
-    // A new job waits behind the revision of this read.
-    if (pages.size === 0) trial.unread.add(`=${keys.paused}`)
-    if (trial.unread.size > 0) {
-      yield* Effect.forEach(trial.unread, read, { concurrency: "unbounded", discard: true })
-      continue
+const executePart = Effect.fnUntraced(
+  function*(store: KeyValueClient.Service, keys: QueueKeys, command: JobCommand, part: number) {
+    const pages = new Map<string, Page>()
+    const read = (name: string) =>
+      Effect.map(
+        store.range(name.startsWith("=") ? { key: name.slice(1) } : { prefix: name.slice(1) }, { limit: 2 * jobsMax }),
+        (page) => pages.set(name, page)
+      )
+    for (let claims = 0;;) {
+      const trial = new Trial(pages)
+      const rules = new Rules(trial, command, jobsMax)
+      // Jobs that several parts return keep their order.
+      rules.moves.next = part * jobsMax
+      const flags = rules.execute(command.action)
+      // A new job waits behind the revision of this read.
+      if (pages.size === 0) trial.unread.add(`=${keys.paused}`)
+      if (trial.unread.size > 0) {
+        yield* Effect.forEach(trial.unread, read, { concurrency: "unbounded", discard: true })
+        continue
+      }
+      if (trial.changes.size === 0) return flags
+      const changes = [...trial.changes].map(([key, one]) =>
+        one === undefined ? Txn.delete(key) : Txn.put(key, one.value)
+      )
+      const wakes = rules.moves.waiting === 0 ? [] : [Txn.delete({ prefix: keys.idle })]
+      const { succeeded } = yield* store.txn(Txn.if(...trial.conditions.values()).then(...changes, ...wakes))
+      // More jobs can be due, or wanted, than one transaction moves.
+      const { action } = command
+      const isClaimCut = action._tag === "Work" && action.capacity > 0 && changes.length >= 2 * jobsMax
+      if (succeeded && action._tag !== "Keep" && !(isClaimCut && ++claims < claimsMax)) return flags
+      pages.clear()
     }
-    if (trial.changes.size === 0) return flags
-    const changes = [...trial.changes].map(([key, one]) =>
-      one === undefined ? Txn.delete(key) : Txn.put(key, one.value)
-    )
-    const wakes = rules.moves.waiting === 0 ? [] : [Txn.delete({ prefix: keys.idle })]
-    const { succeeded } = yield* store.txn(Txn.if(...trial.conditions.values()).then(...changes, ...wakes))
-    // More jobs can be due, or wanted, than one transaction moves.
-    const { action } = command
-    const isClaimCut = action._tag === "Work" && action.capacity > 0 && changes.length >= 2 * jobsMax
-    if (succeeded && action._tag !== "Keep" && !(isClaimCut && ++claims < claimsMax)) return flags
-    pages.clear()
   }
-})
+)
 
 /** Ends are stored apart from claims, for which workers compete. */
 const split = (action: Action): ReadonlyArray<Action> => {
@@ -128,7 +132,7 @@ const split = (action: Action): ReadonlyArray<Action> => {
 
 export const execute = (store: KeyValueClient.Service, keys: QueueKeys, command: JobCommand) =>
   Effect.map(
-    Effect.forEach(split(command.action), (action) => executePart(store, keys, { ...command, action })),
+    Effect.forEach(split(command.action), (action, i) => executePart(store, keys, { ...command, action }, i)),
     (flags): ReadonlyArray<boolean> => flags.flat()
   )
 
@@ -138,3 +142,17 @@ export const suspects = (store: KeyValueClient.Service, keys: QueueKeys) =>
     Stream.flatMap((prefix) => Stream.map(store.scan({ prefix }, { keysOnly: true }), ({ key }) => key)),
     Stream.concat(Stream.map(namesBelow(store, keys.waitingInGroups), keys.waitingIn))
   )
+
+/** Sorts claimed jobs as they have waited. Only the history has the order within one revision. */
+export const inOrder = (store: KeyValueClient.Service, { waiting }: QueueKeys, jobs: ReadonlyArray<Given>) => {
+  const sort = Effect.fnUntraced(function*(some: Array.NonEmptyArray<Given>): Effect.fn.Return<ReadonlyArray<Given>> {
+    if (some.length === 1) return some
+    const before = store.range({ prefix: waiting }, { revision: some[0].revision - 1, keysOnly: true, limit: 128 })
+    const { items } = yield* Effect.orElseSucceed(before, () => ({ items: [] }))
+    const ids = items.map(({ key }) => splitKey(waiting, key).id)
+    return some.toSorted((a, b) => ids.indexOf(a.id) - ids.indexOf(b.id))
+  })
+  const groups = Object.values(Array.groupBy(jobs, ({ revision }) => String(revision)))
+  const sorted = Effect.forEach(groups.toSorted(([a], [b]) => a.revision - b.revision), sort, { concurrency: 16 })
+  return Effect.map(sorted, (lists): ReadonlyArray<Given> => lists.flat())
+}

@@ -22,7 +22,7 @@ import { type Given, jobsMax } from "../../kv/jobs/JobCommands.ts"
 import * as Txn from "../../kv/Txn.ts"
 import { type Limit, toMs } from "./JobOptions.ts"
 import { isRefused, type QueueAccess, run, upgradeMs } from "./QueueAccess.ts"
-import { suspects } from "./QueueFallback.ts"
+import { inOrder, suspects } from "./QueueFallback.ts"
 
 export interface MemberOptions {
   readonly ttl?: Durations.Input | undefined
@@ -214,11 +214,12 @@ export class Membership {
       const jobs = yield* Effect.forEach(running.filter((job) => !known.has(nameOf(job))), withElement, {
         concurrency: 16
       })
+      const ordered = yield* inOrder(store, keys, jobs.flat())
       if (!this.#isAlive) return
       this.#readAt = revision
       this.#holder.keepOnly(new Set(running.map(nameOf)), revision)
-      const unknown = jobs.flat().filter((job) => !known.has(nameOf(job)))
-      this.#holder.receive(worker, unknown.toSorted((a, b) => a.revision - b.revision))
+      const unknown = ordered.filter((job) => !known.has(nameOf(job)))
+      this.#holder.receive(worker, unknown)
     }).pipe(Effect.ensuring(Effect.sync(() => this.#known = undefined)))
   )
 

@@ -38,7 +38,8 @@ export class Moves {
   readonly #writer: Writer
   readonly #keys: QueueKeys
   readonly #revision: number
-  #next: number
+  /** Orders the jobs that wait behind the same revision. */
+  next: number
   /** The groups in which a job may get a turn now. */
   readonly groups = new Set<string>()
   /** The number of jobs that have begun to wait for a worker. */
@@ -49,7 +50,7 @@ export class Moves {
     this.#writer = writer
     this.#keys = keys
     this.#revision = revision
-    this.#next = next
+    this.next = next
   }
 
   /** Earlier versions accepted groups that are too long for a key. Such jobs need no turn. */
@@ -60,7 +61,7 @@ export class Moves {
 
   /** Lets a job wait for a worker. If it belongs to a group, it must have its turn. */
   offer(id: string, ticket: Ticket, revision: number = this.#revision): void {
-    const place = placeAfter(revision, this.#next++, ticket.terms?.priority)
+    const place = placeAfter(revision, this.next++, ticket.terms?.priority)
     this.#writer.put(this.#keys.waitingAt(place, id), encodeTicket(ticket))
     this.waiting++
   }
@@ -69,7 +70,7 @@ export class Moves {
   wait(id: string, ticket: Ticket): void {
     const group = this.#groupOf(id, ticket)
     if (group === undefined) return this.offer(id, ticket)
-    const place = placeAfter(this.#revision, this.#next++, ticket.terms?.priority)
+    const place = placeAfter(this.#revision, this.next++, ticket.terms?.priority)
     this.#writer.put(`${this.#keys.waitingIn(group)}${place}/${id}`, encodeTicket(ticket))
     this.groups.add(group)
   }
