@@ -1,5 +1,6 @@
 /**
- * A program that is a server, runs jobs until SIGTERM, and adds some until SIGHUP. It prints each job.
+ * A program that is a server, runs jobs until SIGTERM, and adds some until SIGHUP. It prints each
+ * job.
  *
  * Arguments: the directory of a built package, a name for its jobs, and the options of `serve`.
  */

@@ -61,7 +61,9 @@ const share = (clients: ReadonlyArray<QueueClient>) => {
   }
 }
 
-/** Returns a check that this version wakes a released worker, which is the only one of its queue. */
+/**
+ * Returns a check that this version wakes a released worker, which is the only one of its queue.
+ */
 const wakes = (worker: QueueClient, titan: TitanClient) => {
   const name = `only-${worker.level}`
   const queue = titan.queue<string>(name)

@@ -44,7 +44,9 @@ export class LeaderClock {
     })
   })
 
-  /** Delays grow by the round trip, so an answer that has waited for a leader is replaced at once. */
+  /**
+   * Delays grow by the round trip, so an answer that has waited for a leader is replaced at once.
+   */
   readonly #ask = Effect.flatMap(this.#askOnce, ({ roundTripMs }) => roundTripMs > 100 ? this.#askOnce : Effect.void)
 
   /**

@@ -40,7 +40,9 @@ const startingAt = (clock: Clock.Clock, epochMs: number): Clock.Clock => {
   }
 }
 
-/** Makes `randomUUID` count, because the ids of jobs decide their order. Returns what undoes that. */
+/**
+ * Makes `randomUUID` count, because the ids of jobs decide their order. Returns what undoes that.
+ */
 const countIds = (): () => void => {
   const { randomUUID } = crypto
   const use = (make: typeof randomUUID) => {

@@ -50,7 +50,8 @@ class QueueRun implements Session {
     this.#stage = stage
     this.#draws = draws
     this.#plan = plan
-    // Programs of level 1 store the times of their own clocks, so a wrong one delays a job for hours.
+    // Programs of level 1 store the times of their own clocks, so a wrong one delays a job for
+    // hours.
     const fitting = released.filter(({ level }) => level > 1 || !has(plan, "WallClock"))
     this.#versions = [current, ...fitting.filter(() => draws.happens(0.6))]
     this.#uses = new Set(uses.filter(() => draws.happens(0.4)))

@@ -43,10 +43,15 @@ export interface Job {
 
 /** The properties of a run that limit what the queue promises. */
 export interface Conditions extends Settings {
-  /** True if programs of level 1 take part. They ignore pauses, forget options, and use their own clocks. */
+  /**
+   * True if programs of level 1 take part. They ignore pauses, forget options, and use their own
+   * clocks.
+   */
   readonly hasLevel1: boolean
   readonly hasLevel2: boolean
-  /** True if the servers make all decisions, because all programs and servers are of this version. */
+  /**
+   * True if the servers make all decisions, because all programs and servers are of this version.
+   */
   readonly isCurrent: boolean
   /** True if the wall clock of a program jumps. */
   readonly hasWrongClock: boolean
@@ -92,7 +97,10 @@ export class Ledger {
     return !this.#stage.isTroubled(program, fromMs - 2 * this.conditions.ttl)
   }
 
-  /** Judges the beginning of an attempt. Only a `JobQueue` of this version has `results` of children. */
+  /**
+   * Judges the beginning of an attempt. Only a `JobQueue` of this version has `results` of
+   * children.
+   */
   begin(program: Program, job: Job, results: ReadonlyArray<unknown> | undefined): Attempt {
     const attempt: Attempt = {
       program,

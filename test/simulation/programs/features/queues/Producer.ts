@@ -109,7 +109,10 @@ export class Producer {
     }
   }
 
-  /** Gives a job children, and returns them as the queue takes them. More than 32 need several commands. */
+  /**
+   * Gives a job children, and returns them as the queue takes them. More than 32 need several
+   * commands.
+   */
   #childrenOf(parent: Job): NonNullable<JobQueue.AddOptions["children"]> {
     const { draws } = this.#program
     const count = draws.happens(0.01) ? 33 : draws.between(1, 2)

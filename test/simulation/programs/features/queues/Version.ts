@@ -1,5 +1,6 @@
 /**
- * The parts of a version of Titan that simulated queues use, and a client of the queue on top of them.
+ * The parts of a version of Titan that simulated queues use, and a client of the queue on top of
+ * them.
  */
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
@@ -40,7 +41,9 @@ for (let i = 0; i < 1000; i++) operationsOf(keysOf("unused"), 0, () => {})
 
 export const queueName = "a"
 
-/** More than workers can fail or die. So a job without a limit of its own must be done in the end. */
+/**
+ * More than workers can fail or die. So a job without a limit of its own must be done in the end.
+ */
 export const attemptsMax = 100
 
 export const backoffMs = 200
