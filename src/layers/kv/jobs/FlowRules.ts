@@ -169,7 +169,9 @@ export class FlowRules {
     this.#release(job, job.member.dueMs, job.blocked.value)
   }
 
-  /** Removes a job by the key that the leader names. A job without one runs, and leaves its flow. */
+  /**
+   * Removes a job by the key that the leader names. A job without one runs, and leaves its flow.
+   */
   #remove(job: Found, place: string | undefined): void {
     const [store, { blocked, ended, id, keys }] = [this.#store, job]
     const key = blocked?.key ?? (ended ? keys.failedAt(decodeOutcome(ended.value).at, id) : place)
@@ -189,7 +191,9 @@ export class FlowRules {
     this.#store.delete(childKey(failed, parent.index))
   }
 
-  /** Gives the parent a job's result. The results of its own children last as long as its record. */
+  /**
+   * Gives the parent a job's result. The results of its own children last as long as its record.
+   */
   #end(job: Found, waiter: Found | undefined): void {
     const [store, own, { ended, id, keys, member: { children, isBrief, parent } }] = [this.#store, flowKeysOf(job), job]
     if (waiter !== undefined) this.#unlink(job)

@@ -29,7 +29,9 @@ export interface Terms {
   readonly timeLimitMs?: number | undefined
   /** The time for which the record of the completed job is kept. */
   readonly keepMs?: number | undefined
-  /** The number of times that a worker has left the job to others, because its schema refused it. */
+  /**
+   * The number of times that a worker has left the job to others, because its schema refused it.
+   */
   readonly declines?: number | undefined
   /** The number of children. Only the jobs of flows have it. */
   readonly children?: number | undefined
@@ -148,7 +150,9 @@ export interface End {
   readonly kept?: Kept | undefined
 }
 
-/** Returns the record of a completed job with its result. Servers copy the JSON without reading it. */
+/**
+ * Returns the record of a completed job with its result. Servers copy the JSON without reading it.
+ */
 export const encodeKept = (at: number, result: Uint8Array, element: Uint8Array, ticket: Ticket): Uint8Array => {
   const parts = [
     `completed ${at} [`,

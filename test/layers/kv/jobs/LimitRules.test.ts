@@ -166,3 +166,12 @@ describe("RetryLater", () => {
     for (const given of wrong) assert.throws(() => new JobQueue.RetryLater(given as never), TypeError, /^RetryLater: /)
   })
 })
+
+it.effect("a job is not completed if its work returns RetryLater instead of throwing it", () =>
+  Effect.gen(function*() {
+    const queue = yield* (yield* startQueues).queue()
+    yield* inBackground(queue.work(() => Effect.succeed(new JobQueue.RetryLater({ delay: "1 hour" }))))
+    yield* whileTimePasses(queue.add("a"))
+    yield* TestClock.adjust("1 second")
+    assert.strictEqual((yield* whileTimePasses(queue.counts)).delayed, 1)
+  }))
