@@ -3,6 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
+import * as Semaphore from "effect/Semaphore"
 import type { Draws } from "../../../src/testing/simulation/Draws.ts"
 import { describe, type Fault, type Planned } from "./plan.ts"
 import type { Program } from "./Program.ts"
@@ -29,6 +30,8 @@ interface Ending {
 const atOnce: Ending = { end: Effect.void }
 
 export class Injector {
+  /** Two replacements at once would give the servers of one cluster different disks. */
+  readonly #replacing = Semaphore.makeUnsafe(1)
   readonly #stage: Stage
   readonly #servers: Servers
   readonly #draws: Draws
@@ -227,7 +230,7 @@ export class Injector {
     return Effect.gen({ self: this }, function*() {
       if (this.#servers.clusters === 0) return
       const end = this.#stage.troubles.begin("Replaced")
-      yield* replacement
+      yield* this.#replacing.withPermit(replacement)
       end()
     })
   }

@@ -30,6 +30,8 @@ class Replay {
   readonly #groups = new Map<string, string | undefined>()
   /** The number of times that each job was stored. */
   readonly additions = new Map<string, number>()
+  /** The ids of the records that released workers keep with a lease. */
+  readonly #leased = new Set<string>()
   #isPaused = false
   #revision = 0
 
@@ -52,6 +54,7 @@ class Replay {
       const value = change.type === "put" ? decoder.decode(change.value) : undefined
       this.#stage.note(`revision ${revision}: ${key} ${value === undefined ? "is deleted" : `= ${value.slice(0, 90)}`}`)
       if (key === "paused") this.#isPaused = value !== undefined
+      if (key.startsWith("ended/") && change.type === "put" && change.lease !== 0) this.#leased.add(idOf(key))
       if (key.startsWith("jobs/")) this.#changeJob(idOf(key), value)
       else if (states.some((state) => key.startsWith(state))) this.#changePlace(key, value)
       else {
@@ -93,7 +96,9 @@ class Replay {
     if (before !== undefined) return
     const additions = (this.additions.get(name) ?? 0) + 1
     this.additions.set(name, additions)
-    if (additions > (job?.change === "retry" ? 2 : 1)) this.#fail("a job is added once", name)
+    // An operator who revokes the lease of a record frees its id.
+    const isFreed = this.#leased.has(id) && this.#stage.troubles.has(0, ["Revoked"])
+    if (additions > (job?.change === "retry" ? 2 : 1) && !isFreed) this.#fail("a job is added once", name)
   }
 
   #changePlace(key: string, value: string | undefined): void {
