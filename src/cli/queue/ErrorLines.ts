@@ -1,4 +1,4 @@
-/** What the command of a job says on standard error: lines for its log, and when to try again. */
+/** Reads the standard error of a job's command: lines for its log, and when to try again. */
 import type { Readable } from "node:stream"
 import { RetryLater } from "../../layers/effect/queue/JobErrors.ts"
 import * as Durations from "../../services/Durations.ts"

@@ -126,7 +126,7 @@ const perform = Effect.fnUntraced(function*(flags: Flags, command: Run.Command, 
   const output = new Kept(valueBytesMax, false)
   const errors = new Kept(errorBytesMax, true)
   const fork = Effect.runForkWith(yield* Effect.context())
-  // Nothing waits until a line is stored, because a command can print very many.
+  // The worker does not wait until a line is stored, because a command can print very many.
   const log = (line: string) => fork(job.log(line)).interruptUnsafe()
   let logRest: (() => void) | undefined
   const onStart = ({ stderr, stdin, stdout }: ChildProcess) => {

@@ -1,6 +1,6 @@
 /**
- * How jobs reach idle workers: the only one gets them in the command that adds them, and one of
- * several is woken.
+ * Tests how jobs reach idle workers. The only worker gets them in the command that adds them. If
+ * there are several, the server wakes one.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
