@@ -10,15 +10,12 @@ import type { Leader } from "../../../services/StateMachine.ts"
 import { unescape } from "../Names.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
-import { store as protocol } from "../v1/Protocol.ts"
 import { allFlows, decodeChild, flowKeysOf, flowLevelsMax, flowPartMax, ownerOf } from "./FlowRecords.ts"
 import { FlowRules } from "./FlowRules.ts"
 import type { Followed, JobRef } from "./JobCommands.ts"
 import { firstKeys, keysIn } from "./JobExecution.ts"
+import { keysBelow, propose, retryMs, wouldChange } from "./JobKeeper.ts"
 import { allQueues } from "./QueueKeys.ts"
-
-/** The pause after a failed command, and between checks of flows that are being added. */
-const pauseMs = 500
 
 /** The keeper lets other work go first after so many steps. */
 const sliceSteps = 128
@@ -31,40 +28,31 @@ class Keeper {
   readonly #store: LocalStore
   /** The first unread change in the history, or -1 if the keeper must check every flow. */
   position = -1
-  /** The history is final up to here. Later changes can belong to a command that will be undone. */
-  end: number
   /** The jobs to check, and those whose children need a check as well. */
-  readonly #suspects = new Map<string, { readonly job: JobRef; readonly isDeep: boolean }>()
-  /** The roots of the flows that are being added. */
-  readonly open = new Map<string, JobRef>()
+  readonly suspects = new Map<string, { readonly job: JobRef; readonly isDeep: boolean }>()
 
   constructor(store: LocalStore) {
     this.#store = store
-    this.end = store.state.history.endPosition
   }
 
   suspect(job: JobRef, isDeep: boolean): void {
     const { member } = flowKeysOf(job)
-    if (!this.#store.state.keys.get(ByteKeys.ofText(member)) || this.#suspects.get(member)?.isDeep === true) return
-    this.#suspects.set(member, { job, isDeep })
+    if (!this.#store.state.keys.get(ByteKeys.ofText(member)) || this.suspects.get(member)?.isDeep === true) return
+    this.suspects.set(member, { job, isDeep })
   }
 
   *#readAll(): Generator<undefined, void> {
-    this.position = this.end
-    for (let from = allFlows;; yield) {
-      const [first] = firstKeys(this.#store.state, allFlows, 1, from)
-      if (first === undefined) return
-      const job = ownerOf(first.key)
-      const { all, pending } = flowKeysOf(job)
-      this.suspect(job, firstKeys(this.#store.state, pending, 1).length > 0)
-      from = first.key.startsWith(all) ? `${all.slice(0, -1)}0` : `${first.key}\0`
+    this.position = this.#store.changes.endPosition
+    for (const { key } of keysBelow(this.#store, allFlows, (key) => flowKeysOf(ownerOf(key)).all)) {
+      const job = ownerOf(key)
+      this.suspect(job, firstKeys(this.#store.state, flowKeysOf(job).pending, 1).length > 0)
+      yield
     }
   }
 
   *#readChanges(): Generator<undefined, void> {
-    for (; this.position < this.end; yield) {
-      const { history } = this.#store.state
-      const change = this.position < history.firstPosition ? undefined : history.at(this.position++)
+    for (const { changes } = this.#store; this.position < changes.endPosition; yield) {
+      const change = this.position < changes.firstPosition ? undefined : changes.at(this.position++)
       const key = change === undefined ? "" : ByteKeys.toText(change.key) ?? ""
       const [, queue, kind, id = ""] = endPattern.exec(key) ?? []
       if (change === undefined) yield* this.#readAll()
@@ -81,14 +69,12 @@ class Keeper {
   /** Tries the rules on a job, and returns it if they change something. */
   #try(job: JobRef, timeMs: number): { readonly due: Followed | undefined; readonly isOpen: boolean } {
     const { state } = this.#store
-    let isDue = false
-    const change = (): void => void (isDue = true)
-    const rules = new FlowRules({ ...keysIn(state), put: change, delete: change }, timeMs)
-    const found = rules.find(job)
+    const found = new FlowRules(keysIn(state), timeMs).find(job)
     const key = found && state.jobs.find(ByteKeys.ofText(found.keys.root), ByteKeys.ofText(job.id))
     const place = key === undefined ? undefined : ByteKeys.toText(key)
     const followed = { queue: job.queue, id: job.id, ...(place !== undefined && { place }) }
-    rules.execute("", { _tag: "Follow", jobs: [followed] })
+    const step = { _tag: "Follow", jobs: [followed] } as const
+    const isDue = wouldChange(this.#store, (keys) => new FlowRules(keys, timeMs).execute("", step))
     return { due: isDue ? followed : undefined, isOpen: found?.state === "present" && found.member.open !== undefined }
   }
 
@@ -96,16 +82,12 @@ class Keeper {
   *#check(job: JobRef, levels: number, timeMs: number): Generator<Followed | undefined, void> {
     // A damaged value must not stop the other flows.
     const { due, isOpen = false } = Result.getOrUndefined(Result.try(() => this.#try(job, timeMs))) ?? {}
-    const { pending } = flowKeysOf(job)
-    if (isOpen) this.open.set(pending, job)
-    else this.open.delete(pending)
+    // The root of a flow that is being added stays a suspect, because its program may die.
+    if (isOpen) this.suspect(job, false)
     yield due
     if (levels === 0 || isOpen) return
-    for (let from = pending;;) {
-      const [next] = firstKeys(this.#store.state, pending, 1, from)
-      if (next === undefined) return
-      from = `${next.key}\0`
-      const child = Result.try(() => ownerOf(flowKeysOf(decodeChild(next.value)).all))
+    for (const { value } of keysBelow(this.#store, flowKeysOf(job).pending)) {
+      const child = Result.try(() => ownerOf(flowKeysOf(decodeChild(value)).all))
       if (Result.isSuccess(child)) yield* this.#check(child.success, levels - 1, timeMs)
     }
   }
@@ -113,51 +95,41 @@ class Keeper {
   /** Returns the jobs that need a command, with `undefined` for each other step. */
   *round(timeMs: number): Generator<Followed | undefined, void> {
     yield* this.#readChanges()
-    const suspects = [...this.#suspects.values()].toSorted((a, b) => Number(b.isDeep) - Number(a.isDeep))
-    this.#suspects.clear()
+    const suspects = [...this.suspects.values()].toSorted((a, b) => Number(b.isDeep) - Number(a.isDeep))
+    this.suspects.clear()
     for (const { isDeep, job } of suspects) yield* this.#check(job, isDeep ? flowLevelsMax : 0, timeMs)
   }
 }
 
 export const keepFlows = (store: LocalStore, leader: Leader): Effect.Effect<never> => {
   const [keeper, isDue] = [new Keeper(store), Latch.makeUnsafe(true)]
-  const propose = Effect.fnUntraced(function*(jobs: ReadonlyArray<Followed>, timeMs: number) {
-    const command = {
-      _tag: "Jobs",
-      queue: "",
-      timeMs,
-      action: { _tag: "Flow", step: { _tag: "Follow", jobs } }
-    } as const
-    const kept = yield* Effect.option(protocol.on({ ...leader, read: () => Effect.never }).propose(command))
-    if (kept._tag === "None" || kept.value._tag !== "Jobs") yield* Effect.sleep(pauseMs)
+  const follow = Effect.fnUntraced(function*(jobs: ReadonlyArray<Followed>, timeMs: number) {
+    yield* propose(leader, { queue: "", timeMs, action: { _tag: "Flow", step: { _tag: "Follow", jobs } } })
     // The command may have had no room for all of them.
     for (const job of jobs) keeper.suspect(job, false)
     isDue.openUnsafe()
   })
   const round = Effect.gen(function*() {
-    if (keeper.open.size === 0) yield* isDue.await
-    else yield* Effect.timeoutOption(isDue.await, pauseMs)
+    if (keeper.suspects.size === 0) yield* isDue.await
+    else yield* Effect.timeoutOption(isDue.await, retryMs)
     // The latch opens while the server applies a batch.
     yield* Effect.yieldNow
     isDue.closeUnsafe()
     if (store.level() < 3) return
-    for (const job of keeper.open.values()) keeper.suspect(job, false)
-    keeper.open.clear()
     const timeMs = Math.max(0, Math.floor(yield* Clock.currentTimeMillis))
     const jobs: Array<Followed> = []
     let steps = 0
     for (const job of keeper.round(timeMs)) {
-      if (job !== undefined && jobs.push(job) === flowPartMax) yield* propose(jobs.splice(0), timeMs)
+      if (job !== undefined && jobs.push(job) === flowPartMax) yield* follow(jobs.splice(0), timeMs)
       else if (++steps % sliceSteps === 0) yield* Effect.yieldNow
     }
-    if (jobs.length > 0) yield* propose(jobs, timeMs)
+    if (jobs.length > 0) yield* follow(jobs, timeMs)
   })
   const listen = () =>
-    store.onJobs((news) => {
-      const isAny = hasFlows(store)
-      keeper.end = store.state.history.endPosition
-      if (news === undefined || !isAny) keeper.position = isAny ? -1 : keeper.end
-      if (isAny) isDue.openUnsafe()
+    store.changes.onChanged((isRestored) => {
+      if (!hasFlows(store)) return void (keeper.position = store.changes.endPosition)
+      if (isRestored) keeper.position = -1
+      isDue.openUnsafe()
     })
   return Effect.acquireUseRelease(Effect.sync(listen), () => Effect.forever(round), (stop) => Effect.sync(stop))
 }
