@@ -5,7 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { Formats } from "../../layers/effect/queue/Jobs.ts"
+import type { Formats } from "../../layers/effect/queue/JobWork.ts"
 import * as JsonText from "../text/JsonText.ts"
 
 const unchanged = (json: string) => Effect.succeed(json)

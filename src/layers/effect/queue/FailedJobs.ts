@@ -10,15 +10,13 @@ import { namesBelow } from "../../coordination/NamesBelow.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import { allQueues, keysOf, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
+import type * as Txn from "../../kv/Txn.ts"
 import type { LeaderClock } from "../LeaderClock.ts"
 import * as States from "./JobStates.ts"
-import { run } from "./QueueAccess.ts"
+import { type RequestError, run } from "./QueueAccess.ts"
 
-/** The number of jobs that one transaction changes. */
-const batch = 18
-
-/** The number of transactions that are sent at the same time. */
-const concurrency = 8
+/** The number of jobs that one transaction changes, and the number of transactions under way. */
+const pace = { batch: 18, concurrency: 8 }
 
 export interface Progress {
   /** The number of jobs that were changed. */
@@ -26,7 +24,7 @@ export interface Progress {
   /** The revision at which the first call began, for the next one. `undefined` if all are done. */
   readonly upTo: string | undefined
   /** The error that ended this call after it had changed some jobs. */
-  readonly problem?: KeyValueClient.WriteError
+  readonly problem?: RequestError
 }
 
 export interface Options {
@@ -38,63 +36,58 @@ export interface Options {
   readonly limit?: number
 }
 
-/** Changes jobs in one transaction, and returns their number. */
-const changeSome =
-  (store: KeyValueClient.Service, keys: QueueKeys, how: States.Change) => (places: ReadonlyArray<States.Place>) =>
-    Effect.map(
-      run(store, ...places.map((place) => States.changing(keys, place, how))),
-      ({ results }) => results.filter(({ succeeded }) => succeeded).length
-    )
+/** An operation that changes one job, unless the job has changed since it was read. */
+export type Changing = Txn.Operation<{ readonly succeeded: boolean }>
 
-const readRevision = (upTo: string | undefined) => {
-  if (upTo === undefined) return Effect.succeed(Infinity)
-  return /^\d{1,16}$/.test(upTo)
-    ? Effect.succeed(Number(upTo))
-    : Effect.fail(malformed("upTo must be the field upTo of the previous answer"))
-}
+/** Runs changes in one transaction, and counts those that succeed. */
+const changeSome = (store: KeyValueClient.Service, changes: ReadonlyArray<Changing>) =>
+  Effect.map(run(store, ...changes), ({ results }) => results.filter(({ succeeded }) => succeeded).length)
+
+/**
+ * Runs the changes for each key of a prefix. It reads each page at the latest revision, `at`,
+ * because its own changes can push an earlier one out of the history.
+ */
+export const changeEach = Effect.fnUntraced(function*(
+  store: KeyValueClient.Service,
+  prefix: string,
+  { batch, concurrency, limit = Infinity, upTo }: typeof pace & Omit<Options, "state">,
+  changesOf: (entry: KeyValueClient.Entry, at: number, begun: number) => ReadonlyArray<Changing>
+): Effect.fn.Return<Progress, RequestError> {
+  let [count, begun] = [0, Number(upTo ?? Infinity)]
+  for (let position = {}; count < limit;) {
+    const { items, more, revision } = yield* store.range({ prefix }, { ...position, limit: concurrency * batch })
+    begun = Math.min(begun, revision)
+    const batches = Array.chunksOf(items.flatMap((entry) => changesOf(entry, revision, begun)), batch)
+    const results = yield* Effect.forEach(batches, (some) => Effect.result(changeSome(store, some)), { concurrency })
+    const [counts, [problem]] = Array.separate(results)
+    count += counts.reduce((sum, one) => sum + one, 0)
+    if (problem !== undefined) return count === 0 ? yield* problem : { count, upTo: String(begun), problem }
+    const last = items.at(-1)
+    if (!more || last === undefined) return { count, upTo: undefined }
+    position = { after: last.key }
+  }
+  return { count, upTo: String(begun) }
+})
+
+/** Returns the number of changed jobs, or fails if an error has left some unchanged. */
+export const total = ({ count, problem }: Progress) =>
+  problem === undefined ? Effect.succeed(count) : Effect.fail(problem)
 
 /**
  * Changes the failed jobs of a queue, the oldest first. Leaves out jobs that have failed since the
  * first call began. Their revision tells them apart, because a clock that was wrong can have given
  * the others a later time.
  */
-export const change = Effect.fnUntraced(function*(
-  store: KeyValueClient.Service,
-  keys: QueueKeys,
-  action: States.Change,
-  { limit = Infinity, state = "failed", upTo }: Options = {}
-) {
-  let begun = yield* readRevision(upTo)
-  let count = 0
-  for (let position = {}; count < limit;) {
-    const found = yield* store.range({ prefix: keys[state] }, { ...position, limit: concurrency * batch })
-    begun = Math.min(begun, found.revision)
-    const places = found.items.filter(({ revision }) => revision <= begun).map((entry): States.Place => (
-      { at: found.revision, state, id: splitKey(keys[state], entry.key).id, entry }
-    ))
-    const results = yield* Effect.forEach(
-      Array.chunksOf(places, batch),
-      (some) => Effect.result(changeSome(store, keys, action)(some)),
-      { concurrency }
-    )
-    const [counts, problems] = Array.separate(results)
-    count += counts.reduce((sum, one) => sum + one, 0)
-    const [problem] = problems
-    if (problem !== undefined && count === 0) return yield* problem
-    if (problem !== undefined) return { count, upTo: String(begun), problem } as Progress
-    const last = found.items.at(-1)
-    if (!found.more || last === undefined) return { count, upTo: undefined } as Progress
-    position = { after: last.key }
+export const change = Effect.fnUntraced(
+  function*(store: KeyValueClient.Service, keys: QueueKeys, how: States.Change, options: Options = {}) {
+    const { state = "failed", upTo = "0" } = options
+    if (!/^\d{1,16}$/.test(upTo)) return yield* malformed("upTo must be the field upTo of the previous answer")
+    return yield* changeEach(store, keys[state], { ...pace, ...options }, (entry, at, begun) => {
+      const { id } = splitKey(keys[state], entry.key)
+      return entry.revision > begun ? [] : [States.changing(keys, { at, state, id, entry }, how)]
+    })
   }
-  return { count, upTo: String(begun) } as Progress
-})
-
-/** Changes all failed jobs of a queue, and returns their number. */
-export const changeAll = (store: KeyValueClient.Service, keys: QueueKeys, action: States.Change) =>
-  Effect.flatMap(
-    change(store, keys, action),
-    ({ count, problem }) => problem === undefined ? Effect.succeed(count) : Effect.fail(problem)
-  )
+)
 
 /** Removes old records in all queues, except those that say how long they are kept. */
 export const cleanup = Effect.fnUntraced(function*(
@@ -109,8 +102,9 @@ export const cleanup = Effect.fnUntraced(function*(
         const { at = 0, ticket } = States.read(keys, place)
         return at <= nowMs - Duration.toMillis(age) && (state === "failed" || ticket?.terms?.keepMs === undefined)
       }),
-      Stream.grouped(batch),
-      Stream.runForEach(changeSome(store, keys, "remove"))
+      Stream.map((place) => States.changing(keys, place, "remove")),
+      Stream.grouped(pace.batch),
+      Stream.runForEach((some) => changeSome(store, some))
     )
   yield* Stream.runForEach(
     Stream.map(namesBelow(store, allQueues), keysOf),

@@ -22,12 +22,11 @@ import {
 } from "../../kv/jobs/JobCommands.ts"
 import { keysOf } from "../../kv/jobs/QueueKeys.ts"
 import { decodeEnd } from "../../kv/jobs/QueueRecords.ts"
-import { Unrecoverable, withoutStack } from "./JobErrors.ts"
-import { anyJson, type Input, toOffer } from "./JobInput.ts"
+import { named, Unrecoverable, withoutStack } from "./JobErrors.ts"
 import { type AddOptions, addProblem, type ChildJob } from "./JobOptions.ts"
 import * as States from "./JobStates.ts"
 import { count, makeKeys, QueueAccess, readAll, type RequestError } from "./QueueAccess.ts"
-import { toNewJob } from "./QueueAdder.ts"
+import { anyJson, type Input, toNewJob, toOffer } from "./QueueAdder.ts"
 
 type Store = KeyValueClient.Service
 
@@ -36,8 +35,6 @@ const jobsMax = 10_000
 
 /** This program knows no schema and no defaults for other queues. */
 const ofOthers: Input = { encode: anyJson(Json.toText).encode, defaults: {} }
-
-const named = ({ id, queue }: JobRef): string => `job ${JSON.stringify(id)} of queue ${JSON.stringify(queue)}`
 
 /** Returns the first problem with the shape of a flow. It ends at the limits, also in a cycle. */
 const shapeProblem = (children: unknown, level: number, size: { jobs: number }): string | undefined => {

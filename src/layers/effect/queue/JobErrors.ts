@@ -8,7 +8,7 @@ import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as Arguments from "../../kv/Arguments.ts"
 import { errorMax } from "../../kv/jobs/JobMoves.ts"
 
-const named = ({ id, queue }: { readonly id: string; readonly queue: string }): string =>
+export const named = ({ id, queue }: { readonly id: string; readonly queue: string }): string =>
   `job ${JSON.stringify(id)} of queue ${JSON.stringify(queue)}`
 
 /** Removes the stack of an error that begins in Titan, because a queue stores errors with it. */

@@ -128,8 +128,16 @@ const toBackoff = (given: NonNullable<JobOptions["backoff"]>): Backoff => {
   return { firstMs, factor: given.factor ?? backoffDefault.factor, longestMs }
 }
 
-const isWhole = (given: unknown, min: number, max: number): boolean =>
-  Number.isSafeInteger(given) && Number(given) >= min && Number(given) <= max
+/** Returns the problem with an option that must be a whole number. */
+export const wholeProblem = (name: string, given: number, min: number = 1, max: number = Infinity) =>
+  Number.isSafeInteger(given) && given >= min && given <= max
+    ? undefined
+    : `${name} must be a whole number from ${min}${max === Infinity ? "" : ` to ${max}`}`
+
+const positiveProblem = (name: string, given: Durations.Input, example: string): string | undefined =>
+  Arguments.duration(name, given, example) === undefined && toMs(given) > 0
+    ? undefined
+    : `${name} must be a duration longer than 0, such as "${example}"`
 
 export const jobNames: KnownOptions.Names<JobOptions> = {
   attempts: true,
@@ -139,46 +147,30 @@ export const jobNames: KnownOptions.Names<JobOptions> = {
   keep: true
 }
 
-export const addNames: KnownOptions.Names<AddOptions> = {
-  ...jobNames,
-  id: true,
-  delay: true,
-  group: true,
-  children: true
-}
+const addNames: KnownOptions.Names<AddOptions> = { ...jobNames, id: true, delay: true, group: true, children: true }
 
 /** Returns the first problem with the values of the options. */
-export const problem = ({ attempts = 1, backoff, keep, priority = 0, timeLimit }: JobOptions): string | undefined => {
-  if (!isWhole(attempts, 1, Number.MAX_SAFE_INTEGER)) return "attempts must be a whole number from 1"
-  if (!isWhole(priority, -priorityMax, priorityMax)) {
-    return `priority must be a whole number from ${-priorityMax} to ${priorityMax}`
-  }
-  if (timeLimit !== undefined && toMsOrZero(timeLimit) <= 0) {
-    return "timeLimit must be a duration longer than 0, such as \"1 minute\""
-  }
-  return backoffProblem(backoff) ?? Arguments.duration("keep", keep, "1 hour")
-}
-
-const toMsOrZero = (given: Durations.Input): number => Arguments.duration("", given, "") === undefined ? toMs(given) : 0
+export const problem = ({ attempts = 1, backoff, keep, priority = 0, timeLimit }: JobOptions): string | undefined =>
+  wholeProblem("attempts", attempts) ?? wholeProblem("priority", priority, -priorityMax, priorityMax)
+    ?? (timeLimit === undefined ? undefined : positiveProblem("timeLimit", timeLimit, "1 minute"))
+    ?? backoffProblem(backoff) ?? Arguments.duration("keep", keep, "1 hour")
 
 export const limitProblem = (given: Limit | undefined): string | undefined => {
   if (given === undefined) return undefined
   if (Arguments.options(given) !== undefined) return "limit must be an object, such as { jobs: 10, per: \"1 second\" }"
   return KnownOptions.problem(given, { jobs: true, per: true }, "limit")
-    ?? (isWhole(given.jobs, 1, Number.MAX_SAFE_INTEGER) ? undefined : "limit.jobs must be a whole number from 1")
-    ?? (toMsOrZero(given.per) > 0 ? undefined : "limit.per must be a duration longer than 0, such as \"1 second\"")
+    ?? wholeProblem("limit.jobs", given.jobs) ?? positiveProblem("limit.per", given.per, "1 second")
 }
 
 export const addProblem = (given: AddOptions): string | undefined => {
   const { delay, group, id } = given
   return Arguments.options(given) ?? KnownOptions.problem(given, addNames, "a job") ?? problem(given)
     ?? Arguments.duration("delay", delay, "10 minutes")
-    ?? (id === undefined ? undefined : textProblem("id", id))
-    ?? (group === undefined ? undefined : textProblem("group", group))
+    ?? textProblem("id", id) ?? textProblem("group", group)
 }
 
 const textProblem = (name: string, given: unknown): string | undefined =>
-  typeof given === "string" && given !== "" && given.isWellFormed()
+  given === undefined || (typeof given === "string" && given !== "" && given.isWellFormed())
     ? undefined
     : `${name} must be text that is not empty, but is ${Arguments.shown(given)}`
 

@@ -30,17 +30,10 @@ const inOrder = Effect.fnUntraced(function*(
     for (let more = true, last = after?.startsWith(prefix) ? after : undefined; more && places.length < limit;) {
       // One revision, because a job that gets the turn of its group moves to the other prefix.
       const revision = places[0]?.at
-      const options = {
-        limit,
-        descending: state === "failed",
-        ...(last && { after: last }),
-        ...(revision && { revision })
-      }
-      const found = yield* store.range({ prefix }, options)
+      const position = { ...(last && { after: last }), ...(revision && { revision }) }
+      const found = yield* store.range({ prefix }, { ...position, limit, descending: state === "failed" })
       const at = revision ?? found.revision
-      for (const entry of found.items) {
-        places.push({ at, state, id: States.idIn(keys, state, prefix, entry.key), entry })
-      }
+      for (const entry of found.items) places.push({ at, state, id: States.idIn(keys, prefix, entry.key), entry })
       more = found.more
       last = found.items.at(-1)?.key
     }

@@ -161,61 +161,47 @@ const report = (context: Context.Context<never>, effect: Effect.Effect<void, unk
   return stored
 }
 
-const withPromises = (
-  job: Omit<JobQueue.RunningJob, "finish">,
-  context: Context.Context<never>,
-  signal: AbortSignal
-): RunningJob => ({
-  ...job,
-  signal,
-  log: (...values) => report(context, job.log(format(...values))),
-  progress: (value) => report(context, job.progress(value))
-})
-
 /** Returns a function that makes queues. */
 export const make =
   ({ follow, iterate, run, untilSettled, workUntilClosed }: Promises) =>
   <A = Json, B = Json>(name: string, { schema, ...options }: QueueOptions<A> = {}): Queue<A, B> => {
     const all: JobQueue.Options<A, B> = { ...options, name }
-    const given: QueueOptions<A> = { ...options, ...(schema === undefined ? {} : { schema }) }
-    PromiseServices.check(name, KnownOptions.problem(given, optionNames, "a queue") ?? Jobs.valueProblem(options))
+    const problem = KnownOptions.problem<QueueOptions>(options, optionNames, "a queue") ?? Jobs.valueProblem(options)
+    PromiseServices.check(name, problem)
     const formats = Jobs.formatsOf(all)
     const checked = schema === undefined ? formats : { ...formats, payload: formatOf(schema) }
     const on = PromiseServices.keep(Effect.orDie(Jobs.makeWith(all, checked)))
-    const using =
-      <C, E, O>(ask: (queue: JobQueue.JobQueue<A, B>, others: O) => Effect.Effect<C, E>) =>
-      (store: Service, others: O) => Effect.flatMap(on(store), (queue) => ask(queue, others))
-    const alone = <C, E>(ask: (queue: JobQueue.JobQueue<A, B>) => Effect.Effect<C, E>) =>
-      onlySignal((store) => Effect.flatMap(on(store), ask))
-    const byId =
-      <C, E>(ask: (queue: JobQueue.JobQueue<A, B>, id: string) => Effect.Effect<C, E>) =>
-      (id: string, options?: Abortable) =>
-        run(alone((queue) => Effect.flatMap(refuseIf(idProblem(id)), () => ask(queue, String(id)))), options)
-    const offering = <C, E>(
-      called: "add" | "adding" | "run",
-      ask: (queue: JobQueue.JobQueue<A, B>, payload: A, options?: JobQueue.AddOptions) => Effect.Effect<C, E>
-    ) =>
-    (payload: A, options?: JobQueue.AddOptions & Abortable, ...more: ReadonlyArray<unknown>) =>
-      run(
-        using((queue, others?: JobQueue.AddOptions) =>
-          Effect.andThen(refuseIf(nameProblem(called, more)), ask(queue, payload, others))
-        ),
-        options
-      )
+    type Operation<F> = (queue: JobQueue.JobQueue<A, B>) => F
+    const plain = <C, E>(of: Operation<Effect.Effect<C, E>>) => (options?: Abortable) =>
+      run(onlySignal((store) => Effect.flatMap(on(store), of)), options)
+    const byId = <C, E>(of: Operation<(id: string) => Effect.Effect<C, E>>) => (id: string, options?: Abortable) =>
+      plain((queue) => Effect.flatMap(refuseIf(idProblem(id)), () => of(queue)(String(id))))(options)
+    const offering =
+      <C, E>(called: string, of: Operation<(payload: A, options?: JobQueue.AddOptions) => Effect.Effect<C, E>>) =>
+      (payload: A, options?: JobQueue.AddOptions & Abortable, ...more: ReadonlyArray<unknown>) =>
+        run((store, others?: JobQueue.AddOptions) => {
+          const added = Effect.flatMap(on(store), (queue) => of(queue)(payload, others))
+          return Effect.andThen(refuseIf(nameProblem(called, more)), added)
+        }, options)
     return {
       name,
-      add: offering("add", (queue, payload, options) => queue.add(payload, options)),
-      addMany: (jobs, options) => run(alone((queue) => queue.addMany(jobs)), options),
-      adding: offering("adding", (queue, payload, options) => queue.adding(payload, options)),
-      run: offering("run", (queue, payload, options) => queue.run(payload, options)),
-      result: byId((queue, id) => queue.result(id)),
+      add: offering("add", (queue) => queue.add),
+      addMany: (jobs, options) => plain((queue) => queue.addMany(jobs))(options),
+      adding: offering("adding", (queue) => queue.adding),
+      run: offering("run", (queue) => queue.run),
+      result: byId((queue) => queue.result),
       work: (perform, options) =>
         workUntilClosed({ kind: "jobs of queue", name }, (store, others, signal) => {
-          const problem = typeof perform === "function" ? undefined : "the first argument must be the function to run"
+          const invalid = typeof perform === "function" ? undefined : "the first argument must be the function to run"
           const attempt = (payload: A, { finish = () => {}, ...job }: JobQueue.RunningJob) =>
             Effect.contextWith((context: Context.Context<never>) => {
               const controller = new AbortController()
-              const running = withPromises(job, context, controller.signal)
+              const running: RunningJob = {
+                ...job,
+                signal: controller.signal,
+                log: (...values) => report(context, job.log(format(...values))),
+                progress: (value) => report(context, job.progress(value))
+              }
               const ending = Effect.sync(() => ({
                 reason: signal.aborted ? signal.reason : timeLimitReached(),
                 isPatient: false
@@ -223,24 +209,21 @@ export const make =
               const work = () => noticingEnd(running, (given) => perform(payload, given), finish)
               return untilSettled(work, controller, ending)
             })
-          return Effect.andThen(
-            refuseIf(problem),
-            Effect.flatMap(on(store), (queue) => queue.work(attempt, others))
-          )
+          return Effect.andThen(refuseIf(invalid), Effect.flatMap(on(store), (queue) => queue.work(attempt, others)))
         }, options),
-      get: byId((queue, id) => Effect.map(queue.get(id), Option.getOrUndefined)),
+      get: byId((queue) => (id) => Effect.map(queue.get(id), Option.getOrUndefined)),
       jobs: (state, options) =>
         iterate((store) => Stream.unwrap(Effect.map(on(store), (queue) => queue.jobs(state))), options),
-      remove: byId((queue, id) => queue.remove(id)),
-      retry: byId((queue, id) => queue.retry(id)),
-      retryFailed: (options) => run(alone((queue) => queue.retryFailed), options),
-      removeFailed: (options) => run(alone((queue) => queue.removeFailed), options),
-      logs: byId((queue, id) => queue.logs(id)),
-      drain: (options) => run(alone((queue) => queue.drain), options),
-      delete: (options) => run(using((queue, others?: JobQueue.DeleteOptions) => queue.delete(others)), options),
-      counts: (options) => run(alone((queue) => queue.counts), options),
-      pause: (options) => run(alone((queue) => queue.pause), options),
-      resume: (options) => run(alone((queue) => queue.resume), options),
+      remove: byId((queue) => queue.remove),
+      retry: byId((queue) => queue.retry),
+      retryFailed: plain((queue) => queue.retryFailed),
+      removeFailed: plain((queue) => queue.removeFailed),
+      logs: byId((queue) => queue.logs),
+      drain: plain((queue) => queue.drain),
+      delete: (options) => run((store, others) => Effect.flatMap(on(store), (queue) => queue.delete(others)), options),
+      counts: plain((queue) => queue.counts),
+      pause: plain((queue) => queue.pause),
+      resume: plain((queue) => queue.resume),
       events: (options) => follow(eventsOf(name), options)
     }
   }

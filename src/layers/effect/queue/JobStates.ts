@@ -22,7 +22,7 @@ import {
 import * as Txn from "../../kv/Txn.ts"
 import { JobFailed, JobNotFound, JobRunning } from "./JobErrors.ts"
 import type { JobWorker } from "./JobWorker.ts"
-import { findKey, operationsOf, readAll } from "./QueueAccess.ts"
+import { findKey, operationsOf, readAll, revisionNow } from "./QueueAccess.ts"
 
 /**
  * The states of a job. A delayed job waits for its time, or for its next attempt.
@@ -63,23 +63,13 @@ export interface Place {
   readonly entry: KeyValueClient.Entry
 }
 
-export const prefixes = (keys: QueueKeys, state: JobState): ReadonlyArray<string> => {
-  switch (state) {
-    case "waiting":
-      return [keys.waiting, keys.waitingInGroups, keys.blocked]
-    case "delayed":
-      return [keys.delayed]
-    case "running":
-      return [keys.running]
-    case "failed":
-      return [keys.failed]
-    case "completed":
-      return [keys.ended]
-  }
-}
+export const prefixes = (keys: QueueKeys, state: JobState): ReadonlyArray<string> =>
+  state === "waiting"
+    ? [keys.waiting, keys.waitingInGroups, keys.blocked]
+    : [keys[state === "completed" ? "ended" : state]]
 
-export const idIn = (keys: QueueKeys, state: JobState, prefix: string, key: string): string => {
-  if (state === "completed") return key.slice(prefix.length)
+export const idIn = (keys: QueueKeys, prefix: string, key: string): string => {
+  if (prefix === keys.ended) return key.slice(prefix.length)
   const { id, part } = splitKey(prefix, key)
   return prefix === keys.waitingInGroups ? splitKey(`${prefix}${part}/`, key).id : id
 }
@@ -87,25 +77,16 @@ export const idIn = (keys: QueueKeys, state: JobState, prefix: string, key: stri
 /** Returns the jobs of a queue that had this state at a revision. */
 export const places = (store: KeyValueClient.Service, keys: QueueKeys, state: JobState, at: number = 0) =>
   Stream.fromIterable(prefixes(keys, state)).pipe(
-    Stream.flatMap((prefix) =>
-      Stream.map(store.scan({ prefix }, at === 0 ? {} : { revision: at }), (entry): Place => ({
-        at,
-        state,
-        id: idIn(keys, state, prefix, entry.key),
-        entry
-      }))
-    ),
+    Stream.flatMap((prefix) => {
+      const entries = store.scan({ prefix }, at === 0 ? {} : { revision: at })
+      return Stream.map(entries, (entry): Place => ({ at, state, id: idIn(keys, prefix, entry.key), entry }))
+    }),
     Stream.filter(({ entry }) => state !== "completed" || decodeOutcome(entry.value).type === "completed")
   )
 
 /** The details of a job that its key contains. */
-export interface Found {
-  readonly ticket: Ticket | undefined
-  readonly element?: string | undefined
+type Found = Partial<Pick<StoredJob, "ticket" | "element" | "progress" | "error" | "result">> & {
   readonly at?: number | undefined
-  readonly progress?: unknown
-  readonly error?: string | undefined
-  readonly result?: string | undefined
 }
 
 export const read = (keys: QueueKeys, { entry: { key, value }, state }: Place): Found => {
@@ -182,13 +163,12 @@ export const complete = Effect.fnUntraced(function*(
 export const list = (store: KeyValueClient.Service, keys: QueueKeys, chosen: ReadonlyArray<JobState>) =>
   Stream.suspend(() => {
     const seen = new Set<string>()
-    const unseen = Stream.unwrap(
-      Effect.map(
-        store.range({ key: keys.paused }),
-        ({ revision }) =>
-          Stream.flatMap(Stream.fromIterable(new Set(chosen)), (state) => places(store, keys, state, revision))
-      )
-    ).pipe(Stream.filter(({ id }) => !seen.has(id)))
+    const placesAt = (at: number) =>
+      Stream.flatMap(Stream.fromIterable(new Set(chosen)), (state) => places(store, keys, state, at))
+    const unseen = Stream.filter(
+      Stream.unwrap(Effect.map(revisionNow(store, keys), placesAt)),
+      ({ id }) => !seen.has(id)
+    )
     const rest = Effect.retry(Stream.runCollect(unseen), { times: 5, while: ({ _tag }) => _tag === "Compacted" })
     const jobAt = Effect.fnUntraced(function*(place: Place) {
       return (yield* complete(store, keys, place)) ?? (yield* get(store, keys, place.id))
@@ -227,6 +207,9 @@ export const find = Effect.fnUntraced(function*(store: KeyValueClient.Service, k
 export const get = (store: KeyValueClient.Service, keys: QueueKeys, id: string, bytesMax?: number) =>
   Effect.flatMap(find(store, keys, id), (place) => place ? complete(store, keys, place, bytesMax) : Effect.undefined)
 
+const failureOf = (queue: string, { attempts, error = "", id }: StoredJob) =>
+  new JobFailed({ queue, id, attempts, error })
+
 /** Returns the failure of a job that holds up a parent, from any level below it. */
 export const failureBelow = Effect.fnUntraced(function*(store: KeyValueClient.Service, parent: JobRef) {
   const { items: [first] } = yield* store.range({ prefix: flowKeysOf(parent).failed }, { limit: 1 })
@@ -234,9 +217,7 @@ export const failureBelow = Effect.fnUntraced(function*(store: KeyValueClient.Se
   const { id, queue } = decodeChild(first.value)
   // The leader follows a retry a moment later.
   const job = yield* get(store, keysOf(queue), id, -1)
-  return job?.state === "failed"
-    ? new JobFailed({ queue, id, attempts: job.attempts, error: job.error ?? "" })
-    : undefined
+  return job?.state === "failed" ? failureOf(queue, job) : undefined
 })
 
 /** A job can be removed without a trace, so a waiting program also looks for it now and then. */
@@ -262,12 +243,11 @@ export const result = Effect.fnUntraced(function*(store: KeyValueClient.Service,
     }
     const found = yield* findKey(store, { _tag: "JobEnd", key: encodeKey(key) })
     const { kept, type } = found === undefined ? {} : decodeEnd(found.entry.value)
-    const job = type === "completed" ? { state: type, result: kept?.result } : yield* get(store, keys, id, -1)
+    if (type === "completed") return kept?.result ?? ""
+    const job = yield* get(store, keys, id, -1)
     if (job === undefined) return yield* new JobNotFound({ queue, id })
     if (job.state === "completed") return job.result ?? ""
-    if (job.state === "failed") {
-      return yield* new JobFailed({ queue, id, attempts: job.attempts, error: job.error ?? "" })
-    }
+    if (job.state === "failed") return yield* failureOf(queue, job)
   }
 })
 

@@ -10,6 +10,7 @@ import * as Txn from "../../kv/Txn.ts"
 import { PartlyAdded } from "./JobErrors.ts"
 import type { AddOptions } from "./JobOptions.ts"
 import type { QueueAccess, RequestError } from "./QueueAccess.ts"
+import { bytesOf, type Input, toSingleJob } from "./QueueAdder.ts"
 
 /**
  * A job in a list of new ones.
@@ -22,8 +23,6 @@ export interface JobToAdd<A> extends AddOptions {
 }
 
 const shape = "such as [{ payload: { to: \"ada@example.org\" }, delay: 5000 }]"
-
-const bytesOf = ({ element, id, ticket }: NewJob): number => element.length + id.length + ticket.length
 
 /** Names the job in an error about it. */
 const at = (index: number) => (error: RequestError): RequestError =>
@@ -42,8 +41,8 @@ const checkSize = ({ keys, store }: QueueAccess, jobs: ReadonlyArray<NewJob>): E
 
 export const addMany = Effect.fnUntraced(function*<A>(
   queue: QueueAccess,
-  list: ReadonlyArray<JobToAdd<A>>,
-  toJob: (payload: A, options: AddOptions) => Effect.Effect<NewJob, RequestError>
+  input: Input,
+  list: ReadonlyArray<JobToAdd<A>>
 ) {
   if (!Array.isArray(list)) {
     return yield* malformed(`addMany takes an array, ${shape}, but got ${Arguments.shown(list)}`)
@@ -53,7 +52,7 @@ export const addMany = Effect.fnUntraced(function*<A>(
       return Effect.fail(at(index)(malformed(`it has no field payload; addMany takes an array ${shape}`)))
     }
     const { payload, ...options } = item
-    return Effect.mapError(toJob(payload, options), at(index))
+    return Effect.mapError(toSingleJob(queue, input, payload, options), at(index))
   })
   yield* checkSize(queue, jobs)
   const added: Array<{ readonly id: string; readonly isNew: boolean }> = []

@@ -63,9 +63,6 @@ const toError = (action: string) => (error: unknown): PersistedQueueError =>
     cause: error
   })
 
-const parse = (element: Uint8Array): Result.Result<unknown, unknown> =>
-  Result.try(() => element.length === 0 ? undefined : JSON.parse(textOf(element)))
-
 type TakeOptions = Parameters<PersistedQueueStore["Service"]["take"]>[0]
 
 const outcomeOf = Effect.fnUntraced(function*(
@@ -97,7 +94,7 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
       const worker = yield* RcMap.get(workers, options.name)
       for (;;) {
         const job = yield* worker.take(wholeAttempts(options.maxAttempts), restore)
-        const element = parse(job.element)
+        const element = Result.try(() => Adder.parseElement(textOf(job.element)))
         if (Result.isSuccess(element)) {
           yield* Effect.addFinalizer((exit) =>
             Effect.flatMap(
@@ -165,12 +162,4 @@ export const layerPersistedQueueStore = (
     KnownOptions.refused(options, { ttl: true }, "the store of queues") ?? makeStore(options)
   )
 
-export {
-  countJobs,
-  deleteJob,
-  type FailedJob,
-  FailedJobNotFound,
-  failedJobs,
-  type JobCounts,
-  retryJob
-} from "./QueueJobs.ts"
+export * from "./QueueJobs.ts"

@@ -54,6 +54,10 @@ export const readAll = run as <const Ops extends ReadonlyArray<Txn.Operation<unk
 /** Counts the keys below a prefix. */
 export const count = (prefix: string) => Txn.range({ prefix }, { countOnly: true })
 
+/** Returns the present revision of the store. */
+export const revisionNow = (store: KeyValueClient.Service, keys: QueueKeys) =>
+  Effect.map(store.range({ key: keys.paused }), ({ revision }) => revision)
+
 let latest = 0
 
 /** Returns moves as the operations of a transaction. Jobs wait behind those up to `revision`. */

@@ -1,5 +1,5 @@
 /**
- * Adds the jobs of a program. Those of one moment share a command.
+ * Checks the jobs of a program, and adds them. Those of one moment share a command.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -7,15 +7,20 @@ import * as Option from "effect/Option"
 import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import { Buffer } from "node:buffer"
-import { refuseIf } from "../../kv/client/StoreAccess.ts"
+import { randomUUID } from "node:crypto"
+import type { Malformed } from "../../../services/StateMachine.ts"
+import type * as Json from "../../kv/client/Json.ts"
+import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import { byteKey } from "../../kv/client/StoreArguments.ts"
+import type { Format } from "../../kv/client/Typed.ts"
 import { type NewJob, toCommands, weightOf } from "../../kv/jobs/JobCommands.ts"
-import { longestKey, type QueueKeys, timeMax } from "../../kv/jobs/QueueKeys.ts"
+import { longestKey, timeMax } from "../../kv/jobs/QueueKeys.ts"
 import { decodeTicket, encodeTicket, type Terms } from "../../kv/jobs/QueueRecords.ts"
 import * as Txn from "../../kv/Txn.ts"
-import { isRefused, operationsOf, type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
+import { type AddOptions, addProblem, type JobOptions, overriding, toMs, toTerms } from "./JobOptions.ts"
+import { isRefused, operationsOf, type QueueAccess, type RequestError, revisionNow } from "./QueueAccess.ts"
 
-export interface Offer {
+interface Offer {
   readonly id: string
   /** The element as JSON. */
   readonly value: string
@@ -25,30 +30,68 @@ export interface Offer {
   readonly replaces?: boolean
 }
 
-/** Checks the longest key of a job, because it gets that one later, when nobody could be told. */
-const keyProblem = (keys: QueueKeys, { id, terms }: Offer): string | undefined =>
-  byteKey(longestKey(keys, id, terms?.group?.name))?.replace(
-    /^/,
-    "the id and the group of the job must fit into a key: "
+/** An empty element stands for `undefined`. Throws if the text is not JSON. */
+export const parseElement = (text: string): unknown => text === "" ? undefined : JSON.parse(text)
+
+/** JSON has no `undefined`, which work without a result returns. */
+export const anyJson = (toText: typeof Json.toText): Format<unknown, never> => ({
+  encode: (value) =>
+    Effect.mapError(Effect.fromResult(toText(value === undefined ? null : value)), (message) => ({ message })),
+  decode: (text) => Effect.sync(() => parseElement(text) as never)
+})
+
+/** The schema and the defaults of a queue. */
+export interface Input {
+  readonly encode: (payload: unknown) => Effect.Effect<string, { readonly message: string }>
+  readonly defaults: JobOptions & { readonly groupLimit?: number | undefined }
+}
+
+export const toOffer = Effect.fnUntraced(function*(
+  { defaults, encode }: Input,
+  payload: unknown,
+  options: AddOptions
+): Effect.fn.Return<Offer, Malformed> {
+  yield* refuseIf(addProblem(options))
+  const value = yield* Effect.mapError(
+    encode(payload),
+    ({ message }) => malformed(`the payload is not valid: ${message}`)
   )
+  return {
+    id: options.id ?? randomUUID(),
+    value,
+    isCustomId: options.id !== undefined,
+    delayMs: toMs(options.delay ?? 0) || undefined,
+    terms: toTerms(overriding<AddOptions>(defaults, options), defaults.groupLimit)
+  }
+})
 
 /** Checks a job, and returns it as a command has it. */
 export const toNewJob = ({ clock, keys }: QueueAccess, offer: Offer): Effect.Effect<NewJob, RequestError> => {
   const { delayMs, id, isCustomId, replaces, terms, value } = offer
   const ticket = encodeTicket({ attempts: 0, elementBytes: value.length, isCustomId, maxAttempts: 0, terms }, delayMs)
   const job = { id, element: Buffer.from(value), ticket: Buffer.from(ticket), ...(replaces === true && { replaces }) }
+  // The job gets its longest key later, when nobody could be told that it is too long.
+  const problem = byteKey(longestKey(keys, id, terms?.group?.name))
   return Effect.andThen(
-    refuseIf(keyProblem(keys, offer)),
+    refuseIf(problem && `the id and the group of the job must fit into a key: ${problem}`),
     delayMs === undefined
       ? Effect.succeed(job)
       : Effect.map(clock.after(delayMs), (dueMs) => ({ ...job, dueMs: Math.min(Math.ceil(dueMs), timeMax) }))
   )
 }
 
+/** Returns a job without children as a command has it. */
+export const toSingleJob = (queue: QueueAccess, input: Input, payload: unknown, options: AddOptions = {}) =>
+  options?.children === undefined
+    ? Effect.flatMap(toOffer(input, payload, options), (offer) => toNewJob(queue, offer))
+    : Effect.fail(malformed("a job with children needs a request of its own; use add or run"))
+
+export const bytesOf = ({ element, id, ticket }: NewJob): number => element.length + id.length + ticket.length
+
 /** Returns an operation that adds a job in any transaction. Its result is true if the id is new. */
 export const adding = Effect.fnUntraced(
   function*({ keys, store }: QueueAccess, { dueMs, element, id, ticket }: NewJob) {
-    const { revision } = yield* run(store, Txn.get(keys.paused))
+    const revision = yield* revisionNow(store, keys)
     const placed = dueMs === undefined
       ? operationsOf(keys, revision, (moves) => moves.wait(id, decodeTicket(ticket)))
       : [Txn.put(keys.delayedUntil(dueMs, id), ticket)]
@@ -81,7 +124,7 @@ export const make = (queue: QueueAccess): (job: NewJob) => Effect.Effect<boolean
     underWay++
     const parts = toCommands(
       entries,
-      ({ request: { job } }) => job.element.length + job.id.length + job.ticket.length,
+      ({ request: { job } }) => bytesOf(job),
       ({ request: { job } }) => weightOf(queue.keys.root + job.id)
     )
     return Effect.forEach(parts, add, { concurrency: "unbounded", discard: true }).pipe(

@@ -2,11 +2,13 @@
  * Counts the jobs of a queue, and lets operators handle those that have failed.
  */
 import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as KeyValueClient from "../../kv/Client.ts"
 import * as States from "./JobStates.ts"
 import { count, makeKeys, run } from "./QueueAccess.ts"
+import { parseElement } from "./QueueAdder.ts"
 
 /**
  * A job that has failed in its last attempt, and is not tried again.
@@ -95,13 +97,7 @@ export const countJobs = Effect.fnUntraced(function*(queue: string) {
   return counts
 })
 
-const parsed = (text: string): unknown => {
-  try {
-    return text === "" ? undefined : JSON.parse(text)
-  } catch {
-    return text
-  }
-}
+const parsed = (text: string): unknown => Result.getOrElse(Result.try(() => parseElement(text)), () => text)
 
 /**
  * Returns the failed jobs of a queue, the oldest first. Reads them page by page.

@@ -21,7 +21,7 @@ import type * as KeyValueClient from "../../kv/Client.ts"
 import { type Given, jobsMax } from "../../kv/jobs/JobCommands.ts"
 import * as Txn from "../../kv/Txn.ts"
 import { type Limit, toMs } from "./JobOptions.ts"
-import { isRefused, type QueueAccess, run, upgradeMs } from "./QueueAccess.ts"
+import { isRefused, type QueueAccess, revisionNow, run, upgradeMs } from "./QueueAccess.ts"
 import { inOrder, suspects } from "./QueueFallback.ts"
 
 export interface MemberOptions {
@@ -202,7 +202,7 @@ export class Membership {
       if (worker === undefined) return
       const { keys, store } = this.#queue
       const [prefix, known] = [keys.runningAt(worker, ""), this.#known = new Set(this.#holder.held.keys())]
-      const { revision } = yield* store.range({ key: keys.paused })
+      const revision = yield* revisionNow(store, keys)
       const running = (yield* Stream.runCollect(store.scan({ prefix }, { revision }))).map((entry) => (
         { id: entry.key.slice(prefix.length), revision: entry.createRevision, ticket: entry.value }
       ))

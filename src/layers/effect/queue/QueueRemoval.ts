@@ -2,7 +2,6 @@
  * Empties and deletes queues. Short transactions remove one whole job after the other, so that the
  * servers stay quick, and a call that ends early leaves a queue that works.
  */
-import * as Array from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as Arguments from "../../kv/Arguments.ts"
@@ -10,9 +9,10 @@ import type * as KeyValueClient from "../../kv/Client.ts"
 import { refuseIf } from "../../kv/client/StoreAccess.ts"
 import { flags } from "../../kv/client/StoreArguments.ts"
 import * as Txn from "../../kv/Txn.ts"
+import { changeEach, type Changing, total } from "./FailedJobs.ts"
 import { QueueBusy } from "./JobErrors.ts"
 import * as States from "./JobStates.ts"
-import { count, isRefused, type QueueAccess, run } from "./QueueAccess.ts"
+import { count, isRefused, type QueueAccess, revisionNow, run } from "./QueueAccess.ts"
 
 /**
  * Options for deleting a queue.
@@ -27,38 +27,24 @@ export interface DeleteOptions {
 
 type Queue = Pick<QueueAccess, "keys" | "store">
 
-type Removal = Txn.Operation<boolean>
-
 /** The number of removals in one transaction, and the number of transactions under way. */
-const batch = 10
-const concurrency = 32
+const pace = { batch: 10, concurrency: 32 }
 
-const when = (condition: Txn.Condition, then: Txn.Txn<unknown, unknown>): Removal => {
+const when = (condition: Txn.Condition, then: Txn.Txn<unknown, unknown>): Changing => {
   const { operation, resultOf } = Txn.if(condition).then(then)
-  return { operation, resultOf: (result) => resultOf(result).results[0]?.succeeded === true }
+  return { operation, resultOf: (result) => resultOf(result).results[0] ?? { succeeded: false } }
 }
 
-/**
- * Runs a removal for each key that a prefix has now, and counts those that succeed. It reads each
- * page at the latest revision, because its own changes can push an earlier one out of the history.
- */
-const removeEach = Effect.fnUntraced(function*(
+/** Runs a removal for each key that a prefix has now, and counts those that succeed. */
+const removeEach = (
   store: KeyValueClient.Service,
   prefix: string,
-  removal: (entry: KeyValueClient.Entry, at: number) => ReadonlyArray<Removal>
-) {
-  let [removed, begun] = [0, Infinity]
-  for (let position = {};;) {
-    const { items, more, revision } = yield* store.range({ prefix }, { ...position, limit: batch * concurrency })
-    begun = Math.min(begun, revision)
-    const removals = items.flatMap((entry) => entry.createRevision > begun ? [] : removal(entry, revision))
-    const done = yield* Effect.forEach(Array.chunksOf(removals, batch), (some) => run(store, ...some), { concurrency })
-    removed += done.flatMap(({ results }) => results).filter(Boolean).length
-    const last = items.at(-1)
-    if (!more || last === undefined) return removed
-    position = { after: last.key }
-  }
-})
+  removal: (entry: KeyValueClient.Entry, at: number) => ReadonlyArray<Changing>
+) =>
+  Effect.flatMap(
+    changeEach(store, prefix, pace, (entry, at, begun) => entry.createRevision > begun ? [] : removal(entry, at)),
+    total
+  )
 
 /** Removes the jobs in a state that were added up to a revision. */
 const removeState = Effect.fnUntraced(function*({ keys, store }: Queue, state: States.JobState, upTo: number) {
@@ -66,7 +52,7 @@ const removeState = Effect.fnUntraced(function*({ keys, store }: Queue, state: S
   // Each removal from the first prefix would give a turn to a job from the others.
   for (const prefix of States.prefixes(keys, state).toReversed()) {
     removed += yield* removeEach(store, prefix, (entry, at) => {
-      const id = States.idIn(keys, state, prefix, entry.key)
+      const id = States.idIn(keys, prefix, entry.key)
       const removing = States.changing(keys, { at, state, id, entry }, "remove")
       // Listeners take a job for completed if its running key goes first.
       const whole = state === "running"
@@ -81,19 +67,16 @@ const removeState = Effect.fnUntraced(function*({ keys, store }: Queue, state: S
 /** Jobs change their state meanwhile, so this repeats its work until it finds none. */
 const removeJobs = Effect.fnUntraced(function*(queue: Queue, states: ReadonlyArray<States.JobState>, upTo: number) {
   // Parents go first, because the removal of their last child would let them run.
-  for (let total = yield* removeState(queue, "waiting", upTo);;) {
-    const before = total
-    for (const state of states) total += yield* removeState(queue, state, upTo)
-    if (total === before) return total
+  for (let removed = yield* removeState(queue, "waiting", upTo);;) {
+    const before = removed
+    for (const state of states) removed += yield* removeState(queue, state, upTo)
+    if (removed === before) return removed
   }
 })
 
 /** Removes the jobs that wait or are delayed, and returns their number. */
 export const drain = (queue: Queue) =>
-  Effect.flatMap(
-    run(queue.store, Txn.get(queue.keys.paused)),
-    ({ revision }) => removeJobs(queue, ["delayed", "waiting"], revision)
-  )
+  Effect.flatMap(revisionNow(queue.store, queue.keys), (upTo) => removeJobs(queue, ["delayed", "waiting"], upTo))
 
 /** Pauses the queue unless jobs run, and returns the revision. A full store takes no pause. */
 const stop = Effect.fnUntraced(function*({ keys, store }: Queue, force: boolean) {
