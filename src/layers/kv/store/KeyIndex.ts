@@ -102,10 +102,27 @@ class Table {
   }
 }
 
+const blockBits = 12
+const blockMask = (1 << blockBits) - 1
+
+/** Grows block by block. A plain array of 400,000 items stops the process for 15 ms to grow. */
+export class LongArray<A> {
+  readonly #blocks: Array<Array<A>> = []
+
+  get(index: number): A | undefined {
+    return this.#blocks[index >>> blockBits]?.[index & blockMask]
+  }
+
+  set(index: number, item: A): void {
+    const block = this.#blocks[index >>> blockBits] ??= []
+    block[index & blockMask] = item
+  }
+}
+
 export class KeyIndex {
   readonly #tables = Array.from({ length: tables }, () => new Table())
   /** By slot. */
-  readonly #keys: Array<ByteKey | undefined> = []
+  readonly #keys = new LongArray<ByteKey | undefined>()
 
   #table(hash: number): Table {
     return this.#tables[hash >>> 26] as Table
@@ -118,7 +135,7 @@ export class KeyIndex {
     for (let place = table.first(hash);; place = table.next(place)) {
       const slot = table.slotAt(place)
       if (slot === -1) return undefined
-      if (table.hashAt(place) === hash && hasBytes(this.#keys[slot] ?? "", bytes, from, to)) return slot
+      if (table.hashAt(place) === hash && hasBytes(this.#keys.get(slot) ?? "", bytes, from, to)) return slot
     }
   }
 
@@ -128,24 +145,24 @@ export class KeyIndex {
     for (let place = table.first(hash);; place = table.next(place)) {
       const slot = table.slotAt(place)
       if (slot === -1) return undefined
-      if (table.hashAt(place) === hash && this.#keys[slot] === key) return slot
+      if (table.hashAt(place) === hash && this.#keys.get(slot) === key) return slot
     }
   }
 
   keyAt(slot: number): ByteKey | undefined {
-    return this.#keys[slot]
+    return this.#keys.get(slot)
   }
 
   /** Adds a key that is not there. */
   add(key: ByteKey, slot: number): void {
     const hash = hashOfKey(key)
     this.#table(hash).add(hash, slot)
-    this.#keys[slot] = key
+    this.#keys.set(slot, key)
   }
 
   delete(key: ByteKey, slot: number): void {
     const hash = hashOfKey(key)
     this.#table(hash).delete(hash, slot)
-    this.#keys[slot] = undefined
+    this.#keys.set(slot, undefined)
   }
 }

@@ -12,7 +12,7 @@
  * the tree, copies that block or node.
  */
 import type { ByteKey } from "../watches/ChangeLog.ts"
-import { KeyIndex } from "./KeyIndex.ts"
+import { KeyIndex, LongArray } from "./KeyIndex.ts"
 import type { StoredValue } from "./StoredValue.ts"
 import { countBelow, makeTree, type Tree } from "./Tree.ts"
 import { unknown } from "./ValueMemory.ts"
@@ -77,7 +77,8 @@ export class KeyView {
 export class KeyTable extends KeyView {
   readonly #index = new KeyIndex()
   /** Slots of deleted keys. */
-  readonly #free: Array<number> = []
+  readonly #free = new LongArray<number>()
+  #freeCount = 0
   #next = 0
   /** The result of the last search, because a write follows the search for the present value. */
   #latestKey: ByteKey | undefined
@@ -133,11 +134,11 @@ export class KeyTable extends KeyView {
     this.#index.delete(key, slot)
     this.order.delete(key)
     this.#write(slot, undefined)
-    this.#free.push(slot)
+    this.#free.set(this.#freeCount++, slot)
   }
 
   #add(key: ByteKey): number {
-    const slot = this.#free.pop() ?? this.#next++
+    const slot = (this.#freeCount > 0 ? this.#free.get(--this.#freeCount) : undefined) ?? this.#next++
     this.#latestKey = undefined
     this.#index.add(key, slot)
     this.order.set(key, slot)

@@ -53,4 +53,14 @@ describe("the table of keys", () => {
       assert.strictEqual(view.count(key, "z"), entries.length - (entries.length >> 1))
     }
   })
+
+  it("uses the slots of many deleted keys again", () => {
+    const table = new KeyTable()
+    const keysOf = (prefix: string) => Array.from({ length: 10_000 }, (_, n) => `${prefix}${n}`)
+    for (const key of keysOf("old")) table.set(key, storedText(key))
+    for (const key of keysOf("old")) table.delete(key)
+    for (const key of keysOf("new")) table.set(key, storedText(key))
+    assert.deepStrictEqual(keysOf("new").map((key) => textOf(table.get(key))), keysOf("new"))
+    assert.deepStrictEqual([table.slots, table.has("old9999")], [10_000, false])
+  })
 })
