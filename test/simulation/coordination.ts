@@ -179,11 +179,13 @@ class Run {
     const watched = new Watched(draws.pick(["", "", ...keys]), draws.happens(0.5))
     this.#watches.push(watched)
     const from = draws.happens(0.5) && this.#revision > 0 ? { from: this.#revision } : {}
+    // Faults alone rarely end a subscription between two changes.
+    const messagesMax = this.#watches.length % 3 === 0 ? 4 : Infinity
     const follow = (asked: RequestTarget) => {
       const client: RaftClient.RaftClient["Service"] = asked as unknown as RaftClient.RaftClient["Service"]
       const subscribe = (request: Uint8Array) => {
         watched.onConnect()
-        return RaftClient.subscribe(client, request)
+        return Stream.take(RaftClient.subscribe(client, request), messagesMax)
       }
       const revisions = Watch.revisions({ ...client, subscribe }, watched.prefix, {
         ...from,

@@ -54,7 +54,7 @@ export class Watched {
     return this.#changes
   }
 
-  /** True if changes arrived both before and after the server of this watch failed. */
+  /** True if changes arrived both before and after this watch connected again. */
   get isResumed(): boolean {
     return this.#connections.some((count) => count > 0 && count < this.#changes.length)
   }

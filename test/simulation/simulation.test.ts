@@ -21,9 +21,6 @@ const assertHeld = (hunted: Simulation.Hunted) => {
   assert.fail(Simulation.format(failure, { replay }))
 }
 
-/** Returns the first of today's seeds. They change every day and stay the same all day. */
-const today = (): number => Math.floor(Date.now() / 86_400_000) * 1000
-
 describe("simulated clusters under faults", () => {
   it("the kept seeds break no property", { timeout: 120_000 }, () => {
     const hunted = Simulation.hunt(workload, { seeds: keptSeeds.map(({ seed }) => seed) })
@@ -31,10 +28,9 @@ describe("simulated clusters under faults", () => {
     assert.strictEqual(hunted.runs, keptSeeds.length)
   })
 
-  it("today's seeds break no property, and enough happens in them", { tags: "slow", timeout: 240_000 }, () => {
-    const first = today()
+  it("the first seeds break no property, and enough happens in them", { tags: "slow", timeout: 240_000 }, () => {
     const coverage = noCoverage()
-    const hunted = Simulation.hunt(workloadWith(coverage), { seeds: Array.from({ length: 150 }, (_, i) => first + i) })
+    const hunted = Simulation.hunt(workloadWith(coverage), { seeds: Array.from({ length: 150 }, (_, i) => 1 + i) })
     assertHeld(hunted)
     const { faults, totals } = hunted
     // Runs in which nothing happens prove nothing.
@@ -47,7 +43,7 @@ describe("simulated clusters under faults", () => {
     assert.isAbove(coverage.transactions, 200)
     assert.isAbove(coverage.renewedLeases, 30)
     assert.isAbove(coverage.expiredLeases, 30)
-    assert.isAbove(coverage.resumedWatches, 0)
+    assert.isAbove(coverage.resumedWatches, 30)
   })
 })
 

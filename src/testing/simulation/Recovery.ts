@@ -188,7 +188,9 @@ const mustAnswer = Effect.fnUntraced(function*(running: Running, draws: Draws, i
     const ask: Clients.Client["ask"] = (request) => askLeader((asked) => Effect.tapError(request(asked), note))
     const outcome = yield* session.request({ number: 0, draws, isBurst: false, ask }, isRead)
     if (outcome._tag === "Done") return
-    if (outcome._tag === "Unknown" || simulator.nowMs > untilMs) {
+    // Without pre-vote, a server that is added again can depose the leader with its higher term.
+    const isDeposed = !completeSettings(plan).preVote && (yield* cluster.leader) !== leader
+    if ((outcome._tag === "Unknown" && !isDeposed) || simulator.nowMs > untilMs) {
       if (thrown !== undefined && !isRead) return
       const detail = `no ${isRead ? "read" : "write"} is answered in ${patienceMs(plan)} ms without faults` +
         (thrown === undefined ? "" : `; ${thrown}`)
