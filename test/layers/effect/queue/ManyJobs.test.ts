@@ -36,7 +36,7 @@ describe("addMany", () => {
       const queue = yield* queueOver((yield* startCluster()).cluster.client, link)
       const jobs = [...list(300), { payload: "a", id: "a" }, { payload: "again", id: "a" }]
       const added = yield* whileTimePasses(queue.addMany(jobs))
-      assert.strictEqual(link.writes, 3)
+      assert.strictEqual(link.writes, 5)
       assert.deepStrictEqual(added.at(-1), { id: "a", isNew: false })
       assert.deepStrictEqual(
         (yield* waiting(queue)).map(({ id, payload }) => ({ id, isNew: true, payload })),

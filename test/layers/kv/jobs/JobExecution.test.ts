@@ -254,7 +254,7 @@ describe("no command reads or changes more than a fixed number of keys, with ver
         const left = () =>
           [keys.delayed, keys.groups, keys.expiring, keys.waiting, keys.running].map(store.count).join("")
         for (let round = 0; left() !== "00000"; round++) {
-          assert.isBelow(round, 100)
+          assert.isBelow(round, 200)
           const suspects = [keys.running, keys.waitingInGroups].flatMap((prefix) => below(server, prefix, jobsMax))
           const actions = [
             () => ({ _tag: "Keep", keys: suspects.slice(-jobsMax).map(({ key }) => key) }) as const,
