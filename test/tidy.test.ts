@@ -1,50 +1,21 @@
 /**
- * Rules of the design that a program can check.
+ * Rules of the design that a program can check. Those about single subjects are in `tidy/`.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { execFileSync } from "node:child_process"
-import { existsSync, readFileSync } from "node:fs"
-import { basename, dirname, join, relative, resolve } from "node:path"
-
-const root = resolve(import.meta.dirname, "..")
-
-/**
- * Files of the project: tracked, or new and not ignored. Outside of a checkout the list is empty.
- */
-const files = execFileSync("git", ["ls-files", "--cached", "--others", "--exclude-standard"], {
-  cwd: root,
-  encoding: "utf8"
-})
-  .split("\n")
-  .filter((file) => file !== "" && existsSync(join(root, file)))
-
-const read = (file: string): string => readFileSync(join(root, file), "utf8")
-
-/** Returns a file without its docstrings, because their examples are programs of users. */
-const withoutDocstrings = (file: string): string => read(file).replaceAll(/^ *(?:\/\*\*|\*\/|\*(?= |$)).*\n/gm, "")
-
-const code = files.filter((file) => /\.(?:ts|tsx|mts)$/.test(file))
-const sources = code.filter((file) => file.startsWith("src/"))
-
-const assertNone = (findings: ReadonlyArray<string>) => assert.deepStrictEqual(findings, [])
-
-const linesWhere = (paths: ReadonlyArray<string>, isFound: (line: string, file: string) => boolean) =>
-  paths.flatMap((file) =>
-    read(file).split("\n").flatMap((line, i) =>
-      isFound(line, file) ? [`${file}:${i + 1} ${line.trim().slice(0, 100)}`] : []
-    )
-  )
-
-/** Returns the module specifiers that a file imports, including types. */
-const importsOf = (file: string): ReadonlyArray<string> =>
-  [
-    ...withoutDocstrings(file).matchAll(
-      /^(?:import|export)\s[^"]*?from "([^"]+)"|^import "([^"]+)"|\bimport\("([^"]+)"\)/gms
-    )
-  ]
-    .flatMap((match) => match[1] ?? match[2] ?? match[3] ?? [])
-
-const targetOf = (file: string, specifier: string): string => relative(root, resolve(root, dirname(file), specifier))
+import { basename, dirname } from "node:path"
+import {
+  assertNone,
+  code,
+  files,
+  importsOf,
+  importsWithin,
+  linesWhere,
+  reaches,
+  read,
+  sources,
+  targetOf,
+  withoutDocstrings
+} from "./tidy/tree.ts"
 
 const floors = ["domain", "services", "layers", "testing", "cli", "ui"] as const
 
@@ -73,14 +44,6 @@ const builtOn: Readonly<Record<string, ReadonlyArray<string>>> = {
   ui: ["api", "coordination", "effect", "kv"],
   server: ["api", "client-protocol", "etcd", "kv", "metrics", "peer", "storage", "ui"]
 }
-
-const importsWithin = (files: ReadonlyArray<string>): ReadonlyMap<string, ReadonlyArray<string>> =>
-  new Map(
-    files.map((file) => [
-      file,
-      importsOf(file).filter((name) => name.startsWith(".")).map((name) => targetOf(file, name))
-    ])
-  )
 
 describe("the tree is tidy", () => {
   it("the checks find the project's files", () => {
@@ -209,15 +172,3 @@ describe("the tree is tidy", () => {
     assert.strictEqual(manifest["allowScripts"]?.["node"], true)
   })
 })
-
-const reaches = (graph: ReadonlyMap<string, ReadonlyArray<string>>, from: string, to: string): boolean => {
-  const seen = new Set<string>()
-  const open = [...graph.get(from) ?? []]
-  for (let next = open.pop(); next !== undefined; next = open.pop()) {
-    if (next === to) return true
-    if (seen.has(next)) continue
-    seen.add(next)
-    open.push(...graph.get(next) ?? [])
-  }
-  return false
-}
