@@ -51,7 +51,7 @@ describe("three servers, when two stop one after the other", () => {
           assert.strictEqual(unready.status, 503)
           assert.match(
             unready.text,
-            /no leader for \d+\.\d s: 1 of 3 voters reachable, n[23] and n[23] refused the connection/
+            /no leader for [\d.]+ m?s: 1 of 3 voters reachable, n[23] and n[23] refused the connection/
           )
           assert.deepStrictEqual(yield* ask(`${n1.url}/livez`), { status: 200, text: "{\"status\":\"ok\"}" })
 

@@ -10,8 +10,8 @@ import {
   type Found,
   isUp
 } from "../../services/status/ClusterHealth.ts"
-import { listed } from "../../services/status/Readiness.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
+import { listed } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 
 export interface Trouble {

@@ -5,7 +5,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Stdio from "effect/Stdio"
 import type { EndpointStatus } from "../../services/RaftClient.ts"
-import * as ByteSize from "../../services/status/ByteSize.ts"
+import { byteSize } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { stopGracefully } from "../Signals.ts"
 import * as Overview from "./StatusTable.ts"
@@ -19,7 +19,7 @@ interface Transfer {
 
 const describe = (from: string, to: string, { index, offset, sizeBytes }: Transfer): string => {
   const percent = sizeBytes === 0 ? 100 : Math.floor(100 * offset / sizeBytes)
-  return `${from} sends ${to} its snapshot of index ${index}: ${percent} % of ${ByteSize.format(sizeBytes)}`
+  return `${from} sends ${to} its snapshot of index ${index}: ${percent} % of ${byteSize(sizeBytes)}`
 }
 
 /**

@@ -16,9 +16,9 @@ import {
   memberLag
 } from "../../services/status/ClusterHealth.ts"
 import * as LimitProblems from "../../services/status/LimitProblems.ts"
-import { listed } from "../../services/status/Readiness.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Symptoms from "../../services/status/Symptoms.ts"
+import { duration, listed } from "../../services/text/Wording.ts"
 import * as Table from "../text/Table.ts"
 import * as Availability from "./Availability.ts"
 import type { Survey } from "./Survey.ts"
@@ -37,12 +37,6 @@ const heading = [
   "URL",
   "HEALTH"
 ]
-
-/** Example: "12 ms", "3.2 s", "5 min". */
-const duration = (ms: number): string => {
-  if (ms < 1000) return `${Math.round(ms)} ms`
-  return ms < 120_000 ? `${(ms / 1000).toFixed(1)} s` : `${Math.round(ms / 60_000)} min`
-}
 
 const memberRoles = { voter: "Voter", learner: "Learner", joining: "Joining", leaving: "Leaving" } as const
 

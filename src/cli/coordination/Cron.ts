@@ -10,6 +10,7 @@ import * as CronRun from "../../layers/coordination/cron/CronRun.ts"
 import type { RequestError } from "../../layers/coordination/PassingFailures.ts"
 import { KeyValueClient } from "../../layers/kv/Client.ts"
 import { StopRequest } from "../../services/StopRequest.ts"
+import { duration } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, notMet, usageError } from "../Outcome.ts"
 import * as Sources from "../settings/Sources.ts"
@@ -33,7 +34,7 @@ const read = <A, E extends Client.Refusal>(flags: Client.Flags, ask: Effect.Effe
 const time = (at: Date): string => at.toISOString().replace(/\.000Z$/, "Z")
 
 const took = ({ endedAt, startedAt }: CronJob.PastRun): string =>
-  endedAt === undefined ? "-" : Duration.format(endedAt.getTime() - startedAt.getTime())
+  endedAt === undefined ? "-" : duration(endedAt.getTime() - startedAt.getTime())
 
 /** Shown instead of a time if the job does not run. */
 const whyNone = ({ isPaused }: Pick<CronJob.JobStatus, "isPaused">): string =>

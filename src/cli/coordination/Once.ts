@@ -16,7 +16,7 @@ import { Patience } from "../../layers/coordination/WaitLimit.ts"
 import { KeyValueClient, type RevisionMismatch, type Value } from "../../layers/kv/Client.ts"
 import { prefixOf } from "../../layers/kv/Names.ts"
 import { bootMs } from "../../services/BootClock.ts"
-import * as Duration from "../text/Duration.ts"
+import { duration } from "../../services/text/Wording.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as Relay from "./Relay.ts"
 
@@ -94,7 +94,7 @@ export const runIn = <E, R>(held: Held, call: Call, work: Effect.Effect<number, 
     const { aheadMs, periodMs } = call
     if (Math.abs(aheadMs) >= periodMs / 2) {
       yield* StandardError.warn(
-        `the clock of this machine is ${Duration.format(Math.abs(aheadMs))} ${
+        `the clock of this machine is ${duration(Math.abs(aheadMs))} ${
           aheadMs > 0 ? "ahead of" : "behind"
         } the clock of the cluster's leader, so --once-per is ignored and the command runs; set both clocks, for example by NTP`
       )

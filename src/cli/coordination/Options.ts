@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { hostname } from "node:os"
 import { parseTimes, ttlMsMin } from "../../layers/coordination/LockOptions.ts"
+import { duration } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { type CommandFailed, runnerExitCodes, usageError } from "../Outcome.ts"
 import * as Sources from "../settings/Sources.ts"
@@ -103,7 +104,7 @@ export const readCommand = Effect.fnUntraced(function*(
     ? 0
     : yield* Duration.parseMs("--finish-within", given.finishWithin.value, 0)
   if (graceMs > ttlMs / 2) {
-    return yield* usageError(`--grace ${Duration.format(graceMs)}: expected at most half of --ttl`)
+    return yield* usageError(`--grace ${duration(graceMs)}: expected at most half of --ttl`)
   }
   return { words, ttlMs, graceMs, finishMs }
 })

@@ -17,8 +17,8 @@ import * as NodeHttpClient from "../../layers/http/platform/NodeHttpClient.ts"
 import { describe } from "../../layers/peer/connections/PeerConnection.ts"
 import * as BackupFile from "../../layers/storage/BackupFile.ts"
 import * as BackupTarget from "../../layers/storage/BackupTarget.ts"
-import * as ByteSize from "../../services/status/ByteSize.ts"
 import type { StorageError } from "../../services/Storage.ts"
+import { byteSize } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, failed, unavailable, usageError } from "../Outcome.ts"
 
@@ -173,7 +173,7 @@ export const command = Command.make("save", {
     }
     const text = `saved cluster ${head.clusterId} at index ${last.index} of term ${last.term} ${
       isOutput ? "to" : "in"
-    } ${describeTarget(flags.file)}: ${ByteSize.format(sizeBytes)}, from ${url}`
+    } ${describeTarget(flags.file)}: ${byteSize(sizeBytes)}, from ${url}`
     yield* isOutput ? Console.error(flags.json ? JSON.stringify(json) : text) : Client.print(flags, json, text)
   })).pipe(
     Command.withDescription(

@@ -3,12 +3,12 @@
  * from the election timeout, because a slow machine or network causes elections.
  * `docs/how-to/monitor.md` lists them in a table.
  */
-import * as ByteSize from "../../services/status/ByteSize.ts"
 import * as ClusterHealth from "../../services/status/ClusterHealth.ts"
 import * as LimitProblems from "../../services/status/LimitProblems.ts"
-import { listed, stalledText } from "../../services/status/Readiness.ts"
+import { stalledText } from "../../services/status/Readiness.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Symptoms from "../../services/status/Symptoms.ts"
+import { byteSize, listed } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import * as Availability from "../cluster/Availability.ts"
 import * as Overview from "../cluster/StatusTable.ts"
@@ -90,7 +90,7 @@ export const fsyncFailed = (directory: string, problem: string): Finding => ({
 export const space = (directory: string, freeBytes: number, snapshotBytes: number): Finding =>
   judged(
     "disk space",
-    `${ByteSize.format(freeBytes)} free in ${directory}`,
+    `${byteSize(freeBytes)} free in ${directory}`,
     {
       value: 2 * snapshotBytes - freeBytes,
       warn: -thresholds.freeBytesWarn,

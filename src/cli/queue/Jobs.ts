@@ -10,6 +10,7 @@ import * as JobQueue from "../../layers/effect/queue/JobQueue.ts"
 import { states } from "../../layers/effect/queue/JobStates.ts"
 import { describeWorker } from "../../layers/effect/queue/JobWorker.ts"
 import { KeyValueClient } from "../../layers/kv/Client.ts"
+import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, notMet, usageError } from "../Outcome.ts"
 import * as Shown from "../store/Shown.ts"
@@ -183,7 +184,7 @@ const changing = (
         failed
           ? queue[`${called}Failed`]
           : Effect.as(Effect.forEach(ids, (one) => queue[called](one), { discard: true }), ids.length))
-      yield* Client.print(flags, { [done]: count }, `${Shown.count(count, "job")} ${done}`)
+      yield* Client.print(flags, { [done]: count }, `${counted(count, "job")} ${done}`)
     })).pipe(Command.withDescription(description))
 
 export const retry = changing(

@@ -2,13 +2,13 @@
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
+import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed } from "../Outcome.ts"
-import * as Shown from "../store/Shown.ts"
 import * as Options from "./Options.ts"
 
 const report = (flags: Client.Flags) => (removed: number) =>
-  Client.print(flags, { removed }, `${Shown.count(removed, "job")} removed`)
+  Client.print(flags, { removed }, `${counted(removed, "job")} removed`)
 
 export const drain = Command.make(
   "drain",

@@ -1,9 +1,9 @@
 /** `titan delete --prefix`: deletes all keys that start with a text. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, notMet, usageError } from "../Outcome.ts"
-import * as Shown from "./Shown.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 
 interface Flags extends Client.Flags {
@@ -28,5 +28,5 @@ export const run = Effect.fnUntraced(function*(flags: Flags) {
     const message = `no key starts with ${JSON.stringify(prefix)}`
     return yield* new CommandFailed({ exitCode: notMet, message, tag: "KeyNotFound" })
   }
-  yield* Client.print(flags, { revision, deleted }, `deleted ${Shown.count(deleted, "key")} at revision ${revision}`)
+  yield* Client.print(flags, { revision, deleted }, `deleted ${counted(deleted, "key")} at revision ${revision}`)
 })

@@ -7,11 +7,11 @@ import * as Option from "effect/Option"
 import * as Stdio from "effect/Stdio"
 import * as Stream from "effect/Stream"
 import type { Entry } from "../../layers/kv/Client.ts"
+import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed } from "../Outcome.ts"
 import * as StandardOutput from "../text/StandardOutput.ts"
 import * as ExportLine from "./ExportLine.ts"
-import * as Shown from "./Shown.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 
 const encoder = new TextEncoder()
@@ -64,7 +64,7 @@ export const command = Command.make("export", {
     yield* Console.error(
       flags.json
         ? JSON.stringify({ keys: count, revision })
-        : `exported ${Shown.count(count, "key")} at revision ${revision}`
+        : `exported ${counted(count, "key")} at revision ${revision}`
     )
   })).pipe(
     Command.withDescription(

@@ -4,12 +4,12 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import type { KeyValueClient } from "../../layers/kv/Client.ts"
+import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, notMet } from "../Outcome.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as ImportBatch from "./ImportBatch.ts"
 import * as ImportFile from "./ImportFile.ts"
-import * as Shown from "./Shown.ts"
 
 type Store = KeyValueClient["Service"]
 
@@ -44,7 +44,7 @@ const refuseExisting = Effect.fnUntraced(function*(
 
 /** Example: "12 of 300 keys". */
 const progressText = ({ skipped, unchanged, written }: ImportBatch.Counts, total: number): string =>
-  `${(written + unchanged + skipped).toLocaleString("en-US")} of ${Shown.count(total, "key")}`
+  `${(written + unchanged + skipped).toLocaleString("en-US")} of ${counted(total, "key")}`
 
 /** Adds the lines of the batch that failed, and how to go on. */
 const explained = (failure: CommandFailed, batch: ReadonlyArray<ImportFile.Item>, progress: string): CommandFailed => {
@@ -77,11 +77,11 @@ const run = (items: ReadonlyArray<ImportFile.Item>, { existing }: Flags) =>
 
 const text = ({ skipped, unchanged, written }: ImportBatch.Counts, leased: number): string =>
   [
-    `imported ${Shown.count(written, "key")}`,
-    ...(unchanged > 0 ? [`${Shown.count(unchanged, "key")} had the same value already`] : []),
-    ...(skipped > 0 ? [`skipped ${Shown.count(skipped, "key")} with another value`] : []),
+    `imported ${counted(written, "key")}`,
+    ...(unchanged > 0 ? [`${counted(unchanged, "key")} had the same value already`] : []),
+    ...(skipped > 0 ? [`skipped ${counted(skipped, "key")} with another value`] : []),
     ...(leased > 0
-      ? [`left out ${Shown.count(leased, "key")} that belonged to leases, like locks and registrations`]
+      ? [`left out ${counted(leased, "key")} that belonged to leases, like locks and registrations`]
       : [])
   ].join("; ")
 

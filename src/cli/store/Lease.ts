@@ -7,6 +7,7 @@ import * as Option from "effect/Option"
 import { keyJson } from "../../layers/api/store/KeyRanges.ts"
 import type { LeaseStatus } from "../../layers/kv/Client.ts"
 import { encodeKey } from "../../layers/kv/client/KeyRange.ts"
+import { counted, duration } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { stopGracefully } from "../Signals.ts"
 import * as Duration from "../text/Duration.ts"
@@ -51,7 +52,7 @@ const keep = Effect.fnUntraced(function*(flags: Client.Flags, id: number) {
   yield* Client.print(
     flags,
     { lease: String(id), ttlMs },
-    `lease ${id} is kept alive until Ctrl-C; after that it lasts ${Duration.format(ttlMs)}`
+    `lease ${id} is kept alive until Ctrl-C; after that it lasts ${duration(ttlMs)}`
   )
   for (;;) {
     yield* Effect.sleep(isReachable ? ttlMs / 3 : Math.min(1000, ttlMs / 3))
@@ -77,20 +78,20 @@ const keepAlive = Command.make("keep-alive", {
     const id = yield* LeaseId.parse("LEASE", flags.lease)
     if (!flags.once) return yield* keep(flags, id)
     const { ttlMs } = yield* StoreRequest.read(flags, (store) => store.leases.keepAlive(id))
-    yield* Client.print(flags, { lease: String(id), ttlMs }, `lease ${id} lasts ${Duration.format(ttlMs)}`)
+    yield* Client.print(flags, { lease: String(id), ttlMs }, `lease ${id} lasts ${duration(ttlMs)}`)
   })).pipe(Command.withDescription("Renew a lease until Ctrl-C. Exit code 3: the lease has ended"))
 
 const revoke = Command.make("revoke", { lease, ...Client.flags }, (flags) =>
   Effect.gen(function*() {
     const id = yield* LeaseId.parse("LEASE", flags.lease)
     const { deleted, revision } = yield* Client.write(flags, (store) => store.leases.revoke(id))
-    yield* Client.print(flags, { revision, deleted }, `lease ${id} has ended; ${Shown.count(deleted, "key")} deleted`)
+    yield* Client.print(flags, { revision, deleted }, `lease ${id} has ended; ${counted(deleted, "key")} deleted`)
   })).pipe(Command.withDescription("End a lease and delete its keys. Exit code 3: there is no such lease"))
 
 const row = ({ id, remainingMs, ttlMs }: LeaseStatus): ReadonlyArray<string> => [
   String(id),
-  Duration.format(ttlMs),
-  remainingMs === undefined ? "-" : Duration.format(remainingMs)
+  duration(ttlMs),
+  remainingMs === undefined ? "-" : duration(remainingMs)
 ]
 
 const heading = ["LEASE", "TTL", "REMAINING"]

@@ -36,7 +36,3 @@ export const more = (last: string): string =>
   last === ""
     ? "more keys; the last one here is not text, so use titan export or the HTTP API to get those after it"
     : `more keys: --after ${argument(last)}`
-
-/** Example: "1 key", "2,000 keys". */
-export const count = (number: number, thing: string): string =>
-  `${number.toLocaleString("en-US")} ${thing}${number === 1 ? "" : "s"}`

@@ -2,7 +2,7 @@
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import type { Description } from "../../layers/kv/Client.ts"
-import * as ByteSize from "../../services/status/ByteSize.ts"
+import { byteSize } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 
@@ -11,7 +11,7 @@ const text = ({ bytes, compactedRevision, historyBytes, keys, leases, revision }
     `revision  ${revision}`,
     `keys      ${keys.toLocaleString("en-US")}`,
     `leases    ${leases.toLocaleString("en-US")}`,
-    `memory    ${ByteSize.format(bytes)}, including ${ByteSize.format(historyBytes)} for the history`,
+    `memory    ${byteSize(bytes)}, including ${byteSize(historyBytes)} for the history`,
     compactedRevision >= revision
       ? "history   none"
       : `history   revisions ${compactedRevision + 1} to ${revision} can be read and watched`

@@ -2,6 +2,7 @@
 import type { Item } from "../../layers/api/store/Items.ts"
 import * as KeyRanges from "../../layers/api/store/KeyRanges.ts"
 import type { ResultJson } from "../../layers/api/store/TxnJson.ts"
+import { counted } from "../../services/text/Wording.ts"
 import * as Shown from "./Shown.ts"
 
 const decodeValue = (base64 = ""): Uint8Array => KeyRanges.decodeBase64(base64)
@@ -21,13 +22,13 @@ const lines = (result: ResultJson): ReadonlyArray<string> => {
     const { count, items, more } = result
     if (count === 0) return ["found no key"]
     const left = more ? `; here are the first ${items.length}` : ""
-    return [`found ${Shown.count(count, "key")}${left}`, ...items.map((item) => `  ${entry(item)}`)]
+    return [`found ${counted(count, "key")}${left}`, ...items.map((item) => `  ${entry(item)}`)]
   }
   if ("results" in result) {
     const ran = result.succeeded ? "then" : "else"
     return [`ran the operations in ${ran}`, ...numbered(result.results).map((line) => `  ${line}`)]
   }
-  if ("deleted" in result) return [`deleted ${Shown.count(result.deleted, "key")}${before(result.previous ?? [])}`]
+  if ("deleted" in result) return [`deleted ${counted(result.deleted, "key")}${before(result.previous ?? [])}`]
   return [`written${before(result.previous === undefined ? [] : [result.previous])}`]
 }
 

@@ -15,9 +15,3 @@ export const parseMs = (name: string, text: string, msMin: 0 | 1 = 1): Effect.Ef
     : `expected a duration${msMin === 0 ? "" : " above 0"} in ms, s, min, h or d, such as 30s, 5min or "2 hours"`
   return Effect.fail(usageError(`${name} ${text}: ${problem}`))
 }
-
-/** Example: "500 ms", "30 s", "5 min". */
-export const format = (ms: number): string => {
-  if (ms < 1000) return `${Math.round(ms)} ms`
-  return ms < 120_000 ? `${Number((ms / 1000).toFixed(1))} s` : `${Number((ms / 60_000).toFixed(1))} min`
-}

@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../domain/Configuration.ts"
 import { RaftNode } from "../../services/RaftNode.ts"
-import { listed } from "../../services/status/Readiness.ts"
+import { listed } from "../../services/text/Wording.ts"
 import { isSame } from "../peer/membership/Addresses.ts"
 import type { Cluster, Joining } from "./Cluster.ts"
 import * as ClusterName from "./ClusterName.ts"

@@ -15,8 +15,8 @@ import * as Fiber from "effect/Fiber"
 import type * as Stream from "effect/Stream"
 import { readdir, rm, stat, statfs } from "node:fs/promises"
 import * as Path from "node:path"
-import * as ByteSize from "../../services/status/ByteSize.ts"
 import { type Identity, StorageError } from "../../services/Storage.ts"
+import { byteSize } from "../../services/text/Wording.ts"
 import * as BackupFile from "./BackupFile.ts"
 import { makeDirectory } from "./wal/File.ts"
 
@@ -115,9 +115,9 @@ const checkRoom = Effect.fnUntraced(function*({ dataDirectory, directory }: Opti
   const reserved = here.dev === data.dev ? 2 * sizeBytes + Math.min(logRoomBytes, blocks * bsize / 10) : 0
   // Some network file systems report no size.
   if (blocks === 0 || sizeBytes + reserved <= bavail * bsize) return
-  const forData = reserved === 0 ? "" : `, and the data directory on the same disk needs ${ByteSize.format(reserved)}`
-  const message = `${directory} has ${ByteSize.format(bavail * bsize)} free, but the backup has ${
-    ByteSize.format(sizeBytes)
+  const forData = reserved === 0 ? "" : `, and the data directory on the same disk needs ${byteSize(reserved)}`
+  const message = `${directory} has ${byteSize(bavail * bsize)} free, but the backup has ${
+    byteSize(sizeBytes)
   }${forData}. Free space, or keep fewer backups`
   return yield* new StorageError({ reason: "DiskFull", path: directory, message })
 })

@@ -3,9 +3,10 @@
  * dashboard.
  */
 import { majority } from "../../domain/Quorum.ts"
+import { listed } from "../text/Wording.ts"
 import { measureLag } from "./FollowerLag.ts"
 import { isStoreFull, whenStoreFull } from "./LimitAdvice.ts"
-import { listed, stalledText } from "./Readiness.ts"
+import { stalledText } from "./Readiness.ts"
 import type { Member, ServerStatus } from "./ServerStatus.ts"
 
 /** The answers and problems of one server. */

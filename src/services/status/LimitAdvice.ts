@@ -2,7 +2,7 @@
  * The limits of a server, and how much of each is in use. `docs/explanation/limits.md` says what
  * happens beyond them. `titan status`, `titan doctor` and the log warn at the same shares.
  */
-import * as ByteSize from "./ByteSize.ts"
+import { byteSize } from "../text/Wording.ts"
 
 export interface Limit {
   /** The name of the setting without `-max`, such as `store-bytes`. */
@@ -136,8 +136,7 @@ export const isReached = (limit: Limit): boolean => limit.isReached === true || 
 export const isNear = (limit: Limit): boolean =>
   limit.isReached === true || usedShare(limit) >= findKind(limit).warnFrom
 
-const amount = ({ name }: Limit, value: number): string =>
-  name.endsWith("-bytes") ? ByteSize.format(value) : String(value)
+const amount = ({ name }: Limit, value: number): string => name.endsWith("-bytes") ? byteSize(value) : String(value)
 
 /** Example: "the store is 95 % full (486.4 MiB of 512 MiB)". */
 export const describe = (limit: Limit): string => {

@@ -2,9 +2,9 @@
  * Finds limits that are nearly reached, certificates that expire and members that lag, for `status`
  * and `doctor`.
  */
+import { counted, listed } from "../text/Wording.ts"
 import { lagEntriesWarn, measureLag } from "./FollowerLag.ts"
 import * as Limits from "./LimitAdvice.ts"
-import { listed } from "./Readiness.ts"
 import type { ServerStatus } from "./ServerStatus.ts"
 
 export interface Problem {
@@ -73,7 +73,7 @@ export const certificates = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArr
       const days = Math.floor((validUntilMs - timeMs) / dayMs)
       if (days >= soonDays) return []
       const isReached = validUntilMs <= timeMs
-      const when = isReached ? "has expired" : `expires in ${days} ${days === 1 ? "day" : "days"}`
+      const when = isReached ? "has expired" : `expires in ${counted(days, "day")}`
       return [{
         text: `the ${certificateNames[name] ?? name} of ${id} ${when}`,
         advice: name === "ca"

@@ -11,6 +11,7 @@
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { Stall } from "../node/ApplyWatch.ts"
+import { duration, listed } from "../text/Wording.ts"
 import type { ContactProblem } from "../Transport.ts"
 import { isStoreFull, whenStoreFull } from "./LimitAdvice.ts"
 import type { Status } from "./NodeStatus.ts"
@@ -32,10 +33,6 @@ const inWords: Readonly<Record<ContactProblem, string>> = {
   NoAddress: "has no known address",
   Unreachable: "could not be reached"
 }
-
-/** Example: "n1, n2 and n3". */
-export const listed = (names: ReadonlyArray<string>): string =>
-  names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`
 
 /**
  * Example: "1 of 3 voters reachable, n2 and n3 refused the connection". The server itself counts.
@@ -66,8 +63,6 @@ const check = (name: string, problem: string | undefined, text: string): Check =
   text: problem ?? text
 })
 
-const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`
-
 const stalledWork: Readonly<Record<string, string>> = {
   Query: "answering a query",
   Copy: "copying its state for a snapshot"
@@ -80,7 +75,7 @@ const stalledWork: Readonly<Record<string, string>> = {
 export const stalledText = ({ from, ms, to, work }: Omit<Stall, "work"> & { readonly work: string }): string => {
   const entries = from === to ? `entry ${from}` : `entries ${from} to ${to}`
   const doing = work === "Apply" ? `applying ${entries}` : stalledWork[work] ?? "busy"
-  return `the state machine has stalled: ${doing} for ${seconds(ms)}`
+  return `the state machine has stalled: ${doing} for ${duration(ms)}`
 }
 
 /**
@@ -96,7 +91,7 @@ const machine = ({ electionTimeoutMsMax, id, leaderId, stalled }: Status): Check
 
 /** Example: "no leader for 3.2 s: 1 of 3 voters reachable, n2 and n3 refused the connection". */
 export const describeLeaderless = (status: Status, nameOf?: (id: NodeId) => string): string =>
-  `no leader for ${seconds(status.leaderless?.forMs ?? 0)}: ${describeReachability(status, nameOf)}`
+  `no leader for ${duration(status.leaderless?.forMs ?? 0)}: ${describeReachability(status, nameOf)}`
 
 /**
  * Returns a sentence for a server that others refuse, or "". A server that was down when it was

@@ -3,8 +3,8 @@
  * for `titan status`, `titan doctor` and the dashboard. The windows and thresholds are those of
  * `ops/prometheus/alerts.yaml`.
  */
+import { duration, listed } from "../text/Wording.ts"
 import type { Problem } from "./LimitProblems.ts"
-import { listed } from "./Readiness.ts"
 import type { ServerStatus } from "./ServerStatus.ts"
 
 /** The events that a server counts for its status, and for how many minutes. */
@@ -40,15 +40,9 @@ export interface Symptom extends Problem {
 export const clockAdvice =
   "scheduled jobs, delayed jobs and sessions follow the leader's clock: synchronize the clocks of all machines with NTP"
 
-/** Example: "1.5 s", "3 min", "2.0 h". */
-const amount = (ms: number): string => {
-  if (ms < 120_000) return `${(ms / 1000).toFixed(1)} s`
-  return ms < 5_400_000 ? `${Math.round(ms / 60_000)} min` : `${(ms / 3_600_000).toFixed(1)} h`
-}
-
-/** Example: "n1 is 2.0 h ahead of n2". */
+/** Example: "n1 is 2 h ahead of n2". */
 export const describeOffset = (id: string, aheadMs: number, others: string): string =>
-  `${id} is ${amount(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead of" : "behind"} ${others}`
+  `${id} is ${duration(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead of" : "behind"} ${others}`
 
 const largest = (of: ReadonlyMap<string, number>): number => Math.max(...Array.from(of.values(), Math.abs))
 
@@ -92,7 +86,7 @@ const copies = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Symptom> =
   return Array.from(latest.values(), ({ ageMs, id, originalUrl, url }) => ({
     check: "copies",
     ids: [id],
-    text: `two processes ran as ${id} from copies of one data directory ${amount(ageMs)} ago, the original at ` +
+    text: `two processes ran as ${id} from copies of one data directory ${duration(ageMs)} ago, the original at ` +
       `${originalUrl} and a copy ${url === null ? "elsewhere" : `at ${url}`}, and one was refused`,
     advice: copyAdvice(id),
     isReached: false
@@ -109,8 +103,8 @@ const backups = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Symptom> 
     const { ageMs, everyMs, failures, problem, sizeBytes } = backups
     if (failures === 0 && ageMs <= everyMs + Math.max(everyMs, savingMs)) return []
     const latest = sizeBytes === undefined
-      ? `it has saved none since its start ${amount(ageMs)} ago`
-      : `its latest is ${amount(ageMs)} old`
+      ? `it has saved none since its start ${duration(ageMs)} ago`
+      : `its latest is ${duration(ageMs)} old`
     const text = failures === 0
       ? `the automatic backups of ${id} are late, and ${latest}`
       : `the automatic backups of ${id} fail (${problem}), and ${latest}`

@@ -1,5 +1,6 @@
 /** Records faults, and describes them for people who look at a picture. */
 import type { NodeId } from "../../domain/NodeId.ts"
+import { counted } from "../../services/text/Wording.ts"
 import type { Fault } from "../simulation/Faults.ts"
 import type { Recorder } from "./Recorder.ts"
 
@@ -10,7 +11,7 @@ const ms = (time: number): string => `${Math.round(time)} ms`
 const keptText = (keepUnits: number): string =>
   keepUnits === 0
     ? ""
-    : `, and keeps ${Math.round(keepUnits)} ${keepUnits === 1 ? "write" : "writes"} that it had not synced`
+    : `, and keeps ${counted(Math.round(keepUnits), "write")} that it had not synced`
 
 /** Returns the text of a fault that has no single victim. */
 const sharedText = (fault: Exclude<Fault, { readonly node: string }>): string => {

@@ -33,8 +33,8 @@ const leaderless = (id: string, ...peers: ReadonlyArray<Peer>) => up(id, { leade
 describe("a symptom", () => {
   const ahead = (clockAheadMs: number) => ({ peers: [peer("n3", { clockAheadMs })] })
   const situations: ReadonlyArray<readonly ["warn" | "fail", string, Partial<ServerStatus>]> = [
-    ["warn", "clocks differ: n3 is 1.0 s behind n1 and n2", ahead(-1000)],
-    ["fail", "clocks differ: n3 is 2.0 h ahead of n1 and n2", ahead(7_200_000)],
+    ["warn", "clocks differ: n3 is 1 s behind n1 and n2", ahead(-1000)],
+    ["fail", "clocks differ: n3 is 2 h ahead of n1 and n2", ahead(7_200_000)],
     ["warn", "leader has changed 5 times in the last 15 minutes", { recent: { leaderChanges: 5 } }],
     ["warn", "disk of n1 and n2 is slow: 2 % of the writes", { recent: { logWrites: 1000, slowLogWrites: 20 } }],
     ["warn", "event loop of n1 and n2 was blocked", { recent: { longPauses: 3 } }],

@@ -43,7 +43,7 @@ describe("the overview of titan status", () => {
         "ID  ROLE      TERM  LAST  COMMIT  APPLIED  SNAPSHOT  LAG  CONTACT  VERSION  URL        HEALTH",
         "n1  Leader    1     100   0       0        0         0    -        0.2.0    http://n1  ok",
         "n2  Follower  1     95    0       0        0         10   12 ms    0.2.0    http://n2  ok",
-        "n3  Voter     -     -     -       -        -         60   4 min    -        http://n3  does not answer: gone",
+        "n3  Voter     -     -     -       -        -         60   4.2 min  -        http://n3  does not answer: gone",
         "2 of 3 voters are up, and 2 must be, so none may fail now",
         "no answer from n3: start the servers that are down, and check that this machine can reach them"
       ].join("\n")

@@ -25,8 +25,4 @@ describe("a duration on the command line", () => {
         assert.include((yield* Effect.flip(Duration.parseMs("--wait", text, 0))).message, "expected a duration in ms")
       }
     }))
-
-  it("is printed with one unit", () => {
-    assert.deepStrictEqual([500.4, 1500, 30_000, 300_000].map(Duration.format), ["500 ms", "1.5 s", "30 s", "5 min"])
-  })
 })

@@ -26,7 +26,7 @@ describe("health checks", () => {
       assert.strictEqual((yield* send(`${url}/readyz`)).status, 200)
       assert.strictEqual((yield* send(`${url}/livez`)).status, 200)
       node.status = { ...node.status, stalled: { work: "Query", from: 7, to: 7, ms: 60_000 } }
-      const stalled = "the state machine has stalled: answering a query for 60.0 s"
+      const stalled = "the state machine has stalled: answering a query for 60 s"
       assert.deepStrictEqual(json(yield* send(`${url}/readyz`)), { status: "ok", leader: "n2", disk: "ok", stalled })
     }))
 

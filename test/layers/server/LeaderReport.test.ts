@@ -48,15 +48,15 @@ describe("a server without a leader", () => {
         assert.deepStrictEqual(said[0], {
           level: "Warn",
           text:
-            "no leader for 5.0 s: 1 of 3 voters reachable, n2 (http://n2:7101) refused the connection, n3 (http://n3:7101) did not answer. "
+            "no leader for 5 s: 1 of 3 voters reachable, n2 (http://n2:7101) refused the connection, n3 (http://n3:7101) did not answer. "
             + "A leader needs 2 of n1, n2 and n3: start the servers that are down, and check the addresses in --peer",
           annotations: { node: "n1" }
         })
         assert.deepStrictEqual(said.map(({ text }) => text.split(":")[0]), [
-          "no leader for 5.0 s",
-          "no leader for 10.0 s",
-          "no leader for 20.0 s",
-          "no leader for 40.0 s"
+          "no leader for 5 s",
+          "no leader for 10 s",
+          "no leader for 20 s",
+          "no leader for 40 s"
         ])
         leaderless.led("n2")
         yield* TestClock.adjust("100 millis")

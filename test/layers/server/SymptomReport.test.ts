@@ -56,10 +56,10 @@ describe("a server", () => {
       })
       assert.deepStrictEqual([yield* textsOf(good), yield* textsOf({ ...good, everyMs: 1000, ageMs: 5000 })], [[], []])
       assert.deepStrictEqual(yield* textsOf({ ...good, ageMs: 7_200_001 }), [
-        "the automatic backups of n1 are late, and its latest is 2.0 h old"
+        "the automatic backups of n1 are late, and its latest is 2 h old"
       ])
       assert.deepStrictEqual(yield* textsOf({ everyMs: 3_600_000, ageMs: 500, failures: 1, problem: "no room" }), [
-        "the automatic backups of n1 fail (no room), and it has saved none since its start 0.5 s ago"
+        "the automatic backups of n1 fail (no room), and it has saved none since its start 500 ms ago"
       ])
     }))
 

@@ -82,7 +82,7 @@ describe("the readiness of a server", () => {
       problem(follower(["n1", "n2"], { leaderId: undefined, leaderless: { forMs, wasLed } }))
     assert.isUndefined(at(1499, true))
     assert.include(at(1500, true), "no leader for 1.5 s")
-    assert.include(at(1, false), "no leader for 0.0 s")
+    assert.include(at(1, false), "no leader for 1 ms")
   })
 
   it("ends with a stalled state machine only if there is no other leader for the clients", () => {
@@ -91,7 +91,7 @@ describe("the readiness of a server", () => {
     assert.isUndefined(problem(stalled(60_000)))
     assert.include(
       Readiness.verbose("readyz", Readiness.ready(stalled(60_000))),
-      "[+]machine ok: the state machine has stalled: applying entries 5 to 7 for 60.0 s"
+      "[+]machine ok: the state machine has stalled: applying entries 5 to 7 for 60 s"
     )
     assert.isUndefined(problem(stalled(1499, { leaderId: "n1", role: "Leader" })))
     assert.include(problem(stalled(1500, { leaderId: "n1", role: "Leader" })), "entries 5 to 7 for 1.5 s")

@@ -1,6 +1,6 @@
-/** Times relative to now, and durations. */
+/** Times relative to now. */
 import { assert, describe, it } from "@effect/vitest"
-import { relative, took } from "../../../src/ui/dashboard/jobs/Times.tsx"
+import { relative } from "../../../src/ui/dashboard/jobs/Times.tsx"
 
 describe("times", () => {
   it("are shown relative to now", () => {
@@ -14,9 +14,5 @@ describe("times", () => {
       "in 2 h",
       "3 days ago"
     ])
-  })
-
-  it("keep the precision that a duration needs", () => {
-    assert.deepStrictEqual([12.4, 1430, 61_000, 600_000].map(took), ["12 ms", "1.4 s", "61 s", "10 min"])
   })
 })

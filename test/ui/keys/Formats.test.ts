@@ -48,11 +48,4 @@ describe("Formats", () => {
     assert.isUndefined(Formats.ofHex("0"))
     assert.isUndefined(Formats.ofHex("0g"))
   })
-
-  it("writes sizes for people", () => {
-    assert.deepStrictEqual(
-      [0, 1, 1023, 1024, 1536, 20_000, 8 << 20].map(Formats.formatBytes),
-      ["0 bytes", "1 byte", "1023 bytes", "1 KiB", "1.5 KiB", "20 KiB", "8 MiB"]
-    )
-  })
 })

@@ -52,7 +52,7 @@ describe("the most serious problem of a cluster", () => {
   it("is a missing leader, which is normal for a moment", () => {
     const leaderless = (leaderlessMs: number) =>
       worst(view([up("n1", { leaderlessMs }), up("n2", { leaderlessMs }), down("n3", leaderlessMs)], null))
-    assert.strictEqual(leaderless(400), "warn: No leader for 0.4 s: the servers choose a new one, and writes wait")
+    assert.strictEqual(leaderless(400), "warn: No leader for 400 ms: the servers choose a new one, and writes wait")
     assert.strictEqual(
       leaderless(9000),
       "fail: No leader for 9 s, although 2 of 3 servers run: nothing can be written until they reach each other"

@@ -70,7 +70,7 @@ describe("the story of a failover", () => {
     const change = tell(killed, afterwards).find(({ text }) => text === "n2: Leader")
     assert.strictEqual(
       change?.why,
-      "n1 led before and stopped answering, so the others chose n2. Writes had to wait for about 0.3 s. Nothing that was saved is lost, because the other servers have it too. n1 is still down; once it runs again, it catches up by itself."
+      "n1 led before and stopped answering, so the others chose n2. Writes had to wait for about 300 ms. Nothing that was saved is lost, because the other servers have it too. n1 is still down; once it runs again, it catches up by itself."
     )
   })
 

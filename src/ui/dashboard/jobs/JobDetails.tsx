@@ -1,6 +1,7 @@
 /** One scheduled job with its past and next runs. */
 import type { VNode } from "preact"
 import type { RunView, ScheduledJobRuns } from "../../../layers/ui/jobs/Messages.ts"
+import { duration, wholeDuration } from "../../../services/text/Wording.ts"
 import { linkTo } from "../state/Route.ts"
 import { ReadOnlyHint, ResultNotice, useActions } from "./Actions.tsx"
 import { ErrorText } from "./ErrorText.tsx"
@@ -8,7 +9,7 @@ import { JobButtons } from "./JobButtons.tsx"
 import { usePolled, useServerTime } from "./Polling.ts"
 import { Problem } from "./Problem.tsx"
 import { NextRun, Schedule, Status } from "./RunStatus.tsx"
-import { Time, took } from "./Times.tsx"
+import { Time } from "./Times.tsx"
 
 const Run = ({ nowMs, run }: { readonly run: RunView; readonly nowMs: number }): VNode => (
   <tr>
@@ -21,9 +22,9 @@ const Run = ({ nowMs, run }: { readonly run: RunView; readonly nowMs: number }):
     </td>
     <td data-name="Took">
       {run.endedMs !== null
-        ? took(run.endedMs - run.startedMs)
+        ? duration(run.endedMs - run.startedMs)
         : run.status === "running"
-        ? took(nowMs - run.startedMs)
+        ? wholeDuration(nowMs - run.startedMs)
         : "–"}
     </td>
     <td data-name="Ran on" class="jobs-name">{run.label === "" ? "–" : run.label}</td>

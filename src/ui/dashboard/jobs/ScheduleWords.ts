@@ -1,4 +1,5 @@
 /** Describes cron expressions in words. */
+import { listed } from "../../../services/text/Wording.ts"
 
 interface Field {
   readonly min: number
@@ -58,9 +59,6 @@ const parse = (text: string, field: Field): Values =>
 /** Returns `undefined` if a field has all values, as 0-23 does. Days differ: see `dayText`. */
 const unlessAll = (values: Values, count: number): Values => values?.length === count ? undefined : values
 
-const list = (words: ReadonlyArray<string>): string =>
-  words.length < 2 ? words.join("") : `${words.slice(0, -1).join(", ")} and ${words.at(-1)}`
-
 const padded = (value: number): string => String(value).padStart(2, "0")
 
 /** Returns the distance of values that fill a field evenly, such as 15 for 0, 15, 30, 45. */
@@ -92,34 +90,34 @@ const often = (minutes: Values, hours: Values): string | undefined => {
 const timeText = (minutes: Values, hours: Values): string | undefined => {
   if (minutes === undefined || stepOf(minutes, 60) !== undefined) return often(minutes, hours)
   if (minutes.length > listedMax) return undefined
-  const past = list(minutes.map(padded))
+  const past = listed(minutes.map(padded))
   if (hours === undefined) return past === "00" ? "every hour" : `every hour at minute ${past}`
   const step = stepOf(hours, 24)
   if (step !== undefined && minutes.length === 1) {
     return `every ${step} hours${past === "00" ? "" : ` at minute ${past}`}`
   }
   const times = hours.flatMap((hour) => minutes.map((minute) => `${padded(hour)}:${padded(minute)}`))
-  return times.length <= listedMax ? `at ${list(times)}` : undefined
+  return times.length <= listedMax ? `at ${listed(times)}` : undefined
 }
 
 const weekdayText = (days: ReadonlyArray<number>): string => {
   const unique = [...new Set(days.map((day) => day % 7))].toSorted((a, b) => a - b)
   if (isRun(unique)) return `${weekdays[unique[0] ?? 0]} to ${weekdays[unique.at(-1) ?? 0]}`
-  return list(unique.map((day) => weekdays[day] ?? ""))
+  return listed(unique.map((day) => weekdays[day] ?? ""))
 }
 
 const dayText = (days: Values, inMonths: Values, onWeekdays: Values): string | undefined => {
   // With both, a schedule runs on days that match one of them.
   if (days !== undefined && onWeekdays !== undefined) return undefined
-  const monthNames = inMonths === undefined ? undefined : list(inMonths.map((month) => months[month - 1] ?? ""))
+  const monthNames = inMonths === undefined ? undefined : listed(inMonths.map((month) => months[month - 1] ?? ""))
   if (onWeekdays !== undefined) {
     return `${weekdayText(onWeekdays)}${monthNames === undefined ? "" : ` in ${monthNames}`}`
   }
   if (days === undefined) return monthNames === undefined ? "" : `each day in ${monthNames}`
   if (days.length > listedMax) return undefined
   return monthNames === undefined
-    ? `on day ${list(days.map(String))} of each month`
-    : `on ${list(days.map(String))} ${monthNames}`
+    ? `on day ${listed(days.map(String))} of each month`
+    : `on ${listed(days.map(String))} ${monthNames}`
 }
 
 /** Example: "at 03:00, Monday to Friday". Returns `undefined` for unusual expressions. */

@@ -1,19 +1,17 @@
 /** Shows times relative to now. The full time is in the title. */
 import type { VNode } from "preact"
-import { duration } from "../overview/Numbers.ts"
+import { wholeDuration } from "../../../services/text/Wording.ts"
 
 const full = new Intl.DateTimeFormat(undefined, { dateStyle: "full", timeStyle: "long" })
 /** All pages show 24 hours, so that times can be compared with logs. */
 const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" })
 const date = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short", hourCycle: "h23" })
 
-const dayMs = 86_400_000
-
 /** Example: "in 5 min", "12 s ago", "3 days ago". */
 export const relative = (atMs: number, nowMs: number): string => {
   const distance = Math.abs(atMs - nowMs)
   if (distance < 1000) return "now"
-  const text = distance >= 2 * dayMs ? `${Math.round(distance / dayMs)} days` : duration(distance)
+  const text = wholeDuration(distance)
   return atMs > nowMs ? `in ${text}` : `${text} ago`
 }
 
@@ -26,7 +24,3 @@ export const Time = ({ atMs, nowMs }: { readonly atMs: number; readonly nowMs: n
     {relative(atMs, nowMs)} <span class="muted">{absolute(atMs, nowMs)}</span>
   </time>
 )
-
-/** Example: "230 ms", "1.4 s", "12 min". */
-export const took = (ms: number): string =>
-  ms < 1000 ? `${Math.round(ms)} ms` : ms < 10_000 ? `${(ms / 1000).toFixed(1)} s` : duration(ms)

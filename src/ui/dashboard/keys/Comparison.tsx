@@ -1,6 +1,7 @@
 /** Two values side by side, with their differences. */
 import type { VNode } from "preact"
 import { useMemo } from "preact/hooks"
+import { counted } from "../../../services/text/Wording.ts"
 import { differences, fold, type Line } from "./Differences.ts"
 import { VisibleText } from "./KeyText.tsx"
 import { comparable, pairsOf } from "./SideBySide.ts"
@@ -78,7 +79,7 @@ export const Comparison = ({ after, before, titles }: Props): VNode => {
       </div>
       {pairs.map((pair, i) =>
         typeof pair === "number"
-          ? <div key={i} class="omitted muted">{pair === 1 ? "1 equal line" : `${pair} equal lines`}</div>
+          ? <div key={i} class="omitted muted">{counted(pair, "equal line")}</div>
           : (
             <div key={i} class={`pair ${pair.before === pair.after ? "equal" : ""}`}>
               <Side line={pair.before} other={pair.after} />

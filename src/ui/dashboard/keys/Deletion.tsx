@@ -1,12 +1,12 @@
 /** Asks before a key, or all keys with a prefix, are deleted. */
 import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
+import { counted } from "../../../services/text/Wording.ts"
 import { RequestFailed } from "../state/Requests.ts"
 import { type Key, ownerOf } from "./KeyNames.ts"
 import { KeyText } from "./KeyText.tsx"
 import { pause } from "./Saving.ts"
 import { countKeys, deleteKey, deletePrefix, messageOf, readKey, type StoredKey } from "./StoreRequests.ts"
-import { formatCount } from "./Tree.tsx"
 import { write } from "./Writes.ts"
 
 interface DialogProps {
@@ -106,16 +106,16 @@ const failed = (error: unknown): string =>
     : `Not deleted: ${error instanceof RequestFailed ? error.reason : messageOf(error)}`
 
 export const PrefixDeletion = ({ onClose, prefix }: { readonly prefix: Key; readonly onClose: () => void }): VNode => {
-  const [counted, setCounted] = useState<Counted>()
+  const [found, setFound] = useState<Counted>()
   const [problem, setProblem] = useState<string>()
   const [isBusy, setBusy] = useState(false)
   const [hasChanged, setChanged] = useState(false)
-  const count = () => countKeys(prefix).then(setCounted, (error: unknown) => setProblem(messageOf(error)))
+  const count = () => countKeys(prefix).then(setFound, (error: unknown) => setProblem(messageOf(error)))
   useEffect(() => void count(), [])
   const confirm = async () => {
     setBusy(true)
     try {
-      const deleted = await deletePrefix(prefix, hasChanged ? undefined : counted?.revision)
+      const deleted = await deletePrefix(prefix, hasChanged ? undefined : found?.revision)
       if (deleted !== undefined) return onClose()
       setChanged(true)
       setProblem(
@@ -129,13 +129,13 @@ export const PrefixDeletion = ({ onClose, prefix }: { readonly prefix: Key; read
       setBusy(false)
     }
   }
-  const number = counted === undefined ? "…" : formatCount(counted.count)
+  const number = found === undefined ? "…" : counted(found.count, "key")
   return (
     <Dialog
       title={`Delete ${number}?`}
       action={`Delete ${number}`}
       problem={problem}
-      isBusy={isBusy || counted === undefined || counted.count === 0}
+      isBusy={isBusy || found === undefined || found.count === 0}
       onConfirm={() => void confirm()}
       onClose={onClose}
     >

@@ -1,18 +1,12 @@
 /** The properties of a key, and the remaining time of its lease. */
 import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useState } from "preact/hooks"
+import { wholeDuration } from "../../../services/text/Wording.ts"
 import { RequestFailed } from "../state/Requests.ts"
 import { readLease, type StoredKey } from "./StoreRequests.ts"
 
 const readMs = 2000
 const tickMs = 500
-
-const formatDuration = (durationMs: number): string => {
-  const seconds = Math.max(0, Math.ceil(durationMs / 1000))
-  if (seconds < 60) return `${seconds} s`
-  const minutes = Math.floor(seconds / 60)
-  return minutes < 60 ? `${minutes} min ${seconds % 60} s` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`
-}
 
 interface Remaining {
   /** The end by `performance.now`, which doesn't change with the browser's clock. */
@@ -54,7 +48,7 @@ const RemainingTime = ({ lease }: { readonly lease: string }): VNode => {
     }
   }, [lease])
   if (problem !== "") return <span class="muted">{problem}</span>
-  return <>{endMs === undefined ? "…" : formatDuration(endMs - performance.now())}</>
+  return <>{endMs === undefined ? "…" : wholeDuration(endMs - performance.now())}</>
 }
 
 const Property = ({ children, name }: { readonly name: string; readonly children: ComponentChildren }): VNode => (

@@ -1,9 +1,9 @@
 /** Edits a value. Nothing is overwritten that the user has not seen. */
 import type { VNode } from "preact"
 import { useEffect, useRef } from "preact/hooks"
+import { byteSize } from "../../../services/text/Wording.ts"
 import { Comparison } from "./Comparison.tsx"
 import { begin, bytesOf, type Draft, isBusy, type State } from "./Drafts.ts"
-import { formatBytes } from "./Formats.ts"
 import type { Key } from "./KeyNames.ts"
 import { save } from "./Saving.ts"
 import type { StoredKey } from "./StoreRequests.ts"
@@ -84,7 +84,7 @@ const Content = ({ draft, onDraft }: Pick<Props, "draft" | "onDraft">): VNode =>
   const { file, isHex, isLong, text } = draft
   const area = useRef<HTMLTextAreaElement>(null)
   useEffect(() => area.current?.focus(), [])
-  if (file !== undefined) return <p>The new value is {file.name}, {formatBytes(file.bytes.length)}.</p>
+  if (file !== undefined) return <p>The new value is {file.name}, {byteSize(file.bytes.length)}.</p>
   if (isLong) return <p class="muted">This value is too long for an editor. Replace it with a file.</p>
   const isInvalid = bytesOf(draft) === undefined
   return (

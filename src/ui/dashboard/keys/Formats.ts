@@ -94,12 +94,3 @@ export const ofHex = (text: string): Uint8Array<ArrayBuffer> | undefined => {
   if (digits.length % 2 !== 0 || !/^[\da-f]*$/i.test(digits)) return undefined
   return Uint8Array.from({ length: digits.length / 2 }, (_, i) => Number.parseInt(digits.slice(2 * i, 2 * i + 2), 16))
 }
-
-const units = ["KiB", "MiB", "GiB"] as const
-
-export const formatBytes = (bytes: number): string => {
-  if (bytes < 1024) return bytes === 1 ? "1 byte" : `${bytes} bytes`
-  const power = Math.min(units.length, Math.floor(Math.log2(bytes) / 10))
-  const size = bytes / 1024 ** power
-  return `${size.toFixed(size < 10 ? 1 : 0).replace(/\.0$/, "")} ${units[power - 1]}`
-}

@@ -1,6 +1,7 @@
 /** The earlier versions of a key, and how each differs from another one. */
 import type { VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
+import { counted } from "../../../services/text/Wording.ts"
 import { Comparison } from "./Comparison.tsx"
 import { historyOf, type PastChange } from "./History.ts"
 import type { Key } from "./KeyNames.ts"
@@ -121,7 +122,7 @@ const ending = (last: PastChange | undefined): string => {
   if (last === undefined) return "History has no changes of this key."
   const missing = last.type === "put" ? last.version.version - 1 : 0
   if (missing === 0) return "The servers delete the oldest changes when history is full."
-  const versions = missing === 1 ? "1 earlier version is" : `${missing.toLocaleString("en")} earlier versions are`
+  const versions = counted(missing, "earlier version is", "earlier versions are")
   return `${versions} no longer in history, because it was compacted.`
 }
 

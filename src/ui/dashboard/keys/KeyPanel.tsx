@@ -1,6 +1,7 @@
 /** The selected key or prefix: its value, history and changes. */
 import type { VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
+import { counted } from "../../../services/text/Wording.ts"
 import { useChanges } from "../state/Changes.ts"
 import { KeyDeletion, PrefixDeletion } from "./Deletion.tsx"
 import { Details } from "./Details.tsx"
@@ -12,7 +13,6 @@ import { type Key, ownerOf, toText } from "./KeyNames.ts"
 import { KeyText, useMark } from "./KeyText.tsx"
 import { type Current, useStored } from "./Stored.ts"
 import type { KeyAt } from "./StoreRequests.ts"
-import { formatCount } from "./Tree.tsx"
 import { CopyButton, Value } from "./Value.tsx"
 
 const whyDisabled = "Tick “Allow changes” at the top first."
@@ -148,7 +148,7 @@ const PrefixActions = ({ browser, keyName: prefix }: Props): VNode => {
   const [isDeleting, setDeleting] = useState(false)
   return (
     <div class="actions">
-      <span>{count === undefined ? "All keys" : formatCount(count)} with this prefix</span>
+      <span>{count === undefined ? "All keys" : counted(count, "key")} with this prefix</span>
       <button
         type="button"
         class="danger"

@@ -1,13 +1,13 @@
 /** The keys that contain a text. */
 import type { VNode } from "preact"
 import { useEffect, useState } from "preact/hooks"
+import { counted } from "../../../services/text/Wording.ts"
 import { linkTo } from "../state/Route.ts"
 import type { KeyBrowser } from "./KeyBrowser.ts"
 import { type Key, ownPrefix, toRoute } from "./KeyNames.ts"
 import { KeyText } from "./KeyText.tsx"
 import { containing, type Found, foundMax, search, update } from "./Search.ts"
 import { messageOf, readKeys } from "./StoreRequests.ts"
-import { formatCount } from "./Tree.tsx"
 
 /** Searching begins when the user has stopped typing for this time. */
 const pauseMs = 200
@@ -15,8 +15,8 @@ const pauseMs = 200
 const summary = ({ isComplete, keys, searched }: Found): string => {
   if (keys.length >= foundMax) return `The first ${foundMax} keys; a longer text finds fewer`
   return isComplete
-    ? `${formatCount(keys.length)} found`
-    : `${formatCount(keys.length)} found; searched ${searched.toLocaleString("en")}…`
+    ? `${counted(keys.length, "key")} found`
+    : `${counted(keys.length, "key")} found; searched ${searched.toLocaleString("en")}…`
 }
 
 const useSearch = (browser: KeyBrowser, text: string): readonly [Found | undefined, problem: string | undefined] => {

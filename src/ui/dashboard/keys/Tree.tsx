@@ -18,8 +18,6 @@ interface RowProps {
   readonly isActive: boolean
 }
 
-export const formatCount = (count: number): string => `${count.toLocaleString("en")} ${count === 1 ? "key" : "keys"}`
-
 const Label = ({ entry }: { readonly entry: Entry }): VNode =>
   entry.path === ownPrefix
     ? <span class="name muted">Titan’s own records</span>

@@ -1,7 +1,8 @@
 /** Shows a value as text, JSON or hex, and copies or downloads it. */
 import type { ComponentChildren, VNode } from "preact"
 import { useMemo, useState } from "preact/hooks"
-import { bytesPerRow, decode, type Format, formatBytes, formatsOf, hexRows, indentJson } from "./Formats.ts"
+import { byteSize } from "../../../services/text/Wording.ts"
+import { bytesPerRow, decode, type Format, formatsOf, hexRows, indentJson } from "./Formats.ts"
 import { type Key, toText } from "./KeyNames.ts"
 
 const titles: Readonly<Record<Format, string>> = { text: "Text", json: "JSON", hex: "Hex" }
@@ -94,7 +95,7 @@ export const Value = (
     <>
       <div class="actions value-actions">
         <Formats formats={formats} chosen={format} onChoose={want} />
-        <span class="muted">{formatBytes(value.length)}</span>
+        <span class="muted">{byteSize(value.length)}</span>
         {text !== undefined && <CopyButton text={text}>Copy value</CopyButton>}
         <button type="button" onClick={() => download(keyName, value)}>Download</button>
       </div>

@@ -1,11 +1,12 @@
 /** The leases with the locks and keys that end with them. */
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
+import { wholeDuration } from "../../../services/text/Wording.ts"
 import { VisibleText } from "../keys/KeyText.tsx"
 import { linkTo } from "../state/Route.ts"
 import { keyText, ownerIn } from "./LockKeys.ts"
 import type { Lease, Snapshot } from "./LockReader.ts"
-import { formatTime, Remaining } from "./Remaining.tsx"
+import { Remaining } from "./Remaining.tsx"
 import { ShowMore } from "./ShowMore.tsx"
 
 /** The part of the store that a lease keeps: a lock, or a key. */
@@ -93,7 +94,7 @@ export const LeaseTable = (
                 <Uses uses={uses.get(one.lease)} />
               </td>
               <td data-label="Ends in">
-                <Remaining lease={one} /> <span class="muted">of {formatTime(one.ttlMs)}</span>
+                <Remaining lease={one} /> <span class="muted">of {wholeDuration(one.ttlMs)}</span>
               </td>
               {end === undefined ? null : (
                 <td>

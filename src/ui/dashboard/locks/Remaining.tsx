@@ -1,6 +1,7 @@
 /** The remaining time of a lease, which counts down. */
 import type { VNode } from "preact"
 import { useEffect, useState } from "preact/hooks"
+import { wholeDuration } from "../../../services/text/Wording.ts"
 import type { Lease } from "./LockReader.ts"
 
 const stepMs = 250
@@ -30,15 +31,6 @@ const useNow = (): number => {
   return nowMs
 }
 
-const units = [[86_400, "d"], [3600, "h"], [60, "min"]] as const
-
-/** Returns whole seconds, minutes, hours or days, rounded down. Example: "2 min". */
-export const formatTime = (ms: number): string => {
-  const seconds = Math.floor(Math.max(0, ms) / 1000)
-  const [size, unit] = units.find(([one]) => seconds >= 2 * one) ?? [1, "s"]
-  return `${Math.floor(seconds / size)} ${unit}`
-}
-
 /** A lease may have been renewed since an answer that is older than this. */
 const freshMs = 3000
 
@@ -53,11 +45,11 @@ export const Remaining = ({ lease }: { readonly lease: Lease | undefined }): VNo
   const remainingMs = lease === undefined ? undefined : findRemainingMs(lease, nowMs)
   if (lease === undefined || remainingMs === undefined) return <span class="muted">unknown</span>
   return (
-    <span class="remaining" title={`The lease ends ${formatTime(lease.ttlMs)} after its last renewal`}>
+    <span class="remaining" title={`The lease ends ${wholeDuration(lease.ttlMs)} after its last renewal`}>
       <span class="lease-bar" aria-hidden="true">
         <span style={{ transform: `scaleX(${Math.min(1, remainingMs / lease.ttlMs)})` }} />
       </span>
-      {formatTime(remainingMs)}
+      {wholeDuration(remainingMs)}
     </span>
   )
 }

@@ -1,5 +1,6 @@
 /** The words for locks, programs and times. */
 import type { Contender } from "../../../layers/coordination/Contender.ts"
+import { counted } from "../../../services/text/Wording.ts"
 import { absolute } from "../jobs/Times.tsx"
 import { serverNow } from "../state/ServerClock.ts"
 import type { Lock } from "./LockIndex.ts"
@@ -38,7 +39,7 @@ export const holdersText = ({ holders, kind, size, taken, waiters }: Lock): stri
   if (kind === "barrier") return `${waiters.length} of ${size} programs have arrived`
   const [first, ...others] = holders
   if (first === undefined) return "nobody yet"
-  const rest = others.length === 0 ? "" : ` and ${others.length} ${others.length === 1 ? "other" : "others"}`
+  const rest = others.length === 0 ? "" : ` and ${counted(others.length, "other")}`
   return `${programName(first)}${rest}${kind === "semaphore" ? ` (${taken} of ${size} permits)` : ""}`
 }
 

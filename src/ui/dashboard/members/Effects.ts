@@ -1,5 +1,6 @@
 /** Says in plain sentences what a change does, and whether it is safe. */
 import { majority } from "../../../domain/Quorum.ts"
+import { listed } from "../../../services/text/Wording.ts"
 import type { MemberChange, Preview, Voters } from "./MemberChange.ts"
 
 /** The facts about the cluster on which the effect of a change depends. */
@@ -41,9 +42,6 @@ export interface Verdict {
   readonly isSafe: boolean
   readonly text: string
 }
-
-const listed = (ids: ReadonlyArray<string>): string =>
-  ids.length < 2 ? ids.join("") : `${ids.slice(0, -1).join(", ")} and ${ids.at(-1)}`
 
 /** Judges how many servers may still fail after a change, without those that are down already. */
 export const judge = ({ after, before }: Preview, { silent }: Situation): Verdict => {

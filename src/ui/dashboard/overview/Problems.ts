@@ -7,11 +7,11 @@ import type { ClusterView, ServerView } from "../../../layers/ui/Protocol.ts"
 import * as ClusterHealth from "../../../services/status/ClusterHealth.ts"
 import { lagEntriesWarn } from "../../../services/status/FollowerLag.ts"
 import * as LimitProblems from "../../../services/status/LimitProblems.ts"
-import { listed } from "../../../services/status/Readiness.ts"
 import * as Symptoms from "../../../services/status/Symptoms.ts"
+import { duration, listed, wholeDuration } from "../../../services/text/Wording.ts"
 import { answering, toAnswers, toFound } from "./Answers.ts"
 import { isTopic, type Topic } from "./Help.ts"
-import { count, duration } from "./Numbers.ts"
+import { count } from "./Numbers.ts"
 
 export interface Problem {
   /** `fail`: writes are refused or may be refused at any moment, or jobs run at wrong times. */
@@ -74,7 +74,7 @@ const describeSilence = (view: ClusterView, servers: ReadonlyArray<ServerView>):
   const [have, since] = [servers.length === 1 ? "has" : "have", Math.min(...times)]
   return times.length < servers.length
     ? `${idsOf(servers)} ${have} not answered yet`
-    : `${idsOf(servers)} ${have} not answered for ${duration(since)}`
+    : `${idsOf(servers)} ${have} not answered for ${wholeDuration(since)}`
 }
 
 /** An election usually ends sooner. */
@@ -237,7 +237,7 @@ export const findLostServer = (
 ): Problem | undefined =>
   ageMs < ageMsMax[connection] ? undefined : {
     level: "fail",
-    text: `${viewedFrom}, which sends this page, has not answered for ${duration(ageMs)}: you see its last report`,
+    text: `${viewedFrom}, which sends this page, has not answered for ${wholeDuration(ageMs)}: you see its last report`,
     topic: "page-lost"
   }
 

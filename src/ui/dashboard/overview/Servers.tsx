@@ -3,10 +3,11 @@ import type { CSSProperties, VNode } from "preact"
 import type { ClusterView, ServerView } from "../../../layers/ui/Protocol.ts"
 import * as ClusterHealth from "../../../services/status/ClusterHealth.ts"
 import type { ServerStatus } from "../../../services/status/ServerStatus.ts"
+import { wholeDuration } from "../../../services/text/Wording.ts"
 import { toAnswers, toFound } from "./Answers.ts"
 import { LogNumbers } from "./LogNumbers.tsx"
 import { placeOf, type Positions, positionsOf, type Scale, scaleOf } from "./LogScale.ts"
-import { count, duration, tail, termColor } from "./Numbers.ts"
+import { count, tail, termColor } from "./Numbers.ts"
 import { silentServers } from "./Problems.ts"
 
 const roles = { Follower: "Follower", PreCandidate: "Seeks votes", Candidate: "Seeks votes", Leader: "Leader" } as const
@@ -78,8 +79,8 @@ const describeLag = (view: ClusterView, server: ServerView): string => {
 
 const describeContact = (view: ClusterView, server: ServerView): string => {
   const ageMs = ClusterHealth.findContactAge(toAnswers(view), toFound(server)) ?? 0
-  if (server.problem !== null) return server.silentMs === null ? "never" : `${duration(server.silentMs)} ago`
-  return ageMs < 1000 ? "now" : `${duration(ageMs)} ago`
+  if (server.problem !== null) return server.silentMs === null ? "never" : `${wholeDuration(server.silentMs)} ago`
+  return ageMs < 1000 ? "now" : `${wholeDuration(ageMs)} ago`
 }
 
 const describeDisk = ({ disk, limits = [] }: ServerStatus): string => {

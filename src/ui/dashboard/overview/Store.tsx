@@ -1,8 +1,8 @@
 /** The size of the store and its limit, with a warning long before it is full. */
 import type { VNode } from "preact"
 import type { ClusterView } from "../../../layers/ui/Protocol.ts"
-import * as ByteSize from "../../../services/status/ByteSize.ts"
 import { findKind } from "../../../services/status/LimitAdvice.ts"
+import { byteSize, counted } from "../../../services/text/Wording.ts"
 import { linkTo } from "../state/Route.ts"
 import { count } from "./Numbers.ts"
 import { findStoreLimit, samples } from "./Samples.ts"
@@ -20,7 +20,7 @@ const Meter = ({ bytes, bytesMax, historyBytes }: Record<"bytes" | "bytesMax" | 
       aria-valuemin={0}
       aria-valuemax={bytesMax}
       aria-valuenow={bytes}
-      aria-valuetext={`${ByteSize.format(bytes)} of ${ByteSize.format(bytesMax)}`}
+      aria-valuetext={`${byteSize(bytes)} of ${byteSize(bytesMax)}`}
     >
       <span class="data" style={{ width: percent(bytes - historyBytes) }} />
       <span class="old" style={{ width: percent(historyBytes) }} />
@@ -49,7 +49,7 @@ export const Store = ({ view }: { readonly view: ClusterView }): VNode => {
     <section class="panel store">
       <h2>Store</h2>
       <p>
-        <strong>{ByteSize.format(bytes)}</strong>
+        <strong>{byteSize(bytes)}</strong>
         {describeLimit(view)}
       </p>
       {bytesMax !== null && <Meter bytes={bytes} bytesMax={bytesMax} historyBytes={historyBytes} />}
@@ -63,13 +63,13 @@ export const Store = ({ view }: { readonly view: ClusterView }): VNode => {
           <dt>
             <span class="key data" aria-hidden="true" /> Keys and values
           </dt>
-          <dd>{ByteSize.format(bytes - historyBytes)} in {count(keys)} {keys === 1 ? "key" : "keys"}</dd>
+          <dd>{byteSize(bytes - historyBytes)} in {counted(keys, "key")}</dd>
         </div>
         <div>
           <dt>
             <span class="key old" aria-hidden="true" /> History of earlier values
           </dt>
-          <dd>{ByteSize.format(historyBytes)}</dd>
+          <dd>{byteSize(historyBytes)}</dd>
         </div>
         <div>
           <dt>Leases</dt>

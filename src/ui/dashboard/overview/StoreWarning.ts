@@ -1,13 +1,12 @@
 /** Describes the limit of the store, and warns long before it is reached. */
 import type { ClusterView } from "../../../layers/ui/Protocol.ts"
-import * as ByteSize from "../../../services/status/ByteSize.ts"
 import * as LimitAdvice from "../../../services/status/LimitAdvice.ts"
-import { duration } from "./Numbers.ts"
+import { byteSize, wholeDuration } from "../../../services/text/Wording.ts"
 import { type Sample, timeUntilFull } from "./Samples.ts"
 
 /** Returns the limit as it follows the size. Earlier versions don't report whether there is one. */
 export const describeLimit = ({ leader, servers, store }: ClusterView): string => {
-  if (typeof store?.bytesMax === "number") return ` of ${ByteSize.format(store.bytesMax)}`
+  if (typeof store?.bytesMax === "number") return ` of ${byteSize(store.bytesMax)}`
   const { status } = servers.find(({ id }) => id === leader) ?? {}
   return status?.limits === undefined ? "" : " without a limit"
 }
@@ -23,7 +22,7 @@ export const storeWarning = (
   if (LimitAdvice.isReached(limit)) return "The store is full: it refuses writes that need more room."
   const untilFullMs = timeUntilFull(samples, limit.max)
   const isSoon = untilFullMs !== undefined && untilFullMs < soonMs
-  const forecast = isSoon ? `If it goes on growing like this, it is full in ${duration(untilFullMs)}.` : ""
+  const forecast = isSoon ? `If it goes on growing like this, it is full in ${wholeDuration(untilFullMs)}.` : ""
   if (!LimitAdvice.isNear(limit)) return isSoon ? `The store grows. ${forecast}` : undefined
   const percent = Math.floor(100 * LimitAdvice.usedShare(limit))
   return `The store is ${percent} % full. A full store refuses writes. ${forecast}`.trim()

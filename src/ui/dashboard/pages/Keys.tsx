@@ -1,13 +1,14 @@
 /** The page Keys: a tree or search results on the left, and the selected key on the right. */
 import type { VNode } from "preact"
 import { useEffect, useMemo, useRef, useState } from "preact/hooks"
+import { counted } from "../../../services/text/Wording.ts"
 import { drafts } from "../keys/Drafts.ts"
 import { KeyBrowser } from "../keys/KeyBrowser.ts"
 import { type Key, ofRoute, parentOf, toRoute } from "../keys/KeyNames.ts"
 import { KeyPanel } from "../keys/KeyPanel.tsx"
 import { NewKey } from "../keys/NewKey.tsx"
 import { SearchResults } from "../keys/SearchResults.tsx"
-import { formatCount, Tree } from "../keys/Tree.tsx"
+import { Tree } from "../keys/Tree.tsx"
 import { TryCommand } from "../parts/TryCommand.tsx"
 import { useChanges } from "../state/Changes.ts"
 import { linkTo, useRoute } from "../state/Route.ts"
@@ -29,7 +30,7 @@ const Status = ({ browser }: { readonly browser: KeyBrowser }): VNode => {
   const count = browser.listings.get("")?.count
   return (
     <p class="muted">
-      {count === undefined ? "Loading…" : formatCount(count)}
+      {count === undefined ? "Loading…" : counted(count, "key")}
       {/* The number may change all the time, and would then be read aloud each time. */}
       <span role="status">
         {browser.watchProblem === undefined ? ", live" : `, not live: ${browser.watchProblem}`}

@@ -4,6 +4,6 @@
  */
 export const withoutAmounts = (text: string): string =>
   text
-    .replaceAll(/ for [\d.]+ (?:s|min|h)\b/g, "")
+    .replaceAll(/ for [\d.]+ (?:ms|s|min|h|days)\b/g, "")
     .replaceAll(/ [\d,]+ writes behind\b/g, " behind")
     .replaceAll(/ \([^()]+ of [^()]+\)/g, "")

@@ -2,12 +2,11 @@
 import type { VNode } from "preact"
 import type { JobState } from "../../../layers/effect/queue/JobQueue.ts"
 import type { JobsChanged, QueueView } from "../../../layers/ui/jobs/Messages.ts"
+import { counted } from "../../../services/text/Wording.ts"
 import { ActionButton, type Actions, ConfirmedButton } from "../jobs/Actions.tsx"
 import { toFailure } from "../jobs/Polling.ts"
 import { count } from "../overview/Numbers.ts"
 import { json, RequestFailed } from "../state/Requests.ts"
-
-export const jobs = (number: number): string => number === 1 ? "1 job" : `${count(number)} jobs`
 
 /** Adds what earlier steps have changed, so that the page does not say that nothing has. */
 const afterSteps = (error: unknown, changed: string): RequestFailed => {
@@ -25,13 +24,13 @@ const inSteps = (queue: string, route: string, done: string) => async (show: (te
   for (let upTo: string | null | undefined; upTo !== null;) {
     const body = { queue, ...(upTo === undefined ? {} : { upTo }) }
     const step = await json<JobsChanged>(`queues/${route}`, "POST", body).catch((error: unknown) => {
-      throw sum === 0 ? error : afterSteps(error, `${jobs(sum)} ${done}`)
+      throw sum === 0 ? error : afterSteps(error, `${counted(sum, "job")} ${done}`)
     })
     sum += step.count
     upTo = step.upTo
-    if (upTo !== null) show(`${jobs(sum)} ${done} so far…`)
+    if (upTo !== null) show(`${counted(sum, "job")} ${done} so far…`)
   }
-  return `${jobs(sum)} ${done}.`
+  return `${counted(sum, "job")} ${done}.`
 }
 
 export const AllButtons = ({ actions, queue, state }: {
@@ -47,7 +46,7 @@ export const AllButtons = ({ actions, queue, state }: {
         actions={actions}
         text={`Run all ${count(number)} now`}
         title={`Run all delayed jobs of ${name} now?`}
-        action={`Run ${jobs(number)} now`}
+        action={`Run ${counted(number, "job")} now`}
         change={inSteps(name, "retry-delayed", "moved to Waiting")}
       >
         Their delays are lost, and so are the pauses before further attempts.
@@ -64,7 +63,7 @@ export const AllButtons = ({ actions, queue, state }: {
         class="danger"
         text={`Delete all ${count(number)}`}
         title={`Delete all failed jobs of ${name}?`}
-        action={`Delete ${jobs(number)}`}
+        action={`Delete ${counted(number, "job")}`}
         change={inSteps(name, "remove-failed", "deleted")}
       >
         Their payloads and errors are lost.

@@ -2,6 +2,7 @@
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
 import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
+import { counted } from "../../../services/text/Wording.ts"
 import { ActionButton, type Actions, ConfirmedButton } from "../jobs/Actions.tsx"
 import { toFailure } from "../jobs/Polling.ts"
 import { Time } from "../jobs/Times.tsx"
@@ -102,7 +103,7 @@ export const Job = (props: JobProps): VNode => {
           <span class="mono jobs-id">{job.id}</span>
           <span class="jobs-preview">
             <span class="mono muted">{job.payload ?? (hasOnlyId(job) ? "" : "long payload")}</span>
-            {children > 0 && <span class="muted">{children === 1 ? "1 child" : `${children} children`}</span>}
+            {children > 0 && <span class="muted">{counted(children, "child", "children")}</span>}
             {job.error !== null && <span class="fail">{job.error.split("\n", 1)[0]}</span>}
           </span>
           <span class="jobs-when">

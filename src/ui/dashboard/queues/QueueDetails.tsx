@@ -3,6 +3,7 @@ import type { VNode } from "preact"
 import { useState } from "preact/hooks"
 import type { JobState } from "../../../layers/effect/queue/JobQueue.ts"
 import type { QueuedJobs, QueueView } from "../../../layers/ui/jobs/Messages.ts"
+import { counted } from "../../../services/text/Wording.ts"
 import { ActionButton, type Actions, ReadOnlyHint, ResultNotice, useActions } from "../jobs/Actions.tsx"
 import { usePolled, useServerTime } from "../jobs/Polling.ts"
 import { Problem } from "../jobs/Problem.tsx"
@@ -88,7 +89,7 @@ export const QueueDetails = ({ route: { id, name, state } }: { readonly route: Q
         <h2 id="queue-title" class="jobs-name">{name}</h2>
         {known !== undefined && (
           <>
-            <span class="muted">{known.workers === 1 ? "1 worker" : `${count(known.workers)} workers`}</span>
+            <span class="muted">{counted(known.workers, "worker")}</span>
             <div class="actions">
               <ActionButton actions={actions} onClick={() => setForm({})}>Add a job</ActionButton>
               <PauseButton queue={known} actions={actions} />

@@ -1,10 +1,10 @@
 /** Empties or deletes a queue. */
 import type { VNode } from "preact"
 import type { QueueView } from "../../../layers/ui/jobs/Messages.ts"
+import { counted } from "../../../services/text/Wording.ts"
 import { type Actions, ConfirmedButton } from "../jobs/Actions.tsx"
 import { toFailure } from "../jobs/Polling.ts"
 import { json, RequestFailed } from "../state/Requests.ts"
-import { jobs } from "./AllButtons.tsx"
 
 /** The server removes jobs in steps, so only a refusal at the start has changed nothing. */
 const remove = (route: "drain" | "delete", body: object) => async (show: (text: string) => void) => {
@@ -16,7 +16,7 @@ const remove = (route: "drain" | "delete", body: object) => async (show: (text: 
       ? new RequestFailed(status, { message: "a job has begun meanwhile; try again", outcome: "not-applied" })
       : new RequestFailed(status, { message: `some jobs may be deleted, but not all: ${reason}` })
   })
-  return `${jobs(count)} deleted.`
+  return `${counted(count, "job")} deleted.`
 }
 
 export const RemovalButtons = ({ actions, queue }: { readonly queue: QueueView; readonly actions: Actions }): VNode => {
@@ -29,7 +29,7 @@ export const RemovalButtons = ({ actions, queue }: { readonly queue: QueueView; 
         disabled={waiting + delayed === 0}
         text="Empty the queue"
         title={`Empty the queue ${name}?`}
-        action={`Delete ${jobs(waiting + delayed)}`}
+        action={`Delete ${counted(waiting + delayed, "job")}`}
         change={remove("drain", { queue: name })}
       >
         Its waiting and delayed jobs will not run. Running, failed and done jobs stay.

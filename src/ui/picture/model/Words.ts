@@ -1,4 +1,5 @@
 /** Describes events in plain words, for labels, the list of events and screen readers. */
+import { listed } from "../../../services/text/Wording.ts"
 import type { Json, Mark } from "../../../testing/picture/Recording.ts"
 import { appliedIndex, eventAt, receivedBy, roleName, type Run, termAt } from "./Run.ts"
 
@@ -98,7 +99,7 @@ export const sentence = (run: Run, event: number): string => {
   const done = marks.slice(isBroken ? 1 : 0).map((mark) => phrase(run, event, mark))
   const name = run.recording.nodes[node] ?? "?"
   if (done.length > 0) {
-    return `${name} ${new Intl.ListFormat("en").format(done)}${isBroken ? ", which breaks a rule" : ""}`
+    return `${name} ${listed(done)}${isBroken ? ", which breaks a rule" : ""}`
   }
   if (roleName(changes["role"]) === "PreCandidate") {
     return `${name} hears from no leader, and asks whether it could win an election`
