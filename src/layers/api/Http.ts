@@ -23,7 +23,7 @@ import * as SnapshotReport from "../../services/status/SnapshotReport.ts"
 import * as RequestBody from "../http/RequestBody.ts"
 import * as RequestUrl from "../http/RequestUrl.ts"
 import type * as Tokens from "../http/Tokens.ts"
-import * as Protocol from "../kv/v1/Protocol.ts"
+import * as Limits from "../kv/model/Limits.ts"
 import * as Access from "./Access.ts"
 import { type Answer, answerErrors, badRequest, discardBody, type Urls } from "./Answers.ts"
 import * as Api from "./Api.ts"
@@ -246,7 +246,7 @@ const guard = (options: Options) =>
 export const layer = (options: Options) => {
   const complete: Store.Options = {
     urlOf: options.urlOf,
-    valueBytesMax: Math.min(options.valueBytesMax ?? Protocol.valueBytesMaxDefault, Protocol.valueBytesMax),
+    valueBytesMax: Math.min(options.valueBytesMax ?? Limits.valueBytesMaxDefault, Limits.valueBytesMax),
     tokens: options.tokens
   }
   return Layer.merge(

@@ -3,7 +3,7 @@
  */
 import * as Schema from "effect/Schema"
 import { sequenceMax } from "../../domain/Session.ts"
-import * as Protocol from "../kv/v1/Protocol.ts"
+import * as Limits from "../kv/model/Limits.ts"
 
 export const text = (problem: (value: string) => string | undefined) => Schema.String.check(Schema.makeFilter(problem))
 
@@ -13,7 +13,7 @@ export const text = (problem: (value: string) => string | undefined) => Schema.S
 export const Digits = (from: number, to: number, expected: string) =>
   text((value) => /^\d{1,16}$/.test(value) && Number(value) >= from && Number(value) <= to ? undefined : expected)
 
-export const key = text(Protocol.keyProblem).annotate({ description: "Percent-encoded UTF-8, 1 to 4096 bytes." })
+export const key = text(Limits.keyProblem).annotate({ description: "Percent-encoded UTF-8, 1 to 4096 bytes." })
 export const ifRevision = Schema.optionalKey(
   Digits(0, Number.MAX_SAFE_INTEGER, "must be a whole number from 0").annotate({
     description: "Apply the write only if the key has this revision. 0: only if the key does not exist."

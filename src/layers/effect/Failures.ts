@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as References from "effect/References"
-import * as Protocol from "../kv/v1/Protocol.ts"
+import * as Limits from "../kv/model/Limits.ts"
 
 const shownMax = 60
 
@@ -14,7 +14,7 @@ const shown = (key: string): string => JSON.stringify(key.length > shownMax ? `$
 export const describe = (operation: string, error: { readonly message: string }, prefix: string, key?: string) => {
   if (key === undefined) return `${operation} failed: ${error.message}`
   // The caller doesn't know the prefix, which counts for the length.
-  const hint = Protocol.keyProblem(prefix + key) === undefined ? "" : `, including the prefix ${prefix}`
+  const hint = Limits.keyProblem(prefix + key) === undefined ? "" : `, including the prefix ${prefix}`
   return `${operation} of ${shown(key)} failed: ${error.message}${hint}`
 }
 

@@ -5,7 +5,7 @@
 import * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import type { Consistency } from "../../services/Reads.ts"
-import * as Protocol from "./v1/Protocol.ts"
+import * as Limits from "./model/Limits.ts"
 
 /**
  * The condition under which a write is applied.
@@ -51,10 +51,10 @@ const text = (name: string, value: unknown): string | undefined =>
   typeof value === "string" ? undefined : `${name} must be a string, but is ${shown(value)}`
 
 export const key = (value: unknown): string | undefined =>
-  typeof value === "string" ? Protocol.keyProblem(value) : text("key", value)
+  typeof value === "string" ? Limits.keyProblem(value) : text("key", value)
 
 export const value = (given: unknown): string | undefined => {
-  if (given instanceof Uint8Array) return Protocol.valueProblem(given)
+  if (given instanceof Uint8Array) return Limits.valueProblem(given)
   if (typeof given !== "string") {
     return `value must be a string or a Uint8Array, but is ${shown(given)}; for other values use JSON.stringify`
   }
@@ -79,7 +79,7 @@ export const duration = (name: string, given: unknown, example: string): string 
 const limit = (given: unknown): string | undefined =>
   given === undefined || Number.isSafeInteger(given)
     ? undefined
-    : `limit must be a whole number from 1 to ${Protocol.listLimitMax}, but is ${shown(given)}`
+    : `limit must be a whole number from 1 to ${Limits.listLimitMax}, but is ${shown(given)}`
 
 export const options = (given: unknown): string | undefined =>
   typeof given === "object" && given !== null ? undefined : `the options must be an object, but are ${shown(given)}`

@@ -21,8 +21,8 @@ import * as Connections from "../http/Connections.ts"
 import * as LogLevel from "../http/LogLevel.ts"
 import * as OtherProtocols from "../http/OtherProtocols.ts"
 import * as RequestBody from "../http/RequestBody.ts"
+import { keyBytesMax } from "../kv/model/Limits.ts"
 import * as Store from "../kv/Store.ts"
-import * as Protocol from "../kv/v1/Protocol.ts"
 import * as EventLoop from "../metrics/EventLoop.ts"
 import * as Metrics from "../metrics/Metrics.ts"
 import * as WorkloadSource from "../metrics/WorkloadSource.ts"
@@ -145,7 +145,7 @@ const commandOverheadBytes = 256
 const longestCommand = ({ commandBytesMax, valueBytesMax }: Options): number =>
   valueBytesMax === undefined
     ? commandBytesMax ?? RaftNode.defaults.commandBytesMax
-    : valueBytesMax + Protocol.keyBytesMax + commandOverheadBytes
+    : valueBytesMax + keyBytesMax + commandOverheadBytes
 
 /** Returns the node, which stores its log in the data directory. It needs a state machine. */
 export const node = (options: Options) => {

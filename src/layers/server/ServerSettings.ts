@@ -5,7 +5,7 @@
 import * as Raft from "../../domain/Settings.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import * as Connections from "../http/Connections.ts"
-import { valueBytesMax, valueBytesMaxDefault } from "../kv/v1/Protocol.ts"
+import { valueBytesMax, valueBytesMaxDefault } from "../kv/model/Limits.ts"
 import * as StorageFile from "../storage/StorageFile.ts"
 
 /** The type of a value. A list of words allows only these, and the first is the default. */

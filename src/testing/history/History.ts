@@ -10,7 +10,7 @@
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import { Revision } from "../../layers/kv/v1/Protocol.ts"
+import { Revision } from "../../layers/kv/model/Limits.ts"
 
 /**
  * The answer to a request, with values as text. A refusal changes nothing and is recorded as `ok:

@@ -4,6 +4,7 @@
  * @since 0.1.0
  */
 import * as Effect from "effect/Effect"
+import * as Limits from "../../layers/kv/model/Limits.ts"
 import * as Store from "../../layers/kv/Store.ts"
 import * as Protocol from "../../layers/kv/v1/Protocol.ts"
 import type { Stale } from "../../services/StateMachine.ts"
@@ -181,7 +182,7 @@ export const workload: Workload = {
       request,
       contents: (machine) =>
         Protocol.wire.on({ propose: () => Effect.never, read: machine.query })
-          .read({ _tag: "List", prefix: "", limit: Protocol.listLimitMax })
+          .read({ _tag: "List", prefix: "", limit: Limits.listLimitMax })
           .pipe(Effect.map((answer) => JSON.stringify(answer)), Effect.orDie),
       findings: () => [...KeyValueModel.check(history), ...stale.flatMap(staleProblems)],
       counts: () => counts,

@@ -3,7 +3,7 @@
  */
 import * as Schema from "effect/Schema"
 import { keysAfter, toKeys } from "../../kv/client/KeyRange.ts"
-import { Revision } from "../../kv/v1/Commands.ts"
+import { Revision } from "../../kv/model/Limits.ts"
 import { type KeyValue, type Operation, sortProperties } from "../../kv/v2/Operations.ts"
 import * as KeyRanges from "./KeyRanges.ts"
 

@@ -6,7 +6,7 @@ import * as HttpApiGroup from "effect/http-api/HttpApiGroup"
 import * as HttpApiSchema from "effect/http-api/HttpApiSchema"
 import * as OpenApi from "effect/http-api/OpenApi"
 import * as Schema from "effect/Schema"
-import * as Protocol from "../../kv/v1/Protocol.ts"
+import * as Limits from "../../kv/model/Limits.ts"
 import * as Errors from "../Errors.ts"
 import { conditions, Digits, etag, flag, ifRevision, key, mode, past, session, staleness } from "../Parameters.ts"
 import { Item, Order, pageCheck, SortBy } from "./Items.ts"
@@ -52,8 +52,8 @@ const listQuery = Schema.Struct({
   ...KeyRanges.rangeFields,
   ...KeyRanges.afterFields,
   limit: Schema.optionalKey(
-    Digits(1, Protocol.listLimitMax, `must be a whole number from 1 to ${Protocol.listLimitMax}`).annotate({
-      description: `At most this many items, 1 to ${Protocol.listLimitMax}; ${Protocol.listLimitDefault} if absent.`
+    Digits(1, Limits.listLimitMax, `must be a whole number from 1 to ${Limits.listLimitMax}`).annotate({
+      description: `At most this many items, 1 to ${Limits.listLimitMax}; ${Limits.listLimitDefault} if absent.`
     })
   ),
   "keys-only": flag("Return the keys without their values."),
@@ -88,7 +88,7 @@ export const keys = HttpApiGroup.make("kv").add(
     },
     headers: { ...session, ...conditions },
     payload: bytes,
-    success: HttpApiSchema.WithHeaders(Schema.Struct({ revision: Protocol.Revision }), { etag }),
+    success: HttpApiSchema.WithHeaders(Schema.Struct({ revision: Limits.Revision }), { etag }),
     error: [...changes, Errors.LengthRequired, Errors.LeaseNotFound, Errors.Malformed]
   }),
   HttpApiEndpoint.get("get", "/v1/kv/:key", {
@@ -106,7 +106,7 @@ export const keys = HttpApiGroup.make("kv").add(
     params: { key },
     query: { "if-revision": ifRevision },
     headers: { ...session, ...conditions },
-    success: Schema.Struct({ revision: Protocol.Revision, deleted: Schema.Boolean }),
+    success: Schema.Struct({ revision: Limits.Revision, deleted: Schema.Boolean }),
     error: changes
   }),
   HttpApiEndpoint.get("list", "/v1/kv", {
@@ -117,7 +117,7 @@ export const keys = HttpApiGroup.make("kv").add(
         count: Schema.optionalKey(
           Schema.Int.annotate({ description: "The number of keys in the range, including those beyond the limit." })
         ),
-        revision: Protocol.Revision,
+        revision: Limits.Revision,
         more: Schema.Boolean
       }),
       staleness
@@ -131,7 +131,7 @@ export const keys = HttpApiGroup.make("kv").add(
     query: deletionQuery,
     headers: session,
     success: Schema.Struct({
-      revision: Protocol.Revision,
+      revision: Limits.Revision,
       deleted: Schema.Int.annotate({ description: "The number of deleted keys." }),
       previous: Schema.optionalKey(Schema.Array(Item))
     }),

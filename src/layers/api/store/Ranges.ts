@@ -5,6 +5,7 @@
 import * as Effect from "effect/Effect"
 import { toKeys } from "../../kv/client/KeyRange.ts"
 import * as StoreAccess from "../../kv/client/StoreAccess.ts"
+import * as Limits from "../../kv/model/Limits.ts"
 import * as Protocol from "../../kv/v1/Protocol.ts"
 import type { BasicQuery } from "../../kv/v2/Messages.ts"
 import type { Operation, OperationResult } from "../../kv/v2/Operations.ts"
@@ -59,7 +60,7 @@ const parseSelection = (query: ListQuery): Selection => {
   const sortBy = query["sort-by"]
   return {
     ...range,
-    limit: limit === undefined ? Protocol.listLimitDefault : Number(limit),
+    limit: limit === undefined ? Limits.listLimitDefault : Number(limit),
     keysOnly: isSet(query["keys-only"]),
     countOnly: isSet(query["count-only"]),
     ...(sortBy === undefined ? {} : { sortBy }),
@@ -95,7 +96,7 @@ const readOperation = (node: Node, mode: Mode, operation: Operation, timeline?: 
 export const list = Effect.fnUntraced(function*(node: Node, query: ListQuery) {
   if (Object.keys(query).every((name) => basicParameters.has(name))) {
     const { after, limit, prefix = "" } = query
-    const page = limit === undefined ? Protocol.listLimitDefault : Number(limit)
+    const page = limit === undefined ? Limits.listLimitDefault : Number(limit)
     const asked = { _tag: "List", prefix, limit: page, ...(after === undefined ? {} : { after }) } as const
     return yield* onBasicList(yield* readBasic(node, query, asked))
   }

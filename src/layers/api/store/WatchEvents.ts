@@ -12,7 +12,7 @@
  */
 import * as Schema from "effect/Schema"
 import { Compacted } from "../../kv/client/StoreErrors.ts"
-import { Revision } from "../../kv/v1/Commands.ts"
+import { Revision } from "../../kv/model/Limits.ts"
 import { startAfter } from "../../kv/v2/ResumePosition.ts"
 import type { Change, WatchEvent } from "../../kv/v2/WatchFrames.ts"
 import { text } from "../Parameters.ts"

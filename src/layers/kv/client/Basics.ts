@@ -7,6 +7,7 @@ import * as Option from "effect/Option"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import type { RaftClient } from "../../../services/RaftClient.ts"
 import * as Arguments from "../Arguments.ts"
+import * as Limits from "../model/Limits.ts"
 import * as Txn from "../Txn.ts"
 import * as Protocol from "../v1/Protocol.ts"
 import { range, write } from "./Ranges.ts"
@@ -55,7 +56,7 @@ export const make = (
     put: Effect.fnUntraced(function*(key, value, options = {}) {
       yield* refuseIf(putProblem(key, value, options))
       const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value
-      yield* refuseIf(Protocol.valueProblem(bytes))
+      yield* refuseIf(Limits.valueProblem(bytes))
       const { lease, ...condition } = options
       if (lease !== undefined) return yield* putWithLease(store, key, bytes, options)
       const result = yield* propose({ _tag: "Put", key, value: bytes, ...condition })
@@ -81,7 +82,7 @@ export const make = (
     }),
     list: Effect.fnUntraced(function*(prefix = "", options = {}) {
       yield* refuseIf(Arguments.listing(prefix, options))
-      const { after, limit = Protocol.listLimitDefault, ...reading } = options
+      const { after, limit = Limits.listLimitDefault, ...reading } = options
       const answer = yield* read({ _tag: "List", prefix, limit, ...(after === undefined ? {} : { after }) }, reading)
       if (answer._tag !== "Listed") return yield* unexpected(answer)
       return { items: answer.items.map(readable), revision: answer.revision, more: answer.more }

@@ -3,13 +3,13 @@
  * have no compiler to do it. Each function returns the problem, or `undefined`.
  */
 import { key as textKey, options, shown, value, wholeNumber } from "../Arguments.ts"
-import * as Protocol from "../v1/Protocol.ts"
+import * as Limits from "../model/Limits.ts"
 
 export { value, wholeNumber }
 
 const bytesProblem = (bytes: Uint8Array): string | undefined => {
   if (bytes.length === 0) return "a key must not be empty"
-  return bytes.length <= Protocol.keyBytesMax ? undefined : `a key has at most ${Protocol.keyBytesMax} bytes`
+  return bytes.length <= Limits.keyBytesMax ? undefined : `a key has at most ${Limits.keyBytesMax} bytes`
 }
 
 export const byteKey = (given: unknown): string | undefined => {

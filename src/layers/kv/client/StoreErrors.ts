@@ -6,7 +6,7 @@ import * as Schema from "effect/Schema"
 import * as ErrorResponse from "../../../services/ErrorResponse.ts"
 import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
-import { Revision } from "../v1/Commands.ts"
+import { Revision } from "../model/Limits.ts"
 import { decodeKey } from "./KeyRange.ts"
 import { LeaseId } from "./LeaseId.ts"
 

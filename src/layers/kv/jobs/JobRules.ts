@@ -4,8 +4,8 @@
  * clients run them (`QueueFallback.ts`).
  */
 import { Buffer } from "node:buffer"
+import { valueBytesMax } from "../model/Limits.ts"
 import { unescape } from "../Names.ts"
-import { valueBytesMax } from "../v1/Protocol.ts"
 import {
   type Action,
   type AttemptEnd,

@@ -24,8 +24,8 @@
  * | `coordinator` | such a worker moves jobs, too | the worker, and `groups` if it gives turns |
  */
 import { Buffer } from "node:buffer"
+import { keyBytesMax } from "../model/Limits.ts"
 import { escape, prefixOf } from "../Names.ts"
-import { keyBytesMax } from "../v1/Protocol.ts"
 
 /** The beginning of the keys of all queues. */
 export const allQueues = prefixOf("queues")

@@ -5,7 +5,8 @@
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { readU16 } from "../../wire/Bytes.ts"
-import { type Answer, keyBytesMax, valueBytesMax } from "../v1/Protocol.ts"
+import { keyBytesMax, valueBytesMax } from "../model/Limits.ts"
+import type { Answer } from "../v1/Protocol.ts"
 import { toAnswer } from "../v1/TextRequests.ts"
 import * as ByteKeys from "./ByteKeys.ts"
 import type { State } from "./State.ts"

@@ -2,15 +2,7 @@
  * The commands and queries of the key-value store, and their results, declared with Schema.
  */
 import * as Schema from "effect/Schema"
-
-/**
- * A revision, from 1. 0 means that nothing was ever written. As a condition, 0 means that the key
- * must not exist.
- *
- * @category schemas
- * @since 0.1.0
- */
-export const Revision = Schema.Int.check(Schema.isGreaterThanOrEqualTo(0))
+import { Revision } from "../model/Limits.ts"
 
 /**
  * The commands that change the store: `Put` and `Delete`. With `ifRevision` they apply only if the
