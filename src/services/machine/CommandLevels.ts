@@ -13,6 +13,7 @@
  * No value in SchemaBinary begins with the byte 0, and declarations (`SchemaNotes.ts`) don't
  * continue with the byte 1.
  */
+import type { Raised } from "../../domain/Levels.ts"
 import type { AddedCommands, StateMachine } from "./Machine.ts"
 import type { Codec } from "./ValueCodec.ts"
 
@@ -53,3 +54,17 @@ export const of = <C>({ levels = [] }: AddedCommands<C>): Pick<StateMachine["Ser
   levels.length === 0 ? {} : {
     levels: { supported: levels.length, neededFor: (command) => read(command).level }
   }
+
+const never = (): boolean => false
+
+/** Returns a function that tells whether a command needs a higher level than `level`. */
+export const isTooNew = (
+  { levels }: StateMachine["Service"],
+  level: Raised | undefined
+): (command: Uint8Array) => boolean => {
+  const inForce = level?.level ?? 0
+  // No command that this program knows needs more than it supports.
+  return levels === undefined || levels.supported <= inForce
+    ? never
+    : (command) => levels.neededFor(command) > inForce
+}

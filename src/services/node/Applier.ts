@@ -16,6 +16,7 @@ import type { Raised } from "../../domain/Levels.ts"
 import * as Log from "../../domain/Log.ts"
 import type * as Numbering from "../../domain/Numbering.ts"
 import { type Admitted, type Answer, type Saved, Sessions, trimEvery } from "../../domain/Session.ts"
+import * as CommandLevels from "../machine/CommandLevels.ts"
 import { CurrentRead, type ReadContext } from "../machine/Machine.ts"
 import * as PromptQueries from "../machine/PromptQueries.ts"
 import { isFailure, unreadable } from "../machine/Reply.ts"
@@ -211,7 +212,7 @@ const applyBatch = Effect.fnUntraced(function*(
   const entries = untilLevel(Log.entriesFrom(log, from, { entriesMax, bytesMax: batchBytesMax }))
   const end = entries[entries.length - 1]
   if (end === undefined) return yield* Effect.die(new Error(`the log lacks entry ${from}, which is committed`))
-  const batch = new Batch(entries, sessions, FeatureLevels.isTooNew(stateMachine, level))
+  const batch = new Batch(entries, sessions, CommandLevels.isTooNew(stateMachine, level))
   const { commands } = batch
   const results = commands.length === 0
     ? []

@@ -19,17 +19,6 @@ type Machine = StateMachine["Service"]
 
 const supportedBy = ({ levels }: Machine): number => levels?.supported ?? 0
 
-const never = (): boolean => false
-
-/** Returns a function that tells whether a command needs a higher level than `level`. */
-export const isTooNew = ({ levels }: Machine, level: Levels.Raised | undefined): (command: Uint8Array) => boolean => {
-  const inForce = level?.level ?? 0
-  // No command that this program knows needs more than it supports.
-  return levels === undefined || levels.supported <= inForce
-    ? never
-    : (command) => levels.neededFor(command) > inForce
-}
-
 /**
  * Returns the level after `entry` was applied. If the entry raises the level, tells the machine.
  */

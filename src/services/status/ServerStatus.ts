@@ -6,7 +6,7 @@ import * as Schema from "effect/Schema"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { majority } from "../../domain/Quorum.ts"
-import type { Status } from "../RaftNode.ts"
+import type { Status } from "./NodeStatus.ts"
 import * as Readiness from "./Readiness.ts"
 
 /** The version of this package. A test compares it with package.json. */

@@ -3,8 +3,8 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
-import { monotonicMs } from "../../../src/services/MonotonicClock.ts"
-import * as Timer from "../../../src/services/node/Timer.ts"
+import { monotonicMs } from "../../src/services/MonotonicClock.ts"
+import * as Timer from "../../src/services/Timer.ts"
 
 /** Starts a timer that records when it is due. */
 const started = Effect.gen(function*() {

@@ -1,0 +1,35 @@
+/**
+ * Programs that only talk to a cluster load nothing of a server.
+ */
+import { assert, describe, it } from "@effect/vitest"
+import { assertNone, targetOf, withoutDocstrings } from "./tree.ts"
+
+/**
+ * Returns the modules that Node loads with a module. `import type` and `import()` load nothing at
+ * that time, but `import { type A }` does.
+ */
+const loadedWith = (entry: string): ReadonlyArray<string> => {
+  const loaded = new Set([entry])
+  for (const file of loaded) {
+    const statements = withoutDocstrings(file).matchAll(/^(?:import|export) (?:(?:\{[^}]*\}|\*.*) from )?"(\..+)"/gm)
+    for (const [, specifier = ""] of statements) loaded.add(targetOf(file, specifier))
+  }
+  return [...loaded]
+}
+
+const isOfServer = (file: string): boolean => /^src\/(?:services\/node|layers\/(?:storage|peer|server))\//.test(file)
+
+describe("clients load no server", () => {
+  it("the check finds the modules of a server", () => {
+    assert.include(loadedWith("src/index.ts").filter(isOfServer), "src/services/node/TurnLoop.ts")
+  })
+
+  it.each([
+    "src/services/RaftClient.ts",
+    "src/layers/client-protocol/RaftClientHttp.ts",
+    "src/layers/kv/Client.ts",
+    "src/layers/coordination/Lock.ts",
+    "src/layers/effect/queue/JobQueue.ts",
+    "src/promise.ts"
+  ])("%s", (entry) => assertNone(loadedWith(entry).filter(isOfServer)))
+})
