@@ -19,6 +19,7 @@ import { CommandFailed, failed, notMet, unavailable, usage, usageError } from ".
 import * as Credentials from "./settings/Credentials.ts"
 import * as Endpoints from "./settings/Endpoints.ts"
 import * as Sources from "./settings/Sources.ts"
+import * as PlainFlag from "./text/PlainFlag.ts"
 import * as WholeNumber from "./text/WholeNumber.ts"
 
 type Ports = ReadonlyArray<number>
@@ -56,7 +57,7 @@ export const flags = {
     otherwise: "http://127.0.0.1:7101, 7102 and 7103 or, where none of these answers, 7100"
   }).pipe(Flag.map(Endpoints.split)),
   timeoutMs: timeoutMs.pipe(Flag.withDefault(timeoutMsDefault)),
-  json: Flag.Boolean("json").pipe(Flag.withDefault(false), Flag.withDescription("Print JSON; errors too, on stderr")),
+  json: PlainFlag.json,
   ...Credentials.flags
 }
 

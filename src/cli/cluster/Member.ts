@@ -1,7 +1,6 @@
 /** `titan member`: lists and changes the members of the cluster. */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
-import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Configuration from "../../domain/Configuration.ts"
@@ -10,6 +9,7 @@ import { RaftClient } from "../../services/RaftClient.ts"
 import * as ClusterHealth from "../../services/status/ClusterHealth.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
 import * as Acceptance from "./Acceptance.ts"
 import * as Administer from "./Administer.ts"
@@ -149,10 +149,7 @@ const checkCluster = (flags: Flags, server: ServerStatus) =>
 const add = Command.make("add", {
   id: idArgument,
   url: Argument.String("URL").pipe(Argument.withDescription("URL of the server, such as http://127.0.0.1:7104")),
-  learner: Flag.Boolean("learner").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Add it as a learner, which gets the log but never votes")
-  ),
+  learner: PlainFlag.boolean("learner", "Add it as a learner, which gets the log but never votes"),
   dryRun: Administer.dryRun,
   ...Client.flags
 }, (flags) =>

@@ -1,6 +1,5 @@
 /** `titan status`: prints an overview of all servers, once or every second. */
 import * as Command from "effect/cli/Command"
-import * as Flag from "effect/cli/Flag"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Stdio from "effect/Stdio"
@@ -8,6 +7,7 @@ import type { EndpointStatus } from "../../services/RaftClient.ts"
 import { byteSize } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { stopGracefully } from "../Signals.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Overview from "./StatusTable.ts"
 import * as Survey from "./Survey.ts"
 
@@ -67,10 +67,7 @@ const watch = (flags: Client.Flags) =>
   })
 
 export const command = Command.make("status", {
-  watch: Flag.Boolean("watch").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Update every second until Ctrl-C")
-  ),
+  watch: PlainFlag.boolean("watch", "Update every second until Ctrl-C"),
   ...Client.flags
 }, (flags) =>
   Effect.gen(function*() {

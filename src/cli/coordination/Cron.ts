@@ -18,6 +18,7 @@ import { Stopping } from "../Signals.ts"
 import * as Shown from "../store/Shown.ts"
 import * as StoreRequest from "../store/StoreRequest.ts"
 import * as Duration from "../text/Duration.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as Options from "./Options.ts"
@@ -203,27 +204,16 @@ export const command = Command.make("cron", {
       "How often another machine repeats a run whose machine has died or lost its connection for longer than --ttl; default 0"
     )
   ),
-  timeLimit: Flag.String("time-limit").pipe(
-    Flag.optional,
-    Flag.withDescription(
-      "Longest time for a run, such as 10min. Then the command gets SIGTERM, and SIGKILL after --grace; the run has failed"
-    )
+  timeLimit: PlainFlag.optionalText(
+    "time-limit",
+    "Longest time for a run, such as 10min. Then the command gets SIGTERM, and SIGKILL after --grace; the run has failed"
   ),
-  start: Flag.Boolean("start").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Start a run of the job now, on one of the machines that have it")
-  ),
-  pause: Flag.Boolean("pause").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Begin no more runs of the job, on any machine, until --resume")
-  ),
-  resume: Flag.Boolean("resume").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Let a paused job go on. It makes up for missed runs as --missed says")
-  ),
-  delete: Flag.Boolean("delete").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Delete the job and its past runs. Programs that still have the job create it again")
+  start: PlainFlag.boolean("start", "Start a run of the job now, on one of the machines that have it"),
+  pause: PlainFlag.boolean("pause", "Begin no more runs of the job, on any machine, until --resume"),
+  resume: PlainFlag.boolean("resume", "Let a paused job go on. It makes up for missed runs as --missed says"),
+  delete: PlainFlag.boolean(
+    "delete",
+    "Delete the job and its past runs. Programs that still have the job create it again"
   ),
   ...Options.flags,
   ...Client.flags

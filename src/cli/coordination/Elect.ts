@@ -1,7 +1,6 @@
 /** `titan elect`: runs a command on one of several machines, and on another if that one dies. */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
-import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import { standingOf } from "../../layers/coordination/Contender.ts"
 import * as Election from "../../layers/coordination/Election.ts"
@@ -9,6 +8,7 @@ import type { Held } from "../../layers/coordination/Lock.ts"
 import { KeyValueClient } from "../../layers/kv/Client.ts"
 import * as Client from "../Client.ts"
 import { Stopping } from "../Signals.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Contenders from "./Contenders.ts"
 import * as Options from "./Options.ts"
 import * as Relay from "./Relay.ts"
@@ -42,10 +42,7 @@ const elect = Effect.fnUntraced(function*(flags: Flags) {
 export const command = Command.make("elect", {
   name: Argument.String("NAME").pipe(Argument.withDescription("Name of the election, any text")),
   command: Options.command,
-  list: Flag.Boolean("list").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Print who leads and who waits, instead of running a command")
-  ),
+  list: PlainFlag.boolean("list", "Print who leads and who waits, instead of running a command"),
   ...Options.flags,
   ...Client.flags
 }, elect).pipe(

@@ -10,6 +10,7 @@ import * as Client from "../Client.ts"
 import { type CommandFailed, usageError } from "../Outcome.ts"
 import * as Sources from "../settings/Sources.ts"
 import * as Duration from "../text/Duration.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as Contenders from "./Contenders.ts"
 import * as Once from "./Once.ts"
@@ -80,32 +81,22 @@ export const command = Command.make("lock", {
     )
   ),
   command: Options.command,
-  wait: Flag.String("wait").pipe(
-    Flag.optional,
-    Flag.withDescription(
-      "Longest time to wait for the lock, or for a cluster that can't be reached, such as 30s or 5min; 0: don't wait; default: no limit"
-    )
+  wait: PlainFlag.optionalText(
+    "wait",
+    "Longest time to wait for the lock, or for a cluster that can't be reached, such as 30s or 5min; 0: don't wait; default: no limit"
   ),
-  oncePer: Flag.String("once-per").pipe(
-    Flag.optional,
-    Flag.withDescription(
-      "Do nothing if a command has ended under this lock that was called less than half of this time earlier or later, on any machine. For cron: give the time between two runs, such as 1h or 24h"
-    )
+  oncePer: PlainFlag.optionalText(
+    "once-per",
+    "Do nothing if a command has ended under this lock that was called less than half of this time earlier or later, on any machine. For cron: give the time between two runs, such as 1h or 24h"
   ),
-  shared: Flag.Boolean("shared").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Share the lock with others that use --shared, but not with the rest")
-  ),
+  shared: PlainFlag.boolean("shared", "Share the lock with others that use --shared, but not with the rest"),
   permits: WholeNumber.flag("permits").pipe(
     Flag.optional,
     Flag.withDescription(
       "Let this many commands run at the same time, on all machines together. Give the same number everywhere"
     )
   ),
-  list: Flag.Boolean("list").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Print who holds the lock and who waits for it, instead of running a command")
-  ),
+  list: PlainFlag.boolean("list", "Print who holds the lock and who waits for it, instead of running a command"),
   ...Options.flags,
   ...Client.flags
 }, lock).pipe(

@@ -10,6 +10,7 @@ import * as Client from "../Client.ts"
 import { type CommandFailed, runnerExitCodes, usageError } from "../Outcome.ts"
 import * as Sources from "../settings/Sources.ts"
 import * as Duration from "../text/Duration.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Executable from "./Executable.ts"
 import type { Command } from "./Run.ts"
 
@@ -27,17 +28,13 @@ export const flags = {
       "How long others wait if this machine dies. The command ends if no server is reachable for about this time; default 10s"
     )
   ),
-  grace: Flag.String("grace").pipe(
-    Flag.optional,
-    Flag.withDescription(
-      "Time between SIGTERM and the end of --ttl for a command that has to stop, at most half of it; default: a fifth of it"
-    )
+  grace: PlainFlag.optionalText(
+    "grace",
+    "Time between SIGTERM and the end of --ttl for a command that has to stop, at most half of it; default: a fifth of it"
   ),
-  finishWithin: Flag.String("finish-within").pipe(
-    Flag.optional,
-    Flag.withDescription(
-      "Time for which the command may go on after SIGTERM or SIGINT, such as 30s, before it gets the signal itself; a second signal ends this time; default: none"
-    )
+  finishWithin: PlainFlag.optionalText(
+    "finish-within",
+    "Time for which the command may go on after SIGTERM or SIGINT, such as 30s, before it gets the signal itself; a second signal ends this time; default: none"
   ),
   label: Flag.String("label").pipe(
     Flag.withDefault(hostname()),

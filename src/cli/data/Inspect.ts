@@ -20,6 +20,7 @@ import * as Inspection from "../../layers/storage/wal/Inspection.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import { base64 } from "../Client.ts"
 import { CommandFailed, failed, usageError } from "../Outcome.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 
@@ -30,10 +31,6 @@ interface Flags {
 
 const directory = Argument.String("DIR").pipe(
   Argument.withDescription("Data directory of a server, or a copy of it")
-)
-const json = Flag.Boolean("json").pipe(
-  Flag.withDefault(false),
-  Flag.withDescription("Print JSON; errors too, on stderr")
 )
 
 type Damage = Omit<Inspection.Damage, "at"> & { readonly at: number | undefined }
@@ -156,7 +153,7 @@ const log = Command.make("log", {
     Flag.withDefault(1000),
     Flag.withDescription("Maximum number of entries; default 1000")
   ),
-  json
+  json: PlainFlag.json
 }, (flags) =>
   failing(Effect.gen(function*() {
     const { from, limit, to } = flags
@@ -192,7 +189,7 @@ const log = Command.make("log", {
     )
   )
 
-const meta = Command.make("meta", { directory, json }, (flags) =>
+const meta = Command.make("meta", { directory, json: PlainFlag.json }, (flags) =>
   failing(Effect.gen(function*() {
     const { configuration, damages, identity, movesTo, prev, segments, votes } = yield* readLog(flags.directory, {
       from: 1,
@@ -261,25 +258,29 @@ const snapshotAt = (path: string) =>
     return { file: Path.basename(path), ...last, sizeBytes, clusterId, takenBy, level: level?.level ?? 0, ...held }
   }))
 
-const snapshot = Command.make("snapshot", { directory, json }, (flags) =>
-  failing(Effect.gen(function*() {
-    yield* mustExist(flags.directory)
-    const names = (yield* File.list(flags.directory)).filter((name) => /\.(?:snapshot|received)$/.test(name))
-    const damages: Array<Damage> = []
-    const found: Array<Effect.Success<ReturnType<typeof snapshotAt>>> = []
-    for (const name of names) {
-      const one = yield* Effect.result(snapshotAt(Path.join(flags.directory, name)))
-      if (one._tag === "Success") found.push(one.success)
-      else damages.push({ path: name, at: undefined, problem: one.failure.message })
-    }
-    const rows = found.map(({ clusterId, file, index, keys, sessions, sizeBytes, term }) =>
-      [file, index, term, keys ?? "-", sessions ?? "-", sizeBytes, clusterId].map(String)
-    )
-    const text = Table.format([["FILE", "INDEX", "TERM", "KEYS", "SESSIONS", "BYTES", "CLUSTER"], ...rows])
-    yield* report(flags, { snapshots: found }, text, damages)
-  }))).pipe(
-    Command.withDescription("Read each snapshot completely, and print its index, term and content")
-  )
+const snapshot = Command.make(
+  "snapshot",
+  { directory, json: PlainFlag.json },
+  (flags) =>
+    failing(Effect.gen(function*() {
+      yield* mustExist(flags.directory)
+      const names = (yield* File.list(flags.directory)).filter((name) => /\.(?:snapshot|received)$/.test(name))
+      const damages: Array<Damage> = []
+      const found: Array<Effect.Success<ReturnType<typeof snapshotAt>>> = []
+      for (const name of names) {
+        const one = yield* Effect.result(snapshotAt(Path.join(flags.directory, name)))
+        if (one._tag === "Success") found.push(one.success)
+        else damages.push({ path: name, at: undefined, problem: one.failure.message })
+      }
+      const rows = found.map(({ clusterId, file, index, keys, sessions, sizeBytes, term }) =>
+        [file, index, term, keys ?? "-", sessions ?? "-", sizeBytes, clusterId].map(String)
+      )
+      const text = Table.format([["FILE", "INDEX", "TERM", "KEYS", "SESSIONS", "BYTES", "CLUSTER"], ...rows])
+      yield* report(flags, { snapshots: found }, text, damages)
+    }))
+).pipe(
+  Command.withDescription("Read each snapshot completely, and print its index, term and content")
+)
 
 export const command = Command.make("inspect").pipe(
   Command.withDescription(

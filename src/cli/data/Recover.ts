@@ -10,6 +10,7 @@ import * as Configuration from "../../domain/Configuration.ts"
 import * as LostQuorum from "../../layers/storage/LostQuorum.ts"
 import { CommandFailed, failed, usageError } from "../Outcome.ts"
 import * as ServerFlags from "../server/SettingFlags.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 
 interface Flags {
   readonly directory: string
@@ -148,17 +149,15 @@ export const command = Command.make(
     directory: ServerFlags.given.directory.pipe(
       Flag.withDescription("Data directory of the server, which must be stopped (TITAN_DATA_DIR)")
     ),
-    asSingleNode: Flag.Boolean("as-single-node").pipe(
-      Flag.withDefault(false),
-      Flag.withDescription("Make the server the only one of a new cluster, with its whole log")
+    asSingleNode: PlainFlag.boolean(
+      "as-single-node",
+      "Make the server the only one of a new cluster, with its whole log"
     ),
-    yes: Flag.Boolean("yes").pipe(
-      Flag.withDefault(false),
-      Flag.withDescription(
-        "Recover the server; without this flag the command only describes the outcome, and its exit code is 2"
-      )
+    yes: PlainFlag.boolean(
+      "yes",
+      "Recover the server; without this flag the command only describes the outcome, and its exit code is 2"
     ),
-    json: Flag.Boolean("json").pipe(Flag.withDefault(false), Flag.withDescription("Print JSON; errors too, on stderr"))
+    json: PlainFlag.json
   },
   (flags) =>
     Effect.catchTag(

@@ -19,6 +19,7 @@ import { timeText } from "../../layers/wire/RestoredId.ts"
 import { listed } from "../../services/text/Wording.ts"
 import { CommandFailed, failed, usageError } from "../Outcome.ts"
 import * as ServerFlags from "../server/SettingFlags.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as Table from "../text/Table.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
@@ -29,10 +30,6 @@ const file = Argument.String("FILE").pipe(
   Argument.withDescription(
     "A file from titan snapshot save, or a .snapshot file of a data directory; - reads standard input"
   )
-)
-const json = Flag.Boolean("json").pipe(
-  Flag.withDefault(false),
-  Flag.withDescription("Print JSON; errors too, on stderr")
 )
 
 const print = (flags: { readonly json: boolean }, value: unknown, text: string) =>
@@ -81,7 +78,7 @@ const summaryRows = ({ head, snapshot }: BackupFile.Backup, { keys, machines, re
   ]
 }
 
-export const status = Command.make("status", { file, json }, (flags) =>
+export const status = Command.make("status", { file, json: PlainFlag.json }, (flags) =>
   Effect.gen(function*() {
     const { backup, summary } = yield* examine(flags.file)
     const { head, snapshot: { configuration, last, sizeBytes } } = backup
@@ -224,7 +221,7 @@ export const command = Command.make(
         "The present time, such as 2026-12-21T03:00:00Z, the same for all servers. Revisions and fencing tokens are then higher than those of every cluster that was restored before, even from the same backup; default for a single server: its clock"
       )
     ),
-    json
+    json: PlainFlag.json
   },
   (flags) =>
     restore(flags).pipe(

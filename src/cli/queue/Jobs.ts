@@ -15,6 +15,7 @@ import * as Client from "../Client.ts"
 import { CommandFailed, notMet, usageError } from "../Outcome.ts"
 import * as Shown from "../store/Shown.ts"
 import * as StoreRequest from "../store/StoreRequest.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as Options from "./Options.ts"
@@ -170,7 +171,7 @@ const changing = (
   Command.make(called, {
     name: Options.name,
     ids: id.pipe(Argument.variadic()),
-    failed: Flag.Boolean("failed").pipe(Flag.withDefault(false), Flag.withDescription("All failed jobs of the queue")),
+    failed: PlainFlag.boolean("failed", "All failed jobs of the queue"),
     ...Client.flags
   }, (flags) =>
     Effect.gen(function*() {

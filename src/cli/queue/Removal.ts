@@ -1,10 +1,10 @@
 /** `titan queue drain` and `titan queue delete`. */
 import * as Command from "effect/cli/Command"
-import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed } from "../Outcome.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Options from "./Options.ts"
 
 const report = (flags: Client.Flags) => (removed: number) =>
@@ -20,10 +20,7 @@ export const deleteQueue = Command.make(
   "delete",
   {
     name: Options.name,
-    force: Flag.Boolean("force").pipe(
-      Flag.withDefault(false),
-      Flag.withDescription("Also remove running jobs. Their work goes on, and its end is ignored")
-    ),
+    force: PlainFlag.boolean("force", "Also remove running jobs. Their work goes on, and its end is ignored"),
     ...Client.flags
   },
   (flags) =>

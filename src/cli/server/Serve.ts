@@ -26,6 +26,7 @@ import { CommandFailed, failed, invalidSettings } from "../Outcome.ts"
 import * as Credentials from "../settings/Credentials.ts"
 import * as Sources from "../settings/Sources.ts"
 import { ignoreHangUps, stopGracefully } from "../Signals.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import { configureCollector } from "./Collector.ts"
 import * as Effective from "./Effective.ts"
 import * as ServerFlags from "./SettingFlags.ts"
@@ -48,11 +49,9 @@ const flags = {
   logFormat: Sources.word("log-format", Logging.formats, {
     meaning: "Format of log lines: auto, json, logfmt or pretty; auto is pretty on a terminal, otherwise json"
   }),
-  printConfig: Flag.Boolean("print-config").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription(
-      "Print all settings as a file for --config, with the source of each, check them and the files that they name, and exit"
-    )
+  printConfig: PlainFlag.boolean(
+    "print-config",
+    "Print all settings as a file for --config, with the source of each, check them and the files that they name, and exit"
   ),
   logLevel: Sources.word("log-level", LogLevel.names, {
     meaning: "Lowest level that is logged: trace, debug, info, warn, error or none; PUT /v1/log-level changes it later"

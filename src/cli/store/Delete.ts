@@ -1,20 +1,14 @@
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
-import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Client from "../Client.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 
 export const command = Command.make("delete", {
   key: Argument.String("KEY"),
   ifRevision: Client.ifRevision,
-  prefix: Flag.Boolean("prefix").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Delete all keys that start with KEY, together")
-  ),
-  yes: Flag.Boolean("yes").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("With --prefix and an empty KEY: really delete all keys of the store")
-  ),
+  prefix: PlainFlag.boolean("prefix", "Delete all keys that start with KEY, together"),
+  yes: PlainFlag.boolean("yes", "With --prefix and an empty KEY: really delete all keys of the store"),
   ...Client.flags
 }, (flags) =>
   Effect.gen(function*() {

@@ -1,19 +1,16 @@
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
-import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Client from "../Client.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 
 export const command = Command.make(
   "get",
   {
     key: Argument.String("KEY"),
-    prefix: Flag.Boolean("prefix").pipe(
-      Flag.withDefault(false),
-      Flag.withDescription("Print all keys that start with KEY, each with its value on the next line")
-    ),
+    prefix: PlainFlag.boolean("prefix", "Print all keys that start with KEY, each with its value on the next line"),
     revision: StoreRequest.revision,
     ...Client.reading,
     ...Client.flags

@@ -1,7 +1,6 @@
 /** `titan lease`: grants, renews, ends and lists leases. */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
-import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { keyJson } from "../../layers/api/store/KeyRanges.ts"
@@ -11,6 +10,7 @@ import { counted, duration } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { stopGracefully } from "../Signals.ts"
 import * as Duration from "../text/Duration.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as Table from "../text/Table.ts"
 import * as LeaseId from "./LeaseId.ts"
@@ -68,10 +68,7 @@ const keep = Effect.fnUntraced(function*(flags: Client.Flags, id: number) {
 
 const keepAlive = Command.make("keep-alive", {
   lease,
-  once: Flag.Boolean("once").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Renew the lease once, and print its time to live")
-  ),
+  once: PlainFlag.boolean("once", "Renew the lease once, and print its time to live"),
   ...Client.flags
 }, (flags) =>
   Effect.gen(function*() {

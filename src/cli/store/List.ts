@@ -7,6 +7,7 @@ import * as Option from "effect/Option"
 import { listLimitDefault, listLimitMax } from "../../layers/kv/model/Limits.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, failed, usageError } from "../Outcome.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as Shown from "./Shown.ts"
@@ -20,23 +21,14 @@ export const command = Command.make("list", {
       `Maximum number of keys to print, 1 to ${listLimitMax}; the output is also limited to 4 MiB; default ${listLimitDefault}`
     )
   ),
-  after: Flag.String("after").pipe(Flag.optional, Flag.withDescription("Start with the first key after this one")),
-  keysOnly: Flag.Boolean("keys-only").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Print only the keys, one on each line")
-  ),
-  count: Flag.Boolean("count").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Print only the number of keys that start with PREFIX, regardless of --limit")
-  ),
+  after: PlainFlag.optionalText("after", "Start with the first key after this one"),
+  keysOnly: PlainFlag.boolean("keys-only", "Print only the keys, one on each line"),
+  count: PlainFlag.boolean("count", "Print only the number of keys that start with PREFIX, regardless of --limit"),
   sortBy: Flag.Literals("sort-by", ["key", "value", "version", "createRevision", "revision"]).pipe(
     Flag.optional,
     Flag.withDescription("Order of the keys; default: key")
   ),
-  descending: Flag.Boolean("descending").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Begin with the last key in this order")
-  ),
+  descending: PlainFlag.boolean("descending", "Begin with the last key in this order"),
   revision: StoreRequest.revision,
   ...Client.reading,
   ...Client.flags

@@ -1,6 +1,5 @@
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
-import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stdio from "effect/Stdio"
@@ -8,6 +7,7 @@ import * as Stream from "effect/Stream"
 import { valueBytesMax, valueProblem } from "../../layers/kv/model/Limits.ts"
 import * as Client from "../Client.ts"
 import { usageError } from "../Outcome.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as LeaseId from "./LeaseId.ts"
 
 const stdinBytes = Effect.gen(function*() {
@@ -26,10 +26,7 @@ export const command = Command.make("put", {
   key: Argument.String("KEY"),
   value: Argument.String("VALUE").pipe(Argument.withDescription("The value as text; - reads bytes from stdin")),
   ifRevision: Client.ifRevision,
-  lease: Flag.String("lease").pipe(
-    Flag.optional,
-    Flag.withDescription("Delete the key when this lease ends; titan lease grant prints its id")
-  ),
+  lease: PlainFlag.optionalText("lease", "Delete the key when this lease ends; titan lease grant prints its id"),
   ...Client.flags
 }, (flags) =>
   Effect.gen(function*() {

@@ -16,6 +16,7 @@ import { CommandFailed, failed, usageError } from "../Outcome.ts"
 import * as Sources from "../settings/Sources.ts"
 import { stopGracefully, stopOnHangUps } from "../Signals.ts"
 import * as Output from "../text/Output.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as ChangeHandler from "./ChangeHandler.ts"
@@ -108,24 +109,16 @@ export const command = Command.make("watch", {
         "variables TITAN_WATCH_TYPE (put or delete), TITAN_WATCH_KEY and TITAN_WATCH_REVISION. If it fails, the watch ends"
     )
   ),
-  key: Flag.Boolean("key").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Watch only the key PREFIX, not all that start with it")
-  ),
+  key: PlainFlag.boolean("key", "Watch only the key PREFIX, not all that start with it"),
   from: WholeNumber.flag("from").pipe(
     Flag.optional,
     Flag.withDescription("Begin with the changes of this revision; default: the next change")
   ),
-  after: Flag.String("after").pipe(
-    Flag.optional,
-    Flag.withDescription(
-      "Go on after this position, which --json prints with each change. Unlike --from, it also notices that the cluster was restored from a backup"
-    )
+  after: PlainFlag.optionalText(
+    "after",
+    "Go on after this position, which --json prints with each change. Unlike --from, it also notices that the cluster was restored from a backup"
   ),
-  previous: Flag.Boolean("previous").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Also print each key as it was before the change")
-  ),
+  previous: PlainFlag.boolean("previous", "Also print each key as it was before the change"),
   only: Flag.Literals("only", ["put", "delete"]).pipe(
     Flag.optional,
     Flag.withDescription("Leave out changes of the other type")
