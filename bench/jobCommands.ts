@@ -8,6 +8,10 @@ import { GCProfiler, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { jobsOf } from "../src/layers/effect/queue/QueueWorker.ts"
 import { childKeepMs, flowPartMax } from "../src/layers/kv/jobs/FlowRecords.ts"
+import { execute, keysIn } from "../src/layers/kv/jobs/JobExecution.ts"
+import { keysOf } from "../src/layers/kv/jobs/QueueKeys.ts"
+import { decodeTicket, encodeTicket, type Terms } from "../src/layers/kv/jobs/QueueRecords.ts"
+import { LocalStore } from "../src/layers/kv/store/LocalStore.ts"
 import {
   type Action,
   type Given,
@@ -15,11 +19,7 @@ import {
   type Outcome,
   toCommands,
   weightOf
-} from "../src/layers/kv/jobs/JobCommands.ts"
-import { execute, keysIn } from "../src/layers/kv/jobs/JobExecution.ts"
-import { keysOf } from "../src/layers/kv/jobs/QueueKeys.ts"
-import { decodeTicket, encodeTicket, type Terms } from "../src/layers/kv/jobs/QueueRecords.ts"
-import { LocalStore } from "../src/layers/kv/store/LocalStore.ts"
+} from "../src/layers/kv/v2/JobCommands.ts"
 import { codecs } from "../src/layers/kv/v2/Messages.ts"
 
 const many = 200_000

@@ -104,7 +104,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "PR11",
     rule: "programs",
     bug: "servers execute commands of queues below feature level 3",
-    file: "src/layers/kv/store/Machine.ts",
+    file: "src/layers/kv/machine/Machine.ts",
     find: " || inner?._tag === \"Jobs\")",
     replace: ")",
     caughtBy: "tests",

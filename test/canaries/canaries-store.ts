@@ -3,8 +3,8 @@
  */
 import type { Canary } from "./canaries.ts"
 
-const requests = ["test/layers/kv/store/Requests.test.ts"]
-const machine = ["test/layers/kv/store/Machine.test.ts"]
+const requests = ["test/layers/kv/machine/Requests.test.ts"]
+const machine = ["test/layers/kv/machine/Machine.test.ts"]
 const snapshots = ["test/layers/kv/store/Snapshots.test.ts"]
 
 export const canaries: ReadonlyArray<Canary> = [
@@ -34,7 +34,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K3",
     rule: "store",
     bug: "servers execute new commands that older ones skip",
-    file: "src/layers/kv/store/Machine.ts",
+    file: "src/layers/kv/machine/Machine.ts",
     find: "const command = store.state.level === 0 ? undefined : decoded(codecs.command, bytes)",
     replace: "const command = decoded(codecs.command, bytes)",
     caughtBy: "tests",
@@ -56,7 +56,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K5",
     rule: "store",
     bug: "a compaction deletes changes that watches have not seen",
-    file: "src/layers/kv/store/Machine.ts",
+    file: "src/layers/kv/machine/Machine.ts",
     find: "    if (inner?._tag === \"Compact\") store.publish()\n",
     replace: "",
     caughtBy: "tests",
@@ -67,7 +67,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K6",
     rule: "store",
     bug: "a large command stops the event loop",
-    file: "src/layers/kv/store/Steps.ts",
+    file: "src/layers/kv/Steps.ts",
     find: "    if (this.#left > 0) return false\n",
     replace: "    if (this.#left !== undefined) return false\n",
     caughtBy: "tests",
@@ -133,7 +133,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K12",
     rule: "store",
     bug: "the leader ends a lease that was granted again with the same id",
-    file: "src/layers/kv/store/Requests.ts",
+    file: "src/layers/kv/machine/Requests.ts",
     find: "granted === undefined || (grantRevision ?? granted.revision) !== granted.revision",
     replace: "granted === undefined",
     caughtBy: "tests",
@@ -155,11 +155,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K14",
     rule: "store",
     bug: "history grows without a limit after a compaction that failed",
-    file: "src/layers/kv/store/Extensions.ts",
+    file: "src/layers/kv/machine/Extensions.ts",
     find: "onFailure: () => Effect.sleep(retryMs)",
     replace: "onFailure: () => Effect.never",
     caughtBy: "tests",
-    tests: ["test/layers/kv/store/Extensions.test.ts"],
+    tests: ["test/layers/kv/machine/Extensions.test.ts"],
     property: /tries again after a failure/
   },
   {

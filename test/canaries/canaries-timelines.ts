@@ -42,7 +42,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "TL1d",
     rule: "timelines",
     bug: "leases from a backup can be renewed",
-    file: "src/layers/kv/store/Requests.ts",
+    file: "src/layers/kv/machine/Requests.ts",
     find: "(grants.get(lease)?.revision ?? 0) >= (timeline?.revision ?? 0)",
     replace: "grants.get(lease) !== undefined",
     caughtBy: "tests",

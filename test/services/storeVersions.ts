@@ -1,8 +1,8 @@
 /** The key-value store as an earlier version of the program runs it. */
 import * as Layer from "effect/Layer"
+import * as Machine from "../../src/layers/kv/machine/Machine.ts"
 import { historyBytesMaxDefault, layer } from "../../src/layers/kv/Store.ts"
 import { LocalStore } from "../../src/layers/kv/store/LocalStore.ts"
-import * as Machine from "../../src/layers/kv/store/Machine.ts"
 import { StateMachine } from "../../src/services/StateMachine.ts"
 
 /** Programs of level 1 had neither timelines nor state machines beside the store. */

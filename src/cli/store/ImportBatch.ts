@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { KeyValueClient } from "../../layers/kv/Client.ts"
-import * as Txn from "../../layers/kv/Txn.ts"
+import * as Txn from "../../layers/kv/client/Txn.ts"
 import type { Item } from "./ImportFile.ts"
 
 type Store = KeyValueClient["Service"]

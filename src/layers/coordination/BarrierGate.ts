@@ -11,7 +11,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { Entry, Service } from "../kv/Client.ts"
-import * as Txn from "../kv/Txn.ts"
+import * as Txn from "../kv/client/Txn.ts"
 import type { Taken } from "./Acquisition.ts"
 import type { RequestError } from "./PassingFailures.ts"
 import { nextChange } from "./QueuePlace.ts"

@@ -6,8 +6,8 @@
 import * as Effect from "effect/Effect"
 import { KeyValueClient } from "../kv/Client.ts"
 import { malformed, refuseIf } from "../kv/client/StoreAccess.ts"
+import * as Txn from "../kv/client/Txn.ts"
 import { prefixOf } from "../kv/Names.ts"
-import * as Txn from "../kv/Txn.ts"
 import { nameProblem } from "./LockOptions.ts"
 import type { RequestError } from "./PassingFailures.ts"
 

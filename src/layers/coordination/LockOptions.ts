@@ -8,8 +8,8 @@ import type { Malformed } from "../../services/StateMachine.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import type { Service } from "../kv/Client.ts"
 import { malformed } from "../kv/client/StoreAccess.ts"
+import type * as Txn from "../kv/client/Txn.ts"
 import { type Area, prefixOf } from "../kv/Names.ts"
-import type * as Txn from "../kv/Txn.ts"
 
 /**
  * Options of a lock, an election or a semaphore.

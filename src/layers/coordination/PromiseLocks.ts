@@ -6,7 +6,9 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { shown } from "../kv/Arguments.ts"
 import { KeyValueClient, type Service } from "../kv/Client.ts"
-import { Closed, withStatus } from "../kv/client/PromiseErrors.ts"
+import { refuseIf } from "../kv/client/StoreAccess.ts"
+import type * as Txn from "../kv/client/Txn.ts"
+import { Closed, withStatus } from "../kv/promise/PromiseErrors.ts"
 import {
   type Abortable,
   type Ending,
@@ -14,10 +16,8 @@ import {
   type Promises,
   streamWithOnlySignal,
   timeLimitReached
-} from "../kv/client/Promises.ts"
-import * as PromiseStore from "../kv/client/PromiseStore.ts"
-import { refuseIf } from "../kv/client/StoreAccess.ts"
-import type * as Txn from "../kv/Txn.ts"
+} from "../kv/promise/Promises.ts"
+import * as PromiseStore from "../kv/promise/PromiseStore.ts"
 import * as Barrier from "./Barrier.ts"
 import type { Contender, Standing } from "./Contender.ts"
 import * as Counter from "./Counter.ts"

@@ -6,7 +6,7 @@ import * as Scope from "effect/Scope"
 import { SettingsError } from "../../services/RaftErrors.ts"
 import { nameProblem } from "../coordination/LockOptions.ts"
 import { KeyValueClient, type Service } from "../kv/Client.ts"
-import { forCaller } from "../kv/client/PromiseErrors.ts"
+import { forCaller } from "../kv/promise/PromiseErrors.ts"
 
 /** Throws the first problem with the name or the options of a service. */
 export const check = (name: unknown, problem: string | undefined): void => {

@@ -20,8 +20,8 @@ import * as Schema from "effect/Schema"
 import { LinkedMap } from "../../domain/Linked.ts"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
 import type { Entry, KeyValueClient, RangeError, WriteError } from "../kv/Client.ts"
+import * as Txn from "../kv/client/Txn.ts"
 import { prefixOf } from "../kv/Names.ts"
-import * as Txn from "../kv/Txn.ts"
 import type { ExpiryLeases } from "./ExpiryLeases.ts"
 
 /**

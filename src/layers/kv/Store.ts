@@ -17,12 +17,12 @@ import { getHeapStatistics } from "node:v8"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import { combine } from "../../services/machines/Combined.ts"
 import { StateMachine, type Typed } from "../../services/StateMachine.ts"
+import * as Machine from "./machine/Machine.ts"
+import * as NamedLayers from "./machine/NamedLayers.ts"
 import { LocalStore } from "./store/LocalStore.ts"
-import * as Machine from "./store/Machine.ts"
-import * as NamedLayers from "./store/NamedLayers.ts"
 import type * as Protocol from "./v1/Protocol.ts"
 
-export type { Machines } from "./store/NamedLayers.ts"
+export type { Machines } from "./machine/NamedLayers.ts"
 
 /**
  * The default limit on the history, in bytes.

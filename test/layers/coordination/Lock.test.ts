@@ -14,7 +14,7 @@ import * as Election from "../../../src/layers/coordination/Election.ts"
 import * as Lock from "../../../src/layers/coordination/Lock.ts"
 import * as Semaphore from "../../../src/layers/coordination/Semaphore.ts"
 import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
-import * as Txn from "../../../src/layers/kv/Txn.ts"
+import * as Txn from "../../../src/layers/kv/client/Txn.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { as, outcomeOf, started } from "./programs.ts"
 

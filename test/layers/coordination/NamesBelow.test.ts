@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { namesBelow } from "../../../src/layers/coordination/NamesBelow.ts"
 import type { Service } from "../../../src/layers/kv/Client.ts"
-import * as Txn from "../../../src/layers/kv/Txn.ts"
+import * as Txn from "../../../src/layers/kv/client/Txn.ts"
 import { startCluster } from "../effect/QueueProcesses.ts"
 
 it.effect("lists many names once each in few reads, and skips most keys of a large one", () =>

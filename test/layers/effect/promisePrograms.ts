@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
-import * as Promises from "../../../src/layers/kv/client/Promises.ts"
+import * as Promises from "../../../src/layers/kv/promise/Promises.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 
 /** Returns a client that uses the clock of the test. */

@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { Lease, Service } from "../../kv/Client.ts"
-import * as Txn from "../../kv/Txn.ts"
+import * as Txn from "../../kv/client/Txn.ts"
 import { type RequestError, untilAnswered } from "../PassingFailures.ts"
 import * as Decision from "./CronDecision.ts"
 import * as Records from "./CronRecords.ts"

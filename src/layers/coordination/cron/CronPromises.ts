@@ -3,9 +3,9 @@
  */
 import * as Effect from "effect/Effect"
 import { KeyValueClient, type Service } from "../../kv/Client.ts"
-import { type Abortable, onlySignal, type Promises } from "../../kv/client/Promises.ts"
 import { refuseIf } from "../../kv/client/StoreAccess.ts"
-import { noticingEnd } from "../../kv/client/Workload.ts"
+import { type Abortable, onlySignal, type Promises } from "../../kv/promise/Promises.ts"
+import { noticingEnd } from "../../kv/promise/Workload.ts"
 import * as Locks from "../PromiseLocks.ts"
 import * as CronJob from "./CronJob.ts"
 import * as CronRun from "./CronRun.ts"

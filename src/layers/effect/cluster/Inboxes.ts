@@ -13,7 +13,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Semaphore from "effect/Semaphore"
 import { bootMs } from "../../../services/BootClock.ts"
-import type * as Txn from "../../kv/Txn.ts"
+import type * as Txn from "../../kv/client/Txn.ts"
 import { toSnowflake } from "./ClusterKeys.ts"
 import { lastReply, type Mail, parse, type Place, requestPlace, type StoredRequest, waitsForClient } from "./Mail.ts"
 

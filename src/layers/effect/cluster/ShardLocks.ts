@@ -15,7 +15,7 @@ import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import { bootMs } from "../../../services/BootClock.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
-import * as Txn from "../../kv/Txn.ts"
+import * as Txn from "../../kv/client/Txn.ts"
 import type { ClusterKeys } from "./ClusterKeys.ts"
 import { ShardsLost } from "./StorageErrors.ts"
 

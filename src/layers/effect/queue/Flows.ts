@@ -12,6 +12,8 @@ import * as Json from "../../kv/client/Json.ts"
 import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import { byteKey } from "../../kv/client/StoreArguments.ts"
 import * as Records from "../../kv/jobs/FlowRecords.ts"
+import { keysOf } from "../../kv/jobs/QueueKeys.ts"
+import { decodeEnd } from "../../kv/jobs/QueueRecords.ts"
 import {
   type FlowJob,
   type FlowStep,
@@ -19,9 +21,7 @@ import {
   jobsMax as commandJobs,
   toCommands,
   weightOf
-} from "../../kv/jobs/JobCommands.ts"
-import { keysOf } from "../../kv/jobs/QueueKeys.ts"
-import { decodeEnd } from "../../kv/jobs/QueueRecords.ts"
+} from "../../kv/v2/JobCommands.ts"
 import { named, Unrecoverable, withoutStack } from "./JobErrors.ts"
 import { type AddOptions, addProblem, type ChildJob } from "./JobOptions.ts"
 import * as States from "./JobStates.ts"

@@ -6,8 +6,8 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type * as KeyValueClient from "../../kv/Client.ts"
 import { encodeKey } from "../../kv/client/KeyRange.ts"
+import * as Txn from "../../kv/client/Txn.ts"
 import { decodeChild, flowKeysOf } from "../../kv/jobs/FlowRecords.ts"
-import type { JobRef } from "../../kv/jobs/JobCommands.ts"
 import { fits, keysOf, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
 import {
   decodeEnd,
@@ -19,7 +19,7 @@ import {
   textOf,
   type Ticket
 } from "../../kv/jobs/QueueRecords.ts"
-import * as Txn from "../../kv/Txn.ts"
+import type { JobRef } from "../../kv/v2/JobCommands.ts"
 import { JobFailed, JobNotFound, JobRunning } from "./JobErrors.ts"
 import type { JobWorker } from "./JobWorker.ts"
 import { findKey, operationsOf, readAll, revisionNow } from "./QueueAccess.ts"

@@ -8,10 +8,10 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { namesBelow } from "../../coordination/NamesBelow.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
-import type { Action, Given, JobCommand } from "../../kv/jobs/JobCommands.ts"
+import * as Txn from "../../kv/client/Txn.ts"
 import { type Keys, Rules, type Stored } from "../../kv/jobs/JobRules.ts"
 import { fits, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
-import * as Txn from "../../kv/Txn.ts"
+import type { Action, Given, JobCommand } from "../../kv/v2/JobCommands.ts"
 
 /** A transaction has room for the changes of so many jobs. */
 const jobsMax = 8

@@ -9,6 +9,7 @@ import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import { briefly } from "../../kv/client/ClosingTime.ts"
+import { decodeTimed, keepMsOf, type TimedTicket } from "../../kv/jobs/QueueRecords.ts"
 import {
   type Given,
   jobsMax,
@@ -17,8 +18,7 @@ import {
   textSize,
   toCommands,
   weightOf
-} from "../../kv/jobs/JobCommands.ts"
-import { decodeTimed, keepMsOf, type TimedTicket } from "../../kv/jobs/QueueRecords.ts"
+} from "../../kv/v2/JobCommands.ts"
 import { isRefused, type QueueAccess, type RequestError } from "./QueueAccess.ts"
 import { type Holder, type MemberOptions, Membership, nameOf } from "./QueueMembership.ts"
 

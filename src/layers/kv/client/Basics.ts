@@ -8,13 +8,13 @@ import * as KnownOptions from "../../../services/KnownOptions.ts"
 import type { RaftClient } from "../../../services/RaftClient.ts"
 import * as Arguments from "../Arguments.ts"
 import * as Limits from "../model/Limits.ts"
-import * as Txn from "../Txn.ts"
 import * as Protocol from "../v1/Protocol.ts"
 import { range, write } from "./Ranges.ts"
 import { readable } from "./ReadableValue.ts"
 import type { GetOptions, PutOptions, Service } from "./Service.ts"
 import { malformed, refuseIf, type StoreAccess } from "./StoreAccess.ts"
 import { RevisionMismatch } from "./StoreErrors.ts"
+import * as Txn from "./Txn.ts"
 
 const putNames: KnownOptions.Names<PutOptions> = { ...Arguments.conditionNames, lease: true }
 

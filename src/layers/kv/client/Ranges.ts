@@ -7,13 +7,13 @@ import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as Arguments from "../Arguments.ts"
-import * as Txn from "../Txn.ts"
 import { mayWrite } from "../v2/Operations.ts"
 import type { Entry, KeyRange } from "./KeyRange.ts"
 import type { GetOptions, Service } from "./Service.ts"
 import { malformed, refuseIf, type StoreAccess, type Writes } from "./StoreAccess.ts"
 import * as StoreArguments from "./StoreArguments.ts"
 import type { RangeError } from "./StoreErrors.ts"
+import * as Txn from "./Txn.ts"
 
 /** Sends an operation without writes as a query, which adds nothing to the log. */
 const query = Effect.fnUntraced(function*<A>(

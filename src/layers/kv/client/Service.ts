@@ -9,12 +9,12 @@ import type * as Stream from "effect/Stream"
 import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import type { Condition, Reading } from "../Arguments.ts"
-import type { Deleted, Outcome, Page, RangeOptions, Txn } from "../Txn.ts"
 import type { Item } from "../v1/Commands.ts"
 import type { Entry, KeyRange } from "./KeyRange.ts"
 import type { Lease, LeaseOptions, Leases } from "./Lease.ts"
 import type { ReadableValue } from "./ReadableValue.ts"
 import type { InvalidValue, RangeError, StoreError, WriteError } from "./StoreErrors.ts"
+import type { Deleted, Outcome, Page, RangeOptions, Txn } from "./Txn.ts"
 import type { Change, Changes, Delete, Put, WatchError, WatchOptions } from "./Watch.ts"
 
 /**

@@ -11,7 +11,7 @@
  * | `results/N` | the child has completed | a copy of its record |
  */
 import { prefixOf, unescape } from "../Names.ts"
-import type { JobRef } from "./JobCommands.ts"
+import type { JobRef } from "../v2/JobCommands.ts"
 import { textOf } from "./QueueRecords.ts"
 
 export const allFlows: string = prefixOf("flows")

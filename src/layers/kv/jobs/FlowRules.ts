@@ -3,6 +3,7 @@
  * like any others. The leader then proposes `Follow`, which brings the flow up to date with their
  * keys. Every server runs these rules, so what they compute is fixed for each feature level.
  */
+import { type FlowJob, type FlowPart, type FlowStep, type Followed, type JobRef, weightOf } from "../v2/JobCommands.ts"
 import {
   childKeepMs,
   childKey,
@@ -13,7 +14,6 @@ import {
   flowPartMax,
   type Member
 } from "./FlowRecords.ts"
-import { type FlowJob, type FlowPart, type FlowStep, type Followed, type JobRef, weightOf } from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import { fits, keysOf, longestKey, placeAfter, type QueueKeys } from "./QueueKeys.ts"
 import { decodeOutcome, decodeTicket, textOf } from "./QueueRecords.ts"

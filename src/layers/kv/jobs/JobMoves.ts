@@ -2,7 +2,7 @@
  * The changes that move a job into a state. They read nothing, so both the rules of the servers and
  * the transactions of clients consist of them.
  */
-import type { Given } from "./JobCommands.ts"
+import type { Given } from "../v2/JobCommands.ts"
 import { fits, longestKey, placeAfter, type QueueKeys } from "./QueueKeys.ts"
 import { encodeTicket, type Ticket } from "./QueueRecords.ts"
 

@@ -14,7 +14,7 @@ import {
   jobsMax,
   type NewJob,
   weightOf
-} from "./JobCommands.ts"
+} from "../v2/JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import * as Limits from "./LimitRules.ts"
 import * as Logs from "./LogRules.ts"

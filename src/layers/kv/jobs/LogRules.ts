@@ -4,7 +4,7 @@
  * earlier one with the same id.
  */
 import { Buffer } from "node:buffer"
-import type { Action } from "./JobCommands.ts"
+import type { Action } from "../v2/JobCommands.ts"
 import type { Keys } from "./JobMoves.ts"
 import type { QueueKeys } from "./QueueKeys.ts"
 

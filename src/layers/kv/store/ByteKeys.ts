@@ -3,7 +3,7 @@
  * strings compares bytes. ASCII text is the same in both forms, and needs no conversion.
  */
 import { Buffer, isUtf8 } from "node:buffer"
-import type { ByteKey } from "../watches/ChangeLog.ts"
+import type { ByteKey } from "./ChangeLog.ts"
 
 const isAscii = (text: string): boolean => {
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) > 0x7f) return false

@@ -6,7 +6,7 @@
  * other servers may not have it.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
-import type { KeyChange } from "../watches/ChangeLog.ts"
+import type { KeyChange } from "./ChangeLog.ts"
 import type { View } from "./History.ts"
 
 /** The changes that one compaction has deleted. */

@@ -9,7 +9,7 @@
  * One table that grows to a million keys stops the process for 70 ms when it is enlarged. Many
  * small ones don't.
  */
-import type { ByteKey } from "../watches/ChangeLog.ts"
+import type { ByteKey } from "./ChangeLog.ts"
 
 const tables = 64
 const placesMin = 16

@@ -11,7 +11,7 @@
  * A view costs nothing at first. Afterwards, the first write to a block of slots, or to a node of
  * the tree, copies that block or node.
  */
-import type { ByteKey } from "../watches/ChangeLog.ts"
+import type { ByteKey } from "./ChangeLog.ts"
 import { KeyIndex, LongArray } from "./KeyIndex.ts"
 import type { StoredValue } from "./StoredValue.ts"
 import { countBelow, makeTree, type Tree } from "./Tree.ts"

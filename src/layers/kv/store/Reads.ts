@@ -3,14 +3,14 @@
  * read has ended, so long reads use a copy.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
+import { Pace, sorted, type Steps } from "../Steps.ts"
 import type { Keys, KeyValue, Operation, OperationResult } from "../v2/Operations.ts"
-import type { ByteKey } from "../watches/ChangeLog.ts"
 import * as ByteKeys from "./ByteKeys.ts"
+import type { ByteKey } from "./ChangeLog.ts"
 import { firstAfter, type View } from "./History.ts"
 import type { KeyView } from "./KeyTable.ts"
 import { type Budget, type Failure, tooLarge } from "./Results.ts"
 import type { State } from "./State.ts"
-import { Pace, sorted, type Steps } from "./Steps.ts"
 import * as StoredValue from "./StoredValue.ts"
 import { lossAt } from "./Timeline.ts"
 import { tooManyKeys, type Visits } from "./Visits.ts"

@@ -3,11 +3,11 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
-import { inTextOrder } from "../v1/TextOrder.ts"
-import type { ByteKey } from "../watches/ChangeLog.ts"
+import * as Steps from "../Steps.ts"
+import type { ByteKey } from "./ChangeLog.ts"
 import * as Content from "./Content.ts"
 import { State } from "./State.ts"
-import * as Steps from "./Steps.ts"
+import { inTextOrder } from "./TextOrder.ts"
 
 /**
  * Returns a copy of the state, which is written later. The copy costs nothing at first

@@ -9,9 +9,9 @@
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { lostIndicesMax } from "../../../domain/Numbering.ts"
+import type { Steps } from "../Steps.ts"
 import type { Timeline } from "../v2/Messages.ts"
 import type { State } from "./State.ts"
-import type { Steps } from "./Steps.ts"
 
 /**
  * Returns true if `revision` may belong to changes that a restore or a recovery has lost, or to a

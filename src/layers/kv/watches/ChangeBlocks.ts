@@ -4,9 +4,9 @@
  */
 import { Buffer } from "node:buffer"
 import type { LogIndex } from "../../../domain/Entry.ts"
+import type { ChangeLog, KeyChange } from "../store/ChangeLog.ts"
 import * as StoredValue from "../store/StoredValue.ts"
 import { hasPreviousFlag, headerBytes, isLastFlag, itemHeaderBytes, kinds } from "../v2/WatchFrames.ts"
-import type { ChangeLog, KeyChange } from "./ChangeLog.ts"
 import type { SliceRoom } from "./SliceRoom.ts"
 import type { Delivered, Form } from "./Watcher.ts"
 

@@ -3,9 +3,9 @@
  * different lengths of watched prefixes, but not on the number of watchers.
  */
 import * as ByteKeys from "../store/ByteKeys.ts"
+import type { ByteKey } from "../store/ChangeLog.ts"
 import type { Range } from "../store/Reads.ts"
 import type { Keys } from "../v2/Operations.ts"
-import type { ByteKey } from "./ChangeLog.ts"
 import { WatchIntervals } from "./WatchIntervals.ts"
 
 /** The watched keys, and the part of the index that the watcher belongs to. */

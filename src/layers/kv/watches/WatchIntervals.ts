@@ -6,8 +6,8 @@
  * root of that part. The array is rebuilt after many changes. Until then, new ranges are in a set,
  * and removed ones stay in the array.
  */
+import type { ByteKey } from "../store/ChangeLog.ts"
 import { contains, type Range } from "../store/Reads.ts"
-import type { ByteKey } from "./ChangeLog.ts"
 
 interface Ranged {
   readonly range: Range

@@ -3,9 +3,9 @@
  */
 import { Buffer } from "node:buffer"
 import type { LogIndex } from "../../../domain/Entry.ts"
+import type { ChangeLog } from "../store/ChangeLog.ts"
 import { headerBytes, kinds } from "../v2/WatchFrames.ts"
 import { type Block, ChangeBlocks, writeHeader } from "./ChangeBlocks.ts"
-import type { ChangeLog } from "./ChangeLog.ts"
 import type { SliceRoom } from "./SliceRoom.ts"
 import type { Watcher } from "./Watcher.ts"
 

@@ -3,7 +3,7 @@
  * resumes after the last revision that it knows, and that one must not be compacted yet.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
-import type { ChangeLog } from "./ChangeLog.ts"
+import type { ChangeLog } from "../store/ChangeLog.ts"
 
 /** Each watch gets several notifications while history moves on by its whole length. */
 const perHistory = 3

@@ -4,7 +4,7 @@
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { lostIndicesMax } from "../../../domain/Numbering.ts"
-import type { ChangeLog, KeyChange } from "./ChangeLog.ts"
+import type { ChangeLog, KeyChange } from "../store/ChangeLog.ts"
 import type { Watcher } from "./Watcher.ts"
 import { WatchIndex } from "./WatchIndex.ts"
 

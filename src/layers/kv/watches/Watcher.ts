@@ -4,10 +4,10 @@
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
+import type { ByteKey, KeyChange } from "../store/ChangeLog.ts"
 import type { Range } from "../store/Reads.ts"
 import { isLost } from "../store/Timeline.ts"
 import type { Timeline, WatchRequest } from "../v2/Messages.ts"
-import type { ByteKey, KeyChange } from "./ChangeLog.ts"
 import { type WatchedKeys, watchedKeys } from "./WatchIndex.ts"
 import { WatchPositions } from "./WatchPositions.ts"
 

@@ -9,7 +9,7 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
-import * as Txn from "../../../../src/layers/kv/Txn.ts"
+import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { alsoAtLevels, inBackground, startQueues as start } from "../QueueProcesses.ts"
 

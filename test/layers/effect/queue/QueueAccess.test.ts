@@ -1,7 +1,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import { jobsKind } from "../../../../src/layers/kv/jobs/JobCommands.ts"
+import { jobsKind } from "../../../../src/layers/kv/v2/JobCommands.ts"
 import * as Reply from "../../../../src/services/machine/Reply.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { inBackground, queueOver, startQueues } from "../QueueProcesses.ts"

@@ -4,9 +4,9 @@
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
+import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { keysOf } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
 import { encodeTicket } from "../../../../src/layers/kv/jobs/QueueRecords.ts"
-import * as Txn from "../../../../src/layers/kv/Txn.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { alsoAtLevels, inBackground, startQueues } from "../../effect/QueueProcesses.ts"
 

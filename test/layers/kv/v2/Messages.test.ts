@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import { Pace, run } from "../../../../src/layers/kv/store/Steps.ts"
+import { Pace, run } from "../../../../src/layers/kv/Steps.ts"
 import {
   codecs,
   isNew,

@@ -7,8 +7,8 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import { hostname } from "node:os"
 import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
+import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { keysOf } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
-import * as Txn from "../../../../src/layers/kv/Txn.ts"
 import type {
   JobActivity,
   JobsChanged,

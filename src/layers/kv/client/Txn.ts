@@ -1,0 +1,514 @@
+/**
+ * Transactions of the key-value store: several operations that take effect together, if conditions
+ * hold.
+ *
+ * ```ts
+ * import { Txn } from "titan-raft"
+ *
+ * const rename = Txn.if(Txn.revision("draft").is(7), Txn.isMissing("final"))
+ *   .then(Txn.put("final", "…"), Txn.delete("draft"))
+ *   .else(Txn.get("draft"))
+ * ```
+ *
+ * `KeyValueClient.txn` runs it. Servers run the operations in order, and later ones see the effects
+ * of earlier ones. Nothing else happens in between, and either all changes are made or none.
+ *
+ * @since 0.2.0
+ */
+import * as Result from "effect/Result"
+import * as KnownOptions from "../../../services/KnownOptions.ts"
+import type * as Operations from "../v2/Operations.ts"
+import { encodeKey, type Entry, type Key, type KeyRange, keysAfter, toEntry, toKeys } from "./KeyRange.ts"
+import * as Arguments from "./StoreArguments.ts"
+
+/** A value, or the reason why the arguments for it are invalid. */
+type Checked<A> = Result.Result<A, string>
+
+const checked = <A>(problem: string | undefined, make: () => A): Checked<A> =>
+  problem === undefined ? Result.succeed(make()) : Result.fail(problem)
+
+/**
+ * An operation of a transaction. `A` is the type of its result.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Operation<out A> {
+  /** The operation as servers get it, or the problem with its arguments. */
+  readonly operation: Checked<Operations.Operation>
+  /** Converts the result of the operation. */
+  readonly resultOf: (result: Operations.OperationResult) => A
+}
+
+/**
+ * The results of operations, in their order.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type Results<Ops extends ReadonlyArray<Operation<unknown>>> = {
+  readonly [K in keyof Ops]: Ops[K] extends Operation<infer A> ? A : never
+}
+
+/**
+ * The result of a transaction: `succeeded` says whether all conditions were true, and `results` has
+ * those of the operations that ran.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type Outcome<Then, Else> =
+  | { readonly succeeded: true; readonly results: Then }
+  | { readonly succeeded: false; readonly results: Else }
+
+/**
+ * A transaction. It is an operation too, so transactions can contain others.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Txn<out Then, out Else> extends Operation<Outcome<Then, Else>> {}
+
+/**
+ * A transaction that does nothing if a condition is false. `else` adds operations for that case.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface TxnWithoutElse<out Then> extends Txn<Then, readonly []> {
+  readonly else: <const Ops extends ReadonlyArray<Operation<unknown>>>(...operations: Ops) => Txn<Then, Results<Ops>>
+}
+
+/**
+ * The conditions of a transaction, which needs operations to be complete.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Conditions {
+  readonly then: <const Ops extends ReadonlyArray<Operation<unknown>>>(
+    ...operations: Ops
+  ) => TxnWithoutElse<Results<Ops>>
+}
+
+/**
+ * A condition of a transaction.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Condition {
+  readonly compare: Checked<ReadonlyArray<Operations.Compare>>
+}
+
+/**
+ * Compares a property of a key. For several keys, the comparison must hold for each that exists.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Comparison<in T> {
+  readonly is: (expected: T) => Condition
+  readonly isNot: (expected: T) => Condition
+  readonly isBelow: (limit: T) => Condition
+  readonly isAbove: (limit: T) => Condition
+}
+
+/**
+ * Accepts only results of this module. An awaited `Txn.if(…)` gets functions as operations, because
+ * it has a method `then`.
+ */
+const checkOperations = (operations: ReadonlyArray<Operation<unknown>>): Checked<ReadonlyArray<Operations.Operation>> =>
+  Result.all(operations.map((given) =>
+    Result.isResult(given?.operation)
+      ? given.operation
+      : Result.fail(
+        "then and else take operations, such as Txn.put(…); and a transaction needs them before it is awaited"
+      )
+  ))
+
+const checkCompares = (conditions: ReadonlyArray<Condition>): Checked<ReadonlyArray<Operations.Compare>> =>
+  Result.map(
+    Result.all(conditions.map((given) =>
+      Result.isResult(given?.compare)
+        ? given.compare
+        : Result.fail("Txn.if takes conditions, such as Txn.revision(\"a\").is(7)")
+    )),
+    (compares) => compares.flat()
+  )
+
+const unexpected = (result: Operations.OperationResult): never => {
+  throw new Error(`the store answered ${result._tag} to another operation`)
+}
+
+const toResults = <Ops extends ReadonlyArray<Operation<unknown>>>(
+  operations: Ops,
+  results: ReadonlyArray<Operations.OperationResult>
+): Results<Ops> =>
+  operations.map(({ resultOf }, i) => {
+    const result = results[i]
+    return result === undefined ? undefined : resultOf(result)
+  }) as Results<Ops>
+
+const txn = <Then extends ReadonlyArray<Operation<unknown>>, Else extends ReadonlyArray<Operation<unknown>>>(
+  conditions: ReadonlyArray<Condition>,
+  thenDo: Then,
+  elseDo: Else
+): Txn<Results<Then>, Results<Else>> => ({
+  operation: Result.map(
+    Result.all({ compare: checkCompares(conditions), then: checkOperations(thenDo), else: checkOperations(elseDo) }),
+    (parts) => ({ _tag: "Txn", ...parts })
+  ),
+  resultOf: (result) => {
+    if (result._tag !== "Ran") return unexpected(result)
+    return result.succeeded
+      ? { succeeded: true, results: toResults(thenDo, result.results) }
+      : { succeeded: false, results: toResults(elseDo, result.results) }
+  }
+})
+
+/**
+ * Begins a transaction with conditions. All of them must hold for the operations in `then` to
+ * run.
+ *
+ * **Example** (Taking the next number, if nobody else has)
+ *
+ * ```ts
+ * import { Txn } from "titan-raft"
+ *
+ * const take = (revision: number, next: number) =>
+ *   Txn.if(Txn.revision("counter").is(revision)).then(Txn.put("counter", String(next))).else(Txn.get("counter"))
+ * ```
+ *
+ * @category constructors
+ * @since 0.2.0
+ */
+const when = (...conditions: ReadonlyArray<Condition>): Conditions => ({
+  then: (...operations) => ({
+    ...txn(conditions, operations, []),
+    else: (...others) => txn(conditions, operations, others)
+  })
+})
+
+/**
+ * Makes a transaction without conditions.
+ *
+ * **Example** (Writing two keys together)
+ *
+ * ```ts
+ * import { Txn } from "titan-raft"
+ *
+ * const move = Txn.all(Txn.put("to", "5"), Txn.delete("from"))
+ * ```
+ *
+ * @category constructors
+ * @since 0.2.0
+ */
+export const all = <const Ops extends ReadonlyArray<Operation<unknown>>>(
+  ...operations: Ops
+): Txn<Results<Ops>, readonly []> => txn([], operations, [])
+
+/** In operations and conditions, text names one key. Elsewhere it is a prefix. */
+const keysOrKey = (keys: Key | KeyRange): Operations.Keys =>
+  typeof keys === "string" || keys instanceof Uint8Array ? { from: encodeKey(keys) } : toKeys(keys)
+
+const comparison = <T>(
+  keys: Key | KeyRange,
+  problemOf: (expected: T) => string | undefined,
+  to: (expected: T) => Operations.Compare["to"]
+): Comparison<T> => {
+  const condition = (is: Operations.Compare["is"]) => (expected: T): Condition => ({
+    compare: checked(
+      Arguments.keyOrRange(keys) ?? problemOf(expected),
+      () => [{ keys: keysOrKey(keys), is, to: to(expected) }]
+    )
+  })
+  return { is: condition("="), isNot: condition("!="), isBelow: condition("<"), isAbove: condition(">") }
+}
+
+const numbers = (keys: Key | KeyRange, to: (expected: number) => Operations.Compare["to"]): Comparison<number> =>
+  comparison(keys, (expected) => Arguments.wholeNumber("the expected number", expected), to)
+
+/**
+ * Joins conditions. The result is true if all of them are.
+ *
+ * **Example** (Writing while two locks are held)
+ *
+ * ```ts
+ * import { type Lock, Txn } from "titan-raft"
+ *
+ * const write = (one: Lock.Held, other: Lock.Held) =>
+ *   Txn.if(Txn.every(one.isHeld, other.isHeld)).then(Txn.put("report", "done"))
+ * ```
+ *
+ * @category conditions
+ * @since 0.2.0
+ */
+export const every = (...conditions: ReadonlyArray<Condition>): Condition => ({ compare: checkCompares(conditions) })
+
+/**
+ * Compares the revision of a key's last change. It is 0 if the key does not exist.
+ *
+ * @category conditions
+ * @since 0.2.0
+ */
+export const revision = (keys: Key | KeyRange): Comparison<number> =>
+  numbers(keys, (expected) => ({ _tag: "Revision", revision: expected }))
+
+/**
+ * Compares the revision at which a key was created. It is 0 if the key does not exist. Compare it
+ * with the token of a lock, to be sure that the lock is still held.
+ *
+ * @category conditions
+ * @since 0.2.0
+ */
+export const createRevision = (keys: Key | KeyRange): Comparison<number> =>
+  numbers(keys, (expected) => ({ _tag: "CreateRevision", revision: expected }))
+
+/**
+ * Compares the number of changes since a key was created. It is 0 if the key does not exist.
+ *
+ * @category conditions
+ * @since 0.2.0
+ */
+export const version = (keys: Key | KeyRange): Comparison<number> =>
+  numbers(keys, (expected) => ({ _tag: "Version", version: expected }))
+
+/**
+ * Compares the id of the lease that a key is attached to. Without a lease, the id is 0.
+ *
+ * @category conditions
+ * @since 0.2.0
+ */
+export const lease = (keys: Key | KeyRange): Comparison<number> =>
+  numbers(keys, (expected) => ({ _tag: "Lease", lease: expected }))
+
+/**
+ * Compares a key's value, in the order of its bytes. The condition is false if the key does not
+ * exist.
+ *
+ * @category conditions
+ * @since 0.2.0
+ */
+export const value = (keys: Key | KeyRange): Comparison<Uint8Array | string> =>
+  comparison<Uint8Array | string>(keys, Arguments.value, (expected) => ({ _tag: "Value", value: encodeKey(expected) }))
+
+/**
+ * The key exists.
+ *
+ * @category conditions
+ * @since 0.2.0
+ */
+export const exists = (key: Key): Condition => version(key).isAbove(0)
+
+/**
+ * The key does not exist.
+ *
+ * @category conditions
+ * @since 0.2.0
+ */
+export const isMissing = (key: Key): Condition => version(key).is(0)
+
+/**
+ * Options for reading several keys.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface RangeOptions {
+  /** Returns at most so many keys. By default, all that fit into an answer. */
+  readonly limit?: number
+  /**
+   * Begins with the next key after this one, in ascending or descending order, to get the next
+   * page. Only for ranges that are sorted by key.
+   */
+  readonly after?: Key
+  /** Returns the keys without their values. */
+  readonly keysOnly?: boolean
+  /** Returns only the number of keys. */
+  readonly countOnly?: boolean
+  /** Default: by key. */
+  readonly sortBy?: "key" | "value" | "version" | "createRevision" | "revision"
+  readonly descending?: boolean
+  /** Reads the keys as they were after this revision. */
+  readonly revision?: number
+  /** Returns only keys whose last change has at least this revision. */
+  readonly minRevision?: number
+  readonly maxRevision?: number
+  readonly minCreateRevision?: number
+  readonly maxCreateRevision?: number
+}
+
+const rangeNames: KnownOptions.Names<RangeOptions> = {
+  limit: true,
+  after: true,
+  keysOnly: true,
+  countOnly: true,
+  sortBy: true,
+  descending: true,
+  revision: true,
+  minRevision: true,
+  maxRevision: true,
+  minCreateRevision: true,
+  maxCreateRevision: true
+}
+
+const rangeProblem = (keys: KeyRange, options: RangeOptions): string | undefined =>
+  Arguments.range(keys) ?? Arguments.rangeOptions(options) ?? KnownOptions.problem(options, rangeNames, "a range")
+
+/**
+ * Keys that were found.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Page {
+  readonly items: ReadonlyArray<Entry>
+  /** The number of keys in the range, including those beyond the limit. */
+  readonly count: number
+  /**
+   * True if some keys were left out. If the items are sorted by key, pass the last one's key as
+   * `after` to get them.
+   */
+  readonly more: boolean
+}
+
+/**
+ * Reads a key. The result is `undefined` if it does not exist.
+ *
+ * @category operations
+ * @since 0.2.0
+ */
+export const get = (key: Key): Operation<Entry | undefined> => ({
+  operation: checked(Arguments.byteKey(key), () => ({ _tag: "Get", keys: { from: encodeKey(key) } })),
+  resultOf: (result) => {
+    if (result._tag !== "Got") return unexpected(result)
+    const [item] = result.items
+    return item === undefined ? undefined : toEntry(item)
+  }
+})
+
+/**
+ * Reads several keys.
+ *
+ * @category operations
+ * @since 0.2.0
+ */
+export const range = (keys: KeyRange, options: RangeOptions = {}): Operation<Page> => ({
+  operation: checked(rangeProblem(keys, options), () => {
+    const { after, ...selection } = options
+    const all = toKeys(keys)
+    return { _tag: "Get", keys: after === undefined ? all : keysAfter(all, after, options.descending), ...selection }
+  }),
+  resultOf: (result) =>
+    result._tag === "Got"
+      ? { items: result.items.map(toEntry), count: result.count, more: result.more }
+      : unexpected(result)
+})
+
+/**
+ * Options of a put.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface PutOptions {
+  /** Deletes the key when this lease ends. Without it, the key is detached from its lease. */
+  readonly lease?: number | { readonly id: number }
+  /** The key keeps its lease. It must exist. */
+  readonly keepLease?: boolean
+  /** Returns the key as it was before. */
+  readonly previous?: boolean
+}
+
+const putNames: KnownOptions.Names<PutOptions> = { lease: true, keepLease: true, previous: true }
+
+/** Returns the options of a put as servers get them. */
+const putOptions = ({ keepLease, lease, previous }: PutOptions) => ({
+  ...(lease === undefined ? {} : { lease: typeof lease === "number" ? lease : lease.id }),
+  ...(keepLease === undefined ? {} : { keepLease }),
+  ...(previous === undefined ? {} : { previous })
+})
+
+/**
+ * The result of a put. `previous` is `undefined` if it was not requested, or if the key did not
+ * exist.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Wrote {
+  readonly previous: Entry | undefined
+}
+
+const wrote = (result: Operations.OperationResult): Wrote =>
+  result._tag === "Wrote"
+    ? { previous: result.previous === undefined ? undefined : toEntry(result.previous) }
+    : unexpected(result)
+
+/**
+ * Writes a key.
+ *
+ * @category operations
+ * @since 0.2.0
+ */
+export const put = (key: Key, value: Uint8Array | string, options: PutOptions = {}): Operation<Wrote> => ({
+  operation: checked(
+    Arguments.byteKey(key) ?? Arguments.value(value) ?? Arguments.putOptions(options)
+      ?? KnownOptions.problem(options, putNames, "a put in a transaction"),
+    () => ({ _tag: "Put", key: encodeKey(key), value: encodeKey(value), ...putOptions(options) })
+  ),
+  resultOf: wrote
+})
+
+/**
+ * Attaches an existing key to a lease, or detaches it, and keeps its value. The transaction fails
+ * if the key does not exist.
+ *
+ * @category operations
+ * @since 0.2.0
+ */
+export const attach = (key: Key, lease: number | { readonly id: number } | undefined): Operation<Wrote> => {
+  const options = lease === undefined ? {} : { lease }
+  return {
+    operation: checked(
+      Arguments.byteKey(key) ?? Arguments.putOptions(options),
+      () => ({ _tag: "Put", key: encodeKey(key), ...putOptions(options) })
+    ),
+    resultOf: wrote
+  }
+}
+
+/**
+ * The result of a delete. `previous` is empty unless it was requested.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Deleted {
+  readonly deleted: number
+  readonly previous: ReadonlyArray<Entry>
+}
+
+/**
+ * Deletes a key, or several with `{ prefix: … }` or `{ from: …, to: … }`.
+ *
+ * @category operations
+ * @since 0.2.0
+ */
+const remove = (
+  keys: Key | Exclude<KeyRange, string>,
+  options: { readonly previous?: boolean } = {}
+): Operation<Deleted> => ({
+  operation: checked(
+    Arguments.keyOrRange(keys) ?? Arguments.flags(options, ["previous"])
+      ?? KnownOptions.problem(options, { previous: true }, "a delete"),
+    () => ({ _tag: "Delete", keys: keysOrKey(keys), ...options })
+  ),
+  resultOf: (result) =>
+    result._tag === "Deleted"
+      ? { deleted: result.deleted, previous: result.previous?.map(toEntry) ?? [] }
+      : unexpected(result)
+})
+
+export { remove as delete, when as if }

@@ -1,0 +1,115 @@
+/**
+ * Adds watches, the delivery of jobs, the time of leases and the limit of the history to the
+ * replicated store of one server.
+ */
+import type * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Stream from "effect/Stream"
+import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import type { Leader } from "../../../services/StateMachine.ts"
+import { keepFlows } from "../jobs/FlowKeeper.ts"
+import { JobDeliveries } from "../jobs/JobDeliveries.ts"
+import { keepJobs } from "../jobs/JobKeeper.ts"
+import * as LeaseKeeper from "../leases/LeaseKeeper.ts"
+import type { LocalStore } from "../store/LocalStore.ts"
+import type { Extension, Replica } from "../store/Replica.ts"
+import { jobsKind } from "../v2/JobCommands.ts"
+import {
+  codecs,
+  decoded,
+  deliveryRequest,
+  groupedRequest,
+  isGrouped,
+  valuesOfMax,
+  type WatchRequest,
+  watchRequest
+} from "../v2/Messages.ts"
+import * as WatchHub from "../watches/WatchHub.ts"
+import { operationProblem } from "./Validation.ts"
+
+const revocation = (lease: number, grantRevision: number): Uint8Array =>
+  codecs.command.encode({ _tag: "RevokeLease", lease, grantRevision })
+const compaction = (revision: number): Uint8Array => codecs.command.encode({ _tag: "Compact", revision })
+
+/** The pause after a compaction that failed, in milliseconds. */
+const retryMs = 500
+
+/**
+ * Keeps the history within its limit. Only the leader proposes compactions, so that all servers
+ * have the same history.
+ */
+export const limitHistory = (
+  { changes, compactionDue }: Pick<Replica, "changes" | "compactionDue">,
+  leader: Leader
+): Effect.Effect<never> =>
+  Effect.suspend(() => {
+    const isDue = Latch.makeUnsafe(true)
+    const stop = changes.onChanged(() => {
+      if (compactionDue() !== undefined) isDue.openUnsafe()
+    })
+    const compact = Effect.suspend(() => {
+      isDue.closeUnsafe()
+      const revision = compactionDue()
+      if (revision === undefined) return isDue.await
+      return Effect.matchEffect(leader.propose(compaction(revision)), {
+        onFailure: () => Effect.sleep(retryMs),
+        onSuccess: () => Effect.void
+      })
+    })
+    return Effect.ensuring(Effect.forever(compact), Effect.sync(stop))
+  })
+
+const refuse = (reason: "Refused" | "Unavailable", message: string): Stream.Stream<never, SubscriptionFailed> =>
+  Stream.fail(new SubscriptionFailed({ reason, message }))
+
+/**
+ * Returns whether a watch needs the timeline of its cluster. Without it, a server of feature level
+ * 0 has no history, a restored one has the timeline of the backup, and a follower that lags behind
+ * takes a position of the present timeline for one of another cluster.
+ */
+const needsTimeline = (replica: Replica, clusterId: string, request: WatchRequest): boolean =>
+  replica.level() === 0 || replica.timeline() !== undefined
+  || (request.clusterId !== undefined && request.clusterId !== clusterId)
+
+export const extend = (replica: LocalStore, context: Context.Context<never>): Extension => {
+  const hub = WatchHub.make(replica.changes, undefined, context)
+  const leaseClock = LeaseKeeper.make(replica.leases, revocation)
+  const deliveries = new JobDeliveries(replica)
+  return {
+    leaseClock,
+    subscribe: (bytes, { clusterId, timeline: awaited }) =>
+      Stream.suspend(() => {
+        const worker = bytes[0] === jobsKind && replica.level() >= 3 ? decoded(deliveryRequest, bytes) : undefined
+        if (worker !== undefined) return deliveries.subscribe(worker.queue, worker.worker)
+        const grouped = isGrouped(bytes) ? decoded(groupedRequest, bytes) : undefined
+        if (grouped !== undefined && grouped.watch === undefined) return hub.tellProgress(grouped.group)
+        const request = grouped?.watch ?? decoded(watchRequest, bytes)
+        if (request === undefined) return refuse("Refused", "the request is no watch that this server knows")
+        const problem = operationProblem({ _tag: "Get", keys: request.keys })
+          ?? ((request.valuesOf?.length ?? 0) > valuesOfMax
+            ? `valuesOf has at most ${valuesOfMax} prefixes`
+            : undefined)
+        if (problem !== undefined) return refuse("Refused", problem)
+        const served = Stream.suspend(() => {
+          const timeline = replica.timeline()
+          return replica.level() === 0 || (timeline !== undefined && timeline.clusterId !== clusterId)
+            ? refuse("Unavailable", "this cluster has no watches until all its servers are upgraded")
+            : hub.watch(request, { clusterId, timeline }, grouped?.group)
+        })
+        if (replica.timeline()?.clusterId === clusterId) return served
+        const begun = awaited?.(needsTimeline(replica, clusterId, request)) ?? Stream.empty
+        return Stream.concat(begun, served)
+      }),
+    whileLeading: (leader) =>
+      Effect.all([
+        leaseClock.whileLeading(leader),
+        limitHistory(replica, leader),
+        keepJobs(replica, deliveries, leader),
+        keepFlows(replica, leader)
+      ], {
+        concurrency: "unbounded",
+        discard: true
+      }).pipe(Effect.andThen(Effect.never))
+  }
+}

@@ -1,0 +1,47 @@
+/** Shows the commands and the keys of the store to people. */
+import { Buffer } from "node:buffer"
+import type { Inspection } from "../../../services/StateMachine.ts"
+import * as ByteKeys from "../store/ByteKeys.ts"
+import type { LocalStore } from "../store/LocalStore.ts"
+import * as StoredValue from "../store/StoredValue.ts"
+import * as Protocol from "../v1/Protocol.ts"
+import { codecs, isNew } from "../v2/Messages.ts"
+
+/** The most keys that are shown. */
+const keysMax = 100
+
+/** Returns bytes as text, or in hexadecimal if they are not UTF-8. */
+const textOf = (bytes: Uint8Array): string => {
+  try {
+    return new TextDecoder("utf-8", { fatal: true }).decode(bytes)
+  } catch {
+    return `0x${Buffer.from(bytes).toString("hex")}`
+  }
+}
+
+/** Replaces bytes by text, at any depth. */
+const readable = (value: unknown): unknown => {
+  if (value instanceof Uint8Array) return textOf(value)
+  if (Array.isArray(value)) return value.map(readable)
+  if (typeof value !== "object" || value === null) return value
+  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, readable(part)]))
+}
+
+export const make = (store: LocalStore): Inspection => ({
+  command: (bytes) => readable(isNew(bytes) ? codecs.command.decode(bytes) : Protocol.decodeCommand(bytes)),
+  state: () => {
+    // A view costs little, so this can run after every command of a test.
+    const view = store.state.keys.view()
+    return () => {
+      const shown: Array<readonly [name: string, value: string]> = []
+      for (const [key, stored] of view.entries()) {
+        if (shown.length === keysMax) {
+          shown.push(["…", `only the first ${keysMax} of ${view.size} keys are shown`])
+          break
+        }
+        shown.push([textOf(ByteKeys.toBytes(key)), textOf(StoredValue.value(stored))])
+      }
+      return Object.fromEntries(shown)
+    }
+  }
+})

@@ -1,0 +1,217 @@
+/**
+ * The state machine of the store over bytes. It has two protocols: the one of Titan 0.1.0, and the
+ * one of the coordination store, which needs feature level 1.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
+import * as Reply from "../../../services/machine/Reply.ts"
+import * as TypedMachine from "../../../services/machine/TypedMachine.ts"
+import type { Codec, Committed, ReadContext, StateMachine } from "../../../services/StateMachine.ts"
+import * as Steps from "../Steps.ts"
+import type { LocalStore } from "../store/LocalStore.ts"
+import type { LeaseClock } from "../store/Replica.ts"
+import { isRecent } from "../store/Timeline.ts"
+import * as Protocol from "../v1/Protocol.ts"
+import * as Wire from "../v1/Wire.ts"
+import { codecs, decoded, isNew, levelMax, neededLevel, replyTo, type StoreQuery } from "../v2/Messages.ts"
+import { extend } from "./Extensions.ts"
+import * as Inspection from "./Inspection.ts"
+import { renumber } from "./Renumbered.ts"
+import { answer, execute, growsStore } from "./Requests.ts"
+import { roleFor } from "./RequiredRoles.ts"
+import { answerGet, applyPut, isPut } from "./ShortRequests.ts"
+import * as TextRequests from "./TextRequests.ts"
+import { Usage } from "./Usage.ts"
+
+/** Copies the values, which are views on the memory of the store. */
+const toOwn = (answer: Protocol.Answer): Protocol.Answer => {
+  switch (answer._tag) {
+    case "Found":
+      return { ...answer, value: new Uint8Array(answer.value) }
+    case "Listed":
+      return { ...answer, items: answer.items.map((item) => ({ ...item, value: new Uint8Array(item.value) })) }
+    case "Missing":
+      return answer
+  }
+}
+
+/** The machine of Titan 0.1.0. */
+export const textMachine = (store: LocalStore) => ({
+  apply: (command: Protocol.Command, { index }: Pick<Committed, "index">) =>
+    TextRequests.apply(store.state, command, index),
+  respond: (query: Protocol.Query) => toOwn(TextRequests.respond(store.state, query)),
+  snapshot: store.snapshot,
+  restore: store.restore
+})
+
+const text = Wire.codecs({
+  command: Protocol.Command,
+  result: Protocol.Result,
+  query: Protocol.Query,
+  answer: Protocol.Answer
+})
+
+const toReply = <T>({ encode, encodeReply }: Codec<T>, value: T): Uint8Array =>
+  encodeReply?.(value) ?? Reply.success(encode(value))
+
+/** Applies puts, whose revisions are the indices of their entries. */
+const applyPuts = (store: LocalStore, commands: ReadonlyArray<Committed>): ReadonlyArray<Uint8Array> =>
+  commands.map(({ command, index }) => {
+    applyPut(store.state, command, index)
+    return Wire.replyWritten(index)
+  })
+
+/** Applies commands of the coordination store. */
+function* applyNew(store: LocalStore, commands: ReadonlyArray<Committed>): Steps.Steps<ReadonlyArray<Uint8Array>> {
+  const results: Array<Uint8Array> = []
+  for (const { command: bytes, index } of commands) {
+    const command = store.state.level === 0 ? undefined : decoded(codecs.command, bytes)
+    const inner = command?._tag === "InTimeline" ? command.command : command
+    // Servers that support only a lower level can't decode this command, and all must answer alike.
+    if (command === undefined || ((inner?._tag === "WriteAsEtcd" || inner?._tag === "Jobs") && store.state.level < 3)) {
+      results.push(Reply.unreadable)
+      continue
+    }
+    // Watches must see the changes of this batch before they are deleted.
+    if (inner?._tag === "Compact") store.publish()
+    const start = store.state.history.endPosition
+    const result = yield* execute(store.state, command, index)
+    results.push(yield* replyTo(result, store.state.level, store.state.pace))
+    if (store.state.pace.isDue(inner?._tag === "Jobs" ? 3 * (store.state.history.endPosition - start) : 1)) yield
+  }
+  return results
+}
+
+/** The ways to apply a command. */
+type Kind = "put" | "text" | "new"
+
+const kindOf = (command: Uint8Array): Kind => isPut(command) ? "put" : isNew(command) ? "new" : "text"
+
+interface Run {
+  readonly kind: Kind
+  readonly commands: Array<Committed>
+}
+
+/** Splits a batch where the kind of its commands changes. */
+const splitRuns = (commands: ReadonlyArray<Committed>): ReadonlyArray<Run> => {
+  const runs: Array<Run> = []
+  let last: Run | undefined
+  for (const committed of commands) {
+    const kind = kindOf(committed.command)
+    if (kind !== last?.kind) runs.push(last = { kind, commands: [] })
+    last.commands.push(committed)
+  }
+  return runs
+}
+
+const isOldPut = (command: Uint8Array): boolean => {
+  try {
+    return Protocol.decodeCommand(command)._tag === "Put"
+  } catch {
+    return false
+  }
+}
+
+const grows = (command: Uint8Array): boolean => {
+  if (!isNew(command)) return isOldPut(command)
+  const request = decoded(codecs.command, command)
+  return request !== undefined && growsStore(request)
+}
+
+const answerNew = (
+  { state }: LocalStore,
+  bytes: Uint8Array,
+  clock: LeaseClock | undefined,
+  read: ReadContext | undefined
+): Effect.Effect<Uint8Array> => {
+  const query = state.level === 0 ? undefined : decoded(codecs.query, bytes)
+  if (query === undefined) return Effect.succeed(Reply.unreadable)
+  function* reply(asked: StoreQuery): Steps.Steps<Uint8Array> {
+    return yield* codecs.answer.reply(yield* answer(state, asked, clock, read), state.pace)
+  }
+  return Steps.begin(reply(query), read?.detach)
+}
+
+/** Answers a query of Titan 0.1.0, and a list in slices. */
+const answerOld = (
+  store: LocalStore,
+  bytes: Uint8Array,
+  read: ReadContext | undefined,
+  respond: (bytes: Uint8Array) => Uint8Array
+): Effect.Effect<Uint8Array> => {
+  const short = answerGet(store.state, bytes)
+  if (short !== undefined) return Effect.succeed(toReply(text.answer, short))
+  const query = bytes[0] === 0 ? decoded(text.query, bytes) : undefined
+  return query?._tag !== "List" ? Effect.succeed(respond(bytes)) : Effect.map(
+    Steps.begin(TextRequests.list(store.state, query), read?.detach),
+    (answer) => Reply.success(text.answer.encode(answer))
+  )
+}
+
+/**
+ * Returns the machine of a node. `bytesMax` limits keys, values and history together. `context` is
+ * the node's.
+ */
+export const make = (
+  store: LocalStore,
+  bytesMax: number,
+  context: Context.Context<never> = Context.empty()
+): StateMachine["Service"] => {
+  const { leaseClock, ...extensions } = extend(store, context)
+  const old = Protocol.wire.serve(textMachine(store))
+  // The codec copies the values, so these may be views.
+  const respond = TypedMachine.responding(text, (query) => TextRequests.respond(store.state, query))
+  const usage = new Usage(store, bytesMax)
+  const applyRun = ({ commands, kind }: Run): Effect.Effect<ReadonlyArray<Uint8Array>> => {
+    switch (kind) {
+      case "put":
+        return Effect.sync(() => applyPuts(store, commands))
+      case "text":
+        return old.apply(commands)
+      case "new":
+        return Steps.run(applyNew(store, commands))
+    }
+  }
+  return {
+    ...old,
+    ...extensions,
+    apply: (commands) =>
+      Effect.map(Effect.forEach(splitRuns(commands), applyRun), (results) => {
+        store.publish()
+        return results.length === 1 ? results[0] ?? [] : results.flat()
+      }),
+    query: PromptQueries.make((query, read) =>
+      isNew(query) ? answerNew(store, query, leaseClock, read) : answerOld(store, query, read, respond)
+    ),
+    isFullFor: (command) => usage.isFullFor(command, grows),
+    limits: usage.limits,
+    roleFor,
+    changes: store.changes,
+    inspect: Inspection.make(store),
+    renumber: (renumbering) => Steps.run(renumber(store.state, renumbering)),
+    levels: {
+      supported: levelMax,
+      neededFor: neededLevel,
+      onLevel: store.raiseLevel
+    },
+    timelines: {
+      idIn: (clusterId) => {
+        const { timeline } = store.state
+        return timeline?.clusterId === clusterId ? timeline.id : undefined
+      },
+      beganAt: (clusterId) => {
+        const { timeline } = store.state
+        return timeline?.clusterId === clusterId ? timeline.revision : 0
+      },
+      begin: (timeline) => codecs.command.encode({ _tag: "BeginTimeline", ...timeline }),
+      isBeginning: (command) =>
+        neededLevel(command) === 2 && decoded(codecs.command, command)?._tag === "BeginTimeline",
+      isUpgraded: (index) => {
+        const { grants, revision, timeline } = store.state
+        // A state with leases and without keys is too rare to look at all of them.
+        return timeline === undefined && (revision === 0 ? grants.size > 0 : isRecent(revision, index))
+      }
+    }
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * Gives the last entries of a recovered log other numbers in the store (`StateMachine.renumber`).
+ *
+ * Clients of the lost servers may hold the old numbers. As revisions and fencing tokens, they now
+ * match no key, and as ids of leases, they name no lease. The order of all revisions stays the
+ * same, because locks depend on it.
+ *
+ * History can't be kept: a read at an old revision would need the changes after it, and the lost
+ * servers may have had others.
+ */
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { renumbered, type Renumbering } from "../../../domain/Numbering.ts"
+import type { Steps } from "../Steps.ts"
+import type { State } from "../store/State.ts"
+import * as StoredValue from "../store/StoredValue.ts"
+
+/**
+ * Renumbers the leases, and returns the new ids of those that have one. A client may have chosen
+ * the id of a lease. It also gets another one if it can be the index of an entry.
+ */
+function* renumberLeases({ grants, pace }: State, renumbering: Renumbering): Steps<ReadonlyMap<number, number>> {
+  const ids = new Map<number, number>()
+  const { after, by } = renumbering
+  for (const [lease, { revision, ttlMs }] of grants.view().entries) {
+    if (pace.isDue(2)) yield
+    const isIndex = lease > after && lease <= after + by
+    if (!isIndex && revision <= after) continue
+    grants.end(lease)
+    let id = isIndex ? lease + by : lease
+    while (grants.get(id) !== undefined) id++
+    grants.grant(id, { ttlMs, revision: renumbered(renumbering, revision) })
+    if (id !== lease) ids.set(lease, id)
+  }
+  return ids
+}
+
+/** Returns the value with its new numbers. */
+const renumberedValue = (
+  { values }: State,
+  stored: StoredValue.StoredValue,
+  renumbering: Renumbering,
+  lease: number
+): StoredValue.StoredValue =>
+  values.make(StoredValue.value(stored), {
+    revision: renumbered(renumbering, StoredValue.revision(stored)),
+    createRevision: renumbered(renumbering, StoredValue.createRevision(stored)),
+    version: StoredValue.version(stored),
+    lease
+  })
+
+const compactAll = (state: State, revision: LogIndex): void => {
+  state.compact(state.revision)
+  state.revision = revision
+  state.compactedRevision = revision
+}
+
+export function* renumber(state: State, renumbering: Renumbering): Steps<void> {
+  const { grants, keys, pace } = state
+  const leases = yield* renumberLeases(state, renumbering)
+  for (const [key, stored] of keys.view().entries()) {
+    if (pace.isDue(2)) yield
+    const former = StoredValue.lease(stored)
+    const lease = leases.get(former) ?? former
+    if (lease !== former || StoredValue.revision(stored) > renumbering.after) {
+      const next = renumberedValue(state, stored, renumbering, lease)
+      state.values.leave(stored)
+      state.values.use(next)
+      keys.set(key, next)
+    }
+    // A lease that was granted again has no keys yet.
+    if (lease !== 0) grants.attach(lease, key)
+  }
+  if (state.revision > renumbering.after) compactAll(state, renumbered(renumbering, state.revision))
+}

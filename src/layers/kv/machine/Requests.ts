@@ -1,0 +1,273 @@
+/**
+ * Executes the commands of the coordination store, and answers its queries.
+ */
+import type { LogIndex } from "../../../domain/Entry.ts"
+import type { ReadContext } from "../../../services/StateMachine.ts"
+import * as Jobs from "../jobs/JobExecution.ts"
+import { allQueues } from "../jobs/QueueKeys.ts"
+import { withoutElement } from "../jobs/QueueRecords.ts"
+import { copied, type Steps } from "../Steps.ts"
+import * as ByteKeys from "../store/ByteKeys.ts"
+import type { ByteKey } from "../store/ChangeLog.ts"
+import { contains, copyReadable, type Readable, toRange } from "../store/Reads.ts"
+import type { LeaseClock } from "../store/Replica.ts"
+import { Budget, type Failure, invalid, isFailure, tooLarge } from "../store/Results.ts"
+import type { State } from "../store/State.ts"
+import * as Timeline from "../store/Timeline.ts"
+import { deleteAttached, runOperation, runQuery } from "../store/Transactions.ts"
+import { briefQueryKeysMax, shortQueryKeysMax, tooManyKeys } from "../store/Visits.ts"
+import { grows } from "../v2/JobCommands.ts"
+import type {
+  BasicCommand,
+  BasicQuery,
+  LeaseStatus,
+  StoreAnswer,
+  StoreCommand,
+  StoreQuery,
+  StoreResult
+} from "../v2/Messages.ts"
+import { mayWrite } from "../v2/Operations.ts"
+import { etcdProblem, mayGrow, operationProblem } from "./Validation.ts"
+
+/** The longest time to live of a lease: as in etcd, 285 years. */
+const ttlMsMax = 9_000_000_000_000
+
+type Of<T extends StoreCommand["_tag"]> = Extract<StoreCommand, { readonly _tag: T }>
+
+function* write(state: State, { _tag, operation }: Of<"Write" | "WriteAsEtcd">, index: LogIndex): Steps<StoreResult> {
+  const isEtcd = _tag === "WriteAsEtcd"
+  const problem = isEtcd ? etcdProblem(operation) : operationProblem(operation)
+  if (problem !== undefined) return invalid(problem)
+  const result = yield* runOperation(state, operation, index, isEtcd)
+  return isFailure(result) ? result : { _tag: "Done", revision: state.revision, result }
+}
+
+const grant = ({ grants, revision }: State, { lease, ttlMs }: Of<"GrantLease">, index: LogIndex): StoreResult => {
+  if (ttlMs < 1 || ttlMs > ttlMsMax) return invalid(`ttlMs must be a whole number from 1 to ${ttlMsMax}`)
+  if (lease !== undefined && grants.get(lease) !== undefined) return { _tag: "LeaseExists", lease }
+  let id = lease ?? index
+  // A client may have chosen this number.
+  while (grants.get(id) !== undefined) id++
+  grants.grant(id, { ttlMs, revision: index })
+  return { _tag: "Granted", revision, lease: id, ttlMs, grantRevision: index }
+}
+
+function* revoke(state: State, { grantRevision, lease }: Of<"RevokeLease">, index: LogIndex): Steps<StoreResult> {
+  const granted = state.grants.get(lease)
+  if (granted === undefined || (grantRevision ?? granted.revision) !== granted.revision) {
+    return { _tag: "LeaseNotFound", lease }
+  }
+  const deleted = yield* deleteAttached(state, lease, index)
+  state.grants.end(lease)
+  return { _tag: "Revoked", revision: state.revision, deleted }
+}
+
+const compact = (state: State, { revision }: Of<"Compact">): StoreResult => {
+  if (revision > state.revision) return { _tag: "FutureRevision", revision: state.revision }
+  if (revision <= state.compactedRevision) return { _tag: "Compacted", revision: state.compactedRevision }
+  state.compact(revision)
+  return { _tag: "CompactedTo", revision }
+}
+
+function* executeBasic(state: State, command: BasicCommand, index: LogIndex): Steps<StoreResult> {
+  switch (command._tag) {
+    case "Write":
+    case "WriteAsEtcd":
+      return yield* write(state, command, index)
+    case "GrantLease":
+      return grant(state, command, index)
+    case "RevokeLease":
+      return yield* revoke(state, command, index)
+    case "Compact":
+      return compact(state, command)
+  }
+}
+
+/** Returns the present timeline. */
+const checkTimeline = (
+  { timeline }: State
+) => ({ _tag: "Timeline", ...(timeline === undefined ? {} : { timeline }) } as const)
+
+/** Executes the command of entry `index`. */
+export function* execute(state: State, command: StoreCommand, index: LogIndex): Steps<StoreResult> {
+  switch (command._tag) {
+    case "BeginTimeline":
+      if (!Timeline.isValid(command)) return invalid("a timeline has an id of 16 hexadecimal digits, and a cluster")
+      yield* Timeline.begin(state, command, index)
+      return checkTimeline(state)
+    case "InTimeline":
+      return state.timeline?.id === command.timeline
+        ? yield* executeBasic(state, command.command, index)
+        : checkTimeline(state)
+    case "Jobs":
+      return Jobs.execute(state, command, index)
+    default:
+      return yield* executeBasic(state, command, index)
+  }
+}
+
+/** Returns true if a command may add keys, values or leases. */
+export const growsStore = (command: StoreCommand): boolean =>
+  command._tag === "InTimeline"
+    ? growsStore(command.command)
+    : command._tag === "Jobs"
+    ? grows(command)
+    : command._tag === "GrantLease" || ("operation" in command && mayGrow(command.operation))
+
+/** Returns `view()`. If it is large, the node applies commands while the caller reads it. */
+function* viewed<T extends { readonly count: number }>(view: () => T): Steps<T> {
+  const present = view()
+  return present.count > shortQueryKeysMax ? yield* copied(view, present.count <= briefQueryKeysMax) : present
+}
+
+function* keysOf({ pace }: State, attached: Iterable<ByteKey>): Steps<ReadonlyArray<Uint8Array> | Failure> {
+  const budget = new Budget()
+  const keys: Array<Uint8Array> = []
+  for (const key of attached) {
+    if (!budget.take(key.length)) return tooLarge
+    keys.push(ByteKeys.toBytes(key))
+    if (pace.isDue()) yield
+  }
+  return keys
+}
+
+function* leases(state: State, lease: number | undefined, clock: LeaseClock | undefined): Steps<StoreAnswer> {
+  const status = (id: number, ttlMs: number): LeaseStatus => {
+    const remainingMs = clock?.remainingMs(id)
+    return { lease: id, ttlMs, ...(remainingMs === undefined ? {} : { remainingMs }) }
+  }
+  if (lease !== undefined) {
+    const { grant, keys: attached, revision } = yield* viewed(() => ({
+      ...state.grants.viewKeys(lease),
+      grant: state.grants.get(lease),
+      revision: state.revision
+    }))
+    if (grant === undefined) return { _tag: "LeaseNotFound", lease }
+    const keys = yield* keysOf(state, attached)
+    return "_tag" in keys ? keys : { _tag: "Leases", revision, leases: [{ ...status(lease, grant.ttlMs), keys }] }
+  }
+  if (state.grants.size > new Budget().itemsMax) {
+    return invalid("there are too many leases for one answer: request a single one by its id")
+  }
+  const { entries, revision } = yield* viewed(() => ({ ...state.grants.view(), revision: state.revision }))
+  const all: Array<LeaseStatus> = []
+  for (const [id, { ttlMs }] of entries) {
+    all.push(status(id, ttlMs))
+    if (state.pace.isDue()) yield
+  }
+  return { _tag: "Leases", revision, leases: all }
+}
+
+type Query<T extends StoreQuery["_tag"]> = Extract<StoreQuery, { readonly _tag: T }>
+
+function* run(state: State, { _tag, operation }: Query<"Run" | "RunAsEtcd">): Steps<StoreAnswer> {
+  const problem = (_tag === "Run" ? operationProblem(operation) : etcdProblem(operation))
+    ?? (mayWrite(operation) ? "this operation may change keys, so it must be a command" : undefined)
+  if (problem !== undefined) return invalid(problem)
+  let read: Readable = state
+  let result = yield* runQuery(read, operation, shortQueryKeysMax)
+  for (const keysMax of [briefQueryKeysMax, Infinity]) {
+    if (result !== tooManyKeys) break
+    // While the query waits for another copy, the first one would take more and more memory.
+    read = state
+    read = yield* copied(() => copyReadable(state), keysMax === briefQueryKeysMax)
+    result = yield* runQuery(read, operation, keysMax)
+  }
+  return isFailure(result) ? result : { _tag: "Done", revision: read.revision, result }
+}
+
+function* compactedDeletions(state: State, { keys, revision }: Query<"CompactedDeletions">): Steps<StoreAnswer> {
+  const all = state.compactedDeletions
+  if (all === undefined || revision !== state.compactedRevision) return { _tag: "CompactedDeletions" }
+  const range = toRange(keys)
+  const deleted: Array<Uint8Array> = []
+  for (const key of all) {
+    if (contains(range, key)) deleted.push(ByteKeys.toBytes(key))
+    if (state.pace.isDue()) yield
+  }
+  return { _tag: "CompactedDeletions", keys: deleted }
+}
+
+/**
+ * Renews leases, but not those of an earlier timeline. Their holders may have released them after
+ * the backup.
+ */
+const keepAlive = (
+  { grants, timeline }: State,
+  leases: ReadonlyArray<number>,
+  clock: LeaseClock | undefined,
+  read: ReadContext | undefined
+): StoreAnswer => {
+  const clusterId = clock?.clusterId()
+  // The timeline of a restored cluster begins in a moment, and decides which leases it has.
+  const isOver = timeline !== undefined && clusterId !== undefined && timeline.clusterId !== clusterId
+  if (clock === undefined || isOver) return { _tag: "NotLeading" }
+  const isPresent = (lease: number): boolean => (grants.get(lease)?.revision ?? 0) >= (timeline?.revision ?? 0)
+  if (leases.every(isPresent)) return clock.keepAlive(leases, read)
+  const answer = clock.keepAlive(leases.filter(isPresent), read)
+  if (answer._tag === "NotLeading") return answer
+  const renewed = new Map(answer.leases.map(({ lease, ttlMs }) => [lease, ttlMs]))
+  return { ...answer, leases: leases.map((lease) => ({ lease, ttlMs: renewed.get(lease) ?? 0 })) }
+}
+
+function* answerBasic(
+  state: State,
+  query: BasicQuery,
+  clock: LeaseClock | undefined,
+  read: ReadContext | undefined
+): Steps<StoreAnswer> {
+  switch (query._tag) {
+    case "Run":
+      return yield* run(state, query)
+    case "KeepAlive":
+      return keepAlive(state, query.leases, clock, read)
+    case "Leases":
+      return yield* leases(state, query.lease, clock)
+    case "Describe":
+      return {
+        _tag: "Description",
+        revision: state.revision,
+        compactedRevision: state.compactedRevision,
+        keys: state.keys.size,
+        leases: state.grants.size,
+        bytes: state.bytes,
+        historyBytes: state.history.bytes
+      }
+  }
+}
+
+/**
+ * Answers a query, which reached the node as `read` says. Without `clock`, this server does not
+ * count the time of leases.
+ */
+export function* answer(
+  state: State,
+  query: StoreQuery,
+  clock: LeaseClock | undefined,
+  read?: ReadContext
+): Steps<StoreAnswer> {
+  switch (query._tag) {
+    case "Timeline":
+      return checkTimeline(state)
+    case "InTimeline":
+      return state.timeline?.id === query.timeline
+        ? yield* answerBasic(state, query.query, clock, read)
+        : checkTimeline(state)
+    case "RunAsEtcd":
+      return yield* run(state, query)
+    case "CompactedDeletions":
+      return yield* compactedDeletions(state, query)
+    case "FindJob": {
+      const from = ByteKeys.toBytes(Jobs.findJob(state, query.queue, query.id) ?? allQueues)
+      return yield* run(state, { _tag: "Run", operation: { _tag: "Get", keys: { from } } })
+    }
+    case "JobEnd": {
+      const got = yield* run(state, { _tag: "Run", operation: { _tag: "Get", keys: { from: query.key } } })
+      if (got._tag !== "Done" || got.result._tag !== "Got") return got
+      const items = got.result.items.map((item) => ({ ...item, value: withoutElement(item.value) }))
+      return { ...got, result: { ...got.result, items } }
+    }
+    default:
+      return yield* answerBasic(state, query, clock, read)
+  }
+}

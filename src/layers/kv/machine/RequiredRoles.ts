@@ -1,0 +1,18 @@
+/**
+ * The roles that the store's requests need beyond the usual ones.
+ */
+import type { StateMachine } from "../../../services/StateMachine.ts"
+import { jobsKind } from "../v2/JobCommands.ts"
+import { codecs, decoded, isNew } from "../v2/Messages.ts"
+
+/**
+ * The renewal of leases is a query, because it writes nothing to the log. But it keeps keys and
+ * locks alive. The subscription of a worker ends an earlier one with the same name.
+ */
+export const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request) => {
+  if (kind === "subscription" && request[0] === jobsKind) return "write"
+  if (kind !== "query" || !isNew(request)) return undefined
+  const asked = decoded(codecs.query, request)
+  const query = asked?._tag === "InTimeline" ? asked.query : asked
+  return query?._tag === "KeepAlive" ? "write" : undefined
+}

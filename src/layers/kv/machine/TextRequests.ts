@@ -1,0 +1,115 @@
+/**
+ * The commands and queries of Titan 0.1.0, whose keys are text. They treat the order and the size
+ * of keys as that version did.
+ */
+import type { LogIndex } from "../../../domain/Entry.ts"
+import { copied, finish, type Steps } from "../Steps.ts"
+import * as ByteKeys from "../store/ByteKeys.ts"
+import { copyReadable, type Found, type Readable } from "../store/Reads.ts"
+import type { State } from "../store/State.ts"
+import * as StoredValue from "../store/StoredValue.ts"
+import { hasLongCharacter, inTextOrder } from "../store/TextOrder.ts"
+import { write } from "../store/Transactions.ts"
+import { shortQueryKeysMax, Visits } from "../store/Visits.ts"
+import * as Protocol from "../v1/Protocol.ts"
+import { ofFixedSize } from "../v2/FixedText.ts"
+
+const commandProblem = (command: Protocol.Command): string | undefined =>
+  Protocol.keyProblem(command.key) ?? (command._tag === "Put" ? Protocol.valueProblem(command.value) : undefined)
+
+/**
+ * Executes the command of entry `index`. A command whose condition holds always counts as a change.
+ */
+export const apply = (state: State, command: Protocol.Command, index: LogIndex): Protocol.Result => {
+  const problem = commandProblem(command)
+  if (problem !== undefined) return { _tag: "Invalid", message: state.level > 1 ? ofFixedSize(problem) : problem }
+  const key = ByteKeys.ofText(command.key)
+  const current = state.keys.get(key)
+  const currentRevision = current === undefined ? 0 : StoredValue.revision(current)
+  if (command.ifRevision !== undefined && command.ifRevision !== currentRevision) {
+    return { _tag: "RevisionMismatch", revision: currentRevision }
+  }
+  if (command._tag === "Put") {
+    write(state, key, current, command.value, index)
+    return { _tag: "Written", revision: index }
+  }
+  if (current !== undefined) state.change(key, current, undefined, index)
+  state.revision = index
+  return { _tag: "Deleted", revision: index, deleted: current !== undefined }
+}
+
+const read = (stored: StoredValue.StoredValue) => ({
+  value: StoredValue.value(stored),
+  revision: StoredValue.revision(stored),
+  version: StoredValue.version(stored)
+})
+
+type List = Extract<Protocol.Query, { readonly _tag: "List" }>
+
+/** The part of the state that lists use. */
+interface Listed extends Pick<Readable, "keys" | "revision" | "pace"> {
+  readonly hasOnlyAscii: boolean
+  readonly hasLongCharacters: boolean
+}
+
+const selectText = (state: State): Listed => {
+  const { hasLongCharacters, hasOnlyAscii } = state
+  return { ...copyReadable(state), hasLongCharacters, hasOnlyAscii }
+}
+
+/**
+ * Returns the keys that follow `after`, in the order of text. Some may not have the prefix.
+ */
+const following = ({ hasLongCharacters, keys }: Listed, { after, prefix }: List): Iterable<Found> => {
+  const from = ByteKeys.ofText(prefix)
+  const last = after === undefined || after < prefix ? undefined : ByteKeys.ofText(after)
+  if (last !== undefined && !last.startsWith(from)) return []
+  return hasLongCharacters || (last !== undefined && hasLongCharacter(last))
+    ? inTextOrder(keys, from, last)
+    : keys.entries(last === undefined ? from : `${last}\0`)
+}
+
+/** The work for a key that is not text, in units of `Pace`. */
+const otherKeyUnits = 4
+
+/** Returns `undefined` if more than `keysMax` keys are not text. */
+function* listed(state: Listed, query: List, keysMax: number): Steps<Protocol.Answer | undefined> {
+  const itemsMax = Math.min(Math.max(query.limit, 1), Protocol.listLimitMax)
+  const prefix = ByteKeys.ofText(query.prefix)
+  const items: Array<Protocol.Item> = []
+  const others = new Visits(keysMax)
+  let bytes = 0
+  let more = false
+  for (const [key, stored] of following(state, query)) {
+    if (!key.startsWith(prefix)) break
+    const text = state.hasOnlyAscii ? key : ByteKeys.toText(key)
+    if (text === undefined) {
+      // These answers have no form for other keys.
+      if (!others.take(1)) return undefined
+      if (state.pace.isDue(otherKeyUnits)) yield
+      continue
+    }
+    bytes += text.length + StoredValue.valueBytes(stored)
+    more = items.length === itemsMax || (items.length > 0 && bytes > Protocol.listBytesMax)
+    if (more) break
+    items.push({ key: text, ...read(stored) })
+  }
+  return { _tag: "Listed", items, revision: state.revision, more }
+}
+
+/** Lists keys. If it passes many that are not text, the node applies commands meanwhile. */
+export function* list(state: State, query: List): Steps<Protocol.Answer> {
+  const short = yield* listed(state, query, shortQueryKeysMax)
+  if (short !== undefined) return short
+  const copy = yield* copied(() => selectText(state))
+  return (yield* listed(copy, query, Infinity)) ?? { _tag: "Listed", items: [], revision: copy.revision, more: false }
+}
+
+/** Returns the answer to a get, whose key has this value. */
+export const toAnswer = ({ revision }: State, found: StoredValue.StoredValue | undefined): Protocol.Answer =>
+  found === undefined ? { _tag: "Missing", revision } : { _tag: "Found", ...read(found) }
+
+export const respond = (state: State, query: Protocol.Query): Protocol.Answer =>
+  query._tag === "List"
+    ? finish(list(state, query))
+    : toAnswer(state, state.keys.get(ByteKeys.ofText(query.key)))

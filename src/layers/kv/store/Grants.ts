@@ -1,0 +1,83 @@
+/**
+ * The replicated part of leases: their time to live, and the keys that are attached to them. Only
+ * the leader counts the time.
+ */
+import type { ByteKey } from "./ChangeLog.ts"
+import type { Grant } from "./Replica.ts"
+import { makeTree, type Tree } from "./Tree.ts"
+
+interface GrantWithKeys extends Grant {
+  /** Ordered, because a revocation deletes keys in order. Absent without keys. */
+  keys: Tree<ByteKey, undefined> | undefined
+}
+
+type Entries = Iterable<readonly [lease: number, grant: Grant]>
+
+/** The memory that a lease takes, approximately. */
+export const grantBytes = 300
+
+export class Grants {
+  readonly #grants = makeTree<number, GrantWithKeys>()
+  /** The leases that were granted or ended since the last call of `takeChanged`. */
+  #changed = new Set<number>()
+
+  get size(): number {
+    return this.#grants.size
+  }
+
+  get(lease: number): Grant | undefined {
+    return this.#grants.get(lease)
+  }
+
+  /** The leases in the order of their ids. */
+  all(): Entries {
+    return this.#grants.entries()
+  }
+
+  grant(lease: number, { revision, ttlMs }: Grant): void {
+    this.#grants.set(lease, { ttlMs, revision, keys: undefined })
+    this.#changed.add(lease)
+  }
+
+  /** Removes a lease, whose keys must be deleted already. */
+  end(lease: number): void {
+    this.#grants.delete(lease)
+    this.#changed.add(lease)
+  }
+
+  takeChanged(): ReadonlySet<number> {
+    const changed = this.#changed
+    if (changed.size > 0) this.#changed = new Set()
+    return changed
+  }
+
+  /** The keys of a lease in order. They must not change while the caller reads them. */
+  keysOf(lease: number): Iterable<ByteKey> {
+    return this.#grants.get(lease)?.keys?.keys() ?? []
+  }
+
+  /** Returns the keys of a lease as they are now, in order. */
+  viewKeys(lease: number): { readonly count: number; readonly keys: Iterable<ByteKey> } {
+    const copy = this.#grants.get(lease)?.keys?.clone()
+    return { count: copy?.size ?? 0, keys: copy?.keys() ?? [] }
+  }
+
+  attach(lease: number, key: ByteKey): void {
+    const grant = this.#grants.get(lease)
+    if (grant === undefined) return
+    grant.keys ??= makeTree<ByteKey, undefined>()
+    grant.keys.set(key, undefined)
+  }
+
+  detach(lease: number, key: ByteKey): void {
+    const grant = this.#grants.get(lease)
+    grant?.keys?.delete(key)
+    if (grant?.keys?.isEmpty === true) grant.keys = undefined
+  }
+
+  /** Returns the leases as they are now. */
+  view(): { readonly count: number; readonly entries: Entries } {
+    const copy = this.#grants.clone()
+    return { count: copy.size, entries: copy.entries() }
+  }
+}

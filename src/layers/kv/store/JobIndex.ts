@@ -1,0 +1,97 @@
+/**
+ * The index that one server derives from the keys of queues. No command depends on it.
+ */
+import { allQueues } from "../jobs/QueueKeys.ts"
+import type { Given } from "../v2/JobCommands.ts"
+import type { ByteKey } from "./ChangeLog.ts"
+
+/**
+ * The jobs that a command has given to a worker, and the number of further ones that it can take.
+ */
+interface Served {
+  readonly root: string
+  readonly worker: string
+  readonly jobs: ReadonlyArray<Given>
+  readonly room: number
+}
+
+/** The changes since the latest batch of commands. */
+export interface News {
+  readonly served: Array<Served>
+  /** The roots of the queues in which a job may have become available. */
+  readonly offering: Set<ByteKey>
+  /** The keys that were put or deleted, and that can need a `Keep` command. */
+  readonly changed: Array<ByteKey>
+}
+
+const noNews = (): News => ({ served: [], offering: new Set(), changed: [] })
+
+/** The parts between the root and the id, in the keys of jobs that wait or are delayed. */
+const placePattern = /(?:waiting|delayed|blocked|groups\/waiting\/[^/]*)\/[^/]*\//y
+
+/** A table of a fixed size never pauses the server to grow. */
+const buckets = 1 << 16
+
+const bucketOf = (text: ByteKey, from: number): number => {
+  let hash = 0
+  for (let i = from; i < text.length; i++) hash = Math.imul(hash, 31) + text.charCodeAt(i) | 0
+  return (hash ^ hash >>> 16) & buckets - 1
+}
+
+/** Returns the position of the id in a key that says where a job is, and otherwise 0. */
+const idAt = (key: ByteKey, rootLength: number): number => {
+  placePattern.lastIndex = rootLength
+  return placePattern.test(key) ? placePattern.lastIndex : 0
+}
+
+export class JobIndex {
+  /** The keys that say where jobs are, by the hash of their id. */
+  #places: Array<Array<ByteKey> | undefined> | undefined
+  /** The number of logs, by the root of their queue. */
+  readonly #logs = new Map<ByteKey, number>()
+  news: News = noNews()
+
+  takeNews(): News {
+    const { news } = this
+    if (news.served.length + news.offering.size + news.changed.length > 0) this.news = noNews()
+    return news
+  }
+
+  /** Notes that a key below `allQueues` was created (1), changed (0) or deleted (-1). */
+  note(key: ByteKey, change: number): void {
+    const at = key.indexOf("/", allQueues.length) + 1
+    if (at === 0) return
+    if (key.startsWith("logs/", at) || (change === -1 && this.#logs.size > 0)) this.#noteForLogs(key, at, change)
+    if (key.startsWith("jobs/", at) || key.startsWith("running/", at)) return
+    if (key.startsWith("limit", at)) this.news.offering.add(key.slice(0, at))
+    if (key.startsWith("waiting/", at)) {
+      if (change === 1) this.news.offering.add(key.slice(0, at))
+    } else if (key.startsWith("paused", at)) this.news.offering.add(key.slice(0, at))
+    else this.news.changed.push(key)
+    const from = change === 0 ? 0 : idAt(key, at)
+    if (from === 0) return
+    this.#places ??= Array<undefined>(buckets).fill(undefined)
+    const place = bucketOf(key, from)
+    const bucket = this.#places[place]
+    if (change === 1) this.#places[place] = bucket === undefined ? [key] : bucket.concat(key)
+    else this.#places[place] = bucket?.length === 1 ? undefined : bucket?.filter((other) => other !== key)
+  }
+
+  /** A log goes with its job or its record. Queues without logs need no check. */
+  #noteForLogs(key: ByteKey, at: number, change: number): void {
+    const root = key.slice(0, at)
+    const logs = (this.#logs.get(root) ?? 0) + (key.startsWith("logs/", at) ? change : 0)
+    if (logs <= 0) return void this.#logs.delete(root)
+    this.#logs.set(root, logs)
+    if (key.startsWith("jobs/", at) || key.startsWith("ended/", at)) {
+      this.news.changed.push(`${root}logs${key.slice(key.indexOf("/", at))}`)
+    }
+  }
+
+  /** Returns the key of a job that waits or is delayed. */
+  find(root: ByteKey, id: ByteKey): ByteKey | undefined {
+    return this.#places?.[bucketOf(id, 0)]?.find((key) =>
+      key.startsWith(root) && key.slice(idAt(key, root.length)) === id
+    )
+  }
+}

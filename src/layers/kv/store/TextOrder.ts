@@ -1,0 +1,104 @@
+/**
+ * Visits keys in the order of their UTF-16 code units. The lists and snapshots of Titan 0.1.0 have
+ * this order.
+ *
+ * It differs from the order of bytes only for characters beyond U+FFFF: UTF-16 begins them with
+ * surrogates, which come before U+E000. In UTF-8, they begin with 0xF0 or a higher byte, and U+E000
+ * to U+FFFF with 0xEE or 0xEF.
+ */
+import * as ByteKeys from "./ByteKeys.ts"
+import type { ByteKey } from "./ChangeLog.ts"
+import type { KeyView } from "./KeyTable.ts"
+import type { StoredValue } from "./StoredValue.ts"
+
+type Found = readonly [key: ByteKey, stored: StoredValue]
+
+const lateFrom = 0xee
+
+/** The first byte of characters beyond U+FFFF. */
+export const longCharacterFrom = 0xf0
+
+/** Returns true if the key may contain a character beyond U+FFFF. */
+export const hasLongCharacter = (key: ByteKey): boolean => {
+  for (let i = 0; i < key.length; i++) if (key.charCodeAt(i) >= longCharacterFrom) return true
+  return false
+}
+
+const indexOfSpecial = (key: ByteKey, from: number): number => {
+  for (let i = from; i < key.length; i++) if (key.charCodeAt(i) >= lateFrom) return i
+  return -1
+}
+
+const following = (prefix: ByteKey, byte: number): ByteKey => prefix + String.fromCharCode(byte)
+
+/** The keys from `from` to `to`, whose bytes before `start` are in order already. */
+interface Part {
+  readonly from: ByteKey
+  readonly to: ByteKey
+  readonly start: number
+}
+
+/** Returns the number of bytes with which both keys begin. */
+const sharedBytes = (a: ByteKey, b: ByteKey): number => {
+  let i = 0
+  while (i < a.length && a.charCodeAt(i) === b.charCodeAt(i)) i++
+  return i
+}
+
+/**
+ * Splits the rest of a part, which begins with `key`, and returns its parts in reverse order.
+ * `last` is the last key that has the same bytes as `key` before its special byte.
+ */
+const split = (part: Part, key: ByteKey, last: ByteKey, special: number): ReadonlyArray<Part> => {
+  const prefix = key.slice(0, special)
+  const end = prefix + ByteKeys.end
+  const rest = { ...part, from: end }
+  const shared = sharedBytes(key, last)
+  // Skips special bytes that all keys share, because a client may choose keys with thousands.
+  if (shared > special) return [rest, { from: key, to: end, start: shared }]
+  const long = following(prefix, longCharacterFrom)
+  return [rest, { from: key, to: long, start: special + 1 }, { from: long, to: end, start: special + 1 }]
+}
+
+/**
+ * Visits the keys of a part. Where some may be in the wrong place, it visits those with longer
+ * characters first.
+ */
+function* visit(keys: KeyView, from: ByteKey, to: ByteKey, start: number): Generator<Found, void> {
+  const parts: Array<Part> = [{ from, to, start }]
+  for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
+    for (const found of keys.entries(part.from)) {
+      const [key] = found
+      if (key >= part.to) break
+      const special = indexOfSpecial(key, part.start)
+      const last = special === -1 ? undefined : keys.nextLowerKey(key.slice(0, special) + ByteKeys.end)
+      if (last === undefined || last === key) {
+        yield found
+        continue
+      }
+      parts.push(...split(part, key, last, special))
+      break
+    }
+  }
+}
+
+/** Visits the keys with this prefix that follow `after`, which has the prefix too. */
+function* visitAfter(keys: KeyView, prefix: ByteKey, after: ByteKey): Generator<Found, void> {
+  yield* visit(keys, `${after}\0`, after + ByteKeys.end, after.length)
+  for (let i = after.length - 1; i >= prefix.length; i--) {
+    const [start, byte] = [after.slice(0, i), after.charCodeAt(i)]
+    const next = following(start, byte + 1)
+    if (byte < lateFrom) yield* visit(keys, next, start + ByteKeys.end, i)
+    else if (byte < longCharacterFrom) yield* visit(keys, next, following(start, longCharacterFrom), i + 1)
+    else {
+      yield* visit(keys, next, start + ByteKeys.end, i + 1)
+      yield* visit(keys, following(start, lateFrom), following(start, longCharacterFrom), i + 1)
+    }
+  }
+}
+
+/** Visits all keys that start with `prefix`, in the order of text. */
+export const inTextOrder = (keys: KeyView, prefix: ByteKey, after?: ByteKey): Iterable<Found> =>
+  after === undefined
+    ? visit(keys, prefix, prefix + ByteKeys.end, prefix.length)
+    : visitAfter(keys, prefix, after)
