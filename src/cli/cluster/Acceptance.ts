@@ -2,8 +2,8 @@
  * Checks that a server and the cluster that adds it can accept each other. A server that has data
  * of another cluster can't join, because the two logs contradict each other.
  */
-import { lostDataAdvice } from "../../layers/peer/membership/PeerDisks.ts"
-import { isSameId } from "../../layers/peer/membership/TwoClusters.ts"
+import { lostDataAdvice } from "../../layers/peer/LostData.ts"
+import { isSameId } from "../../layers/peer/TwoClusters.ts"
 import * as ClusterHealth from "../../services/status/ClusterHealth.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { CommandFailed, failed } from "../Outcome.ts"

@@ -2,9 +2,9 @@
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { DiskId, Identity } from "../../../services/Storage.ts"
 import type * as PeerRpc from "../connections/PeerRpc.ts"
+import * as TwoClusters from "../TwoClusters.ts"
 import type { Addresses } from "./Addresses.ts"
 import { type PeerDisks, validDisks } from "./PeerDisks.ts"
-import * as TwoClusters from "./TwoClusters.ts"
 
 /** This server's knowledge of its cluster. */
 interface Known {

@@ -30,12 +30,6 @@ export const lostDiskText = (id: NodeId, by: NodeId): string =>
   `come back under the same id. Run titan member replace ${id} NEW=URL, with a new server under a new id; or, where its old data is in another ` +
   `directory, start it with that (--data-dir). But if another server runs as ${id}, leave that one as it is, and give the second one an id of its own`
 
-/** Advice for a server without data that has the id of a member. */
-export const lostDataAdvice = (id: NodeId): string =>
-  `If another server runs as ${id}, give this one an id of its own and an empty data directory. ` +
-  `If ${id} has lost its data, it cannot come back with the same id, because its votes and acknowledged entries are lost too: ` +
-  `start a new server with a new id, and run titan member replace ${id} NEW=URL`
-
 /** An upper bound on the servers of a cluster. */
 const reportedDisksMax = 1024
 

@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
-import { otherId } from "../../../../src/layers/peer/membership/TwoClusters.ts"
-import * as RestoredId from "../../../../src/layers/wire/RestoredId.ts"
+import { otherId } from "../../../src/layers/peer/TwoClusters.ts"
+import * as RestoredId from "../../../src/layers/wire/RestoredId.ts"
 
 describe("the advice for servers of two clusters", () => {
   const timeMs = Date.UTC(2026, 11, 21, 3)

@@ -11,10 +11,10 @@ import type * as Scope from "effect/Scope"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { PeerMessage, Transport } from "../../../services/Transport.ts"
 import * as MessageCodec from "../../wire/MessageCodec.ts"
-import { keepConnected } from "../connections/Reconnector.ts"
-import { compareAddresses } from "../membership/AddressChecks.ts"
+import * as Outbox from "../messages/Outbox.ts"
 import { logNews, reportLoss, type TransportState } from "../TransportState.ts"
-import * as Outbox from "./Outbox.ts"
+import { compareAddresses } from "./AddressChecks.ts"
+import { keepConnected } from "./Reconnector.ts"
 
 /**
  * Queues `message`, or drops it and remembers the loss. Returns the effect that logs or reports a

@@ -19,10 +19,10 @@ import * as Exit from "effect/Exit"
 import { monotonicMs } from "../../../services/MonotonicClock.ts"
 import * as MessageFrame from "../../wire/MessageFrame.ts"
 import type * as PeerConnection from "../connections/PeerConnection.ts"
+import * as Outbox from "../messages/Outbox.ts"
+import { SendWindow } from "../messages/SendWindow.ts"
 import { roundTripMsMax } from "../PeerLimits.ts"
 import { annotations, type TransportState } from "../TransportState.ts"
-import * as Outbox from "./Outbox.ts"
-import { SendWindow } from "./SendWindow.ts"
 
 const slowLink =
   "the round trip to a peer is too long for the election timeout: elections fail, or leaders change for no reason; "

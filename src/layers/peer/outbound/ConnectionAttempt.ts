@@ -18,12 +18,12 @@ import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import { compareAddresses } from "../membership/AddressChecks.ts"
-import * as MessageSender from "../messages/MessageSender.ts"
+import * as PeerConnection from "../connections/PeerConnection.ts"
+import type * as PeerRpc from "../connections/PeerRpc.ts"
 import * as Outbox from "../messages/Outbox.ts"
 import { annotations, logNews, reportLoss, type TransportState } from "../TransportState.ts"
-import * as PeerConnection from "./PeerConnection.ts"
-import type * as PeerRpc from "./PeerRpc.ts"
+import { compareAddresses } from "./AddressChecks.ts"
+import * as MessageSender from "./MessageSender.ts"
 
 /** The peer has a new address, or can't follow the cluster any more, so the connection ends. */
 class Moved extends Data.TaggedError("Moved")<{ readonly message: string }> {}

@@ -5,9 +5,9 @@
 import * as Effect from "effect/Effect"
 import { addressProblem } from "../../../domain/Address.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
+import { isSame } from "../membership/Addresses.ts"
 import type * as Outbox from "../messages/Outbox.ts"
 import { logNews, type TransportState } from "../TransportState.ts"
-import { isSame } from "./Addresses.ts"
 
 /**
  * Logs when a peer reports another address than the one at which it was reached. Such a peer sends

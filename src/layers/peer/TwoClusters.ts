@@ -3,8 +3,8 @@
  * when new servers begin one while the cluster with the data is out of reach. Each cluster
  * continues by itself, and an operator has to decide which one to keep.
  */
-import type { NodeId } from "../../../domain/NodeId.ts"
-import * as RestoredId from "../../wire/RestoredId.ts"
+import type { NodeId } from "../../domain/NodeId.ts"
+import * as RestoredId from "../wire/RestoredId.ts"
 
 /** `URL` is the address of a server of the cluster to keep. */
 const advice =
