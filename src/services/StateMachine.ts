@@ -23,6 +23,7 @@ import {
   StateMachine,
   type Typed
 } from "./machine/Machine.ts"
+import * as NamedRequests from "./machine/NamedRequests.ts"
 import { Malformed } from "./machine/Reply.ts"
 import * as Reply from "./machine/Reply.ts"
 import { describe } from "./machine/SchemaLayout.ts"
@@ -32,7 +33,6 @@ import * as StateInspection from "./machine/StateInspection.ts"
 import * as TypedMachine from "./machine/TypedMachine.ts"
 import * as TypedRoles from "./machine/TypedRoles.ts"
 import { type Codec, codec, textProblem } from "./machine/ValueCodec.ts"
-import * as NamedRequests from "./machines/NamedRequests.ts"
 import type { Consistency, StaleAnswer } from "./Reads.ts"
 
 export type { Renumbering } from "../domain/Numbering.ts"

@@ -18,7 +18,7 @@ import type { Configuration } from "../domain/Configuration.ts"
 import type { Entry, EntryId, LogIndex } from "../domain/Entry.ts"
 import type { NodeId } from "../domain/NodeId.ts"
 import type { Snapshot } from "../domain/Snapshot.ts"
-import type { Writes } from "./status/Measures.ts"
+import type { Writes } from "./Measures.ts"
 
 export type { HardState, Install, Start, Write } from "../domain/Command.ts"
 export type { Entry, EntryId, LogIndex, Payload, Term } from "../domain/Entry.ts"

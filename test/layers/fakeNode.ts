@@ -20,6 +20,7 @@ import * as Snapshot from "../../src/domain/Snapshot.ts"
 import * as KvHttp from "../../src/layers/api/Http.ts"
 import * as Store from "../../src/layers/kv/Store.ts"
 import * as Protocol from "../../src/layers/kv/v1/Protocol.ts"
+import { Counts, type Measures } from "../../src/services/Measures.ts"
 import {
   type ChangeError,
   ChangeRefused,
@@ -34,7 +35,6 @@ import {
   type Stopped
 } from "../../src/services/RaftNode.ts"
 import type { StateMachine } from "../../src/services/StateMachine.ts"
-import { Counts, type Measures } from "../../src/services/status/Measures.ts"
 
 export interface FakeNode {
   readonly service: RaftNode["Service"]

@@ -2,9 +2,9 @@
  * All metrics in the order of the output, each with its name, its help text and its source. A test
  * compares them with the table in `docs/reference/metrics.md`.
  */
+import type { Traffic } from "../../services/Measures.ts"
 import type { Status } from "../../services/RaftNode.ts"
 import { measureLag } from "../../services/status/FollowerLag.ts"
-import type { Traffic } from "../../services/status/Measures.ts"
 import { faultTolerance, version } from "../../services/status/ServerStatus.ts"
 import * as BackupMetrics from "./BackupMetrics.ts"
 import { counter, each, gauge, histogram, type Metric, type Seen } from "./Metric.ts"

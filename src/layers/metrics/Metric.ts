@@ -1,8 +1,8 @@
 /** Declares metrics: their names, their help texts and how they are read. */
 import type * as Effect from "effect/Effect"
+import type { Histogram } from "../../services/Histogram.ts"
+import type { Measures } from "../../services/Measures.ts"
 import type { Status } from "../../services/RaftNode.ts"
-import type { Histogram } from "../../services/status/Histogram.ts"
-import type { Measures } from "../../services/status/Measures.ts"
 import type { ProcessUse } from "./ProcessUse.ts"
 import type { Family, Sample } from "./Text.ts"
 import type { Workload } from "./Workload.ts"

@@ -4,9 +4,9 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import * as Histogram from "../../services/Histogram.ts"
+import type { Measures } from "../../services/Measures.ts"
 import type { RaftNode, Status } from "../../services/RaftNode.ts"
-import * as Histogram from "../../services/status/Histogram.ts"
-import type { Measures } from "../../services/status/Measures.ts"
 import { clockAdvice, type Counted, describeOffset, thresholds, windowMinutes } from "../../services/status/Symptoms.ts"
 import type { EventLoop } from "../metrics/EventLoop.ts"
 

@@ -18,6 +18,7 @@ import type {
   RequestKind,
   StateMachine
 } from "../machine/Machine.ts"
+import * as NamedRequests from "../machine/NamedRequests.ts"
 import * as PromptQueries from "../machine/PromptQueries.ts"
 import * as Reply from "../machine/Reply.ts"
 import { restarting } from "../node/Leadership.ts"
@@ -26,7 +27,6 @@ import type { Limit } from "../status/LimitAdvice.ts"
 import { StorageError } from "../Storage.ts"
 import * as NamedContent from "./NamedContent.ts"
 import { NamedMachine, type Opened, openedBy } from "./NamedMachine.ts"
-import * as NamedRequests from "./NamedRequests.ts"
 
 type Machine = StateMachine["Service"]
 type Parts = ReadonlyMap<string, NamedMachine>

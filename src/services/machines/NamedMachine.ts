@@ -8,13 +8,13 @@ import { bound } from "../BoundService.ts"
 import * as CommandGuard from "../machine/CommandGuard.ts"
 import { isTooNew } from "../machine/CommandLevels.ts"
 import type { Committed, Format, StateMachine } from "../machine/Machine.ts"
+import type { Opening } from "../machine/NamedRequests.ts"
 import { owning } from "../machine/OwnedResults.ts"
 import * as Reply from "../machine/Reply.ts"
 import type { SchemaLayout } from "../machine/SchemaLayout.ts"
 import * as SchemaNotes from "../machine/SchemaNotes.ts"
 import { findFormat, restoring, stateChangesSince } from "../machine/StartupCheck.ts"
 import type { Head } from "./NamedContent.ts"
-import type { Opening } from "./NamedRequests.ts"
 
 /** The level of a machine, and the schema of the commands that follow. */
 export interface Opened {

@@ -5,27 +5,7 @@
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import type { LogIndex } from "../../domain/Entry.ts"
-
-/** `Copy` is copying the state for a snapshot. */
-export type Work = "Apply" | "Query" | "Copy"
-
-/**
- * The work at which the state machine has stalled.
- *
- * @category models
- * @since 0.1.0
- */
-export interface Stall {
-  readonly work: Work
-  /**
-   * The range of entries that is being applied. For other work, both are the last applied entry.
-   */
-  readonly from: LogIndex
-  readonly to: LogIndex
-  /** The duration of the work so far, in milliseconds. */
-  readonly ms: number
-}
+import type { Stall } from "../status/NodeStatus.ts"
 
 /**
  * Work that takes this long always counts as stalled, however long earlier work took, in

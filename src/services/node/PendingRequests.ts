@@ -9,6 +9,8 @@ import type { EntryId, LogIndex, SessionId, Term } from "../../domain/Entry.ts"
 import type { RequestId } from "../../domain/Event.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { NumberedMap } from "../../domain/Numbered.ts"
+import * as Histogram from "../Histogram.ts"
+import { Counts } from "../Measures.ts"
 import {
   type ChangeError,
   ChangeRefused,
@@ -23,8 +25,6 @@ import {
   Stopped
 } from "../RaftErrors.ts"
 import type { Answered } from "../Reads.ts"
-import * as Histogram from "../status/Histogram.ts"
-import { Counts } from "../status/Measures.ts"
 
 /** Receives an answer, and the position of its question among those that the caller has asked. */
 export type Resume<A, E> = (answer: Exit.Exit<A, E>, at: number) => void

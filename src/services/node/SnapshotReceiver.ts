@@ -9,22 +9,15 @@ import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Scope from "effect/Scope"
-import type { LogIndex, Term } from "../../domain/Entry.ts"
+import type { Term } from "../../domain/Entry.ts"
 import type { Event } from "../../domain/Event.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { needsSnapshot, type NodeState } from "../../domain/NodeState.ts"
 import { isBelievable } from "../../domain/Step.ts"
-import type { Counts } from "../status/Measures.ts"
+import type { Counts } from "../Measures.ts"
+import type { Receiving } from "../status/NodeStatus.ts"
 import type { SnapshotWriter, Storage, StorageError } from "../Storage.ts"
 import type { InstallSnapshot, InstallSnapshotResult, Transport } from "../Transport.ts"
-
-/** The progress of an incoming snapshot. */
-export interface Receiving {
-  readonly from: NodeId
-  readonly index: LogIndex
-  readonly offset: number
-  readonly sizeBytes: number
-}
 
 export interface SnapshotReceiver {
   readonly onRequest: (from: NodeId, request: InstallSnapshot) => void

@@ -19,20 +19,12 @@ import * as Levels from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { NodeState } from "../../domain/NodeState.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
+import type { Counts } from "../Measures.ts"
 import { monotonicMs } from "../MonotonicClock.ts"
-import type { Counts } from "../status/Measures.ts"
+import type { Sending } from "../status/NodeStatus.ts"
 import type { SnapshotReader, Storage, StorageError } from "../Storage.ts"
 import type { InstallSnapshotResponse, Transport } from "../Transport.ts"
 import { SnapshotWindow } from "./SnapshotWindow.ts"
-
-/** The progress of an outgoing snapshot. */
-export interface Sending {
-  readonly to: NodeId
-  readonly index: LogIndex
-  /** The number of bytes that the follower has. */
-  readonly offset: number
-  readonly sizeBytes: number
-}
 
 export interface SnapshotSender {
   /**

@@ -30,8 +30,8 @@ import {
 import { isLeader, mustMove, type NodeState } from "../../domain/NodeState.ts"
 import { diskStallMs } from "../../domain/Settings.ts"
 import * as Step from "../../domain/Step.ts"
+import type { Stall, Work } from "../status/NodeStatus.ts"
 import * as Timer from "../Timer.ts"
-import type { Stall, Work } from "./ApplyWatch.ts"
 import { Delays } from "./Delays.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 

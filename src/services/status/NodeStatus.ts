@@ -7,9 +7,6 @@ import * as NodeState from "../../domain/NodeState.ts"
 import type { Progress } from "../../domain/Progress.ts"
 import type { Role } from "../../domain/Role.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
-import type { Stall } from "../node/ApplyWatch.ts"
-import type * as SnapshotReceiver from "../node/SnapshotReceiver.ts"
-import type * as SnapshotSender from "../node/SnapshotSender.ts"
 import type { Contact } from "../Transport.ts"
 import type { Gap } from "./LeaderlessClock.ts"
 import type { Limit } from "./LimitAdvice.ts"
@@ -77,8 +74,8 @@ export interface Status {
    */
   readonly answered?: { readonly commands: number; readonly seconds: number }
   /** Snapshots that are being sent to followers, and the one that is being received. */
-  readonly sending: ReadonlyArray<SnapshotSender.Sending>
-  readonly receiving: SnapshotReceiver.Receiving | undefined
+  readonly sending: ReadonlyArray<Sending>
+  readonly receiving: Receiving | undefined
   /** This server's connections to the other members. */
   readonly peers: ReadonlyArray<Contact>
   /** The range of the election timeout, in milliseconds. */
@@ -207,3 +204,40 @@ export const describeNode = (
   electionTimeoutMsMax: state.settings.electionTimeoutMsMax,
   electionGraceMs: state.graceMs
 })
+
+/** `Copy` is copying the state for a snapshot. */
+export type Work = "Apply" | "Query" | "Copy"
+
+/**
+ * The work at which the state machine has stalled.
+ *
+ * @category models
+ * @since 0.1.0
+ */
+export interface Stall {
+  readonly work: Work
+  /**
+   * The range of entries that is being applied. For other work, both are the last applied entry.
+   */
+  readonly from: LogIndex
+  readonly to: LogIndex
+  /** The duration of the work so far, in milliseconds. */
+  readonly ms: number
+}
+
+/** The progress of an incoming snapshot. */
+export interface Receiving {
+  readonly from: NodeId
+  readonly index: LogIndex
+  readonly offset: number
+  readonly sizeBytes: number
+}
+
+/** The progress of an outgoing snapshot. */
+export interface Sending {
+  readonly to: NodeId
+  readonly index: LogIndex
+  /** The number of bytes that the follower has. */
+  readonly offset: number
+  readonly sizeBytes: number
+}

@@ -10,11 +10,10 @@
  */
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
-import type { Stall } from "../node/ApplyWatch.ts"
 import { duration, listed } from "../text/Wording.ts"
 import type { ContactProblem } from "../Transport.ts"
 import { isStoreFull, whenStoreFull } from "./LimitAdvice.ts"
-import type { Status } from "./NodeStatus.ts"
+import type { Stall, Status } from "./NodeStatus.ts"
 
 export interface Check {
   readonly name: string

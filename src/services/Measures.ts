@@ -5,8 +5,8 @@
  * The code that does the work increments plain numbers in plain objects. The counters never
  * influence what a node does.
  */
-import type { Term } from "../../domain/Entry.ts"
-import type { NodeId } from "../../domain/NodeId.ts"
+import type { Term } from "../domain/Entry.ts"
+import type { NodeId } from "../domain/NodeId.ts"
 import * as Histogram from "./Histogram.ts"
 
 /**

@@ -10,8 +10,8 @@
  * earlier versions refuse them.
  */
 import * as Schema from "effect/Schema"
-import { SchemaLayout } from "../machine/SchemaLayout.ts"
-import { jsonBytes } from "../machine/SchemaNotes.ts"
+import { SchemaLayout } from "./SchemaLayout.ts"
+import { jsonBytes } from "./SchemaNotes.ts"
 
 const [requestKind, openingKind] = [5, 6]
 

@@ -6,10 +6,10 @@ import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { RaftNode } from "../NodeService.ts"
-import type { Status } from "./NodeStatus.ts"
-import type { ServerEvent } from "./ServerEvent.ts"
-import { listMembers, type Member } from "./ServerStatus.ts"
+import type { RaftNode } from "./NodeService.ts"
+import type { Status } from "./status/NodeStatus.ts"
+import type { ServerEvent } from "./status/ServerEvent.ts"
+import { listMembers, type Member } from "./status/ServerStatus.ts"
 
 /** An event before it is recorded, and how many milliseconds ago it happened. */
 export interface Found extends Pick<ServerEvent, "kind" | "text" | "about" | "index"> {
@@ -108,7 +108,7 @@ export const compare = (before: Status, now: Status, silent: Set<string>): Reado
 
 /** The recent events of this server. A server that doesn't record them has none. */
 export const RecentEvents = Context.Reference<Effect.Effect<ReadonlyArray<ServerEvent>>>(
-  "titan/services/status/RecentEvents",
+  "titan/services/RecentEvents",
   { defaultValue: () => Effect.succeed([]) }
 )
 

@@ -2,10 +2,10 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import * as Configuration from "../../../src/domain/Configuration.ts"
-import * as RecentEvents from "../../../src/services/status/RecentEvents.ts"
-import type { Contact } from "../../../src/services/Transport.ts"
-import * as FakeNode from "../../layers/fakeNode.ts"
+import * as Configuration from "../../src/domain/Configuration.ts"
+import * as RecentEvents from "../../src/services/RecentEvents.ts"
+import type { Contact } from "../../src/services/Transport.ts"
+import * as FakeNode from "../layers/fakeNode.ts"
 
 const contact = (problem?: Contact["problem"]): Contact => ({
   id: "n1",

@@ -1,8 +1,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { Histogram } from "../../../src/services/status/Histogram.ts"
-import { during, leaderOf, on, others, settled } from "../cluster.ts"
+import type { Histogram } from "../../src/services/Histogram.ts"
+import { during, leaderOf, on, others, settled } from "./cluster.ts"
 
 const countOf = ({ counts }: Histogram): number => counts.reduce((sum, count) => sum + count, 0)
 

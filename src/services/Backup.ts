@@ -5,10 +5,10 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { RaftNode } from "../NodeService.ts"
-import { ReadUnconfirmed, SnapshotFailed, type Stopped } from "../RaftErrors.ts"
-import type { StorageError } from "../Storage.ts"
-import type { SnapshotReader } from "../Storage.ts"
+import type { RaftNode } from "./NodeService.ts"
+import { ReadUnconfirmed, SnapshotFailed, type Stopped } from "./RaftErrors.ts"
+import type { StorageError } from "./Storage.ts"
+import type { SnapshotReader } from "./Storage.ts"
 
 const pieceBytes = 1 << 18
 
