@@ -7,11 +7,11 @@ import { hostname } from "node:os"
 import { parseTimes, ttlMsMin } from "../../layers/coordination/LockOptions.ts"
 import { duration } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
+import * as Executable from "../Executable.ts"
 import { type CommandFailed, runnerExitCodes, usageError } from "../Outcome.ts"
 import * as Sources from "../settings/Sources.ts"
 import * as Duration from "../text/Duration.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
-import * as Executable from "./Executable.ts"
 import type { Command } from "./Run.ts"
 
 export const command = Argument.String("COMMAND").pipe(
@@ -56,20 +56,6 @@ export interface Given {
   readonly label: string
 }
 
-/**
- * Returns an error if the words before `--` lack one of `names`, so that the first words of the
- * command were taken for it. Returns `undefined` otherwise.
- */
-export const missingArgument = (
-  called: string,
-  names: ReadonlyArray<string>,
-  given: Pick<Given, "command">,
-  { command: words = [] }: Sources.Opened
-): CommandFailed | undefined =>
-  words.length > given.command.length
-    ? usageError(`${names.join(" or ")} is missing before --; write titan ${called} ${names.join(" ")} -- COMMAND`)
-    : undefined
-
 /** Returns the command, or fails if it can't be run, before anything else is done. */
 export const readCommand = Effect.fnUntraced(function*(
   called: string,
@@ -85,7 +71,7 @@ export const readCommand = Effect.fnUntraced(function*(
   if (words.length === 0 || words.length < given.command.length) {
     return yield* usageError(`put the command after --, as in ${example}`)
   }
-  const missing = missingArgument(called, [argument], given, sources)
+  const missing = Executable.missingArgument(called, [argument], given, sources)
   if (missing !== undefined) return yield* missing
   const unclear = words.find((word) => Client.argumentProblem(word) !== undefined)
   if (unclear !== undefined) {

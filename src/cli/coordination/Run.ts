@@ -9,11 +9,11 @@ import { KeyValueClient, make } from "../../layers/kv/Client.ts"
 import { bootTimeMs } from "../../services/BootTime.ts"
 import { NoLeader, RaftClient } from "../../services/RaftClient.ts"
 import * as Client from "../Client.ts"
+import * as Executable from "../Executable.ts"
 import { asRunner, CommandExited, CommandFailed, heldByOthers } from "../Outcome.ts"
 import { stopOnHangUps, Stopping } from "../Signals.ts"
 import * as StandardError from "../text/StandardError.ts"
 import { Child, type Ended, type Options } from "./Child.ts"
-import * as Executable from "./Executable.ts"
 import * as Relay from "./Relay.ts"
 
 /** A command with its arguments, and the time to live of its lock. */

@@ -10,8 +10,7 @@ import * as Stream from "effect/Stream"
 import type { Change, Changes, KeyValueClient, WatchOptions } from "../../layers/kv/Client.ts"
 import { SubscriptionFailed } from "../../services/RaftErrors.ts"
 import * as Client from "../Client.ts"
-import * as Executable from "../coordination/Executable.ts"
-import * as Options from "../coordination/Options.ts"
+import * as Executable from "../Executable.ts"
 import { CommandFailed, failed, usageError } from "../Outcome.ts"
 import * as Sources from "../settings/Sources.ts"
 import { stopGracefully, stopOnHangUps } from "../Signals.ts"
@@ -67,7 +66,7 @@ const watch = Effect.fnUntraced(function*(flags: Flags) {
   const problem = command[0] === undefined ? undefined : Executable.executableProblem(command[0])
   if (problem !== undefined) {
     // Only a prefix that begins with a dash belongs after --.
-    const missing = Options.missingArgument("watch", ["PREFIX"], flags, yield* Sources.Sources)
+    const missing = Executable.missingArgument("watch", ["PREFIX"], flags, yield* Sources.Sources)
     return yield* missing ?? new CommandFailed({ ...problem, message: problem.message, exitCode: failed })
   }
   yield* stopGracefully

@@ -1,7 +1,8 @@
-/** Finds the program of a command before anything else is done, as a shell does. */
+/** Checks the command after `--` before anything else is done. Finds programs as a shell does. */
 import { accessSync, closeSync, constants, openSync, readSync, statSync } from "node:fs"
 import { delimiter, join } from "node:path"
-import { CommandFailed } from "../Outcome.ts"
+import { CommandFailed, usageError } from "./Outcome.ts"
+import type { Opened } from "./settings/Sources.ts"
 
 /** The exit codes of shells. */
 export const notExecutable = 126
@@ -81,3 +82,17 @@ export const executableProblem = (program: string, path = process.env["PATH"] ??
       tag: "CommandNotFound"
     })
 }
+
+/**
+ * Returns an error if the words before `--` lack one of `names`, so that the first words of the
+ * command were taken for it. Returns `undefined` otherwise.
+ */
+export const missingArgument = (
+  called: string,
+  names: ReadonlyArray<string>,
+  given: { readonly command: ReadonlyArray<string> },
+  { command: words = [] }: Opened
+): CommandFailed | undefined =>
+  words.length > given.command.length
+    ? usageError(`${names.join(" or ")} is missing before --; write titan ${called} ${names.join(" ")} -- COMMAND`)
+    : undefined
