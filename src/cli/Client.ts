@@ -12,7 +12,8 @@ import * as Stdio from "effect/Stdio"
 import * as Stream from "effect/Stream"
 import * as RaftClientHttp from "../layers/client-protocol/RaftClientHttp.ts"
 import { type KeyValueClient, make as makeStore } from "../layers/kv/Client.ts"
-import * as Protocol from "../layers/kv/v1/Protocol.ts"
+import { type KeyAnswer, type KeyQuery, textKeys } from "../layers/kv/client/StoreAccess.ts"
+import { keyProblem } from "../layers/kv/model/Limits.ts"
 import { type EndpointStatus, RaftClient, type ReadError } from "../services/RaftClient.ts"
 import type { Malformed } from "../services/StateMachine.ts"
 import { CommandFailed, failed, notMet, unavailable, usage, usageError } from "./Outcome.ts"
@@ -123,7 +124,7 @@ export const argumentProblem = (argument: string): string | undefined =>
 export const validKey = (key: string): Effect.Effect<string, CommandFailed> => {
   const encodingProblem = argumentProblem(key)
   const problem = encodingProblem === undefined
-    ? Protocol.keyProblem(key)
+    ? keyProblem(key)
     : `the key ${encodingProblem}; the HTTP API takes any key`
   return problem === undefined ? Effect.succeed(key) : Effect.fail(usageError(problem))
 }
@@ -302,7 +303,7 @@ export interface Staleness {
 }
 
 export interface Answered {
-  readonly answer: Protocol.Answer
+  readonly answer: KeyAnswer
   readonly staleness: Staleness
 }
 
@@ -313,13 +314,13 @@ const describeStaleness = (appliedIndex: number, ageMs: number | undefined): Sta
 
 export const read = (
   given: Flags & Reading,
-  query: Protocol.Query
+  query: KeyQuery
 ): Effect.Effect<Answered, CommandFailed> =>
   Effect.gen(function*() {
     const { consistency } = given
     const options = yield* parseMinIndex(given)
     const ask = Effect.flatMap(RaftClient, (client): Effect.Effect<Answered, ReadError | Malformed> => {
-      const store = Protocol.wire.on(client)
+      const store = textKeys(client)
       if (consistency !== "stale") {
         return Effect.map(store.read(query, { consistency }), (answer) => ({ answer, staleness: {} }))
       }

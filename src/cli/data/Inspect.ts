@@ -7,22 +7,20 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
-import { isUtf8 } from "node:buffer"
 import { statSync } from "node:fs"
 import * as Path from "node:path"
 import { type Entry, sizeBytes } from "../../domain/Entry.ts"
 import { summarize } from "../../layers/kv/store/Summary.ts"
-import { decodeCommand } from "../../layers/kv/v1/Protocol.ts"
 import * as BackupFile from "../../layers/storage/BackupFile.ts"
 import * as DisksFile from "../../layers/storage/DisksFile.ts"
 import * as File from "../../layers/storage/wal/File.ts"
 import * as Inspection from "../../layers/storage/wal/Inspection.ts"
 import type { StorageError } from "../../services/Storage.ts"
-import { base64 } from "../Client.ts"
 import { CommandFailed, failed, usageError } from "../Outcome.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
+import { describeCommand, type Described } from "./LoggedCommand.ts"
 
 interface Flags {
   readonly directory: string
@@ -70,35 +68,7 @@ const readLog = Effect.fnUntraced(function*(path: string, range: Inspection.Rang
   return yield* new CommandFailed({ exitCode: failed, message: `${path} contains no server log`, tag: "NotFound" })
 })
 
-const previewMax = 60
-
-/** Formats a value: text as a JSON string, anything else as its length. */
-const shown = (value: Uint8Array): string => {
-  const text = isUtf8(value) ? JSON.stringify(Buffer.from(value).toString()) : undefined
-  if (text === undefined) return `${value.length} bytes`
-  return text.length <= previewMax ? text : `${text.slice(0, previewMax)}… (${value.length} bytes)`
-}
-
-/**
- * Describes a command of the key-value store. Commands of other state machines are shown as bytes.
- */
-const describeCommand = (bytes: Uint8Array): { readonly json: Record<string, unknown>; readonly text: string } => {
-  try {
-    const command = decodeCommand(bytes)
-    const { _tag, ifRevision, key } = command
-    const condition = ifRevision === undefined ? "" : ` if revision ${ifRevision}`
-    return _tag === "Put"
-      ? {
-        json: { ...command, value: base64(command.value) },
-        text: `put ${JSON.stringify(key)} ${shown(command.value)}${condition}`
-      }
-      : { json: { ...command }, text: `delete ${JSON.stringify(key)}${condition}` }
-  } catch {
-    return { json: { bytes: base64(bytes) }, text: shown(bytes) }
-  }
-}
-
-const describePayload = ({ payload }: Entry): { readonly json: Record<string, unknown>; readonly text: string } => {
+const describePayload = ({ payload }: Entry): Described => {
   switch (payload._tag) {
     case "Noop":
       return { json: {}, text: "" }

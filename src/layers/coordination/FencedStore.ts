@@ -8,7 +8,7 @@ import { bound } from "../../services/BoundService.ts"
 import type * as Arguments from "../kv/Arguments.ts"
 import { type LockLost, RevisionMismatch, type Service } from "../kv/Client.ts"
 import { deleteProblem, putProblem } from "../kv/client/Basics.ts"
-import { refuseIf } from "../kv/client/StoreAccess.ts"
+import { conditional, refuseIf } from "../kv/client/StoreAccess.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import * as Typed from "../kv/client/Typed.ts"
 import { mayWrite } from "../kv/v2/Operations.ts"
@@ -38,9 +38,7 @@ export const make = (store: Service, { fail, isHeld, remainingMs }: Fence): Serv
   })
   /** Runs a write of one key that may depend on its revision. */
   const write = Effect.fnUntraced(function*<A>(key: string, write: Txn.Operation<A>, options: Arguments.Condition) {
-    const { ifRevision } = options
-    const conditions = ifRevision === undefined ? [] : [Txn.revision(key).is(ifRevision)]
-    const { result, revision } = yield* held(Txn.if(...conditions).then(write).else(Txn.get(key)))
+    const { result, revision } = yield* held(conditional(key, write, options.ifRevision))
     if (result.succeeded) return { result: result.results[0], revision }
     return yield* new RevisionMismatch({ key, revision: result.results[0]?.revision ?? 0 })
   })

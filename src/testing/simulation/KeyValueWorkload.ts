@@ -4,9 +4,9 @@
  * @since 0.1.0
  */
 import * as Effect from "effect/Effect"
+import { type KeyAnswer, type KeyResult, textKeys } from "../../layers/kv/client/StoreAccess.ts"
 import * as Limits from "../../layers/kv/model/Limits.ts"
 import * as Store from "../../layers/kv/Store.ts"
-import * as Protocol from "../../layers/kv/v1/Protocol.ts"
 import type { Stale } from "../../services/StateMachine.ts"
 import * as History from "../history/History.ts"
 import * as KeyValueModel from "../history/KeyValueModel.ts"
@@ -20,11 +20,11 @@ const decoder = new TextDecoder()
 
 type Asks = Pick<History.Recorded, "op" | "key" | "value" | "expected">
 
-const toCommand = ({ expected, key, op, value }: Asks): Protocol.Command => {
+const toCommand = ({ expected, key, op, value }: Asks) => {
   const condition = expected === null ? {} : { ifRevision: expected }
   return op === "delete"
-    ? { _tag: "Delete", key, ...condition }
-    : { _tag: "Put", key, value: encoder.encode(value ?? ""), ...condition }
+    ? { _tag: "Delete", key, ...condition } as const
+    : { _tag: "Put", key, value: encoder.encode(value ?? ""), ...condition } as const
 }
 
 /** A request whose outcome is known, as far as it will ever be. Times are in nanoseconds. */
@@ -42,7 +42,7 @@ const textOf = ({ expected, key, op, value }: Asks): string =>
   }`
 
 /** Returns an answer as the history holds it. Requests of this workload have no other answers. */
-const toOutput = (answer: Protocol.Result | Protocol.Answer): History.Output => {
+const toOutput = (answer: KeyResult | KeyAnswer): History.Output => {
   switch (answer._tag) {
     case "Found":
       return { ...answer, value: decoder.decode(answer.value) }
@@ -59,7 +59,7 @@ const toOutput = (answer: Protocol.Result | Protocol.Answer): History.Output => 
   }
 }
 
-interface StaleRead extends Stale<Protocol.Answer> {
+interface StaleRead extends Stale<KeyAnswer> {
   readonly key: string
   readonly minIndex: number
 }
@@ -136,9 +136,7 @@ export const workload: Workload = {
     const readStale = Effect.fnUntraced(function*(client: Client, key: string) {
       const known = seen.get(key) ?? 0
       const minIndex = client.draws.happens(0.5) ? known : 0
-      const outcome = yield* client.ask((asked) =>
-        Protocol.wire.on(asked).readStale({ _tag: "Get", key }, { minIndex })
-      )
+      const outcome = yield* client.ask((asked) => textKeys(asked).readStale({ _tag: "Get", key }, { minIndex }))
       if (outcome._tag === "Done") stale.push({ key, minIndex, ...outcome.value })
       return outcome
     })
@@ -167,10 +165,10 @@ export const workload: Workload = {
       const call = nowNs()
       const ended = calls.begin(client.number, call, () => ({ text: textOf(asks), keys: [asks.key] }))
       const outcome = yield* client.ask((asked) => {
-        const store = Protocol.wire.on(asked)
-        const answer: Effect.Effect<Protocol.Result | Protocol.Answer, RequestFailure> = isRead
+        const store = textKeys(asked)
+        const answer: Effect.Effect<KeyResult | KeyAnswer, RequestFailure> = isRead
           ? store.read({ _tag: "Get", key: asks.key }, { consistency: mode })
-          : store.propose(toCommand(asks))
+          : store.change(toCommand(asks))
         return Effect.map(answer, toOutput)
       })
       record({ client, asks, call, end: ended(outcome, nowNs()), outcome })
@@ -181,7 +179,7 @@ export const workload: Workload = {
       stateMachine: Store.layer,
       request,
       contents: (machine) =>
-        Protocol.wire.on({ propose: () => Effect.never, read: machine.query })
+        textKeys({ propose: () => Effect.never, read: machine.query, readStale: () => Effect.never })
           .read({ _tag: "List", prefix: "", limit: Limits.listLimitMax })
           .pipe(Effect.map((answer) => JSON.stringify(answer)), Effect.orDie),
       findings: () => [...KeyValueModel.check(history), ...stale.flatMap(staleProblems)],

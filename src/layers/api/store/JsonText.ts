@@ -49,7 +49,7 @@ export const keyText = (key: Uint8Array): string => JSON.stringify(keyJson(key))
 /** Base64 needs no escapes, and `JSON.stringify` would take 100 ms to find none in 10 MiB. */
 export const valueText = (value: Uint8Array): string => `"value":"${encodeBase64(value)}"`
 
-/** Returns the fields of `itemOf` without their braces, and without one of them. */
+/** Returns the fields of an `Item` without their braces, and without one of them. */
 export const itemText = (
   { createRevision, key, lease, revision, value, version }: KeyValue,
   without?: "value" | "revision"

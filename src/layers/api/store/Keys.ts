@@ -7,7 +7,7 @@ import * as HttpApiSchema from "effect/http-api/HttpApiSchema"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as RaftNode from "../../../services/RaftNode.ts"
 import * as RequestBody from "../../http/RequestBody.ts"
-import * as Protocol from "../../kv/v1/Protocol.ts"
+import type { KeyAnswer, KeyResult } from "../../kv/client/StoreAccess.ts"
 import { answerErrors, discardBody, type Request, type Urls, withHeaders } from "../Answers.ts"
 import * as Api from "../Api.ts"
 import * as Requests from "../Requests.ts"
@@ -22,12 +22,12 @@ export interface Options extends Urls {
 
 type Unchanged = Api.RevisionMismatch | Api.BadRequest
 
-const unchanged = (result: Protocol.Result): Effect.Effect<never, Unchanged> => {
+const unchanged = (result: KeyResult): Effect.Effect<never, Unchanged> => {
   if (result._tag === "RevisionMismatch") return Effect.fail(new Api.RevisionMismatch({ revision: result.revision }))
   return result._tag === "Invalid" ? Requests.bad(result.message.trimEnd()) : Requests.otherWrite
 }
 
-const onPut = (result: Protocol.Result) =>
+const onPut = (result: KeyResult) =>
   result._tag === "Written"
     ? Effect.succeed(HttpApiSchema.withHeaders({
       body: { revision: result.revision },
@@ -36,13 +36,13 @@ const onPut = (result: Protocol.Result) =>
     : unchanged(result)
 
 const onDelete = (
-  result: Protocol.Result
+  result: KeyResult
 ): Effect.Effect<{ readonly revision: number; readonly deleted: boolean }, Unchanged> =>
   result._tag === "Deleted"
     ? Effect.succeed({ revision: result.revision, deleted: result.deleted })
     : unchanged(result)
 
-const onGet = (request: Request) => ([answer, staleness]: Requests.Read<Protocol.Answer>) => {
+const onGet = (request: Request) => ([answer, staleness]: Requests.Read<KeyAnswer>) => {
   if (answer._tag === "Missing") {
     return withHeaders(new Api.KeyNotFound({ revision: answer.revision }), 404, staleness)
   }
@@ -91,10 +91,9 @@ export const group = (options: Options) =>
         .handleRaw("put", ({ headers, params: { key }, query, request }) =>
           Effect.gen(function*() {
             const value = yield* readValue(request, options.valueBytesMax)
-            const send = query.lease === undefined
-              ? ConditionalWrites.basic(node, { _tag: "Put", key, value })
-              : ConditionalWrites.withLease(node, { key, value, lease: Number(query.lease) })
-            return yield* onPut(yield* ConditionalWrites.write(node, { headers, key, query, request }, send))
+            const put = { _tag: "Put", key, value } as const
+            const command = query.lease === undefined ? put : { ...put, lease: Number(query.lease) }
+            return yield* onPut(yield* ConditionalWrites.write(node, { headers, query, request }, command))
           }).pipe(answerErrors(options, request)))
         .handle("get", ({ params: { key }, query: { revision, ...mode }, request }) => {
           const found = revision === undefined
@@ -105,8 +104,8 @@ export const group = (options: Options) =>
         .handle("delete", ({ headers, params: { key }, query, request }) =>
           Effect.gen(function*() {
             yield* discardBody(request)
-            const send = ConditionalWrites.basic(node, { _tag: "Delete", key })
-            return yield* onDelete(yield* ConditionalWrites.write(node, { headers, key, query, request }, send))
+            const command = { _tag: "Delete", key } as const
+            return yield* onDelete(yield* ConditionalWrites.write(node, { headers, query, request }, command))
           }).pipe(answerErrors(options, request)))
         .handle("list", ({ query, request }) => answerErrors(options, request)(Ranges.list(node, query)))
         .handle("deleteRange", ({ headers, query, request }) =>

@@ -6,7 +6,6 @@ import * as Effect from "effect/Effect"
 import { toKeys } from "../../kv/client/KeyRange.ts"
 import * as StoreAccess from "../../kv/client/StoreAccess.ts"
 import * as Limits from "../../kv/model/Limits.ts"
-import * as Protocol from "../../kv/v1/Protocol.ts"
 import type { BasicQuery } from "../../kv/v2/Messages.ts"
 import type { Operation, OperationResult } from "../../kv/v2/Operations.ts"
 import { isSet } from "../Parameters.ts"
@@ -38,7 +37,7 @@ interface ListQuery extends Mode, KeyRanges.Given, Numbers, Pick<Selection, "ord
 
 const basicParameters: ReadonlySet<string> = new Set(["prefix", "after", "limit", "consistency", "min-index"])
 
-const onBasicList = ([answer, headers]: Read<Protocol.Answer>) => {
+const onBasicList = ([answer, headers]: Read<StoreAccess.KeyAnswer>) => {
   if (answer._tag !== "Listed") return Effect.die(new Error(`the store answered ${answer._tag}`))
   const { items, more, revision } = answer
   const listed = JsonText.list(items, (item) => [
@@ -73,9 +72,8 @@ const run = (operation: Operation): BasicQuery => ({ _tag: "Run", operation })
 const unexpected = ({ _tag }: OperationResult) =>
   Effect.die(new Error(`the store answered ${_tag} to another operation`))
 
-/** Reads as every version of the store knows it. */
-const readBasic = (node: Node, mode: Mode, query: Protocol.Query) => {
-  const store = Protocol.wire.on(node)
+const readText = (node: Node, mode: Mode, query: StoreAccess.KeyQuery) => {
+  const store = StoreAccess.textKeys(node)
   return read(mode, {
     read: (options) => store.read(query, options),
     readStale: (options) => store.readStale(query, options)
@@ -98,7 +96,7 @@ export const list = Effect.fnUntraced(function*(node: Node, query: ListQuery) {
     const { after, limit, prefix = "" } = query
     const page = limit === undefined ? Limits.listLimitDefault : Number(limit)
     const asked = { _tag: "List", prefix, limit: page, ...(after === undefined ? {} : { after }) } as const
-    return yield* onBasicList(yield* readBasic(node, query, asked))
+    return yield* onBasicList(yield* readText(node, query, asked))
   }
   const get = toGet(parseSelection(query))
   const [{ result, revision }, headers] = yield* readOperation(node, query, get, query.timeline)
@@ -107,13 +105,13 @@ export const list = Effect.fnUntraced(function*(node: Node, query: ListQuery) {
     : yield* unexpected(result)
 })
 
-export const getPresent = (node: Node, key: string, mode: Mode) => readBasic(node, mode, { _tag: "Get", key })
+export const getPresent = (node: Node, key: string, mode: Mode) => readText(node, mode, { _tag: "Get", key })
 
 /** Reads one key as it was after a revision. */
 export const getPast = Effect.fnUntraced(function*(node: Node, key: string, revision: number, mode: Mode) {
   const [done, headers] = yield* readOperation(node, mode, { _tag: "Get", keys: toKeys({ key }), revision })
   const [found] = done.result._tag === "Got" ? done.result.items : []
-  const answer: Protocol.Answer = found === undefined
+  const answer: StoreAccess.KeyAnswer = found === undefined
     ? { _tag: "Missing", revision: done.revision }
     : { _tag: "Found", ...found }
   return [answer, headers] as const

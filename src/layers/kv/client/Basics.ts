@@ -1,20 +1,18 @@
 /**
- * Puts, gets, deletes and lists of text keys, which all versions of the store know. Leases and
- * earlier revisions need the newer operations.
+ * Puts, gets, deletes and lists of text keys.
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import type { RaftClient } from "../../../services/RaftClient.ts"
+import type { Malformed } from "../../../services/StateMachine.ts"
 import * as Arguments from "../Arguments.ts"
 import * as Limits from "../model/Limits.ts"
-import * as Protocol from "../v1/Protocol.ts"
-import { range, write } from "./Ranges.ts"
+import { range } from "./Ranges.ts"
 import { readable } from "./ReadableValue.ts"
 import type { GetOptions, PutOptions, Service } from "./Service.ts"
-import { malformed, refuseIf, type StoreAccess } from "./StoreAccess.ts"
+import { type KeyResult, malformed, readWith, refuseIf, type StoreAccess, textKeys } from "./StoreAccess.ts"
 import { RevisionMismatch } from "./StoreErrors.ts"
-import * as Txn from "./Txn.ts"
 
 const putNames: KnownOptions.Names<PutOptions> = { ...Arguments.conditionNames, lease: true }
 
@@ -35,32 +33,23 @@ const getProblem = (key: unknown, options: GetOptions): string | undefined =>
 
 const unexpected = (what: { readonly _tag: string }) => Effect.die(new Error(`the store answered ${what._tag}`))
 
+const unchanged = (key: string, result: KeyResult): Effect.Effect<never, RevisionMismatch | Malformed> => {
+  if (result._tag === "RevisionMismatch") return Effect.fail(new RevisionMismatch({ key, revision: result.revision }))
+  return result._tag === "Invalid" ? Effect.fail(malformed(result.message)) : unexpected(result)
+}
+
 export const make = (
   client: RaftClient["Service"],
   store: StoreAccess
 ): Pick<Service, "put" | "get" | "delete" | "list"> => {
-  const basic = Protocol.wire.on(client)
-  const propose = Effect.fnUntraced(function*(command: Protocol.Command) {
-    const result = yield* basic.propose(command)
-    if (result._tag === "Invalid") return yield* malformed(result.message)
-    if (result._tag !== "RevisionMismatch") return result
-    return yield* new RevisionMismatch({ key: command.key, revision: result.revision })
-  })
-  const read = (query: Protocol.Query, { consistency, minIndex }: Arguments.Reading) => {
-    if (consistency === "stale") {
-      return Effect.map(basic.readStale(query, minIndex === undefined ? {} : { minIndex }), ({ answer }) => answer)
-    }
-    return basic.read(query, consistency === undefined ? {} : { consistency })
-  }
+  const keys = textKeys(client, store)
   return {
     put: Effect.fnUntraced(function*(key, value, options = {}) {
       yield* refuseIf(putProblem(key, value, options))
       const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value
       yield* refuseIf(Limits.valueProblem(bytes))
-      const { lease, ...condition } = options
-      if (lease !== undefined) return yield* putWithLease(store, key, bytes, options)
-      const result = yield* propose({ _tag: "Put", key, value: bytes, ...condition })
-      return result._tag === "Written" ? { revision: result.revision } : yield* unexpected(result)
+      const result = yield* keys.change({ ...options, _tag: "Put", key, value: bytes })
+      return result._tag === "Written" ? { revision: result.revision } : yield* unchanged(key, result)
     }),
     get: Effect.fnUntraced(function*(key, options = {}) {
       yield* refuseIf(getProblem(key, options))
@@ -68,38 +57,28 @@ export const make = (
         const { items: [item] } = yield* range(store, { key }, options)
         return item === undefined ? Option.none() : Option.some(item)
       }
-      const answer = yield* read({ _tag: "Get", key }, options)
+      const answer = yield* readWith(keys, { _tag: "Get", key }, options)
       if (answer._tag === "Missing") return Option.none()
       if (answer._tag !== "Found") return yield* unexpected(answer)
       return Option.some(readable({ value: answer.value, revision: answer.revision, version: answer.version }))
     }),
     delete: Effect.fnUntraced(function*(key, condition = {}) {
       yield* refuseIf(deleteProblem(key, condition))
-      const result = yield* propose({ _tag: "Delete", key, ...condition })
+      const result = yield* keys.change({ _tag: "Delete", key, ...condition })
       return result._tag === "Deleted"
         ? { revision: result.revision, deleted: result.deleted }
-        : yield* unexpected(result)
+        : yield* unchanged(key, result)
     }),
     list: Effect.fnUntraced(function*(prefix = "", options = {}) {
       yield* refuseIf(Arguments.listing(prefix, options))
       const { after, limit = Limits.listLimitDefault, ...reading } = options
-      const answer = yield* read({ _tag: "List", prefix, limit, ...(after === undefined ? {} : { after }) }, reading)
+      const answer = yield* readWith(
+        keys,
+        { _tag: "List", prefix, limit, ...(after === undefined ? {} : { after }) },
+        reading
+      )
       if (answer._tag !== "Listed") return yield* unexpected(answer)
       return { items: answer.items.map(readable), revision: answer.revision, more: answer.more }
     })
   }
 }
-
-/** Attaches a key to a lease. A transaction checks the condition. */
-const putWithLease = Effect.fnUntraced(function*(
-  store: StoreAccess,
-  key: string,
-  value: Uint8Array,
-  { ifRevision, lease = 0 }: PutOptions
-) {
-  const conditions = ifRevision === undefined ? [] : [Txn.revision(key).is(ifRevision)]
-  const put = Txn.if(...conditions).then(Txn.put(key, value, { lease })).else(Txn.get(key))
-  const { result, revision } = yield* write(store, put)
-  if (result.succeeded) return { revision }
-  return yield* new RevisionMismatch({ key, revision: result.results[0]?.revision ?? 0 })
-})

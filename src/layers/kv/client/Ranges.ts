@@ -10,7 +10,7 @@ import * as Arguments from "../Arguments.ts"
 import { mayWrite } from "../v2/Operations.ts"
 import type { Entry, KeyRange } from "./KeyRange.ts"
 import type { GetOptions, Service } from "./Service.ts"
-import { malformed, refuseIf, type StoreAccess, type Writes } from "./StoreAccess.ts"
+import { malformed, refuseIf, type StoreAccess, write } from "./StoreAccess.ts"
 import * as StoreArguments from "./StoreArguments.ts"
 import type { RangeError } from "./StoreErrors.ts"
 import * as Txn from "./Txn.ts"
@@ -23,15 +23,6 @@ const query = Effect.fnUntraced(function*<A>(
 ) {
   const given = yield* Effect.mapError(Effect.fromResult(operation), malformed)
   const { result, revision } = yield* store.read({ _tag: "Run", operation: given }, ["Done"], reading)
-  return { result: resultOf(result), revision }
-})
-
-/**
- * Sends an operation as a command. Returns its result, and its revision if it changed something.
- */
-export const write = Effect.fnUntraced(function*<A, E>(store: Writes<E>, { operation, resultOf }: Txn.Operation<A>) {
-  const given = yield* Effect.mapError(Effect.fromResult(operation), malformed)
-  const { result, revision } = yield* store.write({ _tag: "Write", operation: given }, ["Done"])
   return { result: resultOf(result), revision }
 })
 

@@ -1,5 +1,8 @@
 /**
- * Sends the commands and queries of the coordination store, and turns its failures into errors.
+ * Sends commands and queries to the store, and turns its failures into errors.
+ *
+ * The store has two protocols, and this module chooses between them for all callers. Requests that
+ * the first one (`v1`) can express use it, because it is faster and works at feature level 0.
  */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
@@ -13,19 +16,24 @@ import {
   type Target
 } from "../../../services/StateMachine.ts"
 import type { Reading } from "../Arguments.ts"
+import { keyBytesMax } from "../model/Limits.ts"
 import type { Failure } from "../store/Results.ts"
 import * as Protocol from "../v1/Protocol.ts"
-import type {
-  BasicCommand,
-  BasicQuery,
-  StoreAnswer,
-  StoreCommand,
-  StoreQuery,
-  StoreResult,
-  Timeline
+import {
+  type BasicCommand,
+  type BasicQuery,
+  codecs,
+  isNew,
+  type StoreAnswer,
+  type StoreCommand,
+  type StoreQuery,
+  type StoreResult,
+  type Timeline
 } from "../v2/Messages.ts"
+import { mayWrite, type Operation } from "../v2/Operations.ts"
 import * as LeaseTimelines from "./LeaseTimelines.ts"
 import { Compacted, FutureRevision, KeyNotFound, LeaseExists, LeaseNotFound, type StoreError } from "./StoreErrors.ts"
+import * as Txn from "./Txn.ts"
 
 /** The property of a store that has its `RaftClient`, for the commands of job queues. */
 export const connection = Symbol.for("titan/kv/connection")
@@ -132,6 +140,73 @@ export interface Writes<E> {
   ) => Effect.Effect<Expected<StoreResult, T>, E | StoreError | Malformed>
 }
 
+/**
+ * Sends an operation as a command. Returns its result, and its revision if it changed something.
+ */
+export const write = Effect.fnUntraced(function*<A, E>(store: Writes<E>, { operation, resultOf }: Txn.Operation<A>) {
+  const given = yield* Effect.mapError(Effect.fromResult(operation), malformed)
+  const { result, revision } = yield* store.write({ _tag: "Write", operation: given }, ["Done"])
+  return { result: resultOf(result), revision }
+})
+
+/** Returns a transaction that runs `change` if the key has the revision, and reads it otherwise. */
+export const conditional = <A>(key: string, change: Txn.Operation<A>, ifRevision: number | undefined) =>
+  Txn.if(...ifRevision === undefined ? [] : [Txn.revision(key).is(ifRevision)]).then(change).else(Txn.get(key))
+
+/** A put or a delete of a text key. A put may attach the key to a lease. */
+export type KeyCommand = Protocol.Command & Pick<Txn.PutOptions, "lease">
+export type { Answer as KeyAnswer, Query as KeyQuery, Result as KeyResult } from "../v1/Protocol.ts"
+
+/** Puts, deletes, gets and lists text keys. `writes` sends the puts that have a lease. */
+export const textKeys = <E1, E2, E3>(target: Target<E1, E2> & StaleTarget<E3>, writes?: Writes<E1>) => {
+  const { propose, read, readStale } = Protocol.wire.on(target)
+  function change(command: KeyCommand & { readonly lease?: never }): Effect.Effect<Protocol.Result, E1 | Malformed>
+  function change(command: KeyCommand): Effect.Effect<Protocol.Result, E1 | StoreError | Malformed>
+  function change(command: KeyCommand): Effect.Effect<Protocol.Result, E1 | StoreError | Malformed> {
+    if (command._tag === "Delete" || command.lease === undefined) return propose(command)
+    const { ifRevision, key, lease, value } = command
+    return Effect.map(
+      write(writes ?? direct(target), conditional(key, Txn.put(key, value, { lease }), ifRevision)),
+      ({ result, revision }) =>
+        result.succeeded
+          ? { _tag: "Written", revision }
+          : { _tag: "RevisionMismatch", revision: result.results[0]?.revision ?? 0 }
+    )
+  }
+  return { change, read, readStale }
+}
+
+/** Returns the same put as a command for a text key, if it only sets the value of an ASCII key. */
+const asText = (operation: Operation): Protocol.Command | undefined => {
+  if (operation._tag !== "Put") return undefined
+  const { _tag, key, value, ...options } = operation
+  if (value === undefined || Object.keys(options).length > 0) return undefined
+  if (key.length === 0 || key.length > keyBytesMax || key.some((byte) => byte > 0x7f)) return undefined
+  return { _tag, key: Reflect.apply(String.fromCharCode, undefined, key), value }
+}
+
+const toDone = (result: Protocol.Result): Effect.Effect<Expected<StoreAnswer, "Done">, StoreError | Malformed> =>
+  result._tag === "Written"
+    ? Effect.succeed({ _tag: "Done", revision: result.revision, result: { _tag: "Wrote" } })
+    : expecting(result, [])
+
+/** Decodes a command from the log. Throws if the bytes are not a command of the store. */
+export const decodeCommand = (bytes: Uint8Array): Protocol.Command | StoreCommand =>
+  isNew(bytes) ? codecs.command.decode(bytes) : Protocol.decodeCommand(bytes)
+
+/** Reads with the consistency that the caller asks for. */
+export const readWith = <Q, A, E1, E2>(
+  from: {
+    readonly read: (query: Q, options: ReadOptions) => Effect.Effect<A, E1>
+    readonly readStale: (query: Q, options: StaleOptions) => Effect.Effect<Stale<A>, E2>
+  },
+  query: Q,
+  { consistency, minIndex }: Reading
+): Effect.Effect<A, E1 | E2> =>
+  consistency === "stale"
+    ? Effect.map(from.readStale(query, minIndex === undefined ? {} : { minIndex }), (stale) => stale.answer)
+    : from.read(query, consistency === undefined ? {} : { consistency })
+
 /** Access to the store through one client. Each function takes the tags of the expected answers. */
 export interface StoreAccess extends Writes<ProposeError> {
   readonly read: <T extends StoreAnswer["_tag"]>(
@@ -139,6 +214,10 @@ export interface StoreAccess extends Writes<ProposeError> {
     expected: ReadonlyArray<T>,
     reading?: Reading
   ) => Effect.Effect<Expected<StoreAnswer, T>, ReadError | StoreError | Malformed>
+  /** Runs an operation. One that cannot write is a query, and adds nothing to the log. */
+  readonly run: (
+    operation: Operation
+  ) => Effect.Effect<Expected<StoreAnswer, "Done">, ProposeError | ReadError | StoreError | Malformed>
   /** Returns the same, but its reads fail with `Compacted` in another timeline than this one. */
   readonly within: (timeline: string) => Pick<StoreAccess, "read">
   /** Returns the present timeline, or `undefined` if some members don't know timelines yet. */
@@ -188,13 +267,9 @@ export const on = (client: RaftClient["Service"]): StoreAccess => {
         return store.propose(command)
     }
   }
-  const ask = (query: StoreQuery, { consistency, minIndex }: Reading) =>
-    onceReady(
-      consistency === "stale"
-        ? Effect.map(store.readStale(query, minIndex === undefined ? {} : { minIndex }), (stale) => stale.answer)
-        : store.read(query, consistency === undefined ? {} : { consistency })
-    )
-  return {
+  const ask = (query: StoreQuery, reading: Reading) => onceReady(readWith(store, query, reading))
+  const text = textKeys(client)
+  const access: StoreAccess = {
     timeline,
     write: (command, expected) => Effect.flatMap(execute(command), (result) => expecting(result, expected)),
     read: (query, expected, reading = {}) =>
@@ -202,6 +277,13 @@ export const on = (client: RaftClient["Service"]): StoreAccess => {
         query._tag === "KeepAlive" ? leases.keepAlive(query) : ask(query, reading),
         (given) => expecting(given, expected)
       ),
+    run: (operation) => {
+      const put = asText(operation)
+      if (put !== undefined) return Effect.flatMap(text.change(put), toDone)
+      return mayWrite(operation)
+        ? access.write({ _tag: "Write", operation }, ["Done"])
+        : access.read({ _tag: "Run", operation }, ["Done"])
+    },
     within: (id) => ({
       read: (query, expected, reading = {}) =>
         Effect.flatMap(
@@ -210,4 +292,5 @@ export const on = (client: RaftClient["Service"]): StoreAccess => {
         )
     })
   }
+  return access
 }

@@ -1,0 +1,134 @@
+/** Describes the commands in a log for `titan inspect log`, as one line of text and as JSON. */
+import { isUtf8 } from "node:buffer"
+import { decodeCommand } from "../../layers/kv/client/StoreAccess.ts"
+import type { Compare, Keys, Operation } from "../../layers/kv/v2/Operations.ts"
+import * as NamedRequests from "../../services/machines/NamedRequests.ts"
+import { base64 } from "../Client.ts"
+
+export interface Described {
+  readonly json: Record<string, unknown>
+  readonly text: string
+}
+
+const previewMax = 60
+
+/** Formats bytes: text as a JSON string, anything else as its length. */
+const shown = (value: Uint8Array, lengthMax = previewMax): string => {
+  if (!isUtf8(value)) return `${value.length} bytes`
+  const text = JSON.stringify(Buffer.from(value).toString())
+  return text.length <= lengthMax ? text : `${text.slice(0, lengthMax)}… (${value.length} bytes)`
+}
+
+/** Formats a command that only its own state machine can decode. Most encodings are not text. */
+const opaque = (bytes: Uint8Array): string => bytes.some((byte) => byte < 0x20) ? `${bytes.length} bytes` : shown(bytes)
+
+const keyText = (key: Uint8Array): string =>
+  isUtf8(key) ? shown(key, Infinity) : `0x${Buffer.from(key).toString("hex")}`
+
+const keysText = ({ from, to }: Keys): string =>
+  to === undefined ? keyText(from) : `from ${keyText(from)} to ${to.length === 0 ? "the end" : keyText(to)}`
+
+/** Formats the parts of a command that have no wording of their own, such as `ttlMs=5000`. */
+const fields = (given: object): ReadonlyArray<string> =>
+  Object.entries(given).map(([name, value]) => name === "_tag" ? value : `${name}=${fieldText(value)}`)
+
+const fieldText = (value: unknown): string => {
+  if (value instanceof Uint8Array) return shown(value)
+  if (Array.isArray(value)) return `[${value.map(fieldText).join(", ")}]`
+  return typeof value === "object" && value !== null ? `(${fields(value).join(" ")})` : JSON.stringify(value)
+}
+
+const compareText = ({ is, keys, to: { _tag, ...expected } }: Compare): string =>
+  `${_tag[0]?.toLowerCase()}${_tag.slice(1)} of ${keysText(keys)} ${is} ${fieldText(Object.values(expected)[0])}`
+
+const operationText = (operation: Operation): string => {
+  if (operation._tag === "Txn") {
+    const branch = (operations: ReadonlyArray<Operation>) => `{ ${operations.map(operationText).join("; ")} }`
+    const condition = operation.compare.length === 0 ? "" : `if ${operation.compare.map(compareText).join(" and ")} `
+    return `txn ${condition}${branch(operation.then)}${
+      operation.else.length === 0 ? "" : ` else ${branch(operation.else)}`
+    }`
+  }
+  if (operation._tag === "Put") {
+    const { _tag, key, value, ...options } = operation
+    return ["put", keyText(key), ...value === undefined ? [] : [shown(value)], ...fields(options)].join(" ")
+  }
+  const { _tag, keys, ...options } = operation
+  return [_tag.toLowerCase(), keysText(keys), ...fields(options)].join(" ")
+}
+
+const commandText = (command: ReturnType<typeof decodeCommand>): string => {
+  switch (command._tag) {
+    case "Put":
+    case "Delete": {
+      const key = JSON.stringify(command.key)
+      const condition = command.ifRevision === undefined ? "" : ` if revision ${command.ifRevision}`
+      return (command._tag === "Put" ? `put ${key} ${shown(command.value)}` : `delete ${key}`) + condition
+    }
+    case "Write":
+      return operationText(command.operation)
+    case "WriteAsEtcd":
+      return `${operationText(command.operation)} by etcd's rules`
+    case "GrantLease":
+      return `grant ${command.lease === undefined ? "a lease" : `lease ${command.lease}`} for ${command.ttlMs} ms`
+    case "RevokeLease":
+      return `revoke lease ${command.lease}`
+    case "Compact":
+      return `compact up to revision ${command.revision}`
+    case "BeginTimeline":
+      return `begin timeline ${JSON.stringify(command.id)}`
+    case "InTimeline":
+      return `${commandText(command.command)} in timeline ${JSON.stringify(command.timeline)}`
+    case "Jobs":
+      return `queue ${JSON.stringify(command.queue)}: ${fields(command.action).join(" ")}`
+  }
+}
+
+const keyFields: ReadonlySet<string> = new Set(["key", "from", "to"])
+
+/** Encodes bytes as the HTTP API does: keys as text if possible, and all others in base64. */
+const toJson = (given: object): Record<string, unknown> =>
+  Object.fromEntries(
+    Object.entries(given).map(([name, value]) => {
+      if (!(value instanceof Uint8Array) || !keyFields.has(name)) return [name, partJson(value)]
+      return isUtf8(value) ? [name, Buffer.from(value).toString()] : [`${name}Base64`, base64(value)]
+    })
+  )
+
+const partJson = (value: unknown): unknown => {
+  if (value instanceof Uint8Array) return base64(value)
+  if (Array.isArray(value)) return value.map(partJson)
+  return typeof value === "object" && value !== null ? toJson(value) : value
+}
+
+const describeNamed = (bytes: Uint8Array): Described => {
+  if (NamedRequests.isOpening(bytes)) {
+    const { level, name } = NamedRequests.decodeOpening(bytes)
+    return {
+      json: { _tag: "OpenMachine", machine: name, level },
+      text: `open machine ${JSON.stringify(name)} at level ${level}`
+    }
+  }
+  const { name, request } = NamedRequests.decode(bytes)
+  if (request.length === 0) throw new RangeError("the command ends within the name of its machine")
+  return {
+    json: { machine: name, request: base64(request) },
+    text: `machine ${JSON.stringify(name)}: ${opaque(request)}`
+  }
+}
+
+const describeStore = (bytes: Uint8Array): Described => {
+  const command = decodeCommand(bytes)
+  return { json: toJson(command), text: commandText(command) }
+}
+
+/** Describes a command. The JSON has `bytes` too, except for a plain put or delete. */
+export const describeCommand = (bytes: Uint8Array): Described => {
+  try {
+    const { json, text } = NamedRequests.isNamed(bytes) ? describeNamed(bytes) : describeStore(bytes)
+    return { json: "key" in json ? json : { ...json, bytes: base64(bytes) }, text }
+  } catch {
+    // The log may belong to a program's own state machine, whose commands only that program knows.
+    return { json: { bytes: base64(bytes) }, text: opaque(bytes) }
+  }
+}

@@ -1,0 +1,74 @@
+/** Tests how `titan inspect log` shows each kind of command. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { resolve } from "node:path"
+import { describeCommand } from "../../../src/cli/data/LoggedCommand.ts"
+import { codecs, type StoreCommand } from "../../../src/layers/kv/v2/Messages.ts"
+import type { Operation } from "../../../src/layers/kv/v2/Operations.ts"
+import * as NamedRequests from "../../../src/services/machines/NamedRequests.ts"
+import * as Titan from "../titan.ts"
+
+const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
+
+const described = (command: StoreCommand) => describeCommand(codecs.command.encode(command))
+
+const transaction: Operation = {
+  _tag: "Txn",
+  compare: [{ keys: { from: bytes("a") }, is: "<", to: { _tag: "CreateRevision", revision: 7 } }],
+  then: [{ _tag: "Put", key: Uint8Array.of(255), value: bytes("x\n"), lease: 5 }],
+  else: [{ _tag: "Delete", keys: { from: bytes("b"), to: bytes("") }, previous: true }]
+}
+
+describe("titan inspect log", () => {
+  const logs: Readonly<Record<string, ReadonlyArray<RegExp>>> = {
+    "store-3": [
+      / begin timeline "[0-9a-f]{16}"$/m,
+      / compact up to revision \d+ \(session \d+, number 3\)$/m,
+      / grant lease 7 for 86400000 ms in timeline /,
+      / txn \{ put "leased" "value" lease=7 \} else \{ get "leased" \} in timeline /
+    ],
+    "queues-3": [/ queue "snapshot": Add jobs=\[\(id="delayed" /, / queue "log": Work worker=/],
+    "machines-1": [/ open machine "orders" at level 0$/m, / machine "orders": 3 bytes \(session \d+, number 2\)$/m]
+  }
+  for (const [name, lines] of Object.entries(logs)) {
+    it.live(`decodes every command of the data directory ${name}`, () =>
+      Effect.gen(function*() {
+        const { stdout } = yield* Titan.runHere([
+          "inspect",
+          "log",
+          resolve(import.meta.dirname, "../../fixtures", name)
+        ])
+        for (const line of lines) assert.match(stdout, line)
+        assert.notMatch(stdout, /\\u000|Command +\d+ +\d+ bytes/)
+      }))
+  }
+
+  it("shows the conditions and both branches of a transaction", () => {
+    const text =
+      `txn if createRevision of "a" < 7 { put 0xff "x\\n" lease=5 } else { delete from "b" to the end previous=true }`
+    assert.strictEqual(described({ _tag: "Write", operation: transaction }).text, text)
+    assert.strictEqual(described({ _tag: "WriteAsEtcd", operation: transaction }).text, `${text} by etcd's rules`)
+    assert.strictEqual(described({ _tag: "RevokeLease", lease: 5 }).text, "revoke lease 5")
+  })
+
+  it("prints keys as text and values in base64 with --json, beside the bytes of the command", () => {
+    const command = { _tag: "Write", operation: transaction } as const
+    assert.deepStrictEqual(described(command).json, {
+      _tag: "Write",
+      operation: {
+        _tag: "Txn",
+        compare: [{ keys: { from: "a" }, is: "<", to: { _tag: "CreateRevision", revision: 7 } }],
+        then: [{ _tag: "Put", keyBase64: "/w==", value: "eAo=", lease: 5 }],
+        else: [{ _tag: "Delete", keys: { from: "b", to: "" }, previous: true }]
+      },
+      bytes: Buffer.from(codecs.command.encode(command)).toString("base64")
+    })
+  })
+
+  it("shows a command that it cannot decode as text or by its length", () => {
+    assert.strictEqual(describeCommand(NamedRequests.encode("orders", bytes("add"))).text, `machine "orders": "add"`)
+    assert.strictEqual(describeCommand(bytes("add")).text, `"add"`)
+    assert.deepStrictEqual(describeCommand(Uint8Array.of(2, 0)), { json: { bytes: "AgA=" }, text: "2 bytes" })
+    assert.strictEqual(describeCommand(Uint8Array.of(5, 9, 65)).text, "3 bytes")
+  })
+})
