@@ -6,29 +6,25 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
+import { table } from "../../layers/effect/queue/JobOptions.ts"
 import type * as JobQueue from "../../layers/effect/queue/JobQueue.ts"
 import * as TextFile from "../../layers/wire/TextFile.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, usageError } from "../Outcome.ts"
 import * as InputFile from "../text/InputFile.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as TextLines from "../text/TextLines.ts"
-import * as WholeNumber from "../text/WholeNumber.ts"
 import * as Options from "./Options.ts"
 import * as Payload from "./Payload.ts"
 
-interface Flags extends Client.Flags, Options.AttemptFlags {
+interface Flags extends Client.Flags {
   readonly name: string
   readonly payload: Option.Option<string>
   readonly file: Option.Option<string>
   readonly lines: boolean
   readonly text: boolean
-  readonly id: Option.Option<string>
-  readonly delay: Option.Option<string>
-  readonly priority: Option.Option<number>
-  readonly group: Option.Option<string>
-  readonly groupLimit: Option.Option<number>
-  readonly keep: Option.Option<string>
+  readonly options: Options.JobFlags
   readonly wait: boolean
 }
 
@@ -94,21 +90,6 @@ const readLines = Effect.fnUntraced(function*(flags: Flags) {
   return lines
 })
 
-const readOptions = Effect.fnUntraced(function*(flags: Flags): Effect.fn.Return<JobQueue.AddOptions, CommandFailed> {
-  for (const flag of ["id", "group"] as const) {
-    const problem = Option.isSome(flags[flag]) ? Client.argumentProblem(flags[flag].value) : undefined
-    if (problem !== undefined) return yield* usageError(`--${flag} ${problem}`)
-  }
-  return {
-    ...(yield* Options.parseAttempts(flags)),
-    id: Option.getOrUndefined(flags.id),
-    delay: yield* Options.parseMs("--delay", flags.delay, 0),
-    priority: Option.getOrUndefined(flags.priority),
-    group: Option.getOrUndefined(flags.group),
-    keep: yield* Options.parseMs("--keep", flags.keep, 0)
-  }
-})
-
 /** An id that is in use already is only mentioned on terminals, like a lock that others hold. */
 const report = Effect.fnUntraced(function*(flags: Flags, { id, isNew }: JobQueue.Added) {
   yield* Client.print(flags, { id, isNew }, id)
@@ -117,7 +98,7 @@ const report = Effect.fnUntraced(function*(flags: Flags, { id, isNew }: JobQueue
   }
 })
 
-const addLines = Effect.fnUntraced(function*(flags: Flags, options: JobQueue.AddOptions) {
+const addLines = Effect.fnUntraced(function*(flags: Flags, options: JobQueue.AddOptions, groupLimit?: number) {
   if (flags.wait) return yield* usageError("--wait: not with --lines")
   const lines = yield* readLines(flags)
   const print = (added: ReadonlyArray<JobQueue.Added>) =>
@@ -155,28 +136,25 @@ const addLines = Effect.fnUntraced(function*(flags: Flags, options: JobQueue.Add
       onSuccess: print,
       onFailure: (error) => error._tag === "PartlyAdded" ? stopped(error) : Effect.fail(refused(error))
     })
-  yield* Options.write(flags, flags.name, addAll, { groupLimit: Option.getOrUndefined(flags.groupLimit) })
+  yield* Options.write(flags, flags.name, addAll, { groupLimit })
 })
 
 const add = Effect.fnUntraced(function*(flags: Flags) {
   if (Option.isSome(flags.file) && Option.isSome(flags.payload)) {
     return yield* usageError("--file and PAYLOAD: give only one of them")
   }
-  const options = yield* readOptions(flags)
-  if (flags.lines) return yield* addLines(flags, options)
+  const { groupLimit, ...options } = yield* Options.parseJobFlags(flags.options)
+  if (flags.lines) return yield* addLines(flags, options, groupLimit)
   const payload = yield* readPayload(flags)
-  const groupLimit = { groupLimit: Option.getOrUndefined(flags.groupLimit) }
   if (!flags.wait) {
-    return yield* report(
-      flags,
-      yield* Options.write(flags, flags.name, (queue) => queue.add(payload, options), groupLimit)
-    )
+    const added = yield* Options.write(flags, flags.name, (queue) => queue.add(payload, options), { groupLimit })
+    return yield* report(flags, added)
   }
   const run = (queue: JobQueue.JobQueue<string, string>) =>
     // The message of the failure has only the first line.
     Effect.tapErrorTag(queue.run(payload, options), "JobFailed", ({ error }) =>
       error.includes("\n") && !flags.json ? Console.error(error) : Effect.void)
-  const result = yield* Options.write(flags, flags.name, run, groupLimit)
+  const result = yield* Options.write(flags, flags.name, run, { groupLimit })
   yield* Client.print(flags, { result: Payload.parse(result) }, Payload.toText(result))
 })
 
@@ -193,47 +171,10 @@ export const command = Command.make("add", {
     Flag.withMetavar("file"),
     Flag.withDescription("Read the payload from a file")
   ),
-  text: Flag.Boolean("text").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Send the payload as text, even if it looks like JSON, such as a number")
-  ),
-  lines: Flag.Boolean("lines").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Add a job for each line of stdin or --file. All lines are checked first")
-  ),
-  id: Flag.String("id").pipe(
-    Flag.optional,
-    Flag.withDescription(
-      "Makes the job unique: while the queue has a job with this id, or its record, nothing is added. With --lines, the number of the line is added to it, so that you can run the same command again"
-    )
-  ),
-  delay: Flag.String("delay").pipe(
-    Flag.optional,
-    Flag.withDescription("The job does not start before this time has passed, such as 10min")
-  ),
-  priority: WholeNumber.flag("priority").pipe(
-    Flag.optional,
-    Flag.withDescription("Jobs with a higher priority run first; from -1000 to 1000, default 0")
-  ),
-  group: Flag.String("group").pipe(
-    Flag.optional,
-    Flag.withDescription("Jobs of one group, such as those of one customer, take turns with the others")
-  ),
-  groupLimit: WholeNumber.flag("group-limit").pipe(
-    Flag.optional,
-    Flag.withDescription("Number of jobs of the group that run at the same time; default 1")
-  ),
-  ...Options.attemptFlags,
-  keep: Flag.String("keep").pipe(
-    Flag.optional,
-    Flag.withDescription(
-      "How long the result and the id of the completed job are kept, such as 1h; default: 24h with --id, otherwise 0"
-    )
-  ),
-  wait: Flag.Boolean("wait").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Wait until the job has ended, and print its result. Exit code 1: it has failed")
-  ),
+  text: PlainFlag.boolean("text", "Send the payload as text, even if it looks like JSON, such as a number"),
+  lines: PlainFlag.boolean("lines", "Add a job for each line of stdin or --file. All lines are checked first"),
+  options: Options.jobFlags(table),
+  wait: PlainFlag.boolean("wait", "Wait until the job has ended, and print its result. Exit code 1: it has failed"),
   ...Client.flags
 }, add).pipe(
   Command.withDescription("Add a job to a queue, and print its id"),

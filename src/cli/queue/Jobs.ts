@@ -6,6 +6,7 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
+import { shownOptions } from "../../layers/effect/queue/JobOptions.ts"
 import * as JobQueue from "../../layers/effect/queue/JobQueue.ts"
 import { states } from "../../layers/effect/queue/JobStates.ts"
 import { describeWorker } from "../../layers/effect/queue/JobWorker.ts"
@@ -133,8 +134,7 @@ const describe = (job: Job, logs: ReadonlyArray<string>): string =>
     ["id", Shown.text(job.id)],
     ["state", job.state],
     ["attempts", String(job.attempts)],
-    ...(job.priority === 0 ? [] : [["priority", String(job.priority)]]),
-    ...(job.group === undefined ? [] : [["group", Shown.text(job.group)]]),
+    ...shownOptions.filter((name) => job[name]).map((name) => [name, Shown.text(String(job[name]))]),
     ...(job.at === undefined
       ? []
       : [[job.state === "delayed" ? "due" : job.state === "running" ? "began" : "ended", time(job)]]),

@@ -3,6 +3,7 @@ import * as Argument from "effect/cli/Argument"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import { type Row, table } from "../../layers/effect/queue/JobOptions.ts"
 import type * as JobQueue from "../../layers/effect/queue/JobQueue.ts"
 import * as Jobs from "../../layers/effect/queue/Jobs.ts"
 import { KeyValueClient } from "../../layers/kv/Client.ts"
@@ -12,68 +13,45 @@ import { type CommandFailed, usageError } from "../Outcome.ts"
 import * as StoreRequest from "../store/StoreRequest.ts"
 import * as Duration from "../text/Duration.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
-import * as Payload from "./Payload.ts"
 
 export const name = Argument.String("QUEUE").pipe(Argument.withDescription("Name of the queue, any text"))
 
-export const attemptFlags = {
-  attempts: WholeNumber.flag("attempts").pipe(
-    Flag.optional,
-    Flag.withDescription("Number of attempts after which a job that fails is not tried again; default 10")
-  ),
-  backoff: Flag.String("backoff").pipe(
-    Flag.optional,
-    Flag.withDescription(
-      "Pause before the next attempt, such as 10s; 1s..10min: 1 second first, then each time twice as long, up to 10 minutes; default 1s..5min"
-    )
-  ),
-  timeLimit: Flag.String("time-limit").pipe(
-    Flag.optional,
-    Flag.withDescription("An attempt that takes longer is ended, and has failed; default: no limit")
-  )
-}
+const flagName = (option: string): string => option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
 
-export interface AttemptFlags {
-  readonly attempts: Option.Option<number>
-  readonly backoff: Option.Option<string>
-  readonly timeLimit: Option.Option<string>
-}
+export type JobFlags = Readonly<Record<string, Option.Option<string | number>>>
 
-/** Converts an optional duration. */
-export const parseMs = (
-  flag: string,
-  given: Option.Option<string>,
-  msMin: 0 | 1 = 1
-): Effect.Effect<number | undefined, CommandFailed> =>
-  Option.isNone(given) ? Effect.undefined : Duration.parseMs(flag, given.value, msMin)
+/** Returns the flags for some options of jobs. */
+export const jobFlags = (rows: ReadonlyArray<Row>) =>
+  Object.fromEntries(rows.map(({ name, text, type }) => {
+    const flag: Flag.Flag<string | number> = (type === "integer" ? WholeNumber.flag : Flag.String)(flagName(name))
+    return [name, flag.pipe(Flag.optional, Flag.withDescription(text))]
+  }))
 
-const parseBackoff = Effect.fnUntraced(
-  function*(text: string): Effect.fn.Return<JobQueue.JobOptions["backoff"], CommandFailed> {
-    const [first = "", longest, ...rest] = text.split("..")
-    if (longest === undefined) return yield* Duration.parseMs("--backoff", first, 0)
-    if (rest.length > 0) return yield* usageError(`--backoff ${text}: expected a duration, or two as in 1s..10min`)
-    return {
-      first: yield* Duration.parseMs("--backoff", first),
-      longest: yield* Duration.parseMs("--backoff", longest)
-    }
+const parseText = Effect.fnUntraced(function*({ min, name, type }: Row, text: string) {
+  const flag = `--${flagName(name)}`
+  if (type === "text") {
+    const problem = Client.argumentProblem(text)
+    return problem === undefined ? text : yield* usageError(`${flag} ${problem}`)
   }
-)
-
-/** Returns the options of attempts. */
-export const parseAttempts = Effect.fnUntraced(function*({ attempts, backoff, timeLimit }: AttemptFlags) {
-  return {
-    attempts: Option.getOrUndefined(attempts),
-    backoff: Option.isNone(backoff) ? undefined : yield* parseBackoff(backoff.value),
-    timeLimit: yield* parseMs("--time-limit", timeLimit)
-  }
+  const [first = "", longest, ...rest] = type === "backoff" ? text.split("..") : [text]
+  if (longest === undefined) return yield* Duration.parseMs(flag, first, min ? 1 : 0)
+  if (rest.length > 0) return yield* usageError(`${flag} ${text}: expected a duration, or two as in 1s..10min`)
+  return { first: yield* Duration.parseMs(flag, first), longest: yield* Duration.parseMs(flag, longest) }
 })
 
-/** The problem with an option begins with its name in programs. */
+/** Returns the options that the flags stand for. The queue checks the ranges of numbers. */
+export const parseJobFlags = Effect.fnUntraced(function*(flags: JobFlags) {
+  const options: Record<string, unknown> = {}
+  for (const row of table) {
+    const given = Option.getOrUndefined(flags[row.name] ?? Option.none())
+    options[row.name] = typeof given === "string" ? yield* parseText(row, given) : given
+  }
+  return options as JobQueue.AddOptions & Jobs.QueueDefaults
+})
+
+/** The problem with a number begins with the name of its option in programs. */
 const withFlag = (message: string): string =>
-  message.replace(/^not applied: /, "").replace(
-    /^(?:attempts|backoff|concurrency|groupLimit|priority)\b/,
-    (option) => `--${option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
-  )
+  message.replace(/^not applied: /, "").replace(/^\w+(?= must be a whole number)/, (option) => `--${flagName(option)}`)
 
 /** Converts the error for an invalid option, whose message begins with its name. */
 export const invalid = ({ message }: Malformed): CommandFailed => usageError(withFlag(message))
@@ -85,7 +63,7 @@ export const open = (
 ): Effect.Effect<JobQueue.JobQueue<string, string>, CommandFailed, KeyValueClient> => {
   const problem = Client.argumentProblem(name)
   return problem === undefined
-    ? Effect.mapError(Jobs.makeWith({ ...options, name }, Payload.formats), invalid)
+    ? Effect.mapError(Jobs.makeWith({ ...options, name }, Jobs.asText), invalid)
     : Effect.fail(usageError(`the name of the queue ${problem}`))
 }
 

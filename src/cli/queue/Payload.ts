@@ -3,26 +3,11 @@
  *
  * They stay JSON text in this program, so that no digits of large numbers are lost.
  */
-import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { Formats } from "../../layers/effect/queue/JobWork.ts"
+import { inOneLine } from "../../layers/effect/queue/Jobs.ts"
 import * as JsonText from "../text/JsonText.ts"
 
-const unchanged = (json: string) => Effect.succeed(json)
-
-/** Payloads and results are JSON text already. */
-export const formats: Formats<string, string> = {
-  payload: { encode: unchanged, decode: unchanged },
-  result: { encode: unchanged, decode: unchanged }
-}
-
 const withoutLineBreak = (text: string): string => text.replace(/\r?\n$/, "")
-
-/**
- * Removes the line breaks of JSON, which occur only between its tokens. Workers of earlier versions
- * read a payload only up to the first one.
- */
-export const inOneLine = (json: string): string => json.replace(/[\r\n][ \t]*/g, "")
 
 /**
  * Returns the JSON of a payload. Text that is not JSON becomes a string of JSON, unless it begins

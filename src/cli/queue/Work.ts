@@ -12,7 +12,9 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { RetryLater, Unrecoverable, withoutStack } from "../../layers/effect/queue/JobErrors.ts"
+import { rowsOf } from "../../layers/effect/queue/JobOptions.ts"
 import type { RunningJob } from "../../layers/effect/queue/JobQueue.ts"
+import { inOneLine } from "../../layers/effect/queue/Jobs.ts"
 import { valueBytesMax } from "../../layers/kv/model/Limits.ts"
 import { bootTimeMs } from "../../services/BootTime.ts"
 import { StopRequest } from "../../services/StopRequest.ts"
@@ -25,6 +27,7 @@ import * as Run from "../coordination/Run.ts"
 import { CommandFailed, usageError } from "../Outcome.ts"
 import { Stopping } from "../Signals.ts"
 import * as Duration from "../text/Duration.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as ErrorLines from "./ErrorLines.ts"
@@ -71,12 +74,13 @@ const describe = (exitCode: number, errors: string): string => {
   return `exit code ${exitCode}${end === "" ? "" : `: ${end}`}`
 }
 
-interface Flags extends Client.Flags, Options.AttemptFlags {
+interface Flags extends Client.Flags {
   readonly name: string
   readonly command: ReadonlyArray<string>
   readonly concurrency: number
   readonly limit: Option.Option<string>
   readonly log: boolean
+  readonly options: Options.JobFlags
   readonly ttl: string
   readonly label: string
   readonly finishWithin: Option.Option<string>
@@ -90,7 +94,7 @@ const inputOf = (payload: string, { attempt, attempts, children, id }: RunningJo
   json
     ? `${
       JSON.stringify({ queue: name, id, attempt, attempts, ...(children.length > 0 && { children }) }).slice(0, -1)
-    },"payload":${Payload.inOneLine(payload) || "null"}}\n`
+    },"payload":${inOneLine(payload) || "null"}}\n`
     : Payload.toText(payload)
 
 /** The results of children go into a file, because a variable holds only 128 KiB. */
@@ -186,13 +190,13 @@ const work = Effect.fnUntraced(function*(flags: Flags) {
     { ...flags, grace: Option.none() },
     "QUEUE"
   )
-  const attempts = yield* Options.parseAttempts(flags)
+  const options = yield* Options.parseJobFlags(flags.options)
   const limit = Option.isNone(flags.limit) ? undefined : yield* parseLimit(flags.limit.value)
   // A service manager that stops this program gets a success.
   const stopping = yield* Stopping
   stopping.exitCode = 0
   const working = Effect.gen(function*() {
-    const queue = yield* Options.open(flags.name, attempts)
+    const queue = yield* Options.open(flags.name, options)
     if (!flags.json) {
       yield* Console.error(`running ${command.words.join(" ")} for each job of ${flags.name}; Ctrl-C ends it`)
     }
@@ -226,17 +230,12 @@ export const command = Command.make("work", {
     Flag.withDefault(1),
     Flag.withDescription("Number of jobs that run at the same time; default 1")
   ),
-  limit: Flag.String("limit").pipe(
-    Flag.optional,
-    Flag.withDescription(
-      "At most so many jobs begin in a time, in all workers together, such as 10/1s; default: no limit"
-    )
+  limit: PlainFlag.optionalText(
+    "limit",
+    "At most so many jobs begin in a time, in all workers together, such as 10/1s; default: no limit"
   ),
-  log: Flag.Boolean("log").pipe(
-    Flag.withDefault(false),
-    Flag.withDescription("Keep the lines of stderr as the log of the job, which titan queue get shows")
-  ),
-  ...Options.attemptFlags,
+  log: PlainFlag.boolean("log", "Keep the lines of stderr as the log of the job, which titan queue get shows"),
+  options: Options.jobFlags(rowsOf("worker")),
   ttl: Flag.String("ttl").pipe(
     Flag.withDefault("30s"),
     Flag.withDescription("Time after which the jobs of this machine run elsewhere if it dies; default 30s")

@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
-import { type AddOptions, toTerms } from "../../../src/layers/effect/queue/JobOptions.ts"
+import type { AddOptions } from "../../../src/layers/effect/queue/JobOptions.ts"
+import { toTerms } from "../../../src/layers/effect/queue/JobTerms.ts"
 import type { Terms } from "../../../src/layers/kv/jobs/QueueRecords.ts"
 import { copyOf, toRequest } from "../../../src/ui/dashboard/queues/JobForm.ts"
 

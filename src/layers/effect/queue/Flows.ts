@@ -23,8 +23,9 @@ import {
   weightOf
 } from "../../kv/v2/JobCommands.ts"
 import { named, Unrecoverable, withoutStack } from "./JobErrors.ts"
-import { type AddOptions, addProblem, type ChildJob } from "./JobOptions.ts"
+import type { AddOptions, ChildJob } from "./JobOptions.ts"
 import * as States from "./JobStates.ts"
+import { addProblem } from "./JobTerms.ts"
 import { count, makeKeys, QueueAccess, readAll, type RequestError } from "./QueueAccess.ts"
 import { anyJson, type Input, toNewJob, toOffer } from "./QueueAdder.ts"
 
@@ -169,25 +170,11 @@ export const results = (store: Store, job: JobRef, children: number) => {
   )
 }
 
-/**
- * The other jobs of a job's flow.
- *
- * @category models
- * @since 0.2.0
- */
-export interface Relatives {
-  readonly parent?: { readonly queue: string; readonly id: string }
-  /** The children in their order. */
-  readonly children?: ReadonlyArray<
-    { readonly queue: string; readonly id: string; readonly state: States.JobState | "removed" }
-  >
-}
-
 /** Returns the parent and the children of a job, and the error of a failed job below it. */
 export const relatives = Effect.fnUntraced(function*(
   { keys: { name }, store }: Pick<QueueAccess, "keys" | "store">,
   { id, ticket }: States.StoredJob
-): Effect.fn.Return<Relatives & { readonly error?: string }, KeyValueClient.RangeError> {
+): Effect.fn.Return<States.Relatives & { readonly error?: string }, KeyValueClient.RangeError> {
   if (ticket?.terms?.children === undefined) return {}
   const job = { queue: name, id }
   const keys = Records.flowKeysOf(job)

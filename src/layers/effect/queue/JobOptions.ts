@@ -1,11 +1,9 @@
 /**
- * Checks the options of jobs, and converts them into what a queue stores.
+ * The options of jobs. Their checks, their flags and the dashboard's form come from the table at
+ * the end. The dashboard bundles this module, so it imports only types.
  */
-import * as Durations from "../../../services/Durations.ts"
-import * as KnownOptions from "../../../services/KnownOptions.ts"
-import * as Arguments from "../../kv/Arguments.ts"
-import { priorityMax, timeMax } from "../../kv/jobs/QueueKeys.ts"
-import type { Backoff, Terms } from "../../kv/jobs/QueueRecords.ts"
+import type * as Durations from "../../../services/Durations.ts"
+import type { Terms } from "../../kv/jobs/QueueRecords.ts"
 
 /**
  * Pauses that grow with each attempt.
@@ -95,111 +93,102 @@ export interface Limit {
   readonly per: Durations.Input
 }
 
-/** The attempts of a job for which nobody has asked for another number. */
-export const attemptsDefault = 10
+export type Taker = "job" | "queue" | "worker"
 
-export const backoffDefault: Backoff = { firstMs: 1000, factor: 2, longestMs: 300_000 }
-
-/** Returns a duration in milliseconds. JSON has no infinite numbers. */
-export const toMs = (input: Durations.Input): number => Math.min(Durations.toMs(input), timeMax)
-
-const isGrowing = (given: JobOptions["backoff"]): given is GrowingPauses =>
-  typeof given === "object" && given !== null && "first" in given
-
-const backoffNames: KnownOptions.Names<GrowingPauses> = { first: true, factor: true, longest: true }
-
-const backoffProblem = (given: JobOptions["backoff"]): string | undefined => {
-  if (!isGrowing(given)) {
-    return Arguments.duration("backoff", given, "10 seconds")?.concat(
-      "; for pauses that grow, write { first: \"1 second\", factor: 2 }"
-    )
-  }
-  const { factor = 1, first, longest } = given
-  return KnownOptions.problem(given, backoffNames, "backoff")
-    ?? Arguments.duration("backoff.first", first, "1 second")
-    ?? Arguments.duration("backoff.longest", longest, "5 minutes")
-    ?? (factor >= 1 && factor <= 1000 ? undefined : "backoff.factor must be a number from 1 to 1000")
+export interface Row {
+  readonly name: Exclude<keyof AddOptions, "children"> | "groupLimit"
+  readonly type: "text" | "integer" | "duration" | "backoff"
+  readonly takers: ReadonlyArray<Taker>
+  /** The range of an integer, by default from 1. A duration with `min` must be longer than 0. */
+  readonly min?: number
+  readonly max?: number
+  /** A duration for error messages. */
+  readonly example?: string
+  /** The field that stores the option with the job, unless it has the value `omitted`. */
+  readonly term?: keyof Terms
+  readonly omitted?: number
+  /** The help of the flag. */
+  readonly text: string
+  /** The placeholder in the dashboard's form. */
+  readonly hint: string
 }
 
-const toBackoff = (given: NonNullable<JobOptions["backoff"]>): Backoff => {
-  if (!isGrowing(given)) return { firstMs: toMs(given), factor: 1, longestMs: toMs(given) }
-  const firstMs = toMs(given.first)
-  const longestMs = given.longest === undefined ? Math.max(firstMs, backoffDefault.longestMs) : toMs(given.longest)
-  return { firstMs, factor: given.factor ?? backoffDefault.factor, longestMs }
-}
+/** The order of the rows is that of the flags, and of the fields in stored records. */
+export const table: ReadonlyArray<Row> = [{
+  name: "id",
+  type: "text",
+  takers: ["job"],
+  text:
+    "Makes the job unique: while the queue has a job with this id, or its record, nothing is added. With --lines, the number of the line is added to it, so that you can run the same command again",
+  hint: "a new one"
+}, {
+  name: "delay",
+  type: "duration",
+  takers: ["job"],
+  example: "10 minutes",
+  text: "The job does not start before this time has passed, such as 10min",
+  hint: "none, or such as 10min"
+}, {
+  name: "priority",
+  type: "integer",
+  takers: ["job", "queue"],
+  min: -1000,
+  max: 1000,
+  term: "priority",
+  omitted: 0,
+  text: "Jobs with a higher priority run first; from -1000 to 1000, default 0",
+  hint: "0"
+}, {
+  name: "group",
+  type: "text",
+  takers: ["job"],
+  term: "group",
+  text: "Jobs of one group, such as those of one customer, take turns with the others",
+  hint: "none"
+}, {
+  name: "groupLimit",
+  type: "integer",
+  takers: ["queue"],
+  text: "Number of jobs of the group that run at the same time; default 1",
+  hint: "1"
+}, {
+  name: "attempts",
+  type: "integer",
+  takers: ["job", "queue", "worker"],
+  term: "attempts",
+  text: "Number of attempts after which a job that fails is not tried again; default 10",
+  hint: "10"
+}, {
+  name: "backoff",
+  type: "backoff",
+  takers: ["job", "queue", "worker"],
+  term: "backoff",
+  text:
+    "Pause before the next attempt, such as 10s; 1s..10min: 1 second first, then each time twice as long, up to 10 minutes; default 1s..5min",
+  hint: "1s..5min"
+}, {
+  name: "timeLimit",
+  type: "duration",
+  takers: ["job", "queue", "worker"],
+  min: 1,
+  example: "1 minute",
+  term: "timeLimitMs",
+  text: "An attempt that takes longer is ended, and has failed; default: no limit",
+  hint: "none"
+}, {
+  name: "keep",
+  type: "duration",
+  takers: ["job", "queue"],
+  example: "1 hour",
+  term: "keepMs",
+  text: "How long the result and the id of the completed job are kept, such as 1h; default: 24h with --id, otherwise 0",
+  hint: "1d with an id, else 0"
+}]
 
-/** Returns the problem with an option that must be a whole number. */
-export const wholeProblem = (name: string, given: number, min: number = 1, max: number = Infinity) =>
-  Number.isSafeInteger(given) && given >= min && given <= max
-    ? undefined
-    : `${name} must be a whole number from ${min}${max === Infinity ? "" : ` to ${max}`}`
+/** The values of options, before they are checked. */
+export type Values = { readonly [Name in Row["name"]]?: unknown }
 
-const positiveProblem = (name: string, given: Durations.Input, example: string): string | undefined =>
-  Arguments.duration(name, given, example) === undefined && toMs(given) > 0
-    ? undefined
-    : `${name} must be a duration longer than 0, such as "${example}"`
+export const rowsOf = (taker: Taker): ReadonlyArray<Row> => table.filter(({ takers }) => takers.includes(taker))
 
-export const jobNames: KnownOptions.Names<JobOptions> = {
-  attempts: true,
-  backoff: true,
-  timeLimit: true,
-  priority: true,
-  keep: true
-}
-
-const addNames: KnownOptions.Names<AddOptions> = { ...jobNames, id: true, delay: true, group: true, children: true }
-
-/** Returns the first problem with the values of the options. */
-export const problem = ({ attempts = 1, backoff, keep, priority = 0, timeLimit }: JobOptions): string | undefined =>
-  wholeProblem("attempts", attempts) ?? wholeProblem("priority", priority, -priorityMax, priorityMax)
-    ?? (timeLimit === undefined ? undefined : positiveProblem("timeLimit", timeLimit, "1 minute"))
-    ?? backoffProblem(backoff) ?? Arguments.duration("keep", keep, "1 hour")
-
-export const limitProblem = (given: Limit | undefined): string | undefined => {
-  if (given === undefined) return undefined
-  if (Arguments.options(given) !== undefined) return "limit must be an object, such as { jobs: 10, per: \"1 second\" }"
-  return KnownOptions.problem(given, { jobs: true, per: true }, "limit")
-    ?? wholeProblem("limit.jobs", given.jobs) ?? positiveProblem("limit.per", given.per, "1 second")
-}
-
-export const addProblem = (given: AddOptions): string | undefined => {
-  const { delay, group, id } = given
-  return Arguments.options(given) ?? KnownOptions.problem(given, addNames, "a job") ?? problem(given)
-    ?? Arguments.duration("delay", delay, "10 minutes")
-    ?? textProblem("id", id) ?? textProblem("group", group)
-}
-
-const textProblem = (name: string, given: unknown): string | undefined =>
-  given === undefined || (typeof given === "string" && given !== "" && given.isWellFormed())
-    ? undefined
-    : `${name} must be text that is not empty, but is ${Arguments.shown(given)}`
-
-/** The record of a job whose id was chosen is kept for a day. */
-const keepMsDefault = 86_400_000
-
-/** Returns the given options, and the defaults for those that are missing. */
-export const overriding = <O extends object>(defaults: O, given: O): O => ({
-  ...defaults,
-  ...Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))
-})
-
-/** Returns what to store with a job, or `undefined` if it has nothing but defaults. */
-export const toTerms = (
-  { attempts, backoff, group, id, keep, priority, timeLimit }: AddOptions,
-  groupLimit: number = 1
-): Terms | undefined => {
-  const keepMs = keep === undefined ? id === undefined ? 0 : keepMsDefault : toMs(keep)
-  const terms: Terms = {
-    ...(priority === undefined || priority === 0 ? {} : { priority }),
-    ...(group === undefined ? {} : { group: { name: group, limit: groupLimit } }),
-    ...(attempts === undefined ? {} : { attempts }),
-    ...(backoff === undefined ? {} : { backoff: toBackoff(backoff) }),
-    ...(timeLimit === undefined ? {} : { timeLimitMs: toMs(timeLimit) }),
-    ...(keepMs === 0 && id === undefined ? {} : { keepMs })
-  }
-  return Object.keys(terms).length === 0 ? undefined : terms
-}
-
-/** Returns the pause after so many attempts. */
-export const pauseMs = ({ factor, firstMs, longestMs }: Backoff, attempts: number): number =>
-  firstMs === 0 ? 0 : Math.min(longestMs, firstMs * factor ** (attempts - 1))
+/** The options that `titan queue get` and the dashboard show, if the job has them. */
+export const shownOptions = ["priority", "group"] as const

@@ -17,9 +17,9 @@ import { formatOf, type Given } from "../../kv/promise/PromiseTyped.ts"
 import { noticingEnd } from "../../kv/promise/Workload.ts"
 import * as PromiseServices from "../PromiseServices.ts"
 import * as JobEvents from "./JobEvents.ts"
-import { jobNames } from "./JobOptions.ts"
 import type * as JobQueue from "./JobQueue.ts"
 import * as Jobs from "./Jobs.ts"
+import * as Terms from "./JobTerms.ts"
 import { makeKeys } from "./QueueAccess.ts"
 
 /**
@@ -146,7 +146,7 @@ const nameProblem = (called: string, more: ReadonlyArray<unknown>): string | und
 const eventsOf = (name: string) => (store: Service, _options: unknown, from?: number) =>
   Stream.unwrap(Effect.map(makeKeys(name), (keys) => JobEvents.events(store, keys, from)))
 
-const optionNames: KnownOptions.Names<QueueOptions> = { ...jobNames, groupLimit: true, schema: true }
+const optionNames: KnownOptions.Names<QueueOptions> = { ...Terms.namesOf("queue"), schema: true }
 
 /** Returns the problem with an id. A number stands for its digits. */
 const idProblem = (id: unknown): string | undefined =>

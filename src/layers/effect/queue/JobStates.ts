@@ -34,24 +34,55 @@ export type JobState = "waiting" | "delayed" | "running" | "completed" | "failed
 
 export const states: ReadonlyArray<JobState> = ["waiting", "delayed", "running", "completed", "failed"]
 
-/** A job as the queue stores it. */
-export interface StoredJob {
+/**
+ * The other jobs of a job's flow.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Relatives {
+  readonly parent?: { readonly queue: string; readonly id: string }
+  /** The children in their order. */
+  readonly children?: ReadonlyArray<
+    { readonly queue: string; readonly id: string; readonly state: JobState | "removed" }
+  >
+}
+
+/**
+ * A job of a queue.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Job<A, B> extends Relatives {
   readonly id: string
   readonly state: JobState
-  /** The element as JSON. `undefined` if it is left out, or if the record lacks it. */
-  readonly element: string | undefined
-  readonly ticket: Ticket | undefined
-  readonly worker: JobWorker | undefined
+  /** `undefined` if it does not fit the schema of the queue. */
+  readonly payload: A | undefined
+  /** The number of attempts that have begun. */
   readonly attempts: number
   readonly priority: number
   readonly group: string | undefined
   /** When a delayed job is due, when a running one has begun, or when the job has ended. */
   readonly at: Date | undefined
+  /** The program that runs the job. `undefined` if it has died, or the job does not run. */
+  readonly worker: JobWorker | undefined
+  /** The latest progress of the running attempt. */
   readonly progress: unknown
-  /** The error of the last attempt of a failed job, or of one that waits for its next attempt. */
+  /**
+   * The error of the last attempt, with its stack, of a job that has failed or that waits for its
+   * next attempt. For a parent, `get` names the failed job that holds it up.
+   */
   readonly error: string | undefined
-  /** The result of a completed job as JSON. */
-  readonly result: string | undefined
+  /** The result of a completed job. */
+  readonly result: B | undefined
+}
+
+/** A job as the queue stores it, with its result as JSON. */
+export interface StoredJob extends Omit<Job<never, string>, "payload" | keyof Relatives> {
+  /** The element as JSON. `undefined` if it is left out, or if the record lacks it. */
+  readonly element: string | undefined
+  readonly ticket: Ticket | undefined
 }
 
 /** A key that says in which state a job is. */

@@ -17,7 +17,8 @@ import type { Format } from "../../kv/client/Typed.ts"
 import { longestKey, timeMax } from "../../kv/jobs/QueueKeys.ts"
 import { decodeTicket, encodeTicket, type Terms } from "../../kv/jobs/QueueRecords.ts"
 import { type NewJob, toCommands, weightOf } from "../../kv/v2/JobCommands.ts"
-import { type AddOptions, addProblem, type JobOptions, overriding, toMs, toTerms } from "./JobOptions.ts"
+import type { AddOptions, JobOptions } from "./JobOptions.ts"
+import { addProblem, overriding, toMs, toTerms } from "./JobTerms.ts"
 import { isRefused, operationsOf, type QueueAccess, type RequestError, revisionNow } from "./QueueAccess.ts"
 
 interface Offer {

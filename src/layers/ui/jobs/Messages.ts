@@ -2,8 +2,8 @@
  * The answers of the routes for scheduled jobs and queues, as JSON. Times are in milliseconds since
  * 1970.
  */
-import type { Relatives } from "../../effect/queue/Flows.ts"
-import type { Counts, JobState, JobWorker } from "../../effect/queue/JobQueue.ts"
+import type { Counts } from "../../effect/queue/JobQueue.ts"
+import type { Relatives, StoredJob } from "../../effect/queue/JobStates.ts"
 import type { Terms } from "../../kv/jobs/QueueRecords.ts"
 
 /** The answer if nothing has changed since the answer with the `tag` that the page sends. */
@@ -11,7 +11,7 @@ export interface Unchanged {
   readonly isUnchanged: true
 }
 
-interface Live {
+export interface Live {
   readonly isUnchanged?: undefined
   /** Goes into the parameter `since` of the next request. */
   readonly tag: string
@@ -65,26 +65,18 @@ export interface Queues extends Live {
   readonly next: string | null
 }
 
+/** JSON has no `undefined`. */
+export type WithNulls<A> = { readonly [K in keyof A]: undefined extends A[K] ? Exclude<A[K], undefined> | null : A[K] }
+
 /** A job of a queue. Long payloads and results are null in lists. */
-export interface QueuedJobView {
-  readonly id: string
-  readonly state: JobState
-  readonly attempts: number
+export interface QueuedJobView extends WithNulls<Omit<StoredJob, "at" | "element" | "ticket">> {
   readonly attemptsMax: number | null
-  readonly priority: number
-  readonly group: string | null
   /** The options with which the job was added. */
   readonly terms: Terms | null
   /** When a delayed job is due, when a running one has begun, or when the job has ended. */
   readonly atMs: number | null
-  /** A running job has none if its worker has lost its lease, so that another one gets the job. */
-  readonly worker: JobWorker | null
-  readonly progress: unknown
-  readonly error: string | null
   /** JSON. */
   readonly payload: string | null
-  /** JSON. */
-  readonly result: string | null
   /** True if the payload or the result was left out because it is long. */
   readonly isCut: boolean
 }

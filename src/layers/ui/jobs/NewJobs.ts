@@ -13,8 +13,6 @@ const NewJob = Schema.Struct({
   options: Schema.optionalKey(Schema.Record(Schema.String, Schema.Unknown))
 })
 
-const unchanged = { encode: Effect.succeed<string>, decode: Effect.succeed<string> }
-
 /** `POST /ui/queues/add`, with `NewJob` of `Messages.ts` in the body. */
 export const add = Effect.gen(function*() {
   const { options: { groupLimit, ...options } = {}, payload, queue: name } = yield* body(NewJob, bodyBytesMax)
@@ -22,10 +20,6 @@ export const add = Effect.gen(function*() {
     try: (): unknown => JSON.parse(payload),
     catch: (error) => new BadRequest({ message: `the payload must be JSON, with text in quotes: ${String(error)}` })
   })
-  const queue = yield* Jobs.makeWith(
-    { name, groupLimit: groupLimit as number | undefined },
-    { payload: unchanged, result: unchanged }
-  )
-  // Workers of earlier versions read a payload only up to its first line break.
-  return yield* queue.add(payload.trim().replace(/[\r\n][ \t]*/g, ""), options)
+  const queue = yield* Jobs.makeWith({ name, groupLimit: groupLimit as number | undefined }, Jobs.asText)
+  return yield* queue.add(Jobs.inOneLine(payload.trim()), options)
 }).pipe(answer)

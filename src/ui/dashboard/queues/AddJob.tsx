@@ -1,10 +1,11 @@
 /** The dialog that adds a job. It stays open after an error, so that nothing typed is lost. */
 import type { VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
+import { table } from "../../../layers/effect/queue/JobOptions.ts"
 import type { Added } from "../../../layers/effect/queue/JobQueue.ts"
 import { type Actions, ResultNotice, useActions } from "../jobs/Actions.tsx"
 import { json, RequestFailed } from "../state/Requests.ts"
-import { fields, type Form, toRequest } from "./JobForm.ts"
+import { type Form, toRequest } from "./JobForm.ts"
 
 export const AddJob = ({ actions, initial, onClose, queue }: {
   readonly queue: string
@@ -47,7 +48,7 @@ export const AddJob = ({ actions, initial, onClose, queue }: {
           <textarea class="mono" rows={7} required spellcheck={false} autofocus {...input("payload")} />
         </label>
         <div class="jobs-options">
-          {fields.map(({ hint, name }) => (
+          {table.map(({ hint, name }) => (
             <label key={name}>
               <code>{name}</code>
               <input type="text" placeholder={hint} spellcheck={false} {...input(name)} />

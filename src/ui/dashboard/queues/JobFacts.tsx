@@ -1,5 +1,6 @@
 /** All that is known about one job of a queue. */
 import type { ComponentChildren, VNode } from "preact"
+import { shownOptions } from "../../../layers/effect/queue/JobOptions.ts"
 import { describeWorker } from "../../../layers/effect/queue/JobWorker.ts"
 import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
 import { Time } from "../jobs/Times.tsx"
@@ -60,8 +61,9 @@ export const JobFacts = ({ job, nowMs }: { readonly job: QueuedJobView; readonly
         <Worker worker={job.worker} />
       </Fact>
     )}
-    {job.priority !== 0 && <Fact name="Priority">{job.priority}</Fact>}
-    {job.group !== null && <Fact name="Group">{job.group}</Fact>}
+    {shownOptions.filter((name) => job[name]).map((name) => (
+      <Fact key={name} name={name.charAt(0).toUpperCase() + name.slice(1)}>{job[name]}</Fact>
+    ))}
     {job.progress !== null && (
       <Fact name="Progress">
         <Progress value={job.progress} />

@@ -2,7 +2,7 @@
  * The pauses between attempts.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { pauseMs } from "../../../../src/layers/effect/queue/JobOptions.ts"
+import { pauseMs } from "../../../../src/layers/effect/queue/JobTerms.ts"
 
 describe("the pause after an attempt", () => {
   it("grows up to the longest one", () => {

@@ -1,0 +1,46 @@
+/**
+ * The options of jobs are described once, in the table of `JobOptions.ts`.
+ */
+import { assert, describe, it } from "@effect/vitest"
+import { rowsOf, table } from "../../src/layers/effect/queue/JobOptions.ts"
+import { priorityMax } from "../../src/layers/kv/jobs/QueueKeys.ts"
+import { assertNone, read, sources, withoutDocstrings } from "./tree.ts"
+
+/** Scheduled jobs have options of their own, with the same names. */
+const ofQueues = sources.filter((file) => /\/(?:queues?|jobs|metrics)\//.test(file))
+
+/** These words have other meanings in the code, such as the attempts that have begun. */
+const ambiguous = new Set(["id", "delay", "group", "attempts", "keep"])
+
+/** Returns the files whose code has the name of an option, or that of its milliseconds. */
+const filesNaming = (name: string): ReadonlyArray<string> =>
+  ofQueues.filter((file) => new RegExp(`\\b${name}(?:Ms)?\\b`).test(withoutDocstrings(file).replaceAll(/\/\/ .*/g, "")))
+
+describe("the options of jobs", () => {
+  it("are each named in at most 6 files", () => {
+    assert.include(filesNaming("priority"), "src/layers/kv/jobs/QueueKeys.ts")
+    assertNone(
+      rowsOf("job").filter(({ name }) => !ambiguous.has(name) && filesNaming(name).length > 6)
+        .map(({ name }) => `${name}: ${filesNaming(name).join(", ")}`)
+    )
+  })
+
+  it("get their flags from the table", () => {
+    const flags = table.map(({ name }) => name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`))
+    const declared = new RegExp(`(?:Flag|WholeNumber)\\.\\w+\\(\\s*"(?:${flags.join("|")})"`)
+    assertNone(ofQueues.filter((file) => declared.test(read(file))))
+  })
+
+  it("each have a row in the guide", () => {
+    const guide = read("docs/how-to/job-queue.md")
+    assertNone(table.map(({ name }) => name).filter((name) => !guide.includes(`\n| \`${name}\` | `)))
+  })
+
+  it("allow the priorities that fit into keys", () => {
+    assert.include(table.find(({ name }) => name === "priority"), { min: -priorityMax, max: priorityMax })
+  })
+
+  it("bring no code of servers into the dashboard", () => {
+    assert.notMatch(read("src/layers/effect/queue/JobOptions.ts"), /^import (?!type )/m)
+  })
+})
