@@ -4,6 +4,7 @@
  *
  * @since 0.1.0
  */
+export * as Process from "./testing/cluster/Process.ts"
 export * as History from "./testing/history/History.ts"
 export * as KeyValueModel from "./testing/history/KeyValueModel.ts"
 export * as Linearizability from "./testing/history/Linearizability.ts"
@@ -14,7 +15,6 @@ export * as Faults from "./testing/simulation/Faults.ts"
 export * as KeyValueWorkload from "./testing/simulation/KeyValueWorkload.ts"
 export * as MachinesWorkload from "./testing/simulation/MachinesWorkload.ts"
 export * as Operator from "./testing/simulation/Operator.ts"
-export * as Process from "./testing/simulation/Process.ts"
 export * as ReducerWorkload from "./testing/simulation/ReducerWorkload.ts"
 export * as Run from "./testing/simulation/Run.ts"
 export * as Simulator from "./testing/simulation/Simulator.ts"

@@ -5,7 +5,7 @@
 import type * as History from "../../src/testing/history/History.ts"
 import * as PictureFile from "../../src/testing/picture/PictureFile.ts"
 import type { Json, Mark, RecordedCall, RecordedEvent, RecordedFault } from "../../src/testing/picture/Recording.ts"
-import { lineOf } from "../../src/testing/picture/Values.ts"
+import { lineOf } from "../../src/testing/Values.ts"
 import type { Recording } from "./Recording.ts"
 import type { Line } from "./Server.ts"
 

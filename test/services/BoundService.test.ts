@@ -19,7 +19,7 @@ import * as RaftNode from "../../src/services/RaftNode.ts"
 import { StateMachine } from "../../src/services/StateMachine.ts"
 import { Storage } from "../../src/services/Storage.ts"
 import { Transport } from "../../src/services/Transport.ts"
-import { connect } from "../../src/testing/simulation/Connection.ts"
+import { connect } from "../../src/testing/cluster/Connection.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 import { instanceOf } from "./instanceOf.ts"
 

@@ -10,7 +10,7 @@
 import type { LogIndex, Term } from "../../domain/Entry.ts"
 import { describe } from "../../services/machine/Reply.ts"
 import type { Reducer } from "../../services/StateMachine.ts"
-import type { Outcome } from "../simulation/Clients.ts"
+import type { Outcome } from "./Outcome.ts"
 
 /** A command in the order of the log. `id` is the request that proposed it. */
 export interface Applied {

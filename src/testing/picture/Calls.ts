@@ -1,7 +1,7 @@
 /** Keeps the requests of simulated clients for the picture of a run. */
-import type { Outcome } from "../simulation/Clients.ts"
+import type { Outcome } from "../history/Outcome.ts"
+import { lineOf } from "../Values.ts"
 import type { RecordedCall } from "./Recording.ts"
-import { lineOf } from "./Values.ts"
 
 interface Call {
   readonly client: number

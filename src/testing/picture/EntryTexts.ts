@@ -1,8 +1,8 @@
 /** Describes the entries of a log, with their commands as the state machine reads them. */
 import type { Entry, Payload } from "../../domain/Entry.ts"
 import type { Inspection } from "../../services/StateMachine.ts"
-import { configurationText } from "../simulation/ConfigurationText.ts"
-import { cut, hexadecimal, lineOf } from "./Values.ts"
+import { cut, hexadecimal, lineOf } from "../Values.ts"
+import { configurationText } from "./ConfigurationText.ts"
 
 export interface Described {
   readonly text: string

@@ -3,8 +3,8 @@ import type { LogIndex } from "../../domain/Entry.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { Fate } from "../../layers/peer/TransportMemory.ts"
 import type { PeerMessage } from "../../services/Transport.ts"
-import { messageText } from "../simulation/Trace.ts"
 import type { RecordedMessage } from "./Recording.ts"
+import { messageText } from "./Trace.ts"
 
 type Draft = { -readonly [K in keyof RecordedMessage]: RecordedMessage[K] }
 

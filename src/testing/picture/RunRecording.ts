@@ -4,7 +4,6 @@ import type { LogIndex } from "../../domain/Entry.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { Committed } from "../../services/StateMachine.ts"
 import type { PeerMessage } from "../../services/Transport.ts"
-import { eventText } from "../simulation/Trace.ts"
 import { EntryTexts } from "./EntryTexts.ts"
 import { FaultList } from "./FaultList.ts"
 import { marksOf } from "./Marks.ts"
@@ -13,6 +12,7 @@ import type { Happening, Recorder } from "./Recorder.ts"
 import type { Mark, RecordedCall, RecordedEvent, Recording } from "./Recording.ts"
 import { type Changes, ServerChanges } from "./ServerChanges.ts"
 import { rangeText, stepText } from "./StepTexts.ts"
+import { eventText } from "./Trace.ts"
 
 type Persist = Extract<Command, { readonly _tag: "Persist" }>
 type Of<Tag extends Happening["_tag"]> = Extract<Happening, { readonly _tag: Tag }>

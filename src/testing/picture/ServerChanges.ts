@@ -7,10 +7,10 @@ import { electionDeadlineMs } from "../../domain/Grace.ts"
 import * as Log from "../../domain/Log.ts"
 import { knownLeader, type NodeState } from "../../domain/NodeState.ts"
 import type { Progress } from "../../domain/Progress.ts"
-import { configurationText } from "../simulation/ConfigurationText.ts"
+import { partsOf } from "../Values.ts"
+import { configurationText } from "./ConfigurationText.ts"
 import type { EntryTexts } from "./EntryTexts.ts"
 import type { Json } from "./Recording.ts"
-import { partsOf } from "./Values.ts"
 
 export type Changes = Record<string, Json>
 

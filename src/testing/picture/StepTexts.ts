@@ -1,9 +1,9 @@
 /** Says what a server did in a step, and why, for readers who don't know the algorithm. */
 import { isLeader } from "../../domain/NodeState.ts"
 import type { Observed } from "../rules/Observed.ts"
-import { configurationText } from "../simulation/ConfigurationText.ts"
-import { eventText } from "../simulation/Trace.ts"
+import { configurationText } from "./ConfigurationText.ts"
 import { hasVoted } from "./Marks.ts"
+import { eventText } from "./Trace.ts"
 
 /** Returns "entry 5" or "entries 5 to 7". */
 export const rangeText = (first: number, last: number): string =>

@@ -9,7 +9,7 @@ import { isLeader } from "../../domain/NodeState.ts"
 import { answersMax, type Saved, type SavedSession } from "../../domain/Session.ts"
 import type { Inspection } from "../../services/machine/Machine.ts"
 import { isTooNew, unreadable } from "../../services/machine/Reply.ts"
-import { hexadecimal } from "../picture/Values.ts"
+import { hexadecimal } from "../Values.ts"
 import type { Observed } from "./Observed.ts"
 import { demand } from "./Violation.ts"
 

@@ -4,8 +4,8 @@ import * as Layer from "effect/Layer"
 import { describe } from "../../services/machine/Reply.ts"
 import { SettingsError } from "../../services/RaftErrors.ts"
 import { type Change, StateMachine } from "../../services/StateMachine.ts"
-import { lineOf } from "../picture/Values.ts"
-import { machineOf, type TestedMachine } from "../simulation/TestedMachine.ts"
+import { lineOf } from "../Values.ts"
+import { machineOf, type TestedMachine } from "./TestedMachine.ts"
 
 type Rule<S, C, R> = (state: S, change: Change<S, C, R>) => boolean
 

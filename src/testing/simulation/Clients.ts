@@ -8,18 +8,13 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import * as RaftClient from "../../services/RaftClient.ts"
 import type * as RaftNode from "../../services/RaftNode.ts"
 import type { StaleTarget, Target } from "../../services/StateMachine.ts"
+import { connect } from "../cluster/Connection.ts"
+import type { Outcome } from "../history/Outcome.ts"
 import type { TestCluster } from "../TestCluster.ts"
-import { connect } from "./Connection.ts"
 import type { Draws } from "./Draws.ts"
 import * as SessionClient from "./SessionClient.ts"
 import type { RequestFailure } from "./SessionClient.ts"
 import type { Clients } from "./Swarm.ts"
-
-/** The outcome of a request, as far as its client knows it. */
-export type Outcome<A> =
-  | { readonly _tag: "Done"; readonly value: A }
-  | { readonly _tag: "NotApplied" }
-  | { readonly _tag: "Unknown" }
 
 /**
  * Anything that takes requests: one node, a client that finds the leader, or a client with a

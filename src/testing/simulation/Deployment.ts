@@ -8,11 +8,11 @@ import * as Layer from "effect/Layer"
 import { isMember, unknown } from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { requestTo, StateMachine } from "../../services/StateMachine.ts"
+import { StartingNode } from "../cluster/Nodes.ts"
 import { demand } from "../rules/Violation.ts"
 import type { TestCluster } from "../TestCluster.ts"
 import type { Draws } from "./Draws.ts"
 import type { Injector } from "./Faults.ts"
-import { StartingNode } from "./Nodes.ts"
 
 /** The part of the faulty time in which nodes are upgraded. The rest tests the new program. */
 const deployingRatio = 0.6

@@ -15,7 +15,7 @@ import type { TestCluster } from "../TestCluster.ts"
 import { Draws } from "./Draws.ts"
 import type { Injector } from "./Faults.ts"
 
-export { configurationText } from "./ConfigurationText.ts"
+export { configurationText } from "../picture/ConfigurationText.ts"
 
 /**
  * The kinds of actions that an operator takes.

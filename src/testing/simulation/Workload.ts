@@ -6,8 +6,9 @@
 import type * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import type { StateMachine } from "../../services/StateMachine.ts"
+import type { Outcome } from "../history/Outcome.ts"
 import type { RecordedCall } from "../picture/Recording.ts"
-import type { Client, Outcome } from "./Clients.ts"
+import type { Client } from "./Clients.ts"
 import type { Draws } from "./Draws.ts"
 
 /**

@@ -10,7 +10,7 @@ import * as TestClock from "effect/testing/TestClock"
 import type * as CronJob from "../../../src/layers/coordination/cron/CronJob.ts"
 import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
 import * as KeyValueStore from "../../../src/layers/kv/Store.ts"
-import { Process } from "../../../src/testing/simulation/Process.ts"
+import { Process } from "../../../src/testing/cluster/Process.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 
 const { whileTimePasses } = TestCluster

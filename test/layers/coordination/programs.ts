@@ -9,7 +9,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
 import * as KeyValueStore from "../../../src/layers/kv/Store.ts"
 import { NoLeader, type RaftClient, type Unauthorized } from "../../../src/services/RaftClient.ts"
-import { Process } from "../../../src/testing/simulation/Process.ts"
+import { Process } from "../../../src/testing/cluster/Process.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 
 type Store = KeyValueClient.KeyValueClient["Service"]

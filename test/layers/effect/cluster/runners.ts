@@ -19,8 +19,8 @@ import * as Scope from "effect/Scope"
 import * as EffectCluster from "../../../../src/layers/effect/cluster/EffectCluster.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
 import * as RaftClient from "../../../../src/services/RaftClient.ts"
-import { connect, type Nodes } from "../../../../src/testing/simulation/Connection.ts"
-import { Process } from "../../../../src/testing/simulation/Process.ts"
+import { connect, type Nodes } from "../../../../src/testing/cluster/Connection.ts"
+import { Process } from "../../../../src/testing/cluster/Process.ts"
 
 /** Loses the requests and the answers of a connection while it is cut. */
 const cuttable = (cluster: Nodes, isCut: () => boolean): RaftClient.Connect => (url) => {

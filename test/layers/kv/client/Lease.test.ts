@@ -13,7 +13,7 @@ import * as Lease from "../../../../src/layers/kv/client/Lease.ts"
 import type { StoreAccess } from "../../../../src/layers/kv/client/StoreAccess.ts"
 import type { StoreCommand, StoreQuery } from "../../../../src/layers/kv/v2/Messages.ts"
 import { NoLeader } from "../../../../src/services/RaftClient.ts"
-import { Process } from "../../../../src/testing/simulation/Process.ts"
+import { Process } from "../../../../src/testing/cluster/Process.ts"
 
 /** A store that answers renewals with `renew`, and records what it is asked. */
 const fakeStore = (renew: () => Effect.Effect<number, NoLeader> = () => Effect.succeed(10_000)) => {

@@ -6,7 +6,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Scheduler from "effect/Scheduler"
 import * as TestClock from "effect/testing/TestClock"
-import { Process } from "../../../../src/testing/simulation/Process.ts"
+import { Process } from "../../../../src/testing/cluster/Process.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { inBackground, startCluster, startProgram } from "../../effect/QueueProcesses.ts"
 

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { cut, lineOf, partsOf } from "../../../src/testing/picture/Values.ts"
+import { cut, lineOf, partsOf } from "../../src/testing/Values.ts"
 
 describe("values of users", () => {
   it("keep what JSON has no word for", () => {

@@ -9,7 +9,7 @@ import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
 import * as Store from "../../../src/layers/kv/Store.ts"
 import { demand } from "../../../src/testing/rules/Figure3.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
-import { readPicture } from "./readPicture.ts"
+import { readPicture } from "../picture/readPicture.ts"
 
 const options = { size: 3, stateMachine: Store.layer, seed: 1 }
 

@@ -1,8 +1,8 @@
 /** Records faults, and describes them for people who look at a picture. */
 import type { NodeId } from "../../domain/NodeId.ts"
 import { counted } from "../../services/text/Wording.ts"
-import type { Fault } from "../simulation/Faults.ts"
-import type { Recorder } from "./Recorder.ts"
+import type { Recorder } from "../picture/Recorder.ts"
+import type { Fault } from "./Faults.ts"
 
 const percent = (share: number): string => `${Number((share * 100).toPrecision(2))} %`
 

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { faultText } from "../../../src/testing/picture/FaultTexts.ts"
+import { faultText } from "../../../src/testing/simulation/FaultTexts.ts"
 
 describe("the text of a fault", () => {
   it("is a sentence about the server that it affects", () => {

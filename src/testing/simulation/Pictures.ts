@@ -1,7 +1,7 @@
 /** Writes the pictures of simulated runs. */
-import type { Report } from "../simulation/Run.ts"
-import * as PictureFile from "./PictureFile.ts"
-import * as RunRecording from "./RunRecording.ts"
+import * as PictureFile from "../picture/PictureFile.ts"
+import * as RunRecording from "../picture/RunRecording.ts"
+import type { Report } from "./Run.ts"
 
 /** Returns a line with the name of the file, or with the error. */
 export const savePicture = (

@@ -1,7 +1,7 @@
 /** Turns values of users into JSON of limited size. */
 import * as Formatter from "effect/Formatter"
+import type { Json } from "effect/Schema"
 import { Buffer } from "node:buffer"
-import type { Json } from "./Recording.ts"
 
 /** Limits on one text, and on the number of parts of a state. */
 const [textMax, partsMax] = [400, 200]
