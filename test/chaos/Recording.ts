@@ -5,7 +5,7 @@
 import type { StoreAnswer, StoreResult } from "../../src/layers/kv/v2/Messages.ts"
 import type { Operation } from "../../src/layers/kv/v2/Operations.ts"
 import type * as History from "../../src/testing/history/History.ts"
-import type * as History from "../../src/testing/history/Outcome.ts"
+import type { Outcome as RequestOutcome } from "../../src/testing/history/Outcome.ts"
 import type { Held } from "./Leases.ts"
 
 export type Outcome =
@@ -37,7 +37,7 @@ export interface Transaction {
   readonly id: number
   readonly client: number
   readonly operation: Operation
-  readonly outcome: History.Outcome<StoreAnswer | StoreResult>
+  readonly outcome: RequestOutcome<StoreAnswer | StoreResult>
   readonly call: number
   /** `undefined`: no return was observed. */
   readonly return: number | undefined
