@@ -2,7 +2,7 @@
 import { isUtf8 } from "node:buffer"
 import { decodeCommand } from "../../layers/kv/client/StoreAccess.ts"
 import type { Compare, Keys, Operation } from "../../layers/kv/v2/Operations.ts"
-import * as NamedRequests from "../../services/machines/NamedRequests.ts"
+import * as NamedRequests from "../../services/machine/NamedRequests.ts"
 import { base64 } from "../Client.ts"
 
 export interface Described {

@@ -5,7 +5,7 @@ import { resolve } from "node:path"
 import { describeCommand } from "../../../src/cli/data/LoggedCommand.ts"
 import { codecs, type StoreCommand } from "../../../src/layers/kv/v2/Messages.ts"
 import type { Operation } from "../../../src/layers/kv/v2/Operations.ts"
-import * as NamedRequests from "../../../src/services/machines/NamedRequests.ts"
+import * as NamedRequests from "../../../src/services/machine/NamedRequests.ts"
 import * as Titan from "../titan.ts"
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
