@@ -1,7 +1,7 @@
 /**
  * The names of the short commands. They run from a script of their own, `dist/cli/short.cjs`, which
- * starts faster than the whole program: `titan get` takes 0.2 s instead of 0.3 s (the median of 25
- * runs on a machine with 2 cores, with and without the script).
+ * starts faster than the whole program: `titan get` takes 0.13 s of processor time instead of
+ * 0.27 s (the medians of 30 runs on a machine with 2 cores, with and without the script).
  */
 
 /** A command belongs here if it only talks to a cluster, and if scripts call it often. */
