@@ -14,6 +14,7 @@ import * as RaftClientHttp from "../layers/client-protocol/RaftClientHttp.ts"
 import { type KeyValueClient, make as makeStore } from "../layers/kv/Client.ts"
 import { type KeyAnswer, type KeyQuery, textKeys } from "../layers/kv/client/StoreAccess.ts"
 import { keyProblem } from "../layers/kv/model/Limits.ts"
+import * as ErrorTable from "../services/ErrorTable.ts"
 import { type EndpointStatus, RaftClient, type ReadError } from "../services/RaftClient.ts"
 import type { Malformed } from "../services/StateMachine.ts"
 import { CommandFailed, failed, notMet, unavailable, usage, usageError } from "./Outcome.ts"
@@ -210,12 +211,11 @@ export const findServers = (
 }
 
 const noServerRuns = (endpoints: ReadonlyArray<string>): CommandFailed =>
-  new CommandFailed({
-    exitCode: unavailable,
+  toFailed({
+    _tag: "NoLeader",
     message: `nothing was done, because no server runs on this machine at ${
       endpoints.join(", ")
     }; start one, or name one with --endpoint`,
-    tag: "NoLeader",
     outcome: "not-applied"
   })
 
@@ -230,38 +230,18 @@ export const withClient = <A, E, R = never>(
     ({ endpoints, security }) => Effect.provide(effect, makeClient(given, endpoints, security))
   )
 
-/** Exit codes of errors; the code of all others is `failed`. */
-const exitCodes: Readonly<Record<string, number>> = {
-  Overloaded: unavailable,
-  DiskFull: unavailable,
-  NoLeader: unavailable,
-  DeadlineExceeded: unavailable,
-  StoreFull: unavailable,
-  SubscriptionFailed: unavailable,
-  ChangeRefused: notMet,
-  RevisionMismatch: notMet,
-  KeyNotFound: notMet,
-  LeaseNotFound: notMet,
-  LeaseExists: notMet,
-  Compacted: notMet,
-  FutureRevision: notMet,
-  JobNotFound: notMet,
-  JobRunning: notMet,
-  QueueBusy: notMet,
-  Malformed: usage
-}
-
 export interface Refusal {
   readonly _tag: string
   readonly message: string
   readonly outcome?: string
 }
 
+/** Returns the error that ends a command, with the exit code of its tag. */
 export const toFailed = (error: Refusal): CommandFailed => {
   if (error instanceof CommandFailed) return error
   const { _tag: tag, message, outcome } = error
   return new CommandFailed({
-    exitCode: exitCodes[tag] ?? failed,
+    exitCode: ErrorTable.rowOf(tag)?.exitCode ?? failed,
     message,
     tag,
     ...(outcome === undefined ? {} : { outcome })
@@ -347,7 +327,7 @@ export const printBytes = (bytes: Uint8Array) =>
 
 export const notFound = (key: string, revision?: number): CommandFailed => {
   const then = revision === undefined ? "" : ` at revision ${revision}`
-  return new CommandFailed({ exitCode: notMet, message: `${key}: not found${then}`, tag: "KeyNotFound" })
+  return toFailed({ _tag: "KeyNotFound", message: `${key}: not found${then}` })
 }
 
 export const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString("base64")

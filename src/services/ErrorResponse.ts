@@ -1,6 +1,6 @@
 /**
  * Responses for HTTP handlers that fail with an error of Titan. They are the same as those of
- * Titan's own API (`docs/reference/errors.md`).
+ * Titan's own API (`docs/reference/errors.md`). `ErrorTable.ts` has their statuses.
  *
  * Effect's HTTP server asks an error for its response by `HttpServerRespondable`. An error without
  * one, such as `Unauthorized`, is a fault of the program and not of its client: the response is an
@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerRespondable from "effect/http/HttpServerRespondable"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as ErrorTable from "./ErrorTable.ts"
 
 export const symbol: typeof HttpServerRespondable.symbol = HttpServerRespondable.symbol
 
@@ -18,23 +19,39 @@ type Response = Effect.Effect<HttpServerResponse.HttpServerResponse>
 
 /** The fields of an error's JSON body. */
 interface Body {
-  readonly _tag: string
+  readonly _tag: ErrorTable.Tag
   readonly outcome?: Outcome
   readonly [field: string]: unknown
 }
 
+/** Returns a response with this body, and with the status of its tag. */
+export const json = (
+  body: Body,
+  headers: Readonly<Record<string, string>> = {}
+): HttpServerResponse.HttpServerResponse =>
+  HttpServerResponse.jsonUnsafe(body, { status: ErrorTable.statusOf(body), headers })
+
+/** For a request that may succeed a second later. Every 503 has this header. */
+export const retryAfter = { "retry-after": "1" }
+
 /** Caches must not keep these responses, because the same request may succeed later. */
-const headers = { "cache-control": "no-store" }
+export const respond = (body: Body, headers: Readonly<Record<string, string>> = {}): Response =>
+  Effect.sync(() =>
+    json(body, { "cache-control": "no-store", ...(ErrorTable.statusOf(body) === 503 ? retryAfter : {}), ...headers })
+  )
 
-export const respond = (status: number, body: Body, more: Readonly<Record<string, string>> = {}): Response =>
-  Effect.sync(() => HttpServerResponse.jsonUnsafe(body, { status, headers: { ...headers, ...more } }))
+/** Responds with the error's tag, the named fields and its outcome. */
+export const respondWith = <E extends { readonly _tag: ErrorTable.Tag; readonly outcome: Outcome }>(
+  error: E,
+  ...fields: ReadonlyArray<keyof E>
+): Response =>
+  respond({
+    _tag: error._tag,
+    ...Object.fromEntries(fields.map((name) => [name, error[name]])),
+    outcome: error.outcome
+  })
 
-const retryAfter = { "retry-after": "1" }
-
-/** The request had no effect, and may succeed a second later. */
-export const retryLater = (body: Body, status: 503 | 507 | 409 = 503): Response => respond(status, body, retryAfter)
-
-type Outcome = "not-applied" | "unknown"
+export type Outcome = "not-applied" | "unknown"
 
 /**
  * Returns what a server that cannot look into the log knows about a request that it refuses. An
@@ -56,8 +73,8 @@ export const redirect = (leader: string | undefined): Response =>
   Effect.flatMap(Redirected, ({ outcome, urlAt }) => {
     const location = leader === undefined ? undefined : urlAt(leader)
     return location === undefined
-      ? retryLater({ _tag: "NoLeader", outcome })
-      : respond(307, { _tag: "NotLeader", leader, outcome }, { location })
+      ? respond({ _tag: "NoLeader", outcome })
+      : respond({ _tag: "NotLeader", leader, outcome }, { location })
   })
 
 /**
@@ -76,25 +93,10 @@ export const responseTo = (
     }
   })
 
-/** The statuses of errors that only clients have, by tag, or by tag and reason. */
-const clientStatuses: Readonly<Record<string, number>> = {
-  JobNotFound: 404,
-  JobRunning: 409,
-  QueueBusy: 409,
-  CircuitOpen: 503,
-  Contended: 503,
-  LeaseLost: 503,
-  SubscriptionFailed: 503,
-  "SubscriptionFailed Refused": 400,
-  "SubscriptionFailed Unauthorized": 500,
-  "SubscriptionFailed Unsupported": 501
-}
-
-/** Returns the HTTP status for an error of Titan. */
-export const statusOf = (error: Error & { readonly _tag?: string; readonly reason?: unknown }): number => {
-  const { _tag = "", reason } = error
-  const status = clientStatuses[`${_tag} ${String(reason)}`] ?? clientStatuses[_tag] ?? 500
-  return Effect.runSync(HttpServerRespondable.toResponseOrElse(error, HttpServerResponse.empty({ status }))).status
+/** Returns the HTTP status for an error of Titan. Some respond with the tag of another error. */
+export const statusOf = (error: Error & { readonly _tag?: string }): number => {
+  const other = HttpServerResponse.empty({ status: ErrorTable.statusOf(error) })
+  return Effect.runSync(HttpServerRespondable.toResponseOrElse(error, other)).status
 }
 
 const isNotLeader = <E>(error: E): error is E & HttpServerRespondable.Respondable =>

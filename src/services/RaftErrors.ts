@@ -109,8 +109,7 @@ export class TooLarge extends Schema.TaggedError<TooLarge>()("TooLarge", {
   }
 
   [ErrorResponse.symbol]() {
-    const { _tag, limitBytes, message, outcome } = this
-    return ErrorResponse.respond(413, { _tag, message, limitBytes, outcome })
+    return ErrorResponse.respondWith(this, "message", "limitBytes")
   }
 }
 
@@ -169,7 +168,7 @@ export class OutcomeUnknown extends Schema.TaggedError<OutcomeUnknown>()("Outcom
     const { _tag, cause, message, outcome } = this
     return Refusal.isRefusal(cause)
       ? Refusal.respond(cause, outcome, message)
-      : ErrorResponse.respond(504, { _tag, outcome })
+      : ErrorResponse.respond({ _tag, outcome })
   }
 }
 
@@ -192,8 +191,7 @@ export class ReadUnconfirmed extends Schema.TaggedError<ReadUnconfirmed>()("Read
   }
 
   [ErrorResponse.symbol]() {
-    const { _tag, outcome } = this
-    return ErrorResponse.retryLater({ _tag, outcome })
+    return ErrorResponse.respondWith(this)
   }
 }
 
@@ -264,8 +262,7 @@ export class Behind extends Schema.TaggedError<Behind>()("Behind", {
   }
 
   [ErrorResponse.symbol]() {
-    const { _tag, minIndex, outcome } = this
-    return ErrorResponse.retryLater({ _tag, minIndex, outcome })
+    return ErrorResponse.respondWith(this, "minIndex")
   }
 }
 
@@ -296,8 +293,7 @@ export class SessionExpired extends Schema.TaggedError<SessionExpired>()("Sessio
   }
 
   [ErrorResponse.symbol]() {
-    const { _tag, message, outcome } = this
-    return ErrorResponse.respond(410, { _tag, message, outcome })
+    return ErrorResponse.respondWith(this, "message")
   }
 }
 
@@ -343,8 +339,7 @@ export class ChangeRefused extends Schema.TaggedError<ChangeRefused>()("ChangeRe
 }) {
   [ErrorResponse.symbol]() {
     const { _tag, message, outcome, reason } = this
-    const body = { _tag, reason, message, outcome }
-    return isPassing(reason) ? ErrorResponse.retryLater(body, 409) : ErrorResponse.respond(409, body)
+    return ErrorResponse.respond({ _tag, reason, message, outcome }, isPassing(reason) ? ErrorResponse.retryAfter : {})
   }
 }
 
@@ -388,7 +383,7 @@ export class SnapshotFailed extends Schema.TaggedError<SnapshotFailed>()("Snapsh
 }) {
   [ErrorResponse.symbol]() {
     const { _tag, message } = this
-    return ErrorResponse.respond(507, { _tag, message, outcome: "not-applied" })
+    return ErrorResponse.respond({ _tag, message, outcome: "not-applied" })
   }
 }
 

@@ -17,14 +17,14 @@ export const isRefusal = (error: unknown): error is Refusal =>
 /** Returns the response. The outcome is unknown if an earlier attempt may have been applied. */
 export const respond = (
   error: Refusal,
-  outcome: "not-applied" | "unknown" = "not-applied",
+  outcome: ErrorResponse.Outcome = "not-applied",
   message: string = error.message
 ) => {
   const { _tag } = error
-  if (_tag !== "DiskFull") return ErrorResponse.retryLater({ _tag, outcome })
+  if (_tag !== "DiskFull") return ErrorResponse.respond({ _tag, outcome })
   // Clients have to delete something from a full store first. A disk may have room soon, or another
   // server may lead.
   return error.isStoreFull === true
-    ? ErrorResponse.respond(507, { _tag, message, isStoreFull: true, outcome })
-    : ErrorResponse.retryLater({ _tag, message, outcome }, 507)
+    ? ErrorResponse.respond({ _tag, message, isStoreFull: true, outcome })
+    : ErrorResponse.respond({ _tag, message, outcome }, ErrorResponse.retryAfter)
 }

@@ -3,6 +3,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as OpenApi from "effect/http-api/OpenApi"
+import * as Schema from "effect/Schema"
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import * as Api from "../../src/layers/api/Api.ts"
@@ -71,9 +72,9 @@ describe("the reference", () => {
   })
 
   it("lists the status of every API error", () => {
-    const declared = Object.entries(Api).flatMap(([name, value]) => {
-      const status = /httpApiStatus: (\d+)/.exec(sourceOf(name))?.[1]
-      return typeof value === "function" && status !== undefined ? [`${status} ${name}`] : []
+    const declared = Object.entries<unknown>(Api).flatMap(([name, value]) => {
+      const status = Schema.isSchema(value) ? value.ast.annotations?.["httpApiStatus"] : undefined
+      return typeof status === "number" ? [`${status} ${name}`] : []
     })
     const written = [...sectionOf(http, "Errors").matchAll(/^\| (\d+) \| (.*) \|$/gm)].flatMap(([, status, names]) =>
       (names ?? "").split(", ").map((name) => `${status} ${name.replaceAll("`", "")}`)
@@ -100,12 +101,6 @@ describe("the reference", () => {
     assert.deepStrictEqual(missing, [])
   })
 })
-
-const apiSource = readFileSync(join(root, "src/layers/api/Errors.ts"), "utf8")
-
-/** Returns the declaration of an error of the API. */
-const sourceOf = (name: string): string =>
-  apiSource.split(`export class ${name} `)[1]?.split("\n/** ")[0]?.split("\nexport ")[0] ?? ""
 
 const publicSource = [
   ...readdirSync(join(root, "src/services"), { recursive: true, encoding: "utf8" })

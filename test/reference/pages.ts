@@ -6,10 +6,13 @@ import * as Completions from "effect/cli/Completions"
 import type { FlagDoc, HelpDoc } from "effect/cli/HelpDoc"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import { readFileSync } from "node:fs"
 import { loadAll } from "../../src/cli/Commands.ts"
 import { exitCodes, runnerExitCodes } from "../../src/cli/Outcome.ts"
 import * as Setting from "../../src/cli/settings/Setting.ts"
 import { titan } from "../../src/cli/Titan.ts"
+import { counterparts } from "../../src/layers/etcd/Errors.ts"
+import * as ErrorTable from "../../src/services/ErrorTable.ts"
 import { version } from "../../src/services/status/ServerStatus.ts"
 
 const generated =
@@ -336,8 +339,40 @@ ${all.map((one) => section(one, serve)).join("\n\n")}
 `
 })
 
+const errorRow = ([tag, { etcd, exitCode, page, status, statusIf = {} }]: [string, ErrorTable.Row]) => {
+  const ofEtcd = etcd === undefined ? undefined : counterparts[etcd]?.()
+  return [
+    `[${code(tag)}](${page.replace(/^errors\.md/, "")})`,
+    [status, ...Object.entries(statusIf).map(([when, other]) => `${other} if ${code(when)}`)].join(", "),
+    String(exitCode ?? 1),
+    ofEtcd === undefined ? "" : `${ofEtcd.code} ${code(ofEtcd.message)}`
+  ]
+}
+
+/** Generates the last section of docs/reference/errors.md, and keeps the text before it. */
+const errorsPage = (): string => {
+  const heading = "## Statuses and codes"
+  const [written = ""] = readFileSync(new URL("../../docs/reference/errors.md", import.meta.url), "utf8").split(heading)
+  return `${written.trimEnd()}
+
+${heading}
+
+${generated}
+
+${
+    table(
+      ["error", "HTTP status", "exit code", "gRPC code and text on the etcd port"],
+      Object.entries(ErrorTable.rows).map(errorRow)
+    )
+  }
+
+Other errors have the status 500. An error without a counterpart in etcd keeps its text there, with the code 3, or 14 during an upgrade. A put that keeps the value or the lease of a missing key answers 412 \`PreconditionFailed\` instead of \`KeyNotFound\`.
+`
+}
+
 /** The generated pages by their paths in the project. */
 export const pages = Effect.map(commandsPage, (commandsText) => ({
   "docs/reference/settings.md": settingsPage(),
+  "docs/reference/errors.md": errorsPage(),
   "docs/reference/cli.md": commandsText
 }))

@@ -5,7 +5,6 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { RaftClient } from "../../services/RaftClient.ts"
 import * as Client from "../Client.ts"
-import { CommandFailed, unavailable } from "../Outcome.ts"
 import * as Administer from "./Administer.ts"
 
 export const command = Command.make("transfer-leader", {
@@ -29,12 +28,11 @@ export const command = Command.make("transfer-leader", {
             (to ?? status.id) === status.id && (status.term > before.term || to === before.id) ? status : undefined
         )
         if (after === undefined) {
-          return yield* new CommandFailed({
-            exitCode: unavailable,
+          return yield* Client.toFailed({
+            _tag: "NoLeader",
             message: `${before.id} has transferred its leadership, but ${
               to ?? "its successor"
-            } did not report that it leads within ${flags.timeoutMs} ms: check titan status`,
-            tag: "NoLeader"
+            } did not report that it leads within ${flags.timeoutMs} ms: check titan status`
           })
         }
         const { id, leader, term } = after

@@ -12,7 +12,7 @@ import { KeyValueClient } from "../../layers/kv/Client.ts"
 import { StopRequest } from "../../services/StopRequest.ts"
 import { duration } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
-import { CommandFailed, notMet, usageError } from "../Outcome.ts"
+import { CommandFailed, usageError } from "../Outcome.ts"
 import * as Sources from "../settings/Sources.ts"
 import { Stopping } from "../Signals.ts"
 import * as Shown from "../store/Shown.ts"
@@ -96,10 +96,9 @@ const show = Effect.fnUntraced(function*(flags: Client.Flags, name: string) {
 const scheduling = "; to schedule a command, write titan cron JOB SCHEDULE -- COMMAND"
 
 const unknownJob = (name: string, advice = ""): CommandFailed =>
-  new CommandFailed({
-    exitCode: notMet,
-    message: `there is no job ${JSON.stringify(name)}${advice}`,
-    tag: "JobNotFound"
+  Client.toFailed({
+    _tag: "JobNotFound",
+    message: `there is no job ${JSON.stringify(name)}${advice}`
   })
 
 interface Change {

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
-import { CommandFailed, notMet, usageError } from "../Outcome.ts"
+import { usageError } from "../Outcome.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 
 interface Flags extends Client.Flags {
@@ -26,7 +26,7 @@ export const run = Effect.fnUntraced(function*(flags: Flags) {
   const { deleted, revision } = yield* Client.write(flags, (store) => store.deleteRange({ prefix }))
   if (deleted === 0) {
     const message = `no key starts with ${JSON.stringify(prefix)}`
-    return yield* new CommandFailed({ exitCode: notMet, message, tag: "KeyNotFound" })
+    return yield* Client.toFailed({ _tag: "KeyNotFound", message })
   }
   yield* Client.print(flags, { revision, deleted }, `deleted ${counted(deleted, "key")} at revision ${revision}`)
 })

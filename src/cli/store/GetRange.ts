@@ -6,7 +6,7 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { Entry } from "../../layers/kv/Client.ts"
 import * as Client from "../Client.ts"
-import { CommandFailed, notMet } from "../Outcome.ts"
+import type { CommandFailed } from "../Outcome.ts"
 import * as StandardOutput from "../text/StandardOutput.ts"
 import * as Shown from "./Shown.ts"
 import * as StoreJson from "./StoreJson.ts"
@@ -34,7 +34,7 @@ const formatEntry = (item: Entry): Uint8Array =>
   Buffer.concat([new TextEncoder().encode(Shown.key(item)), lineBreak, item.value, lineBreak])
 
 const noKey = (prefix: string): CommandFailed =>
-  new CommandFailed({ exitCode: notMet, message: `no key starts with ${JSON.stringify(prefix)}`, tag: "KeyNotFound" })
+  Client.toFailed({ _tag: "KeyNotFound", message: `no key starts with ${JSON.stringify(prefix)}` })
 
 const several = Effect.fnUntraced(function*(flags: Flags) {
   const prefix = yield* StoreRequest.validPrefix(flags.key)

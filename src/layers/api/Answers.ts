@@ -4,9 +4,10 @@
 import * as Effect from "effect/Effect"
 import type * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerRespondable from "effect/http/HttpServerRespondable"
-import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import type * as HttpServerResponse from "effect/http/HttpServerResponse"
 import type * as Schema from "effect/Schema"
 import * as ErrorResponse from "../../services/ErrorResponse.ts"
+import type * as ErrorTable from "../../services/ErrorTable.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import * as RequestBody from "../http/RequestBody.ts"
 import * as Api from "./Errors.ts"
@@ -40,16 +41,13 @@ export const answerErrors = ({ urlOf }: Urls, request: Request) =>
     (error) => ErrorResponse.responseTo(request, urlOf, error)
   ) as Effect.Effect<A | Answer, Exclude<E, HttpServerRespondable.Respondable>, R>
 
-/** Returns the response for an error that needs extra headers. `Api` encodes all other errors. */
-export const withHeaders = (
-  error: Api.KeyNotFound | Api.PreconditionFailed | Api.NotReady,
-  status: 404 | 412 | 503,
-  headers: Readonly<Record<string, string>>
-): Effect.Effect<Answer> => {
+/** Returns the response for an error of this API outside of a route, or with extra headers. */
+export const errorAnswer = (
+  error: Error & { readonly _tag: ErrorTable.Tag },
+  headers?: Readonly<Record<string, string>>
+): Answer =>
   // The message of an error is not enumerable.
-  const body = error.message === "" ? error : { ...error, message: error.message }
-  return Effect.succeed(HttpServerResponse.jsonUnsafe({ ...body }, { status, headers }))
-}
+  ErrorResponse.json(error.message === "" ? { ...error } : { ...error, message: error.message }, headers)
 
 /**
  * Discards the body of a request that needs none. Fails if the body is incomplete, because the

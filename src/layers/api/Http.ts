@@ -25,7 +25,7 @@ import * as RequestUrl from "../http/RequestUrl.ts"
 import type * as Tokens from "../http/Tokens.ts"
 import * as Limits from "../kv/model/Limits.ts"
 import * as Access from "./Access.ts"
-import { type Answer, answerErrors, badRequest, discardBody, type Urls } from "./Answers.ts"
+import { type Answer, answerErrors, badRequest, discardBody, errorAnswer, type Urls } from "./Answers.ts"
 import * as Api from "./Api.ts"
 import * as Backup from "./Backup.ts"
 import { completeHeaders } from "./CompleteHeaders.ts"
@@ -148,16 +148,16 @@ const namesParameter = HttpApiMiddleware.layerSchemaErrorTransform(
     })
 )
 
-const jsonError = (error: Api.BadRequest | Api.NotFound, status: 400 | 404) =>
+const jsonError = (error: Api.BadRequest | Api.NotFound) =>
   Effect.gen(function*() {
     yield* RequestBody.drain(yield* HttpServerRequest.HttpServerRequest)
-    return HttpServerResponse.jsonUnsafe({ ...error, message: error.message }, { status })
+    return errorAnswer(error)
   })
 
 const unknownRoute = (request: HttpServerRequest.HttpServerRequest) => {
   const refused = Methods.refused(request)
   return refused === undefined
-    ? jsonError(new Api.NotFound({ message: `there is no route for ${request.method} here; see /openapi.json` }), 404)
+    ? jsonError(new Api.NotFound({ message: `there is no route for ${request.method} here; see /openapi.json` }))
     : Effect.as(RequestBody.drain(request), refused)
 }
 
@@ -181,7 +181,7 @@ const guard = (options: Options) =>
           (tokens === undefined ? undefined : Access.refuseRole(tokens, request))
         if (refused !== undefined) return yield* refused
         const checked = RequestUrl.check(request.url, request.method)
-        if (checked._tag === "Invalid") return yield* jsonError(new Api.BadRequest({ message: checked.problem }), 400)
+        if (checked._tag === "Invalid") return yield* jsonError(new Api.BadRequest({ message: checked.problem }))
         const served = checked.url === request.url
           ? routed
           : Effect.provideService(routed, HttpServerRequest.HttpServerRequest, request.modify({ url: checked.url }))

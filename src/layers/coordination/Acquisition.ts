@@ -130,8 +130,7 @@ export class LockTimeout extends Schema.TaggedError<LockTimeout>()("LockTimeout"
   }
 
   [ErrorResponse.symbol]() {
-    const { _tag, outcome } = this
-    return ErrorResponse.retryLater({ _tag, outcome })
+    return ErrorResponse.respondWith(this)
   }
 }
 

@@ -44,8 +44,7 @@ export class BarrierTimeout extends Schema.TaggedError<BarrierTimeout>()("Barrie
   }
 
   [ErrorResponse.symbol]() {
-    const { _tag, outcome } = this
-    return ErrorResponse.retryLater({ _tag, outcome })
+    return ErrorResponse.respondWith(this)
   }
 }
 

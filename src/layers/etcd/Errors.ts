@@ -2,6 +2,7 @@
  * The errors of the etcd v3 protocol. Clients compare their texts, so these are exactly etcd's.
  */
 import * as Data from "effect/Data"
+import * as ErrorTable from "../../services/ErrorTable.ts"
 
 /** The codes of gRPC. */
 export const codes = {
@@ -78,26 +79,21 @@ export const needsLevel3 = error(
     "or it may change a key twice, or it has more than 128 operations; run titan status to see which servers to upgrade"
 )
 
-/** By the tags of Titan's errors. */
-const known: Readonly<Record<string, () => EtcdError>> = {
-  Compacted: compacted,
-  FutureRevision: futureRevision,
-  KeyNotFound: keyNotFound,
-  LeaseExists: leaseExists,
-  LeaseNotFound: leaseNotFound,
-  DiskFull: noSpace,
-  TooLarge: requestTooLarge,
-  Overloaded: tooManyRequests,
-  Forbidden: permissionDenied,
-  NoLeader: noLeader,
-  NotLeader: leaderChanged,
-  ReadUnconfirmed: leaderChanged,
-  Behind: timedOut,
-  DeadlineExceeded: timedOut,
-  OutcomeUnknown: timedOut,
-  SessionExpired: timedOut,
-  Stopped: stopped,
-  Closed: stopped
+/** The errors that `ErrorTable.ts` names. */
+export const counterparts: Readonly<Record<string, () => EtcdError>> = {
+  compacted,
+  futureRevision,
+  keyNotFound,
+  leaderChanged,
+  leaseExists,
+  leaseNotFound,
+  noLeader,
+  noSpace,
+  permissionDenied,
+  requestTooLarge,
+  stopped,
+  timedOut,
+  tooManyRequests
 }
 
 /** True while a cluster is being upgraded, so that clients send the request again. */
@@ -108,5 +104,6 @@ export const isTooNew = (error: object): boolean =>
 export const from = (error: { readonly _tag: string; readonly message: string }): EtcdError => {
   if (error instanceof EtcdError) return error
   const code = isTooNew(error) ? unavailable : invalidArgument
-  return known[error._tag]?.() ?? new EtcdError({ code, message: `etcdserver: ${error.message}` })
+  return counterparts[ErrorTable.rowOf(error._tag)?.etcd ?? ""]?.() ??
+    new EtcdError({ code, message: `etcdserver: ${error.message}` })
 }

@@ -27,6 +27,7 @@ import type { IncomingMessage, Server, ServerOptions } from "node:http"
 import type { Socket } from "node:net"
 import type { Duplex } from "node:stream"
 import { LinkedSet } from "../../domain/Linked.ts"
+import * as ErrorResponse from "../../services/ErrorResponse.ts"
 import * as NodeHttpServerRequest from "./platform/NodeHttpServerRequest.ts"
 import { requestPath } from "./RequestUrl.ts"
 import * as RpcPaths from "./RpcPaths.ts"
@@ -433,13 +434,11 @@ const messages: Readonly<Record<Refusal, string>> = {
  * Returns the answer to a refused request. The connection ends with it. An earlier request with the
  * same number in a session may have been applied.
  */
-const refusal = (reason: Refusal, { headers }: HttpServerRequest.HttpServerRequest) => {
-  const outcome = headers["titan-session"] === undefined ? "not-applied" : "unknown"
-  return HttpServerResponse.jsonUnsafe({ _tag: reason, message: messages[reason], outcome }, {
-    status: 503,
-    headers: { "cache-control": "no-store", "retry-after": "1", connection: "close" }
-  })
-}
+const refusal = (reason: Refusal, request: HttpServerRequest.HttpServerRequest) =>
+  ErrorResponse.json(
+    { _tag: reason, message: messages[reason], outcome: ErrorResponse.refusedOutcome(request) },
+    { "cache-control": "no-store", ...ErrorResponse.retryAfter, connection: "close" }
+  )
 
 type Drain = (request: HttpServerRequest.HttpServerRequest) => Effect.Effect<void>
 

@@ -15,6 +15,7 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
 import * as References from "effect/References"
+import * as ErrorResponse from "../../services/ErrorResponse.ts"
 import * as RequestBody from "./RequestBody.ts"
 
 /** The names that operators use. The first one is the default. */
@@ -74,13 +75,13 @@ export const layer: Layer.Layer<never, never, HttpRouter.HttpRouter> = Layer.eff
     Effect.gen(function*() {
       const body = yield* Effect.orDie(RequestBody.read(yield* HttpServerRequest.HttpServerRequest, bodyBytesMax))
       if (body._tag === "NoLength") {
-        return HttpServerResponse.jsonUnsafe({ _tag: "LengthRequired", message: RequestBody.noLength }, { status: 411 })
+        return ErrorResponse.json({ _tag: "LengthRequired", message: RequestBody.noLength })
       }
       const asked = body._tag === "Read" ? new TextDecoder().decode(body.bytes).trim().toLowerCase() : ""
       const name = names.find((one) => one === asked)
       if (name === undefined) {
         const message = `body: expected one of ${names.join(", ")}`
-        return HttpServerResponse.jsonUnsafe({ _tag: "BadRequest", message }, { status: 400 })
+        return ErrorResponse.json({ _tag: "BadRequest", message })
       }
       const before = threshold.name
       threshold.name = name

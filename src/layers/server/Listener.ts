@@ -4,6 +4,7 @@ import * as Layer from "effect/Layer"
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http"
 import { createServer as createTlsServer } from "node:https"
 import type { TLSSocket } from "node:tls"
+import * as ErrorTable from "../../services/ErrorTable.ts"
 import * as KvHttp from "../api/Http.ts"
 import * as Connections from "../http/Connections.ts"
 import * as NodeHttpServer from "../http/platform/NodeHttpServer.ts"
@@ -15,7 +16,7 @@ import type * as SettingNames from "./SettingNames.ts"
 
 /** Answers a request while there are no routes. */
 export const answerEarly = ({ headers }: IncomingMessage, response: ServerResponse): void => {
-  response.writeHead(503, {
+  response.writeHead(ErrorTable.rows.NoLeader.status, {
     "content-type": "application/json",
     "cache-control": "no-store",
     "retry-after": "1",

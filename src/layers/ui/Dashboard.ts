@@ -13,7 +13,7 @@ import type { SettingsError } from "../../services/RaftErrors.ts"
 import type * as RaftNode from "../../services/RaftNode.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import * as Access from "../api/Access.ts"
-import { type Answer, isRead, type Request } from "../api/Answers.ts"
+import { type Answer, errorAnswer, isRead, type Request } from "../api/Answers.ts"
 import { completeHeaders } from "../api/CompleteHeaders.ts"
 import * as Errors from "../api/Errors.ts"
 import { requestPath } from "../http/RequestUrl.ts"
@@ -56,10 +56,8 @@ const headers = {
 /** Values of keys are data, even if they are documents with scripts. */
 const headersOfData = { ...headers, "content-security-policy": "default-src 'none'; frame-ancestors 'none'; sandbox" }
 
-const notFound = (request: Request): Answer => {
-  const message = `there is no route for ${request.method} here`
-  return HttpServerResponse.jsonUnsafe({ ...new Errors.NotFound({ message }), message }, { status: 404 })
-}
+const notFound = (request: Request): Answer =>
+  errorAnswer(new Errors.NotFound({ message: `there is no route for ${request.method} here` }))
 
 const eventStream = (messages: Stream.Stream<string>): Answer =>
   HttpServerResponse.stream(Stream.map(messages, (text) => Buffer.from(text)), {

@@ -14,7 +14,7 @@ import * as ErrorResponse from "../../services/ErrorResponse.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import * as Access from "../api/Access.ts"
-import { type Answer, isRead, type Request } from "../api/Answers.ts"
+import { type Answer, errorAnswer, isRead, type Request } from "../api/Answers.ts"
 import * as Errors from "../api/Errors.ts"
 import * as RequestBody from "../http/RequestBody.ts"
 import type * as Tokens from "../http/Tokens.ts"
@@ -69,9 +69,6 @@ const isUnsized = ({ headers, method }: Request): boolean =>
   (method === "PUT" || method === "POST") && headers["content-length"] === undefined &&
   headers["transfer-encoding"] === undefined
 
-const respond = (error: Errors.LengthRequired | Errors.TooLarge, status: 411 | 413): Answer =>
-  HttpServerResponse.jsonUnsafe({ ...error, message: error.message }, { status })
-
 /** Streams an answer, because a watch never ends. */
 const toAnswer = ({ method }: Request, response: IncomingMessage): Answer => {
   const options = { status: response.statusCode ?? 502, headers: pick(response.headers, isKept) }
@@ -117,7 +114,7 @@ const readBody = Effect.fnUntraced(function*({ bodyBytesMax }: Options, request:
   if (body._tag === "Read") return { bytes: body.bytes }
   if (body._tag === "NoLength") return { bytes: undefined }
   const message = `body: at most ${bodyBytesMax} bytes are taken`
-  return { refusal: respond(new Errors.TooLarge({ message, limitBytes: bodyBytesMax }), 413) }
+  return { refusal: errorAnswer(new Errors.TooLarge({ message, limitBytes: bodyBytesMax })) }
 })
 
 /** Returns the answer of the API to an error, without a redirect. */
@@ -184,6 +181,6 @@ export const answer = <E, R>(
   const refused = tokens === undefined ? undefined : Access.refuseRole(tokens, request)
   if (refused !== undefined) return refused
   return isUnsized(request)
-    ? Effect.succeed(respond(new Errors.LengthRequired({ message: RequestBody.noLength }), 411))
+    ? Effect.succeed(errorAnswer(new Errors.LengthRequired({ message: RequestBody.noLength })))
     : answerAtLeader(options, request, Effect.provideService(routed, HttpServerRequest.HttpServerRequest, request))
 }

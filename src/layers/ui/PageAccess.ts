@@ -8,10 +8,9 @@
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Option from "effect/Option"
-import { refusedOutcome } from "../../services/ErrorResponse.ts"
+import * as ErrorResponse from "../../services/ErrorResponse.ts"
 import * as Access from "../api/Access.ts"
 import { type Answer, isRead, type Request } from "../api/Answers.ts"
-import * as Errors from "../api/Errors.ts"
 import { isLoopbackAddress } from "../http/LoopbackAddress.ts"
 import * as RequestBody from "../http/RequestBody.ts"
 import { requestPath } from "../http/RequestUrl.ts"
@@ -34,10 +33,9 @@ const htmlOf = (message: string): string =>
 `
 
 const refusal = (request: Request, message: string): Effect.Effect<Answer> => {
-  const { outcome: _, ...error } = new Errors.Forbidden({ message })
   const answer = isShown(request)
     ? HttpServerResponse.text(htmlOf(message), { status: 403, contentType: "text/html; charset=utf-8" })
-    : HttpServerResponse.jsonUnsafe({ ...error, message, outcome: refusedOutcome(request) }, { status: 403 })
+    : ErrorResponse.json({ _tag: "Forbidden", message, outcome: ErrorResponse.refusedOutcome(request) })
   return Effect.as(RequestBody.drain(request), answer)
 }
 

@@ -42,8 +42,7 @@ export class NoLeader extends Schema.TaggedError<NoLeader>()("NoLeader", {
   }
 
   [ErrorResponse.symbol]() {
-    const { _tag, outcome } = this
-    return ErrorResponse.retryLater({ _tag, outcome })
+    return ErrorResponse.respondWith(this)
   }
 }
 
@@ -64,8 +63,7 @@ export class DeadlineExceeded extends Schema.TaggedError<DeadlineExceeded>()("De
   }
 
   [ErrorResponse.symbol]() {
-    const { _tag, outcome } = this
-    return ErrorResponse.retryLater({ _tag, outcome })
+    return ErrorResponse.respondWith(this)
   }
 }
 

@@ -52,8 +52,8 @@ export class Malformed extends Schema.TaggedError<Malformed>()("Malformed", {
     const { _tag, message, outcome, reason } = this
     if (reason === "Failed") return Effect.fail(this)
     return reason === "Unencodable"
-      ? ErrorResponse.respond(400, { _tag: "BadRequest", message: message.replace(/^not applied: /, ""), outcome })
-      : ErrorResponse.respond(501, { _tag, message, outcome })
+      ? ErrorResponse.respond({ _tag: "BadRequest", message: message.replace(/^not applied: /, ""), outcome })
+      : ErrorResponse.respond({ _tag, message, outcome })
   }
 }
 

@@ -8,7 +8,7 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as RaftNode from "../../../services/RaftNode.ts"
 import * as RequestBody from "../../http/RequestBody.ts"
 import type { KeyAnswer, KeyResult } from "../../kv/client/StoreAccess.ts"
-import { answerErrors, discardBody, type Request, type Urls, withHeaders } from "../Answers.ts"
+import { answerErrors, discardBody, errorAnswer, type Request, type Urls } from "../Answers.ts"
 import * as Api from "../Api.ts"
 import * as Requests from "../Requests.ts"
 import * as ConditionalWrites from "./ConditionalWrites.ts"
@@ -44,7 +44,7 @@ const onDelete = (
 
 const onGet = (request: Request) => ([answer, staleness]: Requests.Read<KeyAnswer>) => {
   if (answer._tag === "Missing") {
-    return withHeaders(new Api.KeyNotFound({ revision: answer.revision }), 404, staleness)
+    return Effect.succeed(errorAnswer(new Api.KeyNotFound({ revision: answer.revision }), staleness))
   }
   if (answer._tag !== "Found") return Effect.die(new Error(`the store answered ${answer._tag}`))
   const { revision, value, version } = answer
@@ -57,7 +57,7 @@ const onGet = (request: Request) => ([answer, staleness]: Requests.Read<KeyAnswe
   const status = Conditions.statusOfRead(request, revision)
   if (status === 412) {
     const message = `if-match: the key's entity tag is ${headers.etag}`
-    return withHeaders(new Api.PreconditionFailed({ message, revision }), status, headers)
+    return Effect.succeed(errorAnswer(new Api.PreconditionFailed({ message, revision }), headers))
   }
   return Effect.succeed(
     status === 304

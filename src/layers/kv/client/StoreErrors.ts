@@ -44,8 +44,7 @@ export class RevisionMismatch extends Schema.TaggedError<RevisionMismatch>()("Re
   }
 
   [ErrorResponse.symbol]() {
-    const { _tag, outcome, revision } = this
-    return ErrorResponse.respond(409, { _tag, revision, outcome })
+    return ErrorResponse.respondWith(this, "revision")
   }
 }
 
@@ -66,8 +65,7 @@ export class Compacted extends Schema.TaggedError<Compacted>()("Compacted", { re
   }
 
   [ErrorResponse.symbol]() {
-    const { _tag, message, outcome, revision } = this
-    return ErrorResponse.respond(410, { _tag, message, revision, outcome })
+    return ErrorResponse.respondWith(this, "message", "revision")
   }
 }
 
@@ -86,8 +84,7 @@ export class FutureRevision extends Schema.TaggedError<FutureRevision>()("Future
   }
 
   [ErrorResponse.symbol]() {
-    const { _tag, message, outcome, revision } = this
-    return ErrorResponse.respond(400, { _tag, message, revision, outcome })
+    return ErrorResponse.respondWith(this, "message", "revision")
   }
 }
 
@@ -104,7 +101,7 @@ export class LeaseNotFound extends Schema.TaggedError<LeaseNotFound>()("LeaseNot
 
   [ErrorResponse.symbol]() {
     const { _tag, lease, message, outcome } = this
-    return ErrorResponse.respond(404, { _tag, message, lease: String(lease), outcome })
+    return ErrorResponse.respond({ _tag, message, lease: String(lease), outcome })
   }
 }
 
@@ -121,7 +118,7 @@ export class LeaseExists extends Schema.TaggedError<LeaseExists>()("LeaseExists"
 
   [ErrorResponse.symbol]() {
     const { _tag, lease, message, outcome } = this
-    return ErrorResponse.respond(409, { _tag, message, lease: String(lease), outcome })
+    return ErrorResponse.respond({ _tag, message, lease: String(lease), outcome })
   }
 }
 
@@ -142,7 +139,7 @@ export class KeyNotFound extends Schema.TaggedError<KeyNotFound>()("KeyNotFound"
 
   [ErrorResponse.symbol]() {
     const { message, outcome } = this
-    return ErrorResponse.respond(412, { _tag: "PreconditionFailed", message, revision: 0, outcome })
+    return ErrorResponse.respond({ _tag: "PreconditionFailed", message, revision: 0, outcome })
   }
 }
 
@@ -186,10 +183,7 @@ export class LockLost extends Schema.TaggedError<LockLost>()("LockLost", {
   }
 
   [ErrorResponse.symbol]() {
-    const { _tag, outcome } = this
-    return outcome === "unknown"
-      ? ErrorResponse.respond(504, { _tag, outcome })
-      : ErrorResponse.retryLater({ _tag, outcome })
+    return ErrorResponse.respondWith(this)
   }
 }
 

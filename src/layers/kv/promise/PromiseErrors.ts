@@ -39,7 +39,7 @@ export class Closed extends Data.TaggedError("Closed")<{ readonly outcome: "not-
 
   /** The status for a web framework. In Titan's HTTP API, 503 means that nothing was applied. */
   get statusCode(): number {
-    return this.outcome === "not-applied" ? 503 : 504
+    return ErrorResponse.statusOf(this)
   }
 
   /** Error handlers such as `http-errors` assign the status, which a getter alone refuses. */

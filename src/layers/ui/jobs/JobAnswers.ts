@@ -5,25 +5,13 @@
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
-import * as HttpServerRespondable from "effect/http/HttpServerRespondable"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Schema from "effect/Schema"
+import { statusOf } from "../../../services/ErrorResponse.ts"
+import { BadRequest } from "../../api/Errors.ts"
 import { describeSchemaError } from "../../api/SchemaProblem.ts"
-import { JobNotFound, JobRunning, QueueBusy } from "../../effect/queue/JobErrors.ts"
 import * as RequestBody from "../../http/RequestBody.ts"
 import { KeyValueClient } from "../../kv/Client.ts"
-
-/** There is no job or no queue with this name. */
-export class NotFound extends Schema.TaggedError<NotFound>()("NotFound", {
-  message: Schema.String,
-  outcome: Schema.tag("not-applied")
-}) {}
-
-/** The parameters of the request are not valid. */
-export class BadRequest extends Schema.TaggedError<BadRequest>()("BadRequest", {
-  message: Schema.String,
-  outcome: Schema.tag("not-applied")
-}) {}
 
 const decode = <S extends Schema.Codec<unknown, unknown>>(
   schema: S,
@@ -51,30 +39,19 @@ export const body = <S extends Schema.Codec<unknown, unknown>>(schema: S, bytesM
       : yield* decode(schema, found.value)
   })
 
-const statusOf = (error: unknown): Effect.Effect<number> => {
-  if (error instanceof BadRequest) return Effect.succeed(400)
-  if (error instanceof NotFound || error instanceof JobNotFound) return Effect.succeed(404)
-  if (error instanceof JobRunning || error instanceof QueueBusy) return Effect.succeed(409)
-  const other = HttpServerResponse.empty({ status: 500 })
-  return Effect.map(HttpServerRespondable.toResponseOrElse(error, other), ({ status }) => status)
-}
+const headers = { "cache-control": "no-store" }
 
 /** Answers with JSON. Errors have a tag, a message for the user and the outcome of a change. */
-export const answer = <E extends { readonly _tag: string; readonly message: string }, R>(
+export const answer = <E extends Error & { readonly _tag: string }, R>(
   handled: Effect.Effect<object, E, R>
 ): Effect.Effect<HttpServerResponse.HttpServerResponse, never, R> =>
-  Effect.matchEffect(handled, {
-    onSuccess: (value) =>
-      Effect.succeed(HttpServerResponse.jsonUnsafe(value, { headers: { "cache-control": "no-store" } })),
-    onFailure: (error) =>
-      Effect.map(statusOf(error), (status) => {
-        const { _tag, message } = error
-        const outcome = "outcome" in error ? { outcome: error.outcome } : {}
-        return HttpServerResponse.jsonUnsafe({ _tag, message, ...outcome }, {
-          status,
-          headers: { "cache-control": "no-store" }
-        })
-      })
+  Effect.match(handled, {
+    onSuccess: (value) => HttpServerResponse.jsonUnsafe(value, { headers }),
+    onFailure: (error) => {
+      const { _tag, message } = error
+      const outcome = "outcome" in error ? { outcome: error.outcome } : {}
+      return HttpServerResponse.jsonUnsafe({ _tag, message, ...outcome }, { status: statusOf(error), headers })
+    }
   })
 
 /**

@@ -1,8 +1,9 @@
 /** The route that adds a job. */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import { BadRequest } from "../../api/Errors.ts"
 import * as Jobs from "../../effect/queue/Jobs.ts"
-import { answer, BadRequest, body } from "./JobAnswers.ts"
+import { answer, body } from "./JobAnswers.ts"
 
 /** The store refuses a payload above its own limit, which is lower by default. */
 const bodyBytesMax = 16 << 20

@@ -1,10 +1,11 @@
 /** The routes of scheduled jobs. */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import { NotFound } from "../../api/Errors.ts"
 import * as History from "../../coordination/cron/CronHistory.ts"
 import * as CronJob from "../../coordination/cron/CronJob.ts"
 import { KeyValueClient } from "../../kv/Client.ts"
-import { answer, body, live, NotFound, query } from "./JobAnswers.ts"
+import { answer, body, live, query } from "./JobAnswers.ts"
 import type { RunView, ScheduledJobView } from "./Messages.ts"
 
 const toRun = ({ at, endedAt, error, label, startedAt, starts, status }: History.PastRun): RunView => ({
