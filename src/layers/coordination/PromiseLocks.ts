@@ -146,7 +146,7 @@ export interface PromiseLocks {
 }
 
 /** Provides the store of one call. */
-const on = (store: Service) => <A, E>(effect: Effect.Effect<A, E, KeyValueClient>): Effect.Effect<A, E> =>
+export const on = (store: Service) => <A, E>(effect: Effect.Effect<A, E, KeyValueClient>): Effect.Effect<A, E> =>
   Effect.provideService(effect, KeyValueClient, store)
 
 /** Like `on`. Refuses work that is no function, before the program waits for its turn. */

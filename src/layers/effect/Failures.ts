@@ -8,7 +8,7 @@ import * as Limits from "../kv/model/Limits.ts"
 
 const shownMax = 60
 
-const shown = (key: string): string => JSON.stringify(key.length > shownMax ? `${key.slice(0, shownMax)}…` : key)
+export const shown = (key: string): string => JSON.stringify(key.length > shownMax ? `${key.slice(0, shownMax)}…` : key)
 
 /** Names the operation, and the key that the caller passed. */
 export const describe = (operation: string, error: { readonly message: string }, prefix: string, key?: string) => {

@@ -1,4 +1,4 @@
-/** The service `Maintenance` of the etcd v3 protocol: status, alarms, hashes and backups. */
+/** The services `Maintenance` (status, alarms, hashes, backups) and `Health` of the etcd port. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as Configuration from "../../domain/Configuration.ts"
@@ -177,6 +177,32 @@ const moveLeader = unary({
     return { header: yield* OwnState.header(call) }
   }))
 
+/** `SERVING` in `HealthStatus`. */
+const serving = { status: 1 }
+
+const unknownService = new EtcdError({ code: codes.notFound, message: "unknown service" })
+
+const healthMessages = { request: Messages.HealthCheckRequest, response: Messages.HealthCheckResponse }
+
+/**
+ * gRPC's own health check, which load balancers, probes and some clients use. As in etcd, a server
+ * that answers is healthy. The empty name stands for the whole server.
+ */
+const healthCheck = unary(
+  { path: "/grpc.health.v1.Health/Check", routes: [], ...healthMessages, needs: undefined },
+  ({ service }) => service === "" ? Effect.succeed(serving) : Effect.fail(unknownService)
+)
+
+/** The stream stays open, because clients take its end for a failure. */
+const healthWatch = streaming(
+  { kind: "serverStream", path: "/grpc.health.v1.Health/Watch", routes: [], ...healthMessages, needs: undefined },
+  (requests) =>
+    Stream.flatMap(
+      requests,
+      ({ service }) => Stream.concat(Stream.succeed(service === "" ? serving : { status: 3 }), Stream.never)
+    )
+)
+
 export const methods: ReadonlyArray<Method> = [
   status,
   alarm,
@@ -184,5 +210,7 @@ export const methods: ReadonlyArray<Method> = [
   hash,
   hashKv,
   snapshot,
-  moveLeader
+  moveLeader,
+  healthCheck,
+  healthWatch
 ]

@@ -6,17 +6,18 @@
  *
  * @since 0.1.0
  */
-import type { Command, HardState } from "../../domain/Command.ts"
+import type { Command } from "../../domain/Command.ts"
 import { type Configuration, isSame, type Situated } from "../../domain/Configuration.ts"
 import type { Entry, EntryId, LogIndex, Term } from "../../domain/Entry.ts"
 import * as Log from "../../domain/Log.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { isLeader, type NodeState } from "../../domain/NodeState.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
+import type * as MemoryDisk from "../../layers/storage/MemoryDisk.ts"
 import type { PeerMessage } from "../../services/Transport.ts"
 import { LevelRules } from "./LevelRules.ts"
 import { decide, voterGroups, votersText } from "./Majorities.ts"
-import { SessionRules } from "./SessionRules.ts"
+import { sameBytes, SessionRules } from "./SessionRules.ts"
 import { demand } from "./Violation.ts"
 
 export { demand, Violation } from "./Violation.ts"
@@ -27,15 +28,7 @@ export { demand, Violation } from "./Violation.ts"
  * @category models
  * @since 0.1.0
  */
-export interface Durable {
-  readonly hardState: HardState
-  readonly snapshot: Snapshot
-  /** The entry before the first of `entries`. */
-  readonly prev: EntryId
-  /** The configuration in force at `prev`; `undefined` before the first start of the server. */
-  readonly configuration: Configuration | undefined
-  readonly entries: ReadonlyArray<Entry>
-}
+export type Durable = MemoryDisk.Durable
 
 /**
  * The index of the last entry on a disk.
@@ -98,9 +91,6 @@ interface Committed extends EntryId {
 
 const describeEntry = ({ index, term }: { readonly term: Term | undefined; readonly index: LogIndex }): string =>
   `${term}.${index}`
-
-const sameBytes = (a: Uint8Array, b: Uint8Array): boolean =>
-  a === b || (a.length === b.length && a.every((byte, i) => byte === b[i]))
 
 const samePayload = (a: Entry, b: Entry): boolean => {
   if (a.payload === b.payload) return true

@@ -69,8 +69,8 @@ const used = (before: Table, index: LogIndex, { sequenced, timeMs }: Command): r
 const describeCommand = ({ sequence, session }: Pick<Sequenced, "session" | "sequence">): string =>
   `command ${sequence} of session ${session}`
 
-const sameBytes = (a: Uint8Array, b: Uint8Array): boolean =>
-  a.length === b.length && a.every((byte, i) => byte === b[i])
+export const sameBytes = (a: Uint8Array, b: Uint8Array): boolean =>
+  a === b || (a.length === b.length && a.every((byte, i) => byte === b[i]))
 
 const shownMax = 200
 

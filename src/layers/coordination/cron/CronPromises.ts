@@ -2,7 +2,6 @@
  * Scheduled jobs for programs without Effect.
  */
 import * as Effect from "effect/Effect"
-import { KeyValueClient, type Service } from "../../kv/Client.ts"
 import { refuseIf } from "../../kv/client/StoreAccess.ts"
 import { type Abortable, onlySignal, type Promises } from "../../kv/promise/Promises.ts"
 import { noticingEnd } from "../../kv/promise/Workload.ts"
@@ -64,9 +63,6 @@ export interface CronPromises {
   readonly remove: (name: string, options?: Abortable) => Promise<boolean>
 }
 
-const on = (store: Service) => <A, E>(effect: Effect.Effect<A, E, KeyValueClient>): Effect.Effect<A, E> =>
-  Effect.provideService(effect, KeyValueClient, store)
-
 export const make = (promises: Promises): CronPromises => {
   const { run, workUntilClosed } = promises
   return {
@@ -81,14 +77,14 @@ export const make = (promises: Promises): CronPromises => {
           )
         const problem = typeof given === "function" ? undefined : "the third argument must be the function to run"
         const job = CronRun.run(name, schedule, perform, others ?? {})
-        return Effect.andThen(refuseIf(problem), on(store)(job))
+        return Effect.andThen(refuseIf(problem), Locks.on(store)(job))
       }, options),
-    list: (options) => run(onlySignal((store) => on(store)(CronJob.list)), options),
-    runs: (name, options) => run(onlySignal((store) => on(store)(CronJob.runs(name))), options),
-    planned: (name, options) => run((store, others) => on(store)(CronJob.planned(name, others)), options),
-    start: (name, options) => run(onlySignal((store) => on(store)(CronJob.start(name))), options),
-    pause: (name, options) => run(onlySignal((store) => on(store)(CronJob.pause(name))), options),
-    resume: (name, options) => run(onlySignal((store) => on(store)(CronJob.resume(name))), options),
-    remove: (name, options) => run(onlySignal((store) => on(store)(CronJob.remove(name))), options)
+    list: (options) => run(onlySignal((store) => Locks.on(store)(CronJob.list)), options),
+    runs: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.runs(name))), options),
+    planned: (name, options) => run((store, others) => Locks.on(store)(CronJob.planned(name, others)), options),
+    start: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.start(name))), options),
+    pause: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.pause(name))), options),
+    resume: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.resume(name))), options),
+    remove: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.remove(name))), options)
   }
 }

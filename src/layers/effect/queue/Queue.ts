@@ -18,6 +18,7 @@ import { briefly } from "../../kv/client/ClosingTime.ts"
 import { keysOf } from "../../kv/jobs/QueueKeys.ts"
 import { textOf, wholeAttempts } from "../../kv/jobs/QueueRecords.ts"
 import type { Outcome } from "../../kv/v2/JobCommands.ts"
+import { shown } from "../Failures.ts"
 import { LeaderClock } from "../LeaderClock.ts"
 import { cleanup } from "./FailedJobs.ts"
 import { errorText } from "./JobErrors.ts"
@@ -52,10 +53,6 @@ const undecodable = (cause: Cause.Cause<unknown>): Cause.Cause<unknown> | undefi
   }
   return undefined
 }
-
-const shownMax = 60
-
-const shown = (text: string): string => JSON.stringify(text.length > shownMax ? `${text.slice(0, shownMax)}…` : text)
 
 const toError = (action: string) => (error: unknown): PersistedQueueError =>
   new PersistedQueueError({

@@ -2,8 +2,8 @@
 import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
 import { useChanges } from "../state/Changes.ts"
+import { toFailure } from "../state/Requests.ts"
 import type { RequestFailed } from "../state/Requests.ts"
-import { toFailure } from "./Polling.ts"
 
 export interface Result {
   readonly text: string

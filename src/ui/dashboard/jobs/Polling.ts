@@ -1,6 +1,6 @@
 /** Keeps an answer of the server up to date while the page is visible. */
 import { useCallback, useEffect, useRef, useState } from "preact/hooks"
-import { json, RequestFailed } from "../state/Requests.ts"
+import { json, type RequestFailed, toFailure } from "../state/Requests.ts"
 
 interface Live {
   readonly isUnchanged?: undefined
@@ -36,9 +36,6 @@ const whenVisible = (signal: AbortSignal): Promise<void> =>
     if (!document.hidden) return resolve()
     document.addEventListener("visibilitychange", () => resolve(), { once: true, signal })
   })
-
-export const toFailure = (error: unknown): RequestFailed =>
-  error instanceof RequestFailed ? error : new RequestFailed(0, { message: String(error) })
 
 /** Asks for `path`, which begins after `/ui/`, once a second. */
 export const usePolled = <A extends Live>(path: string): Polled<A> => {

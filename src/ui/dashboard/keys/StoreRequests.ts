@@ -2,16 +2,10 @@
  * Requests for keys. All are transactions, because these can name keys that are not text, keep the
  * lease of a key, and return the present value when a condition does not hold.
  */
+import { decodeBase64 } from "../../Base64.ts"
 import { json } from "../state/Requests.ts"
 import { endOf, type Key, ofItem, toBase64 } from "./KeyNames.ts"
 import * as Listing from "./Listing.ts"
-
-declare global {
-  interface Uint8ArrayConstructor {
-    /** Recent browsers have this. It takes a fraction of the time for large values. */
-    readonly fromBase64?: (base64: string) => Uint8Array<ArrayBuffer>
-  }
-}
 
 /** A key without its value. */
 export interface Version {
@@ -53,14 +47,6 @@ const run = (transaction: unknown): Promise<Answer> => json<Answer>("v1/txn", "P
 /** Returns a sentence about an error of a request. */
 export const messageOf = (error: unknown): string => error instanceof Error ? error.message : String(error)
 
-const decodeValue = (base64: string): Uint8Array<ArrayBuffer> => {
-  if (Uint8Array.fromBase64 !== undefined) return Uint8Array.fromBase64(base64)
-  const binary = atob(base64)
-  const bytes = new Uint8Array(binary.length)
-  for (let i = 0; i < binary.length; i++) bytes[i] = binary.charCodeAt(i)
-  return bytes
-}
-
 const encodeValue = (bytes: Uint8Array): string => {
   const parts: Array<string> = []
   // A multiple of three bytes needs no padding.
@@ -77,7 +63,7 @@ const toVersion = ({ createRevision, lease, revision, version }: Item): Version 
 })
 
 const toStored = (item: Item | undefined): StoredKey | undefined =>
-  item === undefined ? undefined : { ...toVersion(item), value: decodeValue(item.value ?? "") }
+  item === undefined ? undefined : { ...toVersion(item), value: decodeBase64(item.value ?? "") }
 
 export interface KeyAt {
   /** `undefined` if there is no such key. */

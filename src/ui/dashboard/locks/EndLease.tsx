@@ -2,13 +2,10 @@
 import type { VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
 import { VisibleText } from "../keys/KeyText.tsx"
-import { json, RequestFailed } from "../state/Requests.ts"
+import { json, type RequestFailed, toFailure } from "../state/Requests.ts"
 import type { Lock } from "./LockIndex.ts"
 import { type KeyFields, keyText, ownerIn } from "./LockKeys.ts"
 import { effectOn } from "./Words.ts"
-
-const asFailure = (error: unknown): RequestFailed =>
-  error instanceof RequestFailed ? error : new RequestFailed(0, { message: String(error) })
 
 const keysMax = 10
 
@@ -75,7 +72,7 @@ export const EndLease = ({ close, lease, locks }: {
     element?.showModal()
     json<{ readonly keys: ReadonlyArray<KeyFields> }>(`v1/leases/${lease}`).then(
       (found) => setKeys(found.keys),
-      (error: unknown) => setProblem(asFailure(error))
+      (error: unknown) => setProblem(toFailure(error))
     )
     // Gives the focus back to the button that has opened the dialog.
     return () => element?.close()
@@ -83,7 +80,7 @@ export const EndLease = ({ close, lease, locks }: {
   const end = async () => {
     setBusy(true)
     setProblem(undefined)
-    await json(`v1/leases/${lease}`, "DELETE").then(close, (error: unknown) => setProblem(asFailure(error)))
+    await json(`v1/leases/${lease}`, "DELETE").then(close, (error: unknown) => setProblem(toFailure(error)))
     setBusy(false)
   }
   const hasEnded = problem?.tag === "LeaseNotFound"

@@ -2,10 +2,11 @@
 import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useId, useRef, useState } from "preact/hooks"
 import { useChanges } from "../state/Changes.ts"
+import { toFailure } from "../state/Requests.ts"
 import type { RequestFailed } from "../state/Requests.ts"
 import { doneText, titleOf } from "./Effects.ts"
 import { isInForce, make, type MemberChange } from "./MemberChange.ts"
-import { asFailure, failureText, PreviewText, usePreview } from "./PreviewText.tsx"
+import { failureText, PreviewText, usePreview } from "./PreviewText.tsx"
 import type { Members } from "./useSituation.ts"
 
 export const ChangeDialog = ({ change, children, close, done, situation, title }: {
@@ -43,7 +44,7 @@ export const ChangeDialog = ({ change, children, close, done, situation, title }
     setFailed(undefined)
     await make(change).then(
       () => done(doneText(change)),
-      (error: unknown) => setFailed({ change, error: asFailure(error) })
+      (error: unknown) => setFailed({ change, error: toFailure(error) })
     )
     setBusy(false)
   }

@@ -2,7 +2,7 @@
 import type { VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
 import type { Member } from "../../../services/status/ServerStatus.ts"
-import { RequestFailed } from "../state/Requests.ts"
+import { type RequestFailed, toFailure } from "../state/Requests.ts"
 import { describeVoters, judge, notesOn, type Situation } from "./Effects.ts"
 import { type MemberChange, type Preview, preview } from "./MemberChange.ts"
 
@@ -10,9 +10,6 @@ export type Asked =
   | { readonly state: "asks" }
   | { readonly state: "possible"; readonly found: Preview | undefined }
   | { readonly state: "refused"; readonly error: RequestFailed }
-
-export const asFailure = (error: unknown): RequestFailed =>
-  error instanceof RequestFailed ? error : new RequestFailed(0, { message: String(error) })
 
 /** The pauses while the user types, and before a refused change is checked again. */
 const typingMs = 250
@@ -38,7 +35,7 @@ export const usePreview = (
     const ask = async () => {
       const next: Asked = await preview(change).then(
         (found) => ({ state: "possible", found }),
-        (error: unknown) => ({ state: "refused", error: asFailure(error) })
+        (error: unknown) => ({ state: "refused", error: toFailure(error) })
       )
       if (!isOpen) return
       set({ ...next, key })

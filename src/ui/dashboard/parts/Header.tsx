@@ -16,7 +16,16 @@ import { useLostServer } from "../overview/ViewAge.ts"
 import { useChanges } from "../state/Changes.ts"
 import { useCluster } from "../state/Cluster.ts"
 import { linkTo, useRoute } from "../state/Route.ts"
-import { withoutAmounts } from "./Spoken.ts"
+
+/**
+ * Leaves out the amounts that change all the time, because a screen reader reads a text aloud
+ * whenever it changes.
+ */
+export const withoutAmounts = (text: string): string =>
+  text
+    .replaceAll(/ for [\d.]+ (?:ms|s|min|h|days)\b/g, "")
+    .replaceAll(/ [\d,]+ writes behind\b/g, " behind")
+    .replaceAll(/ \([^()]+ of [^()]+\)/g, "")
 
 const Figure = ({ children, title }: { readonly title: string; readonly children: ComponentChildren }): VNode => (
   <div>

@@ -4,9 +4,8 @@ import type { JobState } from "../../../layers/effect/queue/JobQueue.ts"
 import type { JobsChanged, QueueView } from "../../../layers/ui/jobs/Messages.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import { ActionButton, type Actions, ConfirmedButton } from "../jobs/Actions.tsx"
-import { toFailure } from "../jobs/Polling.ts"
 import { count } from "../overview/Numbers.ts"
-import { json, RequestFailed } from "../state/Requests.ts"
+import { json, RequestFailed, toFailure } from "../state/Requests.ts"
 
 /** Adds what earlier steps have changed, so that the page does not say that nothing has. */
 const afterSteps = (error: unknown, changed: string): RequestFailed => {

@@ -2,7 +2,7 @@
 import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
 import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
-import { toFailure } from "../jobs/Polling.ts"
+import { toFailure } from "../state/Requests.ts"
 import { Job, type PageProps, requestJob } from "./Job.tsx"
 
 interface Search {

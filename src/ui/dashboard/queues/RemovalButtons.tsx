@@ -3,8 +3,7 @@ import type { VNode } from "preact"
 import type { QueueView } from "../../../layers/ui/jobs/Messages.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import { type Actions, ConfirmedButton } from "../jobs/Actions.tsx"
-import { toFailure } from "../jobs/Polling.ts"
-import { json, RequestFailed } from "../state/Requests.ts"
+import { json, RequestFailed, toFailure } from "../state/Requests.ts"
 
 /** The server removes jobs in steps, so only a refusal at the start has changed nothing. */
 const remove = (route: "drain" | "delete", body: object) => async (show: (text: string) => void) => {

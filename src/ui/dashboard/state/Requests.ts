@@ -31,6 +31,9 @@ export class RequestFailed extends Error {
   }
 }
 
+export const toFailure = (error: unknown): RequestFailed =>
+  error instanceof RequestFailed ? error : new RequestFailed(0, { message: String(error) })
+
 const tokenItem = "titan-token"
 
 /** Used where the browser's settings forbid pages to store anything. Reading then throws too. */

@@ -1,7 +1,7 @@
 /** Tests what a screen reader says about the problems of a cluster. */
 import { assert, it } from "@effect/vitest"
 import * as Limits from "../../../src/services/status/LimitAdvice.ts"
-import { withoutAmounts } from "../../../src/ui/dashboard/parts/Spoken.ts"
+import { withoutAmounts } from "../../../src/ui/dashboard/parts/Header.tsx"
 
 it("says the same while only amounts change", () => {
   const full = (used: number) => Limits.describe({ name: "store-bytes", used, max: 1 << 30 })
