@@ -32,6 +32,17 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /entries leave for the followers while the leader's own write is under way/
   },
   {
+    id: "D1c",
+    rule: "D1",
+    bug: "writes to the log are not synced",
+    file: "src/layers/storage/wal/File.ts",
+    find: "const synchronously = O_RDWR | (isSynchronous ? O_DSYNC : 0)",
+    replace: "const synchronously = O_RDWR",
+    caughtBy: "tests",
+    tests: ["test/layers/storage/StorageFile.test.ts"],
+    property: /acknowledges after one write and one sync/
+  },
+  {
     id: "D2a",
     rule: "D2",
     bug: "a promise without a write of its own does not wait for earlier writes",

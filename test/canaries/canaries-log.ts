@@ -27,6 +27,19 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /^a leader commits its own term's entries \(L1\)/
   },
   {
+    id: "L1c",
+    rule: "L1",
+    bug: "a leader commits an entry that only its own disk has",
+    file: "src/domain/Replication.ts",
+    find: `const index = Quorum.reachedByQuorum(
+    state.configuration.latest,
+    (id) => state.role.progress.get(id)?.matchIndex ?? 0
+  )`,
+    replace: "const index = state.role.progress.get(state.id)?.matchIndex ?? 0",
+    caughtBy: "simulation",
+    property: /^Durability \(rule L6\)/
+  },
+  {
     id: "L2a",
     rule: "L2",
     bug: "a follower commits up to its last entry",

@@ -3,11 +3,9 @@
  * survive.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { readFileSync } from "node:fs"
-import { resolve } from "node:path"
 import * as Options from "./Options.ts"
 import { type Kind, kinds, plan, traits } from "./Plan.ts"
-import { plantedBugs, substituted } from "./plantedBugs.ts"
+import { plantedBugs } from "./plantedBugs.ts"
 
 const options = { faultyMs: 600_000, servers: 9 }
 const seeds = Array.from({ length: 40 }, (_, i) => i + 1)
@@ -69,11 +67,8 @@ describe("a plan", () => {
 })
 
 describe("the planted bugs", () => {
-  it("find their text exactly once in the source", () => {
-    for (const bug of plantedBugs) {
-      const source = readFileSync(resolve(import.meta.dirname, "../..", bug.file), "utf8")
-      assert.notStrictEqual(substituted(bug, source), source, bug.id)
-    }
+  it("are canaries, whose own test keeps them up to date", () => {
+    assert.deepStrictEqual(plantedBugs.map(({ canary }) => canary.id), ["L1c", "R2f", "V1d", "D1c"])
   })
 })
 

@@ -1,16 +1,13 @@
 /**
- * Bugs that the harness must find from outside. Each is a text replacement in a copy of the
- * sources, which is then built and run.
+ * The canaries that the harness must find from outside. Each is put into a copy of the sources,
+ * which is then built and run.
  */
+import { byId, type Canary } from "../canaries/canaries.ts"
 import type { profiles } from "./Profiles.ts"
 
 export interface PlantedBug {
   readonly id: string
-  readonly bug: string
-  readonly file: string
-  /** Occurs exactly once in `file`. */
-  readonly find: string
-  readonly replace: string
+  readonly canary: Canary
   /** The faults that are likely to expose the bug within `runs` runs of `seconds` seconds each. */
   readonly profile: keyof typeof profiles
   readonly nodes: number
@@ -20,18 +17,18 @@ export interface PlantedBug {
   readonly finding: RegExp
 }
 
+const canary = (id: string): Canary => {
+  const found = byId(id)
+  if (found === undefined) throw new Error(`unknown canary ${id}`)
+  return found
+}
+
 const lost = /^(?:Linearizability|Revisions rise|Counters|Lists|Prefix|Stale reads|Log Matching|Agreement)/
 
 export const plantedBugs: ReadonlyArray<PlantedBug> = [
   {
     id: "acknowledge",
-    bug: "a leader acknowledges an entry that is on its own disk but not committed",
-    file: "src/domain/Replication.ts",
-    find: `const index = Quorum.reachedByQuorum(
-    state.configuration.latest,
-    (id) => state.role.progress.get(id)?.matchIndex ?? 0
-  )`,
-    replace: "const index = state.role.progress.get(state.id)?.matchIndex ?? 0",
+    canary: canary("L1c"),
     profile: "isolation",
     nodes: 5,
     seconds: 30,
@@ -40,11 +37,7 @@ export const plantedBugs: ReadonlyArray<PlantedBug> = [
   },
   {
     id: "read",
-    bug: "a leader serves linearizable reads without asking a majority",
-    file: "src/domain/ReadIndex.ts",
-    find: "return startRoundIfIdle({ ...state, role: { ...state.role, waitingReads } }, turn)",
-    replace: `turn.commands.push({ _tag: "ServeRead", requestIds, index: readIndexOf(state) })
-  return state`,
+    canary: canary("R2f"),
     profile: "replaced",
     nodes: 5,
     seconds: 60,
@@ -53,10 +46,7 @@ export const plantedBugs: ReadonlyArray<PlantedBug> = [
   },
   {
     id: "vote",
-    bug: "a server forgets its vote when it restarts",
-    file: "src/domain/NodeState.ts",
-    find: "votedFor: hardState.votedFor,",
-    replace: "votedFor: undefined,",
+    canary: canary("V1d"),
     profile: "votes",
     nodes: 3,
     seconds: 100,
@@ -65,10 +55,7 @@ export const plantedBugs: ReadonlyArray<PlantedBug> = [
   },
   {
     id: "fsync",
-    bug: "writes to the log are not synced",
-    file: "src/layers/storage/wal/File.ts",
-    find: "const synchronously = O_RDWR | (isSynchronous ? O_DSYNC : 0)",
-    replace: "const synchronously = O_RDWR",
+    canary: canary("D1c"),
     profile: "power",
     nodes: 5,
     seconds: 30,
@@ -76,12 +63,3 @@ export const plantedBugs: ReadonlyArray<PlantedBug> = [
     finding: lost
   }
 ]
-
-/** Returns `source` with the bug in it. */
-export const substituted = ({ file, find, id, replace }: PlantedBug, source: string): string => {
-  const parts = source.split(find)
-  if (parts.length !== 2) {
-    throw new Error(`${id} is stale: ${file} contains its text ${parts.length - 1} times instead of once`)
-  }
-  return parts.join(replace)
-}

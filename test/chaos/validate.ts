@@ -6,7 +6,8 @@
 import { execFileSync } from "node:child_process"
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join, resolve } from "node:path"
-import { type PlantedBug, plantedBugs, substituted } from "./plantedBugs.ts"
+import { substituted } from "../canaries/substitute.ts"
+import { type PlantedBug, plantedBugs } from "./plantedBugs.ts"
 import { profiles } from "./Profiles.ts"
 import { run } from "./Run.ts"
 
@@ -23,8 +24,8 @@ const build = (name: string, bug: PlantedBug | undefined): string => {
   mkdirSync(directory, { recursive: true })
   cpSync(join(root, "src"), join(directory, "src"), { recursive: true })
   if (bug !== undefined) {
-    const path = join(directory, bug.file)
-    writeFileSync(path, substituted(bug, readFileSync(path, "utf8")))
+    const path = join(directory, bug.canary.file)
+    writeFileSync(path, substituted(bug.canary, readFileSync(path, "utf8")))
   }
   const compilerOptions = { rootDir: "src", outDir: "dist", noUnusedLocals: false, noUnusedParameters: false }
   writeFileSync(
@@ -81,7 +82,9 @@ const validate = async (names: ReadonlyArray<string>): Promise<number> => {
     const clean = await hunt(innocent, { ...bug, runs: planted.runs }, /./)
     isValid &&= finding !== undefined && clean.findings.length === 0
     lines.push(
-      `${finding === undefined ? "NOT NOTICED" : "noticed"}  ${bug.bug}: ${planted.runs} runs, ${planted.seconds} s`,
+      `${
+        finding === undefined ? "NOT NOTICED" : "noticed"
+      }  ${bug.canary.bug}: ${planted.runs} runs, ${planted.seconds} s`,
       ...(finding === undefined ? planted.findings : [finding]).map((text) =>
         `    ${text.split("\n")[0]?.slice(0, 200)}`
       ),
