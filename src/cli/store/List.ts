@@ -4,7 +4,9 @@ import * as Flag from "effect/cli/Flag"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as Record from "effect/Record"
 import { listLimitDefault, listLimitMax } from "../../layers/kv/model/Limits.ts"
+import * as Options from "../../layers/kv/model/OperationOptions.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, failed, usageError } from "../Outcome.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
@@ -13,22 +15,32 @@ import * as WholeNumber from "../text/WholeNumber.ts"
 import * as Shown from "./Shown.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 
+const toFlag = ({ parameter, text, type }: Options.Option): Flag.Flag<unknown> => {
+  if (type === "flag") return Flag.map(PlainFlag.boolean(parameter, text), (isSet) => isSet || undefined)
+  const flag: Flag.Flag<unknown> = type === "sort"
+    ? Flag.Literals(parameter, Options.sortProperties)
+    : WholeNumber.flag(parameter)
+  return flag.pipe(Flag.optional, Flag.withDescription(text), Flag.map(Option.getOrUndefined))
+}
+
+/** The command treats the named options itself, and passes `selection` on to the store. */
+const { after, countOnly: _, keysOnly, limit, revision: __, ...selection } = Options.range
+
 export const command = Command.make("list", {
   prefix: Argument.String("PREFIX").pipe(Argument.withDefault("")),
-  limit: WholeNumber.flag("limit").pipe(
+  limit: WholeNumber.flag(limit.parameter).pipe(
     Flag.withDefault(listLimitDefault),
     Flag.withDescription(
       `Maximum number of keys to print, 1 to ${listLimitMax}; the output is also limited to 4 MiB; default ${listLimitDefault}`
     )
   ),
-  after: PlainFlag.optionalText("after", "Start with the first key after this one"),
-  keysOnly: PlainFlag.boolean("keys-only", "Print only the keys, one on each line"),
-  count: PlainFlag.boolean("count", "Print only the number of keys that start with PREFIX, regardless of --limit"),
-  sortBy: Flag.Literals("sort-by", ["key", "value", "version", "createRevision", "revision"]).pipe(
-    Flag.optional,
-    Flag.withDescription("Order of the keys; default: key")
+  after: PlainFlag.optionalText(after.parameter, after.text),
+  keysOnly: PlainFlag.boolean(keysOnly.parameter, "Print only the keys, one on each line"),
+  count: PlainFlag.boolean(
+    "count",
+    "Print only the number of keys that start with PREFIX, regardless of --limit and of filters"
   ),
-  descending: PlainFlag.boolean("descending", "Begin with the last key in this order"),
+  selection: Record.map(selection, toFlag),
   revision: StoreRequest.revision,
   ...Client.reading,
   ...Client.flags
@@ -36,8 +48,8 @@ export const command = Command.make("list", {
   Effect.gen(function*() {
     const { limit, prefix } = flags
     if (limit < 1 || limit > listLimitMax) return yield* usageError(`--limit ${limit}: expected 1 to ${listLimitMax}`)
-    const isSorted = Option.isSome(flags.sortBy) || flags.descending
-    if (flags.keysOnly || flags.count || isSorted || Option.isSome(flags.revision)) {
+    const isSelected = Object.values(flags.selection).some((value) => value !== undefined)
+    if (flags.keysOnly || flags.count || isSelected || Option.isSome(flags.revision)) {
       return yield* (yield* Effect.promise(() => import("./ListRange.ts"))).run(flags)
     }
     const after = Option.isSome(flags.after) ? { after: flags.after.value } : {}

@@ -17,8 +17,8 @@ export interface Flags extends Client.Flags, Client.Reading {
   readonly after: Option.Option<string>
   readonly keysOnly: boolean
   readonly count: boolean
-  readonly sortBy: Option.Option<"key" | "value" | "version" | "createRevision" | "revision">
-  readonly descending: boolean
+  /** Further options of the range, which the client checks. */
+  readonly selection: object
   readonly revision: Option.Option<number>
 }
 
@@ -32,9 +32,7 @@ export const run = Effect.fnUntraced(function*(flags: Flags) {
   const prefix = yield* StoreRequest.validPrefix(flags.prefix)
   const reading = yield* StoreRequest.parseReading(flags)
   const after = Option.isSome(flags.after) ? { after: flags.after.value } : {}
-  const sortBy = Option.isSome(flags.sortBy) ? { sortBy: flags.sortBy.value } : {}
-  const order = flags.descending ? { ...sortBy, descending: true } : sortBy
-  const selection = flags.count ? { countOnly: true } : { keysOnly, limit, ...after, ...order }
+  const selection = flags.count ? { countOnly: true } : { keysOnly, limit, ...after, ...flags.selection }
   const { count, items, more, revision } = yield* StoreRequest.read(
     flags,
     (store) => store.range({ prefix }, { ...selection, ...reading })

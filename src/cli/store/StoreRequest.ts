@@ -6,6 +6,7 @@ import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { type KeyValueClient, make, type Reading } from "../../layers/kv/Client.ts"
+import { range } from "../../layers/kv/model/OperationOptions.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import * as Client from "../Client.ts"
 import { type CommandFailed, usageError } from "../Outcome.ts"
@@ -24,9 +25,9 @@ export const read = <A, E extends Client.Refusal, R = never>(
     given.timeoutMs
   )
 
-export const revision = WholeNumber.flag("revision").pipe(
+export const revision = WholeNumber.flag(range.revision.parameter).pipe(
   Flag.optional,
-  Flag.withDescription("Read the store as it was after this revision")
+  Flag.withDescription(range.revision.text)
 )
 
 /** Returns the options for a read from the flags for its consistency and revision. */

@@ -19,18 +19,12 @@ export const ifRevision = Schema.optionalKey(
     description: "Apply the write only if the key has this revision. 0: only if the key does not exist."
   })
 )
-/** The revision at which to read. */
-export const past = Schema.optionalKey(
-  Digits(1, Number.MAX_SAFE_INTEGER, "must be a whole number from 1").annotate({
-    description: "Read the store as it was after this revision."
-  })
-)
+export const Positive = Digits(1, Number.MAX_SAFE_INTEGER, "must be a whole number from 1")
 
-/** A parameter that may have no value, as in `?keys-only`. */
-export const flag = (description: string) =>
-  Schema.optionalKey(
-    Schema.Literals(["", "true", "false"]).annotate({ message: "must be true or false", description })
-  )
+/** A parameter that may have no value, as in `?previous`. */
+export const Flag = Schema.Literals(["", "true", "false"]).annotate({ message: "must be true or false" })
+
+export const flag = (description: string) => Schema.optionalKey(Flag.annotate({ description }))
 
 /** Returns the value of a `flag`. */
 export const isSet = (value: "" | "true" | "false" | undefined): boolean => value === "" || value === "true"

@@ -2,8 +2,9 @@
  * Translates the operations of the etcd v3 protocol into those of the store, and their results
  * back. Both have the same model.
  */
+import type { sortProperties } from "../kv/model/OperationOptions.ts"
 import type { Compare as StoreCompare, Keys, KeyValue as StoreKeyValue, Operation, Txn } from "../kv/v2/Operations.ts"
-import type { OperationResult, sortProperties } from "../kv/v2/Operations.ts"
+import type { OperationResult } from "../kv/v2/Operations.ts"
 import type { Header } from "./Call.ts"
 import * as Errors from "./Errors.ts"
 import type {

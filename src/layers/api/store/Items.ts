@@ -1,10 +1,9 @@
 /**
- * Keys with their values as JSON, and the options with which clients read several of them.
+ * Keys with their values as JSON, and the schemas of the numbers in requests.
  */
 import * as Schema from "effect/Schema"
-import { keysAfter, toKeys } from "../../kv/client/KeyRange.ts"
 import { Revision } from "../../kv/model/Limits.ts"
-import { type KeyValue, type Operation, sortProperties } from "../../kv/v2/Operations.ts"
+import type { KeyValue } from "../../kv/v2/Operations.ts"
 import * as KeyRanges from "./KeyRanges.ts"
 
 const wholeNumber = (from: number) =>
@@ -49,51 +48,3 @@ export const toItem = ({ createRevision, key, lease, revision, value, version }:
   version,
   ...(lease === 0 ? {} : { lease: String(lease) })
 })
-
-export const SortBy = Schema.Literals(sortProperties).annotate({
-  message: "must be key, value, version, createRevision or revision"
-})
-export const Order = Schema.Literals(["ascending", "descending"]).annotate({
-  message: "must be ascending or descending"
-})
-
-type Get = Extract<Operation, { readonly _tag: "Get" }>
-
-/** Options that the store has under the same names. */
-const options = [
-  "limit",
-  "keysOnly",
-  "countOnly",
-  "sortBy",
-  "revision",
-  "minRevision",
-  "maxRevision",
-  "minCreateRevision",
-  "maxCreateRevision"
-] as const satisfies ReadonlyArray<keyof Get>
-
-/** Options for reading a range. */
-export interface Selection extends KeyRanges.Given, Pick<Get, (typeof options)[number]> {
-  readonly order?: typeof Order.Type
-}
-
-/** Refuses `after` for the next page if the items have another order than their keys. */
-export const pageCheck = Schema.makeFilter(
-  (given: KeyRanges.Given & { readonly sortBy?: string; readonly "sort-by"?: string }) =>
-    KeyRanges.parseAfter(given) === undefined || (given.sortBy ?? given["sort-by"] ?? "key") === "key"
-      ? undefined
-      : { path: ["after"], issue: "only for ranges that are sorted by key" }
-)
-
-/** Returns the operation that reads a range, by default all keys. */
-export const toGet = (selection: Selection): Get => {
-  const after = KeyRanges.parseAfter(selection)
-  const keys = toKeys(KeyRanges.parseRange(selection) ?? "")
-  const descending = selection.order === "descending"
-  return {
-    _tag: "Get",
-    keys: after === undefined ? keys : keysAfter(keys, after, descending),
-    ...(descending ? { descending } : {}),
-    ...Object.fromEntries(options.flatMap((name) => selection[name] === undefined ? [] : [[name, selection[name]]]))
-  }
-}

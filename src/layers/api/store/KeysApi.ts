@@ -7,9 +7,11 @@ import * as HttpApiSchema from "effect/http-api/HttpApiSchema"
 import * as OpenApi from "effect/http-api/OpenApi"
 import * as Schema from "effect/Schema"
 import * as Limits from "../../kv/model/Limits.ts"
+import * as Options from "../../kv/model/OperationOptions.ts"
 import * as Errors from "../Errors.ts"
-import { conditions, Digits, etag, flag, ifRevision, key, mode, past, session, staleness } from "../Parameters.ts"
-import { Item, Order, pageCheck, SortBy } from "./Items.ts"
+import { conditions, Digits, etag, flag, ifRevision, key, mode, session, staleness } from "../Parameters.ts"
+import * as HttpOptions from "./HttpOptions.ts"
+import { Item } from "./Items.ts"
 import * as KeyRanges from "./KeyRanges.ts"
 
 /** The errors of every read. */
@@ -45,34 +47,25 @@ const bytes = Schema.Uint8Array.pipe(HttpApiSchema.asUint8Array())
 
 const described = (text: string) => OpenApi.annotations({ description: text })
 
-const revisionLimit = (description: string) =>
-  Schema.optionalKey(Digits(1, Number.MAX_SAFE_INTEGER, "must be a whole number from 1").annotate({ description }))
+const rangeParameters = HttpOptions.parameters(HttpOptions.range)
 
-const listQuery = Schema.Struct({
+export const listQuery = Schema.Struct({
   ...KeyRanges.rangeFields,
-  ...KeyRanges.afterFields,
+  ...rangeParameters,
+  ...HttpOptions.paging,
   limit: Schema.optionalKey(
     Digits(1, Limits.listLimitMax, `must be a whole number from 1 to ${Limits.listLimitMax}`).annotate({
       description: `At most this many items, 1 to ${Limits.listLimitMax}; ${Limits.listLimitDefault} if absent.`
     })
   ),
-  "keys-only": flag("Return the keys without their values."),
-  "count-only": flag("Return only the number of keys."),
-  "sort-by": Schema.optionalKey(SortBy.annotate({ description: "The order of the items. Default: key." })),
-  order: Schema.optionalKey(Order.annotate({ description: "Default: ascending." })),
-  revision: past,
   timeline: KeyRanges.timeline,
-  "min-revision": revisionLimit("Only keys whose last change has at least this revision."),
-  "max-revision": revisionLimit("Only keys whose last change has at most this revision."),
-  "min-create-revision": revisionLimit("Only keys that were created at this revision or later."),
-  "max-create-revision": revisionLimit("Only keys that were created at this revision or earlier."),
   ...mode
-}).check(KeyRanges.check, pageCheck)
+}).check(KeyRanges.check, HttpOptions.pageCheck)
 
-const deletionQuery = Schema.Struct({
+export const deletionQuery = Schema.Struct({
   ...KeyRanges.rangeFields,
   all: flag("Delete all keys of the store."),
-  previous: flag("Return the deleted keys.")
+  ...HttpOptions.parameters(Options.deletion)
 }).check(KeyRanges.check)
 
 export const keys = HttpApiGroup.make("kv").add(
@@ -93,7 +86,7 @@ export const keys = HttpApiGroup.make("kv").add(
   }),
   HttpApiEndpoint.get("get", "/v1/kv/:key", {
     params: { key },
-    query: { revision: past, ...mode },
+    query: { revision: rangeParameters.revision, ...mode },
     success: HttpApiSchema.WithHeaders(bytes, {
       etag,
       "titan-revision": Schema.String,

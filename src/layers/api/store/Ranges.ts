@@ -6,34 +6,15 @@ import * as Effect from "effect/Effect"
 import { toKeys } from "../../kv/client/KeyRange.ts"
 import * as StoreAccess from "../../kv/client/StoreAccess.ts"
 import * as Limits from "../../kv/model/Limits.ts"
+import * as Options from "../../kv/model/OperationOptions.ts"
 import type { BasicQuery } from "../../kv/v2/Messages.ts"
 import type { Operation, OperationResult } from "../../kv/v2/Operations.ts"
 import { isSet } from "../Parameters.ts"
 import { bad, type Mode, type Node, parseSession, type Read, read, type SessionHeaders, write } from "../Requests.ts"
-import { type Selection, toGet } from "./Items.ts"
+import * as HttpOptions from "./HttpOptions.ts"
 import * as JsonText from "./JsonText.ts"
 import * as KeyRanges from "./KeyRanges.ts"
-
-type Flag = "" | "true" | "false"
-
-/** Parameters that are numbers, with the names that the store has for them. */
-const numbers = {
-  revision: "revision",
-  "min-revision": "minRevision",
-  "max-revision": "maxRevision",
-  "min-create-revision": "minCreateRevision",
-  "max-create-revision": "maxCreateRevision"
-} as const
-
-type Numbers = { readonly [N in keyof typeof numbers]?: string }
-
-interface ListQuery extends Mode, KeyRanges.Given, Numbers, Pick<Selection, "order"> {
-  readonly limit?: string
-  readonly timeline?: string
-  readonly "keys-only"?: Flag
-  readonly "count-only"?: Flag
-  readonly "sort-by"?: Selection["sortBy"]
-}
+import type { deletionQuery, listQuery } from "./KeysApi.ts"
 
 const basicParameters: ReadonlySet<string> = new Set(["prefix", "after", "limit", "consistency", "min-index"])
 
@@ -44,27 +25,6 @@ const onBasicList = ([answer, headers]: Read<StoreAccess.KeyAnswer>) => {
     `{"key":${JSON.stringify(item.key)},${JsonText.valueText(item.value)},"revision":${item.revision}}`
   ])
   return JsonText.respond(JsonText.object({ items: listed, revision, more }), headers)
-}
-
-const parseNumbers = (query: Numbers): Partial<Record<(typeof numbers)[keyof Numbers], number>> =>
-  Object.fromEntries(
-    Object.entries(numbers).flatMap(([parameter, name]) => {
-      const given = query[parameter as keyof Numbers]
-      return given === undefined ? [] : [[name, Number(given)]]
-    })
-  )
-
-const parseSelection = (query: ListQuery): Selection => {
-  const { limit, revision: _, timeline: __, ...range } = query
-  const sortBy = query["sort-by"]
-  return {
-    ...range,
-    limit: limit === undefined ? Limits.listLimitDefault : Number(limit),
-    keysOnly: isSet(query["keys-only"]),
-    countOnly: isSet(query["count-only"]),
-    ...(sortBy === undefined ? {} : { sortBy }),
-    ...parseNumbers(query)
-  }
 }
 
 const run = (operation: Operation): BasicQuery => ({ _tag: "Run", operation })
@@ -91,14 +51,14 @@ const readOperation = (node: Node, mode: Mode, operation: Operation, timeline?: 
   })
 }
 
-export const list = Effect.fnUntraced(function*(node: Node, query: ListQuery) {
+export const list = Effect.fnUntraced(function*(node: Node, query: typeof listQuery.Type) {
+  const limit = Number(query.limit ?? Limits.listLimitDefault)
   if (Object.keys(query).every((name) => basicParameters.has(name))) {
-    const { after, limit, prefix = "" } = query
-    const page = limit === undefined ? Limits.listLimitDefault : Number(limit)
-    const asked = { _tag: "List", prefix, limit: page, ...(after === undefined ? {} : { after }) } as const
+    const { after, prefix = "" } = query
+    const asked = { _tag: "List", prefix, limit, ...(after === undefined ? {} : { after }) } as const
     return yield* onBasicList(yield* readText(node, query, asked))
   }
-  const get = toGet(parseSelection(query))
+  const get = HttpOptions.toGet(query, { ...HttpOptions.fromQuery(HttpOptions.range, query), limit })
   const [{ result, revision }, headers] = yield* readOperation(node, query, get, query.timeline)
   return result._tag === "Got"
     ? yield* JsonText.respond(JsonText.result(get, result, revision), headers)
@@ -117,10 +77,7 @@ export const getPast = Effect.fnUntraced(function*(node: Node, key: string, revi
   return [answer, headers] as const
 })
 
-interface DeletionQuery extends KeyRanges.Given {
-  readonly all?: Flag
-  readonly previous?: Flag
-}
+type DeletionQuery = typeof deletionQuery.Type
 
 const beginnings = ["prefix", "prefixBase64", "start", "startBase64"] as const
 
@@ -143,7 +100,7 @@ export const deleteRange = Effect.fnUntraced(function*(node: Node, headers: Sess
   const operation: Operation = {
     _tag: "Delete",
     keys: toKeys(range),
-    ...(isSet(query.previous) ? { previous: true } : {})
+    ...HttpOptions.fromQuery(Options.deletion, query)
   }
   return yield* write(
     node,

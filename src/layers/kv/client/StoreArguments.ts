@@ -2,8 +2,11 @@
  * Checks the arguments of ranges, transactions, watches and leases, because JavaScript programs
  * have no compiler to do it. Each function returns the problem, or `undefined`.
  */
+import * as Record from "effect/Record"
+import * as KnownOptions from "../../../services/KnownOptions.ts"
 import { key as textKey, options, shown, value, wholeNumber } from "../Arguments.ts"
 import * as Limits from "../model/Limits.ts"
+import { type Option, sortProperties } from "../model/OperationOptions.ts"
 
 export { value, wholeNumber }
 
@@ -43,33 +46,11 @@ export const range = (given: unknown): string | undefined => {
 export const keyOrRange = (given: unknown): string | undefined =>
   typeof given === "object" && given !== null && !(given instanceof Uint8Array) ? range(given) : byteKey(given)
 
+const flag = (given: unknown, name: string): string | undefined =>
+  typeof given === "boolean" ? undefined : `${name} must be true or false, but is ${shown(given)}`
+
 export const flags = (given: object, names: ReadonlyArray<string>): string | undefined =>
-  options(given) ?? names.flatMap((name) => {
-    const flag: unknown = Reflect.get(given, name)
-    return flag === undefined || typeof flag === "boolean" ? [] : `${name} must be true or false, but is ${shown(flag)}`
-  })[0]
-
-const sorts: ReadonlySet<unknown> = new Set(["key", "value", "version", "createRevision", "revision", undefined])
-
-const rangeNumbers = [
-  "limit",
-  "revision",
-  "minRevision",
-  "maxRevision",
-  "minCreateRevision",
-  "maxCreateRevision"
-] as const
-
-export const rangeOptions = (given: { readonly sortBy?: unknown; readonly after?: unknown }): string | undefined =>
-  flags(given, ["keysOnly", "countOnly", "descending"])
-    ?? rangeNumbers.flatMap((name) => wholeNumber(name, Reflect.get(given, name)) ?? [])[0]
-    ?? (given.after === undefined ? undefined : byteKey(given.after))
-    ?? (sorts.has(given.sortBy)
-      ? undefined
-      : `sortBy must be "key", "value", "version", "createRevision" or "revision", but is ${shown(given.sortBy)}`)
-    ?? (given.after !== undefined && (given.sortBy ?? "key") !== "key"
-      ? "after is only for ranges that are sorted by key"
-      : undefined)
+  options(given) ?? names.flatMap((name) => optionProblem(given, name, "flag") ?? [])[0]
 
 /** Accepts the id of a lease, or a lease. */
 export const lease = (given: unknown): string | undefined => {
@@ -79,7 +60,30 @@ export const lease = (given: unknown): string | undefined => {
     : `lease must be a lease or its id, a whole number from 1, but is ${shown(given)}`
 }
 
-export const putOptions = (given: { readonly lease?: unknown; readonly keepLease?: unknown }): string | undefined =>
-  flags(given, ["keepLease", "previous"])
-    ?? (given.lease === undefined ? undefined : lease(given.lease))
-    ?? (given.lease !== undefined && given.keepLease === true ? "give either lease or keepLease, not both" : undefined)
+const sorts = sortProperties.map((name) => `"${name}"`)
+
+const checks: Readonly<Record<Option["type"], (given: unknown, name: string) => string | undefined>> = {
+  number: (given, name) => wholeNumber(name, given),
+  flag,
+  key: byteKey,
+  sort: (given, name) =>
+    sortProperties.some((property) => property === given)
+      ? undefined
+      : `${name} must be ${sorts.slice(0, -1).join(", ")} or ${sorts.at(-1)}, but is ${shown(given)}`,
+  lease
+}
+
+const optionProblem = (given: object, name: string, type: Option["type"]): string | undefined => {
+  const option: unknown = Reflect.get(given, name)
+  return option === undefined ? undefined : checks[type](option, name)
+}
+
+/** Returns a check of an operation's options. `what` is the subject of messages, such as "a range". */
+export const checkOf = <O extends object>(table: Readonly<Record<keyof O & string, Option>>, what: string) => {
+  const entries = Record.toEntries(table)
+  const names = Record.map(table, () => true as const)
+  return (given: O): string | undefined =>
+    options(given)
+      ?? entries.flatMap(([name, { type }]) => optionProblem(given, name, type) ?? [])[0]
+      ?? KnownOptions.problem<object>(given, names, what)
+}

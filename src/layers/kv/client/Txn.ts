@@ -16,7 +16,7 @@
  * @since 0.2.0
  */
 import * as Result from "effect/Result"
-import * as KnownOptions from "../../../services/KnownOptions.ts"
+import * as Options from "../model/OperationOptions.ts"
 import type * as Operations from "../v2/Operations.ts"
 import { encodeKey, type Entry, type Key, type KeyRange, keysAfter, toEntry, toKeys } from "./KeyRange.ts"
 import * as Arguments from "./StoreArguments.ts"
@@ -339,22 +339,13 @@ export interface RangeOptions {
   readonly maxCreateRevision?: number
 }
 
-const rangeNames: KnownOptions.Names<RangeOptions> = {
-  limit: true,
-  after: true,
-  keysOnly: true,
-  countOnly: true,
-  sortBy: true,
-  descending: true,
-  revision: true,
-  minRevision: true,
-  maxRevision: true,
-  minCreateRevision: true,
-  maxCreateRevision: true
-}
+const checkRange = Arguments.checkOf<RangeOptions>(Options.range, "a range")
 
 const rangeProblem = (keys: KeyRange, options: RangeOptions): string | undefined =>
-  Arguments.range(keys) ?? Arguments.rangeOptions(options) ?? KnownOptions.problem(options, rangeNames, "a range")
+  Arguments.range(keys) ?? checkRange(options)
+    ?? (options.after !== undefined && (options.sortBy ?? "key") !== "key"
+      ? "after is only for ranges that are sorted by key"
+      : undefined)
 
 /**
  * Keys that were found.
@@ -421,13 +412,14 @@ export interface PutOptions {
   readonly previous?: boolean
 }
 
-const putNames: KnownOptions.Names<PutOptions> = { lease: true, keepLease: true, previous: true }
+const checkPut = Arguments.checkOf<PutOptions>(Options.put, "a put in a transaction")
 
-/** Returns the options of a put as servers get them. */
-const putOptions = ({ keepLease, lease, previous }: PutOptions) => ({
+/** Returns a put without a value, as servers get it. */
+const toPut = (key: Key, { lease, ...options }: PutOptions) => ({
+  ...options,
   ...(lease === undefined ? {} : { lease: typeof lease === "number" ? lease : lease.id }),
-  ...(keepLease === undefined ? {} : { keepLease }),
-  ...(previous === undefined ? {} : { previous })
+  _tag: "Put" as const,
+  key: encodeKey(key)
 })
 
 /**
@@ -454,9 +446,8 @@ const wrote = (result: Operations.OperationResult): Wrote =>
  */
 export const put = (key: Key, value: Uint8Array | string, options: PutOptions = {}): Operation<Wrote> => ({
   operation: checked(
-    Arguments.byteKey(key) ?? Arguments.value(value) ?? Arguments.putOptions(options)
-      ?? KnownOptions.problem(options, putNames, "a put in a transaction"),
-    () => ({ _tag: "Put", key: encodeKey(key), value: encodeKey(value), ...putOptions(options) })
+    Arguments.byteKey(key) ?? Arguments.value(value) ?? checkPut(options) ?? Options.putConflict(options),
+    () => ({ ...toPut(key, options), value: encodeKey(value) })
   ),
   resultOf: wrote
 })
@@ -471,10 +462,7 @@ export const put = (key: Key, value: Uint8Array | string, options: PutOptions = 
 export const attach = (key: Key, lease: number | { readonly id: number } | undefined): Operation<Wrote> => {
   const options = lease === undefined ? {} : { lease }
   return {
-    operation: checked(
-      Arguments.byteKey(key) ?? Arguments.putOptions(options),
-      () => ({ _tag: "Put", key: encodeKey(key), ...putOptions(options) })
-    ),
+    operation: checked(Arguments.byteKey(key) ?? checkPut(options), () => toPut(key, options)),
     resultOf: wrote
   }
 }
@@ -490,6 +478,8 @@ export interface Deleted {
   readonly previous: ReadonlyArray<Entry>
 }
 
+const checkDelete = Arguments.checkOf<{ readonly previous?: boolean }>(Options.deletion, "a delete")
+
 /**
  * Deletes a key, or several with `{ prefix: … }` or `{ from: …, to: … }`.
  *
@@ -501,8 +491,7 @@ const remove = (
   options: { readonly previous?: boolean } = {}
 ): Operation<Deleted> => ({
   operation: checked(
-    Arguments.keyOrRange(keys) ?? Arguments.flags(options, ["previous"])
-      ?? KnownOptions.problem(options, { previous: true }, "a delete"),
+    Arguments.keyOrRange(keys) ?? checkDelete(options),
     () => ({ _tag: "Delete", keys: keysOrKey(keys), ...options })
   ),
   resultOf: (result) =>

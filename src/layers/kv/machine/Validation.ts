@@ -2,6 +2,7 @@
  * Checks operations before they run. Every server applies the same rules.
  */
 import { keyBytesMax, valueProblem } from "../model/Limits.ts"
+import { putConflict } from "../model/OperationOptions.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { contains, type Range, toRange } from "../store/Reads.ts"
@@ -29,10 +30,8 @@ const keysProblem = ({ from, to }: Keys): string | undefined => {
     : undefined
 }
 
-const putProblem = (put: Extract<Operation, { readonly _tag: "Put" }>): string | undefined => {
-  if (put.keepLease === true && put.lease !== undefined) return "give either lease or keepLease, not both"
-  return keyProblem(put.key) ?? (put.value === undefined ? undefined : valueProblem(put.value))
-}
+const putProblem = (put: Extract<Operation, { readonly _tag: "Put" }>): string | undefined =>
+  putConflict(put) ?? keyProblem(put.key) ?? (put.value === undefined ? undefined : valueProblem(put.value))
 
 /** Returns the first problem in a list, with its position. */
 const firstProblem = <T>(

@@ -1,0 +1,133 @@
+/**
+ * Checks the URL of a request before it is routed. The router is lenient: it cuts a path at `;`,
+ * reads a broken escape as text and ignores unknown parameters. In a store, any of these would
+ * write another key than the requested one.
+ */
+import { deletionQuery, listQuery } from "./store/KeysApi.ts"
+
+const keys = "/v1/kv/"
+/** Every route of keys accepts these, also where they have no effect. */
+const ofKeys = ["prefix", "limit", "after", "if-revision", "consistency", "min-index"]
+const ofRanges = ["key", "prefix", "start", "end"].flatMap((name) => [name, `${name}Base64`])
+
+/**
+ * Parameters depend on the method. Otherwise `DELETE /v1/kv/a?revision=7` would delete the key at
+ * any revision, and `DELETE /v1/kv?prefix=a&limit=1` all keys with this prefix.
+ */
+const ofKey: Readonly<Record<string, ReadonlySet<string>>> = {
+  GET: new Set([...ofKeys, "revision"]),
+  PUT: new Set([...ofKeys, "lease"])
+}
+const ofList: Readonly<Record<string, ReadonlySet<string>>> = {
+  GET: new Set([...ofKeys, ...Object.keys(listQuery.fields)]),
+  DELETE: new Set(Object.keys(deletionQuery.fields))
+}
+const ofOthers: ReadonlySet<string> = new Set(ofKeys)
+
+const parametersOfKeys = (method: string, path: string): ReadonlySet<string> =>
+  (path.startsWith(keys) ? ofKey : ofList)[method === "HEAD" ? "GET" : method] ?? ofOthers
+
+const ofChanges: ReadonlySet<string> = new Set(["dry-run"])
+const none: ReadonlySet<string> = new Set()
+
+/**
+ * The parameters of paths whose requests would do something else if a parameter were ignored: with
+ * a misspelled `?dryrun=true`, a change that should only be previewed, and with `?form=7`, a watch
+ * that misses changes. `/v1/snapshot` is here because it returns all data, which takes another role
+ * than other reads.
+ */
+const parameters: Readonly<Record<string, ReadonlySet<string>>> = {
+  members: ofChanges,
+  configuration: ofChanges,
+  leadership: none,
+  sessions: none,
+  snapshot: new Set(["consistency"]),
+  txn: none,
+  watch: new Set([...ofRanges, "from", "previous", "only"]),
+  leases: none,
+  compaction: none,
+  store: none
+}
+
+const ofLeaseList: ReadonlySet<string> = new Set(["keys"])
+
+const checkedPath = new RegExp(`^/v1/(${Object.keys(parameters).join("|")})(?:[/;#]|$)`)
+
+export type Checked =
+  | { readonly _tag: "Valid"; readonly url: string }
+  | { readonly _tag: "Invalid"; readonly problem: string }
+
+const invalid = (problem: string): Checked => ({ _tag: "Invalid", problem })
+
+/** Returns `undefined` if the text is not percent-encoded UTF-8. */
+const decodeText = (text: string): string | undefined => {
+  try {
+    // The bundler removes calls of this function whose result is not used.
+    return decodeURIComponent(text)
+  } catch {
+    return undefined
+  }
+}
+
+const keyProblem = (encoded: string): string | undefined => {
+  if (encoded.includes("/")) return "key: a '/' in a key must be percent-encoded, as %2F"
+  return decodeText(encoded) === undefined ? "key: not percent-encoded UTF-8" : undefined
+}
+
+const names = (known: ReadonlySet<string>): string => [...known].join(", ")
+
+const queryProblem = (query: string, known: ReadonlySet<string>): string | undefined => {
+  const seen = new Set<string>()
+  for (const part of query.split("&")) {
+    if (part === "") continue
+    const [name = ""] = part.split("=", 1)
+    if (!known.has(name)) return `${name}: no such parameter${known.size === 0 ? "" : `; there are ${names(known)}`}`
+    if (seen.has(name)) return `${name}: given twice`
+    if (decodeText(part) === undefined) return `${name}: not percent-encoded UTF-8`
+    seen.add(name)
+  }
+  return undefined
+}
+
+/**
+ * Returns whether an escaped path leads to a route with checks. The router decodes a path before it
+ * compares, so such a path would bypass them.
+ */
+const isDisguised = (path: string): boolean => {
+  const decoded = decodeText(path) ?? path
+  return /^\/v1\/kv(?:[/;#]|$)/.test(decoded) || checkedPath.test(decoded)
+}
+
+const checkOther = (url: string, method: string, path: string, query: string): Checked => {
+  // No id and no route of this server needs an escape, and the router would cut the path at a `;`.
+  const isPlain = /^[A-Za-z0-9._/-]*$/.test(path)
+  if (!isPlain) {
+    return isDisguised(path)
+      ? invalid("path: must be written without percent-encoding")
+      : { _tag: "Valid", url }
+  }
+  const [, name] = checkedPath.exec(path) ?? []
+  if (name === undefined) return { _tag: "Valid", url }
+  const listsLeases = path === "/v1/leases" && method !== "POST"
+  const problem = queryProblem(query, listsLeases ? ofLeaseList : parameters[name] ?? none)
+  return problem === undefined ? { _tag: "Valid", url } : invalid(problem)
+}
+
+/**
+ * Checks the URL of a request, with path and query as they were sent, and returns the URL to route.
+ * URLs pass unchanged unless they belong to keys or to changes of the cluster.
+ */
+export const check = (url: string, method = "GET"): Checked => {
+  const queryAt = url.indexOf("?")
+  const path = queryAt === -1 ? url : url.slice(0, queryAt)
+  const query = queryAt === -1 ? "" : url.slice(queryAt + 1)
+  if (path !== "/v1/kv" && !path.startsWith(keys)) return checkOther(url, method, path, query)
+  const problem = (path.startsWith(keys) ? keyProblem(path.slice(keys.length)) : undefined) ??
+    queryProblem(query, parametersOfKeys(method, path))
+  if (problem !== undefined) return invalid(problem)
+  const routed = path.replaceAll(";", "%3B").replaceAll("#", "%23")
+  return {
+    _tag: "Valid",
+    url: queryAt === -1 ? routed : `${routed}?${query.replaceAll(";", "%3B").replaceAll("#", "%23")}`
+  }
+}
