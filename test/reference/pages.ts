@@ -11,7 +11,9 @@ import { loadAll } from "../../src/cli/Commands.ts"
 import { exitCodes, runnerExitCodes } from "../../src/cli/Outcome.ts"
 import * as Setting from "../../src/cli/settings/Setting.ts"
 import { titan } from "../../src/cli/Titan.ts"
+import * as HttpOptions from "../../src/layers/api/store/HttpOptions.ts"
 import { counterparts } from "../../src/layers/etcd/Errors.ts"
+import * as Options from "../../src/layers/kv/model/OperationOptions.ts"
 import * as ErrorTable from "../../src/services/ErrorTable.ts"
 import { version } from "../../src/services/status/ServerStatus.ts"
 
@@ -370,8 +372,20 @@ Other errors have the status 500. An error without a counterpart in etcd keeps i
 `
 }
 
+/** Only the table of the options of ranges is generated in this page. */
+const httpPage = (): string => {
+  const head = "| parameter | in a transaction | meaning |\n| --- | --- | --- |\n"
+  const sorts = Options.sortProperties.map((name) => `\`${name}\``).join(", ")
+  const rows = Object.entries(HttpOptions.range).map(([name, { parameter, text, type }]) =>
+    `| \`${parameter}\` | \`${name}\` | ${text}${type === "sort" ? `. One of ${sorts}` : ""} |\n`
+  )
+  const [before, rest = ""] = readFileSync(new URL("../../docs/reference/http.md", import.meta.url), "utf8").split(head)
+  return before + head + rows.join("") + rest.slice(rest.indexOf("| `order` |"))
+}
+
 /** The generated pages by their paths in the project. */
 export const pages = Effect.map(commandsPage, (commandsText) => ({
+  "docs/reference/http.md": httpPage(),
   "docs/reference/settings.md": settingsPage(),
   "docs/reference/errors.md": errorsPage(),
   "docs/reference/cli.md": commandsText

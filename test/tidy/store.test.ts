@@ -4,9 +4,9 @@ import * as Options from "../../src/layers/kv/model/OperationOptions.ts"
 import { importsWithin, sources, withoutDocstrings } from "./tree.ts"
 
 /** These files use an option for their own purpose, as a user's program would. */
-const callers = ["src/layers/effect/cluster/RunnerRegistry.ts", "src/ui/dashboard/keys/StoreRequests.ts"]
+const callers = new Set(["src/layers/effect/cluster/RunnerRegistry.ts", "src/ui/dashboard/keys/StoreRequests.ts"])
 
-const texts = sources.filter((file) => !callers.includes(file)).map((file) => ({ file, text: withoutDocstrings(file) }))
+const texts = sources.filter((file) => !callers.has(file)).map((file) => ({ file, text: withoutDocstrings(file) }))
 
 /** Returns the files that have the name of an option in one of its spellings. */
 const filesNaming = ([name, { parameter }]: readonly [string, Options.Option]): ReadonlyArray<string> =>

@@ -32,7 +32,7 @@ import * as Members from "./Members.ts"
 import * as Methods from "./Methods.ts"
 import * as Keys from "./store/Keys.ts"
 import * as Store from "./store/Store.ts"
-import * as RequestUrl from "./UrlCheck.ts"
+import * as UrlCheck from "./UrlCheck.ts"
 
 export type { UrlOf } from "../../services/status/ServerStatus.ts"
 
@@ -180,7 +180,7 @@ const guard = (options: Options) =>
         const refused = Access.refuseWebPage(request, isOwnHost) ??
           (tokens === undefined ? undefined : Access.refuseRole(tokens, request))
         if (refused !== undefined) return yield* refused
-        const checked = RequestUrl.check(request.url, request.method)
+        const checked = UrlCheck.check(request.url, request.method)
         if (checked._tag === "Invalid") return yield* jsonError(new Api.BadRequest({ message: checked.problem }))
         const served = checked.url === request.url
           ? routed
