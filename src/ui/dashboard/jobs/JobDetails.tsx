@@ -5,6 +5,7 @@ import { duration, wholeDuration } from "../../../services/text/Wording.ts"
 import { linkTo } from "../state/Route.ts"
 import { ReadOnlyHint, ResultNotice, useActions } from "./Actions.tsx"
 import { ErrorText } from "./ErrorText.tsx"
+import { Fact } from "./Fact.tsx"
 import { JobButtons } from "./JobButtons.tsx"
 import { usePolled, useServerTime } from "./Polling.ts"
 import { Problem } from "./Problem.tsx"
@@ -76,34 +77,22 @@ export const JobDetails = ({ name }: { readonly name: string }): VNode => {
         <>
           <ReadOnlyHint what="run, pause or delete this job" />
           <dl class="jobs-facts">
-            <div>
-              <dt>Schedule</dt>
-              <dd>
-                <Schedule job={job} />
-              </dd>
-            </div>
-            <div>
-              <dt>Next run</dt>
-              <dd>
-                <NextRun job={job} nowMs={nowMs} />
-              </dd>
-            </div>
+            <Fact name="Schedule">
+              <Schedule job={job} />
+            </Fact>
+            <Fact name="Next run">
+              <NextRun job={job} nowMs={nowMs} />
+            </Fact>
             {data.planned.length > 1 && (
-              <div>
-                <dt>Then</dt>
-                <dd>
-                  {data.planned.slice(1).map((at) => (
-                    <div key={at}>
-                      <Time atMs={at} nowMs={nowMs} />
-                    </div>
-                  ))}
-                </dd>
-              </div>
+              <Fact name="Then">
+                {data.planned.slice(1).map((at) => (
+                  <div key={at}>
+                    <Time atMs={at} nowMs={nowMs} />
+                  </div>
+                ))}
+              </Fact>
             )}
-            <div>
-              <dt>Programs</dt>
-              <dd class="jobs-name">{programsText(job.programs)}</dd>
-            </div>
+            <Fact name="Programs">{programsText(job.programs)}</Fact>
           </dl>
           <h3>Past runs</h3>
           {data.runs.length === 0 ? <p class="muted">None yet.</p> : <Runs runs={data.runs} nowMs={nowMs} />}

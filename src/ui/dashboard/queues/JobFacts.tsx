@@ -1,8 +1,9 @@
 /** All that is known about one job of a queue. */
-import type { ComponentChildren, VNode } from "preact"
+import type { VNode } from "preact"
 import { shownOptions } from "../../../layers/effect/queue/JobOptions.ts"
 import { describeWorker } from "../../../layers/effect/queue/JobWorker.ts"
 import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
+import { Fact } from "../jobs/Fact.tsx"
 import { Time } from "../jobs/Times.tsx"
 import { formatJson } from "./Payload.ts"
 import { hasOnlyId, states } from "./States.ts"
@@ -12,13 +13,6 @@ const attempts = ({ attempts, attemptsMax }: QueuedJobView): string =>
 
 const timeName = ({ attempts, state }: QueuedJobView): string =>
   state === "delayed" ? (attempts > 0 ? "Next attempt" : "Due") : state === "running" ? "Began" : "Ended"
-
-export const Fact = ({ children, name }: { readonly name: string; readonly children: ComponentChildren }): VNode => (
-  <div>
-    <dt>{name}</dt>
-    <dd class="jobs-name">{children}</dd>
-  </div>
-)
 
 export const Text = ({ name, text }: { readonly name: string; readonly text: string }): VNode => (
   <div class="jobs-wide">
