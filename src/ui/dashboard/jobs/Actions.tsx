@@ -99,7 +99,7 @@ interface ConfirmProps {
 }
 
 /** Asks before something is deleted. Escape and "Cancel" close it. */
-export const Confirm = ({ action, children, onClose, onConfirm, title }: ConfirmProps): VNode => {
+const Confirm = ({ action, children, onClose, onConfirm, title }: ConfirmProps): VNode => {
   const element = useRef<HTMLDialogElement>(null)
   useEffect(() => element.current?.showModal(), [])
   return (

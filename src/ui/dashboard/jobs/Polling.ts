@@ -1,12 +1,7 @@
 /** Keeps an answer of the server up to date while the page is visible. */
 import { useCallback, useEffect, useRef, useState } from "preact/hooks"
+import type { Live } from "../../../layers/ui/jobs/Messages.ts"
 import { json, type RequestFailed, toFailure } from "../state/Requests.ts"
-
-interface Live {
-  readonly isUnchanged?: undefined
-  readonly tag: string
-  readonly timeMs: number
-}
 
 interface Answer<A> {
   readonly path: string
