@@ -1,4 +1,5 @@
 # Alert rules for Titan, for `rule_files` of Prometheus. They expect the job of docs/reference/metrics.md to be called "titan".
+# The rules about servers have the thresholds and words of titan status, titan doctor and the dashboard.
 # Each rule works if several jobs scrape a server, if one job has several clusters, and if targets have a label "cluster" of their own, because
 # Prometheus then calls Titan's label "exported_cluster". Check changes with: promtool check rules ops/prometheus/alerts.yaml
 groups:
@@ -65,7 +66,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Cluster {{ or $labels.exported_cluster $labels.cluster }} has no leader: it takes no writes and answers no linearizable reads"
+          summary: "No leader in the cluster {{ or $labels.exported_cluster $labels.cluster }}, and nothing can be written or read linearizably"
           action: "If a restore or a recovery has replaced this cluster, stop its remaining servers. Otherwise run titan status: a majority of the voters must run, reach each other, and have the same cluster id. Start those that are down, and look in the logs for 'cannot reach a peer', refused peers and stalled state machines. If a majority is lost for good, see docs/how-to/lost-quorum.md."
 
       - alert: TitanNoFailureTolerated
@@ -74,7 +75,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The cluster of {{ $labels.instance }} stops when one more server fails"
+          summary: "A voter has not answered the leader {{ $labels.instance }}; one more failure stops writes"
           action: "titan status names the voters that the leader does not hear. Start them, or repair their connections. Replace those that will not come back: titan member replace OLD NEW. Stop no other server until then."
 
       - alert: TitanLeaderChangesOften
@@ -83,7 +84,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} saw {{ $value | humanize }} changes of leader in 15 minutes"
+          summary: "The leader has changed {{ $value | humanize }} times in the last 15 minutes, as seen by {{ $labels.instance }}"
           action: "Restarts and titan transfer-leader also count, and need nothing. Otherwise titan doctor and the logs name the cause: a blocked event loop, a slow or full disk, a slow network, or a server that keeps crashing. For slow machines and networks, see docs/how-to/timeouts.md."
 
       - alert: TitanServerCopied
@@ -105,7 +106,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The clocks of {{ $labels.instance }} and {{ $labels.peer }} differ by {{ $value | humanizeDuration }}"
+          summary: "The clocks differ: {{ $labels.peer }} is {{ $value | humanizeDuration }} ahead of or behind {{ $labels.instance }}"
           action: "Scheduled jobs, delayed jobs and sessions follow the leader's clock. Synchronize the clocks of all machines with NTP. titan status names the server that differs from the others."
 
       - alert: TitanClocksFarApart
@@ -114,11 +115,11 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The clocks of {{ $labels.instance }} and {{ $labels.peer }} differ by {{ $value | humanizeDuration }}"
+          summary: "The clocks differ: {{ $labels.peer }} is {{ $value | humanizeDuration }} ahead of or behind {{ $labels.instance }}"
           action: "Jobs run too early or too late while the server with the wrong clock leads. titan status names it. Synchronize its clock with NTP; until then, titan transfer-leader makes another server the leader."
 
       - alert: TitanFollowerLags
-        expr: titan_raft_peer_lag_entries > 10000
+        expr: titan_raft_peer_lag_entries >= 10000
         for: 5m
         labels:
           severity: warning
@@ -140,7 +141,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The state machine of {{ $labels.instance }} has been at the same work for {{ $value | humanizeDuration }}"
+          summary: "The state machine of {{ $labels.instance }} has stalled while at the same work for {{ $value | humanizeDuration }}"
           action: "The server applies nothing and answers no queries meanwhile. Its log says whether it is at a command, a query or the copy for a snapshot. Find out what that waits for; a restart applies the same commands again."
 
       - alert: TitanDiskSlow
@@ -154,7 +155,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "One in a hundred writes to the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
+          summary: "The disk of {{ $labels.instance }} is slow: over 1 % of the writes in the last 5 minutes took more than 100 ms (99th percentile: {{ $value | humanizeDuration }})"
           action: "Every write of a client waits for a majority of disks. Give the data directory a faster disk, or one without other load such as backups. A machine without spare processor time has the same effect: titan doctor on that machine measures both."
 
       - alert: TitanDiskFull
@@ -162,7 +163,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full: it takes no writes while it leads, and falls behind otherwise"
+          summary: "The disk of {{ $labels.instance }} is full, and it takes no writes while it leads; otherwise it falls behind"
           action: "Free space, for example by moving backups away, or make the volume larger. The server goes on by itself, without a restart. Never delete files of the data directory."
 
       - alert: TitanDiskFillsUp
@@ -171,7 +172,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} full, counting the room that two more snapshots need"
+          summary: "The disk, with room for two more snapshots, is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
           action: "Free space, for example by moving backups away, or make the volume larger. A server with a full disk takes no writes while it leads. Never delete files of the data directory."
 
       - alert: TitanStoreFillsUp
@@ -180,7 +181,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The store of {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
+          summary: "The store is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
           action: "A full store refuses writes that need more room than is left. Delete keys and failed jobs, and run titan compact. Or raise --store-bytes-max and Node's heap on every server."
 
       - alert: TitanStoreFull
@@ -188,7 +189,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} refuses writes that need more room than the store has left"
+          summary: "The store is full on {{ $labels.instance }}, and refuses writes that need more room than is left"
           action: "Reads, deletes and writes that fit still work. titan status shows which limit is reached. If it is the store's: delete keys and failed jobs, and run titan compact. Or raise --store-bytes-max and Node's heap on every server."
 
       - alert: TitanLimitNear
@@ -200,7 +201,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its limit {{ $labels.limit }}"
+          summary: "The limit {{ $labels.limit }} is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
           action: "titan status says what to do. docs/explanation/limits.md says what happens beyond the limit."
 
       - alert: TitanCertificateExpires
@@ -225,7 +226,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The servers of the cluster {{ or $labels.exported_cluster $labels.cluster }} have run different versions for a day"
+          summary: "The versions differ: the cluster {{ or $labels.exported_cluster $labels.cluster }} has run several for a day"
           action: "Complete the upgrade: titan status shows the version of each member, and docs/how-to/upgrade.md has the steps. If all members agree, stop the removed server that still runs."
 
       - alert: TitanSnapshotsFail
@@ -233,25 +234,25 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} cannot take a snapshot, and its log grows"
+          summary: "A snapshot of {{ $labels.instance }} has failed in the last 15 minutes, and its log grows"
           action: "Its log names the cause. After 'no room for a snapshot', free space for two snapshots; the server tries again by itself. After 'the state machine cannot write its state', install a version whose apply returns states that fit the schema."
 
       - alert: TitanOutcomesUnknown
-        expr: rate(titan_requests_unknown_total[5m]) > 0.1
+        expr: increase(titan_requests_unknown_total[5m]) > 30
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "Clients of {{ $labels.instance }} do not learn whether their writes were applied"
+          summary: "{{ $value | humanize }} writes to {{ $labels.instance }} had an unknown outcome in the last 5 minutes"
           action: "Writes time out, or the leader changes while they wait. Check with titan doctor for a majority, a steady leader, fast disks and stalled state machines. Clients should send writes in a session, so that they can repeat them."
 
       - alert: TitanOverloaded
-        expr: sum by (job, instance) (rate(titan_requests_refused_total{reason="Overloaded"}[5m])) > 1
+        expr: sum by (job, instance) (increase(titan_requests_refused_total{reason="Overloaded"}[5m])) > 300
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests a second as overloaded"
+          summary: "{{ $labels.instance }} refused {{ $value | humanize }} requests in the last 5 minutes, because too many waited"
           action: "titan status shows which limit is reached. If it is the log, look for failed snapshots. Otherwise slow clients down, or find out with titan doctor what delays requests: a disk, an event loop or a follower. For short bursts, raise --waiting-requests-max or --waiting-bytes-max."
 
       - alert: TitanConnectionsRefused
@@ -259,7 +260,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} refuses connections, because clients have reached their limit"
+          summary: "{{ $labels.instance }} refused connections in the last 5 minutes, because too many were open"
           action: "Let clients share connections, and look for a program that does not close them. Or raise --connections-max and the limit on open files, which also caps connections."
 
       - alert: TitanEventLoopBlocked
@@ -268,7 +269,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The event loop of {{ $labels.instance }} was repeatedly blocked for longer than a second"
+          summary: "The event loop of {{ $labels.instance }} was blocked for longer than a second, {{ $value | humanize }} times in the last 10 minutes"
           action: "The process gets too little processor time, or one step takes that long: code of a program that embeds the server, a state machine's apply or query, a very large value, or garbage collection. The log says when and for how long. See docs/how-to/timeouts.md."
 
       - alert: TitanHeapRunsOut
@@ -278,7 +279,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its heap"
+          summary: "Node's heap is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
           action: "Node ends a process whose heap is full. If all servers are affected, their data is too large: delete keys and run titan compact. If a program embeds the server, also check the program's own memory. Or restart one server after the other with a larger --max-old-space-size in NODE_OPTIONS, and with the memory for it."
 
       - alert: TitanFilesRunOut
@@ -287,7 +288,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its limit on open files"
+          summary: "The table of open files is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
           action: "Raise ulimit -n, or LimitNOFILE of systemd, and restart it. Or let clients share connections. If a program embeds the server, its files and connections count, too."
 
       - alert: TitanBackupFails
@@ -296,7 +297,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Automatic backups of {{ $labels.instance }} fail"
+          summary: "The automatic backups of {{ $labels.instance }} fail"
           action: "Its log has the cause after 'an automatic backup has failed'. Check that --backup-dir is mounted, has room, and lets the server's user create and delete files. The server goes on, and tries again by itself."
 
       - alert: TitanBackupOld
@@ -305,7 +306,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has saved no backup for {{ $value | humanizeDuration }}"
+          summary: "The automatic backups of {{ $labels.instance }} are late, and it has saved none for {{ $value | humanizeDuration }}"
           action: "If TitanBackupFails fires too, follow its advice. Otherwise the server waits: its /readyz says whether it lacks a leader or is no member any more. If it is ready, check whether the file system of --backup-dir hangs."
 
   # Only the leader reports these metrics. The rules name the cluster instead of the server, so that an alert outlasts a change of leader.

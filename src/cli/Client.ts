@@ -15,6 +15,7 @@ import { type KeyValueClient, make as makeStore } from "../layers/kv/Client.ts"
 import { type KeyAnswer, type KeyQuery, textKeys } from "../layers/kv/client/StoreAccess.ts"
 import { keyProblem } from "../layers/kv/model/Limits.ts"
 import * as ErrorTable from "../services/ErrorTable.ts"
+import { isRefusal } from "../services/health/Availability.ts"
 import { type EndpointStatus, RaftClient, type ReadError } from "../services/RaftClient.ts"
 import type { Malformed } from "../services/StateMachine.ts"
 import { CommandFailed, failed, notMet, unavailable, usage, usageError } from "./Outcome.ts"
@@ -135,10 +136,6 @@ export const validKey = (key: string): Effect.Effect<string, CommandFailed> => {
  * intended one, and a command must not go to another cluster instead.
  */
 export const isAbsent = (one: EndpointStatus): boolean => one._tag === "Down" && one.reason.includes("ECONNREFUSED")
-
-/** Returns true if a server runs but refuses this client, or if this client doesn't trust it. */
-export const isRefusal = (reason: string): boolean =>
-  /valid token|token with the role|refuses clients|TLS|certificate/.test(reason)
 
 /** Returns the error of a command that got no answer from any server, for these reasons. */
 export const noneAnswered = (reasons: ReadonlyArray<string>): CommandFailed =>

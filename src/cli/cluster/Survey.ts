@@ -3,13 +3,13 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import { reasons } from "../../services/health/Availability.ts"
 import { type EndpointStatus, RaftClient } from "../../services/RaftClient.ts"
 import { type ClusterAnswers, decidingStatus, type Found } from "../../services/status/ClusterHealth.ts"
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
 import type { CommandFailed } from "../Outcome.ts"
 import * as Administer from "./Administer.ts"
-import { reasons } from "./Availability.ts"
 
 export interface Survey extends ClusterAnswers {
   /** The answer of every endpoint. */

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { defaults } from "../../domain/Settings.ts"
 import { openFilesMax } from "../../layers/server/ConnectionLimit.ts"
-import { findBlocked } from "../../services/status/ClusterHealth.ts"
+import { answeredStatuses } from "../../services/status/ClusterHealth.ts"
 import { type ServerStatus, version } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
 import * as Survey from "../cluster/Survey.ts"
@@ -72,15 +72,9 @@ const cluster = (flags: Client.Flags, survey: Survey.Survey, { electionMs, statu
       const delayMs = delays[i]
       return delayMs === undefined ? [] : [{ of: id, delayMs }]
     })
-    const trips = survey.leader === undefined ? undefined : Verdict.roundTrips(survey.leader, electionMs)
     return [
       ...found,
-      ...[Verdict.stateMachines(statuses), Verdict.sessions(statuses)].flatMap((one) => one ?? []),
-      ...Verdict.limits(statuses),
-      Verdict.versions(statuses, version),
-      ...Verdict.symptoms(statuses, Verdict.clocks(offsets.flatMap((offset) => offset ?? []))),
-      ...(survey.leader === undefined ? [] : Verdict.lag(survey.leader, findBlocked(survey))),
-      ...[trips, Verdict.timeouts(statuses)].flatMap((one) => one ?? []),
+      ...Verdict.cluster(survey, version, Verdict.clocks(offsets.flatMap((offset) => offset ?? []))),
       ...(late.length === 0 ? [] : [Verdict.loops("event loops", late, electionMs)])
     ]
   })
@@ -105,7 +99,7 @@ export const command = Command.make("doctor", {
 }, (flags) =>
   Effect.gen(function*() {
     const survey = yield* Survey.take(flags)
-    const statuses = survey.servers.flatMap(({ answer }) => "status" in answer ? [answer.status] : [])
+    const statuses = answeredStatuses(survey)
     const shortest = statuses.flatMap(({ electionTimeoutMsMin }) => electionTimeoutMsMin ?? [])
     const conditions = {
       statuses,

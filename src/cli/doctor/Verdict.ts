@@ -1,17 +1,13 @@
 /**
- * Judges measurements and recommends changes: the thresholds of `titan doctor`. Most of them derive
- * from the election timeout, because a slow machine or network causes elections.
- * `docs/how-to/monitor.md` lists them in a table.
+ * Makes the rows of `titan doctor` from the problems of the cluster and from its own measurements.
+ * Most thresholds here derive from the election timeout, because a slow machine or network causes
+ * elections. `docs/how-to/monitor.md` lists them in a table.
  */
+import { clockOffset, judge, slowestRoundTrip } from "../../services/health/Judge.ts"
+import * as Problems from "../../services/health/Problems.ts"
 import * as ClusterHealth from "../../services/status/ClusterHealth.ts"
-import * as LimitProblems from "../../services/status/LimitProblems.ts"
-import { stalledText } from "../../services/status/Readiness.ts"
-import type { ServerStatus } from "../../services/status/ServerStatus.ts"
-import * as Symptoms from "../../services/status/Symptoms.ts"
 import { byteSize, listed } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
-import * as Availability from "../cluster/Availability.ts"
-import * as Overview from "../cluster/StatusTable.ts"
 import type { Survey } from "../cluster/Survey.ts"
 
 export interface Finding {
@@ -39,7 +35,8 @@ const judged = (
 export const thresholds = {
   /** etcd recommends the same limit for disks. */
   fsyncMsWarn: 10,
-  stalledMsFail: 10_000,
+  /** In election timeouts. */
+  roundTripWarn: 0.1,
   freeBytesWarn: 1 << 30,
   freeBytesFail: 128 << 20,
   openFilesWarn: 12_384,
@@ -139,106 +136,61 @@ export const servers = (survey: Survey, areNamed: boolean): Finding => {
     `${up} of ${all.length} ${all.length === 1 ? "answers" : "answer"}`,
     ...ill.map((one) => `${one.id ?? one.url}: ${ClusterHealth.describeOwnHealth(one)}`)
   ].join("; ")
-  const troubles = Availability.find(survey).map(({ advice, text }) => `${text}: ${advice}`)
-  const isLed = survey.leader !== undefined && ClusterHealth.failuresTolerated(survey) >= 0
-  if (isLed && ill.length === 0 && troubles.length === 0) return { check, verdict: "ok", found }
-  const advice = [
-    ...troubles,
-    ...(ClusterHealth.areWritesOutOfRoom(survey) ? ["nothing can be written until the full disks have room"] : [])
-  ].join(". ") || "repair what these servers report; their logs have the details"
-  return { check, verdict: isLed ? "warn" : "fail", found, advice }
+  const troubles = judge(survey).filter((problem) => problem.check === check)
+  // Scripts wait for a leader with this command, so even a short election fails.
+  const hasFailed = survey.leader === undefined || troubles.some(({ severity }) => severity === "fail")
+  if (!hasFailed && ill.length === 0 && troubles.length === 0) return { check, verdict: "ok", found }
+  const advice = troubles.map(({ advice, text }) => `${text}: ${advice}`).join(". ") ||
+    "repair what these servers report; their logs have the details"
+  return { check, verdict: hasFailed ? "fail" : "warn", found, advice }
 }
 
-/** Checks for stalled state machines. Returns `undefined` if all state machines are working. */
-export const stateMachines = (statuses: ReadonlyArray<ServerStatus>): Finding | undefined => {
-  const all = Overview.stalledServers(statuses)
-  return all.length === 0 ? undefined : judged(
-    "state machine",
-    all.map(({ id, stalled }) => `${id}: ${stalledText(stalled)}`).join("; "),
-    { value: Math.max(...all.map(({ stalled }) => stalled.ms)), warn: 0, fail: thresholds.stalledMsFail },
-    Overview.stalledAdvice
-  )
-}
+const toRow = ({ advice, check, severity, text }: Problems.Finding): Finding => ({
+  check,
+  verdict: severity,
+  found: text,
+  advice
+})
 
-/** Checks for refused sessions. Returns `undefined` if no server has refused any. */
-export const sessions = (statuses: ReadonlyArray<ServerStatus>): Finding | undefined => {
-  const refusing = statuses.flatMap(({ id, sessionsRefused = 0 }) =>
-    sessionsRefused === 0 ? [] : [`${id} ${sessionsRefused}`]
-  )
-  return refusing.length === 0 ? undefined : {
-    check: "sessions",
+const ok = (check: string, found: string): Finding => ({ check, verdict: "ok", found })
+
+/** Compares the version of all servers with `here`, the version of this program. */
+const ownVersion = (theirs: string, here: string): Finding =>
+  theirs === here ? ok("versions", `${here} everywhere`) : {
+    check: "versions",
     verdict: "warn",
-    found: `refused since the server started, because all --sessions were in use: ${listed(refusing)}`,
-    advice: "raise --sessions on every server, or let programs share a client"
+    found: `the servers run ${theirs}, but this program is ${here}`,
+    advice: "use the version of titan that the servers run"
   }
+
+const roundTrips = (survey: Survey): ReadonlyArray<Finding> => {
+  const trip = slowestRoundTrip(survey)
+  if (trip === undefined) return []
+  const limits = { value: trip.share, warn: thresholds.roundTripWarn, fail: Problems.problems.slowNetwork.threshold }
+  return [judged(trip.check, trip.text, limits, trip.advice)]
 }
 
-/** Returns a finding for each problem, or a single `ok`. */
-const toFindings = (
-  check: string,
-  problems: ReadonlyArray<LimitProblems.Problem>,
-  ok: string
-): ReadonlyArray<Finding> =>
-  problems.length === 0
-    ? [{ check, verdict: "ok", found: ok }]
-    : problems.map(({ advice, isReached, text }) => ({
-      check,
-      verdict: isReached ? "fail" : "warn",
-      found: text,
-      advice
-    }))
-
-/** Checks the limits of all servers and their certificates. Earlier versions report neither. */
-export const limits = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<Finding> => {
-  const areKnown = statuses.some(({ limits = [] }) => limits.length > 0)
-  const haveCertificates = statuses.some(({ certificates = [] }) => certificates.length > 0)
-  return [
-    ...(areKnown ? toFindings("limits", LimitProblems.limits(statuses), "no server is near a limit") : []),
-    ...(haveCertificates
-      ? toFindings("certificates", LimitProblems.certificates(statuses), "none expires within 30 days")
-      : [])
+/**
+ * Returns a row for each problem that `servers` leaves out, and the usual row of a check that has
+ * found none. `measured` is this machine's comparison of the clocks, which also covers servers of
+ * earlier versions. The worse of both comparisons counts.
+ */
+export const cluster = (survey: Survey, here: string, measured: Finding): ReadonlyArray<Finding> => {
+  const statuses = ClusterHealth.answeredStatuses(survey)
+  const rows = judge(survey).filter(({ check }) => check !== "servers").map(toRow).map((row) =>
+    row.check === measured.check && row.verdict === "warn" && measured.verdict === "fail" ? measured : row
+  )
+  const usual = [
+    ...(statuses.some(({ limits }) => limits?.length) ? [ok("limits", "no server is near a limit")] : []),
+    ...(statuses.some(({ certificates }) => certificates?.length)
+      ? [ok("certificates", `none expires within ${Problems.problems.certificateExpires.threshold} days`)]
+      : []),
+    ownVersion(statuses[0]?.version ?? here, here),
+    measured,
+    ...(survey.leader === undefined ? [] : [ok("replication", "no member is far behind the leader")]),
+    ...roundTrips(survey)
   ]
-}
-
-/** Checks how far the other members are behind the leader. */
-export const lag = (leader: ServerStatus, blocked: ReadonlyArray<string> = []): ReadonlyArray<Finding> =>
-  toFindings("replication", LimitProblems.lag(leader, blocked), "no member is far behind the leader")
-
-/**
- * Returns the symptoms that `titan status` shows too. `measured` is this machine's comparison of
- * the clocks, which also covers servers of earlier versions. The worse of both comparisons counts.
- */
-export const symptoms = (statuses: ReadonlyArray<ServerStatus>, measured: Finding): ReadonlyArray<Finding> => {
-  const all = Symptoms.find(statuses).flatMap((symptom) => toFindings(symptom.check, [symptom], ""))
-  const reported = all.find(({ check }) => check === measured.check)
-  const isWorse = reported === undefined || (measured.verdict === "fail" && reported.verdict !== "fail")
-  return [isWorse ? measured : reported, ...all.filter((one) => one !== reported)]
-}
-
-/**
- * Compares the versions of the servers with each other and with `here`, the version of this
- * program.
- */
-export const versions = (statuses: ReadonlyArray<ServerStatus>, here: string): Finding => {
-  const check = "versions"
-  const differing = ClusterHealth.describeDifferences(statuses, ({ version }) => version)
-  if (differing !== "") {
-    return {
-      check,
-      verdict: "warn",
-      found: differing,
-      advice: "complete the upgrade, one server after the other (docs/how-to/upgrade.md)"
-    }
-  }
-  const [first] = statuses
-  return first === undefined || first.version === here
-    ? { check, verdict: "ok", found: `${here} everywhere` }
-    : {
-      check,
-      verdict: "warn",
-      found: `the servers run ${first.version}, but this program is ${here}`,
-      advice: "use the version of titan that the servers run"
-    }
+  return [...rows, ...usual.filter(({ check }) => !rows.some((row) => row.check === check))]
 }
 
 /** The difference between a server's wall clock and this machine's, plus or minus `errorMs`. */
@@ -257,46 +209,9 @@ export const clocks = (offsets: ReadonlyArray<ClockOffset>): Finding => {
   const latest = all.reduce((a, b) => b.aheadMs - b.errorMs > a.aheadMs - a.errorMs ? b : a)
   const earliest = all.reduce((a, b) => b.aheadMs + b.errorMs < a.aheadMs + a.errorMs ? b : a)
   const apartMs = Math.max(0, latest.aheadMs - latest.errorMs - earliest.aheadMs - earliest.errorMs)
-  return judged(
+  if (apartMs >= Problems.problems.clocksDiffer.threshold) return toRow(clockOffset(latest.id, apartMs, earliest.id))
+  return ok(
     "clocks",
-    apartMs < 1
-      ? "no measurable difference"
-      : `${latest.id} is at least ${ms(apartMs)} ahead of ${earliest.id}`,
-    { value: apartMs, warn: Symptoms.thresholds.clockMsWarn, fail: Symptoms.thresholds.clockMsFail },
-    Symptoms.clockAdvice
+    apartMs < 1 ? "no measurable difference" : `${latest.id} is at least ${ms(apartMs)} ahead of ${earliest.id}`
   )
-}
-
-/**
- * Checks the round trips from the leader to the other servers, because only the leader measures all
- * of them continuously.
- */
-export const roundTrips = ({ id, peers = [] }: ServerStatus, electionMs: number): Finding | undefined => {
-  const [slowest] = peers.flatMap(({ id: to, problem, roundTripMs }) =>
-    problem !== null || roundTripMs === null ? [] : [{ to, tookMs: roundTripMs }]
-  ).toSorted((one, other) => other.tookMs - one.tookMs)
-  if (slowest === undefined) return undefined
-  const { to, tookMs } = slowest
-  const wantedMs = 10 * Math.ceil(tookMs)
-  return judged(
-    "round trips",
-    `${ms(tookMs)} from the leader ${id} to ${to}, which is the slowest; elections start after ${electionMs} ms`,
-    { value: tookMs, warn: electionMs / 10, fail: electionMs / 2 },
-    `set --election-timeout-ms to at least ${wantedMs}-${2 * wantedMs} on all servers, or find the cause of the delay`
-  )
-}
-
-/**
- * Checks that all servers have the same election timeout. Different ones cause needless elections
- * and break the assumptions of leases.
- */
-export const timeouts = (statuses: ReadonlyArray<ServerStatus>): Finding | undefined => {
-  const known = statuses.filter(({ electionTimeoutMsMin }) => electionTimeoutMsMin !== undefined)
-  const found = ClusterHealth.describeDifferences(
-    known,
-    ({ electionTimeoutMsMax, electionTimeoutMsMin }) => `${electionTimeoutMsMin}-${electionTimeoutMsMax} ms`
-  )
-  return found === ""
-    ? undefined
-    : { check: "timeouts", verdict: "warn", found, advice: "give all servers the same --election-timeout-ms" }
 }

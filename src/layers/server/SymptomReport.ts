@@ -1,13 +1,14 @@
 /**
- * Counts the recent events by which `Symptoms.ts` judges a server, and logs clocks that differ from
- * this server's.
+ * Counts the recent events by which `health/Judge.ts` judges a server, and logs clocks that differ
+ * from this server's.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import { clockOffset } from "../../services/health/Judge.ts"
+import { type Counted, problems, slowWriteMs, windowMinutes } from "../../services/health/Problems.ts"
 import * as Histogram from "../../services/Histogram.ts"
 import type { Measures } from "../../services/Measures.ts"
 import type { RaftNode, Status } from "../../services/RaftNode.ts"
-import { clockAdvice, type Counted, describeOffset, thresholds, windowMinutes } from "../../services/status/Symptoms.ts"
 import type { EventLoop } from "../metrics/EventLoop.ts"
 
 /** Facts that the node doesn't know. The counters begin at the start. */
@@ -24,7 +25,7 @@ const samplesPerMinute = 60_000 / sampleEveryMs
 const samplesMax = samplesPerMinute * Math.max(...Object.values(windowMinutes))
 
 const countSlow = ({ bounds, counts }: Histogram.Histogram): number =>
-  counts.reduce((sum, count, i) => (bounds[i] ?? Infinity) > thresholds.slowWriteMs / 1000 ? sum + count : sum, 0)
+  counts.reduce((sum, count, i) => (bounds[i] ?? Infinity) > slowWriteMs / 1000 ? sum + count : sum, 0)
 
 const readTotals = ({ counts, writes }: Measures, sources: Sources): Totals => ({
   leaderChanges: counts.leaderChanges,
@@ -52,12 +53,13 @@ const makeClockReport = () => {
     Effect.forEach(peers, ({ clockAheadMs, id: peer }) => {
       if (clockAheadMs === undefined) return Effect.void
       // A difference that goes up and down around the threshold is reported once.
-      const differs = Math.abs(clockAheadMs) >= thresholds.clockMsWarn / (differing.has(peer) ? 2 : 1)
+      const differs = Math.abs(clockAheadMs) >= problems.clocksDiffer.threshold / (differing.has(peer) ? 2 : 1)
       if (differs === differing.has(peer)) return Effect.void
       if (differs) differing.add(peer)
       else differing.delete(peer)
+      const { advice, text } = clockOffset(peer, clockAheadMs, node)
       const line = differs
-        ? Effect.logWarning(`the clocks differ: ${describeOffset(peer, clockAheadMs, node)}; ${clockAdvice}`)
+        ? Effect.logWarning(`${text}; ${advice}`)
         : Effect.logInfo(`the clocks of ${peer} and ${node} agree again`)
       return Effect.annotateLogs(line, { node, peer, aheadMs: clockAheadMs })
     }, { discard: true })

@@ -1,9 +1,7 @@
 /**
- * Judges a cluster by the answers of its servers, for `titan status`, `titan doctor` and the
- * dashboard.
+ * Reads the answers of a cluster's servers: which are up, how far they lag, and how many may fail.
  */
 import { majority } from "../../domain/Quorum.ts"
-import { listed } from "../text/Wording.ts"
 import { measureLag } from "./FollowerLag.ts"
 import { isStoreFull, whenStoreFull } from "./LimitAdvice.ts"
 import { stalledText } from "./Readiness.ts"
@@ -24,6 +22,8 @@ export interface ClusterAnswers {
   readonly servers: ReadonlyArray<Found>
   /** The status of the leader, if it answers. */
   readonly leader: ServerStatus | undefined
+  /** The server that has asked the others for its dashboard. Missing if a command has asked. */
+  readonly viewedFrom?: string
 }
 
 /**
@@ -42,6 +42,9 @@ export const contactAgeMs = (status: ServerStatus, id: string): number | undefin
 
 export const answeredStatus = ({ answer }: Found): ServerStatus | undefined =>
   "status" in answer ? answer.status : undefined
+
+export const answeredStatuses = ({ servers }: ClusterAnswers): ReadonlyArray<ServerStatus> =>
+  servers.flatMap((one) => answeredStatus(one) ?? [])
 
 /** Returns how many entries of the leader's log a server lacks. */
 export const memberLag = ({ leader }: ClusterAnswers, { id }: Found): number | undefined =>
@@ -102,8 +105,18 @@ export const isUp = ({ leader, servers }: ClusterAnswers, found: Found): boolean
     })
   }
   const ageMs = contactAgeMs(leader, found.id)
-  return ageMs !== undefined &&
-    ageMs < silentMax * (leader.electionTimeoutMsMax ?? 1000) + (leader.electionGraceMs ?? 0)
+  if (ageMs !== undefined) {
+    return ageMs < silentMax * (leader.electionTimeoutMsMax ?? 1000) + (leader.electionGraceMs ?? 0)
+  }
+  // A new leader hasn't heard from all members yet. Those count that run and are connected to it.
+  const isCut = leader.peers?.some(({ id, problem }) => id === found.id && problem !== null) === true
+  return answeredStatus(found) !== undefined && !isCut
+}
+
+/** Returns how many voters are up. */
+export const countUp = (answers: ClusterAnswers): number => {
+  const { voters } = findConfiguration(answers).configuration
+  return answers.servers.filter((one) => voters.includes(one.id ?? "") && isUp(answers, one)).length
 }
 
 /**
@@ -144,18 +157,5 @@ export const decidingStatus = (
   leader?: ServerStatus
 ): ServerStatus | undefined => leader ?? statuses.toSorted((a, b) => b.configurationIndex - a.configurationIndex)[0]
 
-export const findConfiguration = ({ leader, servers }: ClusterAnswers): Pick<ServerStatus, "configuration"> =>
-  decidingStatus(servers.flatMap((one) => answeredStatus(one) ?? []), leader) ?? nobody
-
-/**
- * Returns the different values of the servers and which servers have each, or "" if all agree.
- * Example: "0.1.0 (n1 and n2), 0.2.0 (n3)".
- */
-export const describeDifferences = (
-  servers: ReadonlyArray<ServerStatus>,
-  of: (status: ServerStatus) => string
-): string => {
-  const by = new Map<string, ReadonlyArray<string>>()
-  for (const status of servers) by.set(of(status), [...by.get(of(status)) ?? [], status.id])
-  return by.size < 2 ? "" : Array.from(by, ([value, ids]) => `${value} (${listed(ids)})`).join(", ")
-}
+export const findConfiguration = (answers: ClusterAnswers): Pick<ServerStatus, "configuration"> =>
+  decidingStatus(answeredStatuses(answers), answers.leader) ?? nobody

@@ -67,15 +67,17 @@ const stalledWork: Readonly<Record<string, string>> = {
   Copy: "copying its state for a snapshot"
 }
 
-/**
- * Describes a stall. Example: "the state machine has stalled: applying entries 5 to 7 for 3.2 s". A
- * server of a later version may send an unknown `work`.
- */
-export const stalledText = ({ from, ms, to, work }: Omit<Stall, "work"> & { readonly work: string }): string => {
+/** A server of a later version may send an unknown `work`. */
+type ReportedStall = Omit<Stall, "work"> & { readonly work: string }
+
+/** Example: "applying entries 5 to 7 for 3.2 s". */
+export const describeStalledWork = ({ from, ms, to, work }: ReportedStall): string => {
   const entries = from === to ? `entry ${from}` : `entries ${from} to ${to}`
-  const doing = work === "Apply" ? `applying ${entries}` : stalledWork[work] ?? "busy"
-  return `the state machine has stalled: ${doing} for ${duration(ms)}`
+  return `${work === "Apply" ? `applying ${entries}` : stalledWork[work] ?? "busy"} for ${duration(ms)}`
 }
+
+export const stalledText = (stall: ReportedStall): string =>
+  `the state machine has stalled: ${describeStalledWork(stall)}`
 
 /**
  * A server with a stalled state machine can still redirect clients to the leader. It isn't ready if

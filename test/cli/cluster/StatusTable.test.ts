@@ -45,7 +45,7 @@ describe("the overview of titan status", () => {
         "n2  Follower  1     95    0       0        0         10   12 ms    0.2.0    http://n2  ok",
         "n3  Voter     -     -     -       -        -         60   4.2 min  -        http://n3  does not answer: gone",
         "2 of 3 voters are up, and 2 must be, so none may fail now",
-        "no answer from n3: start the servers that are down, and check that this machine can reach them"
+        "n3 has not answered for 4 min; one more failure stops writes: start the servers that are down, and check the network to them"
       ].join("\n")
     )
     assert.include(text(leads(), up("n2"), up("n3")), "3 of 3 voters are up, and 2 must be, so 1 may fail now")
@@ -74,7 +74,7 @@ describe("the overview of titan status", () => {
     assert.include(alone, "no leader for 9.0 s")
     assert.include(
       alone,
-      "1 of 3 voters is up, and 2 must be, so nothing can be written until more are up\nno leader answers"
+      "1 of 3 voters is up, and 2 must be, so nothing can be written until more are up\nno leader, and nothing can be written until 2 of 3 servers run"
     )
   })
 
@@ -92,7 +92,7 @@ describe("the overview of titan status", () => {
     const seen = text(leads(), up("n2", { stalled }), up("n3", { stalled: { ...stalled, work: "New" } }))
     assert.include(seen, "the state machine has stalled: answering a query for 12.3 s")
     assert.include(seen, "the state machine has stalled: busy for 12.3 s")
-    assert.include(seen, "the state machine of n2 and n3 has stalled: find out what")
+    assert.include(seen, "the state machine of n3 has stalled while busy for 12.3 s: find out what")
   })
 
   it("distinguishes servers that refuse this client from servers that are down", () => {

@@ -10,6 +10,17 @@ const server = (id: string, fields: Partial<ServerStatus> = {}): ServerStatus =>
   ...fields
 })
 
+/** Returns the rows of these checks for servers of which the first one leads. */
+const rows = (checks: ReadonlyArray<string>, statuses: ReadonlyArray<ServerStatus>, here = "0.2.0") =>
+  Verdict.cluster(
+    makeSurvey(statuses.map((status) => ({ _tag: "Up", url: status.id, status })), true),
+    here,
+    Verdict.clocks([])
+  )
+    .filter(({ check }) => checks.includes(check))
+
+const row = (check: string, ...statuses: ReadonlyArray<ServerStatus>) => rows([check], statuses)[0]
+
 const verdict = (finding: Verdict.Finding | undefined) => finding?.verdict
 
 describe("titan doctor", () => {
@@ -36,7 +47,7 @@ describe("titan doctor", () => {
   it("compares all clocks with each other, and ignores differences that network delays may explain", () => {
     const clocks = (n1Ms: number, n2Ms: number, errorMs: number) =>
       Verdict.clocks([{ id: "n1", aheadMs: n1Ms, errorMs }, { id: "n2", aheadMs: n2Ms, errorMs }])
-    assert.deepInclude(clocks(700, -700, 1), { verdict: "warn", found: "n1 is at least 1398 ms ahead of n2" })
+    assert.deepInclude(clocks(700, -700, 1), { verdict: "warn", found: "the clocks differ: n1 is 1.4 s ahead of n2" })
     assert.deepInclude(clocks(700, -700, 800), { verdict: "ok", found: "no measurable difference" })
     assert.strictEqual(clocks(0, 70_000, 5).verdict, "fail")
   })
@@ -44,7 +55,7 @@ describe("titan doctor", () => {
   it("requires an election timeout of at least ten round trips, and ignores servers that are down", () => {
     const peer = { id: "n2", problem: null, reason: null, contactAgeMs: 0 }
     const leader = (roundTripMs: number, problem: "Silent" | null = null) =>
-      Verdict.roundTrips(server("n1", { peers: [{ ...peer, problem, roundTripMs }] }), 150)
+      row("round trips", server("n1", { peers: [{ ...peer, problem, roundTripMs }] }))
     assert.deepStrictEqual([leader(14), leader(15), leader(75)].map(verdict), ["ok", "warn", "fail"])
     assert.include(leader(30)?.advice, "at least 300-600")
     assert.isUndefined(leader(75, "Silent"))
@@ -52,33 +63,42 @@ describe("titan doctor", () => {
 
   it("warns if versions or timeouts differ, and says which server has which", () => {
     const mixed = [server("n1"), server("n2", { version: "0.1.0", electionTimeoutMsMax: 500 })]
-    assert.deepInclude(Verdict.versions(mixed, "0.2.0"), { verdict: "warn", found: "0.2.0 (n1), 0.1.0 (n2)" })
-    assert.deepInclude(Verdict.timeouts(mixed), { verdict: "warn", found: "150-300 ms (n1), 150-500 ms (n2)" })
-    assert.strictEqual(Verdict.versions([server("n1")], "0.2.0").verdict, "ok")
-    assert.strictEqual(Verdict.versions([server("n1")], "0.3.0").verdict, "warn")
-    assert.isUndefined(Verdict.timeouts([server("n1"), server("n2")]))
+    assert.deepInclude(row("versions", ...mixed), {
+      verdict: "warn",
+      found: "the versions differ: 0.2.0 (n1), 0.1.0 (n2)"
+    })
+    assert.deepInclude(row("timeouts", ...mixed), {
+      verdict: "warn",
+      found: "the election timeouts differ: 150-300 ms (n1), 150-500 ms (n2)"
+    })
+    assert.deepStrictEqual(["0.2.0", "0.3.0"].map((here) => verdict(rows(["versions"], [server("n1")], here)[0])), [
+      "ok",
+      "warn"
+    ])
+    assert.isUndefined(row("timeouts", server("n1"), server("n2")))
   })
 
   it("reports stalled state machines and refused sessions; servers of earlier versions report neither", () => {
     const at = (ms: number) => server("n1", { stalled: { work: "Apply", from: 5, to: 5, ms } })
     assert.deepStrictEqual(
-      [Verdict.stateMachines([at(9999)]), Verdict.stateMachines([server("n2"), at(10_000)])].map(verdict),
+      [row("state machine", at(9999)), row("state machine", server("n2"), at(10_000))].map(verdict),
       ["warn", "fail"]
     )
-    assert.include(Verdict.stateMachines([at(700)])?.found, "n1: the state machine has stalled: applying entry 5")
-    const refusing = Verdict.sessions([server("n1", { sessionsRefused: 12 }), server("n2")])
+    assert.include(row("state machine", at(700))?.found, "the state machine of n1 has stalled while applying entry 5")
+    const refusing = row("sessions", server("n1", { sessionsRefused: 12 }), server("n2"))
     assert.deepInclude(refusing, {
       verdict: "warn",
       advice: "raise --sessions on every server, or let programs share a client"
     })
-    assert.include(refusing?.found, "n1 12")
+    assert.include(refusing?.found, "n1 refused 12 sessions")
     const { sessionsRefused: _, stalled: __, ...earlier } = server("n1")
-    assert.deepStrictEqual([Verdict.stateMachines([earlier]), Verdict.sessions([earlier])], [undefined, undefined])
+    assert.deepStrictEqual(rows(["state machine", "sessions"], [earlier]), [])
   })
 
   it("warns of limits before they are reached, and of followers that are far behind", () => {
     const sessions = (used: number) => server("n1", { limits: [{ name: "sessions", used, max: 100 }] })
-    const verdicts = (status: ServerStatus) => Verdict.limits([status]).map(({ check, verdict }) => [check, verdict])
+    const verdicts = (status: ServerStatus) =>
+      rows(["limits", "certificates"], [status]).map(({ check, verdict }) => [check, verdict])
     assert.deepStrictEqual(
       [89, 90, 100].map((used) => verdicts(sessions(used))),
       [[["limits", "ok"]], [["limits", "warn"]], [["limits", "fail"]]]
@@ -94,10 +114,10 @@ describe("titan doctor", () => {
     ])
     const behind = (entries: number) => {
       const follower = { id: "n2", progress: "Probe" as const, matchIndex: 20_000 - entries, contactAgeMs: 5 }
-      return Verdict.lag(server("n1", { lastLogIndex: 20_000, followers: [follower] }))[0]
+      return row("replication", server("n1", { lastLogIndex: 20_000, followers: [follower] }))
     }
     assert.strictEqual(behind(9999)?.verdict, "ok")
-    assert.deepInclude(behind(10_000), { verdict: "warn", found: "behind the leader: n2 by 10000 entries" })
+    assert.deepInclude(behind(10_000), { verdict: "warn", found: "n2 is 10000 entries behind the leader" })
   })
 
   it("judges the slowest event loop and the limit of open files", () => {

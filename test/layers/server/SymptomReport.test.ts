@@ -3,14 +3,21 @@ import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import * as TestClock from "effect/testing/TestClock"
 import * as SymptomReport from "../../../src/layers/server/SymptomReport.ts"
+import { judge } from "../../../src/services/health/Judge.ts"
 import * as Histogram from "../../../src/services/Histogram.ts"
+import type { Status } from "../../../src/services/RaftNode.ts"
 import type { Backups } from "../../../src/services/status/NodeStatus.ts"
 import { report } from "../../../src/services/status/ServerStatus.ts"
-import * as Symptoms from "../../../src/services/status/Symptoms.ts"
 import * as FakeNode from "../fakeNode.ts"
 import { withLog } from "../peerNode.ts"
 
 const quiet = { eventLoop: { blocked: () => 0, longPauses: () => 0 }, connectionsRefused: () => 0 }
+
+const symptomsOf = (own: Status) => {
+  const status = report(own, () => undefined)
+  return judge({ leader: status, servers: [{ id: own.id, url: undefined, member: "voter", answer: { status } }] })
+    .filter(({ check }) => check !== "servers")
+}
 
 describe("a server", () => {
   it.effect("reports each symptom at once, and until the window of its alert has passed", () =>
@@ -26,7 +33,7 @@ describe("a server", () => {
       })
       const after = Effect.fnUntraced(function*(minutes: number) {
         yield* TestClock.adjust(minutes * 60_000)
-        return Symptoms.find([report(yield* node.status, () => undefined)]).map(({ check }) => check).join(", ")
+        return symptomsOf(yield* node.status).map(({ check }) => check).join(", ")
       })
       const { counts } = fake.measures
       Object.assign(counts, { leaderChanges: 4, unknown: 30 })
@@ -52,7 +59,7 @@ describe("a server", () => {
       const textsOf = Effect.fnUntraced(function*(backups: Backups) {
         const sources = { ...quiet, backups: () => backups }
         const node = yield* SymptomReport.watched(FakeNode.make().service, sources)
-        return Symptoms.find([report(yield* node.status, () => undefined)]).map(({ text }) => text)
+        return symptomsOf(yield* node.status).map(({ text }) => text)
       })
       assert.deepStrictEqual([yield* textsOf(good), yield* textsOf({ ...good, everyMs: 1000, ageMs: 5000 })], [[], []])
       assert.deepStrictEqual(yield* textsOf({ ...good, ageMs: 7_200_001 }), [

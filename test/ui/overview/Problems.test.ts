@@ -27,7 +27,7 @@ describe("the most serious problem of a cluster", () => {
     )
     assert.strictEqual(
       worst(view([up("n1"), up("n2"), up("n3"), up("n4"), down("n5", null)])),
-      "warn: n5 has not answered yet; 1 more may fail before writes stop"
+      "warn: n5 has not answered; 1 more may fail before writes stop"
     )
     assert.strictEqual(
       worst(view([up("n1"), { ...down("n2", 300_000), member: "learner" }])),
@@ -37,48 +37,48 @@ describe("the most serious problem of a cluster", () => {
 
   it("is a follower that answers this page's server, but not the leader", () => {
     const cluster = view([up("n1"), up("n2"), { ...up("n3"), silentMs: 5000 }])
-    assert.strictEqual(worst(cluster), "warn: n3 has not answered for 5 s; one more failure stops writes")
+    assert.strictEqual(worst(cluster), "warn: n3 has not answered the leader n1 for 5 s; one more failure stops writes")
   })
 
   it("is a lost quorum", () => {
     const cluster = view([up("n1", { leaderlessMs: 4000 }), down("n2", 4000), down("n3", 90_000)], null)
-    assert.strictEqual(worst(cluster), "fail: No leader for 4 s: nothing can be written until 2 of 3 servers run")
+    assert.strictEqual(worst(cluster), "fail: No leader for 4 s, and nothing can be written until 2 of 3 servers run")
     assert.strictEqual(
       worst(view([up("n1"), down("n2", 4000), down("n3", 90_000)])),
-      "fail: Only 1 of 3 servers can take part: nothing can be written until 2 of 3 servers run"
+      "fail: Only 1 of 3 servers can take part, and nothing can be written until 2 do"
     )
   })
 
   it("is a missing leader, which is normal for a moment", () => {
     const leaderless = (leaderlessMs: number) =>
-      worst(view([up("n1", { leaderlessMs }), up("n2", { leaderlessMs }), down("n3", leaderlessMs)], null))
-    assert.strictEqual(leaderless(400), "warn: No leader for 400 ms: the servers choose a new one, and writes wait")
+      worst(view([...["n1", "n2"].map((id) => up(id, { leader: null, leaderlessMs })), down("n3", leaderlessMs)], null))
+    assert.strictEqual(leaderless(400), "warn: No leader; the servers choose one, and writes wait")
     assert.strictEqual(
       leaderless(9000),
-      "fail: No leader for 9 s, although 2 of 3 servers run: nothing can be written until they reach each other"
+      "fail: No leader for 9 s, and nothing can be written, although 2 of 3 servers run"
     )
   })
 
   it("is a leader that doesn't know of its successor", () => {
     assert.strictEqual(
       worst(view([up("n1", { role: "Leader", term: 7 }), up("n2"), up("n3")], "n2")),
-      "warn: n1 still acts as leader, but n2 has replaced it: writes to n1 fail"
+      "warn: n1 still acts as leader, but n2 has replaced it, and writes to n1 fail"
     )
   })
 
   it("is a server that is far behind", () => {
     const cluster = view([up("n1", { lastLogIndex: 20_100 }), up("n2", { lastLogIndex: 20_100 }), up("n3")])
-    assert.strictEqual(worst(cluster), "warn: n3 is 20,000 writes behind, and catches up by itself")
+    assert.strictEqual(worst(cluster), "warn: n3 is 20000 entries behind the leader")
   })
 
   it("is a full disk, which stops writes if it is the leader's", () => {
     assert.strictEqual(
       worst(view([up("n1", { disk: "full" }), up("n2"), down("n3", 5000)])),
-      "fail: The disk of n1 is full: nothing can be written until there is room"
+      "fail: The disk of n1 is full, and nothing can be written until there is room"
     )
     assert.strictEqual(
       worst(view([up("n1"), up("n2", { disk: "full" }), up("n3")])),
-      "warn: The disk of n2 is full: it can't take over from the leader"
+      "warn: The disk of n2 is full, and it takes no writes while it leads"
     )
   })
 
@@ -97,14 +97,14 @@ describe("the most serious problem of a cluster", () => {
   it("is a difference between versions", () => {
     assert.strictEqual(
       worst(view([up("n1"), up("n2", { version: "0.1.0" })])),
-      "warn: The servers run different versions: 0.2.0 (n1), 0.1.0 (n2)"
+      "warn: The versions differ: 0.2.0 (n1), 0.1.0 (n2)"
     )
   })
 
   it("is a state machine that has stalled", () => {
     assert.strictEqual(
       worst(view([up("n1", { stalled: { work: "Apply", from: 5, to: 5, ms: 3200 } })])),
-      "fail: n1: the state machine has stalled: applying entry 5 for 3.2 s"
+      "warn: The state machine of n1 has stalled while applying entry 5 for 3.2 s"
     )
   })
 

@@ -1,6 +1,8 @@
 /** Views of clusters for tests of the dashboard. */
+import type { Survey } from "../../../src/cli/cluster/Survey.ts"
 import type { ClusterView, ServerView } from "../../../src/layers/ui/Protocol.ts"
 import { type Member, report, type ServerStatus } from "../../../src/services/status/ServerStatus.ts"
+import { toAnswers } from "../../../src/ui/dashboard/overview/Answers.ts"
 import * as FakeNode from "../../layers/fakeNode.ts"
 
 export const timeMs = Date.UTC(2026, 5, 1)
@@ -84,4 +86,29 @@ export const view = (
     store: null,
     ...fields
   }
+}
+
+type Peer = NonNullable<ServerStatus["peers"]>[number]
+
+export const peer = (id: string, fields: Partial<Peer> = {}): Peer => ({
+  id,
+  problem: null,
+  reason: null,
+  contactAgeMs: 0,
+  roundTripMs: 1,
+  ...fields
+})
+
+export const silent = (id: string, problem: string, silentMs = 60_000): ServerView => ({
+  ...down(id, silentMs),
+  problem
+})
+
+export const leaderless = (id: string, ...peers: ReadonlyArray<Peer>): ServerView =>
+  up(id, { leader: null, leaderlessMs: 9000, peers })
+
+/** Returns the same answers as `titan status` and `titan doctor` get them. */
+export const surveyOf = (cluster: ClusterView): Survey => {
+  const { leader, servers } = toAnswers(cluster)
+  return { leader, servers, endpoints: [] }
 }

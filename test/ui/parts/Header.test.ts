@@ -7,7 +7,7 @@ it("says the same while only amounts change", () => {
   const full = (used: number) => Limits.describe({ name: "store-bytes", used, max: 1 << 30 })
   assert.notStrictEqual(full(1_000_000_000), full(1_001_000_000))
   assert.strictEqual(withoutAmounts(full(1_000_000_000)), withoutAmounts(full(1_001_000_000)))
-  assert.strictEqual(withoutAmounts("n3 is 12,345 writes behind, and catches up"), "n3 is behind, and catches up")
+  assert.strictEqual(withoutAmounts("n3 is 12345 entries behind the leader"), "n3 is behind the leader")
   assert.strictEqual(
     withoutAmounts("n3 has not answered for 12 s; 1 more may fail before writes stop"),
     "n3 has not answered; 1 more may fail before writes stop"

@@ -2,7 +2,7 @@
 import { addressProblem } from "../../../domain/Address.ts"
 import { addressCharactersMax } from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
-import { copyAdvice } from "../../../services/status/Symptoms.ts"
+import { finding } from "../../../services/health/Problems.ts"
 import type { Contact } from "../../../services/Transport.ts"
 import { type Greeting, Refused } from "../connections/PeerRpc.ts"
 import { type Addresses, isSame } from "./Addresses.ts"
@@ -35,7 +35,7 @@ export const copiedDisk = (
   const url = !isCopy ? reachedAt : isSame(caller, reported) || isSame(caller, reachedAt) ? undefined : caller
   const message = `two processes run as ${from} from copies of one data directory: the original at ${originalUrl}, ` +
     `and a copy ${url === undefined ? "elsewhere" : `at ${url}`}. One is refused, because two votes could lose ` +
-    `acknowledged writes: ${copyAdvice(from)}`
+    `acknowledged writes: ${finding("copied", [from]).advice}`
   return { refusal: new Refused({ reason: "CallerDisk", message, isCopy }), copy: { originalUrl, url } }
 }
 

@@ -1,26 +1,12 @@
 /** Short explanations of problems. The header links to them, because the page works offline. */
+import type { Finding } from "../../../services/health/Problems.ts"
 
-export type Topic =
-  | "lost-quorum"
-  | "no-leader"
-  | "server-down"
-  | "disk-full"
-  | "old-leader"
-  | "not-ready"
-  | "limits"
-  | "certificates"
-  | "clocks"
-  | "backups"
-  | "strain"
-  | "clusters"
-  | "copies"
-  | "behind"
-  | "versions"
-  | "page-lost"
+export type Topic = Finding["topic"] | "page-lost"
 
 export interface Explanation {
   readonly title: string
   readonly meaning: string
+  /** These follow the advice of the problem itself. */
   readonly steps: ReadonlyArray<string>
   /** The page of the documentation with more, in the repository and in the package. */
   readonly page: string
@@ -43,11 +29,7 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     title: "The servers have no leader",
     meaning:
       "One server, the leader, decides the order of all writes. If it fails, the others choose a new one, usually within a second. Writes wait meanwhile, and nothing that was saved is lost.",
-    steps: [
-      "Wait a few seconds.",
-      "If no leader appears, check that the servers reach each other: titan doctor measures their connections.",
-      "If they do, their logs say why they elect none, such as round trips or disks that are too slow for the election timeout."
-    ],
+    steps: ["titan doctor measures the connections between the servers."],
     page: "docs/how-to/timeouts.md"
   },
   "server-down": {
@@ -65,21 +47,21 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     title: "A disk is full",
     meaning:
       "A server saves every write to its disk first. Without room, it refuses writes while it leads; reads still work. Nothing that was saved is lost.",
-    steps: ["Free some space, or use a larger disk. No restart is needed."],
+    steps: [],
     page: "docs/how-to/troubleshoot.md"
   },
   "old-leader": {
     title: "A former leader doesn't know of its successor",
     meaning:
       "It was paused or cut off, and the others chose a new leader. It can't save anything, because a write needs more than half of the servers, and those follow the new leader. It steps down as soon as it hears from them.",
-    steps: ["If this lasts for more than a few seconds, check the network between this server and the others."],
+    steps: [],
     page: "docs/how-to/troubleshoot.md"
   },
   "not-ready": {
     title: "A server can't take part",
     meaning:
       "The server runs, but something keeps it from serving clients. If it leads, their requests fail; otherwise, clients can use the others.",
-    steps: ["The message says why. The server's log has the details."],
+    steps: [],
     page: "docs/how-to/troubleshoot.md"
   },
   limits: {
@@ -119,7 +101,7 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
   clusters: {
     title: "The servers belong to different clusters",
     meaning: "They refuse each other, so each group has data of its own. Clients may reach either group.",
-    steps: ["Check the addresses and the data directory of each server. Their logs say what to do."],
+    steps: [],
     page: "docs/how-to/troubleshoot.md"
   },
   copies: {
@@ -133,14 +115,20 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     title: "A server is far behind",
     meaning:
       "It lacks many recent writes, for example after a restart. If the leader failed now, this server could not replace it. It catches up by itself.",
-    steps: ["If the distance stays the same or grows, its disk or network is slower than the writes."],
+    steps: [],
     page: "docs/how-to/monitor.md"
   },
   versions: {
     title: "The servers run different versions",
     meaning: "That is normal during an upgrade. New features wait until all servers have the new version.",
-    steps: ["Upgrade the remaining servers, one after the other."],
+    steps: [],
     page: "docs/how-to/upgrade.md"
+  },
+  "joint-change": {
+    title: "Several members are being changed",
+    meaning: "Until the change is complete, each write needs a majority of the old voters and of the new ones.",
+    steps: [],
+    page: "docs/how-to/members.md"
   },
   "page-lost": {
     title: "This page has lost its server",

@@ -80,7 +80,7 @@ export const Overview = (): VNode => {
       </>
     )
   }
-  if (countVoters(view).all === 0) {
+  if (countVoters(view) === 0) {
     return (
       <>
         {help}

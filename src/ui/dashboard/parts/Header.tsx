@@ -24,7 +24,7 @@ import { linkTo, useRoute } from "../state/Route.ts"
 export const withoutAmounts = (text: string): string =>
   text
     .replaceAll(/ for [\d.]+ (?:ms|s|min|h|days)\b/g, "")
-    .replaceAll(/ [\d,]+ writes behind\b/g, " behind")
+    .replaceAll(/ \d+ entries behind\b/g, " behind")
     .replaceAll(/ \([^()]+ of [^()]+\)/g, "")
 
 const Figure = ({ children, title }: { readonly title: string; readonly children: ComponentChildren }): VNode => (
@@ -37,7 +37,7 @@ const Figure = ({ children, title }: { readonly title: string; readonly children
 /** Shows the key figures. "Can lose" is the number of servers that may fail before writes stop. */
 const Figures = ({ view }: { readonly view: ClusterView }): VNode => {
   const term = Math.max(0, ...view.servers.map(({ status }) => status?.term ?? 0))
-  const { all } = countVoters(view)
+  const all = countVoters(view)
   const left = mayFail(view)
   if (all === 0) return <span class="muted">{view.viewedFrom} is not part of a cluster</span>
   return (
@@ -63,7 +63,7 @@ const Figures = ({ view }: { readonly view: ClusterView }): VNode => {
 
 /** Returns true if the server of this page has left the cluster, and hears no more news of it. */
 const isRemoved = (view: ClusterView): boolean =>
-  countVoters(view).all > 0 && view.servers.some(({ id, member }) => id === view.viewedFrom && member === null)
+  countVoters(view) > 0 && view.servers.some(({ id, member }) => id === view.viewedFrom && member === null)
 
 /** Links to the dashboards of the other servers, for a page that has lost its own. */
 const OtherServers = ({ servers, viewedFrom }: ClusterView): VNode => (
@@ -78,7 +78,7 @@ const Sentence = ({ view }: { readonly view: ClusterView }): VNode => {
   const lost = useLostServer()
   const [found] = findProblems(view)
   const problem: Problem | undefined = lost ?? found
-  const isPartial = lost === undefined && view.leader === null && countVoters(view).all > 1
+  const isPartial = lost === undefined && view.leader === null && countVoters(view) > 1
   return (
     <div class={`sentence ${problem?.level ?? "ok"}`}>
       <p>

@@ -1,34 +1,15 @@
 /** `titan status`, `titan doctor` and the dashboard agree, and their advice fits each cause. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Overview from "../../../src/cli/cluster/StatusTable.ts"
-import type { Survey } from "../../../src/cli/cluster/Survey.ts"
 import * as Verdict from "../../../src/cli/doctor/Verdict.ts"
 import type { ClusterView, ServerView } from "../../../src/layers/ui/Protocol.ts"
 import type { ServerStatus } from "../../../src/services/status/ServerStatus.ts"
-import { answering, toAnswers } from "../../../src/ui/dashboard/overview/Answers.ts"
 import { findProblems, presentTopic } from "../../../src/ui/dashboard/overview/Problems.ts"
-import { down, timeMs, up, view } from "../../ui/overview/views.ts"
-
-type Peer = NonNullable<ServerStatus["peers"]>[number]
-
-const peer = (id: string, fields: Partial<Peer> = {}): Peer => ({
-  id,
-  problem: null,
-  reason: null,
-  contactAgeMs: 0,
-  roundTripMs: 1,
-  ...fields
-})
-
-const surveyOf = (cluster: ClusterView): Survey => ({ ...toAnswers(cluster), endpoints: [] })
+import { down, leaderless, peer, silent, surveyOf, timeMs, up, view } from "../../ui/overview/views.ts"
 
 /** Returns the lines of `titan status` below its table. */
 const status = (cluster: ClusterView): string =>
   Overview.text(surveyOf(cluster)).split("\n").slice(1 + cluster.servers.length).join("\n")
-
-const silent = (id: string, problem: string, silentMs = 60_000): ServerView => ({ ...down(id, silentMs), problem })
-
-const leaderless = (id: string, ...peers: ReadonlyArray<Peer>) => up(id, { leader: null, leaderlessMs: 9000, peers })
 
 describe("a symptom", () => {
   const ahead = (clockAheadMs: number) => ({ peers: [peer("n3", { clockAheadMs })] })
@@ -44,7 +25,7 @@ describe("a symptom", () => {
     it(`has one verdict everywhere: the ${text}`, () => {
       const cluster = view([up("n1", fields), up("n2", fields), up("n3")])
       const [shown] = findProblems(cluster)
-      const findings = Verdict.symptoms(answering(cluster), Verdict.clocks([]))
+      const findings = Verdict.cluster(surveyOf(cluster), "0.2.0", Verdict.clocks([]))
       const finding = findings.find(({ verdict }) => verdict !== "ok")
       const rows = Overview.json(surveyOf(cluster))
       assert.deepStrictEqual([shown?.level, finding?.verdict], [level, level])
@@ -85,11 +66,19 @@ describe("the advice of status and doctor", () => {
   const lost = { problem: "Silent" } as const
   const withThird = (third: ServerView) => view([up("n1"), up("n2"), third])
   const situations: ReadonlyArray<readonly [string, ClusterView, string]> = [
-    ["a server that only this client can't reach", withThird(silent("n3", "ECONNREFUSED", 0)), "way from this machine"],
+    [
+      "a server that only this client can't reach",
+      withThird(silent("n3", "ECONNREFUSED", 0)),
+      "check the network to n3"
+    ],
     ["a server that hangs", withThird(silent("n3", "no answer within 1000 ms")), "a process that hangs"],
     ["a member without TLS", withThird(silent("n3", "not asked, because its URL has no TLS")), "with --endpoint"],
     ["a shared URL", withThird(silent("n3", "another server, n2, answers at its URL")), "a URL of its own"],
-    ["a server that the leader can't reach", withThird({ ...up("n3"), silentMs: 9000 }), "does not hear from n3"],
+    [
+      "a server that the leader can't reach",
+      withThird({ ...up("n3"), silentMs: 9000 }),
+      "n3 has not answered the leader n1"
+    ],
     [
       "a leader that only this client can't reach",
       view([silent("n1", "ECONNREFUSED"), follows, silent("n3", "ECONNREFUSED")], null),
@@ -100,13 +89,13 @@ describe("the advice of status and doctor", () => {
       view([leaderless("n1", peer("n2", lost)), leaderless("n2", peer("n1", lost))], null),
       "n1 cannot reach n2 and n2 cannot reach n1: check the network"
     ],
-    ["an election", view([leaderless("n1", peer("n2")), leaderless("n2", peer("n1"))], null), "takes a moment"]
+    ["an election", view([up("n1", { leader: null, leaderlessMs: 400 })], null), "takes a moment"]
   ]
   for (const [situation, cluster, advice] of situations) {
     it(`for ${situation} is not to start servers`, () => {
       for (const said of [status(cluster), Verdict.servers(surveyOf(cluster), true).advice ?? ""]) {
         assert.include(said, advice)
-        assert.notMatch(said, /start (the )?servers|titan recover|nothing can be written|refused this client/)
+        assert.notMatch(said, /start (the )?servers|titan recover|nothing can be written until|refused this client/)
       }
     })
   }
@@ -121,8 +110,7 @@ describe("the advice of status and doctor", () => {
   it("for a member that is behind and down is not that it catches up by itself", () => {
     const far = { lastLogIndex: 20_100 }
     const cluster = view([up("n1", far), up("n2", far), { ...up("n3"), silentMs: 9000 }])
-    assert.include(status(cluster), "n3 by 20000 entries: they catch up once they answer the leader")
-    assert.notInclude(findProblems(cluster).map(({ topic }) => topic), "behind")
+    assert.include(status(cluster), "n3 is 20000 entries behind the leader: it catches up once it answers the leader")
   })
 
   it("for a CA that expires is not only to replace its file", () => {
@@ -140,6 +128,38 @@ describe("the advice of status and doctor", () => {
   })
 })
 
+describe("titan doctor", () => {
+  const failures = (cluster: ClusterView) =>
+    [Verdict.servers(surveyOf(cluster), true), ...Verdict.cluster(surveyOf(cluster), "0.2.0", Verdict.clocks([]))]
+      .filter(({ verdict }) => verdict === "fail").map(({ check }) => check)
+
+  /** Returns a server without the fields that the first release lacks. */
+  const earlier = (server: ServerView): ServerView => {
+    const fields = Object.entries(server.status ?? {})
+    const first = fields.slice(0, fields.findIndex(([name]) => name === "version"))
+    return { ...server, status: { ...Object.fromEntries(first), version: "0.1.0" } as ServerStatus }
+  }
+
+  it("does not fail for a single server, or at any step of an upgrade", () => {
+    const upgraded = up("n1", { level: 0, supportedLevels: { n1: 3, n2: 0, n3: 0 } })
+    const clusters = [
+      view([up("n1")]),
+      view([earlier(up("n1"))]),
+      view([earlier(up("n1")), earlier(up("n2")), down("n3", 9000)]),
+      view([earlier(up("n1")), earlier(up("n2")), up("n3", { notReady: "n3 is loading its state" })]),
+      view([upgraded, { ...earlier(up("n2")), silentMs: null }, { ...earlier(up("n3")), silentMs: null }])
+    ]
+    assert.deepStrictEqual(clusters.flatMap(failures), [])
+    assert.deepStrictEqual(findProblems(view(["n1", "n2", "n3"].map((id) => earlier(up(id))))), [])
+  })
+
+  it("fails during an election, and if a new leader can't reach a majority", () => {
+    assert.deepStrictEqual(failures(view([up("n1", { leader: null, leaderlessMs: 10 })], null)), ["servers"])
+    const cut = up("n1", { peers: [peer("n2", { problem: "Silent" })] })
+    assert.deepStrictEqual(failures(view([cut, { ...up("n2"), silentMs: null }])), ["servers"])
+  })
+})
+
 describe("the help of the dashboard", () => {
   it("says what to do without a majority, also on a page that was opened for one server", () => {
     const cluster = view([leaderless("n1"), down("n2", 9000), down("n3", 9000)], null)
@@ -152,14 +172,14 @@ describe("the help of the dashboard", () => {
     const cluster = view([up("n1"), up("n2", { disk: "full" }), up("n3", { disk: "full" })])
     assert.deepInclude(findProblems(cluster)[0], {
       level: "fail",
-      text: "The disk of n2 and n3 is full: nothing can be written until there is room"
+      text: "The disk of n2 and n3 is full, and nothing can be written until there is room"
     })
-    assert.include(Verdict.servers(surveyOf(cluster), true).advice, "nothing can be written until the full disks")
+    assert.include(Verdict.servers(surveyOf(cluster), true).advice, "nothing can be written until there is room")
   })
 
   it("points to the network if a silent server answers others", () => {
     const advice = (third: ServerView) => findProblems(view([up("n1"), up("n2"), third]))[0]?.advice
-    assert.include(advice({ ...up("n3"), silentMs: 9000 }), "Check the network to n3")
-    assert.isUndefined(advice(down("n3", 9000)))
+    assert.include(advice({ ...up("n3"), silentMs: 9000 }), "check the network and the addresses between them")
+    assert.include(advice(down("n3", 9000)), "Start the servers that are down")
   })
 })

@@ -1,0 +1,240 @@
+/**
+ * Judges a cluster by the answers of its servers. A server of an earlier version lacks some fields,
+ * which is never a problem. `Problems.ts` has the thresholds and the words.
+ */
+import * as ClusterHealth from "../status/ClusterHealth.ts"
+import { measureLag } from "../status/FollowerLag.ts"
+import * as Limits from "../status/LimitAdvice.ts"
+import { describeStalledWork } from "../status/Readiness.ts"
+import type { ServerStatus } from "../status/ServerStatus.ts"
+import { counted, duration, listed } from "../text/Wording.ts"
+import * as Availability from "./Availability.ts"
+import { type Counted, type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
+
+type Answers = ClusterHealth.ClusterAnswers
+type Statuses = ReadonlyArray<ServerStatus>
+type Findings = ReadonlyArray<Finding>
+
+const idsOf = (servers: ReadonlyArray<{ readonly id: string }>): ReadonlyArray<string> => servers.map(({ id }) => id)
+
+/** Returns a finding, unless no server has the problem. */
+const ifAny: (...args: Parameters<typeof finding>) => Findings = (name, ids, values) =>
+  ids.length === 0 ? [] : [finding(name, ids, values)]
+
+const oldLeaders = (statuses: Statuses, { clusterId, id, term }: ServerStatus): Findings => {
+  const old = statuses.filter((one) => one.role === "Leader" && one.term < term && one.clusterId === clusterId)
+  return ifAny("oldLeader", idsOf(old), { leader: id })
+}
+
+const ownTrouble = ({ id, leaderlessMs, notReady, stalled }: ServerStatus, isLed: boolean): Findings => {
+  const work = stalled ? describeStalledWork(stalled) : undefined
+  const isLong = (stalled?.ms ?? 0) >= problems.stalledLong.threshold
+  const stall = work === undefined ? [] : [finding(isLong ? "stalledLong" : "stalled", [id], { work })]
+  // A stall and a cluster without a leader have findings of their own.
+  if (!notReady || (work !== undefined && notReady.endsWith(work)) || (!isLed && typeof leaderlessMs === "number")) {
+    return stall
+  }
+  return [finding("notReady", [id], { reason: notReady.startsWith(id) ? notReady : `${id}: ${notReady}` }), ...stall]
+}
+
+/** Returns a finding for each limit, with the servers on which it is near. */
+const limits = (statuses: Statuses): Findings => {
+  const near = statuses.flatMap(({ id, limits = [] }) => limits.filter(Limits.isNear).map((limit) => ({ id, limit })))
+  return [...new Set(near.map(({ limit }) => limit.name))].flatMap((name) => {
+    const found = near.filter(({ limit }) => limit.name === name)
+    const all = found.map(({ limit }) => limit)
+    // Only the leader refuses writes, so the others may use as much without having reached it.
+    const worst = all.find(Limits.isReached) ??
+      all.reduce((a, b) => Limits.usedShare(b) > Limits.usedShare(a) ? b : a)
+    return finding(Limits.isReached(worst) ? "limitReached" : "limitNear", idsOf(found), {
+      usage: Limits.describe(worst),
+      advice: Limits.findKind(worst).advice((setting) => Limits.flags[setting])
+    })
+  })
+}
+
+/** Certificates by their names in `ServerStatus`. */
+const certificateNames: Readonly<Record<string, string>> = { server: "certificate", ca: "CA" }
+
+/** `timeMs` is the server's own clock. Every version that reports certificates reports it too. */
+const certificates = ({ certificates = [], id, timeMs = 0 }: ServerStatus): Findings =>
+  certificates.flatMap(({ name, validUntilMs }) => {
+    const days = Math.floor((validUntilMs - timeMs) / 86_400_000)
+    if (days >= problems.certificateExpires.threshold) return []
+    return finding(validUntilMs <= timeMs ? "certificateExpired" : "certificateExpires", [id], {
+      certificate: certificateNames[name] ?? name,
+      time: counted(days, "day"),
+      how: name === "ca"
+        ? "all servers and clients must trust the new CA before any certificate is replaced (docs/how-to/tls.md)"
+        : "the server reads the new file by itself"
+    })
+  })
+
+/** Finds the members whose copy one of the servers has met lately. */
+const copies = (statuses: Statuses): Findings => {
+  const met = statuses.flatMap(({ peers = [] }) => peers.flatMap(({ copy, id }) => copy ? [{ id, ...copy }] : []))
+  const latest = new Map(met.toSorted((a, b) => b.ageMs - a.ageMs).map((one) => [one.id, one]))
+  return Array.from(latest.values(), ({ ageMs, id, originalUrl, url }) => {
+    const copy = url === null ? "elsewhere" : `at ${url}`
+    const detail = ` ${duration(ageMs)} ago, the original at ${originalUrl} and a copy ${copy}`
+    return finding("copied", [id], { detail })
+  })
+}
+
+/** Describes a clock that is `aheadMs` ahead of the clocks of `others`. */
+export const clockOffset = (id: string, aheadMs: number, others: string): Finding =>
+  finding(Math.abs(aheadMs) >= problems.clocksFarApart.threshold ? "clocksFarApart" : "clocksDiffer", [id], {
+    time: duration(Math.abs(aheadMs)),
+    ahead: aheadMs > 0 ? "ahead of" : "behind",
+    others
+  })
+
+const largest = (of: ReadonlyMap<string, number>): number => Math.max(...Array.from(of.values(), Math.abs))
+
+const isFar = (of: ReadonlyMap<string, number>): boolean => largest(of) >= problems.clocksFarApart.threshold
+
+/** Names the server that differs from the most others, because its clock is probably wrong. */
+const clocks = (statuses: Statuses): Findings => {
+  const { threshold } = problems.clocksDiffer
+  const offsets = new Map<string, Map<string, number>>()
+  const add = (id: string, other: string, ms: number) => offsets.set(id, new Map(offsets.get(id)).set(other, ms))
+  for (const { id, peers = [] } of statuses) {
+    for (const { clockAheadMs = 0, id: peer } of peers) {
+      if (Math.abs(clockAheadMs) < threshold) continue
+      add(peer, id, clockAheadMs)
+      add(id, peer, -clockAheadMs)
+    }
+  }
+  const [worst] = [...offsets].toSorted(([, a], [, b]) =>
+    Number(isFar(b)) - Number(isFar(a)) || b.size - a.size || largest(b) - largest(a)
+  )
+  if (worst === undefined) return []
+  const [id, of] = worst
+  const aheadMs = [...of.values()].find((ms) => Math.abs(ms) === largest(of)) ?? 0
+  const others = [...of].filter(([, ms]) => Math.abs(ms - aheadMs) < threshold).map(([other]) => other)
+  // Either of two clocks may be the wrong one.
+  return [{ ...clockOffset(id, aheadMs, listed(others.toSorted())), ids: of.size === 1 ? [id, ...others] : [id] }]
+}
+
+/** The time that a backup may take before it counts as late, if its interval is shorter. */
+const savingMs = 60_000
+
+const backups = ({ backups, id }: ServerStatus): Findings => {
+  if (backups === undefined) return []
+  const { ageMs, everyMs, failures, problem, sizeBytes } = backups
+  const latest = sizeBytes === undefined
+    ? `it has saved none since its start ${duration(ageMs)} ago`
+    : `its latest is ${duration(ageMs)} old`
+  if (failures > 0) return [finding("backupFails", [id], { detail: ` (${problem}), and ${latest}` })]
+  const isLate = ageMs > Math.max(problems.backupLate.threshold * everyMs, everyMs + savingMs)
+  return isLate ? [finding("backupLate", [id], { latest })] : []
+}
+
+const count = (name: Counted) => ({ recent }: ServerStatus): number => recent?.[name] ?? 0
+
+/** A server has one of these problems if its value is above the threshold, or above 0. */
+const measures: ReadonlyArray<readonly [Name, (status: ServerStatus) => number]> = [
+  ["elections", count("leaderChanges")],
+  // One or two slow writes of a quiet server are chance.
+  ["slowDisk", (status) => {
+    const slow = count("slowLogWrites")(status)
+    return slow < 3 ? 0 : 100 * slow / Math.max(slow, count("logWrites")(status))
+  }],
+  ["pauses", count("longPauses")],
+  // A stalled state machine and a lost state have findings of their own.
+  ["unapplied", (one) => one.stalled || one.lastApplied < one.prevLogIndex ? 0 : one.commitIndex - one.lastApplied],
+  ["snapshotFailed", count("snapshotsFailed")],
+  ["outcomesUnknown", count("outcomesUnknown")],
+  ["overloaded", count("overloaded")],
+  ["connectionsRefused", count("connectionsRefused")],
+  ["sessionsRefused", ({ sessionsRefused = 0 }) => sessionsRefused]
+]
+
+/** Gives the figure of the worst servers, and names the others. */
+const measured = (statuses: Statuses): Findings => {
+  const blocked = idsOf(statuses.filter((status) => count("eventLoopBlocks")(status) > 0))
+  const cause = blocked.length > 0
+    ? `the event loop of ${listed(blocked)} was blocked, and needs more processor time or shorter steps of work`
+    : "look for crashes, lost connections and slow disks in the logs"
+  return measures.flatMap(([name, valueOf]) => {
+    const { text, threshold = 0 }: Problem = problems[name]
+    const found = statuses.filter((status) => valueOf(status) > threshold)
+    if (found.length === 0) return []
+    const value = Math.round(Math.max(...found.map(valueOf)))
+    const claimsFigure = text.includes("{servers}") && text.includes("{value}")
+    const milder = found.filter((one) => claimsFigure && Math.round(valueOf(one)) < value)
+    const worst = finding(name, idsOf(found.filter((one) => !milder.includes(one))), { value, cause })
+    const others = milder.length === 0 ? "" : ` (fewer on ${listed(idsOf(milder))})`
+    return [{ ...worst, ids: idsOf(found), text: worst.text + others }]
+  })
+}
+
+const lag = (answers: Answers, leader: ServerStatus): Findings =>
+  leader.followers.flatMap((follower) => {
+    const value = measureLag(follower, leader) ?? 0
+    if (value < problems.behind.threshold) return []
+    const isBlocked = ClusterHealth.findBlocked(answers).includes(follower.id)
+    const when = isBlocked ? "once it answers the leader and has room on its disk" : "by itself"
+    return finding("behind", [follower.id], { value, when })
+  })
+
+/**
+ * Describes the slowest round trip from the leader, which alone measures all of them continuously.
+ * `share` is its length in election timeouts.
+ */
+export const slowestRoundTrip = (answers: Answers): (Finding & { readonly share: number }) | undefined => {
+  const { id: leader = "", peers = [] } = answers.leader ?? {}
+  const timeout = Math.min(...ClusterHealth.answeredStatuses(answers).flatMap((one) => one.electionTimeoutMsMin ?? []))
+  const [slowest] = peers.flatMap(({ id, problem, roundTripMs: ms }) =>
+    problem !== null || ms === null ? [] : { id, ms }
+  )
+    .toSorted((a, b) => b.ms - a.ms)
+  if (slowest === undefined) return undefined
+  const wantedMs = 10 * Math.ceil(slowest.ms)
+  const values = { leader, timeout, value: Number(slowest.ms.toFixed(1)), wanted: `${wantedMs}-${2 * wantedMs}` }
+  return { ...finding("slowNetwork", [slowest.id], values), share: slowest.ms / timeout }
+}
+
+/** Finds a value that all servers should share. Example: "0.1.0 (n1 and n2), 0.2.0 (n3)". */
+const differences = (name: Name, statuses: Statuses, of: (status: ServerStatus) => string): Findings => {
+  const values = [...new Set(statuses.map(of))].map((value) =>
+    `${value} (${listed(idsOf(statuses.filter((status) => of(status) === value)))})`
+  )
+  return values.length < 2 ? [] : [finding(name, idsOf(statuses), { values: values.join(", ") })]
+}
+
+/** Names the members that keep the others from using new commands. */
+const level = ({ level = 0, supportedLevels = {} }: ServerStatus): Findings => {
+  const highest = Math.max(level, ...Object.values(supportedLevels))
+  const earlier = Object.entries(supportedLevels).filter(([, supported]) => supported < highest).map(([id]) => id)
+  return highest === level ? [] : ifAny("level", earlier, { level, highest })
+}
+
+/** Returns all problems of a cluster, the most serious one first. */
+export const judge = (answers: Answers): Findings => {
+  const { leader, servers } = answers
+  const statuses = ClusterHealth.answeredStatuses(answers)
+  const full = idsOf(statuses.filter(({ disk }) => disk === "full"))
+  const timed = statuses.filter(({ electionTimeoutMsMin }) => electionTimeoutMsMin !== undefined)
+  const trip = slowestRoundTrip(answers)
+  return [
+    ...Availability.leadership(answers),
+    ...ifAny(ClusterHealth.areWritesOutOfRoom(answers) ? "disksStopWrites" : "diskFull", full),
+    ...Availability.silence(answers),
+    ...(leader === undefined ? [] : oldLeaders(statuses, leader)),
+    ...differences("clusters", statuses, ({ clusterId }) => clusterId),
+    ...statuses.flatMap((status) => ownTrouble(status, leader !== undefined)),
+    ...limits(statuses),
+    ...statuses.flatMap(certificates),
+    ...copies(statuses),
+    ...clocks(statuses),
+    ...statuses.flatMap(backups),
+    ...measured(statuses),
+    ...(leader === undefined ? [] : lag(answers, leader)),
+    ...(trip !== undefined && trip.share >= problems.slowNetwork.threshold ? [trip] : []),
+    ...differences("timeouts", timed, (one) => `${one.electionTimeoutMsMin}-${one.electionTimeoutMsMax} ms`),
+    ...differences("versions", statuses, ({ version }) => version),
+    ...(leader === undefined ? [] : level(leader)),
+    ...ifAny("jointChange", servers.flatMap(({ id, member }) => member === "leaving" ? id ?? [] : []))
+  ].toSorted((a, b) => Number(b.severity === "fail") - Number(a.severity === "fail"))
+}

@@ -1,0 +1,346 @@
+/**
+ * The problems of a cluster, with their thresholds and words. `Judge.ts` finds them, and
+ * `titan status`, `titan doctor` and the dashboard show them. `test/tidy/health.test.ts` compares
+ * `ops/prometheus/alerts.yaml` with this table.
+ *
+ * Facts that no server's status has are judged by the front end that has them:
+ *
+ * - `titan doctor` measures its own machine, and reads the delays of event loops from `/metrics`.
+ * - The dashboard notices that it has lost its server, and forecasts the size of the store.
+ * - Prometheus notices failed scrapes, and has the metrics of queues, scheduled jobs and locks.
+ */
+import { lagEntriesWarn } from "../status/FollowerLag.ts"
+import { listed } from "../text/Wording.ts"
+
+export interface Problem {
+  /** "fail" makes `titan doctor` exit with 1, so no step of an upgrade may cause it. */
+  readonly severity: "warn" | "fail"
+  /** The name of the check in `titan doctor`. */
+  readonly check: string
+  /** The page of the dashboard's help, which names a page of the documentation. */
+  readonly topic: string
+  readonly threshold?: number
+  /** The judge replaces names in braces, here and in `advice`. */
+  readonly text: string
+  readonly advice: string
+  /** The alert rules. A problem has none if the metrics lack its facts, or it needs no action. */
+  readonly alerts?: ReadonlyArray<string>
+  /** True if the dashboard can't have the facts, because they are the flags of a command. */
+  readonly isOfCommand?: true
+}
+
+/** The events that a server counts for its status, and for how many minutes. */
+export const windowMinutes = {
+  leaderChanges: 15,
+  logWrites: 5,
+  slowLogWrites: 5,
+  eventLoopBlocks: 10,
+  longPauses: 10,
+  snapshotsFailed: 15,
+  outcomesUnknown: 5,
+  overloaded: 5,
+  connectionsRefused: 5
+} as const
+
+export type Counted = keyof typeof windowMinutes
+
+/** A write to the log is slow if it takes longer. */
+export const slowWriteMs = 100
+
+const lately = (name: Counted): string => `in the last ${windowMinutes[name]} minutes`
+
+const warn = <const Topic>(check: string, topic: Topic) => ({ severity: "warn", check, topic }) as const
+const fail = <const Topic>(check: string, topic: Topic) => ({ severity: "fail", check, topic }) as const
+
+const checkNetwork = "check the network and the addresses between them; their logs have the errors"
+const restoreMajority =
+  "a majority of the voters must run and reach each other. Only if the others are lost for good, use titan recover (docs/how-to/lost-quorum.md)"
+const freeSpace = "free some space, or use a larger disk; no restart is needed"
+const silent = "{servers} {have} not answered{for}{outlook}"
+const stalled = {
+  text: "the state machine of {servers} has stalled while {work}",
+  advice:
+    "find out what apply or the query is waiting for. A restart doesn't help, because it applies the same entries again; a query ends when its caller gives up"
+}
+const clocks = {
+  text: "the clocks differ: {servers} is {time} {ahead} {others}",
+  advice:
+    "scheduled jobs, delayed jobs and sessions follow the leader's clock: synchronize the clocks of all machines with NTP"
+}
+/** `LimitAdvice.ts` has the threshold, the words and the advice of each limit. */
+const limit = { text: "{usage} on {servers}", advice: "{advice}" }
+
+export const problems = {
+  notAdded: {
+    ...warn("servers", "not-ready"),
+    text: "this server waits to be added to a cluster",
+    advice: "add it with titan member add, or start it with --join"
+  },
+  noMajority: {
+    ...fail("servers", "lost-quorum"),
+    text: "no leader{for}, and nothing can be written until {needed} of {all} servers run",
+    advice: restoreMajority
+  },
+  leaderWithoutMajority: {
+    ...fail("servers", "lost-quorum"),
+    text: "only {up} of {all} servers can take part, and nothing can be written until {needed} do",
+    advice: restoreMajority
+  },
+  leaderOutOfReach: {
+    ...warn("servers", "no-leader"),
+    text: "no leader answers, but {servers} follows {leader}",
+    advice: "the cluster may work; clients must be able to reach the URL of the leader"
+  },
+  election: {
+    ...warn("servers", "no-leader"),
+    text: "no leader{for}; the servers choose one, and writes wait",
+    advice: "an election takes a moment, and a new cluster first waits for all voters"
+  },
+  noLeader: {
+    ...fail("servers", "no-leader"),
+    // In milliseconds. An election usually ends sooner.
+    threshold: 3000,
+    text: "no leader{for}, and nothing can be written{detail}",
+    advice:
+      "check the network and the addresses between the servers. Their logs say why they elect none, such as round trips or disks that are too slow for --election-timeout-ms. A new cluster first waits for all voters",
+    alerts: ["TitanNoLeader"]
+  },
+  diskFull: {
+    ...warn("servers", "disk-full"),
+    text: "the disk of {servers} is full, and it takes no writes while it leads",
+    advice: freeSpace,
+    alerts: ["TitanDiskFull"]
+  },
+  disksStopWrites: {
+    ...fail("servers", "disk-full"),
+    text: "the disk of {servers} is full, and nothing can be written until there is room",
+    advice: freeSpace
+  },
+  notAsked: {
+    ...warn("servers", "server-down"),
+    text: "{servers} could not be asked",
+    advice: "give the URL with --endpoint",
+    isOfCommand: true
+  },
+  otherServer: {
+    ...warn("servers", "server-down"),
+    text: "another server answers in the place of {servers}",
+    advice: "give each server a URL of its own, which no load balancer shares, and check the ids of the servers"
+  },
+  refused: {
+    ...warn("servers", "server-down"),
+    text: "{servers} refused this client",
+    advice: "check --token-file, --ca and the URL",
+    isOfCommand: true
+  },
+  unknownEndpoint: {
+    ...warn("servers", "server-down"),
+    text: "no answer from {servers}, and no member of the cluster has this URL",
+    advice: "correct --endpoint or TITAN_ENDPOINTS",
+    isOfCommand: true
+  },
+  outOfReach: {
+    ...warn("servers", "server-down"),
+    text: "{servers} {have} not answered, although other servers get answers",
+    advice: "check the network to {servers}; if it is slow, commands need a higher --timeout-ms"
+  },
+  hangs: {
+    ...warn("servers", "server-down"),
+    text: silent,
+    advice:
+      "look for a machine that is off or overloaded, a process that hangs, or a firewall; if the link is slow, commands need a higher --timeout-ms"
+  },
+  down: {
+    ...warn("servers", "server-down"),
+    text: silent,
+    advice: "start the servers that are down, and check the network to them",
+    alerts: ["TitanNoFailureTolerated"]
+  },
+  cutOff: {
+    ...warn("servers", "server-down"),
+    text: "{servers} {have} not answered the leader {leader}{for}{outlook}",
+    advice: `if this lasts, ${checkNetwork}`
+  },
+  oldLeader: {
+    ...warn("servers", "old-leader"),
+    text: "{servers} still acts as leader, but {leader} has replaced it, and writes to {servers} fail",
+    advice: `if this lasts, ${checkNetwork}`
+  },
+  notReady: { ...warn("servers", "not-ready"), text: "{reason}", advice: "the log of {servers} has the details" },
+  clusters: {
+    ...warn("servers", "clusters"),
+    text: "these are servers of different clusters: {values}",
+    advice: "check the addresses and the data directory of each server; their logs say what to do"
+  },
+  stalled: { ...warn("state machine", "not-ready"), ...stalled },
+  stalledLong: {
+    ...fail("state machine", "not-ready"),
+    ...stalled,
+    threshold: 10_000,
+    alerts: ["TitanStateMachineStalled"]
+  },
+  limitNear: {
+    ...warn("limits", "limits"),
+    ...limit,
+    alerts: ["TitanLimitNear", "TitanStoreFillsUp", "TitanDiskFillsUp", "TitanHeapRunsOut", "TitanFilesRunOut"]
+  },
+  limitReached: { ...fail("limits", "limits"), ...limit, alerts: ["TitanStoreFull"] },
+  sessionsRefused: {
+    ...warn("sessions", "limits"),
+    text: "{servers} refused {value} sessions since the start, because all --sessions were in use",
+    advice: "raise --sessions on every server, or let programs share a client"
+  },
+  certificateExpires: {
+    ...warn("certificates", "certificates"),
+    // In days, as in the log. The alerts come later, after automatic renewals have had their time.
+    threshold: 30,
+    text: "the {certificate} of {servers} expires in {time}",
+    advice: "renew it: {how}",
+    alerts: ["TitanCertificateExpires", "TitanCertificateExpiresNow"]
+  },
+  certificateExpired: {
+    ...fail("certificates", "certificates"),
+    text: "the {certificate} of {servers} has expired",
+    advice: "renew it: {how}"
+  },
+  copied: {
+    ...warn("copies", "copies"),
+    text: "two processes ran as {servers} from copies of one data directory{detail}, and one was refused",
+    advice:
+      "stop the copy and delete its data directory. To use its machine for another server, give that a new id, an empty directory and --join. To move {servers}, stop it before you copy its directory",
+    alerts: ["TitanServerCopied"]
+  },
+  clocksDiffer: { ...warn("clocks", "clocks"), ...clocks, threshold: 1000, alerts: ["TitanClocksDiffer"] },
+  clocksFarApart: { ...fail("clocks", "clocks"), ...clocks, threshold: 60_000, alerts: ["TitanClocksFarApart"] },
+  backupFails: {
+    ...warn("backups", "backups"),
+    text: "the automatic backups of {servers} fail{detail}",
+    advice:
+      "check that --backup-dir is mounted, has room, and lets the server's user create and delete files. The server tries again by itself",
+    alerts: ["TitanBackupFails"]
+  },
+  backupLate: {
+    ...warn("backups", "backups"),
+    // In intervals between backups.
+    threshold: 2,
+    text: "the automatic backups of {servers} are late, and {latest}",
+    advice: "a backup waits for a leader. If the server has one, check whether the file system of --backup-dir hangs",
+    alerts: ["TitanBackupOld"]
+  },
+  elections: {
+    ...warn("elections", "strain"),
+    threshold: 4,
+    text: `the leader has changed {value} times ${lately("leaderChanges")}`,
+    advice:
+      "writes wait during each election. Unless restarts or titan transfer-leader explain the changes, {cause}; a higher --election-timeout-ms on all servers tolerates longer pauses",
+    alerts: ["TitanLeaderChangesOften"]
+  },
+  slowDisk: {
+    ...warn("slow disks", "strain"),
+    threshold: 1,
+    text: `the disk of {servers} is slow: {value} % of the writes ${
+      lately("slowLogWrites")
+    } took more than ${slowWriteMs} ms`,
+    advice:
+      "every write waits for a majority of the disks: use a local SSD without other load. A machine without spare processor time has the same effect",
+    alerts: ["TitanDiskSlow"]
+  },
+  pauses: {
+    ...warn("pauses", "strain"),
+    threshold: 2,
+    text: `the event loop of {servers} was blocked for longer than a second, {value} times ${lately("longPauses")}`,
+    advice:
+      "the server answers nothing meanwhile: give it more processor time, or shorten long steps of work in its process. Its log has the times",
+    alerts: ["TitanEventLoopBlocked"]
+  },
+  unapplied: {
+    ...warn("applying", "strain"),
+    threshold: 10_000,
+    text: "the state machine of {servers} is {value} entries behind its log",
+    advice: "this passes after a start or a burst of writes; if it lasts, make apply faster, or write less",
+    alerts: ["TitanApplyLags"]
+  },
+  snapshotFailed: {
+    ...warn("snapshots", "strain"),
+    text: `a snapshot of {servers} has failed ${lately("snapshotsFailed")}`,
+    advice:
+      "the log grows until one succeeds, and the server tries again by itself: its log says whether the disk lacks room or the state can't be encoded",
+    alerts: ["TitanSnapshotsFail"]
+  },
+  outcomesUnknown: {
+    ...warn("unknown outcomes", "strain"),
+    threshold: 30,
+    text: `{value} writes to {servers} had an unknown outcome ${lately("outcomesUnknown")}`,
+    advice: "look for elections, a missing majority or slow disks at that time. Clients in a session retry safely",
+    alerts: ["TitanOutcomesUnknown"]
+  },
+  overloaded: {
+    ...warn("overload", "strain"),
+    threshold: 300,
+    text: `{servers} refused {value} requests ${lately("overloaded")}, because too many waited`,
+    advice: "find out what delays them, such as a slow disk or a missing majority, or slow the clients down",
+    alerts: ["TitanOverloaded"]
+  },
+  connectionsRefused: {
+    ...warn("connections", "strain"),
+    text: `{servers} refused connections ${lately("connectionsRefused")}, because too many were open`,
+    advice: "let clients share connections, or raise --connections-max and the limit of open files",
+    alerts: ["TitanConnectionsRefused"]
+  },
+  behind: {
+    ...warn("replication", "behind"),
+    threshold: lagEntriesWarn,
+    text: "{servers} is {value} entries behind the leader",
+    advice: "it catches up {when}; if the number stays high, its disk or network is too slow",
+    alerts: ["TitanFollowerLags"]
+  },
+  slowNetwork: {
+    ...fail("round trips", "strain"),
+    // In election timeouts. `titan doctor` always shows this measurement, and advises earlier.
+    threshold: 0.5,
+    text: "a round trip from the leader {leader} to {servers} takes {value} ms, and elections start after {timeout} ms",
+    advice: "set --election-timeout-ms to at least {wanted} on all servers, or find the cause of the delay"
+  },
+  timeouts: {
+    ...warn("timeouts", "no-leader"),
+    text: "the election timeouts differ: {values}",
+    advice: "give all servers the same --election-timeout-ms"
+  },
+  versions: {
+    ...warn("versions", "versions"),
+    text: "the versions differ: {values}",
+    advice: "complete the upgrade, one server after the other (docs/how-to/upgrade.md)",
+    alerts: ["TitanVersionsDiffer"]
+  },
+  level: {
+    ...warn("versions", "versions"),
+    text: "feature level {level} is in force; level {highest} follows once {servers} {have} been upgraded",
+    advice: "complete the upgrade, one server after the other (docs/how-to/upgrade.md)"
+  },
+  jointChange: {
+    ...warn("members", "joint-change"),
+    text: "several members are being changed at once; these still vote: {servers}",
+    advice: "keep them running until the change is complete"
+  }
+} as const satisfies Record<string, Problem>
+
+export type Name = keyof typeof problems
+
+/** A problem that these servers have. */
+export interface Finding extends Pick<Problem, "severity" | "check" | "text" | "advice"> {
+  readonly name: Name
+  readonly topic: (typeof problems)[Name]["topic"]
+  readonly ids: ReadonlyArray<string>
+}
+
+/** Puts a problem into words. `{servers}` and `{have}` come from `ids`, the rest from `values`. */
+export const finding = (
+  name: Name,
+  ids: ReadonlyArray<string>,
+  values: Readonly<Record<string, string | number>> = {}
+): Finding => {
+  const { advice, check, severity, text, topic } = problems[name]
+  const all: typeof values = { servers: listed(ids), have: ids.length === 1 ? "has" : "have", ...values }
+  const fill = (words: string): string => words.replaceAll(/\{(\w+)\}/g, (braces, key) => String(all[key] ?? braces))
+  return { name, severity, check, topic, ids, text: fill(text), advice: fill(advice) }
+}
