@@ -125,6 +125,6 @@ describe("titan lock --once-per", () => {
       yield* TestClock.adjust("55 seconds")
       yield* ask(job("the next minute"))
       assert.deepStrictEqual(runs, ["a day ahead", "20 seconds behind", "the next minute"])
-      assert.match((yield* TestConsole.errorLines).join(""), /^titan: warning: .* is 1440 min ahead of .*NTP$/)
+      assert.match((yield* TestConsole.errorLines).join(""), /^titan: warning: .* is 24 h ahead of .*NTP$/)
     }).pipe(Effect.provide(TestConsole.layer)))
 })

@@ -5,6 +5,7 @@ import * as Cause from "effect/Cause"
 import * as Schema from "effect/Schema"
 import * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
+import { counted } from "../../../services/text/Wording.ts"
 import * as Arguments from "../../kv/Arguments.ts"
 import { errorMax } from "../../kv/jobs/JobMoves.ts"
 
@@ -40,8 +41,7 @@ export class JobFailed extends Schema.TaggedError<JobFailed>()("JobFailed", {
   error: Schema.String
 }) {
   override get message(): string {
-    const attempts = this.attempts === 1 ? "1 attempt" : `${this.attempts} attempts`
-    return `${named(this)} has failed after ${attempts}: ${this.error.split("\n", 1)[0]}`
+    return `${named(this)} has failed after ${counted(this.attempts, "attempt")}: ${this.error.split("\n", 1)[0]}`
   }
 }
 
@@ -91,8 +91,9 @@ export class QueueBusy extends Schema.TaggedError<QueueBusy>()("QueueBusy", {
   outcome: Schema.tag("not-applied")
 }) {
   override get message(): string {
-    const jobs = this.running === 1 ? "1 running job" : `${this.running} running jobs`
-    return `not applied: queue ${JSON.stringify(this.queue)} has ${jobs}; pause it and wait, or delete it with force`
+    return `not applied: queue ${JSON.stringify(this.queue)} has ${
+      counted(this.running, "running job")
+    }; pause it and wait, or delete it with force`
   }
 }
 

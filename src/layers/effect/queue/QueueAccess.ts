@@ -9,6 +9,7 @@ import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
 import { toEntry } from "../../kv/client/KeyRange.ts"
+import { isTooNew } from "../../kv/client/LeaseTimelines.ts"
 import { connection, direct, malformed } from "../../kv/client/StoreAccess.ts"
 import { byteKey } from "../../kv/client/StoreArguments.ts"
 import * as Txn from "../../kv/client/Txn.ts"
@@ -76,9 +77,6 @@ export const operationsOf = (keys: QueueKeys, revision: number, move: (moves: Mo
 /** Returns whether the store has no room for a command. */
 export const isRefused = (error: RequestError): boolean =>
   error._tag === "TooLarge" || (error._tag === "DiskFull" && error.isStoreFull === true)
-
-const isTooNew = (error: RequestError): boolean =>
-  error._tag === "Malformed" && (error.reason === "TooNew" || error.reason === "Unreadable")
 
 const clientOf = (store: KeyValueClient.Service): RaftClient.RaftClient["Service"] | undefined =>
   Reflect.get(store, connection)

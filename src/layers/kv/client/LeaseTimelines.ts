@@ -29,7 +29,7 @@ export interface LeaseTimelines<E1, E2> {
  * Returns true if the servers don't know timelines. A cluster with an earlier version, or a new one
  * that waits for its last server, can have replaced the one that the client knew.
  */
-const isTooNew = (error: { readonly _tag: string; readonly reason?: unknown }): boolean =>
+export const isTooNew = (error: { readonly _tag: string; readonly reason?: unknown }): boolean =>
   error._tag === "Malformed" && (error.reason === "TooNew" || error.reason === "Unreadable")
 
 /** Returns the leases to which an operation attaches keys. */
