@@ -84,6 +84,10 @@ const causeOf = (answers: ClusterAnswers, found: Found): Name | undefined => {
   })?.[0]
 }
 
+/** A new leader has no contact with a server that was down at its election; the peers know it. */
+const silentMs = (answers: ClusterAnswers, found: Found): number =>
+  findContactAge(answers, found) ?? findContactAge({ ...answers, leader: undefined }, found) ?? 0
+
 const describeOutlook = (answers: ClusterAnswers, silent: ReadonlyArray<Found>): string => {
   const left = failuresTolerated(answers)
   if (left < 0) return ""
@@ -97,7 +101,7 @@ export const silence = (answers: ClusterAnswers): ReadonlyArray<Finding> =>
   [...new Set(answers.servers.flatMap((one) => causeOf(answers, one) ?? []))].map((name) => {
     const silent = answers.servers.filter((one) => causeOf(answers, one) === name)
     return finding(name, silent.map(({ id, url }) => id ?? url ?? "-"), {
-      for: forTime(Math.min(...silent.map((one) => findContactAge(answers, one) ?? 0))),
+      for: forTime(Math.min(...silent.map((one) => silentMs(answers, one)))),
       outlook: describeOutlook(answers, silent),
       leader: answers.leader?.id ?? ""
     })

@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import type { ClusterView } from "../../../src/layers/ui/Protocol.ts"
 import { describeHealthy, findLostServer, findProblems, mayFail } from "../../../src/ui/dashboard/overview/Problems.ts"
-import { down, timeMs, up, view } from "./views.ts"
+import { down, peer, timeMs, up, view } from "./views.ts"
 
 /** Returns the sentence of the most serious problem, after its level. */
 const worst = (cluster: ClusterView): string => {
@@ -32,6 +32,14 @@ describe("the most serious problem of a cluster", () => {
     assert.strictEqual(
       worst(view([up("n1"), { ...down("n2", 300_000), member: "learner" }])),
       "warn: n2 has not answered for 5 min; writes go on"
+    )
+  })
+
+  it("is a former leader that is down, with the time since its successor reached it", () => {
+    const next = up("n2", { peers: [peer("n1", { problem: "ConnectionRefused", contactAgeMs: 7000 })] })
+    assert.strictEqual(
+      worst(view([down("n1", null), next, up("n3")], "n2")),
+      "warn: n1 has not answered for 7 s; one more failure stops writes"
     )
   })
 
