@@ -27,10 +27,8 @@ type Input = typeof Input.Type
 const connectionRefusals: ReadonlyArray<Refusal> = ["TooManyConnections", "Overloaded"]
 const tags: ReadonlySet<unknown> = new Set([
   ...connectionRefusals,
-  ...Object.values(Api).flatMap((exported) =>
-    typeof exported === "function" && exported.prototype instanceof Error && "identifier" in exported
-      ? [exported.identifier]
-      : []
+  ...Object.entries<unknown>(Api).flatMap(([name, exported]) =>
+    Schema.isSchema(exported) && exported.ast.annotations?.["httpApiStatus"] !== undefined ? [name] : []
   )
 ])
 
