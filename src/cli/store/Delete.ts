@@ -1,8 +1,34 @@
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
+import { usageError } from "../Outcome.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
+import * as StoreRequest from "./StoreRequest.ts"
+
+interface Flags extends Client.Flags {
+  readonly key: string
+  readonly ifRevision: Option.Option<number>
+  readonly yes: boolean
+}
+
+const withPrefix = Effect.fnUntraced(function*(flags: Flags) {
+  if (Option.isSome(flags.ifRevision)) {
+    return yield* usageError("--if-revision: only for a single key, without --prefix")
+  }
+  const prefix = yield* StoreRequest.validPrefix(flags.key)
+  // An unset variable in a script must not delete everything.
+  if (prefix === "" && !flags.yes) {
+    return yield* usageError(
+      "nothing was deleted: the prefix is empty, which means all keys; to delete them all, add --yes"
+    )
+  }
+  const { deleted, revision } = yield* Client.write(flags, (store) => store.deleteRange({ prefix }))
+  if (deleted === 0) return yield* StoreRequest.noKey(prefix)
+  yield* Client.print(flags, { revision, deleted }, `deleted ${counted(deleted, "key")} at revision ${revision}`)
+})
 
 export const command = Command.make("delete", {
   key: Argument.String("KEY"),
@@ -12,7 +38,7 @@ export const command = Command.make("delete", {
   ...Client.flags
 }, (flags) =>
   Effect.gen(function*() {
-    if (flags.prefix) return yield* (yield* Effect.promise(() => import("./DeleteRange.ts"))).run(flags)
+    if (flags.prefix) return yield* withPrefix(flags)
     const key = yield* Client.validKey(flags.key)
     const condition = yield* Client.condition(flags.ifRevision)
     const result = yield* Client.write(flags, (store) => store.delete(key, condition))

@@ -5,6 +5,7 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Record from "effect/Record"
+import type { Entry } from "../../layers/kv/Client.ts"
 import { listLimitDefault, listLimitMax } from "../../layers/kv/model/Limits.ts"
 import * as Options from "../../layers/kv/model/OperationOptions.ts"
 import * as Client from "../Client.ts"
@@ -13,6 +14,7 @@ import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as Shown from "./Shown.ts"
+import * as StoreJson from "./StoreJson.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 
 const toFlag = ({ parameter, text, type }: Options.Option): Flag.Flag<unknown> => {
@@ -25,6 +27,42 @@ const toFlag = ({ parameter, text, type }: Options.Option): Flag.Flag<unknown> =
 
 /** The command treats the named options itself, and passes `selection` on to the store. */
 const { after, countOnly: _, keysOnly, limit, revision: __, ...selection } = Options.range
+
+interface Flags extends Client.Flags, Client.Reading {
+  readonly prefix: string
+  readonly keysOnly: boolean
+  readonly count: boolean
+  /** Further options of the range, which the client checks. */
+  readonly selection: object
+  readonly revision: Option.Option<number>
+}
+
+type Row = Pick<Entry, "key" | "revision" | "version" | "value"> & Partial<Pick<Entry, "keyBytes">>
+
+const print = Effect.fnUntraced(function*(flags: Flags, items: ReadonlyArray<Row>, json: { readonly more: boolean }) {
+  const name = ({ key, keyBytes }: Row) => keyBytes === undefined ? Shown.text(key) : Shown.key({ key, keyBytes })
+  const rows = items.map((item) => [name(item), `${item.revision}`, `${item.version}`, Shown.value(item.value)])
+  const text = flags.keysOnly
+    ? items.map(name).join("\n")
+    : Table.format([["KEY", "REVISION", "VERSION", "VALUE"], ...rows])
+  // Programs that read keys would take an empty line for a key.
+  if (flags.json || text !== "") yield* Client.print(flags, json, text)
+  if (json.more && !flags.json) yield* Console.error(Shown.more(items.at(-1)?.key ?? ""))
+})
+
+const listRange = Effect.fnUntraced(function*(flags: Flags, page: { readonly limit: number; readonly after?: string }) {
+  const { keysOnly } = flags
+  const prefix = yield* StoreRequest.validPrefix(flags.prefix)
+  const reading = yield* StoreRequest.parseReading(flags)
+  const options = flags.count ? { countOnly: true } : { keysOnly, ...page, ...flags.selection }
+  const { count, items, more, revision } = yield* StoreRequest.read(
+    flags,
+    (store) => store.range({ prefix }, { ...options, ...reading })
+  )
+  if (flags.count) return yield* Client.print(flags, { count, revision }, String(count))
+  const json = { items: items.map((item) => StoreJson.entry(item, keysOnly)), revision, more }
+  yield* print(flags, items, json)
+})
 
 export const command = Command.make("list", {
   prefix: Argument.String("PREFIX").pipe(Argument.withDefault("")),
@@ -48,23 +86,17 @@ export const command = Command.make("list", {
   Effect.gen(function*() {
     const { limit, prefix } = flags
     if (limit < 1 || limit > listLimitMax) return yield* usageError(`--limit ${limit}: expected 1 to ${listLimitMax}`)
+    const page = Option.isSome(flags.after) ? { limit, after: flags.after.value } : { limit }
     const isSelected = Object.values(flags.selection).some((value) => value !== undefined)
     if (flags.keysOnly || flags.count || isSelected || Option.isSome(flags.revision)) {
-      return yield* (yield* Effect.promise(() => import("./ListRange.ts"))).run(flags)
+      return yield* listRange(flags, page)
     }
-    const after = Option.isSome(flags.after) ? { after: flags.after.value } : {}
-    const { answer: listed, staleness } = yield* Client.read(flags, { _tag: "List", prefix, limit, ...after })
+    const { answer: listed, staleness } = yield* Client.read(flags, { _tag: "List", prefix, ...page })
     if (listed._tag !== "Listed") {
       return yield* new CommandFailed({ exitCode: failed, message: "the server's answer is not a list of keys" })
     }
     const { items, more, revision } = listed
-    const rows = items.map((
-      { key, value, ...item }
-    ) => [Shown.text(key), `${item.revision}`, `${item.version}`, Shown.value(value)])
-    yield* Client.print(
-      flags,
-      { items: items.map((item) => ({ ...item, value: Client.base64(item.value) })), revision, more, ...staleness },
-      Table.format([["KEY", "REVISION", "VERSION", "VALUE"], ...rows])
-    )
-    if (more && !flags.json) yield* Console.error(Shown.more(items.at(-1)?.key ?? ""))
+    const shown = items.map((item) => ({ ...item, value: Client.base64(item.value) }))
+    const json = { items: shown, revision, more, ...staleness }
+    yield* print(flags, items, json)
   })).pipe(Command.withDescription("List the keys that start with PREFIX, in order, with their values"))

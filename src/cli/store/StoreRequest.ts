@@ -49,6 +49,9 @@ export const validPrefix = (prefix: string): Effect.Effect<string, CommandFailed
   return problem === undefined ? Effect.succeed(prefix) : Effect.fail(usageError(`the prefix ${problem}`))
 }
 
+export const noKey = (prefix: string): CommandFailed =>
+  Client.toFailed({ _tag: "KeyNotFound", message: `no key starts with ${JSON.stringify(prefix)}` })
+
 /** Reads the keys that start with `prefix`, as they were at one moment, however long that takes. */
 export const snapshot = Effect.fnUntraced(function*(
   store: Store,
