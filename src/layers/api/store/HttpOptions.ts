@@ -1,4 +1,4 @@
-/** Turns the options of operations (`OperationOptions.ts`) into JSON fields and query parameters. */
+/** Turns the table `OperationOptions.ts` into JSON fields and query parameters. */
 import * as Record from "effect/Record"
 import * as Schema from "effect/Schema"
 import { keysAfter, toKeys } from "../../kv/client/KeyRange.ts"

@@ -78,7 +78,7 @@ const optionProblem = (given: object, name: string, type: Option["type"]): strin
   return option === undefined ? undefined : checks[type](option, name)
 }
 
-/** Returns a check of an operation's options. `what` is the subject of messages, such as "a range". */
+/** Returns a check of options. `what` is the subject of its messages, such as "a range". */
 export const checkOf = <O extends object>(table: Readonly<Record<keyof O & string, Option>>, what: string) => {
   const entries = Record.toEntries(table)
   const names = Record.map(table, () => true as const)
