@@ -12,7 +12,7 @@ const ofQueues = sources.filter((file) => /\/(?:queues?|jobs|metrics)\//.test(fi
 /** These words have other meanings in the code, such as the attempts that have begun. */
 const ambiguous = new Set(["id", "delay", "group", "attempts", "keep"])
 
-/** Returns the files whose code has the name of an option, or that of its milliseconds. */
+/** Returns the files whose code names an option, such as `timeLimit` or `timeLimitMs`. */
 const filesNaming = (name: string): ReadonlyArray<string> =>
   ofQueues.filter((file) => new RegExp(`\\b${name}(?:Ms)?\\b`).test(withoutDocstrings(file).replaceAll(/\/\/ .*/g, "")))
 

@@ -113,7 +113,7 @@ export interface Row {
   readonly hint: string
 }
 
-/** The order of the rows is that of the flags, and of the fields in stored records. */
+/** Flags and the fields of stored records follow the order of these rows. */
 export const table: ReadonlyArray<Row> = [{
   name: "id",
   type: "text",

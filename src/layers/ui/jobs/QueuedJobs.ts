@@ -12,7 +12,7 @@ import { makeKeys } from "../../effect/queue/QueueAccess.ts"
 import { KeyValueClient } from "../../kv/Client.ts"
 import { prefixOf } from "../../kv/Names.ts"
 import { answer, body, live, query } from "./JobAnswers.ts"
-import type { QueuedJobView, QueueView } from "./Messages.ts"
+import type { QueuedJobView, QueueView, WithNulls } from "./Messages.ts"
 
 /** Requests that run at the same time. */
 const concurrency = 16
@@ -49,18 +49,12 @@ export const list = Effect.flatMap(query(Schema.Struct(Live)), ({ after, since }
 const unlessLong = (text: string | undefined, max: number): string | null =>
   text === undefined || text.length > max ? null : text
 
-const toJob = ({ element, result, ticket, ...job }: States.StoredJob, max: number): QueuedJobView => ({
-  id: job.id,
-  state: job.state,
-  attempts: job.attempts,
+const withNulls = <A extends object>(fields: A) =>
+  Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, value ?? null])) as WithNulls<A>
+
+const toJob = ({ at, element, result, ticket, ...job }: States.StoredJob, max: number): QueuedJobView => ({
+  ...withNulls({ ...job, terms: ticket?.terms, atMs: at?.getTime() }),
   attemptsMax: ticket?.terms?.attempts ?? (ticket?.maxAttempts || null),
-  priority: job.priority,
-  group: job.group ?? null,
-  terms: ticket?.terms ?? null,
-  atMs: job.at?.getTime() ?? null,
-  worker: job.worker ?? null,
-  progress: job.progress ?? null,
-  error: job.error ?? null,
   payload: unlessLong(element, max),
   result: unlessLong(result, max),
   isCut: [ticket?.elementBytes ?? 0, element?.length ?? 0, result?.length ?? 0].some((length) => length > max)
