@@ -6,8 +6,8 @@
  */
 
 /** Example: "n1, n2 and n3". */
-export const listed = (names: ReadonlyArray<string>): string =>
-  names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`
+export const listed = (names: ReadonlyArray<string>, word: "and" | "or" = "and"): string =>
+  names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} ${word} ${names.at(-1)}`
 
 /** Example: "1 key", "2,000 keys". */
 export const counted = (count: number, one: string, several: string = `${one}s`): string =>

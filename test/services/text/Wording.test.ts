@@ -4,8 +4,10 @@ import { byteSize, counted, duration, listed, wholeDuration } from "../../../src
 const assertTexts = (format: (value: number) => string, expected: ReadonlyArray<readonly [number, string]>) =>
   assert.deepStrictEqual(expected.map(([value]) => [value, format(value)]), expected.map((pair) => [...pair]))
 
-it("a list has `and` before its last name", () => {
-  assert.deepStrictEqual([[], ["a"], ["a", "b"], ["a", "b", "c"]].map(listed), ["", "a", "a and b", "a, b and c"])
+it("a list has `and` or `or` before its last name", () => {
+  const lists = [[], ["a"], ["a", "b"], ["a", "b", "c"]]
+  assert.deepStrictEqual(lists.map((names) => listed(names)), ["", "a", "a and b", "a, b and c"])
+  assert.strictEqual(listed(["a", "b", "c"], "or"), "a, b or c")
 })
 
 it("a count is singular only for 1", () => {

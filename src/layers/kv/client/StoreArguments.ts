@@ -4,6 +4,7 @@
  */
 import * as Record from "effect/Record"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
+import { listed } from "../../../services/text/Wording.ts"
 import { key as textKey, options, shown, value, wholeNumber } from "../Arguments.ts"
 import * as Limits from "../model/Limits.ts"
 import { type Option, sortProperties } from "../model/OperationOptions.ts"
@@ -69,7 +70,7 @@ const checks: Readonly<Record<Option["type"], (given: unknown, name: string) => 
   sort: (given, name) =>
     sortProperties.some((property) => property === given)
       ? undefined
-      : `${name} must be ${sorts.slice(0, -1).join(", ")} or ${sorts.at(-1)}, but is ${shown(given)}`,
+      : `${name} must be ${listed(sorts, "or")}, but is ${shown(given)}`,
   lease
 }
 
