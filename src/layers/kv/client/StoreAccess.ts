@@ -30,7 +30,6 @@ import {
   type StoreResult,
   type Timeline
 } from "../v2/Messages.ts"
-import { mayWrite, type Operation } from "../v2/Operations.ts"
 import * as LeaseTimelines from "./LeaseTimelines.ts"
 import { Compacted, FutureRevision, KeyNotFound, LeaseExists, LeaseNotFound, type StoreError } from "./StoreErrors.ts"
 import * as Txn from "./Txn.ts"
@@ -176,19 +175,15 @@ export const textKeys = <E1, E2, E3>(target: Target<E1, E2> & StaleTarget<E3>, w
   return { change, read, readStale }
 }
 
-/** Returns the same put as a command for a text key, if it only sets the value of an ASCII key. */
-const asText = (operation: Operation): Protocol.Command | undefined => {
-  if (operation._tag !== "Put") return undefined
-  const { _tag, key, value, ...options } = operation
-  if (value === undefined || Object.keys(options).length > 0) return undefined
-  if (key.length === 0 || key.length > keyBytesMax || key.some((byte) => byte > 0x7f)) return undefined
-  return { _tag, key: Reflect.apply(String.fromCharCode, undefined, key), value }
+/** Returns a valid key as text if it is ASCII, which needs no decoder. */
+const asciiKey = (key: Uint8Array): string | undefined => {
+  if (key.length === 0 || key.length > keyBytesMax) return undefined
+  for (const byte of key) if (byte > 0x7f) return undefined
+  return Reflect.apply(String.fromCharCode, undefined, key)
 }
 
-const toDone = (result: Protocol.Result): Effect.Effect<Expected<StoreAnswer, "Done">, StoreError | Malformed> =>
-  result._tag === "Written"
-    ? Effect.succeed({ _tag: "Done", revision: result.revision, result: { _tag: "Wrote" } })
-    : expecting(result, [])
+const expectWritten = (result: Protocol.Result) =>
+  result._tag === "Written" ? Effect.succeed(result) : expecting(result, [])
 
 /** Decodes a command from the log. Throws if the bytes are not a command of the store. */
 export const decodeCommand = (bytes: Uint8Array): Protocol.Command | StoreCommand =>
@@ -214,10 +209,11 @@ export interface StoreAccess extends Writes<ProposeError> {
     expected: ReadonlyArray<T>,
     reading?: Reading
   ) => Effect.Effect<Expected<StoreAnswer, T>, ReadError | StoreError | Malformed>
-  /** Runs an operation. One that cannot write is a query, and adds nothing to the log. */
-  readonly run: (
-    operation: Operation
-  ) => Effect.Effect<Expected<StoreAnswer, "Done">, ProposeError | ReadError | StoreError | Malformed>
+  /** Sets the value of a key. This is much faster than `write` with a put. */
+  readonly set: (
+    key: Uint8Array,
+    value: Uint8Array
+  ) => Effect.Effect<{ readonly revision: number }, ProposeError | StoreError | Malformed>
   /** Returns the same, but its reads fail with `Compacted` in another timeline than this one. */
   readonly within: (timeline: string) => Pick<StoreAccess, "read">
   /** Returns the present timeline, or `undefined` if some members don't know timelines yet. */
@@ -277,12 +273,11 @@ export const on = (client: RaftClient["Service"]): StoreAccess => {
         query._tag === "KeepAlive" ? leases.keepAlive(query) : ask(query, reading),
         (given) => expecting(given, expected)
       ),
-    run: (operation) => {
-      const put = asText(operation)
-      if (put !== undefined) return Effect.flatMap(text.change(put), toDone)
-      return mayWrite(operation)
-        ? access.write({ _tag: "Write", operation }, ["Done"])
-        : access.read({ _tag: "Run", operation }, ["Done"])
+    set: (key, value) => {
+      const ascii = asciiKey(key)
+      return ascii === undefined
+        ? access.write({ _tag: "Write", operation: { _tag: "Put", key, value } }, ["Done"])
+        : Effect.flatMap(text.change({ _tag: "Put", key: ascii, value }), expectWritten)
     },
     within: (id) => ({
       read: (query, expected, reading = {}) =>
