@@ -62,7 +62,7 @@ export const toOffer = Effect.fnUntraced(function*(
     value,
     isCustomId: options.id !== undefined,
     delayMs: toMs(options.delay ?? 0) || undefined,
-    terms: toTerms(overriding<AddOptions>(defaults, options), defaults.groupLimit)
+    terms: toTerms(overriding<AddOptions>(defaults, options), defaults.groupLimit ?? 1)
   }
 })
 

@@ -139,6 +139,14 @@ describe("a job queue", () => {
       assert.deepInclude(Option.getOrThrow(yield* whileTimePasses(queue.get(id))), { state: "completed" })
     }))
 
+  it.effect("keeps the options of a job whose queue has null as the limit of groups", () =>
+    Effect.gen(function*() {
+      const source = yield* (yield* start).queue({ groupLimit: null as never })
+      yield* whileTimePasses(source.add("a", { id: "a", group: "ada", priority: 3 }))
+      const job = yield* Effect.flatMap(whileTimePasses(source.get("a")), Effect.fromOption)
+      assert.deepInclude(job, { group: "ada", priority: 3 })
+    }))
+
   it.effect("runs only so many jobs of a group at a time, and lets the others pass", () =>
     Effect.gen(function*() {
       const { queue } = yield* start
