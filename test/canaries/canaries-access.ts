@@ -245,22 +245,22 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K4c",
     rule: "access",
     bug: "a token that may only read can write in a transaction",
-    file: "src/layers/api/store/Transactions.ts",
+    file: "src/layers/api/routes/Transactions.ts",
     find: "  if (refused !== undefined) return yield* refused\n",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/layers/api/store/Store.test.ts"],
+    tests: ["test/layers/api/routes/Store.test.ts"],
     property: /with the role read may read and watch/
   },
   {
     id: "K4d",
     rule: "access",
     bug: "a watch goes on after its token was revoked",
-    file: "src/layers/api/store/Watches.ts",
+    file: "src/layers/api/routes/Watches.ts",
     find: "    untilRevoked(tokens, request),\n",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/layers/api/store/Watches.test.ts"],
+    tests: ["test/layers/api/routes/Watches.test.ts"],
     property: /ends when its token is revoked/
   }
 ]

@@ -5,8 +5,8 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as RequestBody from "../http/RequestBody.ts"
 import { badRequest, type Request } from "./Answers.ts"
+import * as Conditions from "./Conditions.ts"
 import * as Errors from "./Errors.ts"
-import * as Conditions from "./store/Conditions.ts"
 
 /**
  * Refuses unknown properties, because a misspelled one may have been meant to make the change

@@ -25,8 +25,8 @@ import { type Answer, errorAnswer, type Request } from "../Answers.ts"
 import * as Errors from "../Errors.ts"
 import { isSet } from "../Parameters.ts"
 import { bad } from "../Requests.ts"
-import * as KeyRanges from "./KeyRanges.ts"
-import { compactedAt, Formatter } from "./WatchEvents.ts"
+import * as KeyRanges from "../store/KeyRanges.ts"
+import { compactedAt, Formatter } from "../store/WatchEvents.ts"
 
 interface Query extends KeyRanges.Given {
   readonly from?: string

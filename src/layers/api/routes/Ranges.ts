@@ -11,10 +11,10 @@ import type { BasicQuery } from "../../kv/v2/Messages.ts"
 import type { Operation, OperationResult } from "../../kv/v2/Operations.ts"
 import { isSet } from "../Parameters.ts"
 import { bad, type Mode, type Node, parseSession, type Read, read, type SessionHeaders, write } from "../Requests.ts"
-import * as HttpOptions from "./HttpOptions.ts"
-import * as JsonText from "./JsonText.ts"
-import * as KeyRanges from "./KeyRanges.ts"
-import type { deletionQuery, listQuery } from "./KeysApi.ts"
+import * as HttpOptions from "../store/HttpOptions.ts"
+import * as JsonText from "../store/JsonText.ts"
+import * as KeyRanges from "../store/KeyRanges.ts"
+import type { deletionQuery, listQuery } from "../store/KeysApi.ts"
 
 const basicParameters: ReadonlySet<string> = new Set(["prefix", "after", "limit", "consistency", "min-index"])
 

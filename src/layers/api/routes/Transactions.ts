@@ -10,8 +10,8 @@ import * as Access from "../Access.ts"
 import type { Request } from "../Answers.ts"
 import * as JsonBody from "../JsonBody.ts"
 import { type Node, parseSession, type SessionHeaders, write } from "../Requests.ts"
-import * as JsonText from "./JsonText.ts"
-import { parseTxn, TxnJson } from "./TxnJson.ts"
+import * as JsonText from "../store/JsonText.ts"
+import { parseTxn, TxnJson } from "../store/TxnJson.ts"
 
 export interface Options {
   readonly valueBytesMax: number

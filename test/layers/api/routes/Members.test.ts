@@ -1,10 +1,10 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { execFile } from "node:child_process"
-import * as Configuration from "../../../src/domain/Configuration.ts"
-import { ChangeRefused, NotLeader, OutcomeUnknown, Overloaded, Stopped } from "../../../src/services/RaftNode.ts"
-import * as FakeNode from "../fakeNode.ts"
-import { bytes, json, send, start } from "../httpRequests.ts"
+import * as Configuration from "../../../../src/domain/Configuration.ts"
+import { ChangeRefused, NotLeader, OutcomeUnknown, Overloaded, Stopped } from "../../../../src/services/RaftNode.ts"
+import * as FakeNode from "../../fakeNode.ts"
+import { bytes, json, send, start } from "../../httpRequests.ts"
 
 const urls = new Map(["n1", "n2", "n3"].map((id) => [id, `http://${id}:1`]))
 

@@ -4,9 +4,9 @@
 import * as Effect from "effect/Effect"
 import * as StoreAccess from "../../kv/client/StoreAccess.ts"
 import type { Request } from "../Answers.ts"
+import * as Conditions from "../Conditions.ts"
 import * as Errors from "../Errors.ts"
 import { bad, type Node, parseSession, type SessionHeaders, write as writeInSession } from "../Requests.ts"
-import * as Conditions from "./Conditions.ts"
 
 /** A write request without its key and its value. */
 export interface Asked {

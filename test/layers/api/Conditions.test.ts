@@ -3,9 +3,9 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Net from "node:net"
-import { NotLeader } from "../../../../src/services/RaftNode.ts"
-import * as FakeNode from "../../fakeNode.ts"
-import { bytes, json, type Reply, send, start } from "../../httpRequests.ts"
+import { NotLeader } from "../../../src/services/RaftNode.ts"
+import * as FakeNode from "../fakeNode.ts"
+import { bytes, json, type Reply, send, start } from "../httpRequests.ts"
 
 const tagOf = (reply: Reply) => (json(reply) as { readonly _tag?: string })._tag
 const messageOf = (reply: Reply) => (json(reply) as { readonly message: string }).message

@@ -6,11 +6,11 @@
 import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import type * as Scope from "effect/Scope"
-import * as Backup from "../../services/Backup.ts"
-import { noQuery } from "../../services/node/NoQuery.ts"
-import type { ReadUnconfirmed, SnapshotFailed, Stopped } from "../../services/RaftNode.ts"
-import type { Answer } from "./Answers.ts"
-import { atFollower, type Node } from "./Requests.ts"
+import * as Backup from "../../../services/Backup.ts"
+import { noQuery } from "../../../services/node/NoQuery.ts"
+import type { ReadUnconfirmed, SnapshotFailed, Stopped } from "../../../services/RaftNode.ts"
+import type { Answer } from "../Answers.ts"
+import { atFollower, type Node } from "../Requests.ts"
 
 const takeAndSend = Effect.fnUntraced(function*(
   node: Node

@@ -5,13 +5,13 @@
 import * as Effect from "effect/Effect"
 import * as HttpApiBuilder from "effect/http-api/HttpApiBuilder"
 import * as Schedule from "effect/Schedule"
-import * as Configuration from "../../domain/Configuration.ts"
-import * as RaftNode from "../../services/RaftNode.ts"
-import { faultTolerance, listMembers } from "../../services/status/ServerStatus.ts"
-import * as Answers from "./Answers.ts"
-import * as Api from "./Api.ts"
-import * as JsonBody from "./JsonBody.ts"
-import * as Conditions from "./store/Conditions.ts"
+import * as Configuration from "../../../domain/Configuration.ts"
+import * as RaftNode from "../../../services/RaftNode.ts"
+import { faultTolerance, listMembers } from "../../../services/status/ServerStatus.ts"
+import * as Answers from "../Answers.ts"
+import * as Api from "../Api.ts"
+import * as Conditions from "../Conditions.ts"
+import * as JsonBody from "../JsonBody.ts"
 
 type Node = RaftNode.RaftNode["Service"]
 type Request = Answers.Request

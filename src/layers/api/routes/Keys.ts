@@ -10,9 +10,9 @@ import * as RequestBody from "../../http/RequestBody.ts"
 import type { KeyAnswer, KeyResult } from "../../kv/client/StoreAccess.ts"
 import { answerErrors, discardBody, errorAnswer, type Request, type Urls } from "../Answers.ts"
 import * as Api from "../Api.ts"
+import * as Conditions from "../Conditions.ts"
 import * as Requests from "../Requests.ts"
 import * as ConditionalWrites from "./ConditionalWrites.ts"
-import * as Conditions from "./Conditions.ts"
 import * as Ranges from "./Ranges.ts"
 
 export interface Options extends Urls {
