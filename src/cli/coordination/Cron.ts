@@ -12,6 +12,7 @@ import { KeyValueClient } from "../../layers/kv/Client.ts"
 import { StopRequest } from "../../services/StopRequest.ts"
 import { duration } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
+import * as Executable from "../Executable.ts"
 import { CommandFailed, usageError } from "../Outcome.ts"
 import * as Sources from "../settings/Sources.ts"
 import { Stopping } from "../Signals.ts"
@@ -143,7 +144,7 @@ interface RunFlags extends Client.Flags, Options.Given {
 /** Runs the command at each time of the schedule, until a signal ends this program. */
 const run = Effect.fnUntraced(function*(flags: RunFlags) {
   const { missed, name, overlap, restarts, schedule, timeZone } = flags
-  const missing = Options.missingArgument("cron", ["JOB", "SCHEDULE"], flags, yield* Sources.Sources)
+  const missing = Executable.missingArgument("cron", ["JOB", "SCHEDULE"], flags, yield* Sources.Sources)
   if (missing !== undefined) return yield* missing
   // Without quotes, a shell makes several arguments of the schedule, and of each * all file names.
   if (!/[\s@]/.test(schedule)) {

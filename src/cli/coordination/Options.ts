@@ -14,8 +14,6 @@ import * as Duration from "../text/Duration.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import type { Command } from "./Run.ts"
 
-export { missingArgument } from "../Executable.ts"
-
 export const command = Argument.String("COMMAND").pipe(
   Argument.variadic(),
   Argument.withDescription(

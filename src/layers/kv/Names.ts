@@ -29,6 +29,9 @@ export const escape = (part: string): string => part.replace(/[%/]/g, (found) =>
 export const prefixOf = (area: Area, ...names: ReadonlyArray<string>): string =>
   ["_titan", area, ...names.map(escape), ""].join("/")
 
+/** The beginning of the keys of all queues. */
+export const allQueues = prefixOf("queues")
+
 export const unescape = (part: string): string => part.replace(/%(25|2F)/g, (_, code) => code === "25" ? "%" : "/")
 
 /** Returns the last part of a key below `prefixOf`, as it was before it was escaped. */

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import type { Leader } from "../../../services/StateMachine.ts"
-import { unescape } from "../Names.ts"
+import { allQueues, unescape } from "../Names.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import type { Followed, JobRef } from "../v2/JobCommands.ts"
@@ -15,7 +15,6 @@ import { allFlows, decodeChild, flowKeysOf, flowLevelsMax, flowPartMax, ownerOf 
 import { FlowRules } from "./FlowRules.ts"
 import { firstKeys, keysIn } from "./JobExecution.ts"
 import { keysBelow, propose, retryMs, wouldChange } from "./JobKeeper.ts"
-import { allQueues } from "./QueueKeys.ts"
 
 /** The keeper lets other work go first after so many steps. */
 const sliceSteps = 128

@@ -27,9 +27,6 @@ import { Buffer } from "node:buffer"
 import { keyBytesMax } from "../model/Limits.ts"
 import { escape, prefixOf } from "../Names.ts"
 
-/** The beginning of the keys of all queues. */
-export const allQueues = prefixOf("queues")
-
 const digits = 16
 
 const padded = (value: number): string => String(value).padStart(digits, "0")

@@ -1,7 +1,7 @@
 /**
  * The index that one server derives from the keys of queues. No command depends on it.
  */
-import { allQueues } from "../jobs/QueueKeys.ts"
+import { allQueues } from "../Names.ts"
 import type { Given } from "../v2/JobCommands.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 
