@@ -32,8 +32,8 @@ interface Flags extends Client.Flags, Client.Reading {
   readonly prefix: string
   readonly keysOnly: boolean
   readonly count: boolean
-  /** Further options of the range, which the client checks. */
-  readonly selection: object
+  /** Further options of the range. */
+  readonly selection: Readonly<Record<string, unknown>>
   readonly revision: Option.Option<number>
 }
 
@@ -47,13 +47,22 @@ const print = Effect.fnUntraced(function*(flags: Flags, items: ReadonlyArray<Row
     : Table.format([["KEY", "REVISION", "VERSION", "VALUE"], ...rows])
   // Programs that read keys would take an empty line for a key.
   if (flags.json || text !== "") yield* Client.print(flags, json, text)
-  if (json.more && !flags.json) yield* Console.error(Shown.more(items.at(-1)?.key ?? ""))
+  if (!json.more || flags.json) return
+  const isByKey = (flags.selection["sortBy"] ?? "key") === "key"
+  yield* Console.error(isByKey ? Shown.more(items.at(-1)?.key ?? "") : "more keys: raise --limit, or sort by key")
 })
 
 const listRange = Effect.fnUntraced(function*(flags: Flags, page: { readonly limit: number; readonly after?: string }) {
   const { keysOnly } = flags
   const prefix = yield* StoreRequest.validPrefix(flags.prefix)
   const reading = yield* StoreRequest.parseReading(flags)
+  for (const [name, { parameter }] of Object.entries(selection)) {
+    const given = flags.selection[name]
+    // The store takes 0 for no bound, so `--max-revision 0` would list all keys.
+    if (typeof given === "number" && given < 1) {
+      return yield* usageError(`--${parameter} ${given}: expected a whole number from 1`)
+    }
+  }
   const options = flags.count ? { countOnly: true } : { keysOnly, ...page, ...flags.selection }
   const { count, items, more, revision } = yield* StoreRequest.read(
     flags,
