@@ -47,7 +47,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ5",
     bug: "the servers wake no idle worker",
-    file: "src/layers/kv/jobs/JobDeliveries.ts",
+    file: "src/layers/kv/jobs/WorkerConnections.ts",
     find: "this.#send(subscriber, [], true)",
     replace: "",
     ...simulated,

@@ -15,8 +15,8 @@ import * as Survey from "../cluster/Survey.ts"
 import { CommandFailed, failed } from "../Outcome.ts"
 import * as ServerFlags from "../server/SettingFlags.ts"
 import * as Table from "../text/Table.ts"
-import * as Machine from "./Machine.ts"
-import * as Servers from "./Servers.ts"
+import * as MachineProbes from "./MachineProbes.ts"
+import * as ServerProbes from "./ServerProbes.ts"
 import * as Verdict from "./Verdict.ts"
 
 /** Limit for a disk test that should take a second. A slower disk fails the check. */
@@ -30,8 +30,8 @@ interface Conditions {
 
 const checkDisk = (directory: string, { electionMs, statuses }: Conditions) =>
   Effect.gen(function*() {
-    const place = Machine.existing(directory)
-    const measured = yield* Machine.fsync(place).pipe(
+    const place = MachineProbes.existing(directory)
+    const measured = yield* MachineProbes.fsync(place).pipe(
       Effect.timeoutOrElse({
         duration: diskTimeoutMs,
         orElse: () => Effect.fail(`not finished after ${diskTimeoutMs} ms`)
@@ -42,12 +42,12 @@ const checkDisk = (directory: string, { electionMs, statuses }: Conditions) =>
       ? Verdict.fsync(measured.success, electionMs)
       : Verdict.fsyncFailed(place, measured.failure)
     const snapshotBytes = Math.max(0, ...statuses.map((status) => status.snapshotBytes))
-    return [written, Verdict.space(place, yield* Machine.freeBytes(place), snapshotBytes)]
+    return [written, Verdict.space(place, yield* MachineProbes.freeBytes(place), snapshotBytes)]
   })
 
 const machine = (directory: string, conditions: Conditions) =>
   Effect.gen(function*() {
-    const [delayMs, disk] = yield* Effect.all([Machine.loopDelayMs, checkDisk(directory, conditions)], {
+    const [delayMs, disk] = yield* Effect.all([MachineProbes.loopDelayMs, checkDisk(directory, conditions)], {
       concurrency: 2
     })
     return [
@@ -63,11 +63,11 @@ const cluster = (flags: Client.Flags, survey: Survey.Survey, { electionMs, statu
   Effect.gen(function*() {
     const found = [Verdict.servers(survey, flags.endpoints.length > 0)]
     if (statuses.length === 0) return found
-    const places = survey.servers.flatMap(({ answer, id, url }): ReadonlyArray<Servers.Place> =>
+    const places = survey.servers.flatMap(({ answer, id, url }): ReadonlyArray<ServerProbes.Place> =>
       "status" in answer && id !== undefined && url !== undefined ? [{ id, url }] : []
     )
-    const offsets = yield* Effect.forEach(places, (place) => Servers.clockOffset(flags, place), all)
-    const delays = yield* Effect.forEach(places, (place) => Servers.loopDelayMs(flags, place), all)
+    const offsets = yield* Effect.forEach(places, (place) => ServerProbes.clockOffset(flags, place), all)
+    const delays = yield* Effect.forEach(places, (place) => ServerProbes.loopDelayMs(flags, place), all)
     const late = places.flatMap(({ id }, i): ReadonlyArray<Verdict.Delay> => {
       const delayMs = delays[i]
       return delayMs === undefined ? [] : [{ of: id, delayMs }]

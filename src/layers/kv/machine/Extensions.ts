@@ -9,8 +9,8 @@ import * as Stream from "effect/Stream"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
 import { keepFlows } from "../jobs/FlowKeeper.ts"
-import { JobDeliveries } from "../jobs/JobDeliveries.ts"
 import { keepJobs } from "../jobs/JobKeeper.ts"
+import { WorkerConnections } from "../jobs/WorkerConnections.ts"
 import * as LeaseKeeper from "../leases/LeaseKeeper.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import type { Extension, Replica } from "../store/Replica.ts"
@@ -75,13 +75,13 @@ const needsTimeline = (replica: Replica, clusterId: string, request: WatchReques
 export const extend = (replica: LocalStore, context: Context.Context<never>): Extension => {
   const hub = WatchHub.make(replica.changes, undefined, context)
   const leaseClock = LeaseKeeper.make(replica.leases, revocation)
-  const deliveries = new JobDeliveries(replica)
+  const connections = new WorkerConnections(replica)
   return {
     leaseClock,
     subscribe: (bytes, { clusterId, timeline: awaited }) =>
       Stream.suspend(() => {
         const worker = bytes[0] === jobsKind && replica.level() >= 3 ? decoded(deliveryRequest, bytes) : undefined
-        if (worker !== undefined) return deliveries.subscribe(worker.queue, worker.worker)
+        if (worker !== undefined) return connections.subscribe(worker.queue, worker.worker)
         const grouped = isGrouped(bytes) ? decoded(groupedRequest, bytes) : undefined
         if (grouped !== undefined && grouped.watch === undefined) return hub.tellProgress(grouped.group)
         const request = grouped?.watch ?? decoded(watchRequest, bytes)
@@ -105,7 +105,7 @@ export const extend = (replica: LocalStore, context: Context.Context<never>): Ex
       Effect.all([
         leaseClock.whileLeading(leader),
         limitHistory(replica, leader),
-        keepJobs(replica, deliveries, leader),
+        keepJobs(replica, connections, leader),
         keepFlows(replica, leader)
       ], {
         concurrency: "unbounded",

@@ -4,8 +4,8 @@
 import { assert, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import { JobDeliveries } from "../../../../src/layers/kv/jobs/JobDeliveries.ts"
 import { keepJobs } from "../../../../src/layers/kv/jobs/JobKeeper.ts"
+import { WorkerConnections } from "../../../../src/layers/kv/jobs/WorkerConnections.ts"
 import type { Leader } from "../../../../src/services/StateMachine.ts"
 import { bytes, make } from "../store/coordinated.ts"
 
@@ -18,7 +18,7 @@ it.effect("queues cost nothing before their time, and let other work go on when 
     }
     let [proposed, seen, most] = [0, 0, 0]
     const propose: Leader["propose"] = () => Effect.andThen(Effect.sync(() => proposed++), Effect.never)
-    yield* Effect.forkChild(keepJobs(local, new JobDeliveries(local), { propose } as Leader))
+    yield* Effect.forkChild(keepJobs(local, new WorkerConnections(local), { propose } as Leader))
     const turn = Effect.map(Effect.yieldNow, () => [most, seen] = [Math.max(most, proposed - seen), proposed])
     const turns = Effect.replicateEffect(turn, 2 * queues)
     yield* turns

@@ -6,11 +6,11 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import { keepFlows } from "../../../../src/layers/kv/jobs/FlowKeeper.ts"
 import { flowKeysOf } from "../../../../src/layers/kv/jobs/FlowRecords.ts"
-import { JobDeliveries } from "../../../../src/layers/kv/jobs/JobDeliveries.ts"
 import { keysIn } from "../../../../src/layers/kv/jobs/JobExecution.ts"
 import { keepJobs } from "../../../../src/layers/kv/jobs/JobKeeper.ts"
 import { Rules } from "../../../../src/layers/kv/jobs/JobRules.ts"
 import { keysOf } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
+import { WorkerConnections } from "../../../../src/layers/kv/jobs/WorkerConnections.ts"
 import { codecs } from "../../../../src/layers/kv/v2/Messages.ts"
 import type { Leader } from "../../../../src/services/StateMachine.ts"
 import { bytes, make, put } from "../store/coordinated.ts"
@@ -24,7 +24,7 @@ const lead = Effect.fnUntraced(function*({ local }: ReturnType<typeof make>) {
   const proposed: Array<unknown> = []
   const propose: Leader["propose"] = (command) =>
     Effect.andThen(Effect.sync(() => proposed.push(codecs.command.decode(command))), Effect.never)
-  yield* Effect.forkChild(keepJobs(local, new JobDeliveries(local), { propose } as Leader))
+  yield* Effect.forkChild(keepJobs(local, new WorkerConnections(local), { propose } as Leader))
   yield* Effect.forkChild(keepFlows(local, { propose } as Leader))
   return proposed
 })

@@ -1,6 +1,6 @@
 /**
  * Sends jobs to the workers that are connected to this server, and wakes idle ones for jobs that
- * wait. A worker that has missed a message reads its running keys.
+ * wait. A worker that has missed a message reads its running keys. `JobRules.ts` picks the jobs.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -33,7 +33,7 @@ interface Workers {
   readonly woken: Map<string, { readonly room: number }>
 }
 
-export class JobDeliveries {
+export class WorkerConnections {
   readonly #store: LocalStore
   readonly #queues = new Map<string, Workers>()
   /** Exists while this server leads. Called with the keys of a queue when a worker disconnects. */
