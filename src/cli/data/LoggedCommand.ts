@@ -20,7 +20,10 @@ const shown = (value: Uint8Array, lengthMax = previewMax): string => {
 }
 
 /** Formats a command that only its own state machine can decode. Most encodings are not text. */
-const opaque = (bytes: Uint8Array): string => bytes.some((byte) => byte < 0x20) ? `${bytes.length} bytes` : shown(bytes)
+const opaque = (bytes: Uint8Array): string =>
+  bytes.some((byte) => byte < 0x20 && !"\t\n\r".includes(String.fromCharCode(byte)))
+    ? `${bytes.length} bytes`
+    : shown(bytes)
 
 const keyText = (key: Uint8Array): string =>
   isUtf8(key) ? shown(key, Infinity) : `0x${Buffer.from(key).toString("hex")}`
@@ -122,13 +125,16 @@ const describeStore = (bytes: Uint8Array): Described => {
   return { json: toJson(command), text: commandText(command) }
 }
 
+/** JSON escapes only the control characters below the space, but terminals obey the others too. */
+const escaped = (text: string): string => text.replaceAll(/\p{Cc}/gu, (one) => `\\u00${one.charCodeAt(0).toString(16)}`)
+
 /** Describes a command. The JSON has `bytes` too, except for a plain put or delete. */
 export const describeCommand = (bytes: Uint8Array): Described => {
   try {
     const { json, text } = NamedRequests.isNamed(bytes) ? describeNamed(bytes) : describeStore(bytes)
-    return { json: "key" in json ? json : { ...json, bytes: base64(bytes) }, text }
+    return { json: "key" in json ? json : { ...json, bytes: base64(bytes) }, text: escaped(text) }
   } catch {
     // The log may belong to a program's own state machine, whose commands only that program knows.
-    return { json: { bytes: base64(bytes) }, text: opaque(bytes) }
+    return { json: { bytes: base64(bytes) }, text: escaped(opaque(bytes)) }
   }
 }

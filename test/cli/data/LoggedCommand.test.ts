@@ -70,5 +70,13 @@ describe("titan inspect log", () => {
     assert.strictEqual(describeCommand(bytes("add")).text, `"add"`)
     assert.deepStrictEqual(describeCommand(Uint8Array.of(2, 0)), { json: { bytes: "AgA=" }, text: "2 bytes" })
     assert.strictEqual(describeCommand(Uint8Array.of(5, 9, 65)).text, "3 bytes")
+    assert.strictEqual(describeCommand(bytes("add\t1\r\n")).text, String.raw`"add\t1\r\n"`)
+  })
+
+  it("escapes all control characters, which a terminal would obey", () => {
+    const operation: Operation = { _tag: "Put", key: bytes("a\u001b\u009b2J"), value: bytes("\u007f") }
+    const { json, text } = described({ _tag: "Write", operation })
+    assert.strictEqual(text, String.raw`put "a\u001b\u009b2J" "\u007f"`)
+    assert.nestedPropertyVal(json, "operation.key", "a\u001b\u009b2J")
   })
 })
