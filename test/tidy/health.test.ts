@@ -50,7 +50,7 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   stalledLong: stall(10_000),
   limitNear: store(80),
   limitReached: store(100),
-  sessionsRefused: withLeader({ sessionsRefused: 12 }),
+  sessionsRefused: recently({ sessionsRefused: 12 }),
   certificateExpires: expiring(1),
   certificateExpired: expiring(0),
   copied: seeing({ copy: { originalUrl: "http://n3", url: null, ageMs: 5000 } }),

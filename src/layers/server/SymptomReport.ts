@@ -36,7 +36,8 @@ const readTotals = ({ counts, writes }: Measures, sources: Sources): Totals => (
   snapshotsFailed: counts.snapshotsFailed,
   outcomesUnknown: counts.unknown,
   overloaded: counts.refused.Overloaded,
-  connectionsRefused: sources.connectionsRefused()
+  connectionsRefused: sources.connectionsRefused(),
+  sessionsRefused: counts.sessionsRefused
 })
 
 /** Returns how much each counter has risen within its window. `samples` has the oldest first. */

@@ -4,6 +4,7 @@
  */
 import { majority } from "../../domain/Quorum.ts"
 import {
+  answeredStatus,
   answeredStatuses,
   type ClusterAnswers,
   countUp,
@@ -45,7 +46,10 @@ export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   if (statuses.length === 0 || answers.servers.some((one) => reasonOf(one) === reasons.pending)) return []
   const all = findConfiguration(answers).configuration.voters.length
   if (all === 0) return [finding("notAdded", [])]
-  const forMs = Math.max(...statuses.map(({ leaderlessMs }) => leaderlessMs ?? 0))
+  // A majority of the members counts, because one that is cut off lost its leader much earlier.
+  const times = answers.servers.flatMap((one) => one.member === undefined ? [] : answeredStatus(one) ?? [])
+    .map(({ leaderlessMs }) => leaderlessMs ?? 0).toSorted((a, b) => b - a)
+  const forMs = times[majority(all) - 1] ?? times[0] ?? 0
   const values = { all, up: countUp(answers), needed: majority(all), for: forTime(forMs) }
   if (failuresTolerated(answers) < 0) {
     return [finding(answers.leader === undefined ? "noMajority" : "leaderWithoutMajority", [], values)]

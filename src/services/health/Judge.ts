@@ -147,7 +147,7 @@ const measures: ReadonlyArray<readonly [Name, (status: ServerStatus) => number]>
   ["outcomesUnknown", count("outcomesUnknown")],
   ["overloaded", count("overloaded")],
   ["connectionsRefused", count("connectionsRefused")],
-  ["sessionsRefused", ({ sessionsRefused = 0 }) => sessionsRefused]
+  ["sessionsRefused", count("sessionsRefused")]
 ]
 
 /** Gives the figure of the worst servers, and names the others. */

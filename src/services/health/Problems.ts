@@ -39,7 +39,8 @@ export const windowMinutes = {
   snapshotsFailed: 15,
   outcomesUnknown: 5,
   overloaded: 5,
-  connectionsRefused: 5
+  connectionsRefused: 5,
+  sessionsRefused: 15
 } as const
 
 export type Counted = keyof typeof windowMinutes
@@ -187,7 +188,7 @@ export const problems = {
   limitReached: { ...fail("limits", "limits"), ...limit, alerts: ["TitanStoreFull"] },
   sessionsRefused: {
     ...warn("sessions", "limits"),
-    text: "{servers} refused {value} sessions since the start, because all --sessions were in use",
+    text: `{servers} refused {value} sessions ${lately("sessionsRefused")}, because all --sessions were in use`,
     advice: "raise --sessions on every server, or let programs share a client"
   },
   certificateExpires: {

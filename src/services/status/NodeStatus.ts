@@ -89,7 +89,7 @@ export interface Status {
   readonly isStopped: boolean
   /** The id of the latest of the server's recent events. */
   readonly lastEvent?: string
-  /** Counts of recent events, each within its window (`Symptoms.windowMinutes`). */
+  /** Counts of recent events, each within its window (`Problems.windowMinutes`). */
   readonly recent?: Readonly<Record<string, number>>
   /** The automatic backups of this server, if it saves any. */
   readonly backups?: Backups

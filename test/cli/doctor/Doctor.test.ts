@@ -85,12 +85,17 @@ describe("titan doctor", () => {
       ["warn", "fail"]
     )
     assert.include(row("state machine", at(700))?.found, "the state machine of n1 has stalled while applying entry 5")
-    const refusing = row("sessions", server("n1", { sessionsRefused: 12 }), server("n2"))
+    const refusing = row(
+      "sessions",
+      server("n1", { sessionsRefused: 40, recent: { sessionsRefused: 12 } }),
+      server("n2")
+    )
     assert.deepInclude(refusing, {
       verdict: "warn",
       advice: "raise --sessions on every server, or let programs share a client"
     })
     assert.include(refusing?.found, "n1 refused 12 sessions")
+    assert.isUndefined(row("sessions", server("n1", { sessionsRefused: 40, recent: { sessionsRefused: 0 } })))
     const { sessionsRefused: _, stalled: __, ...earlier } = server("n1")
     assert.deepStrictEqual(rows(["state machine", "sessions"], [earlier]), [])
   })

@@ -41,15 +41,15 @@ describe("a server", () => {
       blocks = 2
       for (const took of [0.1, 0.1, 0.2, 30]) Histogram.add(seconds, took)
       assert.strictEqual(yield* after(0), "")
-      Object.assign(counts, { leaderChanges: 5, unknown: 31, snapshotsFailed: 1 })
+      Object.assign(counts, { leaderChanges: 5, unknown: 31, snapshotsFailed: 1, sessionsRefused: 1 })
       counts.refused.Overloaded++
       blocks++
       refused++
       Histogram.add(seconds, 0.11)
-      const all = "elections, slow disks, pauses, snapshots, unknown outcomes, overload, connections"
+      const all = "elections, slow disks, pauses, snapshots, unknown outcomes, overload, connections, sessions"
       assert.deepStrictEqual([yield* after(0), yield* after(4.5)], [all, all])
-      assert.strictEqual(yield* after(1), "elections, pauses, snapshots")
-      assert.strictEqual(yield* after(5), "elections, snapshots")
+      assert.strictEqual(yield* after(1), "elections, pauses, snapshots, sessions")
+      assert.strictEqual(yield* after(5), "elections, snapshots, sessions")
       assert.strictEqual(yield* after(5), "")
     }))
 
