@@ -120,7 +120,7 @@ export interface Contact {
    * if it has not been reached since this server started.
    */
   readonly ageMs: number | undefined
-  /** The recent average round-trip time in milliseconds; `undefined` if it was not measured. */
+  /** The median of recent round trips in milliseconds; `undefined` if it was not measured. */
   readonly roundTripMs: number | undefined
   /**
    * The least offset of its wall clock from this server's, in milliseconds; positive if it is

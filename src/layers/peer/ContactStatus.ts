@@ -13,7 +13,6 @@ interface Known {
   reason: string | undefined
   /** When a connection was last open. */
   lastMs: number | undefined
-  roundTripMs: number | undefined
   /** The latest round trips, oldest first. */
   latestMs: ReadonlyArray<number>
   /** The latest difference of its clock on the open connection. */
@@ -27,11 +26,9 @@ interface Known {
 /** With fewer answers, all may have been delayed by a slow start or a pause. */
 const answersMin = 8
 
-/**
- * Weight of the latest answer in the average, as in TCP (RFC 6298), so that one late answer does
- * not count as a slow network.
- */
-const weight = 1 / 8
+/** Unlike an average, the median doesn't take a few late answers for a slow network. */
+const median = (times: ReadonlyArray<number>): number | undefined =>
+  times.toSorted((a, b) => a - b)[Math.floor((times.length - 1) / 2)]
 
 const versionLengthMax = 64
 const urlLengthMax = 2048
@@ -55,12 +52,11 @@ export class ContactStatus {
 
   /** Records that a connection to `peer` is open. */
   reached(peer: NodeId, { etcdUrl, version }: Pick<PeerRpc.Welcome, "etcdUrl" | "version"> = {}): void {
-    const { latestMs = [], roundTripMs } = this.#known.get(peer) ?? {}
+    const { latestMs = [] } = this.#known.get(peer) ?? {}
     this.#known.set(peer, {
       problem: undefined,
       reason: undefined,
       lastMs: this.#now(),
-      roundTripMs,
       latestMs,
       version: version?.slice(0, versionLengthMax),
       etcdUrl: etcdUrl?.slice(0, urlLengthMax)
@@ -76,11 +72,7 @@ export class ContactStatus {
     return () => {
       const known = this.#known.get(peer)
       if (known === undefined) return
-      const tookMs = this.#now() - askedMs
-      known.latestMs = [...known.latestMs, tookMs].slice(-answersMin)
-      known.roundTripMs = known.roundTripMs === undefined
-        ? tookMs
-        : known.roundTripMs + weight * (tookMs - known.roundTripMs)
+      known.latestMs = [...known.latestMs, this.#now() - askedMs].slice(-answersMin)
     }
   }
 
@@ -111,7 +103,6 @@ export class ContactStatus {
       problem: contactProblem(refusal, reason),
       reason,
       lastMs,
-      roundTripMs: before?.roundTripMs,
       latestMs: before?.latestMs ?? [],
       version: undefined,
       etcdUrl: before?.etcdUrl
@@ -127,13 +118,13 @@ export class ContactStatus {
       problem: hasAddress ? "Unreachable" : "NoAddress",
       reason: hasAddress ? unknown : "its address is unknown"
     }
-    const { lastMs, problem, reason, roundTripMs, version } = known
+    const { lastMs, latestMs = [], problem, reason, version } = known
     const announced = {
       ...(version === undefined ? {} : { version }),
       ...(known.clockAheadMs === undefined ? {} : { clockAheadMs: known.clockAheadMs }),
       ...(known.etcdUrl === undefined ? {} : { etcdUrl: known.etcdUrl })
     }
     const ageMs = problem === undefined ? 0 : lastMs === undefined ? undefined : this.#now() - lastMs
-    return { id: peer, problem, reason, ageMs, roundTripMs, ...announced }
+    return { id: peer, problem, reason, ageMs, roundTripMs: median(latestMs), ...announced }
   }
 }

@@ -8,7 +8,7 @@ import { cluster, layers } from "../peerNode.ts"
 const hourMs = 3_600_000
 
 it("takes a slow link for a long round trip, but not the pauses of a process", () => {
-  const steadyMs = (roundTrips: ReadonlyArray<number>) => {
+  const measured = (roundTrips: ReadonlyArray<number>) => {
     let nowMs = 0
     const contacts = new ContactStatus(() => nowMs)
     contacts.reached("n2")
@@ -17,10 +17,12 @@ it("takes a slow link for a long round trip, but not the pauses of a process", (
       nowMs += ms
       answered()
     }
-    return contacts.steadyRoundTripMs("n2")
+    return [contacts.steadyRoundTripMs("n2"), contacts.of("n2", true).roundTripMs]
   }
-  assert.strictEqual(steadyMs([1, 900, 1, 400, 1, 700, 1, 1000]), 1)
-  assert.strictEqual(steadyMs([1, ...Array.from({ length: 8 }, () => 200)]), 200)
+  assert.deepStrictEqual(measured([1, 900, 1, 400, 2, 700, 3, 1000]), [1, 3])
+  assert.deepStrictEqual(measured([900, 2]), [undefined, 2])
+  assert.deepStrictEqual(measured([]), [undefined, undefined])
+  assert.deepStrictEqual(measured([1, ...Array.from({ length: 8 }, () => 200)]), [200, 200])
 })
 
 describe("the clock of a peer", () => {
