@@ -9,7 +9,6 @@ import { type ClusterAnswers, decidingStatus, type Found } from "../../services/
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
 import type { CommandFailed } from "../Outcome.ts"
-import * as Administer from "./Administer.ts"
 
 export interface Survey extends ClusterAnswers {
   /** The answer of every endpoint. */
@@ -19,10 +18,11 @@ export interface Survey extends ClusterAnswers {
 const answers = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<ServerStatus> =>
   endpoints.flatMap((endpoint) => endpoint._tag === "Up" ? [endpoint.status] : [])
 
-const leaderAmong = (endpoints: ReadonlyArray<EndpointStatus>): ServerStatus | undefined => {
-  const found = Administer.findLeader(endpoints)
-  return typeof found === "string" ? undefined : found
-}
+/** A later term replaces a leader only within its cluster. A restored server has another one. */
+const leaderAmong = (endpoints: ReadonlyArray<EndpointStatus>): ServerStatus | undefined =>
+  answers(endpoints).toSorted((a, b) => b.term - a.term).find(({ clusterId, role, term }, _, all) =>
+    role === "Leader" && !all.some((one) => one.clusterId === clusterId && one.term > term)
+  )
 
 /**
  * Returns the members according to the leader or, without one, to the server with the latest

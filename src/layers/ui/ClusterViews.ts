@@ -62,8 +62,9 @@ const viewOf = (
   }
 }
 
-/** Returns the leader of the latest term that a server knows. */
-const findLeader = (statuses: ReadonlyArray<ServerStatus>): string | undefined => {
+/** Returns the leader of the latest term that a server of the same cluster knows. */
+export const findLeader = (own: ServerStatus, all: ReadonlyArray<ServerStatus>): string | undefined => {
+  const statuses = all.filter(({ clusterId }) => clusterId === own.clusterId)
   const term = Math.max(...statuses.map((status) => status.term))
   return statuses.flatMap((status) => status.term === term && status.leader !== null ? [status.leader.id] : [])[0]
 }
@@ -124,7 +125,7 @@ class Collector {
     // The first view waits until every server has answered or failed to.
     const isAsked = this.#polls.all.every(({ problem, seen }) => problem !== undefined || seen !== undefined)
     if (this.#view === undefined && !isAsked) return
-    const leader = findLeader(statuses)
+    const leader = findLeader(own, statuses)
     const leading = [{ status: own, atMs: nowMs }, ...answering].find(({ status }) =>
       status.id === leader && status.role === "Leader"
     )

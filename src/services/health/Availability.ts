@@ -48,7 +48,7 @@ export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   if (all === 0) return [finding("notAdded", [])]
   // A majority of the members counts, because one that is cut off lost its leader much earlier.
   const times = answers.servers.flatMap((one) => one.member === undefined ? [] : answeredStatus(one) ?? [])
-    .map(({ leaderlessMs }) => leaderlessMs ?? 0).toSorted((a, b) => b - a)
+    .flatMap(({ leaderlessMs }) => leaderlessMs ?? []).toSorted((a, b) => b - a)
   const forMs = times[majority(all) - 1] ?? times[0] ?? 0
   const values = { all, up: countUp(answers), needed: majority(all), for: forTime(forMs) }
   if (failuresTolerated(answers) < 0) {

@@ -220,9 +220,9 @@ export const judge = (answers: Answers): Findings => {
   return [
     ...Availability.leadership(answers),
     ...ifAny(ClusterHealth.areWritesOutOfRoom(answers) ? "disksStopWrites" : "diskFull", full),
+    ...differences("clusters", statuses, ({ clusterId }) => clusterId),
     ...Availability.silence(answers),
     ...(leader === undefined ? [] : oldLeaders(statuses, leader)),
-    ...differences("clusters", statuses, ({ clusterId }) => clusterId),
     ...statuses.flatMap((status) => ownTrouble(status, leader !== undefined)),
     ...limits(statuses),
     ...statuses.flatMap(certificates),

@@ -59,6 +59,12 @@ describe("the overview of titan status", () => {
     )
   })
 
+  it("finds the leader although a restored server of another cluster has a later term", () => {
+    const restored = up("n3", { clusterId: "restored", term: 99, leader: null, leaderlessMs: 5000 })
+    const shown = text(leads({ followers: followers(12, 9000) }), up("n2"), restored)
+    assert.include(shown, "2 of 3 voters are up, and 2 must be, so none may fail now\nthese are servers of different")
+  })
+
   it("shows no lag until a server has answered the leader, and then counts from the beginning of the log", () => {
     const begins = 4_000_000_000_000
     const lags = (matchIndex: number, contactAgeMs: number | null) => {

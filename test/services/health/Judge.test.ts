@@ -163,7 +163,7 @@ describe("titan doctor", () => {
 describe("an election", () => {
   const waiting = (id: string, leaderlessMs: number) => up(id, { leader: null, leaderlessMs })
   const worst = (...servers: ReadonlyArray<ServerView>) => findProblems(view(servers, null))[0]
-  const short = { level: "warn", text: "No leader for 1 s; the servers choose one, and writes wait" }
+  const short = { level: "warn", text: "No leader for 1 s; the servers choose one, and writes wait" } as const
 
   it("is short, although a removed server has had no leader for an hour", () => {
     assert.deepInclude(worst(waiting("n1", 1000), { ...waiting("n2", 3_600_000), member: null }), short)
@@ -172,6 +172,7 @@ describe("an election", () => {
   it("counts from when a majority has lost its leader, not from when one server was cut off", () => {
     assert.deepInclude(worst(waiting("n1", 1000), waiting("n2", 900), waiting("n3", 3_600_000)), short)
     assert.include(worst(waiting("n1", 10), waiting("n2", 9000), waiting("n3", 9500))?.text, "No leader for 9 s, and")
+    assert.include(worst(up("n1"), up("n2"), up("n3", { term: 99, leader: null, leaderlessMs: 9000 }))?.text, "for 9 s")
   })
 })
 
