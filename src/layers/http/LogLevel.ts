@@ -75,13 +75,13 @@ export const layer: Layer.Layer<never, never, HttpRouter.HttpRouter> = Layer.eff
     Effect.gen(function*() {
       const body = yield* Effect.orDie(RequestBody.read(yield* HttpServerRequest.HttpServerRequest, bodyBytesMax))
       if (body._tag === "NoLength") {
-        return ErrorResponse.json({ _tag: "LengthRequired", message: RequestBody.noLength })
+        return ErrorResponse.json({ _tag: "LengthRequired", message: RequestBody.noLength, outcome: "not-applied" })
       }
       const asked = body._tag === "Read" ? new TextDecoder().decode(body.bytes).trim().toLowerCase() : ""
       const name = names.find((one) => one === asked)
       if (name === undefined) {
         const message = `body: expected one of ${names.join(", ")}`
-        return ErrorResponse.json({ _tag: "BadRequest", message })
+        return ErrorResponse.json({ _tag: "BadRequest", message, outcome: "not-applied" })
       }
       const before = threshold.name
       threshold.name = name

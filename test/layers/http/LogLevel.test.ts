@@ -21,6 +21,7 @@ describe("the log level", () => {
         assert.strictEqual((yield* put("debug")).body.toString(), `{"level":"debug"}`)
         assert.deepStrictEqual(yield* taken, ["the log level was changed", "debug", "info", "error"])
         for (const wrong of ["loud", "", "x".repeat(1000)]) assert.strictEqual((yield* put(wrong)).status, 400)
+        assert.include(JSON.parse((yield* put("loud")).body.toString()), { _tag: "BadRequest", outcome: "not-applied" })
         assert.strictEqual((yield* send(`${url}/v1/log-level`)).body.toString(), `{"level":"debug"}`)
         yield* put("none")
         lines.length = 0
