@@ -58,10 +58,10 @@ const listRange = Effect.fnUntraced(function*(flags: Flags, page: { readonly lim
   const reading = yield* StoreRequest.parseReading(flags)
   for (const [name, { parameter }] of Object.entries(selection)) {
     const given = flags.selection[name]
+    if (typeof given !== "number") continue
     // The store takes 0 for no bound, so `--max-revision 0` would list all keys.
-    if (typeof given === "number" && given < 1) {
-      return yield* usageError(`--${parameter} ${given}: expected a whole number from 1`)
-    }
+    if (given < 1) return yield* usageError(`--${parameter} ${given}: expected a whole number from 1`)
+    if (flags.count) return yield* usageError(`--${parameter}: not with --count, which counts all keys of the prefix`)
   }
   const options = flags.count ? { countOnly: true } : { keysOnly, ...page, ...flags.selection }
   const { count, items, more, revision } = yield* StoreRequest.read(
@@ -83,10 +83,7 @@ export const command = Command.make("list", {
   ),
   after: PlainFlag.optionalText(after.parameter, after.text),
   keysOnly: PlainFlag.boolean(keysOnly.parameter, "Print only the keys, one on each line"),
-  count: PlainFlag.boolean(
-    "count",
-    "Print only the number of keys that start with PREFIX, regardless of --limit and of filters"
-  ),
+  count: PlainFlag.boolean("count", "Print only the number of keys that start with PREFIX, regardless of --limit"),
   selection: Record.map(selection, toFlag),
   revision: StoreRequest.revision,
   ...Client.reading,

@@ -37,6 +37,7 @@ describe("with a server", () => {
       assert.include((yield* titan("list", "--limit", "1", "--sort-by", "key")).stderr, "more keys: --after \"a/1\"")
       assert.include((yield* titan("list", "--limit", "1", "--sort-by", "revision")).stderr, "more keys: raise --limit")
       assert.strictEqual((yield* titan("list", "--count")).stdout, "2")
+      assertFails(yield* titan("list", "--count", "--min-revision", first), 2, "--min-revision: not with --count")
       assert.match((yield* titan("list", "--revision", first)).stdout, /^KEY .*\na\/1 +\d+ +1 +old$/)
       assertFails(yield* titan("get", "a/2", "--revision", first), 3, `a/2: not found at revision ${first}`)
       assertFails(yield* titan("get", "a/1", "--revision", "99999999999999"), 3, "has not reached the requested one")
