@@ -39,7 +39,8 @@ const toBackoff = (given: NonNullable<JobOptions["backoff"]>): Backoff => {
   if (!isGrowing(given)) return { firstMs: toMs(given), factor: 1, longestMs: toMs(given) }
   const firstMs = toMs(given.first)
   const longestMs = given.longest === undefined ? Math.max(firstMs, backoffDefault.longestMs) : toMs(given.longest)
-  return { firstMs, factor: given.factor ?? backoffDefault.factor, longestMs }
+  // A factor such as "2" passes the check, but workers ignore all terms if one of them is text.
+  return { firstMs, factor: Number(given.factor ?? backoffDefault.factor), longestMs }
 }
 
 /** Returns the problem with an option that must be a whole number. */

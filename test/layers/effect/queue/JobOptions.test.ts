@@ -2,7 +2,7 @@
  * The pauses between attempts.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { pauseMs } from "../../../../src/layers/effect/queue/JobTerms.ts"
+import { pauseMs, toTerms } from "../../../../src/layers/effect/queue/JobTerms.ts"
 
 describe("the pause after an attempt", () => {
   it("grows up to the longest one", () => {
@@ -14,6 +14,11 @@ describe("the pause after an attempt", () => {
       5000,
       5000
     ])
+  })
+
+  it("is stored with a number for a factor that is text, because workers ignore terms with text", () => {
+    const terms = toTerms({ backoff: { first: 50, factor: "3" as never } })
+    assert.deepStrictEqual(terms?.backoff, { firstMs: 50, factor: 3, longestMs: 300_000 })
   })
 
   it("stays 0 after any number of attempts", () => {
