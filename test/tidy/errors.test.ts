@@ -9,7 +9,7 @@ const table = "src/services/ErrorTable.ts"
 const all = Object.entries<Row>(rows)
 const others = sources.filter((file) => file !== table).map((file) => ({ file, text: withoutDocstrings(file) }))
 
-/** Returns the section that a link leads to, or an empty text if there is none. */
+/** Returns the linked section, or an empty string for a broken link. */
 const sectionAt = (link: string): string => {
   const [page = "", anchor] = link.split("#")
   const path = join("docs/reference", page)

@@ -10,7 +10,7 @@ const server = (id: string, fields: Partial<ServerStatus> = {}): ServerStatus =>
   ...fields
 })
 
-/** Returns the rows of these checks for servers of which the first one leads. */
+/** Returns the rows of these checks. The first server is the leader. */
 const rows = (checks: ReadonlyArray<string>, statuses: ReadonlyArray<ServerStatus>, here = "0.2.0") =>
   Verdict.cluster(
     makeSurvey(statuses.map((status) => ({ _tag: "Up", url: status.id, status })), true),
