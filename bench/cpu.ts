@@ -1,6 +1,6 @@
 /** Processor times of processes, as Linux counts them. */
 import * as Effect from "effect/Effect"
-import { readFileSync } from "node:fs"
+import { readdirSync, readFileSync } from "node:fs"
 
 /** Length of a clock tick, which is the same for programs on all Linux systems. */
 const tickMs = 10
@@ -16,6 +16,22 @@ export const cpuMs = (pid: number): number => {
   const fields = statOf(pid)
   return (Number(fields[11]) + Number(fields[12])) * tickMs
 }
+
+/** Returns 0 for a thread that has just ended. */
+const threadMs = (pid: number, thread: string): number => {
+  try {
+    return Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8")) / 1e6
+  } catch {
+    return 0
+  }
+}
+
+/**
+ * Like `cpuMs`, for short times. Clock ticks are rounded down, and the exact times of threads lack
+ * those that have ended, so the larger sum is the closer one.
+ */
+export const exactMs = (pid: number): number =>
+  Math.max(cpuMs(pid), readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + threadMs(pid, thread), 0))
 
 /** Returns 0 for a process that has just ended. */
 const childMs = (pid: number): number => {

@@ -10,6 +10,8 @@
  * - `store`: operations per second and bytes per key of the key-value store's state machine alone
  * - `memory`: the memory and disk space used after 1,000,000 puts on 1,000 keys
  * - `restart`: the time until a node with a 100 MiB snapshot answers
+ * - `start`: the processor time of an import and of a server's start, beside BullMQ and etcd, and
+ *   the memory of an idle server
  * - `step`: proposals per second of the pure core, with three servers in one process and no input
  *   or output
  * - `wal`: records and bytes per second of the write-ahead log, compared with plain writes and
@@ -79,6 +81,7 @@ import * as Restart from "./restart.ts"
 import * as Rolling from "./rolling.ts"
 import * as Scaling from "./scaling.ts"
 import * as Snapshot from "./snapshot.ts"
+import * as Start from "./start.ts"
 import * as Step from "./step.ts"
 import * as Store from "./store.ts"
 import * as Versus from "./versus.ts"
@@ -174,6 +177,7 @@ const benches = {
   restart: Restart.bench(options),
   rolling: Rolling.bench(options),
   scaling: Scaling.bench(options),
+  start: Start.bench(options),
   step: Step.bench(options),
   store: Store.bench,
   wal: Wal.bench(options),
