@@ -4,6 +4,8 @@ import type * as Scope from "effect/Scope"
 import { existsSync } from "node:fs"
 import { delimiter, join } from "node:path"
 import { type Browser, chromium, type Page } from "playwright-core"
+import type { LocalCluster } from "../processes/LocalCluster.ts"
+import * as Processes from "../processes/withCluster.ts"
 
 const candidates = [
   process.env["CHROMIUM"],
@@ -55,3 +57,22 @@ export const pageOf = (browser: Browser, { colorScheme = "light", height = 900, 
     })
     return { page, problems }
   })
+
+/**
+ * Waits for the first state of the cluster. The header grows with it, and a click in that moment
+ * would miss its target.
+ */
+export const connected = (page: Page): Promise<void> => page.locator("header .sentence").waitFor()
+
+/** Opens a page of the dashboard that needs no token. */
+export const visit = async (page: Page, url: string): Promise<void> => {
+  await page.goto(url)
+  await connected(page)
+}
+
+/**
+ * Runs a test with three servers. With the default timeouts, the load of a starting browser could
+ * cause an election.
+ */
+export const withCluster = <A, E>(use: (cluster: LocalCluster) => Effect.Effect<A, E>) =>
+  Processes.withCluster(use, ["--election-timeout-ms", "1000-2000"])

@@ -10,7 +10,7 @@ import { join } from "node:path"
 import * as Tokens from "../../src/layers/http/Tokens.ts"
 import * as Titan from "../cli/titan.ts"
 import { freePorts } from "../processes/LocalCluster.ts"
-import { temporaryDirectory, withCluster } from "../processes/withCluster.ts"
+import { temporaryDirectory } from "../processes/withCluster.ts"
 import * as Browser from "./Browser.ts"
 
 const put = (url: string, key: string, value: string) =>
@@ -21,13 +21,13 @@ const put = (url: string, key: string, value: string) =>
 
 describe.skipIf(Browser.isMissing)(`the dashboard${Browser.skipped}`, () => {
   it.live("shows a key that another program changes", () =>
-    withCluster((cluster) =>
+    Browser.withCluster((cluster) =>
       Effect.gen(function*() {
         const { url } = yield* cluster.leader
         const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
         yield* put(url, "greeting", "hello")
         yield* Effect.promise(async () => {
-          await page.goto(`${url}/ui#/keys/greeting`)
+          await Browser.visit(page, `${url}/ui#/keys/greeting`)
           await page.getByText("hello", { exact: true }).waitFor()
         })
         yield* put(url, "greeting", "good evening")
@@ -40,47 +40,55 @@ describe.skipIf(Browser.isMissing)(`the dashboard${Browser.skipped}`, () => {
       }).pipe(Effect.scoped)
     ), 120_000)
 
-  it.live("shows a script in a key and in a value as text", () =>
-    withCluster((cluster) =>
-      Effect.gen(function*() {
-        const { url } = yield* cluster.leader
-        const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
-        // Without a slash, which would make it a prefix and a name.
-        const script = "<img src=x onerror=\"document.title='bad'\"><script>document.title='bad'"
-        yield* put(url, script, script)
-        yield* Effect.promise(async () => {
-          await page.goto(`${url}/ui#/keys`)
-          await page.getByRole("treeitem", { name: script }).first().click()
-          await page.getByLabel("Value", { exact: true }).getByText(script).waitFor()
-        })
-        assert.strictEqual(yield* Effect.promise(() => page.locator("main img, main script").count()), 0)
-        assert.notStrictEqual(yield* Effect.promise(() => page.title()), "bad")
-        assert.deepStrictEqual(problems, [])
-      }).pipe(Effect.scoped)
-    ), 120_000)
+  it.live(
+    "shows a script in a key and in a value as text",
+    () =>
+      Browser.withCluster((cluster) =>
+        Effect.gen(function*() {
+          const { url } = yield* cluster.leader
+          const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+          // Without a slash, which would make it a prefix and a name.
+          const script = "<img src=x onerror=\"document.title='bad'\"><script>document.title='bad'"
+          yield* put(url, script, script)
+          yield* Effect.promise(async () => {
+            await Browser.visit(page, `${url}/ui#/keys`)
+            await page.getByRole("treeitem", { name: script }).first().click()
+            await page.getByLabel("Value", { exact: true }).getByText(script).waitFor()
+          })
+          assert.strictEqual(yield* Effect.promise(() => page.locator("main img, main script").count()), 0)
+          assert.notStrictEqual(yield* Effect.promise(() => page.title()), "bad")
+          assert.deepStrictEqual(problems, [])
+        }).pipe(Effect.scoped)
+      ),
+    120_000
+  )
 
-  it.live("tells that the leader was killed, and who leads now", () =>
-    withCluster((cluster) =>
-      Effect.gen(function*() {
-        const leader = yield* cluster.leader
-        const other = cluster.nodes.find(({ id }) => id !== leader.id)
-        const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
-        yield* Effect.promise(async () => {
-          await page.goto(`${other?.url}/ui`)
-          await page.getByText("All 3 servers work").waitFor()
-        })
-        yield* leader.stop("SIGKILL")
-        yield* Effect.promise(async () => {
-          await page.getByText(new RegExp(`^${leader.id} has not answered for`)).waitFor()
-          await page.getByText(`${leader.id}, the leader, stopped answering`).waitFor()
-        })
-        const next = yield* cluster.leader
-        yield* Effect.promise(() => page.getByText(`${next.id} was elected and leads`).first().waitFor())
-        yield* leader.start
-        yield* Effect.promise(() => page.getByText("All 3 servers work").waitFor())
-        assert.deepStrictEqual(problems, [])
-      }).pipe(Effect.scoped)
-    ), 120_000)
+  it.live(
+    "tells that the leader was killed, and who leads now",
+    () =>
+      Browser.withCluster((cluster) =>
+        Effect.gen(function*() {
+          const leader = yield* cluster.leader
+          const other = cluster.nodes.find(({ id }) => id !== leader.id)
+          const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+          yield* Effect.promise(async () => {
+            await Browser.visit(page, `${other?.url}/ui`)
+            await page.getByText("All 3 servers work").waitFor()
+          })
+          yield* leader.stop("SIGKILL")
+          yield* Effect.promise(async () => {
+            await page.getByText(new RegExp(`^${leader.id} has not answered for`)).waitFor()
+            await page.getByText(`${leader.id}, the leader, stopped answering`).waitFor()
+          })
+          const next = yield* cluster.leader
+          yield* Effect.promise(() => page.getByText(`${next.id} was elected and leads`).first().waitFor())
+          yield* leader.start
+          yield* Effect.promise(() => page.getByText("All 3 servers work").waitFor())
+          assert.deepStrictEqual(problems, [])
+        }).pipe(Effect.scoped)
+      ),
+    120_000
+  )
 
   it.live("asks for a token if the servers require one", () =>
     Effect.gen(function*() {
@@ -98,11 +106,19 @@ describe.skipIf(Browser.isMissing)(`the dashboard${Browser.skipped}`, () => {
       yield* Effect.promise(async () => {
         await page.goto(`${url}/ui`)
         await page.getByLabel("Token").fill("titan_guessed")
-        await page.keyboard.press("Enter")
-        await page.getByText("The servers don't know this token").waitFor()
+        await Promise.all([page.waitForResponse("**/ui/cluster"), page.keyboard.press("Enter")])
+        const refusal = page.getByText("The servers don't know this token")
+        await refusal.waitFor()
+        // The page does not refuse a token before the server has answered.
+        let early: number | undefined
+        await page.route("**/ui/cluster", async (route) => {
+          early ??= await refusal.count()
+          await route.continue()
+        })
         await page.getByLabel("Token").fill(token)
         await page.keyboard.press("Enter")
         await page.getByRole("heading", { name: "Servers and their logs" }).waitFor()
+        assert.strictEqual(early, 0)
       })
       assert.deepStrictEqual(problems, [])
     }).pipe(Effect.scoped), 120_000)

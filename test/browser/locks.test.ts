@@ -6,7 +6,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Titan from "../cli/titan.ts"
-import { withCluster } from "../processes/withCluster.ts"
 import * as Browser from "./Browser.ts"
 
 const name = "<img src=x onerror=alert(1)>"
@@ -15,7 +14,7 @@ describe.skipIf(Browser.isMissing)(`the page Locks${Browser.skipped}`, () => {
   it.live(
     "shows who holds a lock and who waits, and ends the lease of the holder",
     () =>
-      withCluster((cluster) =>
+      Browser.withCluster((cluster) =>
         Effect.gen(function*() {
           const { url } = yield* cluster.leader
           const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
@@ -28,7 +27,7 @@ describe.skipIf(Browser.isMissing)(`the page Locks${Browser.skipped}`, () => {
           const lock = (label: string) =>
             Titan.start(["lock", name, "--endpoint", url, "--label", label, "--", "sleep", "600"])
           yield* Effect.promise(async () => {
-            await page.goto(`${url}/ui#/locks`)
+            await Browser.visit(page, `${url}/ui#/locks`)
             await page.getByText(/^titan lock report --endpoint http:\S+ -- sleep 60$/).waitFor()
             await page.getByRole("link", { name: "workers/7" }).waitFor()
           })
@@ -43,7 +42,12 @@ describe.skipIf(Browser.isMissing)(`the page Locks${Browser.skipped}`, () => {
             await row.getByRole("button").click()
             await page.getByText("allow changes at the top").waitFor()
             await page.getByLabel("Allow changes").check()
-            await page.getByRole("button", { name: "End lease… of first" }).click()
+            const opener = page.getByRole("button", { name: "End lease… of first" })
+            await opener.click()
+            await page.getByText("first loses it, and second gets it").waitFor()
+            await page.getByRole("button", { name: "Cancel" }).click()
+            await opener.and(page.locator(":focus")).waitFor()
+            await opener.click()
             await page.getByText("first loses it, and second gets it").waitFor()
             await page.getByRole("button", { name: "End the lease" }).click()
             await row.getByText("first", { exact: true }).waitFor({ state: "detached" })

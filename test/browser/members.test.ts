@@ -8,13 +8,13 @@ import * as Effect from "effect/Effect"
 import type { Page } from "playwright-core"
 import * as Titan from "../cli/titan.ts"
 import { freePorts } from "../processes/LocalCluster.ts"
-import { temporaryDirectory, withCluster } from "../processes/withCluster.ts"
+import { temporaryDirectory } from "../processes/withCluster.ts"
 import * as Browser from "./Browser.ts"
 
 const openMembers = Effect.fnUntraced(function*(url: string) {
   const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
   yield* Effect.promise(async () => {
-    await page.goto(`${url}/ui#/members`)
+    await Browser.visit(page, `${url}/ui#/members`)
     await page.getByText("2 of 3 voters must run").waitFor()
   })
   return { page, problems }
@@ -51,12 +51,12 @@ const tabTo = async (page: Page, role: "button" | "checkbox" | "textbox", name: 
 
 describe.skipIf(Browser.isMissing)(`the page Members${Browser.skipped}`, () => {
   it.live("adds and removes a server with the mouse", () =>
-    withCluster((cluster) =>
+    Browser.withCluster((cluster) =>
       Effect.gen(function*() {
         const { url } = yield* cluster.leader
         const { page, problems } = yield* openMembers(url)
-        const newUrl = `http://127.0.0.1:${yield* freePorts(1)}`
-        const otherUrl = `http://127.0.0.1:${yield* freePorts(1)}`
+        const port = yield* freePorts(2)
+        const [newUrl, otherUrl] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 1}`]
         yield* Effect.promise(async () => {
           await page.getByRole("button", { name: "Add a server…" }).click()
           await page.getByLabel("Id", { exact: true }).fill("n4")
@@ -85,7 +85,7 @@ describe.skipIf(Browser.isMissing)(`the page Members${Browser.skipped}`, () => {
     ), 180_000)
 
   it.live("adds a server with the keyboard alone", () =>
-    withCluster((cluster) =>
+    Browser.withCluster((cluster) =>
       Effect.gen(function*() {
         const { url } = yield* cluster.leader
         const { page } = yield* openMembers(url)
@@ -105,8 +105,8 @@ describe.skipIf(Browser.isMissing)(`the page Members${Browser.skipped}`, () => {
           await tabTo(page, "button", "Add n7")
           await page.keyboard.press("Enter")
           await rowOf(page, "n7").getByText("has not answered yet").waitFor()
-          // The focus is where it was before the dialog.
-          await tabTo(page, "button", "Add a server…")
+          // The focus returns to where it was before the dialog.
+          await page.getByRole("button", { name: "Add a server…" }).and(page.locator(":focus")).waitFor()
         })
         yield* startAsShown(page)
         yield* Effect.promise(() => rowOf(page, "n7").getByText("voter", { exact: true }).waitFor())

@@ -42,7 +42,7 @@ describe.skipIf(Browser.isMissing)(`the page Queues${Browser.skipped}`, () => {
       yield* titan("queue", "add", name, payload, "--id", "letter")
       const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
       yield* Effect.promise(async () => {
-        await page.goto(`${url}/ui#/queues`)
+        await Browser.visit(page, `${url}/ui#/queues`)
         await openFailed(page)
         await page.getByText("letter", { exact: true }).click()
         assert.strictEqual(await page.getByLabel("Payload").innerText(), payload)
@@ -81,7 +81,7 @@ describe.skipIf(Browser.isMissing)(`the page Queues${Browser.skipped}`, () => {
         // Lists leave out a payload of this length.
         const long = JSON.stringify(payload.repeat(200))
         yield* Effect.promise(async () => {
-          await page.goto(`${url}/ui#/queues/delayed/letters`)
+          await Browser.visit(page, `${url}/ui#/queues/delayed/letters`)
           await page.getByLabel("Allow changes").check()
           await page.getByRole("button", { name: "Add a job" }).click()
           const given = { "Payload as JSON": long, id: "first", delay: "soon", priority: "5" }
@@ -89,8 +89,12 @@ describe.skipIf(Browser.isMissing)(`the page Queues${Browser.skipped}`, () => {
           await add()
           await page.getByRole("dialog").getByText(/delay must be .* Nothing was changed/i).waitFor()
           await field("delay").fill("1h")
+          // A closed dialog stays in the page until its event arrives. It must not repeat the notice.
+          await page.evaluate(`addEventListener("close", (e) => e.stopPropagation(), { capture: true, once: true })`)
           await add()
-          await page.getByText("The job first is added.").waitFor()
+          await page.getByRole("status").getByText("The job first is added.").waitFor()
+          assert.strictEqual(await page.getByText("The job first is added.").count(), 1)
+          await page.locator("dialog").dispatchEvent("close")
           await page.getByRole("button", { name: "Copy first" }).click()
           await field("id").fill("first")
           await field("delay").fill("2h")
@@ -105,13 +109,14 @@ describe.skipIf(Browser.isMissing)(`the page Queues${Browser.skipped}`, () => {
         const worker = yield* Titan.start(["queue", "work", "letters", "--endpoint", url, "--", "sleep", "600"])
         const process = `process ${worker.process.pid} on ${hostname()}`
         yield* Effect.promise(async () => {
+          // The notice that no program works on the queue disappears, and the buttons move up.
+          await page.getByText("1 worker", { exact: true }).waitFor()
           await page.getByRole("button", { name: "Run all 2 now" }).click()
           await page.getByRole("button", { name: "Run 2 jobs now" }).click()
           await page.getByText("2 jobs moved to Waiting.").waitFor()
           await page.getByRole("link", { name: "Running 1" }).click()
           await page.getByText(process).first().click()
           await page.getByText("Began").waitFor()
-          await page.screenshot({ path: "/tmp/views-1.png" }) // SHOT
         })
         assert.include((yield* titan("queue", "list", "letters")).stdout, process)
         assert.match(
@@ -139,15 +144,12 @@ describe.skipIf(Browser.isMissing)(`the page Queues${Browser.skipped}`, () => {
             await job.log(payload)
             if (id === "a/2") throw new Error("no paper")
           })
-          await page.goto(`${url}/ui#/queues/waiting/books`)
+          await Browser.visit(page, `${url}/ui#/queues/waiting/books`)
           await page.getByText("2 children").click()
           await page.getByText("Children: 1 of 2 done").waitFor()
           await page.getByLabel("Held up by").getByText("no paper").waitFor()
-          await page.screenshot({ path: "/tmp/views-1.png" }) // SHOT
           await page.getByRole("link", { name: "a/2" }).click()
           assert.strictEqual(await page.getByLabel("Log", { exact: true }).innerText(), payload)
-          await page.setViewportSize({ width: 390, height: 1300 }) // SHOT
-          await page.screenshot({ path: "/tmp/views-2.png" }) // SHOT
           await page.getByLabel("Allow changes").check()
           await titan.queue(name).add("later", { delay: "1 hour" })
           await click("Empty the queue")
@@ -182,6 +184,7 @@ describe.skipIf(Browser.isMissing)(`the page Queues${Browser.skipped}`, () => {
           await page.goto(`${url}/ui#/queues`)
           await page.getByLabel("Token").fill(token)
           await page.getByRole("button", { name: "Continue" }).click()
+          await Browser.connected(page)
           await openFailed(page)
         })
         return page

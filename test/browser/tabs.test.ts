@@ -6,7 +6,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Page } from "playwright-core"
-import { withCluster } from "../processes/withCluster.ts"
 import * as Browser from "./Browser.ts"
 
 /** Headless browsers show all tabs at once, so the test says which ones are hidden. */
@@ -20,7 +19,7 @@ describe.skipIf(Browser.isMissing)(`ten tabs of the dashboard${Browser.skipped}`
   it.live(
     "leave connections for the one that is shown, and follow the cluster when they are",
     () =>
-      withCluster((cluster) =>
+      Browser.withCluster((cluster) =>
         Effect.gen(function*() {
           const { url } = yield* cluster.leader
           const { page: first } = yield* Browser.pageOf(yield* Browser.open)
@@ -45,15 +44,15 @@ describe.skipIf(Browser.isMissing)(`ten tabs of the dashboard${Browser.skipped}`
   it.live(
     "take turns if all of them are shown, as windows side by side",
     () =>
-      withCluster((cluster) =>
+      Browser.withCluster((cluster) =>
         Effect.gen(function*() {
           const { url } = yield* cluster.leader
           const { page: first } = yield* Browser.pageOf(yield* Browser.open)
           yield* Effect.promise(async () => {
             for (let i = 0; i < 7; i++) {
               const page = i === 0 ? first : await first.context().newPage()
-              await page.goto(`${url}/ui`)
-              await page.getByText("All 3 servers work").waitFor()
+              await Browser.visit(page, `${url}/ui`)
+              await page.getByText("Servers and their logs").waitFor()
             }
           })
         }).pipe(Effect.scoped)

@@ -12,6 +12,7 @@ import { Header } from "./parts/Header.tsx"
 import { Login } from "./parts/Login.tsx"
 import { ChangesProvider } from "./state/Changes.ts"
 import { ClusterProvider, useConnection } from "./state/Cluster.ts"
+import type { RequestFailed } from "./state/Requests.ts"
 import { useRoute } from "./state/Route.ts"
 
 const pages = [
@@ -27,6 +28,8 @@ const Dashboard = (): VNode => {
   const { page } = useRoute()
   const [attempt, setAttempt] = useState(0)
   const cluster = useConnection(attempt)
+  /** The refusal from before the latest token. */
+  const [earlier, setEarlier] = useState<RequestFailed>()
   const [isEnabled, enable] = useState(false)
   const [, title, Page] = pages.find(([path]) => path === page) ?? pages[0]
   const name = cluster.view?.clusterId
@@ -35,9 +38,13 @@ const Dashboard = (): VNode => {
     document.title = [title, name, "Titan"].filter((part) => part !== undefined).join(" · ")
   }, [title, name])
   if (cluster.problem?.status === 401) {
+    const tryAgain = () => {
+      setEarlier(cluster.problem)
+      setAttempt(attempt + 1)
+    }
     return (
       <main>
-        <Login key={attempt} onToken={() => setAttempt(attempt + 1)} />
+        <Login key={attempt} isChecking={cluster.problem === earlier} onToken={tryAgain} />
       </main>
     )
   }

@@ -1,6 +1,6 @@
 /** Asks before it ends a lease, and says what that releases. */
 import type { VNode } from "preact"
-import { useEffect, useRef, useState } from "preact/hooks"
+import { useLayoutEffect, useRef, useState } from "preact/hooks"
 import { VisibleText } from "../keys/KeyText.tsx"
 import { json, type RequestFailed, toFailure } from "../state/Requests.ts"
 import type { Lock } from "./LockIndex.ts"
@@ -67,14 +67,15 @@ export const EndLease = ({ close, lease, locks }: {
   const [keys, setKeys] = useState<ReadonlyArray<KeyFields>>()
   const [problem, setProblem] = useState<RequestFailed>()
   const [isBusy, setBusy] = useState(false)
-  useEffect(() => {
+  useLayoutEffect(() => {
     const element = dialog.current
     element?.showModal()
     json<{ readonly keys: ReadonlyArray<KeyFields> }>(`v1/leases/${lease}`).then(
       (found) => setKeys(found.keys),
       (error: unknown) => setProblem(toFailure(error))
     )
-    // Gives the focus back to the button that has opened the dialog.
+    // Gives the focus back to the button that has opened the dialog. An ordinary effect would do
+    // this too late, after the dialog has left the page.
     return () => element?.close()
   }, [lease])
   const end = async () => {

@@ -1,6 +1,6 @@
 /** Shows the effect of a change, and makes it if the user confirms it. */
 import type { ComponentChildren, VNode } from "preact"
-import { useEffect, useId, useRef, useState } from "preact/hooks"
+import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks"
 import { useChanges } from "../state/Changes.ts"
 import { toFailure } from "../state/Requests.ts"
 import type { RequestFailed } from "../state/Requests.ts"
@@ -26,10 +26,11 @@ export const ChangeDialog = ({ change, children, close, done, situation, title }
   const [wasEnabled] = useState(isEnabled)
   const heading = useId()
   const asked = usePreview(change, situation.members, isBusy)
-  useEffect(() => {
+  useLayoutEffect(() => {
     const element = dialog.current
     element?.showModal()
-    // Gives the focus back to the button that has opened the dialog.
+    // Gives the focus back to the button that has opened the dialog. An ordinary effect would do
+    // this too late, after the dialog has left the page.
     return () => element?.close()
   }, [])
   const isMade = failed?.error.outcome === "unknown" && isInForce(failed.change, situation)

@@ -3,9 +3,13 @@ import type { VNode } from "preact"
 import { useState } from "preact/hooks"
 import { token } from "../state/Requests.ts"
 
-export const Login = ({ onToken }: { readonly onToken: () => void }): VNode => {
+export const Login = ({ isChecking, onToken }: {
+  /** True until the server has answered to the latest token. */
+  readonly isChecking: boolean
+  readonly onToken: () => void
+}): VNode => {
   const [text, setText] = useState("")
-  const isRefused = token.get() !== ""
+  const isRefused = !isChecking && token.get() !== ""
   return (
     <form
       class="panel login"

@@ -24,10 +24,9 @@ export const AddJob = ({ actions, initial, onClose, queue }: {
       const message = `the queue already has a job with the id ${id}, or its record; choose another id`
       throw new RequestFailed(409, { message, outcome: "not-applied" })
     }
-    const text = `The job ${id} is added.`
     element.current?.close()
-    actions.run(() => Promise.resolve(text))
-    return text
+    actions.run(() => Promise.resolve(`The job ${id} is added.`))
+    return ""
   }
   const input = (name: Exclude<keyof Form, "factor">) => ({
     value: form[name] ?? "",
