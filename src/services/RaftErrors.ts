@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as ErrorIdentity from "./ErrorIdentity.ts"
 import * as ErrorResponse from "./ErrorResponse.ts"
 import * as Refusal from "./Refusal.ts"
 
@@ -471,3 +472,21 @@ export type StaleReadError = Overloaded | Behind | Stopped
 export class SettingsError extends Schema.TaggedError<SettingsError>()("SettingsError", {
   message: Schema.String
 }) {}
+
+ErrorIdentity.share({
+  Behind,
+  ChangeRefused,
+  Cut,
+  DiskFull,
+  Forbidden,
+  NotLeader,
+  OutcomeUnknown,
+  Overloaded,
+  ReadUnconfirmed,
+  SessionExpired,
+  SettingsError,
+  SnapshotFailed,
+  Stopped,
+  SubscriptionFailed,
+  TooLarge
+})

@@ -18,6 +18,7 @@ import type { Configuration } from "../domain/Configuration.ts"
 import type { Entry, EntryId, LogIndex } from "../domain/Entry.ts"
 import type { NodeId } from "../domain/NodeId.ts"
 import type { Snapshot } from "../domain/Snapshot.ts"
+import * as ErrorIdentity from "./ErrorIdentity.ts"
 import type { Writes } from "./Measures.ts"
 
 export type { HardState, Install, Start, Write } from "../domain/Command.ts"
@@ -59,6 +60,8 @@ export class StorageError extends Schema.TaggedError<StorageError>()("StorageErr
   path: Schema.String,
   message: Schema.String
 }) {}
+
+ErrorIdentity.share({ StorageError })
 
 /**
  * A permanent, random id of a storage, with 32 hexadecimal digits. If a server appears with another

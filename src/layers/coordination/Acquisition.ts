@@ -9,6 +9,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
+import * as ErrorIdentity from "../../services/ErrorIdentity.ts"
 import * as ErrorResponse from "../../services/ErrorResponse.ts"
 import type { Lease, Service } from "../kv/Client.ts"
 import { briefly } from "../kv/client/ClosingTime.ts"
@@ -133,6 +134,8 @@ export class LockTimeout extends Schema.TaggedError<LockTimeout>()("LockTimeout"
     return ErrorResponse.respondWith(this)
   }
 }
+
+ErrorIdentity.share({ LockTimeout })
 
 export const makeTimeout = ({ name, waitMs }: Request): LockTimeout => new LockTimeout({ name, waitMs })
 

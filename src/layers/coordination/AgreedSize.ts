@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as ErrorIdentity from "../../services/ErrorIdentity.ts"
 import type { Service } from "../kv/Client.ts"
 import type { RequestError } from "./PassingFailures.ts"
 import { areMissing } from "./QueuePlace.ts"
@@ -29,6 +30,8 @@ export class SizeMismatch extends Schema.TaggedError<SizeMismatch>()("SizeMismat
     } with ${this.inUse} instead of ${this.size}; give the same number everywhere, or choose another name`
   }
 }
+
+ErrorIdentity.share({ SizeMismatch })
 
 export const sizeProblem = (what: string, given: unknown, max: number): string | undefined =>
   Number.isSafeInteger(given) && Number(given) >= 1 && Number(given) <= max

@@ -8,6 +8,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as ErrorIdentity from "../../services/ErrorIdentity.ts"
 import * as ErrorResponse from "../../services/ErrorResponse.ts"
 import type * as KnownOptions from "../../services/KnownOptions.ts"
 import { OutcomeUnknown } from "../../services/RaftErrors.ts"
@@ -47,6 +48,8 @@ export class BarrierTimeout extends Schema.TaggedError<BarrierTimeout>()("Barrie
     return ErrorResponse.respondWith(this)
   }
 }
+
+ErrorIdentity.share({ BarrierTimeout })
 
 /**
  * The errors with which a wait at a barrier can fail.

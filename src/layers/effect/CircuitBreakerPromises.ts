@@ -11,6 +11,7 @@ import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Effects from "effect/persistence/CircuitBreaker"
 import * as Durations from "../../services/Durations.ts"
+import * as ErrorIdentity from "../../services/ErrorIdentity.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { KeyValueClient } from "../kv/Client.ts"
@@ -69,6 +70,8 @@ export class CircuitOpen extends Data.TaggedError("CircuitOpen")<{
       : `${circuit} is open because calls have failed; try again in ${Math.ceil(this.retryAfterMs / 1000)} s`
   }
 }
+
+ErrorIdentity.share({ CircuitOpen })
 
 /**
  * A circuit that all programs with the same name share. It refuses calls to a service that fails,

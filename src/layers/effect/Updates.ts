@@ -18,6 +18,7 @@ import * as Exit from "effect/Exit"
 import * as Random from "effect/Random"
 import * as Schema from "effect/Schema"
 import { LinkedMap } from "../../domain/Linked.ts"
+import * as ErrorIdentity from "../../services/ErrorIdentity.ts"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
 import type { Entry, KeyValueClient, RangeError, WriteError } from "../kv/Client.ts"
 import * as Txn from "../kv/client/Txn.ts"
@@ -40,6 +41,8 @@ export class Contended extends Schema.TaggedError<Contended>()("Contended", {
     return `not applied: other clients changed ${this.key} before each of ${this.attempts} attempts; try again, or spread the load over several keys`
   }
 }
+
+ErrorIdentity.share({ Contended })
 
 export type UpdateError = WriteError | RangeError | Contended
 

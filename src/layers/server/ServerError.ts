@@ -1,5 +1,6 @@
 /** The errors with which a server can't start, or has to stop, besides those of its disk. */
 import * as Schema from "effect/Schema"
+import * as ErrorIdentity from "../../services/ErrorIdentity.ts"
 import { SettingsError } from "../../services/RaftErrors.ts"
 
 /**
@@ -21,6 +22,8 @@ export class ServerError extends Schema.TaggedError<ServerError>()("ServerError"
   /** The name of the error with which the cluster refused this server. */
   refusal: Schema.optionalKey(Schema.String)
 }) {}
+
+ErrorIdentity.share({ ServerError })
 
 /** An error for invalid options. The server has done nothing. */
 export const invalid = (message: string): SettingsError => new SettingsError({ message })

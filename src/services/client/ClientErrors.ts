@@ -3,6 +3,7 @@
  * the command, and `message` says what to do.
  */
 import * as Schema from "effect/Schema"
+import * as ErrorIdentity from "../ErrorIdentity.ts"
 import * as ErrorResponse from "../ErrorResponse.ts"
 import type { ChangeRefused, DiskFull, OutcomeUnknown, Overloaded, SessionExpired, TooLarge } from "../RaftErrors.ts"
 
@@ -139,6 +140,8 @@ export class Unreachable extends Schema.TaggedError<Unreachable>()("Unreachable"
  * @since 0.1.0
  */
 export class Lost extends Schema.TaggedError<Lost>()("Lost", { reason: Schema.String }) {}
+
+ErrorIdentity.share({ DeadlineExceeded, Lost, NoLeader, Redirected, Unauthorized, Unreachable })
 
 /**
  * The errors of a request that no server answered before the deadline. The request had no effect.

@@ -12,6 +12,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as ErrorIdentity from "../ErrorIdentity.ts"
 import * as ErrorResponse from "../ErrorResponse.ts"
 import type { Codec } from "./ValueCodec.ts"
 
@@ -56,6 +57,8 @@ export class Malformed extends Schema.TaggedError<Malformed>()("Malformed", {
       : ErrorResponse.respond({ _tag, message, outcome })
   }
 }
+
+ErrorIdentity.share({ Malformed })
 
 /** The first byte of the reply to a request that succeeded. */
 export const understood = 0

@@ -4,6 +4,7 @@
 import * as Cause from "effect/Cause"
 import * as Schema from "effect/Schema"
 import * as Durations from "../../../services/Durations.ts"
+import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import * as Arguments from "../../kv/Arguments.ts"
@@ -176,6 +177,17 @@ export class RetryLater extends Error {
     this.when = "at" in when ? { atMs: Math.ceil(Number(when.at)) } : { delayMs: Durations.toMs(when.delay) }
   }
 }
+
+ErrorIdentity.share({
+  JobFailed,
+  JobNotFound,
+  JobRunning,
+  JobTimedOut,
+  PartlyAdded,
+  QueueBusy,
+  RetryLater,
+  Unrecoverable
+})
 
 /** The schema of a worker refuses a job. A worker with another version of it may know the job. */
 export class Declined extends Unrecoverable {}

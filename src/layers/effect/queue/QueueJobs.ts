@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
+import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as KeyValueClient from "../../kv/Client.ts"
 import * as States from "./JobStates.ts"
 import { count, makeKeys, run } from "./QueueAccess.ts"
@@ -59,6 +60,8 @@ export class FailedJobNotFound extends Schema.TaggedError<FailedJobNotFound>()("
     }; failedJobs lists those that it has`
   }
 }
+
+ErrorIdentity.share({ FailedJobNotFound })
 
 /**
  * Counts the jobs of a queue by their state, all at the same time.

@@ -12,6 +12,7 @@ import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import type * as Durations from "../../../services/Durations.ts"
+import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
@@ -44,6 +45,8 @@ export class LeaseLost extends Schema.TaggedError<LeaseLost>()("LeaseLost", {
       : `lease ${this.lease} could not be renewed in time, so its keys may be deleted: stop the work that needs it, and begin anew`
   }
 }
+
+ErrorIdentity.share({ LeaseLost })
 
 /**
  * Options of a lease.

@@ -3,6 +3,7 @@
  */
 import * as Base64 from "effect/encoding/Base64"
 import * as Schema from "effect/Schema"
+import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as ErrorResponse from "../../../services/ErrorResponse.ts"
 import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
@@ -236,3 +237,14 @@ export class InvalidValue extends Schema.TaggedError<InvalidValue>()("InvalidVal
   revision: Schema.Int,
   message: Schema.String
 }) {}
+
+ErrorIdentity.share({
+  Compacted,
+  FutureRevision,
+  InvalidValue,
+  KeyNotFound,
+  LeaseExists,
+  LeaseNotFound,
+  LockLost,
+  RevisionMismatch
+})

@@ -4,6 +4,7 @@
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
+import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as ErrorResponse from "../../../services/ErrorResponse.ts"
 
 /**
@@ -47,6 +48,8 @@ export class Closed extends Data.TaggedError("Closed")<{ readonly outcome: "not-
     Object.defineProperty(this, "statusCode", { value, writable: true, configurable: true })
   }
 }
+
+ErrorIdentity.share({ Closed })
 
 /** The errors that the program's own functions have thrown. */
 const ofProgram = new WeakSet<object>()

@@ -6,6 +6,7 @@ import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import type * as Effect from "effect/Effect"
 import type { NodeId } from "../../../domain/NodeId.ts"
+import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import type { DiskId } from "../../../services/Storage.ts"
 import type { Inbound } from "../../../services/Transport.ts"
 import type { Greeting, MemberState, Refused, Welcome } from "./PeerRpc.ts"
@@ -23,6 +24,8 @@ export class DiskRefused extends Data.TaggedError("DiskRefused")<{
   /** True if the server's data directory is a copy, and the original is running. */
   readonly isCopy?: boolean
 }> {}
+
+ErrorIdentity.share({ DiskRefused })
 
 /** A cluster that exists already, and the listed server that belongs to it. */
 export interface OtherCluster {
