@@ -6,11 +6,9 @@
  * Also bundles the parts of `@effect/platform-node` that Titan uses into its own modules.
  */
 import { globSync } from "node:fs"
-import { isBuiltin } from "node:module"
 import { join } from "node:path"
-import process from "node:process"
 import { build, type Plugin } from "rolldown"
-import { checks, http, licenses } from "./bundlePlugins.ts"
+import { checks, http, lazyModules, licenses, withoutNativeMasks } from "./bundlePlugins.ts"
 
 const dist = join(import.meta.dirname, "dist")
 
@@ -28,32 +26,6 @@ await build({
     minify: { mangle: false, compress: false, codegen: { removeWhitespace: true } }
   }
 })
-
-const lazyPrefix = "\0lazy:"
-
-/** Returns a module of Node if its exports are an object. A few modules are functions. */
-const objectModule = (source: string): object | undefined => {
-  const loaded: unknown = isBuiltin(source) ? process.getBuiltinModule(source) : undefined
-  return typeof loaded === "object" && loaded !== null ? loaded : undefined
-}
-
-/**
- * Loads modules of Node when they are first used. TLS and compression alone take a tenth of a short
- * command's time, and most commands don't use them.
- */
-const lazyModules: Plugin = {
-  name: "lazyModules",
-  resolveId: (source) => objectModule(source) === undefined ? undefined : lazyPrefix + source.replace("node:", ""),
-  load(id) {
-    if (!id.startsWith(lazyPrefix)) return undefined
-    const name = `node:${id.slice(lazyPrefix.length)}`
-    const keys = Object.keys(objectModule(name) ?? {}).filter((key) => key !== "default")
-    const code = `for (const key of ${JSON.stringify(keys)}) {
-  Object.defineProperty(module.exports, key, { enumerable: true, get: () => process.getBuiltinModule("${name}")[key] })
-}`
-    return { code, moduleType: "js" }
-  }
-}
 
 /** Fills the list of `OtherVariables.ts` with the settings of all subcommands. */
 const otherVariables: Plugin = {
@@ -92,8 +64,7 @@ await build({
   // Settings files need all subcommands, so the script never reads one.
   external: [/SettingsFile/],
   plugins: [lazyModules, otherVariables, ascii],
-  // Native modules that `ws` would look for. The masks of this client are zero, so it needs none.
-  transform: { define: { "process.env.WS_NO_BUFFER_UTIL": "true", "process.env.WS_NO_UTF_8_VALIDATE": "true" } },
+  transform: withoutNativeMasks,
   output: {
     file: join(dist, "cli/short.cjs"),
     format: "cjs",
@@ -106,13 +77,14 @@ await build({
 
 const platform = join(dist, "layers/http/platform")
 
-// `@effect/platform-node` is no dependency, because npm would install a Redis client with it.
+// `@effect/platform-node` is no dependency, because npm would install `effect` and a Redis client
+// with it.
 await build({
   input: globSync("*.js", { cwd: platform }).map((name) => join(platform, name)),
   platform: "node",
   logLevel: "warn",
   checks,
-  external: [/^effect(?:\/|$)/, /^@effect\/platform-node-shared\//, /\/Undici\.js$/],
+  external: [/^effect(?:\/|$)/, "ws", /\/Undici\.js$/],
   treeshake: { moduleSideEffects: false },
   plugins: [licenses("licenses.txt")],
   output: { dir: platform, chunkFileNames: "chunks/[name].js", comments: { annotation: true, jsdoc: false } }

@@ -25,9 +25,7 @@ const sources = [
   "package-lock.json",
   "tsconfig.json",
   "tsconfig.build.json",
-  "bundle.ts",
-  "bundleLicenses.ts",
-  "bundlePages.ts",
+  ...globSync("bundle*.ts"),
   "src"
 ]
 

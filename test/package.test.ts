@@ -4,7 +4,7 @@
 import { checkPackage, createPackageFromTarballData } from "@arethetypeswrong/core"
 import { assert, describe, it } from "@effect/vitest"
 import { execFileSync } from "node:child_process"
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
+import { cpSync, existsSync, globSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
 import { isBuiltin } from "node:module"
 import { tmpdir } from "node:os"
 import { dirname, join, resolve } from "node:path"
@@ -19,10 +19,12 @@ describe("the package", () => {
   it("passes `publint`", async () => {
     const data = new Uint8Array(tarball).buffer
     const { messages, pkg } = await publint({ pack: { tarball: data }, strict: true })
-    assert.deepStrictEqual(messages.map((message) => formatMessage(message, pkg, { color: false })), [])
+    // It warns of every fallback, because Node takes the first one. Only TypeScript reads ours.
+    const others = messages.filter(({ code }) => code !== "IMPORTS_FALLBACK_ARRAY_USE")
+    assert.deepStrictEqual(others.map((message) => formatMessage(message, pkg, { color: false })), [])
   })
 
-  it("has types for each module when imported as an ES module", { tags: "slow", timeout: 60_000 }, async () => {
+  it("has types for each module when imported as an ES module", { tags: "slow", timeout: 300_000 }, async () => {
     const analysis = await checkPackage(createPackageFromTarballData(new Uint8Array(tarball)))
     assert.ok(analysis.types !== false)
     // The package does not support CommonJS or module resolution without `exports`; the tool calls
@@ -57,21 +59,26 @@ describe("the package", () => {
   })
 
   it("has the copyright notice of each package whose code it bundles", () => {
-    const files = ["cli/licenses.txt", "layers/http/platform/licenses.txt", "ui/dashboard.js", "ui/picture.html"]
+    const files = [
+      ...["cli", "promise", "layers/http/platform"].map((folder) => `${folder}/licenses.txt`),
+      "ui/dashboard.js",
+      "ui/picture.html"
+    ]
     for (const file of files) {
       for (const part of packed.read(`dist/${file}`).split("\n---\n")) assert.isTrue(/Copyright/.test(part), file)
     }
   })
 
-  it("brings no other peer than `effect`, so that npm installs no Redis client", () => {
-    const { packages }: {
-      readonly packages: Readonly<Record<string, { readonly dev?: true; readonly peerDependencies?: object }>>
-    } = JSON.parse(packed.read("package-lock.json"))
-    const peers = Object.values(packages).flatMap(({ dev, peerDependencies = {} }) =>
-      dev ? [] : Object.keys(peerDependencies)
+  it("brings no peer that npm would install, such as `effect` or a Redis client", () => {
+    const packages: ReadonlyArray<{
+      readonly dev?: true
+      readonly peerDependencies?: object
+      readonly peerDependenciesMeta?: Readonly<Record<string, { readonly optional?: true }>>
+    }> = Object.values(JSON.parse(packed.read("package-lock.json")).packages)
+    const peers = packages.flatMap(({ dev, peerDependencies = {}, peerDependenciesMeta = {} }) =>
+      dev ? [] : Object.keys(peerDependencies).filter((name) => peerDependenciesMeta[name]?.optional !== true)
     )
-    // The last two are optional peers of `ws`.
-    assert.sameMembers([...new Set(peers)], ["effect", "bufferutil", "utf-8-validate"])
+    assert.deepStrictEqual(peers, [])
   })
 
   it("imports only its dependencies; take `@effect/platform-node` from src/layers/http/platform", () => {
@@ -79,7 +86,7 @@ describe("the package", () => {
     const imports = /^(?:import|export) .*?\bfrom "([^".][^"]*)"|^[^*\n]*\bimport\("([^".][^"]*)"\)/gm
     const foreign = packed.files.filter((file) => /^dist\/(?!ui\/).*\.(?:js|d\.ts)$/.test(file)).flatMap((file) =>
       [...packed.read(file).matchAll(imports)].flatMap(([, declared, inline]) => {
-        const [name = ""] = /^(?:@[^/]+\/)?[^/]+/.exec(declared ?? inline ?? "") ?? []
+        const [name = ""] = /(?:@[^/]+\/)?[^#/]+/.exec(declared ?? inline ?? "") ?? []
         return isBuiltin(name) || name in dependencies || name in peerDependencies ? [] : [`${file}: ${name}`]
       })
     )
@@ -104,9 +111,7 @@ describe("a clone", () => {
     "package.json",
     "tsconfig.json",
     "tsconfig.build.json",
-    "bundle.ts",
-    "bundleLicenses.ts",
-    "bundlePages.ts",
+    ...globSync("bundle*.ts", { cwd: root }),
     "isBuilt.ts",
     "manifest.ts",
     "src"

@@ -1,5 +1,4 @@
 /** Runs a command line with the subcommands that it needs, and ends the process. */
-import * as NodeRuntime from "@effect/platform-node-shared/NodeRuntime"
 import * as Cause from "effect/Cause"
 import * as CliOutput from "effect/cli/CliOutput"
 import * as Command from "effect/cli/Command"
@@ -11,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as NodeRuntime from "../layers/http/platform/NodeRuntime.ts"
 import * as NodeServices from "../layers/http/platform/NodeServices.ts"
 import { version } from "../services/status/ServerStatus.ts"
 import type * as Commands from "./Commands.ts"

@@ -8,7 +8,7 @@ import * as Yaml from "effect/encoding/Yaml"
 import * as Result from "effect/Result"
 import { execFile } from "node:child_process"
 import { once } from "node:events"
-import { existsSync, readFileSync } from "node:fs"
+import { globSync, readFileSync } from "node:fs"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
 import { join, resolve } from "node:path"
@@ -84,7 +84,7 @@ describe("Dockerfile", () => {
       one.split(" ").slice(0, -1)
     )
     assert.sameMembers([...new Set(copied)], sent)
-    assert.deepStrictEqual(sent.filter((path) => !existsSync(join(root, path))), [])
+    assert.deepStrictEqual(sent.filter((path) => globSync(path, { cwd: root }).length === 0), [])
   })
 
   it("uses the Node version of the tests, and exposes one port", () => {

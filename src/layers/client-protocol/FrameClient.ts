@@ -2,7 +2,6 @@
  * The client side of a connection with frames (`ClientFrames.ts`). It begins as an HTTP request
  * that upgrades to another protocol.
  */
-import * as NodeSocket from "@effect/platform-node-shared/NodeSocket"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -16,6 +15,7 @@ import type { Duplex } from "node:stream"
 import { NumberedMap } from "../../domain/Numbered.ts"
 import type { Answers, ConnectionWith } from "../../services/client/Connection.ts"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
+import * as NodeSocket from "../http/platform/NodeSocket.ts"
 import type { Frame } from "../wire/Frames.ts"
 import * as ClientFrames from "./ClientFrames.ts"
 import { serialization } from "./ClientRpc.ts"

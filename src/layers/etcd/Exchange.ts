@@ -1,11 +1,11 @@
 /** One request to the JSON gateway with its response, over HTTP/1.1 or HTTP/2. */
-import * as NodeStream from "@effect/platform-node-shared/NodeStream"
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import type { IncomingMessage, ServerResponse } from "node:http"
+import * as NodeStream from "../http/platform/NodeStream.ts"
 import { requestPath } from "../http/RequestUrl.ts"
 import type { Accept } from "../http2/Connection.ts"
 import { errors } from "../http2/Frames.ts"

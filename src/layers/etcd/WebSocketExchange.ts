@@ -3,13 +3,13 @@
  * each message is one request or one response. Programs use it if their HTTP client can't send
  * requests while it reads responses.
  */
-import * as NodeWS from "@effect/platform-node-shared/NodeWS"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import type { IncomingMessage, Server } from "node:http"
 import type { Duplex } from "node:stream"
+import * as NodeWS from "ws"
 import { requestPath } from "../http/RequestUrl.ts"
 import { isFull } from "../http/WebSocketRoute.ts"
 import { type Exchange, headerIn, type Serve } from "./Exchange.ts"

@@ -10,7 +10,6 @@
  * server stops reading from that client's connection, so that the client cannot ask for more, and
  * writes to the connection wait.
  */
-import * as NodeWS from "@effect/platform-node-shared/NodeWS"
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -27,6 +26,7 @@ import * as RpcServer from "effect/rpc/RpcServer"
 import * as Socket from "effect/socket/Socket"
 import type { Socket as Stream } from "node:net"
 import type { Duplex } from "node:stream"
+import * as NodeWS from "ws"
 import { LinkedSet } from "../../domain/Linked.ts"
 import * as NodeHttpServerRequest from "./platform/NodeHttpServerRequest.ts"
 

@@ -2,7 +2,6 @@
  * Answers `/ui/v1/…` as `/v1/…` does, but without redirects, which a web page can't follow to
  * another server. Requests go to the leader, wherever the page was loaded.
  */
-import * as NodeStream from "@effect/platform-node-shared/NodeStream"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Headers from "effect/http/Headers"
@@ -16,6 +15,7 @@ import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import * as Access from "../api/Access.ts"
 import { type Answer, errorAnswer, isRead, type Request } from "../api/Answers.ts"
 import * as Errors from "../api/Errors.ts"
+import * as NodeStream from "../http/platform/NodeStream.ts"
 import * as RequestBody from "../http/RequestBody.ts"
 import type * as Tokens from "../http/Tokens.ts"
 import { type MemberRequests, NoAnswer } from "./MemberRequests.ts"

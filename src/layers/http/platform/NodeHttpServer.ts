@@ -1,9 +1,9 @@
 /**
  * Effect's HTTP server for Node.
  *
- * Only this folder imports `@effect/platform-node`, because npm installs a Redis client with that
- * package. `bundle.ts` copies the code that these modules use into `dist`. Their exports have
- * explicit types, so that the declarations don't name the package either.
+ * Only this folder imports `@effect/platform-node` and `@effect/platform-node-shared`, because npm
+ * installs `effect` and a Redis client with them. `bundle.ts` copies the code that these modules
+ * use into `dist`. Their exports have explicit types, so that no declaration names the packages.
  */
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import type * as Duration from "effect/Duration"

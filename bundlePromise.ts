@@ -1,0 +1,72 @@
+/**
+ * Bundles `titan-raft/promise` with a copy of Effect, so that programs start fast and need no other
+ * package. The code stays readable and has source maps, because it appears in the stack traces of
+ * programs. It is made of plain modules, because programs may bundle it again.
+ */
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { dirname, join, relative } from "node:path"
+import { fileURLToPath } from "node:url"
+import { build, type Plugin } from "rolldown"
+import { checks, lazyModules, licenses, withoutNativeMasks } from "./bundlePlugins.ts"
+
+const dist = join(import.meta.dirname, "dist")
+const folder = join(dist, "promise")
+
+const read = (path: string): string => readFileSync(path, "utf8")
+
+/** Maps Titan's code to `src`. Other code has no map, because the package lacks its sources. */
+const sourceMaps: Plugin = {
+  name: "sourceMaps",
+  load(id) {
+    if (!existsSync(id)) return undefined
+    const isMapped = id.startsWith(dist) && !id.startsWith(join(dist, "layers/http/platform"))
+    return { code: read(id), map: isMapped ? read(`${id}.map`) : { mappings: "" } }
+  }
+}
+
+rmSync(folder, { recursive: true, force: true })
+
+await build({
+  input: join(dist, "promise.js"),
+  platform: "node",
+  logLevel: "warn",
+  checks: { ...checks, ineffectiveDynamicImport: false },
+  plugins: [lazyModules, sourceMaps, licenses("promise/licenses.txt")],
+  transform: withoutNativeMasks,
+  output: {
+    dir: dist,
+    // The hash keeps a running program from loading a part of a version that was installed later.
+    chunkFileNames: "promise/chunks/[name]-[hash].js",
+    codeSplitting: { groups: [{ name: "client", tags: ["$initial"] }] },
+    polyfillRequire: false,
+    comments: false,
+    sourcemap: true,
+    sourcemapExcludeSources: true
+  }
+})
+
+const effect = dirname(fileURLToPath(import.meta.resolve("effect")))
+
+/**
+ * Copies the declarations of Effect that those of `titan-raft/promise` need. `imports` in
+ * package.json makes `#effect/…` the installed package if there is one, so that a program's own
+ * values such as durations fit, and these copies otherwise.
+ */
+const declarations = new Set([join(dist, "promise.d.ts")])
+for (const path of declarations) {
+  const text = read(path).replaceAll(/^\s*\/\*\*[^]*?\*\/\n|^\/\/# sourceMappingURL.*/gm, "")
+  for (const [, name = ""] of text.matchAll(/(?:from |import\()"([^"]+)"/g)) {
+    if (name.startsWith(".")) declarations.add(join(dirname(path), name.replace(/\.[jt]s$/, ".d.ts")))
+    else if (/^#?effect\//.test(name)) declarations.add(join(effect, `${name.replace(/^#?effect\//, "")}.d.ts`))
+  }
+  if (path.startsWith(dist)) {
+    writeFileSync(
+      path,
+      read(path).replaceAll(/^((?! *\/?\*).*)$/gm, (line) => line.replaceAll("\"effect/", "\"#effect/"))
+    )
+  } else {
+    const copy = join(folder, "effect", relative(effect, path))
+    mkdirSync(dirname(copy), { recursive: true })
+    writeFileSync(copy, text)
+  }
+}
