@@ -85,7 +85,8 @@ describe("the README", () => {
         const pid = output.match(new RegExp(`^ {2}${leader?.id} .* process (\\d+)$`, "m"))?.[1]
         process.kill(Number(pid), "SIGKILL")
         const survivor = leader?.id === "n3" ? get.replace(`:${port + 2}`, `:${port + 1}`) : get
-        assert.strictEqual(sh(survivor.replace("curl ", "curl --retry 5 --retry-all-errors ")), "hello")
+        // Without --fail, curl would also print the answers from before the election.
+        assert.strictEqual(sh(survivor.replace("curl ", "curl --fail --retry 5 --retry-all-errors ")), "hello")
         const exited = once(child, "exit")
         if (child.pid !== undefined) process.kill(-child.pid, "SIGINT")
         const [code] = yield* Effect.promise(() => exited)

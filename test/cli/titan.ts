@@ -107,7 +107,11 @@ export const runHere = Effect.fnUntraced(function*(
 
 export const directory: Effect.Effect<string, never, Scope.Scope> = Effect.acquireRelease(
   Effect.sync(() => mkdtempSync(join(tmpdir(), "titan-cli-"))),
-  (path) => Effect.sync(() => rmSync(path, { recursive: true, force: true }))
+  // The children of a killed process may still create files.
+  (path) => Effect.sync(() => rmSync(path, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }))
 )
+
+/** Flags for clusters whose leader must not change when a process pauses. */
+export const steady = ["--election-timeout-ms", "1000-2000"]
 
 export { freePorts } from "../processes/LocalCluster.ts"

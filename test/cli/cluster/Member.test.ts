@@ -15,7 +15,8 @@ describe("titan member", () => {
     "lists, replaces and removes servers, and refuses changes that are probably mistakes",
     () =>
       Effect.gen(function*() {
-        const cluster = yield* LocalCluster.make({ size: 3, sizeMax: 4, root: yield* temporaryDirectory })
+        const root = yield* temporaryDirectory
+        const cluster = yield* LocalCluster.make({ size: 3, sizeMax: 4, root, args: Titan.steady })
         const leader = yield* cluster.leader
         const [one, other] = cluster.nodes.filter((node) => node !== leader)
         if (one === undefined || other === undefined) return assert.fail("three nodes")

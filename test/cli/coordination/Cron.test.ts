@@ -72,14 +72,15 @@ describe("titan cron", () => {
       const { titan, url } = yield* serve([])
       assert.strictEqual((yield* titan("cron", "report", "--start")).code, 3)
       const script = "trap '' TERM; echo begun; while :; do sleep 0.1; done"
-      const flags = ["--endpoint", url, "--time-limit", "200ms", "--ttl", "1s"]
+      // The time limit includes the start of the shell.
+      const flags = ["--endpoint", url, "--time-limit", "2s", "--grace", "500ms"]
       const job = yield* Titan.start(["cron", "report", "0 0 1 1 *", ...flags, "--", "sh", "-c", script])
       while ((yield* titan("cron", "report", "--pause")).code !== 0) yield* Effect.sleep(50)
       assert.match((yield* titan("cron")).stdout, /none: the job is paused$/)
       assert.match((yield* titan("cron", "report", "--start")).stderr, /is paused; resume it first/)
       assert.strictEqual((yield* titan("cron", "report", "--resume")).code, 0)
       assert.strictEqual((yield* titan("cron", "report", "--start")).code, 0)
-      yield* job.printed(/has failed: interrupted after its time limit of 200ms/)
+      yield* job.printed(/has failed: interrupted after its time limit of 2s/)
       while (!/ failed /.test((yield* titan("cron", "report")).stdout)) yield* Effect.sleep(50)
       job.process.kill("SIGTERM")
       assert.deepInclude(yield* job.ended, { code: 0, stdout: "begun\n" })

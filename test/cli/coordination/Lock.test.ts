@@ -103,7 +103,7 @@ describe("titan lock", () => {
   it.live("limits how many commands run with --permits, and takes several locks at once", () =>
     Effect.gen(function*() {
       const { titan, url } = yield* serve([])
-      const flags = ["--endpoint", url, "--", "sh", "-c", "echo $TITAN_LOCK_NAME; sleep 60"]
+      const flags = ["--endpoint", url, "--", "sh", "-c", "echo $TITAN_LOCK_NAME; exec sleep 60"]
       const start = (...args: ReadonlyArray<string>) =>
         Effect.tap(Titan.start(["lock", ...args, ...flags]), (program) => program.printed(/\n/))
       const codes = (...args: ReadonlyArray<string>) =>
@@ -125,15 +125,18 @@ describe("titan lock", () => {
   it.live("passes a signal on once, and releases the lock after the command has ended", () =>
     Effect.gen(function*() {
       const { titan, url } = yield* serve([])
+      const cwd = yield* Titan.directory
       for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
         const name = signal.slice(3)
+        // The last pause leaves time for a second signal, which must not come.
         const script =
-          `trap 'echo got ${name}; n=x$n' ${name}; echo ready; while test -z "$n"; do sleep 0.05; done; sleep 0.3; echo $n; exit 9`
-        const lock = yield* Titan.start(["lock", "s", "--endpoint", url, "--", "sh", "-c", script])
+          `trap 'echo got ${name}; n=x$n' ${name}; echo ready; until test -e ${name}; do sleep 0.05; done; sleep 0.3; echo $n; exit 9`
+        const lock = yield* Titan.start(["lock", "s", "--endpoint", url, "--", "sh", "-c", script], { cwd })
         yield* lock.printed(/ready/)
         lock.process.kill(signal)
         yield* lock.printed(/got/)
         assert.match((yield* titan("lock", "s", "--list")).stdout, /holds/)
+        writeFileSync(join(cwd, name), "")
         assert.deepInclude(yield* lock.ended, { code: 9, stdout: `ready\ngot ${name}\nx\n` })
       }
     }).pipe(Effect.scoped), { tags: "slow", timeout: 60_000 })

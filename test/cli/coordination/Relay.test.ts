@@ -65,7 +65,7 @@ describe("a program that is asked to stop", () => {
       const { titan, url } = yield* serve([])
       for (const called of ["lock", "elect"] as const) {
         const start = () =>
-          Titan.start([called, "a", "--ttl", "1min", "--endpoint", url, "--", "sh", "-c", "echo begun; sleep 60"])
+          Titan.start([called, "a", "--ttl", "1min", "--endpoint", url, "--", "sh", "-c", "echo begun; exec sleep 60"])
         const first = yield* start()
         yield* first.printed(/begun/)
         for (const signal of signals) {
@@ -88,7 +88,7 @@ describe("a program that is asked to stop", () => {
         leader.process.kill(signal)
         return (yield* leader.ended).code
       })
-      for (const signal of signals) assert.strictEqual(yield* codeAfter(signal, "echo begun; sleep 60"), 0)
+      for (const signal of signals) assert.strictEqual(yield* codeAfter(signal, "echo begun; exec sleep 60"), 0)
       const failing = "trap 'exit 5' TERM; echo begun; while :; do sleep 0.1; done"
       assert.strictEqual(yield* codeAfter("SIGTERM", failing), 5)
     }).pipe(Effect.scoped), 120_000)

@@ -33,6 +33,7 @@ describe("titan queue", () => {
       assert.deepInclude(yield* once("j-1", "delayed"), { attempts: 0, at: "2999-01-31T08:00:00.000Z" })
       assert.include((yield* once("j-2", "failed")).error, "expected a duration with its unit, as in: retry in 30s")
       assert.match((yield* queue("get", "a", "j-2")).stdout, /\nlog +één\n +retry in 5$/)
+      yield* once("j-3", "running")
       assert.deepInclude(yield* once("j-4", "waiting"), { attempts: 0 })
       const refused = yield* queue("delete", "a")
       assert.strictEqual(refused.code, 3)

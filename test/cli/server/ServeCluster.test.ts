@@ -133,7 +133,7 @@ describe("a member of a cluster of three", () => {
       const urls = ["n1", "n2", "n3"].map((id, i) => `${id}=http://127.0.0.1:${port + i}`)
       const server = Effect.fnUntraced(function*(id: string, path: string, peers: ReadonlyArray<string>) {
         const running = yield* Titan.start(
-          ["serve", "--id", id, "--data-dir", path, ...peers.flatMap((peer) => ["--peer", peer])]
+          ["serve", "--id", id, "--data-dir", path, ...peers.flatMap((peer) => ["--peer", peer]), ...Titan.steady]
         )
         yield* running.printed(/leads the cluster|follows a leader/)
         return running
@@ -148,7 +148,9 @@ describe("a member of a cluster of three", () => {
       const follower = leader === "n1" ? "n2" : "n1"
       const at = Number(follower.slice(1)) - 1
       const mistaken = urls.map((peer) => peer.startsWith(leader) ? `${leader}=${foreign.url}` : peer)
-      starting[at]?.process.kill("SIGKILL")
+      const killed = starting[at] ?? assert.fail("three servers")
+      killed.process.kill("SIGKILL")
+      yield* killed.ended
       const again = yield* server(follower, paths[at] ?? "", mistaken)
       yield* again.printed(/a peer refused this server/)
       // It finds the leader at the address in the configuration, and redirects clients there.
@@ -166,7 +168,7 @@ describe("a command without a reachable server", () => {
   it.live("exits with 4 and says that nothing was applied, with the reason for each endpoint", () =>
     Effect.gen(function*() {
       const endpoint = `http://127.0.0.1:${yield* Titan.freePorts(1)}`
-      const put = yield* Titan.runHere(["put", "k", "v", "--endpoint", endpoint, "--timeout-ms", "200"])
+      const put = yield* Titan.runHere(["put", "k", "v", "--endpoint", endpoint, "--timeout-ms", "1000"])
       assert.strictEqual(put.code, 4)
       assert.include(put.stderr, "not applied")
       assert.include(put.stderr, `${endpoint}: connect ECONNREFUSED`)
@@ -194,7 +196,7 @@ describe("titan dev", () => {
   const dev = Effect.gen(function*() {
     const port = yield* Titan.freePorts(3)
     const path = yield* Titan.directory
-    const args = ["dev", "--port", String(port), "--data-dir", path]
+    const args = ["dev", "--port", String(port), "--data-dir", path, ...Titan.steady]
     const cluster = yield* Titan.start(args)
     const printed = yield* cluster.printed(/-X DELETE/)
     const endpoints = [0, 1, 2].flatMap((i) => ["--endpoint", `http://127.0.0.1:${port + i}`])

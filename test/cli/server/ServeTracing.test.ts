@@ -76,7 +76,8 @@ describe("OpenTelemetry variables", () => {
 const collector = (status: number) =>
   Effect.acquireRelease(
     Effect.callback<{ readonly url: string; readonly close: () => void }>((resume) => {
-      const server = createServer((_, response) => void response.writeHead(status).end())
+      // An idle connection would outlast the collector in the client's pool, and give another error.
+      const server = createServer((_, response) => void response.writeHead(status, { connection: "close" }).end())
       server.listen(0, "127.0.0.1", () => {
         const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
         resume(Effect.succeed({ url, close: () => void server.close().closeAllConnections() }))

@@ -59,12 +59,10 @@ it.live(
         // Requests without a trace of their own get none.
         OTEL_TRACES_SAMPLER: "parentbased_always_off"
       }
-      // With the default timeouts, a busy machine may cause an election during this test.
-      const steady = ["--election-timeout-ms", "1000-2000"]
       const telling = ["--log-format", "json", "--log-level", "debug", "--otlp-endpoint", endpoint]
       const servers = yield* Effect.forEach(["n1", "n2"], (id) =>
         Effect.flatMap(Titan.directory, (path) =>
-          Titan.start(["serve", "--id", id, ...peers, "--data-dir", path, ...steady, ...telling], { env })))
+          Titan.start(["serve", "--id", id, ...peers, "--data-dir", path, ...Titan.steady, ...telling], { env })))
       const roles = Effect.forEach(urls, (url) =>
         Effect.map(send(`${url}/metrics`), ({ body }) =>
           body.toString()))
@@ -78,6 +76,8 @@ it.live(
       yield* put({})
       assert.strictEqual((yield* put({ traceparent: `00-${traceId}-${parentId}-01` })).status, 200)
       yield* until(Effect.sync(() => spans), (all) => all.filter(({ name }) => name.startsWith("titan.")).length >= 5)
+      // The span of the request ends last, and may be sent in a later batch.
+      yield* until(Effect.sync(() => spans), (all) => all.some(({ parentSpanId }) => parentSpanId === parentId))
       const find = (name: string) => spans.find((span) => span.name === name) ?? assert.fail(`no span ${name}`)
       const whole = find("titan.propose")
       const request = spans.find(({ spanId }) => spanId === whole.parentSpanId)

@@ -9,14 +9,20 @@ interface Reported {
   readonly status: { readonly snapshotIndex: number; readonly prevLogIndex: number }
 }
 
-/** Returns the status of the first server from `titan status --json` once it has a snapshot. */
-const snapshotted = (titan: (...args: ReadonlyArray<string>) => Effect.Effect<Titan.Ended>) =>
+type Run = (...args: ReadonlyArray<string>) => Effect.Effect<Titan.Ended>
+
+/** Writes a key `count` times, and returns the revision of the first write. */
+const write = Effect.fnUntraced(function*(titan: Run, count: number) {
+  const [first] = yield* Effect.replicateEffect(titan("put", "k", "v", "--json"), count)
+  return (JSON.parse(first?.stdout ?? "") as { revision: number }).revision
+})
+
+/** Waits until `titan status --json` shows such a status for the first server. */
+const reports = (titan: Run, isSo: (status: Reported["status"]) => boolean) =>
   Effect.flatMap(titan("status", "--json"), ({ stdout }) => {
     const [first] = JSON.parse(stdout) as ReadonlyArray<Reported>
-    return first !== undefined && first.status.snapshotIndex > 0
-      ? Effect.succeed(first.status)
-      : Effect.fail("no snapshot yet")
-  }).pipe(Effect.retry({ schedule: Schedule.spaced(50), times: 40 }), Effect.orDie)
+    return first !== undefined && isSo(first.status) ? Effect.void : Effect.fail(stdout)
+  }).pipe(Effect.retry({ schedule: Schedule.spaced(50), times: 400 }), Effect.orDie)
 
 describe("titan get and list with --consistency", () => {
   it.live("print the value for every consistency; only the JSON of stale reads says how old the answer may be", () =>
@@ -48,7 +54,8 @@ describe("titan get and list with --consistency", () => {
   it.live("work at every server of three for follower reads, and for stale reads from the revision just written", () =>
     Effect.gen(function*() {
       const port = yield* Titan.freePorts(3)
-      const cluster = yield* Titan.start(["dev", "--port", String(port), "--data-dir", yield* Titan.directory])
+      const path = yield* Titan.directory
+      const cluster = yield* Titan.start(["dev", "--port", String(port), "--data-dir", path, ...Titan.steady])
       yield* cluster.printed(/Ctrl-C stops all/)
       const urls = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
       const written = yield* Titan.runHere(["put", "k", "v", "--json", ...urls.flatMap((url) => ["--endpoint", url])])
@@ -104,9 +111,12 @@ describe("snapshots", () => {
   it.live("are taken automatically according to flags and variables, and the log is then compacted", () =>
     Effect.gen(function*() {
       const { titan } = yield* serve(["--snapshot-entries", "4"], { TITAN_LOG_TAIL_ENTRIES: "0" })
-      for (const value of ["1", "2", "3", "4"]) yield* titan("put", "k", value)
-      const { prevLogIndex, snapshotIndex } = yield* snapshotted(titan)
-      assert.strictEqual(prevLogIndex, snapshotIndex)
+      const first = yield* write(titan, 4)
+      // The log of a new cluster begins with a snapshot, which does not count.
+      yield* reports(
+        titan,
+        ({ prevLogIndex, snapshotIndex }) => snapshotIndex >= first && prevLogIndex === snapshotIndex
+      )
     }))
 
   it.live("are taken by the servers of titan dev according to the settings of dev", () =>
@@ -119,7 +129,7 @@ describe("snapshots", () => {
       yield* cluster.printed(/Ctrl-C stops all/)
       const titan = (...rest: ReadonlyArray<string>) =>
         Titan.runHere([...rest, "--endpoint", `http://127.0.0.1:${port}`])
-      for (const value of ["1", "2", "3"]) yield* titan("put", "k", value)
-      yield* snapshotted(titan)
+      const first = yield* write(titan, 3)
+      yield* reports(titan, ({ snapshotIndex }) => snapshotIndex >= first)
     }))
 })
