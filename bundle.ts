@@ -1,13 +1,14 @@
 /**
  * Bundles the command line into `dist/main.js` and `dist/cli/chunks/`, because loading hundreds of
  * modules takes most of a short command's time. Programs import the separate modules, which stay in
- * `dist/` beside it. The short commands also get a script of their own, `dist/cli/short.cjs`.
+ * `dist/` beside it. The short commands and servers also get scripts of their own,
+ * `dist/cli/short.cjs` and `dist/cli/server.cjs`.
  *
  * Also bundles the parts of `@effect/platform-node` that Titan uses into its own modules.
  */
 import { globSync } from "node:fs"
 import { join } from "node:path"
-import { build, type Plugin } from "rolldown"
+import { build, type BuildOptions, type Plugin } from "rolldown"
 import { checks, http, lazyModules, licenses, withoutNativeMasks } from "./bundlePlugins.ts"
 
 const dist = join(import.meta.dirname, "dist")
@@ -56,17 +57,17 @@ const ascii: Plugin = {
   }
 }
 
-await build({
-  input: join(dist, "cli/Short.js"),
+/** Returns the options for a script that `CompiledScript.ts` runs. */
+const script = (input: string, file: string, plugins: ReadonlyArray<Plugin> = []): BuildOptions => ({
+  input: join(dist, input),
   platform: "node",
   logLevel: "warn",
-  checks,
-  // Settings files need all subcommands, so the script never reads one.
-  external: [/SettingsFile/],
-  plugins: [lazyModules, otherVariables, ascii],
+  // Effect reads `import.meta.env`, which Node doesn't have.
+  checks: { ...checks, emptyImportMeta: false },
+  plugins: [lazyModules, ...plugins, ascii],
   transform: withoutNativeMasks,
   output: {
-    file: join(dist, "cli/short.cjs"),
+    file: join(dist, file),
     format: "cjs",
     strict: true,
     codeSplitting: false,
@@ -74,6 +75,11 @@ await build({
     minify: { mangle: false, compress: true, codegen: { removeWhitespace: true } }
   }
 })
+
+// Settings files need all subcommands, so this script never reads one.
+await build({ ...script("cli/Short.js", "cli/short.cjs", [otherVariables]), external: [/SettingsFile/] })
+
+await build(script("cli/Titan.js", "cli/server.cjs"))
 
 const platform = join(dist, "layers/http/platform")
 

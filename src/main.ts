@@ -46,8 +46,36 @@ const runShort = (args: ReadonlyArray<string>, directory: string | undefined): b
   const cache = directory && `${directory}/${ShortCommands.codeKind(args)}-${process.version}-${process.arch}`
   const { exports, keepCode } = CompiledScript.run(path, cache)
   const isRunning = (exports as typeof import("./cli/Short.ts")).run(args)
-  if (isRunning) keepCode()
+  if (isRunning) keepCode?.()
   return isRunning
+}
+
+/**
+ * Runs a server from its script. Returns false for other commands, on other runtimes, and in a
+ * build without the script.
+ *
+ * The script has the whole program, and evaluates each module when it is first needed. So a server
+ * reads no more code from the disk, where another version may have replaced it.
+ */
+const runServer = (args: ReadonlyArray<string>, directory: string | undefined): boolean => {
+  const path = `${import.meta.dirname}/cli/server.cjs`
+  const isServer = /^(?:serve$|--config)/.test(args[0] ?? "serve")
+  const isNode = !("Deno" in globalThis || "Bun" in globalThis)
+  if (!isServer || !isNode || !process.getBuiltinModule("node:fs").existsSync(path)) return false
+  const { cachedDataVersionTag, setFlagsFromString } = process.getBuiltinModule("node:v8")
+  // V8 accepts only code that was compiled with the same options, and `titan dev` has its own.
+  const cache = directory && `${directory}/serve-${process.version}-${process.arch}-${cachedDataVersionTag()}`
+  const { exports, keepCode } = CompiledScript.run(path, cache)
+  const { main } = exports as typeof import("./cli/Titan.ts")
+  main(args, () => {
+    if (keepCode === undefined) return
+    // The code is kept at the end, because that blocks for longer than a leader may be silent. V8
+    // would have dropped the code of the start by then.
+    setFlagsFromString("--no-flush-bytecode")
+    process.once("exit", () => setFlagsFromString("--flush-bytecode"))
+    keepCode()
+  })
+  return true
 }
 
 const [major = 0, minor = 0] = process.versions.node.split(".").map(Number)
@@ -68,7 +96,7 @@ if (major < 22 || (major === 22 && minor < 19)) {
   if (command === "serve" || command.startsWith("-")) process.on("SIGHUP", () => {})
   const directory = cacheDirectory()
   const args = process.argv.slice(2)
-  if (!runShort(args, directory)) {
+  if (!runShort(args, directory) && !runServer(args, directory)) {
     // Deno lacks this function.
     if (directory !== undefined) process.getBuiltinModule("node:module").enableCompileCache?.(directory)
     const { main } = await import("./cli/Titan.ts")

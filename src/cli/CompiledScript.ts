@@ -6,6 +6,7 @@
  * `process.getBuiltinModule` loads less than `import`, which reads every export of a module and so
  * loads everything that Node loads only when needed.
  */
+import type { Script } from "node:vm"
 
 /** The length of a SHA-256 digest in bytes. */
 const digestBytes = 32
@@ -44,14 +45,21 @@ const write = (cache: string, source: Uint8Array, code: Uint8Array): void => {
   }
 }
 
+const keeper = (cache: string, source: Uint8Array, script: Script) => (): void => {
+  process.once("exit", (exitCode) => {
+    if (exitCode === 0) write(cache, source, script.createCachedData())
+  })
+}
+
 /** A script that has run. */
 export interface CompiledScript {
   readonly exports: unknown
   /**
    * Keeps the compiled code if the process ends successfully. Call it when the process does what it
-   * usually does, because the cache has only what was compiled until then.
+   * usually does, because the cache has only what was compiled until then. Absent if there is no
+   * cache, or if it has the code already.
    */
-  readonly keepCode: () => void
+  readonly keepCode: (() => void) | undefined
 }
 
 /**
@@ -62,19 +70,13 @@ export const run = (path: string, cache: string | undefined): CompiledScript => 
   const source = process.getBuiltinModule("node:fs").readFileSync(path)
   const cachedData = cache === undefined ? undefined : read(cache, source)
   const { Script } = process.getBuiltinModule("node:vm")
-  const script = new Script(`(function(exports,require){${source.toString("latin1")}\n})`, {
+  const script = new Script(`(function(exports,require,__filename,__dirname){${source.toString("latin1")}\n})`, {
     filename: path,
     cachedData
   })
   const exports = {}
-  script.runInThisContext()(exports, process.getBuiltinModule)
-  return {
-    exports,
-    keepCode: () => {
-      if (cache === undefined || (cachedData !== undefined && script.cachedDataRejected !== true)) return
-      process.once("exit", (exitCode) => {
-        if (exitCode === 0) write(cache, source, script.createCachedData())
-      })
-    }
-  }
+  const folder = process.getBuiltinModule("node:path").dirname(path)
+  script.runInThisContext()(exports, process.getBuiltinModule, path, folder)
+  const isKept = cachedData !== undefined && script.cachedDataRejected !== true
+  return { exports, keepCode: cache === undefined || isKept ? undefined : keeper(cache, source, script) }
 }

@@ -19,6 +19,7 @@ import * as EtcdNames from "./EtcdNames.ts"
 import { CommandExited, CommandFailed, exitCodes, failed, usage } from "./Outcome.ts"
 import * as Effective from "./server/Effective.ts"
 import { inFewTurns } from "./server/FewTurns.ts"
+import { OnServing } from "./server/OnServing.ts"
 import * as Sources from "./settings/Sources.ts"
 import { Stopping } from "./Signals.ts"
 import * as Output from "./text/Output.ts"
@@ -169,10 +170,19 @@ const ended = (args: ReadonlyArray<string>, exitCode: number, onExit: (exitCode:
   })
 
 /** Runs the command and ends the process. */
-export const main = (args: ReadonlyArray<string>, environment: NodeJS.ProcessEnv, load: Load): void => {
+export const main = (
+  args: ReadonlyArray<string>,
+  environment: NodeJS.ProcessEnv,
+  load: Load,
+  onServing = (): void => {}
+): void => {
   Output.guard()
   const stopping = { exitCode: 130 }
-  NodeRuntime.runMain(inFewTurns(Effect.provideService(program(args, environment, load), Stopping, stopping)), {
+  const running = program(args, environment, load).pipe(
+    Effect.provideService(Stopping, stopping),
+    Effect.provideService(OnServing, onServing)
+  )
+  NodeRuntime.runMain(inFewTurns(running), {
     disableErrorReporting: true,
     teardown: (exit, onExit) => {
       if (Exit.isSuccess(exit)) return ended(args, Number(exit.value), onExit)

@@ -24,4 +24,5 @@ export const program = (args: ReadonlyArray<string>, environment = process.env):
   Program.program(args, environment, load)
 
 /** Runs the command and ends the process. */
-export const main = (args: ReadonlyArray<string>): void => Program.main(args, process.env, load)
+export const main = (args: ReadonlyArray<string>, onServing?: () => void): void =>
+  Program.main(args, process.env, load, onServing)

@@ -6,21 +6,26 @@ import { setFlagsFromString } from "node:v8"
 /** The V8 of Node 24. Versions without an option would print an error. */
 const isSupported = process.versions.v8.startsWith("13.6.")
 
+/** Each option, with the one that restores V8's default. */
 const options = [
   // By default, V8 looks through the whole heap after every 64 MiB of new bytes outside of it. With
   // values of 1 MiB, that took half of the processor time, and delayed heartbeats. With this
   // option, V8 only looks through new objects, which frees nearly all of these bytes, until old
   // objects and bytes together have grown in proportion.
-  "--external-memory-accounted-in-global-limit",
+  ["--external-memory-accounted-in-global-limit", "--no-external-memory-accounted-in-global-limit"],
   // Limits this proportion. Otherwise a server with short values would take 550 instead of 340 MB,
   // and be slower, because new memory costs more time than memory that was used before.
-  "--heap-growing-percent=40",
+  ["--heap-growing-percent=40", "--heap-growing-percent=0"],
   // Requests under way survive one collection, so V8 would create later ones among the old objects,
   // which are expensive to free.
-  "--no-allocation-site-pretenuring"
-]
+  ["--no-allocation-site-pretenuring", "--allocation-site-pretenuring"]
+] as const
 
 export const configureCollector = (): void => {
   if (!isSupported) return
-  for (const option of options) setFlagsFromString(option)
+  for (const [option, usual] of options) {
+    setFlagsFromString(option)
+    // The next start accepts the compiled code of this process only if the options are the same.
+    process.prependOnceListener("exit", () => setFlagsFromString(usual))
+  }
 }

@@ -29,6 +29,7 @@ import { ignoreHangUps, stopGracefully } from "../Signals.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import { configureCollector } from "./Collector.ts"
 import * as Effective from "./Effective.ts"
+import { OnServing } from "./OnServing.ts"
 import * as ServerFlags from "./SettingFlags.ts"
 
 /** The values of the flags. */
@@ -119,6 +120,7 @@ export const serve = Effect.fnUntraced(function*(flags: Flags) {
   if (flags.printConfig) return yield* checkFiles(checked, flags)
   const { cluster } = checked
   configureCollector()
+  yield* Effect.flatMap(OnServing, Effect.sync)
   yield* stopGracefully
   yield* ignoreHangUps
   const served = Effect.gen(function*() {

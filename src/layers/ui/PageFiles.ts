@@ -26,9 +26,11 @@ export const isFile = (path: string): boolean => Object.hasOwn(files, path)
 
 /**
  * The folder of the files as seen from this module in `dist/layers/ui`, from its bundle in
- * `dist/cli/chunks` or `dist`, and from `src/layers/ui`. esbuild's CommonJS has only `__dirname`.
+ * `dist/cli/chunks`, `dist/cli` or `dist`, and from `src/layers/ui`. CommonJS has only `__dirname`.
  */
-const folders = ["../../ui", "ui", "../../../dist/ui"].map((path) => join(import.meta.dirname ?? __dirname, path))
+const folders = ["../../ui", "ui", "../ui", "../../../dist/ui"].map((path) =>
+  join(import.meta.dirname ?? __dirname, path)
+)
 
 const missing =
   "The files of the dashboard are missing in this installation of Titan: install the package again, or run npm run build in a clone. For a bundled program, copy titan-raft/dist/ui to a folder ui beside the bundle.\n"

@@ -17,7 +17,7 @@
 import * as Schema from "effect/Schema"
 import { Buffer } from "node:buffer"
 import type { AppendEntries } from "../../domain/Message.ts"
-import { codec } from "../../services/StateMachine.ts"
+import { type Codec, codec } from "../../services/StateMachine.ts"
 import type { PeerMessage } from "../../services/Transport.ts"
 import { countBytes, joined, toBuffer } from "./Buffers.ts"
 import { encodeInPieces } from "./EntryCodec.ts"
@@ -25,7 +25,10 @@ import { toWire, WireMessage } from "./MessageCodec.ts"
 
 const kinds = { any: 0, appendEntries: 1, matched: 2 } as const
 
-const anyMessage = codec(WireMessage)
+let made: Codec<WireMessage> | undefined
+
+/** Makes the codec when it is first used, because that takes 15 ms. */
+const anyMessage = (): Codec<WireMessage> => made ??= codec(WireMessage)
 
 /** The bytes are not a valid frame. */
 class FrameError extends Error {}
@@ -48,7 +51,7 @@ const toPart = (message: WireMessage): Part => {
     const { result, round, term } = message
     return { kind: kinds.matched, numbers: [term, round, result.matchIndex], bytes: undefined }
   }
-  return { kind: kinds.any, numbers: [], bytes: [anyMessage.encode(message)] }
+  return { kind: kinds.any, numbers: [], bytes: [anyMessage().encode(message)] }
 }
 
 /** The maximum size of entries that are copied into the frame, in bytes. */
@@ -140,7 +143,7 @@ class Reader {
 
 const readAny = (bytes: Uint8Array): WireMessage => {
   try {
-    return anyMessage.decode(bytes)
+    return anyMessage().decode(bytes)
   } catch (error) {
     if (!Schema.isSchemaError(error)) throw error
     throw new FrameError(`${bytes.length} bytes can't be decoded`)

@@ -1,0 +1,63 @@
+/** Runs servers from `dist/cli/server.cjs`. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { cpSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs"
+import { dirname, join } from "node:path"
+import * as Titan from "./titan.ts"
+
+const start = Effect.fnUntraced(function*(options: Titan.Options) {
+  const url = `http://127.0.0.1:${yield* Titan.freePorts(1)}`
+  const cwd = yield* Titan.directory
+  const running = yield* Titan.start(["serve", "--id", "n1", "--peer", `n1=${url}`], { ...options, cwd })
+  yield* running.printed(/leads the cluster/)
+  const stop = Effect.andThen(Effect.sync(() => running.process.kill("SIGTERM")), running.ended)
+  return { url, stop }
+})
+
+describe("the script for servers", () => {
+  it.live(
+    "keeps the compiled code of a server that stops, and the next start accepts it",
+    () =>
+      Effect.gen(function*() {
+        const env = { XDG_CACHE_HOME: yield* Titan.directory }
+        const folder = join(env.XDG_CACHE_HOME, "titan")
+        const files = () => readdirSync(folder).map((name) => [name.slice(0, 7), statSync(join(folder, name)).ino])
+        const printed = yield* Titan.run(["serve", "--id", "n1", "--peer", "n1=http://127.0.0.1:1", "--print-config"], {
+          env
+        })
+        assert.strictEqual(printed.code, 0)
+        assert.deepStrictEqual(files(), [], "the code lacks the start of a server")
+
+        assert.strictEqual((yield* (yield* start({ env })).stop).code, 0)
+        const kept = files()
+        assert.deepStrictEqual(kept.map(([name]) => name), ["serve-v"])
+        assert.strictEqual((yield* (yield* start({ env })).stop).code, 0)
+        assert.deepStrictEqual(files(), kept, "the code was compiled again")
+      }),
+    { tags: "slow" }
+  )
+
+  it.live("loads no module of Node that a plain server doesn't need", () =>
+    Effect.gen(function*() {
+      const hook = join(yield* Titan.directory, "hook.cjs")
+      writeFileSync(hook, `process.on("exit", () => console.log(process.moduleLoadList.join("\\n")))`)
+      const { stdout } = yield* (yield* start({ env: { NODE_OPTIONS: `--require ${hook}` } })).stop
+      assert.match(stdout, /^NativeModule http$/m)
+      assert.notMatch(stdout, /undici|NativeModule (?:http2|internal\/webstreams\/readablestream)$/m)
+    }), { tags: "slow" })
+
+  it.live("serves the dashboard and metrics after its code was removed from the disk", () =>
+    Effect.gen(function*() {
+      const folder = yield* Titan.directory
+      for (const path of ["main.js", "cli/server.cjs", "ui"]) {
+        cpSync(join(dirname(Titan.mainPath), path), join(folder, path), { recursive: true })
+      }
+      writeFileSync(join(folder, "package.json"), `{ "type": "module" }`)
+      const { url } = yield* start({ program: join(folder, "main.js") })
+      rmSync(join(folder, "cli"), { recursive: true })
+      for (const path of ["/ui/", "/metrics"]) {
+        const { status } = yield* Effect.promise(() => fetch(url + path))
+        assert.strictEqual(status, 200, path)
+      }
+    }), { tags: "slow" })
+})
