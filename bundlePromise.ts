@@ -39,6 +39,8 @@ await build({
     chunkFileNames: "promise/chunks/[name]-[hash].js",
     codeSplitting: { groups: [{ name: "client", tags: ["$initial"] }] },
     polyfillRequire: false,
+    // V8 keeps and reads other text with two bytes for each character.
+    charset: "ascii",
     comments: false,
     sourcemap: true,
     sourcemapExcludeSources: true

@@ -28,7 +28,6 @@ import { spawn } from "node:child_process"
 import * as Fs from "node:fs"
 import * as Net from "node:net"
 import * as Path from "node:path"
-import * as Process from "node:process"
 import { StorageError } from "../../../services/Storage.ts"
 import * as File from "./File.ts"
 
@@ -77,7 +76,7 @@ const own = new Set<string>()
 const describeHolder = (address: string, pid: string): string =>
   own.has(address)
     ? `this process itself (${pid})`
-    : pid === String(Process.pid)
+    : pid === String(process.pid)
     ? `process ${pid}, in another container or thread`
     : `process ${pid}`
 
@@ -114,7 +113,7 @@ const addressOf = ({ dev, ino }: Fs.Stats): string => `\0titan-storage/${dev}:${
  * directory can't be read.
  */
 export const awaitKilled = (directory: string): Effect.Effect<void, StorageError> =>
-  Process.platform === "linux"
+  process.platform === "linux"
     ? Effect.flatMap(
       Effect.option(Effect.try(() => Fs.statSync(directory))),
       Option.match({
@@ -129,7 +128,7 @@ const listen = (directory: string, address: string): Effect.Effect<Option.Option
   Effect.callback((resume) => {
     const server = Net.createServer((socket) => {
       socket.on("error", () => socket.destroy())
-      socket.end(String(Process.pid), () => socket.destroy())
+      socket.end(String(process.pid), () => socket.destroy())
     })
     server.once("error", (error: NodeJS.ErrnoException) =>
       resume(
@@ -260,7 +259,7 @@ const lockLinux = Effect.fnUntraced(function*(directory: string) {
 })
 
 const lockOtherSystems = (directory: string) => {
-  const exclusively = Process.platform === "win32" ? 0x10000000 : 0x20
+  const exclusively = process.platform === "win32" ? 0x10000000 : 0x20
   const { O_CREAT, O_NONBLOCK = 0, O_RDWR } = Fs.constants
   const path = Path.join(directory, lockName)
   const open = Effect.callback<number, StorageError>((resume) => {
@@ -278,4 +277,4 @@ const lockOtherSystems = (directory: string) => {
  * process or layer holds it.
  */
 export const lock = (directory: string): Effect.Effect<void, StorageError, Scope.Scope> =>
-  Process.platform === "linux" ? lockLinux(directory) : Effect.asVoid(lockOtherSystems(directory))
+  process.platform === "linux" ? lockLinux(directory) : Effect.asVoid(lockOtherSystems(directory))
