@@ -2,7 +2,8 @@
  * Installs the package from its tarball in an empty project, as a user would, then type-checks and
  * runs it with no other compiler settings than `strict` and NodeNext. This happens with the newest
  * Effect version that Titan knows and with the oldest that its peer range allows, because Effect's
- * modules for HTTP, RPC, command lines and encodings change between minor versions.
+ * modules for HTTP, RPC, command lines and encodings change between minor versions. Programs with
+ * promises also run without Effect.
  *
  * After `npm ci` on the same machine, npm's cache has these packages; the registry is asked only
  * for the list of versions.
@@ -98,6 +99,30 @@ const main = async () => {
 main()
 `
 
+/** A program without Effect. The compiler must refuse each line after `@ts-expect-error`. */
+const plain = `
+import { JobFailed, serve, Txn } from "titan-raft/promise"
+
+const titan = await serve({ id: "n1", peers: { n1: process.env.SERVED_URL ?? "" }, directory: "plain" })
+const { revision } = await titan.put("greeting", "hello")
+
+export const mistakes = async (error: JobFailed) => {
+  // @ts-expect-error: no duration
+  await titan.queue("emails").add("ada", { delay: "10 moons" })
+  // @ts-expect-error: a number, by a schema of Effect
+  const text: string = (await titan.put("a", "b")).revision
+  // @ts-expect-error: no field of an error class
+  return [text, error.unknownField, (await titan.txn(Txn.all(Txn.get("a")))).results[0]?.text()]
+}
+
+async function overwrite() {
+  await titan.put("greeting", "hi", { ifRevision: revision + 1 })
+}
+
+await overwrite().catch((error: Error) => console.log(error.stack))
+await titan.close()
+`
+
 const printed = [
   new RegExp(`^${Object.keys(manifest.exports).length - 1} modules$`, "m"),
   /^100 true\nnot applied: account\/7 has revision \d+; read it, and decide again$/m,
@@ -140,7 +165,31 @@ const readsSettings = Effect.fnUntraced(function*(folder: string) {
   }
 })
 
+const servedUrl = Effect.map(LocalCluster.freePorts(1), (port) => ({ SERVED_URL: `http://127.0.0.1:${port}` }))
+
 describe("installed in an empty project", () => {
+  it.live(
+    "without effect, programs with promises have types and stack traces, and the command line runs",
+    () =>
+      Effect.scoped(Effect.gen(function*() {
+        const folder = yield* project
+        yield* run(folder, "npm", [...npmInstall, pack().path])
+        assert.deepStrictEqual(["effect", "redis"].filter((name) => existsSync(join(folder, "node_modules", name))), [])
+        yield* readsSettings(folder)
+
+        writeFileSync(join(folder, "served.cjs"), served)
+        assert.match(yield* run(folder, "node", ["served.cjs"], yield* servedUrl), /^served at revision \d+$/m)
+
+        writeFileSync(join(folder, "plain.ts"), plain)
+        yield* run(folder, join(root, "node_modules/.bin/tsc"), ["--types", "node"])
+        const stack = yield* run(folder, "node", ["--enable-source-maps", "plain.ts"], yield* servedUrl)
+        assert.match(stack, /^RevisionMismatch: not applied: /)
+        assert.match(stack, /\(.*\/titan-raft\/src\/layers\/kv\/promise\/\w+\.ts:\d+/)
+        assert.match(stack, /at async overwrite \(.*\/plain\.ts:\d+/)
+      })),
+    300_000
+  )
+
   it.live.each([newest, oldest])(
     "with effect %s, every module loads, and the examples and a server run",
     (effect) =>
@@ -150,12 +199,6 @@ describe("installed in an empty project", () => {
         // Fails if the installed packages do not fit together.
         yield* run(folder, "npm", ["ls", "--all"])
         assert.include(yield* run(folder, "npm", ["ls", "effect"]), ` effect@${effect}\n`)
-        assert.isFalse(existsSync(join(folder, "node_modules/redis")))
-        yield* readsSettings(folder)
-
-        writeFileSync(join(folder, "served.cjs"), served)
-        const servedUrl = `http://127.0.0.1:${yield* LocalCluster.freePorts(1)}`
-        assert.match(yield* run(folder, "node", ["served.cjs"], { SERVED_URL: servedUrl }), /^served at revision \d+$/m)
 
         // Some examples import this package themselves, as their tutorials say.
         yield* run(folder, "npm", [...npmInstall, `@effect/platform-node@${oldest}`])
@@ -164,7 +207,9 @@ describe("installed in an empty project", () => {
         TypeScriptExamples.write(shown, folder, url)
         cpSync(join(root, "examples"), folder, { recursive: true })
         writeFileSync(join(folder, "everything.ts"), everything())
+        cpSync(join(root, "test/fixtures/together.ts"), join(folder, "together.ts"))
         yield* run(folder, "npx", ["tsc"])
+        assert.strictEqual(yield* run(folder, "node", ["together.ts"], yield* servedUrl), "together: hello 5\n")
 
         yield* serve(folder, url)
         const said = yield* run(folder, "node", ["everything.ts"], { TITAN_ENDPOINTS: url })
