@@ -68,7 +68,7 @@ interface Watch extends Reached {
   readonly updates: WatchUpdates
   /** Done when the client knows whether the watch has started. */
   readonly isAnswered: Deferred.Deferred<void>
-  fiber: Fiber.Fiber<void> | undefined
+  fiber: Fiber.Fiber<unknown> | undefined
   /** See `WatchStart.ts`. */
   kept: ReadonlyArray<EtcdEvent>
 }
@@ -85,12 +85,16 @@ export const endOnFailure =
 /** After etcd's error "no leader", Go's client would end the watch instead of opening it again. */
 const notCaughtUp = unavailable({ message: "this server has heard no leader since its start; ask another one" })
 
+const atOnce = { startImmediately: true }
+
 export class WatchSession {
   readonly #call: Call
   readonly #responses: Queue.Enqueue<WatchResponse, EtcdError>
   readonly #scope: Scope.Scope
   readonly #watches = new Map<bigint, Watch>()
   #nextId = 0n
+  /** A revision that this server's store has reached. -1 until the store has answered. */
+  #stored = -1
   readonly #group = randomUUID()
   readonly #progress: WatchProgress
   /** Open while the client waits for the progress of all watches. */
@@ -179,28 +183,50 @@ export class WatchSession {
       isActive: false
     }
     this.#watches.set(watch.id, watch)
-    // A watch of new changes must not begin before a write that the client has made here.
-    const begun = subscribed.from === undefined ? this.#described : this.#call.caughtUp
-    const kept = Effect.andThen(begun, keptEvents(this.#call.node, subscribed))
-    const messages = Stream.unwrap(Effect.map(kept, (kept) => {
-      const { from = 0 } = subscribed
+    const { from } = subscribed
+    if (from === undefined) return Effect.flatMap(this.#untilTold(), () => this.#subscribe(watch, subscribed))
+    return Effect.flatMap(Effect.andThen(this.#call.caughtUp, keptEvents(this.#call.node, subscribed)), (kept) => {
       if (!isSilent(request)) watch.kept = kept ?? []
-      const watched = kept === undefined ? subscribed : { ...subscribed, from: from + 1 }
-      return this.#call.node.subscribe(groupedRequest.encode({ group: this.#group, watch: watched }))
-    }))
-    const delivered = Stream.runForEach(messages, (message) => this.#deliver(watch, message)).pipe(
-      Effect.catchTag("SubscriptionFailed", (error) => this.#fail(watch, error)),
-      endOnFailure(this.#responses),
-      Effect.ensuring(Effect.suspend(() => {
-        this.#progress.onReached(watch, true)
-        return Deferred.succeed(watch.isAnswered, undefined)
-      })),
-      Effect.asVoid
-    )
-    return Effect.flatMap(Effect.forkIn(delivered, this.#scope), (fiber) => {
+      return this.#subscribe(watch, kept === undefined ? subscribed : { ...subscribed, from: from + 1 })
+    })
+  }
+
+  /** A watch of new changes must not begin before a write that the client has made here. */
+  #untilTold(): Effect.Effect<void, EtcdError> {
+    if (this.#stored >= this.#call.told()) return Effect.void
+    return Effect.map(this.#described, ({ revision }) => void (this.#stored = revision))
+  }
+
+  /** Starts a watch, and waits until the client has the answer. */
+  #subscribe(watch: Watch, subscribed: Subscribed): Effect.Effect<void> {
+    const request = groupedRequest.encode({ group: this.#group, watch: subscribed })
+    const forked = Effect.forkIn(this.#follow(watch, this.#call.node.subscribe(request)), this.#scope, atOnce)
+    return Effect.flatMap(forked, (fiber) => {
       watch.fiber = fiber
       return Deferred.await(watch.isAnswered)
     })
+  }
+
+  /**
+   * Delivers the messages of a watch. An idle watch keeps this effect and all that its closures see
+   * in memory, and collecting garbage is the largest cost of a new watch. So keep both small.
+   */
+  #follow(watch: Watch, messages: Stream.Stream<Uint8Array, SubscriptionFailed>): Effect.Effect<unknown> {
+    const delivered = Stream.runForEach(messages, (message) => this.#deliver(watch, message))
+    return Effect.onExit(
+      Effect.catchCause(delivered, (cause) => this.#onFailure(watch, cause)),
+      () => {
+        this.#progress.onReached(watch, true)
+        return Deferred.succeed(watch.isAnswered, undefined)
+      }
+    )
+  }
+
+  #onFailure(watch: Watch, cause: Cause.Cause<EtcdError | SubscriptionFailed>): Effect.Effect<unknown> {
+    return Effect.failCause(cause).pipe(
+      Effect.catchTag("SubscriptionFailed", (error) => this.#fail(watch, error)),
+      endOnFailure(this.#responses)
+    )
   }
 
   #cancel(id: bigint): Effect.Effect<void, EtcdError> {

@@ -3,6 +3,7 @@
  * or when it can no longer learn about new commands.
  */
 import * as Cause from "effect/Cause"
+import * as Channel from "effect/Channel"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as ErrorReporter from "effect/ErrorReporter"
@@ -86,17 +87,25 @@ export class Subscriptions {
 
   /** See `RaftNode.Service.subscribe`. */
   readonly subscribe = (request: Uint8Array): Stream.Stream<Uint8Array, SubscriptionFailed> =>
-    Stream.suspend(() => {
-      const { clusterId, subscribe, timeline } = this.#parts
-      if (subscribe === undefined) {
-        const message = "the state machine of this server has no subscriptions"
-        return Stream.fail(new SubscriptionFailed({ reason: "Unsupported", message }))
-      }
-      const refusal = this.#refusal()
-      if (refusal !== undefined) return Stream.fail(refusal)
-      const answer = Stream.suspend(() => subscribe(request, { clusterId, timeline }))
-      return Stream.transformPull(answer, (pull, scope) => this.#opened(pull, scope))
-    })
+    Stream.fromChannel(
+      Channel.fromTransform((_, scope) => Effect.withFiber(({ context }) => this.#begin(request, scope, context)))
+    )
+
+  #begin(
+    request: Uint8Array,
+    scope: Scope.Scope,
+    context: Context.Context<never>
+  ): Effect.Effect<Pull.Pull<Messages, SubscriptionFailed>, SubscriptionFailed> {
+    const { clusterId, subscribe, timeline } = this.#parts
+    if (subscribe === undefined) {
+      const message = "the state machine of this server has no subscriptions"
+      return Effect.fail(new SubscriptionFailed({ reason: "Unsupported", message }))
+    }
+    const refusal = this.#refusal()
+    if (refusal !== undefined) return Effect.fail(refusal)
+    const answer = Channel.suspend(() => Stream.toChannel(subscribe(request, { clusterId, timeline })))
+    return Effect.flatMap(Channel.toPullScoped(answer, scope), (pull) => this.#opened(pull, scope, context))
+  }
 
   #refusal(): SubscriptionFailed | undefined {
     const outage = this.#isClosed ? "this server is stopping" : this.#parts.outage()
@@ -109,13 +118,11 @@ export class Subscriptions {
     return new SubscriptionFailed({ reason: "TooMany", message })
   }
 
-  #opened(pull: Pull.Pull<Messages, SubscriptionFailed>, scope: Scope.Scope) {
-    return Effect.withFiber((fiber) => {
-      const subscription: Subscription = { ended: undefined, waiting: undefined }
-      this.#open.add(subscription)
-      const ended = Effect.sync(() => void this.#open.delete(subscription))
-      return Effect.as(Scope.addFinalizer(scope, ended), this.#pull(subscription, pull, fiber.context))
-    })
+  #opened(pull: Pull.Pull<Messages, SubscriptionFailed>, scope: Scope.Scope, context: Context.Context<never>) {
+    const subscription: Subscription = { ended: undefined, waiting: undefined }
+    this.#open.add(subscription)
+    const ended = Effect.sync(() => void this.#open.delete(subscription))
+    return Effect.as(Scope.addFinalizer(scope, ended), this.#pull(subscription, pull, context))
   }
 
   /**

@@ -91,15 +91,15 @@ export const extend = (replica: LocalStore, context: Context.Context<never>): Ex
             ? `valuesOf has at most ${valuesOfMax} prefixes`
             : undefined)
         if (problem !== undefined) return refuse("Refused", problem)
-        const served = Stream.suspend(() => {
+        const serve = (): Stream.Stream<Uint8Array, SubscriptionFailed> => {
           const timeline = replica.timeline()
           return replica.level() === 0 || (timeline !== undefined && timeline.clusterId !== clusterId)
             ? refuse("Unavailable", "this cluster has no watches until all its servers are upgraded")
             : hub.watch(request, { clusterId, timeline }, grouped?.group)
-        })
-        if (replica.timeline()?.clusterId === clusterId) return served
+        }
+        if (replica.timeline()?.clusterId === clusterId) return serve()
         const begun = awaited?.(needsTimeline(replica, clusterId, request)) ?? Stream.empty
-        return Stream.concat(begun, served)
+        return Stream.concat(begun, Stream.suspend(serve))
       }),
     whileLeading: (leader) =>
       Effect.all([

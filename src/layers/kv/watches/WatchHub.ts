@@ -128,12 +128,16 @@ class Hub {
     Stream.fromChannel(Channel.fromTransform((_, scope) =>
       Effect.suspend(() => {
         const watcher = new Watcher(request, this.#changes.revision, place, group)
-        this.#watchers.add(watcher)
-        this.#place(watcher)
-        const pull = this.#pull(watcher, place.timeline?.id ?? place.clusterId)
-        return Effect.as(Scope.addFinalizer(scope, Effect.sync(() => this.#remove(watcher))), pull)
+        return this.#open(watcher, place.timeline?.id ?? place.clusterId, scope)
       })
     ))
+
+  /** A separate method, so that the finalizer does not keep the request in memory. */
+  #open(watcher: Watcher, id: string, scope: Scope.Scope): Effect.Effect<Messages> {
+    this.#watchers.add(watcher)
+    this.#place(watcher)
+    return Effect.as(Scope.addFinalizer(scope, Effect.sync(() => this.#remove(watcher))), this.#pull(watcher, id))
+  }
 
   readonly tellProgress = (group: string): Stream.Stream<Uint8Array> =>
     Stream.sync(() => {
