@@ -60,6 +60,13 @@ const ofConnection: ReadonlySet<number> = new Set([types.settings, types.ping, t
 /** The time that a client has to read why its connection ends, in milliseconds. */
 const lingerMs = 2000
 
+/**
+ * Go's gRPC estimates the bandwidth with this ping, which it sends whenever data arrives and no
+ * such ping is unanswered. Immediate answers would double the writes for short responses. A long
+ * response carries the answer at once, so the client still enlarges its window.
+ */
+const bandwidthPing = Uint8Array.of(2, 4, 16, 16, 9, 14, 7, 7)
+
 const has = ({ flags: set }: Frame, flag: number): boolean => (set & flag) !== 0
 
 /** Returns the payload of a frame without its padding. */
@@ -230,14 +237,20 @@ export class Connection {
       case types.settings:
         return this.#settings(frame)
       case types.ping:
-        checkLength(frame, 8)
-        if (!has(frame, flags.ack)) this.#push(Frames.make(types.ping, flags.ack, 0, frame.payload))
-        return
+        return this.#ping(frame)
       case types.windowUpdate:
         return this.#windowUpdate(frame)
       case types.pushPromise:
         throw new Violation(errors.protocol, "only servers push")
     }
+  }
+
+  #ping(frame: Frame): void {
+    checkLength(frame, 8)
+    if (has(frame, flags.ack)) return
+    const answer = Frames.make(types.ping, flags.ack, 0, frame.payload)
+    if (frame.payload.equals(bandwidthPing)) this.#shared.output.defer(answer)
+    else this.#push(answer)
   }
 
   #data(frame: Frame): void {

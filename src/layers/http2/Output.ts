@@ -13,11 +13,15 @@ const togetherBytesMax = 64 << 10
  */
 const unreadBytesMax = 4 << 20
 
+/** The longest time that a frame waits for others, in milliseconds. */
+const deferredMsMax = 100
+
 export class Output {
   readonly #socket: Socket
   #frames: Array<Uint8Array> = []
   #bytes = 0
   #isScheduled = false
+  #deferred: { readonly frame: Uint8Array; readonly timer: NodeJS.Timeout } | undefined
   /** True while the client reads more slowly than this program writes. */
   isFull = false
 
@@ -40,8 +44,21 @@ export class Output {
     }
   }
 
+  /** Sends a frame at the end of the next write, which saves a write of its own. */
+  defer(frame: Uint8Array): void {
+    if (this.#deferred !== undefined) return this.push(frame)
+    this.#deferred = { frame, timer: setTimeout(() => this.flush(), deferredMsMax).unref() }
+  }
+
   flush(): void {
     this.#isScheduled = false
+    if (this.#deferred !== undefined) {
+      const { frame, timer } = this.#deferred
+      this.#deferred = undefined
+      clearTimeout(timer)
+      this.#frames.push(frame)
+      this.#bytes += frame.length
+    }
     const [first] = this.#frames
     if (first === undefined) return
     const bytes = this.#frames.length === 1 ? first : Buffer.concat(this.#frames, this.#bytes)

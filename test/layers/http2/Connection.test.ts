@@ -214,6 +214,19 @@ const exchange = (port: number, last: number, ...sent: ReadonlyArray<Buffer>) =>
   })
 
 describe("frames", () => {
+  it.live("answer a ping at once, but that of Go's bandwidth estimate after the next response", () =>
+    Effect.gen(function*() {
+      const { port } = yield* listen()
+      const request = make(headers, endHeaders | endStream, 1, block)
+      const orderWith = (payload: Buffer) =>
+        Effect.map(exchange(port, data, preface, make(ping, 0, 0, payload), request), (frames) => {
+          assert.deepStrictEqual(frames.find(({ type }) => type === ping)?.payload, payload)
+          return frames.map(({ type }) => type).filter((type) => type === ping || type === data)
+        })
+      assert.deepStrictEqual(yield* orderWith(Buffer.alloc(8)), [ping, data])
+      assert.deepStrictEqual(yield* orderWith(Buffer.from([2, 4, 16, 16, 9, 14, 7, 7])), [data, ping])
+    }))
+
   it.live("may have padding, priorities and headers in several parts, and arrive byte by byte", () =>
     Effect.gen(function*() {
       const { port } = yield* listen()
