@@ -93,7 +93,7 @@ export const make = Effect.fnUntraced(function*(directory: string) {
   const own = clients.map((url) => url.replace("http://", ""))
   const load = (options: {
     readonly endpoints?: ReadonlyArray<string>
-    readonly operation: "put" | "get"
+    readonly operation: "put" | "get" | "watch"
     readonly inFlight: number
     readonly connections: number
     readonly total: number

@@ -24,13 +24,12 @@ const keys = 10_000
 const valueBytes = 256
 
 /** `total`: the number of operations in a round of etcd. A round of Titan lasts `seconds`. */
-interface Row {
-  readonly name: string
-  readonly shape: Round["shape"] | "etcd-client"
-  readonly operation: "put" | "get"
-  readonly inFlight: number
-  readonly total: number
-}
+type Row =
+  & { readonly name: string; readonly inFlight: number; readonly total: number }
+  & (
+    | { readonly shape: Round["shape"]; readonly operation: Round["operation"] }
+    | { readonly shape: "etcd-client"; readonly operation: Round["operation"] | "watch" }
+  )
 
 /** Requests in flight, with the number of operations for etcd. */
 const loads = {
@@ -38,15 +37,22 @@ const loads = {
   get: [[64, 20_000], [256, 24_000]]
 } as const
 
-const etcdClientRows: ReadonlyArray<Row> = (["put", "get"] as const).flatMap((operation) =>
-  ([[64, 20_000], [1000, 30_000]] as const).map(([inFlight, total]) => ({
-    name: `etcd-client-${operation}-${inFlight}`,
-    shape: "etcd-client",
-    operation,
-    inFlight,
-    total
-  }))
-)
+/** A `watch` creates a watch, which stays open until the round ends. */
+const etcdClientLoads = [
+  ["put", 64, 20_000],
+  ["put", 1000, 30_000],
+  ["get", 64, 20_000],
+  ["get", 1000, 30_000],
+  ["watch", 64, 10_000]
+] as const
+
+const etcdClientRows: ReadonlyArray<Row> = etcdClientLoads.map(([operation, inFlight, total]) => ({
+  name: `etcd-client-${operation}-${inFlight}`,
+  shape: "etcd-client",
+  operation,
+  inFlight,
+  total
+}))
 
 const ownRows: ReadonlyArray<Row> = (["coalesced", "unary"] as const).flatMap((shape) =>
   (["put", "get"] as const).flatMap((operation) =>
@@ -110,12 +116,11 @@ const measureTitan = Effect.fnUntraced(function*(
   etcd: Peer,
   seconds: number
 ) {
-  const { shape } = row
-  if (shape === "etcd-client") {
+  if (row.shape === "etcd-client") {
     const pids = loaded.cluster.nodes.flatMap((node) => node.pid() ?? [])
     return yield* withEtcdClient(row, etcd, { endpoints, pids })
   }
-  const reading = yield* Loaded.measure(loaded, { ...row, shape, seconds, keys, valueBytes })
+  const reading = yield* Loaded.measure(loaded, { ...row, seconds, keys, valueBytes })
   return { ...reading, serverCpuMicros: reading.leaderCpuMicros + 2 * reading.followerCpuMicros }
 })
 
