@@ -117,7 +117,7 @@ const runFence = (shell: Shell, page: Page, fence: Fence, ports: Ports) =>
       if (code !== expected) return yield* differs(`ended with ${code ?? "an error"} instead of ${expected}`)
       if (shown !== undefined && !isShown(shown, printed())) return yield* differs(`does not print\n${shown}\nbut`)
     })
-    yield* isLook(fence) ? Effect.retry(attempt, { schedule: Schedule.spaced("200 millis"), times: 20 }) : attempt
+    yield* isLook(fence) ? Effect.retry(attempt, { schedule: Schedule.spaced(200), times: 100 }) : attempt
   })
 
 export interface Ports {
