@@ -32,6 +32,8 @@ const ofProcesses = [
 /** These tests share their loaded modules, because loading takes most of their time. */
 const pure = ["test/{domain,model,testing,services,layers}/**/*.test.ts"]
 
+const setupFiles = ["test/seedRandom.ts"]
+
 export default defineConfig({
   ...options,
   test: {
@@ -39,7 +41,7 @@ export default defineConfig({
     projects: [
       {
         extends: true,
-        test: { name: "pure", include: pure, maxWorkers: 2, isolate: false, sequence: { groupOrder: 0 } }
+        test: { name: "pure", include: pure, setupFiles, maxWorkers: 2, isolate: false, sequence: { groupOrder: 0 } }
       },
       {
         extends: true,
@@ -47,6 +49,7 @@ export default defineConfig({
           name: "modules",
           include: everyTest,
           exclude: [...ofProcesses, ...pure],
+          setupFiles,
           maxWorkers: 2,
           sequence: { groupOrder: 0 }
         }
