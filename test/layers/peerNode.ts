@@ -48,6 +48,9 @@ type Shared = Partial<TransportHttp.PeerLimits> & Pick<NodeOptions, "layer"> & {
 
 const quickly: Partial<TransportHttp.PeerLimits> = { retryMsMin: 5, retryMsMax: 20, refusedRetryMs: 20 }
 
+/** Long time limits, so that a pause of the process closes no connection and loses no message. */
+export const patient = { connectTimeoutMs: 10_000, pingTimeoutMs: 10_000 }
+
 /**
  * Starts only the receiving side of peer traffic, by default on any free port, and `more` beside
  * it.
@@ -122,7 +125,7 @@ export const cluster = ({ tlsOf, ...limits }: Shared = {}) =>
     const urls = new Map<NodeId, string>()
     const diskOf = makeDisks()
     const start = Effect.fnUntraced(function*(id: NodeId) {
-      return yield* startNode({ id, urls, disk: yield* diskOf(id), tls: tlsOf?.(id), ...limits })
+      return yield* startNode({ id, urls, disk: yield* diskOf(id), tls: tlsOf?.(id), ...patient, ...limits })
     }, Effect.orDie)
     return { urls, start, configuration: (...voters: ReadonlyArray<NodeId>) => ofVoters(voters) }
   })
@@ -133,7 +136,14 @@ export const serversWithoutUrls = ({ tlsOf, ...limits }: Shared = {}) =>
     const urls = new Map<NodeId, string>()
     const diskOf = makeDisks()
     const start = Effect.fnUntraced(function*(id: NodeId) {
-      const node = yield* startNode({ id, urls: new Map(), disk: yield* diskOf(id), tls: tlsOf?.(id), ...limits })
+      const node = yield* startNode({
+        id,
+        urls: new Map(),
+        disk: yield* diskOf(id),
+        tls: tlsOf?.(id),
+        ...patient,
+        ...limits
+      })
       urls.set(id, node.url)
       return node
     }, Effect.orDie)
@@ -150,7 +160,7 @@ export const layers: ReadonlyArray<readonly [string, typeof TransportHttp.layer]
 
 /** Returns the functions above with the given transport as the default. */
 export const over = (layer: typeof TransportHttp.layer) => ({
-  startNode: (options: NodeOptions) => startNode({ layer, ...options }),
+  startNode: (options: NodeOptions) => startNode({ layer, ...patient, ...options }),
   cluster: (shared: Omit<Shared, "layer"> = {}) => cluster({ layer, ...shared }),
   strangers: (shared: Omit<Shared, "layer"> = {}) => serversWithoutUrls({ layer, ...shared })
 })

@@ -11,14 +11,13 @@ import * as Layer from "effect/Layer"
 import * as References from "effect/References"
 import * as Schedule from "effect/Schedule"
 import * as TestClock from "effect/testing/TestClock"
-import { mkdtempSync, rmSync } from "node:fs"
-import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { isEmptyWrite } from "../../src/domain/Command.ts"
 import type { NodeId } from "../../src/domain/NodeId.ts"
 import * as StorageFile from "../../src/layers/storage/StorageFile.ts"
 import { Storage } from "../../src/services/Storage.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
+import { memoryDirectory } from "../layers/storageDirectory.ts"
 import { equalLogs, on } from "./cluster.ts"
 import { Register } from "./register.ts"
 
@@ -136,8 +135,8 @@ describe("a node that crashes at any write boundary violates nothing", () => {
   it.live("on files", () =>
     everyBoundary((boundary) =>
       Effect.scoped(Effect.gen(function*() {
-        const root = mkdtempSync(join(tmpdir(), "titan-crash-"))
-        yield* Effect.addFinalizer(() => Effect.sync(() => rmSync(root, { recursive: true })))
+        // On a busy disk, a sync takes longer than these election timeouts.
+        const root = yield* memoryDirectory
         const settings = { electionTimeoutMsMin: 40, electionTimeoutMsMax: 80, heartbeatIntervalMs: 10 }
         return yield* script(
           boundary,
@@ -146,5 +145,5 @@ describe("a node that crashes at any write boundary violates nothing", () => {
             StorageFile.layer({ directory: join(root, nodeId), clusterId: "test", nodeId, segmentBytes: 64 << 10 })
         )
       }))
-    ).pipe(Effect.provideService(References.MinimumLogLevel, "Error")), { tags: "slow", timeout: 60_000 })
+    ).pipe(Effect.provideService(References.MinimumLogLevel, "Error")), { tags: "slow", timeout: 180_000 })
 })

@@ -20,6 +20,7 @@ import {
   TooLarge
 } from "../../../src/services/RaftNode.ts"
 import * as FakeNode from "../fakeNode.ts"
+import { oneRound } from "../oneRound.ts"
 
 const command = Uint8Array.of(7)
 
@@ -152,8 +153,7 @@ describe("over the network", () => {
       assert.deepStrictEqual(tooLarge, new TooLarge({ sizeBytes: 3, limitBytes: 2 }))
       node.onPropose = Effect.fail(new OutcomeUnknown())
       assert.strictEqual((yield* Effect.flip(client.propose(command)))._tag, "OutcomeUnknown")
-      const hasty = yield* clientOf([url], { deadlineMs: 300 })
-      yield* hasty.status
+      const hasty = Effect.tap(clientOf([url], { ...oneRound, deadlineMs: 400 }), ({ status }) => status)
       const refusals = [
         [new NotLeader({}), "NoLeader"],
         [new Overloaded(), "Overloaded"],
@@ -161,10 +161,10 @@ describe("over the network", () => {
       ] as const
       for (const [refusal, told] of refusals) {
         node.onPropose = Effect.fail(refusal)
-        assert.strictEqual((yield* Effect.flip(hasty.propose(command)))._tag, told)
+        assert.strictEqual((yield* Effect.flip((yield* hasty).propose(command)))._tag, told)
       }
       node.onRead = Effect.fail(new ReadUnconfirmed())
-      const unread = yield* Effect.flip(hasty.read(command))
+      const unread = yield* Effect.flip((yield* hasty).read(command))
       assert.include(unread.message, "no majority confirmed")
     }))
 

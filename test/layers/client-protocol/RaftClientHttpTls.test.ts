@@ -20,6 +20,7 @@ import { connect } from "../../../src/promise.ts"
 import { NotLeader, RaftNode } from "../../../src/services/RaftNode.ts"
 import { authority, pairOf } from "../certificates.ts"
 import * as FakeNode from "../fakeNode.ts"
+import { oneRound } from "../oneRound.ts"
 
 const client = Tokens.create("client", "admin")
 const entries = () => {
@@ -111,7 +112,7 @@ describe("a client over TLS", () => {
       const { url } = yield* serve({ node, pair: pairOf("n1"), urlOf: () => leader.url })
       const context = yield* Layer.build(
         KeyValueClient.KeyValueClient.layer.pipe(
-          Layer.provide(RaftClientHttp.layer({ endpoints: [url], deadlineMs: 500, ...trusting() }))
+          Layer.provide(RaftClientHttp.layer({ endpoints: [url], ...oneRound, ...trusting() }))
         )
       )
       const error = yield* Effect.flip(Context.get(context, KeyValueClient.KeyValueClient).put("k", "v"))
@@ -128,7 +129,7 @@ describe("a client over TLS", () => {
       const plain = yield* serve({})
       const messageOf = (url: string) =>
         Effect.gen(function*() {
-          const layer = RaftClientHttp.layer({ endpoints: [url], deadlineMs: 300, ...trusting() })
+          const layer = RaftClientHttp.layer({ endpoints: [url], ...oneRound, ...trusting() })
           const context = yield* Layer.build(KeyValueClient.KeyValueClient.layer.pipe(Layer.provide(layer)))
           return (yield* Effect.flip(Context.get(context, KeyValueClient.KeyValueClient).get("k"))).message
         })

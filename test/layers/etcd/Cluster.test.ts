@@ -7,7 +7,7 @@ import { codes } from "../../../src/layers/etcd/Errors.ts"
 import * as Messages from "../../../src/layers/etcd/Messages.ts"
 import type { TypeOf } from "../../../src/layers/etcd/Protobuf.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
-import { type EtcdServer, Refused, start } from "./etcdServer.ts"
+import { type EtcdServer, Refused, settings, start } from "./etcdServer.ts"
 
 const callsOf = ({ call }: EtcdServer) => ({
   list: call("Cluster/MemberList", Messages.MemberListRequest, Messages.MemberListResponse),
@@ -29,7 +29,7 @@ describe("the members that etcd clients see", () => {
       const ids = ["n1", "n2", "n3"]
       const peers = Object.fromEntries(ids.map((id, i) => [id, `http://127.0.0.1:${first + i}`]))
       const serve = (id: string, port: number) =>
-        Effect.map(start({ id, peers, etcdListen: `127.0.0.1:${port}` }), callsOf)
+        Effect.map(start({ id, peers, settings, etcdListen: `127.0.0.1:${port}` }), callsOf)
       const one = yield* serve("n1", first + 3)
       const servers = [one, yield* serve("n2", first + 4), yield* serve("n3", first + 5)]
       const members = ids.map((id, i) => ({

@@ -6,7 +6,7 @@ import * as Fiber from "effect/Fiber"
 import * as Schedule from "effect/Schedule"
 import * as Scope from "effect/Scope"
 import { freePorts } from "../../processes/LocalCluster.ts"
-import { start } from "./etcdServer.ts"
+import { settings, start } from "./etcdServer.ts"
 import { callsOf, text } from "./jsonCalls.ts"
 
 const path = (name: string, lease: string) => `${name}/${BigInt(lease).toString(16)}`
@@ -88,7 +88,7 @@ describe("locks of etcd clients", () => {
       const peers = Object.fromEntries(ids.map((id, i) => [id, `http://127.0.0.1:${first + i}`]))
       const stopping = yield* Scope.fork(yield* Effect.scope)
       yield* Effect.forEach(ids, (id, i) => {
-        const started = start({ id, peers, etcdListen: `127.0.0.1:${first + 3 + i}` })
+        const started = start({ id, peers, settings, etcdListen: `127.0.0.1:${first + 3 + i}` })
         return id === "n3" ? Scope.provide(started, stopping) : started
       })
       const callsAt = (port: number) => callsOf({ url: `http://127.0.0.1:${port}` })

@@ -11,7 +11,7 @@ import * as Messages from "../../../src/layers/etcd/Messages.ts"
 import * as BackupFile from "../../../src/layers/storage/BackupFile.ts"
 import { directory } from "../../cli/titan.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
-import { type EtcdServer, Refused, start } from "./etcdServer.ts"
+import { type EtcdServer, Refused, settings, start } from "./etcdServer.ts"
 
 const callsOf = ({ call, open }: EtcdServer) => ({
   status: call("Maintenance/Status", Messages.StatusRequest, Messages.StatusResponse),
@@ -107,7 +107,7 @@ describe("the maintenance of etcd clients", () => {
       const first = yield* freePorts(4)
       const peers = { n1: `http://127.0.0.1:${first}`, n2: `http://127.0.0.1:${first + 1}` }
       const serve = (id: string, port: number) =>
-        Effect.map(start({ id, peers, etcdListen: `127.0.0.1:${port}` }), callsOf)
+        Effect.map(start({ id, peers, settings, etcdListen: `127.0.0.1:${port}` }), callsOf)
       const [one, two] = [yield* serve("n1", first + 2), yield* serve("n2", first + 3)]
       const [n1, n2] = [memberId("n1"), memberId("n2")]
       yield* one.put({ key: bytes("a") })

@@ -6,7 +6,7 @@ import { codes } from "../../../src/layers/etcd/Errors.ts"
 import * as Messages from "../../../src/layers/etcd/Messages.ts"
 import { directory } from "../../cli/titan.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
-import { Refused, start } from "./etcdServer.ts"
+import { Refused, settings, start } from "./etcdServer.ts"
 
 const writes = 50
 
@@ -17,7 +17,7 @@ it.live("a client finds its own writes at the same server, and watches only late
     const peers = Object.fromEntries(ids.map((id, i) => [id, `http://127.0.0.1:${first + i}`]))
     const servers = yield* Effect.forEach(
       ids,
-      (id, i) => start({ id, peers, etcdListen: `127.0.0.1:${first + 3 + i}` })
+      (id, i) => start({ id, peers, settings, etcdListen: `127.0.0.1:${first + 3 + i}` })
     )
     for (const { call, open } of servers) {
       const put = call("KV/Put", Messages.PutRequest, Messages.PutResponse)

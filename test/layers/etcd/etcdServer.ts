@@ -29,6 +29,9 @@ const clientOf = (address: string) =>
     (client) => Effect.sync(() => client.close())
   )
 
+/** Long election timeouts, so that a pause of the process or a slow disk causes no election. */
+export const settings = { electionTimeoutMsMin: 700, electionTimeoutMsMax: 1400 }
+
 /** Starts a server, and returns functions that call its methods. */
 export const start = Effect.fnUntraced(function*(options: Partial<Server.Options> & Server.StoreLimits = {}) {
   const port = yield* freePorts(2)

@@ -10,6 +10,7 @@ import { type Closed, connect } from "../../../src/promise.ts"
 import * as RaftClient from "../../../src/services/RaftClient.ts"
 import { NotLeader, RaftNode } from "../../../src/services/RaftNode.ts"
 import * as FakeNode from "../fakeNode.ts"
+import { oneRound } from "../oneRound.ts"
 
 /** Runs `use` with a store over a node of this process. */
 const withStore = <A, E>(
@@ -18,7 +19,7 @@ const withStore = <A, E>(
   Effect.suspend(() => {
     const node = FakeNode.make()
     const layer = KeyValueClient.layer.pipe(
-      Layer.provide(RaftClient.layerNode({ sessions: false, deadlineMs: 300 })),
+      Layer.provide(RaftClient.layerNode({ sessions: false })),
       Layer.provide(Layer.succeed(RaftNode, node.service))
     )
     return Effect.provide(Effect.flatMap(KeyValueClient, (store) => use(store, node)), layer)
@@ -143,15 +144,15 @@ describe("KeyValueClient", () => {
 })
 
 describe("the promise façade", () => {
-  const served = Effect.gen(function*() {
+  const served = Effect.fnUntraced(function*(options: Partial<typeof oneRound> = {}) {
     const node = FakeNode.make()
     const url = yield* FakeNode.serve(node, ClientHttp.layer({ urlOf: () => undefined }))
-    return { node, titan: connect({ endpoints: [url], deadlineMs: 500 }) }
+    return { node, titan: connect({ endpoints: [url], ...options }) }
   })
 
   it.live("puts, gets, deletes and lists", () =>
     Effect.gen(function*() {
-      const { titan } = yield* served
+      const { titan } = yield* served()
       yield* Effect.promise(async () => {
         const { revision } = await titan.put("greeting", "hello")
         const found = await titan.get("greeting")
@@ -165,7 +166,7 @@ describe("the promise façade", () => {
 
   it.live("rejects with the typed error, which gives the outcome of the write", () =>
     Effect.gen(function*() {
-      const { node, titan } = yield* served
+      const { node, titan } = yield* served(oneRound)
       const rejected = (promise: Promise<unknown>) =>
         Effect.promise(() =>
           promise.then(() => undefined, (error: { _tag: string; outcome: string; message: string }) => error)
@@ -177,13 +178,13 @@ describe("the promise façade", () => {
       node.onSequenced = Effect.fail(new NotLeader({}))
       const error = yield* rejected(titan.put("k", "x"))
       assert.deepInclude(error, { _tag: "NoLeader", outcome: "not-applied" })
-      assert.match(error?.message ?? "", /not applied: no server that leads was found within 500 ms/)
+      assert.match(error?.message ?? "", /not applied: no server that leads was found within 1000 ms/)
       yield* Effect.promise(() => titan.close())
     }))
 
   it.live("an AbortSignal ends one wait, and closing ends all others; each rejection gives the known outcome", () =>
     Effect.gen(function*() {
-      const { node, titan } = yield* served
+      const { node, titan } = yield* served()
       node.onSequenced = Effect.never
       yield* Effect.promise(async () => {
         const ended = (promise: Promise<unknown>) => promise.then(() => "done", (reason: unknown) => reason)

@@ -41,7 +41,9 @@ describe("the clock of a peer", () => {
   for (const [kind, layer] of layers) {
     it.live(`is compared over ${kind}, also after it was set`, () =>
       Effect.gen(function*() {
-        const { configuration, start } = yield* cluster({ layer, answerIntervalMs: 10, pingIntervalMs: 10 })
+        // An idle connection is pinged once per ping timeout at most.
+        const limits = { answerIntervalMs: 10, pingIntervalMs: 10, pingTimeoutMs: 500 }
+        const { configuration, start } = yield* cluster({ layer, ...limits })
         const real = yield* Clock.Clock
         let aheadMs = 2 * hourMs
         const currentTimeMillisUnsafe = () => real.currentTimeMillisUnsafe() + aheadMs

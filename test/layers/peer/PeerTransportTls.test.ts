@@ -55,9 +55,6 @@ const credentials = (id: string, authority: string) => {
   return { cert, key }
 }
 
-/** Long timeouts, because handshakes are slow on a busy machine. */
-const patient = { connectTimeoutMs: 5000, pingTimeoutMs: 5000 }
-
 /**
  * Returns the next log line of `node` with that text. Fails if the message arrives, which should
  * have been refused.
@@ -73,12 +70,12 @@ for (const [kind, layer] of layers) {
 
   describe(`${kind} over TLS`, () => {
     describe("the contract", () => {
-      transportContract(it.live, cluster({ tlsOf, ...patient }))
-      levelContract(it.live, cluster({ tlsOf, ...patient }))
+      transportContract(it.live, cluster({ tlsOf }))
+      levelContract(it.live, cluster({ tlsOf }))
     })
 
     describe("the contract, for servers that know each other only from the configuration", () => {
-      reconfigureContract(it.live, strangers({ tlsOf, ...patient }))
+      reconfigureContract(it.live, strangers({ tlsOf }))
     })
 
     /**

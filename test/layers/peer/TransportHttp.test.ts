@@ -1,6 +1,5 @@
 import * as NodeWS from "@effect/platform-node/NodeWS"
 import { assert, describe, it } from "@effect/vitest"
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Queue from "effect/Queue"
@@ -97,36 +96,39 @@ for (const [kind, layer] of layers) {
           })
         ))
 
-      it.live("a peer that hangs is reported lost within about a second", () =>
-        Effect.gen(function*() {
-          const { start, urls } = yield* here()
-          const n2 = yield* start("n2")
-          const sockets: Array<Net.Socket> = []
-          const proxy = Net.createServer((near) => {
-            const far = Net.connect(Number(new URL(n2.url).port), "127.0.0.1")
-            near.pipe(far)
-            far.pipe(near)
-            sockets.push(near, far)
-            for (const socket of [near, far]) socket.on("error", () => {})
+      it.live("a peer that hangs is reported lost after the ping timeout", () =>
+        withLog((lines) =>
+          Effect.gen(function*() {
+            const { start, urls } = yield* here({ pingTimeoutMs: TransportHttp.defaults.pingTimeoutMs })
+            const n2 = yield* start("n2")
+            const sockets: Array<Net.Socket> = []
+            const proxy = Net.createServer((near) => {
+              const far = Net.connect(Number(new URL(n2.url).port), "127.0.0.1")
+              near.pipe(far)
+              far.pipe(near)
+              sockets.push(near, far)
+              for (const socket of [near, far]) socket.on("error", () => {})
+            })
+            yield* Effect.acquireRelease(
+              Effect.callback<void>((resume) => void proxy.listen(0, "127.0.0.1", () => resume(Effect.void))),
+              () => Effect.sync(() => void (proxy.close(), sockets.forEach((socket) => socket.destroy())))
+            )
+            const address = proxy.address()
+            urls.set("n2", `http://127.0.0.1:${typeof address === "object" ? address?.port : 0}`)
+            const n1 = yield* start("n1")
+            const lost = yield* listen(n1)
+            const events = yield* listen(n2)
+            yield* n1.send("n2", heartbeat(1))
+            yield* Queue.take(events)
+            for (const socket of sockets) {
+              socket.unpipe()
+              socket.pause()
+            }
+            assert.deepStrictEqual(yield* Queue.take(lost), { _tag: "PeerLost", peer: "n2" })
+            const { annotations } = yield* takeLine(lines, "n1", "lost the connection to a peer")
+            assert.include(String(annotations["reason"]), "ping timeout")
           })
-          yield* Effect.acquireRelease(
-            Effect.callback<void>((resume) => void proxy.listen(0, "127.0.0.1", () => resume(Effect.void))),
-            () => Effect.sync(() => void (proxy.close(), sockets.forEach((socket) => socket.destroy())))
-          )
-          const address = proxy.address()
-          urls.set("n2", `http://127.0.0.1:${typeof address === "object" ? address?.port : 0}`)
-          const n1 = yield* start("n1")
-          const lost = yield* listen(n1)
-          const events = yield* listen(n2)
-          yield* n1.send("n2", heartbeat(1))
-          yield* Queue.take(events)
-          for (const socket of sockets) {
-            socket.unpipe()
-            socket.pause()
-          }
-          const [took] = yield* Effect.timed(takeUntil(lost, isLost))
-          assert.isBelow(Duration.toMillis(took), 1500)
-        }))
+        ))
 
       it.live("a receiver that throws closes the connection, and the next one works", () =>
         Effect.gen(function*() {

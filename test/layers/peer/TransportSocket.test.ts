@@ -26,7 +26,7 @@ import * as TransportHttp from "../../../src/layers/peer/TransportHttp.ts"
 import * as TransportSocket from "../../../src/layers/peer/TransportSocket.ts"
 import * as MessageFrame from "../../../src/layers/wire/MessageFrame.ts"
 import { heartbeat, listen, sendUntilReceived } from "../../contracts/transport.ts"
-import { cluster, hello, startNode, takeLine, withLog } from "../peerNode.ts"
+import { cluster, hello, patient, startNode, takeLine, withLog } from "../peerNode.ts"
 
 /** Short time limits for a caller. */
 const quickly = { pingIntervalMs: 10, answerIntervalMs: 10, pingTimeoutMs: 200 }
@@ -36,9 +36,8 @@ const connect = (url: string, said: Partial<PeerRpc.Greeting> = {}, pings: Parti
     url,
     hello: { ...hello, ...said },
     pingIntervalMs: 200,
-    pingTimeoutMs: 500,
     answerIntervalMs: 500,
-    connectTimeoutMs: 1000,
+    ...patient,
     ...pings
   })
 

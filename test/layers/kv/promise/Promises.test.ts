@@ -155,7 +155,7 @@ describe("titan-raft/promise", () => {
         assert.deepStrictEqual((await titan.leases.get(lease.id)).keys, ["worker"])
       }
       assert.isUndefined(await titan.get("worker"))
-      const lease = await titan.lease({ ttl: 300 })
+      const lease = await titan.lease({ ttl: "3 seconds" })
       const lost = new Promise<unknown>((resolve) =>
         lease.signal.addEventListener("abort", () => resolve(lease.signal.reason))
       )
