@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import { type ChildProcess, spawn } from "node:child_process"
+import { randomInt } from "node:crypto"
 import { once } from "node:events"
 import { createServer } from "node:net"
 import { join, resolve } from "node:path"
@@ -14,6 +15,9 @@ import { join, resolve } from "node:path"
 const main = resolve(import.meta.dirname, "../../dist/main.js")
 
 export class NotReady extends Data.TaggedError("NotReady")<{ readonly message: string }> {}
+
+/** Election timeouts that outlast the pauses of a machine, for tests that need a steady leader. */
+export const patient: ReadonlyArray<string> = ["--election-timeout-ms", "1000-2000"]
 
 export interface LocalNode {
   readonly id: string
@@ -43,7 +47,10 @@ export interface LocalCluster {
    * further arguments for this node.
    */
   readonly join: (...args: ReadonlyArray<string>) => Effect.Effect<LocalNode, never, Scope.Scope>
-  /** Waits until a running node names a leader that is running, too. */
+  /**
+   * Waits until a running node names a leader that is running, too. The first call waits until all
+   * running nodes of the new cluster name it, because a majority may be far ahead of the rest.
+   */
   readonly leader: Effect.Effect<LocalNode, NotReady>
 }
 
@@ -52,6 +59,7 @@ export interface Status {
   readonly role: string
   readonly term: number
   readonly leader: { readonly id: string; readonly url: string } | null
+  readonly level?: number
   readonly commitIndex: number
   readonly lastApplied: number
   readonly lastLogIndex: number
@@ -59,6 +67,7 @@ export interface Status {
   readonly snapshotIndex: number
   readonly followers: ReadonlyArray<{ readonly id: string; readonly matchIndex: number }>
   readonly sending: ReadonlyArray<{ readonly to: string; readonly offset: number; readonly sizeBytes: number }>
+  readonly peers?: ReadonlyArray<{ readonly id: string; readonly contactAgeMs: number | null }>
 }
 
 const isFree = (port: number): Effect.Effect<boolean> =>
@@ -71,6 +80,9 @@ const isFree = (port: number): Effect.Effect<boolean> =>
 /** The ports for servers, which the variable `TEST_PORTS` replaces. */
 const [firstPort = 0, lastPort = 0] = (process.env["TEST_PORTS"] ?? "20000-29999").split("-").map(Number)
 
+/** The latest ports that `freePorts` has returned. Their servers may not listen yet, or be down. */
+let given: ReadonlyArray<number> = []
+
 /**
  * Returns the first of `count` consecutive ports that are free now. They lie below the range that
  * the system uses for outgoing connections, so that a killed server finds its port free again.
@@ -78,9 +90,11 @@ const [firstPort = 0, lastPort = 0] = (process.env["TEST_PORTS"] ?? "20000-29999
 export const freePorts = (count: number): Effect.Effect<number> =>
   Effect.gen(function*() {
     for (;;) {
-      const first = firstPort + Math.floor(Math.random() * (lastPort - firstPort - count + 2))
-      const free = yield* Effect.forEach(Array.from({ length: count }, (_, i) => first + i), isFree)
-      if (free.every(Boolean)) return first
+      const first = randomInt(firstPort, lastPort - count + 2)
+      const ports = Array.from({ length: count }, (_, i) => first + i)
+      if (ports.some((port) => given.includes(port))) continue
+      given = [...ports, ...given].slice(0, (lastPort - firstPort) / 20)
+      if ((yield* Effect.forEach(ports, isFree)).every(Boolean)) return first
     }
   })
 
@@ -117,28 +131,55 @@ const makeNode = Effect.fnUntraced(function*(
 ) {
   let child: ChildProcess | undefined
   let output = ""
+  let closed: Promise<unknown> = Promise.resolve()
   const start = Effect.sync(() => {
     child = spawn(process.execPath, [...nodeOptions, how.program, "serve", ...node.args], {
       stdio: ["ignore", "pipe", "pipe"],
       env: { ...process.env, ...how.env }
     })
-    child.stdout?.on("data", (chunk) => void (output += String(chunk)))
-    child.stderr?.on("data", (chunk) => void (output += String(chunk)))
+    for (const stream of [child.stdout, child.stderr]) {
+      stream?.setEncoding("utf8").on("data", (text: string) => void (output += text))
+    }
+    closed = once(child, "close")
   })
+  // The last output may arrive after the exit.
+  const ended = (signal?: NodeJS.Signals) =>
+    Effect.suspend(() => Effect.tap(stopped(child, signal), () => Effect.promise(() => closed)))
   yield* Effect.addFinalizer(() => stopped(child, "SIGKILL"))
   const running: LocalNode = {
     id: node.id,
     url: node.url,
     dataDir: node.dataDir,
     start,
-    stop: (signal) => Effect.suspend(() => stopped(child, signal)),
-    ended: Effect.suspend(() => stopped(child)),
+    stop: ended,
+    ended: ended(),
     isRunning: () => child !== undefined && child.exitCode === null && child.signalCode === null,
     pid: () => child?.pid,
     output: () => output
   }
   return running
 })
+
+/** Returns `LocalCluster.leader` for the first nodes of a cluster. The array may grow. */
+const leaderOf = (nodes: ReadonlyArray<LocalNode>, statusOf: Secured["status"]): LocalCluster["leader"] => {
+  let awaited = [...nodes]
+  return Effect.gen(function*() {
+    const all = yield* Effect.forEach(
+      nodes.filter((node) => node.isRunning()),
+      (node) => Effect.orElseSucceed(statusOf(node.url), () => undefined),
+      { concurrency: "unbounded" }
+    )
+    // If nodes name different leaders, the newer term is right. A removed server names none.
+    const seen = all.filter((one) => one?.leader).toSorted((a, b) => (b?.term ?? 0) - (a?.term ?? 0))
+    const led = nodes.find((node) => node.id === seen[0]?.leader?.id)
+    if (led?.isRunning() !== true) return yield* new NotReady({ message: "no leader yet" })
+    const agreed = seen.filter((one) => one?.leader?.id === led.id).map((one) => one?.id)
+    const late = awaited.find((node) => node.isRunning() && !agreed.includes(node.id))
+    if (late !== undefined) return yield* new NotReady({ message: `${late.id} does not follow ${led.id} yet` })
+    awaited = []
+    return led
+  }).pipe(Effect.retry({ schedule: Schedule.spaced(25), times: 800 }))
+}
 
 /**
  * Creates and starts the nodes n1 … n(size), with their data below `root`. They are killed when the
@@ -178,22 +219,7 @@ export const make = Effect.fnUntraced(function*(options: {
   const peers = members.flatMap(({ id, url }) => ["--peer", `${id}=${url}`])
   const nodes = yield* Effect.forEach(members, (_, i) => nodeAt(i, peers))
   yield* Effect.forEach(nodes, (node) => node.start)
-  const up = Effect.suspend(() =>
-    Effect.forEach(
-      nodes.filter((node) => node.isRunning()),
-      (node) => Effect.orElseSucceed(statusOf(node.url), () => undefined),
-      { concurrency: "unbounded" }
-    )
-  )
-  const leader = up.pipe(
-    Effect.flatMap((all) => {
-      // If nodes name different leaders, the newer term is right. A removed server names none.
-      const seen = all.filter((one) => one?.leader).toSorted((a, b) => (b?.term ?? 0) - (a?.term ?? 0))
-      const led = nodes.find((node) => node.id === seen[0]?.leader?.id)
-      return led?.isRunning() === true ? Effect.succeed(led) : Effect.fail(new NotReady({ message: "no leader yet" }))
-    }),
-    Effect.retry({ schedule: Schedule.spaced(25), times: 800 })
-  )
+  const leader = leaderOf(nodes, statusOf)
   const joined = (...args: ReadonlyArray<string>) =>
     Effect.suspend(() => nodeAt(nodes.length, [...nodes.flatMap(({ url }) => ["--join", url]), ...args])).pipe(
       Effect.tap((node) => {
