@@ -10,7 +10,7 @@ import { rmSync, statSync } from "node:fs"
 import { join } from "node:path"
 import * as Titan from "../cli/titan.ts"
 import * as LocalCluster from "./LocalCluster.ts"
-import { temporaryDirectory } from "./withCluster.ts"
+import { caughtUp, temporaryDirectory } from "./withCluster.ts"
 
 interface Written {
   readonly key: string
@@ -60,7 +60,7 @@ describe("a cluster of three that loses all disks after a snapshot", () => {
       Effect.scoped(Effect.gen(function*() {
         const root = yield* temporaryDirectory
         const file = join(root, "titan.snapshot")
-        const cluster = yield* LocalCluster.make({ size: 3, root })
+        const cluster = yield* LocalCluster.make({ size: 3, root, args: LocalCluster.patient })
         const leader = yield* cluster.leader
         const follower = cluster.nodes.find((node) => node !== leader) ?? leader
         const before = yield* write(leader.url, "before")
@@ -86,6 +86,7 @@ describe("a cluster of three that loses all disks after a snapshot", () => {
 
         for (const node of cluster.nodes) yield* node.start
         const { url } = yield* cluster.leader
+        yield* caughtUp(cluster)
         // Writes during the save must exist up to the snapshot's index.
         const kept = [...before, ...during.filter(({ revision }) => revision <= (saved["index"] as number))]
         assert.deepStrictEqual(yield* list(url), inOrder(kept))

@@ -55,10 +55,13 @@ describe("three processes", () => {
             const answer = yield* store.read({ _tag: "Get", key })
             assert.deepInclude(answer, { _tag: "Found", value: bytes(value) }, key)
           }
-          yield* caughtUp(cluster)
+          const end = (yield* caughtUp(cluster))[0]?.lastLogIndex ?? 0
           const exitCodes = yield* Effect.forEach(cluster.nodes, (node) => node.stop("SIGTERM"), { concurrency: 3 })
           assert.deepStrictEqual(exitCodes, [0, 0, 0])
-          const [first, ...rest] = yield* Effect.forEach(cluster.nodes, logOf)
+          // A leader that stops hands over, and its successor may append an entry before it stops.
+          const logs = yield* Effect.forEach(cluster.nodes, logOf)
+          const [first, ...rest] = logs.map((log) => log.filter(({ index }) => index <= end))
+          assert.strictEqual(first?.at(-1)?.index, end)
           assert.isAbove(first?.length ?? 0, acknowledged.size)
           for (const log of rest) assert.deepStrictEqual(log, first)
         })

@@ -47,12 +47,12 @@ describe("three servers, when two stop one after the other", () => {
           assert.strictEqual(status.code, 0)
 
           yield* n2.stop("SIGKILL")
-          const unready = yield* answering(`${n1.url}/readyz`, /NotReady/)
-          assert.strictEqual(unready.status, 503)
-          assert.match(
-            unready.text,
+          const unready = yield* answering(
+            `${n1.url}/readyz`,
             /no leader for [\d.]+ m?s: 1 of 3 voters reachable, n[23] and n[23] refused the connection/
           )
+          assert.strictEqual(unready.status, 503)
+          assert.include(unready.text, "NotReady")
           assert.deepStrictEqual(yield* ask(`${n1.url}/livez`), { status: 200, text: "{\"status\":\"ok\"}" })
 
           const doctor = yield* titan("doctor", "--data-dir", n1.dataDir, "--json")

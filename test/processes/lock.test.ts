@@ -12,8 +12,11 @@ import { join } from "node:path"
 import * as Titan from "../cli/titan.ts"
 import { temporaryDirectory, withCluster } from "./withCluster.ts"
 
+/** Writes the first line before the test learns that the command runs. */
+const begin = "echo $0 >> lines; echo begun"
+
 /** A command with a child that both ignore SIGTERM. Only SIGKILL ends them. */
-const stubborn = "echo begun; trap '' TERM; write() { while echo $0 >> lines; do sleep 0.02; done; }; write & write"
+const stubborn = `trap '' TERM; ${begin}; write() { while echo $0 >> lines; do sleep 0.02; done; }; write & write`
 
 const short = "for i in 1 2 3 4 5; do echo $0 >> lines; sleep 0.02; done"
 
@@ -107,7 +110,7 @@ describe("titan lock", () => {
       withCluster((cluster) =>
         Effect.scoped(Effect.gen(function*() {
           const { finish, series, start } = yield* workshop
-          const until = "echo begun; while ! test -e over; do echo $0 >> lines; sleep 0.02; done"
+          const until = `${begin}; while ! test -e over; do echo $0 >> lines; sleep 0.02; done`
           const first = yield* start(cluster.urls, until, "first", "--ttl", "40s")
           yield* first.printed(/begun/)
           const next = yield* start(cluster.urls, short, "next")
@@ -131,12 +134,12 @@ describe("titan lock", () => {
           const { series, start } = yield* workshop
           const both = yield* Effect.forEach(
             ["a", "b"],
-            (name) =>
-              start(cluster.urls, "echo $0 >> lines; while ! test -e over; do sleep 0.02; done", name, "--wait", "0")
+            (name) => start(cluster.urls, `${begin}; while ! test -e over; do sleep 0.02; done`, name, "--wait", "0")
           )
           const loser = yield* Effect.raceAllFirst(both.map(({ ended }) => ended))
           assert.strictEqual(loser.code, 123)
           assert.strictEqual(loser.stdout + loser.stderr, "")
+          yield* Effect.raceAll(both.map(({ printed }) => printed(/begun/)))
           assert.strictEqual(series().length, 1)
         }))
       ),
@@ -169,7 +172,7 @@ describe("titan elect", () => {
         Effect.scoped(Effect.gen(function*() {
           const { elect, series } = yield* workshop
           const script =
-            "if test -e again; then exit 6; fi; touch again; echo begun; while echo $0 >> lines; do sleep 0.02; done"
+            `if test -e again; then exit 6; fi; touch again; ${begin}; while echo $0 >> lines; do sleep 0.02; done`
           const first = yield* elect(cluster.urls, script, "first", "--ttl", "4s")
           yield* first.printed(/begun/)
           const next = yield* elect(cluster.urls, short, "next")

@@ -5,10 +5,11 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
 import { rmSync } from "node:fs"
 import * as Protocol from "../../src/layers/kv/v1/Protocol.ts"
 import { RaftClient } from "../../src/services/RaftClient.ts"
-import type * as LocalCluster from "./LocalCluster.ts"
+import * as LocalCluster from "./LocalCluster.ts"
 import { bytes, caughtUp, withCluster } from "./withCluster.ts"
 
 const keys = (name: string) => Array.from({ length: 50 }, (_, i) => `${name}-${i}`)
@@ -40,6 +41,11 @@ describe("a process whose data directory is lost", () => {
           yield* caughtUp(cluster)
           const [behind, lost] = cluster.nodes.filter((node) => node !== leader)
           if (behind === undefined || lost === undefined) return assert.fail("three nodes")
+          // A server knows the disks of the peers that it has met. Two followers may meet late.
+          yield* LocalCluster.status(behind.url).pipe(
+            Effect.filterOrFail(({ peers }) => peers?.find(({ id }) => id === lost.id)?.contactAgeMs === 0),
+            Effect.retry({ schedule: Schedule.spaced(25), times: 800 })
+          )
           // These writes are acknowledged by the leader and the server that will lose its disk.
           yield* behind.stop("SIGKILL")
           yield* write("during")

@@ -31,7 +31,7 @@ const withNodes = <A, E>(
   use: (cluster: LocalCluster.LocalCluster) => Effect.Effect<A, E, Scope.Scope>
 ) =>
   Effect.scoped(Effect.gen(function*() {
-    const cluster = yield* LocalCluster.make({ ...sizes, root: yield* temporaryDirectory })
+    const cluster = yield* LocalCluster.make({ ...sizes, root: yield* temporaryDirectory, args: LocalCluster.patient })
     yield* cluster.leader
     return yield* use(cluster).pipe(
       Effect.tapCause(() => Effect.logError(cluster.nodes.map((node) => node.output()).join("\n")))
@@ -46,8 +46,8 @@ const voters = (cluster: LocalCluster.LocalCluster, ids: ReadonlyArray<string>) 
   cluster.leader.pipe(
     Effect.flatMap(({ url }) => json<Members>(`${url}/v1/members`)),
     Effect.filterOrFail(
-      ({ body }) =>
-        JSON.stringify(body.members.map(({ id, role }) => `${role} ${id}`).toSorted()) ===
+      ({ body, status }) =>
+        status === 200 && JSON.stringify(body.members.map(({ id, role }) => `${role} ${id}`).toSorted()) ===
           JSON.stringify(ids.map((id) => `voter ${id}`).toSorted()),
       ({ body }) => new LocalCluster.NotReady({ message: JSON.stringify(body) })
     ),

@@ -61,7 +61,8 @@ describe("a cluster of three that has lost two servers for good", () => {
     () =>
       Effect.scoped(Effect.gen(function*() {
         const root = yield* temporaryDirectory
-        const cluster = yield* LocalCluster.make({ size: 3, sizeMax: 4, root, args: ["--snapshot-entries", "50"] })
+        const { patient } = LocalCluster
+        const cluster = yield* LocalCluster.make({ size: 3, root, args: ["--snapshot-entries", "50", ...patient] })
         const leader = yield* cluster.leader
         const written = yield* write(leader.url, keys("before"))
         const [old, left] = cluster.nodes.filter((node) => node !== leader)
@@ -110,7 +111,8 @@ describe("a cluster of three that has lost two servers for good", () => {
         yield* isThere(left.url, written)
         written.push(...yield* write(left.url, keys("alone")))
         assert.strictEqual(yield* left.stop("SIGTERM"), 0)
-        yield* Titan.start(["serve", "--id", left.id, "--peer", `${left.id}=${left.url}`, "--data-dir", left.dataDir])
+        const printed = ["serve", "--id", left.id, "--peer", `${left.id}=${left.url}`, "--data-dir", left.dataDir]
+        yield* Titan.start([...printed, ...patient])
         yield* until(LocalCluster.status(left.url), ({ role }) => role === "Leader")
         yield* isThere(left.url, written)
 
@@ -125,8 +127,7 @@ describe("a cluster of three that has lost two servers for good", () => {
         yield* old.stop("SIGKILL")
 
         const directory = join(root, "n4")
-        const place = new URL(left.url)
-        const port = Number(place.port) + 10
+        const port = yield* LocalCluster.freePorts(1)
         yield* Titan.start([
           "serve",
           "--id",
@@ -136,7 +137,8 @@ describe("a cluster of three that has lost two servers for good", () => {
           "--data-dir",
           directory,
           "--join",
-          left.url
+          left.url,
+          ...patient
         ])
         yield* until(members(left.url), (all) => all.join() === [`voter ${left.id}`, "voter n4"].toSorted().join())
         written.push(...yield* write(left.url, keys("after")))

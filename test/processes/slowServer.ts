@@ -55,7 +55,11 @@ const slow = Layer.sync(StateMachine, () => {
   }))
 })
 
-const node = RaftNode.layer({ configuration: Configuration.ofVoters([...urls.keys()].toSorted(), urls) }).pipe(
+const node = RaftNode.layer({
+  configuration: Configuration.ofVoters([...urls.keys()].toSorted(), urls),
+  // With the default, followers that have observed a delay may wait longer than the block lasts.
+  settings: { electionGraceMsMax: 400 }
+}).pipe(
   Layer.provide(slow),
   Layer.provideMerge(TransportHttp.layer({ id, urls })),
   Layer.provide(StorageFile.layer({ directory: values["data-dir"], clusterId, nodeId: id }))

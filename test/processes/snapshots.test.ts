@@ -24,7 +24,8 @@ const args = [
   "--snapshot-bytes-per-second",
   "400000",
   "--snapshot-chunk-bytes",
-  "16384"
+  "16384",
+  ...LocalCluster.patient
 ]
 
 const entries = 50_000
@@ -63,22 +64,25 @@ describe("a process that was down while the entries that it lacks were compacted
           const put = (i: number) =>
             store.propose({ _tag: "Put", key: `k${i % keys}`, value: bytes(`${i} `.padEnd(200, "x")) })
           yield* Effect.forEach(Array.from({ length: 100 }, (_, i) => i), put, { concurrency: 100 })
+          // The indexes of a new cluster begin at a number from the clock.
+          const first = (yield* caughtUp(cluster))[0]?.lastLogIndex ?? 0
+          const halfway = first + entries / 2
           yield* away.stop("SIGKILL")
           yield* Effect.forEach(Array.from({ length: entries }, (_, i) => i), put, { concurrency: 512 })
-          for (const { url } of [leader, third]) yield* until(url, ({ prevLogIndex }) => prevLogIndex > entries / 2)
+          for (const { url } of [leader, third]) yield* until(url, ({ prevLogIndex }) => prevLogIndex > halfway)
           yield* away.start
           yield* until(leader.url, ({ sending: [one] }) => one !== undefined && one.offset > 0)
           yield* leader.stop("SIGKILL")
           const next = yield* until(third.url, ({ role }) => role === "Leader")
-          assert.isAbove(next.prevLogIndex, entries / 2)
-          yield* until(away.url, ({ lastApplied }) => lastApplied > entries)
-          assert.isAbove((yield* LocalCluster.status(away.url)).prevLogIndex, entries / 2)
+          assert.isAbove(next.prevLogIndex, halfway)
+          yield* until(away.url, ({ lastApplied }) => lastApplied > first + entries)
+          assert.isAbove((yield* LocalCluster.status(away.url)).prevLogIndex, halfway)
           yield* store.propose({ _tag: "Put", key: "after", value: bytes("after") })
           yield* leader.start
           yield* caughtUp(cluster)
-          const [first, ...others] = yield* Effect.forEach(cluster.urls, contentsOf)
-          assert.strictEqual(first?.length, 3)
-          for (const other of others) assert.deepStrictEqual(other, first)
+          const [pages, ...others] = yield* Effect.forEach(cluster.urls, contentsOf)
+          assert.strictEqual(pages?.length, 3)
+          for (const other of others) assert.deepStrictEqual(other, pages)
           assert.match(away.output(), /received a snapshot/)
         }), args),
     120_000

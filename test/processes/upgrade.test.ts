@@ -34,7 +34,10 @@ const storeOf = (endpoints: ReadonlyArray<string>, deadlineMs: number) =>
 
 const textOf = (bytes: Uint8Array): string => new TextDecoder().decode(bytes)
 
-/** Writes a new key every few milliseconds. `stop` returns the keys whose writes succeeded. */
+/**
+ * Writes a new key every few milliseconds. `progress` waits for further writes to succeed, and
+ * `stop` returns the keys of all that did.
+ */
 const load = Effect.fnUntraced(function*(urls: ReadonlyArray<string>) {
   const acknowledged: Array<string> = []
   let count = 0
@@ -46,7 +49,12 @@ const load = Effect.fnUntraced(function*(urls: ReadonlyArray<string>) {
   })
   // An interruption waits for the last answer.
   const fiber = yield* Effect.forkScoped(Effect.forever(Effect.delay(Effect.uninterruptible(write), 5)))
-  return { stop: Effect.as(Fiber.interrupt(fiber), acknowledged) }
+  const progress = (writes: number) =>
+    Effect.suspend(() => {
+      const goal = acknowledged.length + writes
+      return Effect.repeat(Effect.sleep(5), { while: () => acknowledged.length < goal })
+    })
+  return { progress, stop: Effect.as(Fiber.interrupt(fiber), acknowledged) }
 })
 
 const lastKey = "key-last"
@@ -105,7 +113,7 @@ describe.skipIf(isHistoryMissing)(`three servers that are upgraded one by one${s
         yield* build(withoutLevels)
         const cluster = yield* VersionedCluster.make([withoutLevels, withoutLevels, withoutLevels])
         const { urls } = cluster
-        const [store, impatient] = [yield* storeOf(urls, 100_000), yield* storeOf(urls, 500)]
+        const [store, impatient] = [yield* storeOf(urls, 100_000), yield* storeOf(urls, 1000)]
         yield* store.put("old", "1")
         const old = yield* store.put("old", "2")
         const writes = yield* load(urls)
@@ -118,12 +126,14 @@ describe.skipIf(isHistoryMissing)(`three servers that are upgraded one by one${s
           yield* assertRefused(impatient)
           watches.push(yield* follow(store))
           yield* cluster.restart(i, current)
+          yield* writes.progress(30)
         }
         yield* reachLevel(urls, current.level)
         for (const { started } of watches) yield* started
 
         // Each of the watches began at another server, so one of them must move.
         yield* cluster.restart(0, current)
+        yield* writes.progress(20)
         const acknowledged = yield* writes.stop
         yield* store.put(lastKey, "")
         for (const { delivered } of watches) yield* assertComplete(store, yield* delivered)

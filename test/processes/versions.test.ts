@@ -10,7 +10,8 @@ import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
 import { dirname, join, resolve } from "node:path"
 import * as PeerRpc from "../../src/layers/peer/connections/PeerRpc.ts"
 import * as Titan from "../cli/titan.ts"
-import { build, isHistoryMissing, programOf, skipped, withoutLevels } from "./releases.ts"
+import { build, current as thisVersion, isHistoryMissing, skipped, withoutLevels } from "./releases.ts"
+import * as VersionedCluster from "./VersionedCluster.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
 const current = PeerRpc.protocolVersion
@@ -58,17 +59,9 @@ describe.skipIf(isHistoryMissing)(`servers that number a new cluster from the cl
     "form one cluster, and lose nothing when its first leader is killed",
     () =>
       Effect.scoped(Effect.gen(function*() {
-        const root = yield* temporaryDirectory
-        const port = yield* Titan.freePorts(3)
-        const urls = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
-        const peers = urls.flatMap((url, i) => ["--peer", `n${i + 1}=${url}`])
         yield* build(withoutLevels)
-        const earlier = programOf(withoutLevels)
-        const servers = yield* Effect.forEach([earlier, undefined, earlier], (program, i) =>
-          Titan.start(
-            ["serve", "--id", `n${i + 1}`, "--data-dir", join(root, `n${i + 1}`), ...peers],
-            program === undefined ? {} : { program }
-          ))
+        const cluster = yield* VersionedCluster.make([withoutLevels, thisVersion, withoutLevels])
+        const { urls } = cluster
         const titan = (...args: ReadonlyArray<string>) =>
           Titan.runHere([...args, "--timeout-ms", "30000", ...urls.flatMap((url) => ["--endpoint", url])])
         const put = Effect.fnUntraced(function*(key: string) {
@@ -77,12 +70,7 @@ describe.skipIf(isHistoryMissing)(`servers that number a new cluster from the cl
           return (JSON.parse(stdout) as { revision: number }).revision
         })
         const first = yield* put("a")
-        const status = JSON.parse((yield* titan("status", "--json")).stdout) as ReadonlyArray<{
-          readonly status?: { readonly role: string }
-        }>
-        const leader = servers[status.findIndex((one) => one.status?.role === "Leader")] ?? assert.fail("no leader")
-        leader.process.kill("SIGKILL")
-        yield* leader.ended
+        yield* cluster.stop(yield* cluster.leader, "SIGKILL")
         assert.isAbove(yield* put("b"), first)
         const endpoints = urls.flatMap((url) => ["--endpoint", url])
         for (const key of ["a", "b"]) {
