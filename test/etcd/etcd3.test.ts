@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import { Etcd3, EtcdLockFailedError } from "etcd3"
 import { once } from "node:events"
 import { Clusters, layer as clusters, present } from "./Clusters.ts"
-import { healthy } from "./EtcdCluster.ts"
+import { healthy, type Member } from "./EtcdCluster.ts"
 
 /** Connects to all servers of a cluster, until the scope closes. */
 const connect = Effect.fnUntraced(function*(name: (typeof present)[number]) {
@@ -21,6 +21,19 @@ const connect = Effect.fnUntraced(function*(name: (typeof present)[number]) {
 
 const withClient = <A>(name: (typeof present)[number], use: (client: Etcd3) => Promise<A>) =>
   Effect.flatMap(connect(name), (client) => Effect.promise(() => use(client)))
+
+/**
+ * Creates a key through the members that run. A new client has no memory of failed connections, and
+ * the condition keeps its retries from writing twice.
+ */
+const create = Effect.fnUntraced(function*(members: ReadonlyArray<Member>, key: string) {
+  yield* healthy(members)
+  const hosts = members.map(({ endpoint }) => endpoint)
+  const client = new Etcd3({ hosts, grpcOptions: { "grpc.use_local_subchannel_pool": 1 } })
+  yield* Effect.promise(() =>
+    client.if(key, "Create", "==", 0).then(client.put(key).value("")).commit().finally(() => client.close())
+  )
+})
 
 layer(clusters, { timeout: "1 minute", excludeTestServices: true })((it) => {
   for (const name of present) {
@@ -116,21 +129,25 @@ layer(clusters, { timeout: "1 minute", excludeTestServices: true })((it) => {
       Effect.gen(function*() {
         const members = yield* (yield* Clusters)[name]
         const client = yield* connect(name)
-        const put = (value: string) => Effect.promise(() => client.put("watched/key").value(value))
         const watcher = yield* Effect.promise(() => client.watch().prefix("watched/").create())
         const seen: Array<string> = []
-        watcher.on("put", (kv) => void seen.push(kv.value.toString()))
+        watcher.on("put", (kv) => void seen.push(kv.key.toString()))
+        // A resumed watch of etcd3 moves on to the server's revision before it has the missed
+        // events. It loses them if that server dies, so each event must arrive before the next kill.
+        const deliver = Effect.fnUntraced(function*(through: ReadonlyArray<Member>, key: string) {
+          yield* create(through, key)
+          yield* Effect.promise(async () => {
+            while (!seen.includes(key)) await once(watcher, "put")
+          })
+        })
         for (const [i, member] of members.entries()) {
           yield* member.kill
-          yield* put(String(i))
+          yield* deliver(members.filter((other) => other !== member), `watched/${i}`)
           yield* member.start
           yield* healthy(members)
         }
-        yield* put("last")
-        yield* Effect.promise(async () => {
-          while (seen.at(-1) !== "last") await once(watcher, "put")
-        })
-        assert.deepStrictEqual(seen, ["0", "1", "2", "last"])
+        yield* deliver(members, "watched/last")
+        assert.deepStrictEqual(seen, ["watched/0", "watched/1", "watched/2", "watched/last"])
       }))
   }
 })

@@ -8,7 +8,16 @@ step() {
   printf '\036'
 }
 
-etcdctl() { timeout --foreground 30 etcdctl "$@"; }
+# Waits until each server has applied all changes so far, with a linearizable read.
+catch_up() {
+  curl -s -m 30 -d '{"key":"Lw=="}' "http://{$ETCDCTL_ENDPOINTS}/v3/kv/range" >/dev/null
+}
+
+# A server answers some commands from its own state, which may lack the previous command.
+etcdctl() {
+  case "$1 $2" in "lease list" | member\ * | endpoint\ * | move-leader\ *) catch_up ;; esac
+  timeout --foreground 30 etcdctl "$@"
+}
 
 # Prints the current revision.
 revision() { etcdctl get / -w fields | sed -n 's/^"Revision" : //p'; }
@@ -39,7 +48,8 @@ until_output() {
   return 1
 }
 
-# Runs a command until it has printed a line that matches $1, and prints its output.
+# Runs a command until it has printed a line that matches $1, and prints its output. The line must
+# be the last one that is compared, because etcdctl writes each line by itself.
 until_line() {
   local line=$1 output
   output=$(mktemp -p .)

@@ -15,5 +15,5 @@ etcdctl compaction 999999999999999999
 etcdctl compaction --physical $(revision)
 etcdctl compaction $(revision) -w json
 etcdctl compaction -- -1
-until_line canceled etcdctl watch history --rev=$first
+etcdctl watch history --rev=$first
 etcdctl del history

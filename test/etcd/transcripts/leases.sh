@@ -31,7 +31,7 @@ etcdctl lease keep-alive $lease
 etcdctl get leased/ --prefix
 next=$(($(revision) + 1))
 etcdctl put expiring value --lease=$(lease_of etcdctl lease grant 1)
-until_line DELETE etcdctl watch expiring --rev=$next
+until_line '^$' etcdctl watch expiring --rev=$next
 etcdctl get expiring
 for id in $(etcdctl lease list | sed 1d); do etcdctl lease revoke $id; done
 etcdctl lease list

@@ -7,7 +7,8 @@ until_output 'added\|Titan' 'etcdctl member add n4 --peer-urls=http://127.0.0.1:
 etcdctl member remove $(etcdctl member list | sed -n 's/, unstarted.*//p') >removed 2>&1; true
 etcdctl member add n4 --peer-urls=http://127.0.0.1:1 --learner
 etcdctl member remove $(etcdctl member list | sed -n 's/, unstarted.*//p') >removed 2>&1; true
-etcdctl member remove $(etcdctl member list | sed -n 's/, started, n3.*//p')
+# A member of etcd may stop before it has answered the request for its own removal.
 export ETCDCTL_ENDPOINTS=${ETCDCTL_ENDPOINTS%,*}
+etcdctl member remove $(etcdctl member list | sed -n 's/, started, n3.*//p')
 etcdctl member list | sort -t, -k3
 etcdctl put after removal
