@@ -173,8 +173,8 @@ const leaderOf = (nodes: ReadonlyArray<LocalNode>, statusOf: Secured["status"]):
     const seen = all.filter((one) => one?.leader).toSorted((a, b) => (b?.term ?? 0) - (a?.term ?? 0))
     const led = nodes.find((node) => node.id === seen[0]?.leader?.id)
     if (led?.isRunning() !== true) return yield* new NotReady({ message: "no leader yet" })
-    const agreed = seen.filter((one) => one?.leader?.id === led.id).map((one) => one?.id)
-    const late = awaited.find((node) => node.isRunning() && !agreed.includes(node.id))
+    const agreed = new Set(seen.filter((one) => one?.leader?.id === led.id).map((one) => one?.id))
+    const late = awaited.find((node) => node.isRunning() && !agreed.has(node.id))
     if (late !== undefined) return yield* new NotReady({ message: `${late.id} does not follow ${led.id} yet` })
     awaited = []
     return led
