@@ -24,6 +24,12 @@ const sourceMaps: Plugin = {
   }
 }
 
+/**
+ * The server, with the parts that it imports at the first request for the dashboard or for metrics.
+ * Another version may have replaced the package by then.
+ */
+const serverParts = /[\\/](?:ServerPromises|Dashboard|WorkloadReader)\.js$/
+
 rmSync(folder, { recursive: true, force: true })
 
 await build({
@@ -37,7 +43,7 @@ await build({
     dir: dist,
     // The hash keeps a running program from loading a part of a version that was installed later.
     chunkFileNames: "promise/chunks/[name]-[hash].js",
-    codeSplitting: { groups: [{ name: "client", tags: ["$initial"] }] },
+    codeSplitting: { groups: [{ name: "client", tags: ["$initial"] }, { name: "server", test: serverParts }] },
     polyfillRequire: false,
     // V8 keeps and reads other text with two bytes for each character.
     charset: "ascii",

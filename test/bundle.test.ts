@@ -1,11 +1,11 @@
 /**
  * Bundles every public module, and a program that runs a server and a client, and runs the bundles
- * where no packages are installed.
+ * where no packages are installed. Also runs the published bundle of `titan-raft/promise`.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { execFile } from "node:child_process"
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
 import { promisify } from "node:util"
@@ -26,11 +26,24 @@ const modules = Object.fromEntries(
 /** A program that imports every module and then runs the example program. */
 const importing = [...Object.keys(modules), "program"].map((name) => `await import("./${name}.js")`).join("\n")
 
-const bundle = Effect.gen(function*() {
-  const folder = yield* Effect.acquireRelease(
-    Effect.sync(() => mkdtempSync(join(tmpdir(), "titan-bundle-"))),
-    (folder) => Effect.sync(() => rmSync(folder, { recursive: true, force: true }))
+const emptyFolder = Effect.acquireRelease(
+  Effect.sync(() => mkdtempSync(join(tmpdir(), "titan-bundle-"))),
+  (folder) => Effect.sync(() => rmSync(folder, { recursive: true, force: true }))
+)
+
+/** Runs `main.js` in a folder, with a free address for a server. Returns its output. */
+const runMain = Effect.fnUntraced(function*(folder: string, text: string) {
+  writeFileSync(join(folder, "package.json"), `{ "type": "module" }`)
+  writeFileSync(join(folder, "main.js"), text)
+  const env = { TITAN_ENDPOINTS: `http://127.0.0.1:${yield* freePorts(1)}` }
+  const { stdout } = yield* Effect.promise((signal) =>
+    promisify(execFile)(process.execPath, ["main.js"], { cwd: folder, env, signal })
   )
+  return stdout
+})
+
+const bundle = Effect.gen(function*() {
+  const folder = yield* emptyFolder
   const warnings: Array<string> = []
   yield* Effect.promise(async () => {
     const input = { ...modules, program: join(import.meta.dirname, "fixtures/bundled.ts") }
@@ -40,17 +53,46 @@ const bundle = Effect.gen(function*() {
     await built.close()
   })
   assert.deepStrictEqual(warnings, [])
-  writeFileSync(join(folder, "package.json"), `{ "type": "module" }`)
-  writeFileSync(join(folder, "main.js"), importing)
   return folder
 })
 
 describe("an ES module bundle for Node", () => {
   it.live("contains every module, a server and a client, and needs no packages", () =>
     Effect.gen(function*() {
-      const folder = yield* bundle
-      const env = { TITAN_ENDPOINTS: `http://127.0.0.1:${yield* freePorts(1)}` }
-      const running = promisify(execFile)(process.execPath, ["main.js"], { cwd: folder, env })
-      assert.match((yield* Effect.promise(() => running)).stdout, /^hello from a bundle$/m)
+      assert.match(yield* runMain(yield* bundle, importing), /^hello from a bundle$/m)
     }), { tags: "slow" })
+})
+
+/** Removes the code while the server runs, as an installation of another version does. */
+const replaced = `
+import { rmSync } from "node:fs"
+import { serve } from "./promise.js"
+
+const url = process.env.TITAN_ENDPOINTS
+const titan = await serve({ id: "n1", peers: { n1: url }, directory: "data" })
+await titan.queue("emails").add("ada")
+rmSync("promise", { recursive: true })
+
+// A scrape lacks the queues if the server needs more than a second to read them.
+let hasQueue = false
+for (let count = 0; count < 30 && !hasQueue; count++) {
+  hasQueue = (await (await fetch(url + "/metrics")).text()).includes('queue="emails"')
+}
+console.log(hasQueue, (await fetch(url + "/ui")).status)
+await titan.close()
+`
+
+describe("a server of titan-raft/promise", () => {
+  it.live(
+    "serves metrics of queues and the dashboard after its code was removed from the disk",
+    () =>
+      Effect.gen(function*() {
+        const folder = yield* emptyFolder
+        for (const path of ["promise.js", "promise/chunks", "ui"]) {
+          cpSync(join(root, "dist", path), join(folder, path), { recursive: true })
+        }
+        assert.strictEqual(yield* runMain(folder, replaced), "true 200\n")
+      }),
+    { tags: "slow" }
+  )
 })
