@@ -66,12 +66,14 @@ const silent = (directory: string): StorageError =>
     "a process that does not answer. If it was killed, it ends once its last write has reached the disk"
   )
 
-/** The sockets of this process. */
-const own = new Set<string>()
+const shared: Record<symbol, Set<string> | undefined> = globalThis as never
+
+/** The sockets of this thread. `titan-raft/promise` has another copy of this module. */
+const own = shared[Symbol.for("titan-raft/lockedDirectories")] ??= new Set()
 
 /**
  * Containers that share a network also share the names of sockets, and each can have a process with
- * this pid. A thread has this pid and its own copy of this module.
+ * this pid. Another thread has this pid too.
  */
 const describeHolder = (address: string, pid: string): string =>
   own.has(address)

@@ -10,6 +10,7 @@ import * as Path from "node:path"
 import * as Process from "node:process"
 import { pathToFileURL } from "node:url"
 import * as StorageFile from "../../../../src/layers/storage/StorageFile.ts"
+import * as Lock from "../../../../src/layers/storage/wal/Lock.ts"
 import { reopen, session } from "../../../contracts/storage.ts"
 import { passTimeUntil } from "../../passTime.ts"
 import { temporaryDirectory } from "../../storageDirectory.ts"
@@ -135,6 +136,18 @@ describe("StorageFile's lock", () => {
       assert.strictEqual(error.reason, "Locked")
       if (Process.platform === "linux") assert.include(error.message, "this process itself")
     }))
+
+  it.live.runIf(Process.platform === "linux")(
+    "names this process if another copy of Titan in it is the holder",
+    () =>
+      Effect.gen(function*() {
+        const directory = yield* temporaryDirectory
+        // Tests import `src`, so `dist` is a second copy, like the bundle of `titan-raft/promise`.
+        const copy: typeof Lock = createRequire(import.meta.url)("../../../../dist/layers/storage/wal/Lock.js")
+        yield* copy.lock(directory)
+        assert.include((yield* Effect.flip(Lock.lock(directory))).message, "this process itself")
+      })
+  )
 
   /** Starts another program that holds an flock on `path`. */
   const flocked = (path: string) =>
