@@ -28,6 +28,23 @@ const read = (cache: string, source: Uint8Array): Buffer | undefined => {
   }
 }
 
+/** Another version of Node may still be in use, so its code stays for 30 days. */
+const otherVersionMsMax = 30 * 24 * 3_600_000
+
+/**
+ * Removes the old code of other versions of Node, because each upgrade would leave megabytes behind.
+ * The names are those of `main.ts` and of Node's own compile cache.
+ */
+const removeOutdated = (directory: string): void => {
+  const { readdirSync, rmSync, statSync } = process.getBuiltinModule("node:fs")
+  for (const name of readdirSync(directory)) {
+    const [, version, arch] = /^(?:[a-z]+-)?(v\d+\.\d+\.\d+)-(\w+)/.exec(name) ?? []
+    if (arch !== process.arch || version === process.version) continue
+    const path = `${directory}/${name}`
+    if (Date.now() - statSync(path).mtimeMs > otherVersionMsMax) rmSync(path, { recursive: true, force: true })
+  }
+}
+
 /** Replaces the file as a whole, because other commands may read or write it at the same time. */
 const write = (cache: string, source: Uint8Array, code: Uint8Array): void => {
   const { renameSync, rmSync, writeFileSync } = process.getBuiltinModule("node:fs")
@@ -35,6 +52,7 @@ const write = (cache: string, source: Uint8Array, code: Uint8Array): void => {
   try {
     writeFileSync(written, Buffer.concat([computeDigest(source, code), code]), { mode: 0o600 })
     renameSync(written, cache)
+    removeOutdated(process.getBuiltinModule("node:path").dirname(cache))
   } catch {
     // The cache only saves time, so a command that can't write it has not failed.
     try {

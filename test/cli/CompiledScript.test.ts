@@ -1,7 +1,7 @@
 /** Runs servers from `dist/cli/server.cjs`. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { cpSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs"
+import { cpSync, mkdirSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import * as Titan from "./titan.ts"
 
@@ -60,4 +60,23 @@ describe("the script for servers", () => {
         assert.strictEqual(status, 200, path)
       }
     }), { tags: "slow" })
+})
+
+describe("the directory of compiled code", () => {
+  it.live("loses the old code of other versions of Node, and nothing else", () =>
+    Effect.gen(function*() {
+      const env = { XDG_CACHE_HOME: yield* Titan.directory }
+      const folder = join(env.XDG_CACHE_HOME, "titan")
+      const [other, own] = [`v22.0.1-${process.arch}`, `${process.version}-${process.arch}`]
+      const outdated = [`serve-${other}-17`, `serve-${other}-17.4242`, `get-${other}`, `${other}-0a1b2c3d-1000`]
+      const kept = [`get-${own}`, "notes-v22.0.1.txt"]
+      for (const name of [...outdated, ...kept]) {
+        mkdirSync(join(folder, name), { recursive: true, mode: 0o700 })
+        writeFileSync(join(folder, name, "code"), "")
+        utimesSync(join(folder, name), 0, 0)
+      }
+      writeFileSync(join(folder, `put-${other}`), "")
+      assert.strictEqual((yield* Titan.run(["get", "--help"], { env, node: process.execPath })).code, 0)
+      assert.sameMembers(readdirSync(folder), [...kept, `put-${other}`, `help-${own}`])
+    }))
 })
