@@ -142,8 +142,10 @@ describe("StorageFile's lock", () => {
     () =>
       Effect.gen(function*() {
         const directory = yield* temporaryDirectory
-        // Tests import `src`, so `dist` is a second copy, like the bundle of `titan-raft/promise`.
-        const copy: typeof Lock = createRequire(import.meta.url)("../../../../dist/layers/storage/wal/Lock.js")
+        // The query makes a second copy of the module, like the one in `titan-raft/promise`.
+        const path = "../../../../src/layers/storage/wal/Lock.ts?copy"
+        const copy = yield* Effect.promise<typeof Lock>(() => import(path))
+        assert.notStrictEqual(copy.lock, Lock.lock)
         yield* copy.lock(directory)
         assert.include((yield* Effect.flip(Lock.lock(directory))).message, "this process itself")
       })
