@@ -133,7 +133,7 @@ layer(clusters, { timeout: "1 minute", excludeTestServices: true })((it) => {
         const seen: Array<string> = []
         watcher.on("put", (kv) => void seen.push(kv.key.toString()))
         // A resumed watch of etcd3 moves on to the server's revision before it has the missed
-        // events. It loses them if that server dies, so each event must arrive before the next kill.
+        // events. It loses them if that server dies, so each event must precede the next kill.
         const deliver = Effect.fnUntraced(function*(through: ReadonlyArray<Member>, key: string) {
           yield* create(through, key)
           yield* Effect.promise(async () => {
