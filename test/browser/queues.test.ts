@@ -89,7 +89,7 @@ describe.skipIf(Browser.isMissing)(`the page Queues${Browser.skipped}`, () => {
           await add()
           await page.getByRole("dialog").getByText(/delay must be .* Nothing was changed/i).waitFor()
           await field("delay").fill("1h")
-          // A closed dialog stays in the page until its event arrives. It must not repeat the notice.
+          // A closed dialog stays until its event arrives, and must not repeat the notice.
           await page.evaluate(`addEventListener("close", (e) => e.stopPropagation(), { capture: true, once: true })`)
           await add()
           await page.getByRole("status").getByText("The job first is added.").waitFor()

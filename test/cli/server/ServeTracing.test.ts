@@ -76,7 +76,7 @@ describe("OpenTelemetry variables", () => {
 const collector = (status: number) =>
   Effect.acquireRelease(
     Effect.callback<{ readonly url: string; readonly close: () => void }>((resume) => {
-      // An idle connection would outlast the collector in the client's pool, and give another error.
+      // A connection in the client's pool would outlast the collector, and give another error.
       const server = createServer((_, response) => void response.writeHead(status, { connection: "close" }).end())
       server.listen(0, "127.0.0.1", () => {
         const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
