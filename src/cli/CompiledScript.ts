@@ -32,7 +32,7 @@ const read = (cache: string, source: Uint8Array): Buffer | undefined => {
 const otherVersionMsMax = 30 * 24 * 3_600_000
 
 /**
- * Removes the old code of other versions of Node, because each upgrade would leave megabytes behind.
+ * Removes the old code of other versions of Node, because each upgrade leaves megabytes behind.
  * The names are those of `main.ts` and of Node's own compile cache.
  */
 const removeOutdated = (directory: string): void => {
