@@ -83,6 +83,16 @@ await build(script("cli/Titan.js", "cli/server.cjs"))
 
 const platform = join(dist, "layers/http/platform")
 
+/** The original calls `createRequire(__filename)`, which throws under `node --eval`. */
+const platformHttp: Plugin = {
+  name: "platformHttp",
+  load: (id) =>
+    /platform-node[\\/]dist[\\/]internal[\\/]http\.js$/.test(id)
+      ? ["http", "https"].map((name) => `export const ${name} = /*#__PURE__*/ process.getBuiltinModule("node:${name}")`)
+        .join("\n")
+      : undefined
+}
+
 // `@effect/platform-node` is no dependency, because npm would install `effect` and a Redis client
 // with it.
 await build({
@@ -92,6 +102,6 @@ await build({
   checks,
   external: [/^effect(?:\/|$)/, "ws", /\/Undici\.js$/],
   treeshake: { moduleSideEffects: false },
-  plugins: [licenses("licenses.txt")],
+  plugins: [platformHttp, licenses("licenses.txt")],
   output: { dir: platform, chunkFileNames: "chunks/[name].js", comments: { annotation: true, jsdoc: false } }
 })

@@ -82,6 +82,21 @@ console.log(hasQueue, (await fetch(url + "/ui")).status)
 await titan.close()
 `
 
+describe("node --eval", () => {
+  it.live("loads the server with Effect, and runs the one with promises", () =>
+    Effect.gen(function*() {
+      const script = `require(${JSON.stringify(modules["Server"])})
+require(${JSON.stringify(modules["promise"])})
+  .serve({ id: "n1", peers: { n1: "http://127.0.0.1" }, directory: "data", listen: false })
+  .then((titan) => titan.close().then(() => console.log(titan.id)))`
+      const cwd = yield* emptyFolder
+      const { stdout } = yield* Effect.promise((signal) =>
+        promisify(execFile)(process.execPath, ["--eval", script], { cwd, signal })
+      )
+      assert.strictEqual(stdout, "n1\n")
+    }), { tags: "slow" })
+})
+
 describe("a server of titan-raft/promise", () => {
   it.live(
     "serves metrics of queues and the dashboard after its code was removed from the disk",
