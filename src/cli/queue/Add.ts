@@ -144,6 +144,10 @@ const add = Effect.fnUntraced(function*(flags: Flags) {
     return yield* usageError("--file and PAYLOAD: give only one of them")
   }
   const { groupLimit, ...options } = yield* Options.parseJobFlags(flags.options)
+  // A refusal would keep existing scripts from adding their jobs.
+  if (groupLimit !== undefined && groupLimit > 0 && options.group === undefined) {
+    yield* StandardError.warn("--group-limit has no effect without --group; to limit a worker, use --concurrency")
+  }
   if (flags.lines) return yield* addLines(flags, options, groupLimit)
   const payload = yield* readPayload(flags)
   if (!flags.wait) {

@@ -64,6 +64,18 @@ describe("titan queue", () => {
       assert.strictEqual((yield* watch.ended).code, 0)
     }).pipe(Effect.scoped), 30_000)
 
+  it.live("warns that --group-limit has no effect without --group, and adds the job", () =>
+    Effect.gen(function*() {
+      const { titan } = yield* serve([])
+      const add = (...flags: ReadonlyArray<string>) => titan("queue", "add", "a", "x", "--group-limit", "2", ...flags)
+      assert.deepInclude(yield* add("--id", "one"), {
+        code: 0,
+        stdout: "one",
+        stderr: "titan: warning: --group-limit has no effect without --group; to limit a worker, use --concurrency"
+      })
+      assert.deepInclude(yield* add("--id", "two", "--group", "ada"), { code: 0, stdout: "two", stderr: "" })
+    }).pipe(Effect.scoped), 30_000)
+
   it.live("says what is wrong, before anything is added", () =>
     Effect.gen(function*() {
       const { directory, titan } = yield* serve([])
