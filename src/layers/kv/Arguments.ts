@@ -84,6 +84,9 @@ const limit = (given: unknown): string | undefined =>
 export const options = (given: unknown): string | undefined =>
   typeof given === "object" && given !== null ? undefined : `the options must be an object, but are ${shown(given)}`
 
+/** Refuses only `null`, for functions that ignore other values, such as the index of `map`. */
+export const optionsNotNull = (given: unknown): string | undefined => given === null ? options(given) : undefined
+
 /** The options of a write that depends on a condition. */
 export const conditionNames: KnownOptions.Names<Condition> = { ifRevision: true }
 

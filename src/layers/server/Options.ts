@@ -119,6 +119,7 @@ const tlsNames = { certificate: true, key: true, ca: true } as const
 /** A server whose certificates come from unset variables must not start without TLS. */
 const tlsProblem = (tls: Options["tls"]): string | undefined => {
   if (tls === undefined) return undefined
+  if (tls === null) return "tls must be an object with certificate, key and ca, but is null"
   const missing = Object.keys(tlsNames).filter((name) => tls[name as keyof typeof tls] === undefined)
   return KnownOptions.problem<object>(tls, tlsNames, "tls")
     ?? (missing.length === 0
@@ -128,6 +129,7 @@ const tlsProblem = (tls: Options["tls"]): string | undefined => {
 
 const machineProblem = ({ machines, stateMachine }: Given): string | undefined => {
   if (machines === undefined) return undefined
+  if (machines === null) return "machines must be an object with the state machines by name, but is null"
   return stateMachine === undefined
     ? NamedLayers.problem(machines)
     : "machines: not possible with stateMachine, which replaces the key-value store; list all of them as machines"

@@ -44,6 +44,8 @@ describe("serve of titan-raft/promise", () => {
       const refused = async (given: unknown) => String(await failure(serve(given as ServeOptions)))
       assert.match(await refused(undefined), /the options must be an object, but are undefined/)
       assert.match(await refused({ ...options, peer: {} }), /peer/)
+      assert.match(await refused({ ...options, tls: null }), /tls must be an object with certificate, key and ca/)
+      assert.match(await refused({ ...options, machines: null }), /machines must be an object with/)
       assert.match(await refused({ ...options, log: "info" }), /log: must be a function/)
       assert.match(await refused({ ...options, logLevel: "loud" }), /logLevel: expected one of info, debug/)
       assert.match(await refused({ ...options, logFormat: "json" }), /logFormat: not possible with log/)
@@ -103,6 +105,7 @@ describe("serve of titan-raft/promise", () => {
       })
       assert.match(String(await failure(other.machine("ordrs").propose({}))), /the state machine ordrs takes commands/)
       assert.match(String(await failure(theirs.read(1, { consistncy: "stale" } as never))), /consistncy/)
+      assert.match(String(await failure(theirs.read(7, null as never))), /the options must be an object, but are null/)
       assert.throws(() => other.machine(""), "a name has 1 to 64 characters")
     }))
 

@@ -164,7 +164,9 @@ const report = (context: Context.Context<never>, effect: Effect.Effect<void, unk
 /** Returns a function that makes queues. */
 export const make =
   ({ follow, iterate, run, untilSettled, workUntilClosed }: Promises) =>
-  <A = Json, B = Json>(name: string, { schema, ...options }: QueueOptions<A> = {}): Queue<A, B> => {
+  <A = Json, B = Json>(name: string, given: QueueOptions<A> = {}): Queue<A, B> => {
+    PromiseServices.check(name, Arguments.optionsNotNull(given))
+    const { schema, ...options } = given
     const all: JobQueue.Options<A, B> = { ...options, name }
     const problem = KnownOptions.problem<QueueOptions>(options, optionNames, "a queue") ?? Jobs.valueProblem(options)
     PromiseServices.check(name, problem)

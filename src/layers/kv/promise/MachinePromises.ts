@@ -7,6 +7,8 @@ import * as PlainMachine from "../../../services/machines/PlainMachine.ts"
 import { type ProposeError, RaftClient, type ReadError } from "../../../services/RaftClient.ts"
 import { SettingsError } from "../../../services/RaftErrors.ts"
 import type { ReadOptions } from "../../../services/StateMachine.ts"
+import * as Arguments from "../Arguments.ts"
+import { refuseIf } from "../client/StoreAccess.ts"
 import { forCaller } from "./PromiseErrors.ts"
 import { type Abortable, onlySignal, type Promises } from "./Promises.ts"
 
@@ -43,6 +45,9 @@ export const make = (
     propose: (command, options) =>
       run(onlySignal(() => Effect.flatMap(machine, ({ propose }) => propose(command))), options),
     read: (question, options) =>
-      run((_, others) => Effect.flatMap(machine, ({ read }) => read(question, others)), options)
+      run((_, others) => {
+        const answer = Effect.flatMap(machine, ({ read }) => read(question, others))
+        return Effect.andThen(refuseIf(Arguments.optionsNotNull(others)), answer)
+      }, options)
   }
 }

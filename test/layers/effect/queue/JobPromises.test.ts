@@ -171,6 +171,15 @@ describe("a job queue with promises", () => {
       }
     }))
 
+  it.effect("refuses null as options", () =>
+    Effect.gen(function*() {
+      const { queue } = yield* startProgram
+      const [none, problem] = [null as never, "the options must be an object, but are null"]
+      assert.throws(() => queue("a", none), problem)
+      assert.include(String(yield* settled(() => queue("a").run(1, none))), `not applied: ${problem}`)
+      assert.include(String(yield* settled(() => queue("a").work(() => 1, none))), `not applied: ${problem}`)
+    }))
+
   it.effect("says what to write in place of the arguments of other queues", () =>
     Effect.gen(function*() {
       const jobs = (yield* startProgram).queue("jobs")
