@@ -226,7 +226,7 @@ describe("a bare connection", () => {
         const text = "closed a connection that did not start as a server's does"
         const said = (yield* Queue.clear(lines)).filter((line) => line.text === text)
         assert.deepStrictEqual(said.map(({ level }) => level), ["Warn"])
-        assert.include(String(said[0]?.annotations["problem"]), "is too long")
+        assert.match(String(said[0]?.annotations["problem"]), /^a frame .* is too long/)
       })
     ))
 

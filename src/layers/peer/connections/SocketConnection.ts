@@ -20,7 +20,7 @@ import * as WebSocketRoute from "../../http/WebSocketRoute.ts"
 import { countBytes, joined } from "../../wire/Buffers.ts"
 import type { InboundPeers } from "./InboundPeers.ts"
 import { KeepAlive, watch } from "./KeepAlive.ts"
-import { agentOptions, type ConnectOptions, parseAddress, type PeerConnection } from "./PeerConnection.ts"
+import { agentOptions, type ConnectOptions, describe, parseAddress, type PeerConnection } from "./PeerConnection.ts"
 import * as PeerFrames from "./PeerFrames.ts"
 import * as PeerRpc from "./PeerRpc.ts"
 
@@ -225,10 +225,7 @@ export const serve = (callers: InboundPeers) =>
       const hello = yield* first
       return hello?.kind === kinds.hello ? yield* hellos.decode(hello.body) : yield* unexpected(hello?.kind)
     })
-    const greeting = yield* Effect.tapCause(
-      introduced,
-      (cause) => callers.logStranger(String(Cause.squash(ending(cause))))
-    )
+    const greeting = yield* Effect.tapCause(introduced, (cause) => callers.logStranger(describe(ending(cause))))
     const { token, ...welcome } = yield* Effect.catch(callers.greet(greeting, certificate), refuse)
     reader.bodyBytesMax = WebSocketRoute.frameBytesMax
     yield* send(kinds.welcome, welcomes.encode(welcome))
