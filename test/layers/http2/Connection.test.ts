@@ -214,7 +214,7 @@ const exchange = (port: number, last: number, ...sent: ReadonlyArray<Buffer>) =>
   })
 
 describe("frames", () => {
-  it.live("answer a ping at once, but that of Go's bandwidth estimate after the next response", () =>
+  it.live("answer a ping at once, and Go's bandwidth ping after the next response", () =>
     Effect.gen(function*() {
       const { port } = yield* listen()
       const request = make(headers, endHeaders | endStream, 1, block)
