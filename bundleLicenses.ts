@@ -7,17 +7,18 @@ const read = (path: string): string => readFileSync(path, "utf8")
 /** The folder of the package that a module belongs to. */
 const packageOf = (id: string): string | undefined => /^.*[\\/]node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/.exec(id)?.[0]
 
-/** Returns the different notices at the top of some modules. */
-const noticesOf = (ids: ReadonlyArray<string>): ReadonlyArray<string> => [
-  ...new Set(
-    ids.flatMap((id) => /^\/\/ Copyright.*\n(?:\/\/.*\n)*/.exec(read(id))?.[0].replaceAll(/^\/\/ ?/gm, "") ?? [])
-  )
-]
+/** Returns the different comments with a copyright notice in some modules, without comment marks. */
+export const noticesOf = (ids: ReadonlyArray<string>): ReadonlyArray<string> => {
+  const comments = ids.flatMap((id) => read(id).match(/^\/\*[^]*?\*\/|^(?:\/\/.*\n)+/gm) ?? [])
+  const notices = comments.filter((comment) => /\bcopyright notice\b|^\/\/ Copyright/.test(comment))
+  return [...new Set(notices.map((notice) => notice.replaceAll(/^ ?[/*]+ ?|\/*\*\/$/gm, "").trim()))]
+}
 
 const describe = (folder: string, ids: ReadonlyArray<string>): string => {
   const { license, name, version } = JSON.parse(read(join(folder, "package.json")))
   const file = ["LICENSE", "LICENSE.md", "license"].map((one) => join(folder, one)).find((path) => existsSync(path))
-  const texts = file === undefined ? [...noticesOf(ids)] : [read(file)]
+  // A package's license doesn't cover the code that it has taken from other projects.
+  const texts = [...file === undefined ? [] : [read(file)], ...noticesOf(ids)]
   if (texts.length === 0) throw new Error(`${name} has neither a license file nor notices, so it can't be bundled`)
   // This license requires its whole text, which the compiler's package has.
   if (file === undefined && license.includes("Apache-2.0")) {

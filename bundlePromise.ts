@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node
 import { dirname, join, relative } from "node:path"
 import { fileURLToPath } from "node:url"
 import { build, type Plugin } from "rolldown"
+import { noticesOf } from "./bundleLicenses.ts"
 import { checks, lazyModules, licenses, withoutNativeMasks } from "./bundlePlugins.ts"
 
 const dist = join(import.meta.dirname, "dist")
@@ -59,6 +60,9 @@ const effect = dirname(fileURLToPath(import.meta.resolve("effect")))
  * Copies the declarations of Effect that those of `titan-raft/promise` need. `imports` in
  * package.json makes `#effect/…` the installed package if there is one, so that a program's own
  * values such as durations fit, and these copies otherwise.
+ *
+ * Its target `effect/….d` names the same declarations as `effect/…`, but only Effect 4 exports it.
+ * So the copies also win over an Effect 3 that pnpm or Yarn has hoisted for another package.
  */
 const declarations = new Set([join(dist, "promise.d.ts")])
 for (const path of declarations) {
@@ -75,6 +79,8 @@ for (const path of declarations) {
   } else {
     const copy = join(folder, "effect", relative(effect, path))
     mkdirSync(dirname(copy), { recursive: true })
-    writeFileSync(copy, text)
+    // Only Effect's sources have the notices of types from other projects.
+    const notices = noticesOf([join(effect, "../src", relative(effect, path).replace(".d.ts", ".ts"))])
+    writeFileSync(copy, text + notices.map((notice) => `/*\n${notice}\n*/\n`).join(""))
   }
 }

@@ -69,6 +69,17 @@ describe("the package", () => {
     }
   })
 
+  it("has the notices of code that Effect has taken from other projects", () => {
+    const holders = {
+      "promise/licenses.txt": ["Tomas Della Vedova", "Robert Kieffer"],
+      "cli/licenses.txt": ["Tomas Della Vedova", "Michelle Tilley"],
+      "promise/effect/StandardSchema.d.ts": ["Colin McDonnell"]
+    }
+    for (const [file, names] of Object.entries(holders)) {
+      assert.deepStrictEqual(names.filter((name) => !packed.read(`dist/${file}`).includes(name)), [], file)
+    }
+  })
+
   it("brings no peer that npm would install, such as `effect` or a Redis client", () => {
     const packages: ReadonlyArray<{
       readonly dev?: true
