@@ -13,7 +13,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { execFile } from "node:child_process"
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
 import { promisify, stripVTControlCharacters } from "node:util"
@@ -186,6 +186,13 @@ describe("installed in an empty project", () => {
         assert.match(stack, /^RevisionMismatch: not applied: /)
         assert.match(stack, /\(.*\/titan-raft\/src\/layers\/kv\/promise\/\w+\.ts:\d+/)
         assert.match(stack, /at async overwrite \(.*\/plain\.ts:\d+/)
+
+        // pnpm and Yarn hoist the Effect 3 of another package, which exports each module by name.
+        const hoisted = join(folder, "node_modules/effect")
+        mkdirSync(hoisted)
+        writeFileSync(join(hoisted, "package.json"), `{ "version": "3.0.0", "exports": { "./Duration": "./old.js" } }`)
+        writeFileSync(join(hoisted, "old.d.ts"), "export type DurationInput = string")
+        yield* run(folder, join(root, "node_modules/.bin/tsc"), ["--types", "node"])
       })),
     300_000
   )
