@@ -7,7 +7,7 @@ const read = (path: string): string => readFileSync(path, "utf8")
 /** The folder of the package that a module belongs to. */
 const packageOf = (id: string): string | undefined => /^.*[\\/]node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/.exec(id)?.[0]
 
-/** Returns the different comments with a copyright notice in some modules, without comment marks. */
+/** Returns the text of the different comments with a copyright notice in some modules. */
 export const noticesOf = (ids: ReadonlyArray<string>): ReadonlyArray<string> => {
   const comments = ids.flatMap((id) => read(id).match(/^\/\*[^]*?\*\/|^(?:\/\/.*\n)+/gm) ?? [])
   const notices = comments.filter((comment) => /\bcopyright notice\b|^\/\/ Copyright/.test(comment))
