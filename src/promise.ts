@@ -23,6 +23,7 @@ import { callSite, forCaller } from "./layers/kv/promise/PromiseErrors.ts"
 import * as Promises from "./layers/kv/promise/Promises.ts"
 import * as PromiseStore from "./layers/kv/promise/PromiseStore.ts"
 import type * as ServerPromises from "./layers/server/ServerPromises.ts"
+import * as DatabasePromises from "./layers/sql/DatabasePromises.ts"
 import type { PlainMachine } from "./services/machines/PlainMachine.ts"
 import type { RaftClient } from "./services/RaftClient.ts"
 
@@ -56,6 +57,8 @@ export type { Abortable, CloseOptions, HeldLease } from "./layers/kv/promise/Pro
 export type { PromiseStore } from "./layers/kv/promise/PromiseStore.ts"
 export type { PromiseTypedStore, StandardSchema } from "./layers/kv/promise/PromiseTyped.ts"
 export type { EmbeddedServer, LogLine, ServeOptions } from "./layers/server/ServerPromises.ts"
+export { DatabaseError } from "./layers/sql/client/DatabaseError.ts"
+export type { Database, OpenTransaction, Transaction } from "./layers/sql/DatabasePromises.ts"
 export type { PlainMachine } from "./services/machines/PlainMachine.ts"
 
 /**
@@ -91,6 +94,8 @@ export interface TitanClient extends PromiseStore.PromiseStore, PromiseLocks.Pro
    * `titan.machine("orders").propose({ item: "tea" })`.
    */
   readonly machine: <M extends PlainMachine = PlainMachine>(name: string) => MachinePromises.MachineClient<M>
+  /** Returns a SQL database that the servers have in their option `databases`. */
+  readonly database: (name: string) => DatabasePromises.Database
   /**
    * Ends waiting requests, watches and leases, and closes the connections. Aborts the signals of
    * work that holds locks, and gives it a second to end.
@@ -119,6 +124,7 @@ const clientOf = (runtime: ManagedRuntime.ManagedRuntime<KeyValueClient | RaftCl
     cache: CachePromises.make(promises),
     circuitBreaker: CircuitBreakerPromises.make(promises),
     machine: MachinePromises.make(promises, runtime),
+    database: DatabasePromises.make(promises, runtime),
     close: promises.close,
     closing: promises.closing,
     [Symbol.asyncDispose]: promises.close

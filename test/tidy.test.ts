@@ -37,11 +37,12 @@ const foundations = new Set(["wire", "http"])
 const builtOn: Readonly<Record<string, ReadonlyArray<string>>> = {
   coordination: ["kv"],
   effect: ["kv", "coordination"],
-  api: ["kv"],
+  sql: ["kv"],
+  api: ["kv", "sql"],
   etcd: ["http2", "kv"],
-  metrics: ["coordination", "effect", "kv"],
-  ui: ["api", "coordination", "effect", "kv"],
-  server: ["api", "client-protocol", "etcd", "kv", "metrics", "peer", "storage", "ui"]
+  metrics: ["coordination", "effect", "kv", "sql"],
+  ui: ["api", "coordination", "effect", "kv", "sql"],
+  server: ["api", "client-protocol", "etcd", "kv", "metrics", "peer", "sql", "storage", "ui"]
 }
 
 describe("the tree is tidy", () => {

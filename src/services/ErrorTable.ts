@@ -62,6 +62,12 @@ export const rows = {
   JobNotFound: { status: 404, exitCode: 3, page: jobs },
   JobRunning: { status: 409, exitCode: 3, page: jobs },
   QueueBusy: { status: 409, exitCode: 3, page: jobs },
+  DatabaseError: {
+    status: 400,
+    statusIf: { Constraint: 409, Conflict: 409, Condition: 409, NoDatabase: 404 },
+    exitCode: 3,
+    page: "errors.md#databases"
+  },
   BadRequest: { status: 400, page: invalid },
   LengthRequired: { status: 411, page: invalid },
   Malformed: { status: 501, statusIf: { Unencodable: 400, Failed: 500 }, exitCode: 2, page: invalid },

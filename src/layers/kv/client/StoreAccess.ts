@@ -87,7 +87,7 @@ const compactedBy = ({ timeline }: { readonly timeline?: Timeline }): Compacted 
  * otherwise. The store answers a query about another timeline with its own. Any other answer is a
  * defect.
  */
-const expecting = <A extends Tagged, T extends A["_tag"]>(
+export const expecting = <A extends Tagged, T extends A["_tag"]>(
   answer: A,
   expected: ReadonlyArray<T>
 ): Effect.Effect<Extract<A, { readonly _tag: T }>, StoreError | Malformed> => {

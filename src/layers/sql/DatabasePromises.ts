@@ -1,0 +1,175 @@
+/** SQL databases for programs without Effect. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type * as ManagedRuntime from "effect/ManagedRuntime"
+import { RaftClient } from "../../services/RaftClient.ts"
+import { SettingsError } from "../../services/RaftErrors.ts"
+import type { Reading } from "../kv/Arguments.ts"
+import { malformed, refuseIf } from "../kv/client/StoreAccess.ts"
+import type * as Txn from "../kv/client/Txn.ts"
+import { forCaller, passOn } from "../kv/promise/PromiseErrors.ts"
+import { type Abortable, onlySignal, type Promises } from "../kv/promise/Promises.ts"
+import * as Sql from "./Database.ts"
+import { nameProblem } from "./model/Limits.ts"
+
+/**
+ * A row whose type the program has not named.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+// oxlint-disable-next-line typescript/no-explicit-any
+export type AnyRow = Record<string, any>
+
+/**
+ * Runs single statements. Each function takes both reads and writes, such as `insert … returning`.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Statements<O> {
+  readonly run: (sql: string, values?: Sql.Values, options?: O) => Promise<Sql.Changed>
+  readonly all: <R = AnyRow>(sql: string, values?: Sql.Values, options?: O) => Promise<Array<R>>
+  /** Resolves with the first row, if there is one. */
+  readonly get: <R = AnyRow>(sql: string, values?: Sql.Values, options?: O) => Promise<R | undefined>
+  /** Resolves with the columns, and the rows as lists. */
+  readonly execute: (sql: string, values?: Sql.Values, options?: O) => Promise<Sql.Result>
+}
+
+/**
+ * A transaction. Its statements, jobs and keys take effect together, or not at all.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Transaction extends Statements<never> {
+  /** Adds a job to a queue. */
+  readonly add: <A, O>(
+    queue: { readonly adding: (payload: A, options?: O) => Promise<Txn.Operation<boolean> & { readonly id: string }> },
+    payload: NoInfer<A>,
+    options?: NoInfer<O>
+  ) => Promise<{ readonly id: string }>
+  /** Adds an operation of the store, such as `Txn.put("latest", "7")`. */
+  readonly store: (operation: Txn.Operation<unknown>) => Promise<void>
+  /** Commits only if this condition on the store is true then, such as `Txn.exists("open")`. */
+  readonly require: (condition: Txn.Condition) => Promise<void>
+  /** Marks a place. `rollback` takes back the statements, jobs and keys since then. */
+  readonly savepoint: () => Promise<{ readonly rollback: () => Promise<void> }>
+}
+
+/**
+ * A transaction that its caller commits. It holds nothing on the servers, so dropping it is its
+ * rollback.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface OpenTransaction extends Transaction {
+  /** Rejects with the reason `Conflict` if other writes have changed what it has read. */
+  readonly commit: () => Promise<void>
+}
+
+/**
+ * A SQL database of the servers, with promises.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Database extends Statements<Reading & Abortable> {
+  readonly name: string
+  /** Runs statements as one transaction, and resolves with their results. */
+  readonly batch: (statements: ReadonlyArray<Sql.Statement>, options?: Abortable) => Promise<ReadonlyArray<Sql.Result>>
+  /**
+   * Runs a text with several statements as one transaction. It checks foreign keys at the end and
+   * runs none of their actions, so that it can rebuild tables.
+   */
+  readonly migrate: (script: string, options?: Abortable) => Promise<void>
+  /**
+   * Runs `body` as a serializable transaction. If other writes change what it has read, `body` runs
+   * again, so it must have no other effects. If it throws, nothing is changed.
+   */
+  readonly transaction: <A>(body: (tx: Transaction) => Promise<A> | A, options?: Abortable) => Promise<A>
+  /** Begins a transaction that is not run again after a conflict. */
+  readonly begin: () => Promise<OpenTransaction>
+}
+
+type Run = Promises["run"]
+
+const statementsOf = <O extends Abortable, P>(
+  run: Run,
+  on: Effect.Effect<Sql.Statements<P>>
+): Statements<O> => {
+  const calling = (name: keyof Sql.Statements<P>) => (sql: string, values?: Sql.Values, options?: O) =>
+    run(
+      (_, others) => Effect.flatMap(on, (all): Effect.Effect<unknown, unknown> => all[name](sql, values, others as P)),
+      options
+    ) as Promise<never>
+  return { run: calling("run"), all: calling("all"), get: calling("get"), execute: calling("execute") }
+}
+
+const fromProgram = <A>(call: () => Promise<A> | A): Effect.Effect<A, unknown> =>
+  Effect.tryPromise({ try: async () => await call(), catch: passOn })
+
+/** Returns the transaction, and a function that waits for calls that the program has not awaited. */
+const transactionOf = (given: Run, tx: Sql.Transaction): readonly [Transaction, () => Promise<unknown>] => {
+  const open = new Set<Promise<unknown>>()
+  const run: Run = (ask, options) => {
+    const result = given(ask, options)
+    const forget = (): void => void open.delete(result)
+    open.add(result)
+    result.then(forget, forget)
+    return result
+  }
+  const plain = <A, E>(effect: Effect.Effect<A, E>): Promise<A> => run(() => effect, undefined)
+  const transaction: Transaction = {
+    ...statementsOf<never, never>(run, Effect.succeed(tx)),
+    add: (queue, payload, options) =>
+      plain(
+        typeof queue?.adding === "function"
+          ? tx.add({ adding: () => fromProgram(() => queue.adding(payload, options)) }, undefined)
+          : Effect.fail(malformed("the first argument of add must be a queue, such as titan.queue(\"emails\")"))
+      ),
+    store: (operation) => plain(tx.store(operation)),
+    require: (condition) => plain(tx.require(condition)),
+    savepoint: () => plain(Effect.map(tx.savepoint, ({ rollback }) => ({ rollback: () => plain(rollback) })))
+  }
+  return [transaction, () => Promise.all(open)]
+}
+
+const running = <A>(run: Run, body: (tx: Transaction) => Promise<A> | A) => (tx: Sql.Transaction) =>
+  fromProgram(async () => {
+    const [transaction, settled] = transactionOf(run, tx)
+    const result = await body(transaction)
+    await settled()
+    return result
+  })
+
+/** Returns a function that makes clients of databases. `run` must use the same `runtime`. */
+export const make =
+  ({ run }: Promises, runtime: ManagedRuntime.ManagedRuntime<RaftClient, unknown>) => (name: string): Database => {
+    const message = nameProblem(name)
+    if (message !== undefined) throw forCaller(new SettingsError({ message }))
+    let known: Sql.Database | undefined
+    const made = Effect.map(
+      Effect.orDie(runtime.contextEffect),
+      (context) => known = Sql.make(Context.get(context, RaftClient), name)
+    )
+    const database = Effect.suspend(() => known === undefined ? made : Effect.succeed(known))
+    const using = <A, E>(use: (on: Sql.Database) => Effect.Effect<A, E>, options: Abortable | undefined) =>
+      run(onlySignal(() => Effect.flatMap(database, use)), options)
+    return {
+      name,
+      ...statementsOf<Reading & Abortable, Reading>(run, database),
+      batch: (statements, options) => using((on) => on.batch(statements), options),
+      migrate: (script, options) => using((on) => on.migrate(script), options),
+      transaction: (body, options) => {
+        const problem = typeof body === "function" ? undefined : "transaction takes a function; batch takes a list"
+        return using((on) => Effect.andThen(refuseIf(problem), on.transaction(running(run, body))), options)
+      },
+      begin: async () => {
+        const tx = await using((on) => on.begin, undefined)
+        const [transaction, settled] = transactionOf(run, tx)
+        return { ...transaction, commit: () => settled().then(() => run(() => tx.commit, undefined)) }
+      }
+    }
+  }

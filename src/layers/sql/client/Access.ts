@@ -1,0 +1,77 @@
+/** Sends the requests of one database, and decodes their replies. */
+import * as Clock from "effect/Clock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import { randomFillSync } from "node:crypto"
+import * as NamedRequests from "../../../services/machine/NamedRequests.ts"
+import * as Reply from "../../../services/machine/Reply.ts"
+import type { RaftClient } from "../../../services/RaftClient.ts"
+import type { Reading } from "../../kv/Arguments.ts"
+import { readWith } from "../../kv/client/StoreAccess.ts"
+import { machinePrefix } from "../model/Limits.ts"
+import {
+  type Command,
+  encodeCommand,
+  type Outcome,
+  queries,
+  type Query,
+  replies,
+  type Work
+} from "../model/Messages.ts"
+import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
+
+export type Client = Pick<RaftClient["Service"], "propose" | "read" | "readStale" | "subscribe">
+
+const seedBytes = 16
+
+let pool = new Uint8Array()
+
+const secureSeed = (): Uint8Array => {
+  if (pool.length === 0) pool = randomFillSync(new Uint8Array(256 * seedBytes))
+  const seed = pool.subarray(0, seedBytes)
+  pool = pool.subarray(seedBytes)
+  return seed
+}
+
+/** Makes the seeds of `random()` and `randomblob()`. Simulations replace it. */
+export const Seeds = Context.Reference<() => Uint8Array>("titan/sql/Seeds", { defaultValue: () => secureSeed })
+
+/** Returns the time and the seed for the statements of one transaction. */
+export const circumstances: Effect.Effect<Pick<Work, "timeMs" | "seed">> = Effect.withFiber((fiber) =>
+  Effect.succeed({
+    timeMs: Math.max(0, Math.floor(fiber.getRef(Clock.Clock).currentTimeMillisUnsafe())),
+    seed: fiber.getRef(Seeds)()
+  })
+)
+
+export interface Access {
+  readonly ask: (query: Query, reading?: Reading) => Effect.Effect<Outcome, SqlFailure>
+  readonly propose: (command: Command, store?: Uint8Array) => Effect.Effect<Outcome, SqlFailure>
+}
+
+const noDatabase = (name: string, { message }: Reply.Malformed): DatabaseError =>
+  new DatabaseError({
+    reason: "NoDatabase",
+    message: message.includes("has no state machine") || message.includes("no server has")
+      ? `not applied: the server has no database ${name}. Check the name, or add it to the option databases of every server`
+      : message
+  })
+
+export const make = (client: Client, name: string): Access => {
+  const machine = machinePrefix + name
+  const decode = (reply: Uint8Array): Effect.Effect<Outcome, SqlFailure> =>
+    reply[0] === Reply.understood ? Effect.succeed(replies.decode(reply)) : Effect.mapError(
+      Reply.read(reply, replies),
+      (error) => error.reason === "TooNew" ? noDatabase(name, error) : error
+    )
+  return {
+    ask: (query, reading = {}) =>
+      Effect.flatMap(readWith(client, NamedRequests.encode(machine, queries.encode(query)), reading), decode),
+    propose: (command, store) =>
+      Effect.flatMap(client.propose(NamedRequests.encode(machine, encodeCommand(command, store))), decode)
+  }
+}
+
+/** Returns a defect for an outcome that the request can't have. */
+export const unexpected = ({ _tag }: { readonly _tag: string }): Effect.Effect<never> =>
+  Effect.die(new Error(`the database answered ${_tag}`))

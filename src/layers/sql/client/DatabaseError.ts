@@ -1,0 +1,65 @@
+/** The errors of statements. */
+import * as Schema from "effect/Schema"
+import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
+import * as ErrorResponse from "../../../services/ErrorResponse.ts"
+import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
+import type { Malformed } from "../../../services/StateMachine.ts"
+import type { StoreError } from "../../kv/client/StoreErrors.ts"
+import { type Failure, reasons } from "../model/Messages.ts"
+
+/**
+ * The database refused a statement or a transaction, and nothing was changed.
+ *
+ * **Details**
+ *
+ * - `Statement`: SQLite can't run it, for example because a table is missing.
+ * - `Constraint`: a row would violate a constraint, such as `unique`.
+ * - `Refused`: it could have different results on different servers, such as `attach`.
+ * - `Limit`, `TimeLimit`: it returns too much, or takes too long.
+ * - `Conflict`: other writes changed what the transaction had read. Run it again.
+ * - `Condition`: a condition of `require` is false.
+ * - `NoDatabase`: the servers have no database with this name.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class DatabaseError extends Schema.TaggedError<DatabaseError>()("DatabaseError", {
+  reason: Schema.Literals([...reasons, "Conflict", "Condition", "NoDatabase"]),
+  message: Schema.String,
+  /** SQLite's extended result code, such as 2067 for a unique constraint. */
+  code: Schema.optionalKey(Schema.Int),
+  /** The position of the statement in its batch, from 0. */
+  position: Schema.optionalKey(Schema.Int),
+  outcome: Schema.tag("not-applied")
+}) {
+  [ErrorResponse.symbol]() {
+    return ErrorResponse.respondWith(this, "reason")
+  }
+}
+
+ErrorIdentity.share({ DatabaseError })
+
+/**
+ * The errors of statements and transactions.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export type SqlFailure = DatabaseError | ProposeError | ReadError | Malformed | StoreError
+
+/** Returns the error for the failure of a statement. `isInBatch` adds its position. */
+export const fromFailure = ({ code, message, position, reason }: Failure, isInBatch = false): DatabaseError =>
+  new DatabaseError({
+    reason,
+    message: `not applied: ${isInBatch ? `statement ${position + 1}: ` : ""}${message}`,
+    ...(code === 0 ? {} : { code }),
+    ...(isInBatch ? { position } : {})
+  })
+
+export const conflict = (attempts: number): DatabaseError =>
+  new DatabaseError({
+    reason: "Conflict",
+    message: `not applied: other writes changed what this transaction had read${
+      attempts > 1 ? `, in each of ${attempts} attempts` : ""
+    }; run it again, or let it read fewer rows that others change`
+  })

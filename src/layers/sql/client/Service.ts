@@ -1,0 +1,149 @@
+/** The types of a database's client. */
+import type * as Effect from "effect/Effect"
+import type { Reading } from "../../kv/Arguments.ts"
+import type * as Txn from "../../kv/client/Txn.ts"
+import type { Value } from "../model/Values.ts"
+import type { SqlFailure } from "./DatabaseError.ts"
+
+/**
+ * The values of a statement: a list for `?`, or an object for names such as `:id`. `true` and
+ * `false` become 1 and 0.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type Values = ReadonlyArray<Value | boolean> | Readonly<Record<string, Value | boolean>>
+
+/**
+ * A row, with its values by column.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type Row = Record<string, Value>
+
+/**
+ * The effect of a statement.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Changed {
+  /** The number of rows that it has inserted, updated or deleted. */
+  readonly changes: number
+  /**
+   * The rowid of the last row that this request has inserted, or 0. A transaction that reads it
+   * conflicts with other inserts into the table.
+   */
+  readonly lastInsertRowid: number | bigint
+  /** Pass it as `minIndex` to a stale read that must see this write. It is 0 in a transaction. */
+  readonly revision: number
+}
+
+/**
+ * The complete result of a statement. Each row has its values in the order of `columns`.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Result extends Changed {
+  readonly columns: ReadonlyArray<string>
+  readonly rows: ReadonlyArray<ReadonlyArray<Value>>
+}
+
+/**
+ * A statement of a batch.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Statement {
+  readonly sql: string
+  readonly values?: Values | undefined
+}
+
+/**
+ * Runs single statements. Each function takes both reads and writes, such as `insert … returning`.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Statements<O> {
+  readonly run: (sql: string, values?: Values, options?: O) => Effect.Effect<Changed, SqlFailure>
+  readonly all: <R = Row>(sql: string, values?: Values, options?: O) => Effect.Effect<Array<R>, SqlFailure>
+  /** Returns the first row, if there is one. */
+  readonly get: <R = Row>(sql: string, values?: Values, options?: O) => Effect.Effect<R | undefined, SqlFailure>
+  /** Returns the columns, and the rows as lists. */
+  readonly execute: (sql: string, values?: Values, options?: O) => Effect.Effect<Result, SqlFailure>
+}
+
+/**
+ * A place in a transaction to which it can return.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Savepoint {
+  /** Takes back the statements, jobs and keys since the savepoint. The savepoint stays. */
+  readonly rollback: Effect.Effect<void, SqlFailure>
+}
+
+/**
+ * A transaction. Its statements, jobs and keys take effect together, or not at all.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Transaction extends Statements<never> {
+  /** Adds a job to a queue. */
+  readonly add: <A, O, E>(
+    queue: {
+      readonly adding: (payload: A, options?: O) => Effect.Effect<Txn.Operation<boolean> & { readonly id: string }, E>
+    },
+    payload: NoInfer<A>,
+    options?: NoInfer<O>
+  ) => Effect.Effect<{ readonly id: string }, E | SqlFailure>
+  /** Adds an operation of the store, such as `Txn.put("latest", "7")`. */
+  readonly store: (operation: Txn.Operation<unknown>) => Effect.Effect<void, SqlFailure>
+  /** Commits only if this condition on the store is true then, such as `Txn.exists("open")`. */
+  readonly require: (condition: Txn.Condition) => Effect.Effect<void, SqlFailure>
+  readonly savepoint: Effect.Effect<Savepoint, SqlFailure>
+}
+
+/**
+ * A transaction that its caller commits. It holds nothing on the servers, so dropping it is its
+ * rollback.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface OpenTransaction extends Transaction {
+  /** Fails with the reason `Conflict` if other writes have changed what it has read. */
+  readonly commit: Effect.Effect<void, SqlFailure>
+}
+
+/**
+ * A SQL database of the servers.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Database extends Statements<Reading> {
+  readonly name: string
+  /** Runs statements as one transaction, and returns their results. */
+  readonly batch: (statements: ReadonlyArray<Statement>) => Effect.Effect<ReadonlyArray<Result>, SqlFailure>
+  /**
+   * Runs a text with several statements as one transaction, after the statements in `first`. It
+   * checks foreign keys at the end and runs none of their actions, so that it can rebuild tables.
+   */
+  readonly migrate: (script: string, first?: ReadonlyArray<Statement>) => Effect.Effect<void, SqlFailure>
+  /**
+   * Runs `body` as a serializable transaction. If other writes change what it has read, `body` runs
+   * again, so it must have no other effects.
+   */
+  readonly transaction: <A, E, R>(
+    body: (tx: Transaction) => Effect.Effect<A, E, R>
+  ) => Effect.Effect<A, E | SqlFailure, R>
+  /** Begins a transaction that is not run again after a conflict. */
+  readonly begin: Effect.Effect<OpenTransaction>
+}

@@ -1,0 +1,252 @@
+/**
+ * Transactions without locks. For each statement, the leader runs the statements so far and takes
+ * them back. The commit is one command with all statements and the results that the program has
+ * seen. Each server runs them again, and keeps them only if the results are the same. The program
+ * would then have done the same at that place in the log, so the transaction is serializable.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Random from "effect/Random"
+import * as Result from "effect/Result"
+import * as Semaphore from "effect/Semaphore"
+import * as Reply from "../../../services/machine/Reply.ts"
+import { expecting, malformed } from "../../kv/client/StoreAccess.ts"
+import * as Txn from "../../kv/client/Txn.ts"
+import { codecs } from "../../kv/v2/Messages.ts"
+import { transactionStatementsMax } from "../model/Limits.ts"
+import type { Proof, Seen, Statement, StatementResult, Work } from "../model/Messages.ts"
+import { type Access, circumstances, unexpected } from "./Access.ts"
+import { conflict, DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
+import type * as Service from "./Service.ts"
+import * as Statements from "./Statements.ts"
+
+/** A statement that has run. `rowid` is its latest `lastInsertRowid`. */
+interface Step {
+  readonly statement: Statement
+  seen: Seen
+  rowid?: StatementResult["lastInsertRowid"]
+}
+
+const ended = "this transaction has ended; await all its statements before its function returns"
+
+const tooMany = (): DatabaseError =>
+  new DatabaseError({
+    reason: "Limit",
+    message: `not applied: a transaction has at most ${transactionStatementsMax} statements; use batch for more`
+  })
+
+/** Returns the error for the reply with which the store has refused its part. */
+const storeRefusal = (reply: Uint8Array): Effect.Effect<never, SqlFailure> =>
+  Reply.read(reply, codecs.result).pipe(
+    Effect.flatMap((result) => expecting(result, ["Done"])),
+    Effect.andThen(Effect.fail(
+      new DatabaseError({
+        reason: "Condition",
+        message: "not applied: a condition of require is false; read its keys, and decide again"
+      })
+    ))
+  )
+
+class Attempt {
+  readonly #access: Access
+  readonly #circumstances: Pick<Work, "timeMs" | "seed">
+  readonly #steps: Array<Step> = []
+  readonly #operations: Array<Txn.Operation<unknown>> = []
+  readonly #conditions: Array<Txn.Condition> = []
+  /** Statements that a program begins together run in the order of their calls. */
+  readonly #turns = Semaphore.makeUnsafe(1)
+  #proof: Proof | undefined
+  #isWrite = false
+  #savepoints = 0
+  isOver = false
+  hasConflict = false
+
+  constructor(access: Access, given: Pick<Work, "timeMs" | "seed">) {
+    this.#access = access
+    this.#circumstances = given
+  }
+
+  #inTurn<A>(run: () => Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> {
+    return this.#turns.withPermit(
+      Effect.suspend(() =>
+        this.isOver ? Effect.fail(malformed(ended)) : this.hasConflict ? Effect.fail(conflict(1)) : run()
+      )
+    )
+  }
+
+  #work(next?: Statement): Work {
+    const statements = this.#steps.map(({ seen, statement }): Statement => ({ ...statement, seen }))
+    return { ...this.#circumstances, statements: next === undefined ? statements : [...statements, next] }
+  }
+
+  #conflict(): Effect.Effect<never, DatabaseError> {
+    this.hasConflict = true
+    return Effect.fail(conflict(1))
+  }
+
+  #rehearse(next?: Statement): Effect.Effect<StatementResult | undefined, SqlFailure> {
+    return Effect.flatMap(this.#access.ask({ _tag: "Rehearse", work: this.#work(next) }), (outcome) => {
+      if (outcome._tag === "Conflict") return this.#conflict()
+      if (outcome._tag === "Failed") {
+        // The program may go on, and then depends on this failure.
+        const isRepeatable = outcome.reason === "Constraint" || outcome.reason === "Statement"
+        if (next !== undefined && isRepeatable) {
+          this.#steps.push({ statement: next, seen: { code: outcome.code } })
+          this.#proof = undefined
+        }
+        return Effect.fail(fromFailure(outcome))
+      }
+      if (outcome._tag !== "Rehearsed") return unexpected(outcome)
+      this.#proof = outcome.proof
+      this.#isWrite = outcome.isWrite
+      return Effect.succeed(outcome.results.at(-1))
+    })
+  }
+
+  #record(statement: Statement, result: StatementResult): Service.Result {
+    const { changes, digest, lastInsertRowid } = result
+    const step: Step = { statement, seen: { changes, ...(digest && { digest }) }, rowid: lastInsertRowid }
+    this.#steps.push(step)
+    // Every other insert changes the rowid, so it counts only if the program looks at it.
+    return Object.defineProperty(Statements.toResult(result, 0), "lastInsertRowid", {
+      get: () => {
+        step.seen = { ...step.seen, lastInsertRowid: step.rowid ?? 0 }
+        return step.rowid
+      }
+    })
+  }
+
+  execute(statement: Statement): Effect.Effect<Service.Result, SqlFailure> {
+    return this.#inTurn(() =>
+      this.#steps.length >= transactionStatementsMax ? Effect.fail(tooMany()) : Effect.flatMap(
+        this.#rehearse(statement),
+        (result) => result ? Effect.succeed(this.#record(statement, result)) : unexpected({ _tag: "no result" })
+      )
+    )
+  }
+
+  /** Adds to the part of the store, after a check that names mistakes at their call. */
+  include(operations: ReadonlyArray<Txn.Operation<unknown>>, conditions: ReadonlyArray<Txn.Condition>) {
+    return this.#inTurn(() => {
+      const { operation } = Txn.if(...conditions).then(...operations)
+      if (Result.isFailure(operation)) return Effect.fail(malformed(operation.failure))
+      this.#operations.push(...operations)
+      this.#conditions.push(...conditions)
+      return Effect.void
+    })
+  }
+
+  /** These statements have no result, so they wait for the next rehearsal. */
+  #append(sql: string): Effect.Effect<void> {
+    this.#steps.push({ statement: { sql, values: [] }, seen: {} })
+    return Effect.void
+  }
+
+  readonly savepoint: Effect.Effect<Service.Savepoint, SqlFailure> = Effect.suspend(() =>
+    this.#inTurn(() => {
+      const [name, operations] = [`savepoint_${++this.#savepoints}`, this.#operations.length]
+      const rollback = this.#inTurn(() => {
+        this.#operations.splice(operations)
+        return this.#append(`rollback to ${name}`)
+      })
+      return Effect.as(this.#append(`savepoint ${name}`), { rollback })
+    })
+  )
+
+  #storeCommand(): Uint8Array | undefined {
+    if (this.#operations.length + this.#conditions.length === 0) return undefined
+    const { operation } = Txn.if(...this.#conditions).then(...this.#operations)
+    return codecs.command.encode({ _tag: "Write", operation: Result.getOrThrow(operation) })
+  }
+
+  #propose(proof: Proof, store: Uint8Array | undefined): Effect.Effect<void, SqlFailure> {
+    return Effect.flatMap(this.#access.propose({ _tag: "Write", work: this.#work(), proof }, store), (outcome) => {
+      if (outcome._tag === "Conflict") return this.#conflict()
+      if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome))
+      if (outcome._tag === "StoreRefused") return storeRefusal(outcome.reply)
+      if (outcome._tag !== "Done") return unexpected(outcome)
+      for (const [i, step] of this.#steps.entries()) step.rowid = outcome.results[i]?.lastInsertRowid ?? 0
+      return Effect.void
+    })
+  }
+
+  #commit(store: Uint8Array | undefined): Effect.Effect<void, SqlFailure> {
+    if (this.#proof === undefined) {
+      const isEmpty = store === undefined && this.#steps.length === 0
+      return isEmpty ? Effect.void : Effect.andThen(this.#rehearse(), () => this.#commit(store))
+    }
+    // The last rehearsal has confirmed all results at one moment, which is enough for reads.
+    return store === undefined && !this.#isWrite ? Effect.void : this.#propose(this.#proof, store)
+  }
+
+  readonly commit: Effect.Effect<void, SqlFailure> = Effect.suspend(() =>
+    this.#inTurn(() => {
+      this.isOver = true
+      return this.#commit(this.#storeCommand())
+    })
+  )
+}
+
+const toTransaction = (attempt: Attempt): Service.Transaction => ({
+  ...Statements.make<never>((statement, options) =>
+    options === undefined
+      ? attempt.execute(statement)
+      : Effect.fail(malformed("the statements of a transaction take no options"))
+  ),
+  add: (queue, payload, options) =>
+    typeof queue?.adding === "function"
+      ? Effect.flatMap(queue.adding(payload, options), (job) => Effect.as(attempt.include([job], []), { id: job.id }))
+      : Effect.fail(malformed("the first argument of add must be a queue, not its name")),
+  store: (operation) => attempt.include([operation], []),
+  require: (condition) => attempt.include([], [condition]),
+  savepoint: attempt.savepoint
+})
+
+const attemptsMax = 100
+
+/** The longest pause before another attempt, in milliseconds. */
+const pauseMsMax = 50
+
+/**
+ * The longest wait for a turn, in milliseconds. A transaction that begins within another one would
+ * otherwise wait forever.
+ */
+const turnMsMax = 10_000
+
+export const make = (access: Access): Pick<Service.Database, "transaction" | "begin"> => {
+  const begin = Effect.map(circumstances, (given) => new Attempt(access, given))
+  /** Transactions that have met a conflict take turns, because at most one of them could win. */
+  const turns = Semaphore.makeUnsafe(1)
+  const inTurn = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+    Effect.scoped(Effect.andThen(
+      Effect.timeoutOption(
+        Effect.acquireRelease(turns.take(1), () => turns.release(1), { interruptible: true }),
+        turnMsMax
+      ),
+      effect
+    ))
+  const transaction: Service.Database["transaction"] = <A, E, R>(
+    body: (tx: Service.Transaction) => Effect.Effect<A, E, R>
+  ) => {
+    /** Returns `undefined` after a conflict, whatever the function has made of it. */
+    const once = Effect.fnUntraced(function*() {
+      const attempt = yield* begin
+      const exit = yield* Effect.exit(Effect.tap(Effect.suspend(() => body(toTransaction(attempt))), attempt.commit))
+      attempt.isOver = true
+      return attempt.hasConflict ? undefined : exit
+    })
+    const again = Effect.gen(function*() {
+      for (let attempts = 1; attempts < attemptsMax; attempts++) {
+        const exit = yield* once()
+        if (exit !== undefined) return exit
+        yield* Effect.sleep((yield* Random.next) * Math.min(attempts, pauseMsMax))
+      }
+      return Exit.fail(conflict(attemptsMax))
+    })
+    return Effect.flatMap(once(), (exit) => exit ?? Effect.flatten(inTurn(again)))
+  }
+  return {
+    transaction,
+    begin: Effect.map(begin, (attempt) => ({ ...toTransaction(attempt), commit: attempt.commit }))
+  }
+}

@@ -1,0 +1,170 @@
+/**
+ * The messages of a database. Each format declares a type and its encoding (`kv/v2/Encoding.ts`).
+ *
+ * ```
+ * command = 16 · Command | 17 · a command of the store, as bytes · Command
+ * query   = 16 · Query
+ * reply   = 0 · Outcome
+ * ```
+ *
+ * The process that runs SQLite loads this module, so it imports nothing from Effect.
+ */
+import {
+  bytes,
+  count,
+  flag,
+  type Format,
+  list,
+  literals,
+  struct,
+  text,
+  type TypeOf,
+  union
+} from "../../kv/v2/Encoding.ts"
+import { Input, malformed, Output } from "../../kv/v2/MessageBytes.ts"
+import { value } from "./Values.ts"
+
+/** The result that the function of a transaction has got. The statement must have it again. */
+const seen = struct({}, {
+  digest: bytes,
+  changes: count,
+  lastInsertRowid: value,
+  /** The code of the error with which the statement has failed. */
+  code: count
+})
+export type Seen = TypeOf<typeof seen>
+
+const statement = struct({ sql: text, values: list(value) }, {
+  /** The name of each value, if the parameters have names. */
+  names: list(text),
+  /** Returns only the first row. */
+  isFirst: flag,
+  /** The text may have several statements. */
+  isScript: flag,
+  seen
+})
+export type Statement = TypeOf<typeof statement>
+
+/** Statements that run as one transaction, with the time and the random numbers that they get. */
+const work = struct({ timeMs: count, seed: bytes, statements: list(statement) }, {
+  /** Checks foreign keys only at the end, so that tables can be rebuilt. Has a longer time limit. */
+  isMigration: flag
+})
+export type Work = TypeOf<typeof work>
+
+/** The circumstances of a rehearsal, on which a write relies. */
+const proof = struct({
+  /** The number of commands that had changed the schema. */
+  schema: count,
+  /** The version of SQLite, such as 3053004. */
+  sqlite: count
+}, {
+  /** The statements are recursive, so they are known to end only at this revision. */
+  revision: count
+})
+export type Proof = TypeOf<typeof proof>
+
+const command = union({
+  Write: struct({ work, proof })
+})
+export type Command = TypeOf<typeof command>
+
+const query = union({
+  Read: struct({ statement }),
+  /** Runs statements that may write, and takes them back. */
+  Rehearse: struct({ work })
+})
+export type Query = TypeOf<typeof query>
+
+const result = struct({ columns: list(text), rows: list(list(value)), changes: count, lastInsertRowid: value }, {
+  /** The hash of the rows. Only rehearsals have it. */
+  digest: bytes
+})
+export type StatementResult = TypeOf<typeof result>
+
+/** The reasons why a statement fails. */
+export const reasons = ["Statement", "Constraint", "Refused", "Limit", "TimeLimit"] as const
+
+const messageBytes = 400
+
+/** Sessions evict results by size, so the size must not depend on the wording of SQLite. */
+const fixedText: Format<string> = {
+  write: (out, message) => {
+    const padded = new Uint8Array(messageBytes).fill(0x20)
+    new TextEncoder().encodeInto(message, padded)
+    out.bytes(padded)
+  },
+  read: (input) => text.read(input).trimEnd()
+}
+
+/** `position` is that of the statement. `code` is SQLite's extended result code, or 0. */
+const failure = struct({ reason: literals(...reasons), code: count, message: fixedText, position: count })
+export type Failure = TypeOf<typeof failure>
+
+const outcome = union({
+  /** Statements with `seen` have no rows here. */
+  Done: struct({ revision: count, results: list(result) }),
+  Rehearsed: struct({
+    results: list(result),
+    proof,
+    /** No statement has a loop, so the same texts need no further rehearsal with this schema. */
+    isBrief: flag,
+    isWrite: flag
+  }),
+  Failed: failure,
+  /** A statement has another result than the one that was seen, or the proof is out of date. */
+  Conflict: struct({}),
+  /** The store has refused its command with this reply, so the statements were taken back. */
+  StoreRefused: struct({ reply: bytes }),
+  /** The statement of a read would write. */
+  IsWrite: struct({})
+})
+export type Outcome = TypeOf<typeof outcome>
+
+const [plainKind, jointKind] = [16, 17]
+
+/** The first byte of a reply to a request that was readable, as in `services/machine/Reply.ts`. */
+const understood = 0
+
+/** Returns the codec of messages whose first byte is `kind`. `decode` throws for other bytes. */
+export const codecOf = <T>(kind: number, format: Format<T>) => ({
+  encode: (message: T): Uint8Array => {
+    const out = new Output()
+    out.byte(kind)
+    format.write(out, message)
+    return out.done()
+  },
+  decode: (encoded: Uint8Array): T =>
+    encoded[0] === kind ? readWhole(format, new Input(encoded, 1)) : malformed("the kind is unknown")
+})
+
+const readWhole = <T>(format: Format<T>, input: Input): T => {
+  const message = format.read(input)
+  return input.left === 0 ? message : malformed("bytes follow the message")
+}
+
+const plain = codecOf(plainKind, command)
+const joint = codecOf(jointKind, struct({ store: bytes, command }))
+
+export const queries = codecOf(plainKind, query)
+export const replies = codecOf(understood, outcome)
+
+/** Encodes a command. With `store`, it takes effect together with that command of the store. */
+export const encodeCommand = (given: Command, store?: Uint8Array): Uint8Array =>
+  store === undefined ? plain.encode(given) : joint.encode({ store, command: given })
+
+/** Returns `undefined` instead of throwing for bytes that are no such message. */
+export const orUndefined = <T>(decode: () => T): T | undefined => {
+  try {
+    return decode()
+  } catch {
+    return undefined
+  }
+}
+
+export const decodeCommand = (encoded: Uint8Array): Command | undefined =>
+  orUndefined(() => encoded[0] === jointKind ? joint.decode(encoded).command : plain.decode(encoded))
+
+/** Returns the command of the store that a command contains, without reading the rest. */
+export const storeCommandOf = (encoded: Uint8Array): Uint8Array | undefined =>
+  encoded[0] === jointKind ? orUndefined(() => new Input(encoded, 1).bytes()) : undefined

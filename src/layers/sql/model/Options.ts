@@ -1,0 +1,29 @@
+/** The options of a server's databases. */
+
+/**
+ * The options of one database.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface DatabaseOptions {
+  /**
+   * A directory with `.sql` files, or their texts by name. Each runs once in the cluster, in the
+   * order of the names.
+   */
+  readonly migrations?: string | Readonly<Record<string, string>> | undefined
+  /** The size from which the database refuses writes that may need room. Default 10 GiB. */
+  readonly bytesMax?: number | undefined
+  /** The longest time of a statement or transaction, in milliseconds. Default 5,000. */
+  readonly statementMsMax?: number | undefined
+}
+
+/**
+ * The SQL databases of a server, by name. Every server of a cluster needs the same names.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export type Databases = Readonly<Record<string, DatabaseOptions>>
+
+export const defaults = { bytesMax: 10 * 2 ** 30, statementMsMax: 5000 } as const

@@ -1,0 +1,36 @@
+/** Reads the little that Titan needs from the text of a statement. SQLite parses the rest. */
+
+const comment = String.raw`--[^\n]*|/\*[^]*?(?:\*/|$)`
+const padding = new RegExp(String.raw`[\s;]+|${comment}`, "y")
+const quotedOrComment = new RegExp(String.raw`'[^']*'|"[^"]*"|\x60[^\x60]*\x60|\[[^\]]*\]|${comment}`, "g")
+
+/** Removes spaces, comments and semicolons before the next statement. */
+export const fromStatement = (sql: string): string => {
+  let at = 0
+  for (padding.lastIndex = 0; padding.test(sql);) at = padding.lastIndex
+  return sql.slice(at)
+}
+
+/** Returns the first word of a statement, in lower case. */
+export const keywordOf = (sql: string): string => /^[a-z]*/i.exec(fromStatement(sql))?.[0].toLowerCase() ?? ""
+
+/** Replaces texts, quoted names and comments by spaces. */
+export const codeOf = (sql: string): string => sql.replace(quotedOrComment, " ")
+
+/** The parameters of a statement. */
+export interface Placeholders {
+  /** The number of values for `?` and `?1`. */
+  readonly count: number
+  /** Names such as `:id`, with their first character. */
+  readonly names: ReadonlyArray<string>
+}
+
+export const placeholdersOf = (sql: string): Placeholders => {
+  let count = 0
+  const names = new Set<string>()
+  for (const [found] of codeOf(sql).matchAll(/\?\d*|(?:[:@]|(?<![\w$\P{ASCII}])\$)[\w$\P{ASCII}]+/gu)) {
+    if (found.startsWith("?")) count = found === "?" ? count + 1 : Math.max(count, Number(found.slice(1)))
+    else names.add(found)
+  }
+  return { count, names: [...names] }
+}

@@ -1,0 +1,26 @@
+/** Keeps something for the texts of recent statements. */
+
+const entriesMax = 1000
+const charactersMax = 1 << 20
+
+export class TextCache<A> {
+  readonly #entries = new Map<string, A>()
+  #characters = 0
+
+  get(sql: string): A | undefined {
+    return this.#entries.get(sql)
+  }
+
+  /** Returns `value`. A full cache begins anew, because most programs have few statements. */
+  set(sql: string, value: A): A {
+    if (this.#entries.size >= entriesMax || this.#characters > charactersMax) this.clear()
+    if (!this.#entries.has(sql)) this.#characters += sql.length
+    this.#entries.set(sql, value)
+    return value
+  }
+
+  clear(): void {
+    this.#entries.clear()
+    this.#characters = 0
+  }
+}
