@@ -38,6 +38,7 @@ import type { Consistency, StaleAnswer } from "./Reads.ts"
 export type { Renumbering } from "../domain/Numbering.ts"
 export {
   type AddedCommands,
+  type ApplyToStore,
   type Change,
   type Codecs,
   type Committed,

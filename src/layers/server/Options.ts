@@ -106,7 +106,7 @@ const names: KnownOptions.Names<Omit<Options, keyof OptionNames.FlagOptions>> = 
 }
 
 /** The options that only `Server.ts` uses. */
-const otherNames = { stateMachine: true, machines: true, commandBytesMax: true, routes: true } as const
+const otherNames = { stateMachine: true, machines: true, databases: true, commandBytesMax: true, routes: true } as const
 
 /** Options of a program, which may have others from elsewhere. */
 export type Given = Partial<Options> & StoreLimits & {

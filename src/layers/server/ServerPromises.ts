@@ -18,6 +18,7 @@ import * as LogLevel from "../http/LogLevel.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import type { KeyValueClient } from "../kv/Client.ts"
 import type { Abortable } from "../kv/promise/Promises.ts"
+import type { Databases } from "../sql/model/Options.ts"
 import * as Expected from "./Expected.ts"
 import * as Logging from "./Logging.ts"
 import type { Options, StoreLimits } from "./Options.ts"
@@ -50,6 +51,8 @@ export interface ServeOptions extends Omit<Options, "listen">, StoreLimits, Abor
    * the one that is named `orders`.
    */
   readonly machines?: Readonly<Record<string, PlainMachine>> | undefined
+  /** SQL databases beside the store, by name. `titan.database("shop")` reaches one. */
+  readonly databases?: Databases | undefined
   /**
    * The address to listen on, as `HOST:PORT`. Default: the one in this server's URL. With `false`,
    * Titan has no port of its own, and an HTTP server of the program passes on its requests with

@@ -108,7 +108,12 @@ const statementsOf = <O extends Abortable, P>(
 }
 
 const fromProgram = <A>(call: () => Promise<A> | A): Effect.Effect<A, unknown> =>
-  Effect.tryPromise({ try: async () => await call(), catch: passOn })
+  Effect.callback((resume) => {
+    Promise.resolve().then(call).then(
+      (value) => resume(Effect.succeed(value)),
+      (error: unknown) => resume(Effect.fail(passOn(error)))
+    )
+  })
 
 /** Returns the transaction, and a function that waits for calls that the program has not awaited. */
 const transactionOf = (given: Run, tx: Sql.Transaction): readonly [Transaction, () => Promise<unknown>] => {

@@ -25,6 +25,14 @@ export interface Committed {
 }
 
 /**
+ * Applies a command to the key-value store, and returns the store's reply.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type ApplyToStore = (command: Committed) => Effect.Effect<Uint8Array>
+
+/**
  * The ways in which a client reaches a state machine.
  *
  * @category models
@@ -84,8 +92,11 @@ export type RequestKind = "command" | "query" | "subscription"
  * @since 0.1.0
  */
 export class StateMachine extends Context.Service<StateMachine, {
-  /** Applies committed commands in order, each exactly once, and returns one result for each. */
-  readonly apply: (commands: ReadonlyArray<Committed>) => Effect.Effect<ReadonlyArray<Uint8Array>>
+  /**
+   * Applies committed commands in order, each exactly once, and returns one result for each. A
+   * machine beside the key-value store also gets `store`: see `storeCommandOf`.
+   */
+  readonly apply: (commands: ReadonlyArray<Committed>, store?: ApplyToStore) => Effect.Effect<ReadonlyArray<Uint8Array>>
   /** Answers a query from the current state without changing it. */
   readonly query: (query: Uint8Array) => Effect.Effect<Uint8Array>
   /**
@@ -149,6 +160,17 @@ export class StateMachine extends Context.Service<StateMachine, {
    * for a query that has an effect.
    */
   readonly roleFor?: (kind: RequestKind, request: Uint8Array) => Role | undefined
+  /**
+   * Returns the command of the key-value store that a command of this machine contains, if any.
+   * `apply` may pass it to `store` once, with the index and term of its own command. So both change
+   * together.
+   */
+  readonly storeCommandOf?: (command: Uint8Array) => Uint8Array | undefined
+  /**
+   * Returns true while the machine holds a later state than the node has applied, as a machine with
+   * its own files does after a restart. The node takes no snapshot meanwhile.
+   */
+  readonly isAhead?: () => boolean
   /** Coordinates new commands in a cluster that is being upgraded. */
   readonly levels?: Levels
   /**
@@ -242,6 +264,11 @@ export interface ReadContext {
    * without it, and must then give up its first copy.
    */
   readonly detach?: (copy: () => void, isBrief?: boolean) => Effect.Effect<void>
+  /**
+   * Does the same for a query that needs no copy, because it may see a later state. Any number of
+   * them go on at the same time.
+   */
+  readonly leave?: Effect.Effect<void>
 }
 
 /**

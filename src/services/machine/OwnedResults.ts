@@ -12,7 +12,7 @@ export const owning = (given: StateMachine["Service"]): StateMachine["Service"] 
   const machine = bound(given)
   return {
     ...machine,
-    apply: (commands) => Effect.map(machine.apply(commands), (results) => results.map(copy)),
+    apply: (commands, store) => Effect.map(machine.apply(commands, store), (results) => results.map(copy)),
     // Eager, because an answer that is complete at once needs no fiber (`PromptQueries.ts`).
     query: (query) => Effect.mapEager(machine.query(query), copy)
   }

@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import type {
+  ApplyToStore,
   Committed,
   Inspection,
   Leader,
@@ -71,20 +72,27 @@ const applyMixed = Effect.fnUntraced(function*(store: Machine, parts: Parts, com
     share.commands.push(committed)
     share.positions.push(position)
   }
-  /** The machines don't depend on each other, so each applies its commands at once. */
+  const toStore: ApplyToStore = (command) => Effect.map(store.apply([command]), ([reply = Reply.unreadable]) => reply)
+  /** The machine whose share contains commands for the store. They follow the store's own share. */
+  let joined: string | undefined
+  /** Apart from that, the machines don't depend on each other, so each applies its share at once. */
   const applyShares = Effect.fnUntraced(function*() {
-    for (const [name, { commands, positions }] of shares) {
+    const ordered = [...shares].toSorted(([a], [b]) => Number(a === joined) - Number(b === joined))
+    for (const [name, { commands, positions }] of ordered) {
       const replies = yield* name === undefined
         ? store.apply(commands)
-        : parts.get(name)?.apply(commands) ?? Effect.succeed([])
+        : parts.get(name)?.apply(commands, toStore) ?? Effect.succeed([])
       for (const [i, reply] of replies.entries()) results[positions[i] ?? 0] = reply
     }
     shares.clear()
+    joined = undefined
   })
   for (const [position, committed] of commands.entries()) {
     const { command, index } = committed
-    if (!NamedRequests.isNamed(command)) add(undefined, committed, position)
-    else if (NamedRequests.isOpening(command)) {
+    if (!NamedRequests.isNamed(command)) {
+      if (joined !== undefined) yield* applyShares()
+      add(undefined, committed, position)
+    } else if (NamedRequests.isOpening(command)) {
       yield* applyShares()
       const opening = NamedRequests.decodeOpening(command)
       requireOpening(parts, opening, index)
@@ -92,6 +100,10 @@ const applyMixed = Effect.fnUntraced(function*(store: Machine, parts: Parts, com
       results[position] = done
     } else {
       const { name, request } = NamedRequests.decode(command)
+      if (parts.get(name)?.machine.storeCommandOf?.(request) !== undefined) {
+        if (joined !== undefined && joined !== name) yield* applyShares()
+        joined = name
+      }
       add(name, { ...committed, command: request }, position)
     }
   }
@@ -189,6 +201,19 @@ const tellingAll = (levels: Levels, parts: Parts): Levels => ({
   }
 })
 
+/** Returns a function that asks the machine to which a request belongs. */
+const router = (store: Machine, parts: Parts) =>
+<A>(
+  bytes: Uint8Array,
+  ask: (machine: Machine, request: Uint8Array) => A,
+  otherwise: (name: string) => A
+): A => {
+  if (!NamedRequests.isNamed(bytes)) return ask(store, bytes)
+  const { name, request } = NamedRequests.decode(bytes)
+  const part = NamedRequests.isOpening(bytes) ? undefined : parts.get(name)
+  return part === undefined ? otherwise(name) : ask(part.machine, request)
+}
+
 /** Returns the store together with `machines`, as the state machine of a node. */
 export const combine = (store: Machine, machines: Readonly<Record<string, Machine>>): Machine => {
   // In this order, snapshots of the same state have the same bytes.
@@ -197,16 +222,10 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     sorted.map(([name, machine]) => [name, new NamedMachine(name, machine)])
   )
   const all = [store, ...[...parts.values()].map(({ machine }) => machine)]
-  /** Asks the machine to which a request belongs. */
-  const route = <A>(
-    bytes: Uint8Array,
-    ask: (machine: Machine, request: Uint8Array) => A,
-    otherwise: (name: string) => A
-  ): A => {
-    if (!NamedRequests.isNamed(bytes)) return ask(store, bytes)
-    const { name, request } = NamedRequests.decode(bytes)
-    const part = NamedRequests.isOpening(bytes) ? undefined : parts.get(name)
-    return part === undefined ? otherwise(name) : ask(part.machine, request)
+  const route = router(store, parts)
+  const isFullFor = (machine: Machine, request: Uint8Array): boolean => {
+    const part = machine.storeCommandOf?.(request)
+    return machine.isFullFor?.(request) === true || (part !== undefined && store.isFullFor?.(part) === true)
   }
   return {
     ...store,
@@ -243,7 +262,8 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
         ],
         { concurrency: "unbounded", discard: true }
       ).pipe(Effect.andThen(Effect.never)),
-    isFullFor: (command) => route(command, (machine, request) => machine.isFullFor?.(request) ?? false, () => false),
+    isFullFor: (command) => route(command, isFullFor, () => false),
+    isAhead: () => all.some((machine) => machine.isAhead?.() === true),
     limits: () => [
       ...store.limits?.() ?? [],
       ...[...parts.values()].flatMap(({ machine, name }) =>

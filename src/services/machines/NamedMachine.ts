@@ -7,7 +7,7 @@ import { renumbered, type Renumbering } from "../../domain/Numbering.ts"
 import { bound } from "../BoundService.ts"
 import * as CommandGuard from "../machine/CommandGuard.ts"
 import { isTooNew } from "../machine/CommandLevels.ts"
-import type { Committed, Format, StateMachine } from "../machine/Machine.ts"
+import type { ApplyToStore, Committed, Format, StateMachine } from "../machine/Machine.ts"
 import type { Opening } from "../machine/NamedRequests.ts"
 import { owning } from "../machine/OwnedResults.ts"
 import * as Reply from "../machine/Reply.ts"
@@ -130,7 +130,7 @@ export class NamedMachine {
   }
 
   /** Commands before the opening, and those of a later level, change nothing on any server. */
-  apply(commands: ReadonlyArray<Committed>): Effect.Effect<ReadonlyArray<Uint8Array>> {
+  apply(commands: ReadonlyArray<Committed>, store: ApplyToStore): Effect.Effect<ReadonlyArray<Uint8Array>> {
     return Effect.suspend(() => {
       const opened = this.#opened
       if (opened === undefined) return Effect.succeed(commands.map(() => Reply.unreadable))
@@ -140,8 +140,8 @@ export class NamedMachine {
       }
       const isRefused = isTooNew(this.machine, opened)
       const executed = commands.filter(({ command }) => !isRefused(command))
-      if (executed.length === commands.length) return this.machine.apply(commands)
-      return Effect.map(executed.length === 0 ? Effect.succeed([]) : this.machine.apply(executed), (results) => {
+      if (executed.length === commands.length) return this.machine.apply(commands, store)
+      return Effect.map(executed.length === 0 ? Effect.succeed([]) : this.machine.apply(executed, store), (results) => {
         const left = results.values()
         return commands.map(({ command }) =>
           isRefused(command) ? Reply.unreadable : left.next().value ?? Reply.unreadable

@@ -80,6 +80,8 @@ export interface Applier {
    */
   readonly renumber: (renumbering: Numbering.Renumbering) => Effect.Effect<void>
   readonly lastApplied: () => LogIndex
+  /** See `StateMachine.isAhead`. */
+  readonly isAhead: () => boolean
   readonly sessions: () => Pick<Sessions, "size" | "active" | "hasRoom" | "isNew">
   readonly run: Effect.Effect<never, StorageError>
 }
@@ -254,7 +256,7 @@ const abandonedMs = 100
 const awaitQuery = (parts: Parts, id: RequestId, query: Fiber.Fiber<Uint8Array>, index: LogIndex) => {
   const isAbandoned = Effect.sync(() => parts.requests.queryOf(id) === undefined)
   const abandoned = Effect.repeat(Effect.delay(isAbandoned, abandonedMs), { until: (is) => is })
-  const ended = Effect.raceFirst(Fiber.await(query), parts.long.detached(query))
+  const ended = Effect.raceFirst(Fiber.await(query), parts.long.detached(query, index))
   return Effect.onExit(
     Effect.raceFirst(
       parts.watch.during({ work: "Query", from: index, to: index }, ended),
@@ -271,7 +273,7 @@ const awaitQuery = (parts: Parts, id: RequestId, query: Fiber.Fiber<Uint8Array>,
 /** Returns `CurrentRead` for the queries of reads that were confirmed together. */
 const describeRead = ({ long, requests }: Parts, { isConfirmed, requestIds }: Read): ReadContext => {
   const arrivedMs = requestIds.reduce((last, id) => Math.max(last, requests.arrivedMsOf(id) ?? 0), 0)
-  return { arrivedMs, isConfirmed, detach: long.detach }
+  return { arrivedMs, isConfirmed, detach: long.detach, leave: long.leave }
 }
 
 /** Answers a query that has detached from the state when it ends. */
@@ -299,7 +301,8 @@ const answerReads = Effect.fnUntraced(function*(parts: Parts, reads: ReadonlyArr
       // error. It is no child, because a fiber ends only after its children, and a query may never
       // end.
       const running = Effect.runForkWith(Context.add(outer, CurrentRead, present))(begun)
-      answer = running.pollUnsafe() ?? (yield* awaitQuery(parts, id, running, index))
+      answer = running.pollUnsafe()
+        ?? (parts.long.hasLeft(running, index) ? "Detached" : yield* awaitQuery(parts, id, running, index))
       if (answer === "Detached") answerLater(parts, id, running)
     }
     if (answer === undefined || answer === "Detached") continue
@@ -436,6 +439,7 @@ export const make = Effect.fnUntraced(function*(given: Given) {
     restore: (to) => Queue.offerUnsafe(tasks, { _tag: "Restore", last: to }),
     serve: (...read) => Queue.offerUnsafe(tasks, toRead(...read)),
     lastApplied: () => last.index,
+    isAhead: () => parts.stateMachine.isAhead?.() === true,
     sessions: () => sessions,
     capture: asked((captured) => Queue.offerUnsafe(tasks, { _tag: "Capture", captured })),
     renumber: (renumbering) => asked((done) => Queue.offerUnsafe(tasks, { _tag: "Renumber", renumbering, done })),

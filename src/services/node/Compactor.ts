@@ -67,7 +67,7 @@ export interface Compactor {
 
 interface Parts {
   readonly storage: Storage["Service"]
-  readonly applier: Pick<Applier, "capture" | "lastApplied" | "renumber">
+  readonly applier: Pick<Applier, "capture" | "isAhead" | "lastApplied" | "renumber">
   readonly state: () => NodeState
   readonly offer: (event: Event) => void
   readonly counts: Counts
@@ -181,7 +181,7 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
     const latest = snapshot.last.index < taken.last.index ? taken : snapshot
     // Checked before the state is copied, because a copy that nobody reads would stay open.
     const isNew = isDamaged || applier.lastApplied() > latest.last.index
-    if (!isNew || applier.lastApplied() === 0 || mustMove(state())) {
+    if (!isNew || applier.lastApplied() === 0 || applier.isAhead() || mustMove(state())) {
       offer({ _tag: "SnapshotFailed" })
       return latest
     }

@@ -49,6 +49,7 @@ export class LongQueries {
   readonly #lanes = [this.#brief, this.#others]
   /** For each query, the last entry that had been applied when it got its first copy. */
   readonly #copiedAt = new Map<unknown, LogIndex>()
+  readonly #left = new WeakSet<object>()
   readonly #onEnded: () => void
   /** Called when a query detaches. */
   #onDetached: (() => void) | undefined
@@ -71,11 +72,25 @@ export class LongQueries {
       })
     )
 
+  /** See `ReadContext.leave`. */
+  readonly leave: Effect.Effect<void> = Effect.withFiber((fiber) => {
+    this.#left.add(fiber)
+    this.#onDetached?.()
+    return Effect.void
+  })
+
+  /** Returns true if a query that began at entry `index` has called `leave`. */
+  hasLeft(query: Query, index: LogIndex): boolean {
+    if (this.#left.has(query)) this.#copiedAt.set(query, index)
+    return this.#left.has(query)
+  }
+
   /** Resolves when a query detaches. */
-  readonly detached = (query: Query): Effect.Effect<"Detached"> =>
+  readonly detached = (query: Query, index: LogIndex): Effect.Effect<"Detached"> =>
     Effect.callback((resume) => {
       this.#onDetached = () => {
-        if (this.#lanes.some(({ waiting }) => waiting.has(query))) resume(Effect.succeed("Detached"))
+        const isWaiting = this.#lanes.some(({ waiting }) => waiting.has(query))
+        if (isWaiting || this.hasLeft(query, index)) resume(Effect.succeed("Detached"))
       }
       this.#onDetached()
       return Effect.sync(() => void (this.#onDetached = undefined))

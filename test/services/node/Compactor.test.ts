@@ -45,6 +45,7 @@ const compacting = Effect.gen(function*() {
         return { last, content: Stream.ensuring(streamOf(`state at ${last.index}`), Effect.sync(() => released++)) }
       }),
       renumber: () => Effect.void,
+      isAhead: () => false,
       lastApplied: () => last.index
     },
     state: () => state,

@@ -1,0 +1,67 @@
+/** The calls with which a server uses a connection, and their frames between two processes. */
+import { Buffer } from "node:buffer"
+import { deserialize, serialize } from "node:v8"
+
+export interface Call {
+  readonly method: string
+  readonly values: ReadonlyArray<unknown>
+}
+
+/** An error of this machine, such as a full disk. */
+export interface Trouble {
+  readonly message: string
+  /** True if trying again won't help. */
+  readonly isFatal: boolean
+}
+
+export type Answer = { readonly value: unknown } | { readonly trouble: Trouble }
+
+/** SQLite's codes for a damaged file. */
+const damaged: ReadonlySet<number> = new Set([11, 26])
+
+/** Runs a call on the object that `target` returns, which may open it first. */
+export const perform = (target: () => object, { method, values }: Call): Answer => {
+  try {
+    const object = target()
+    return { value: Reflect.apply(Reflect.get(object, method), object, values) }
+  } catch (error) {
+    const { errcode = 0, message = String(error), name } = Object(error)
+    if (!damaged.has(errcode & 0xff)) return { trouble: { message, isFatal: name === "Fatal" } }
+    const advice = "Delete the file and start the server again, which rebuilds it"
+    return { trouble: { message: `${message}. ${advice}`, isFatal: true } }
+  }
+}
+
+/** Returns `length u32 · message`. */
+export const toFrame = (message: unknown): Buffer => {
+  const body = serialize(message)
+  const frame = Buffer.allocUnsafe(4 + body.length)
+  frame.writeUInt32BE(body.length)
+  body.copy(frame, 4)
+  return frame
+}
+
+/** Splits a stream into messages. */
+export class Frames<A> {
+  #pieces: Array<Buffer> = []
+  #bytes = 0
+  #needed = 4
+
+  /** Returns the messages that `piece` completes. They may share its memory. */
+  add(piece: Buffer): Array<A> {
+    this.#pieces.push(piece)
+    this.#bytes += piece.length
+    if (this.#bytes < this.#needed) return []
+    let rest = this.#pieces.length === 1 ? piece : Buffer.concat(this.#pieces)
+    const messages: Array<A> = []
+    for (;;) {
+      this.#needed = rest.length < 4 ? 4 : 4 + rest.readUInt32BE()
+      if (rest.length < this.#needed) break
+      messages.push(deserialize(rest.subarray(4, this.#needed)))
+      rest = rest.subarray(this.#needed)
+    }
+    this.#pieces = rest.length === 0 ? [] : [rest]
+    this.#bytes = rest.length
+    return messages
+  }
+}

@@ -1,0 +1,157 @@
+/** Runs the statements of one command or rehearsal, within a transaction of the caller. */
+import { Buffer } from "node:buffer"
+import { createHash } from "node:crypto"
+import { Output } from "../../kv/v2/MessageBytes.ts"
+import { answerBytesMax, batchStatementsMax, resultBytesMax } from "../model/Limits.ts"
+import type { Failure, Seen, Statement, StatementResult, Work } from "../model/Messages.ts"
+import { codeOf, fromStatement } from "../model/SqlText.ts"
+import { narrowed, type Value, value } from "../model/Values.ts"
+import { argumentsOf, type Budget, type Connection, type Prepared } from "./Connection.ts"
+import type { Cost } from "./Cost.ts"
+import { Refusal, toFailure } from "./Failures.ts"
+import { ownPrefix } from "./Guard.ts"
+
+export type Executed =
+  | { readonly _tag: "Ran"; readonly results: ReadonlyArray<StatementResult>; readonly mayChangeSchema: boolean }
+  | { readonly _tag: "Failed" } & Failure
+  | { readonly _tag: "Conflict" }
+
+const noResult: StatementResult = { columns: [], rows: [], changes: 0, lastInsertRowid: 0 }
+
+const changingRows: ReadonlySet<string> = new Set(["insert", "update", "delete", "replace", "with"])
+const changingSchema: ReadonlySet<string> = new Set(["create", "alter", "drop", "analyze"])
+
+const rowBytes = (row: ReadonlyArray<Value>): Uint8Array => {
+  const out = new Output()
+  for (const one of row) value.write(out, one)
+  return out.done()
+}
+
+/** Without `order by`, versions of SQLite may return rows in different orders. */
+const digestOf = (sql: string, rows: StatementResult["rows"]): Uint8Array => {
+  const encoded = rows.map(rowBytes)
+  if (rows.length > 1 && !/\border\s+by\b/i.test(codeOf(sql))) encoded.sort(Buffer.compare)
+  return encoded.reduce((hash, row) => hash.update(row), createHash("sha256")).digest().subarray(0, 16)
+}
+
+const isAsSeen = (seen: Seen, sql: string, { changes, lastInsertRowid, rows }: StatementResult): boolean =>
+  seen.code === undefined
+  && (seen.changes ?? changes) === changes
+  && (seen.lastInsertRowid ?? lastInsertRowid) === lastInsertRowid
+  && (seen.digest === undefined || Buffer.compare(seen.digest, digestOf(sql, rows)) === 0)
+
+const deferred = "foreign keys that are deferrable initially deferred are not supported; remove these words"
+
+const isDeferred = (sql: unknown): boolean =>
+  /(?<!\bnot\s+)\bdeferrable\s+initially\s+deferred/i.test(codeOf(String(sql)))
+
+export class Execution {
+  readonly #connection: Connection
+  /** Set for a rehearsal, which collects the cost of each statement. */
+  readonly #costs: Array<Cost> | undefined
+  #mayChangeSchema = false
+
+  /** Creates the table that `run` needs. */
+  static prepare({ database }: Connection): void {
+    database.exec(`create temp table ${ownPrefix}_reset (id integer primary key)`)
+  }
+
+  constructor(connection: Connection, costs?: Array<Cost>) {
+    this.#connection = connection
+    this.#costs = costs
+  }
+
+  get mayChangeSchema(): boolean {
+    return this.#mayChangeSchema
+  }
+
+  #checkSchema(): void {
+    const tables = this.#connection.own("select sql from sqlite_schema where type = 'table' and sql like '%deferred%'")
+    if (tables.all().some(({ sql }) => isDeferred(sql))) throw new Refusal("Refused", deferred)
+  }
+
+  #step(prepared: Prepared, statement: Statement, budget: Budget): StatementResult {
+    const connection = this.#connection
+    const { columns, compiled, keyword } = prepared
+    const cost = this.#costs === undefined ? undefined : connection.costOf(prepared)
+    if (cost !== undefined) this.#costs?.push(cost)
+    if (keyword === "explain") throw new Refusal("Refused", "explain is possible only outside of a transaction")
+    this.#mayChangeSchema ||= changingSchema.has(keyword)
+    const rows = columns.length === 0 ? [] : connection.rows(prepared, statement, budget)
+    if (keyword === "select") return { ...noResult, columns, rows }
+    const counted = columns.length === 0
+      ? connection.guarded(true, () => compiled.run(...argumentsOf(statement)))
+      : this.#counted()
+    if (changingSchema.has(keyword)) this.#checkSchema()
+    // Statements after a change of the schema, or after its rollback, may have other columns.
+    if (this.#mayChangeSchema) connection.forget()
+    const isChange = changingRows.has(keyword) && (keyword !== "with" || connection.costOf(prepared).isWrite)
+    const lastInsertRowid = narrowed(BigInt(counted.lastInsertRowid))
+    return { columns, rows, changes: isChange ? Number(counted.changes) : 0, lastInsertRowid }
+  }
+
+  #counted(): { readonly changes: number | bigint; readonly lastInsertRowid: number | bigint } {
+    const counts = this.#connection.own("select changes() as changes, last_insert_rowid() as lastInsertRowid")
+    counts.setReadBigInts(true)
+    return counts.get() as never
+  }
+
+  #statement(statement: Statement, budget: Budget): StatementResult {
+    if (statement.isScript !== true) return this.#step(this.#connection.prepare(statement.sql), statement, budget)
+    for (let rest = fromStatement(statement.sql); rest !== "";) {
+      const [prepared, after] = this.#connection.prepareFirst(rest)
+      this.#step(prepared, { sql: "", values: [] }, { bytes: answerBytesMax })
+      rest = after
+    }
+    return noResult
+  }
+
+  #checkForeignKeys(): void {
+    const broken = this.#connection.own("select * from pragma_foreign_key_check limit 1").get()
+    if (broken === undefined) return
+    throw new Refusal("Constraint", `a row of ${broken["table"]} refers to a missing row of ${broken["parent"]}`)
+  }
+
+  /** Returns the result of a statement, or `undefined` if it is not the one that was seen. */
+  #checked(statement: Statement, budget: Budget): StatementResult | undefined {
+    const { seen, sql } = statement
+    if (seen === undefined) {
+      const result = this.#statement(statement, budget)
+      const hasDigest = this.#costs !== undefined && result.columns.length > 0
+      return hasDigest ? { ...result, digest: digestOf(sql, result.rows) } : result
+    }
+    try {
+      const result = this.#statement(statement, { bytes: answerBytesMax })
+      return isAsSeen(seen, sql, result) ? { ...result, columns: [], rows: [] } : undefined
+    } catch (error) {
+      if (toFailure(error, 0).code !== seen.code) return undefined
+      // `or rollback` has ended the whole transaction.
+      if (!this.#connection.database.isTransaction) throw error
+      return noResult
+    }
+  }
+
+  /** After any other outcome than `Ran`, the caller must take the statements back. */
+  run({ isMigration = false, statements }: Work): Executed {
+    const connection = this.#connection
+    const results: Array<StatementResult> = []
+    const budget = { bytes: this.#costs === undefined ? resultBytesMax : answerBytesMax }
+    // `last_insert_rowid()` and `changes()` must not tell what this connection has run before.
+    connection.own(`replace into temp.${ownPrefix}_reset values (0)`).run()
+    connection.guard.isMigration = isMigration
+    try {
+      if (statements.length > batchStatementsMax) throw new Refusal("Limit", "the batch has too many statements")
+      for (const statement of statements) {
+        const result = this.#checked(statement, budget)
+        if (result === undefined) return { _tag: "Conflict" }
+        results.push(result)
+      }
+      if (isMigration) this.#checkForeignKeys()
+      return { _tag: "Ran", results, mayChangeSchema: this.#mayChangeSchema }
+    } catch (error) {
+      return { _tag: "Failed", ...toFailure(error, Math.min(results.length, Math.max(0, statements.length - 1))) }
+    } finally {
+      connection.guard.isMigration = false
+    }
+  }
+}

@@ -1,0 +1,44 @@
+/** Tells the errors that every server gets from those of one machine. */
+import type { Failure } from "../model/Messages.ts"
+
+/** A statement that Titan refuses. */
+export class Refusal extends Error {
+  readonly reason: Failure["reason"]
+
+  constructor(reason: Failure["reason"], message: string) {
+    super(message)
+    this.reason = reason
+  }
+}
+
+/** SQLite's primary result codes for faults of a statement or its data. */
+const reasonsByCode: Readonly<Record<number, Failure["reason"]>> = {
+  1: "Statement",
+  6: "Statement",
+  18: "Limit",
+  19: "Constraint",
+  20: "Constraint",
+  23: "Refused",
+  25: "Statement"
+}
+
+/** A statement can leave the index of a full-text table inconsistent on every server. */
+const corruptVirtualTable = 267
+
+/** Returns SQLite's extended result code, or 0 for another error. */
+export const codeOf = (error: unknown): number => Number(Reflect.get(Object(error), "errcode") ?? 0)
+
+/**
+ * Returns the failure of the statement at `position`. Throws errors that other servers may not
+ * get, such as a full disk, because they must not become the result of a command.
+ */
+export const toFailure = (error: unknown, position: number): Failure => {
+  if (error instanceof Refusal) return { reason: error.reason, code: 0, message: error.message, position }
+  if (!(error instanceof Error)) throw error
+  const code = codeOf(error)
+  // Node checks the names of parameters itself.
+  const isOfNode = Reflect.get(error, "code") === "ERR_INVALID_STATE" && /named parameter/.test(error.message)
+  const reason = isOfNode || code === corruptVirtualTable ? "Statement" : reasonsByCode[code & 0xff]
+  if (reason === undefined) throw error
+  return { reason, code, message: error.message, position }
+}

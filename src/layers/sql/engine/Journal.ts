@@ -1,0 +1,87 @@
+/**
+ * The results of recent commands, in a table of the database itself. After a restart, the file is
+ * ahead of the node, which applies its log from the latest snapshot. The journal then answers the
+ * commands that the file has already, so that sessions and the store get the same results again.
+ */
+import { bytes, count, flag, list, struct, type TypeOf } from "../../kv/v2/Encoding.ts"
+import { codecOf } from "../model/Messages.ts"
+import type { Connection } from "./Connection.ts"
+import { ownPrefix } from "./Guard.ts"
+
+/** `usedStore` is true if the command has sent its part to the store. */
+const entry = struct({ index: count, term: count, reply: bytes, usedStore: flag })
+export type Entry = TypeOf<typeof entry>
+
+const format = 1
+const entries = codecOf(format, list(entry))
+
+/** A command of the log. Both numbers are 0 before the first one. */
+export interface Position {
+  readonly index: number
+  readonly term: number
+}
+
+/** The state after the last command of a file. */
+export interface Head {
+  /** The index of that command. */
+  readonly revision: number
+  /** See `Proof.schema`. */
+  readonly schema: number
+}
+
+/** Each row has the commands of one transaction of SQLite: those after `previous` up to `revision`. */
+const table = `${ownPrefix}_journal`
+
+/** The most rows that one call deletes, so that no command waits long. */
+const trimRowsMax = 256
+
+export class Journal {
+  readonly #connection: Connection
+  /** The row that was read last, by index. */
+  #recent = new Map<number, Entry>()
+
+  constructor(connection: Connection) {
+    this.#connection = connection
+    connection.database.exec(
+      `create table if not exists ${table} (revision integer primary key, previous integer not null, schema integer not null, entries blob not null)`
+    )
+  }
+
+  head(): Head {
+    const row = this.#connection.own(`select revision, schema from ${table} order by revision desc limit 1`).get()
+    return { revision: Number(row?.["revision"] ?? 0), schema: Number(row?.["schema"] ?? 0) }
+  }
+
+  append(previous: number, { revision, schema }: Head, all: ReadonlyArray<Entry>): void {
+    this.#connection.own(`insert into ${table} values (?, ?, ?, ?)`).run(
+      revision,
+      previous,
+      schema,
+      entries.encode(all)
+    )
+  }
+
+  find({ index, term }: Position): Entry | undefined {
+    if (!this.#recent.has(index)) {
+      const row = this.#connection.own(`select entries from ${table} where revision >= ? order by revision limit 1`)
+        .get(index)
+      const all = row === undefined ? [] : entries.decode(row["entries"] as Uint8Array)
+      this.#recent = new Map(all.map((one) => [one.index, one]))
+    }
+    const found = this.#recent.get(index)
+    return found?.term === term ? found : undefined
+  }
+
+  /** Returns true if the file had the state at `position`, and knows all results since then. */
+  continues(position: Position): boolean {
+    if (position.index > 0) return this.find(position) !== undefined
+    const first = this.#connection.own(`select previous from ${table} order by revision limit 1`).get()
+    return first === undefined || first["previous"] === 0
+  }
+
+  /** Deletes some of the rows before `revision`. */
+  trim(revision: number): void {
+    const oldest = `select revision from ${table} where revision < ? order by revision limit ${trimRowsMax}`
+    this.#connection.own(`delete from ${table} where revision in (${oldest})`).run(revision)
+  }
+}

@@ -1,0 +1,271 @@
+/** The only connection that changes a database. It applies commands, and rehearses statements. */
+import { statSync } from "node:fs"
+import type { Committed } from "../../../services/StateMachine.ts"
+import { resultBytesMax } from "../model/Limits.ts"
+import { type Command, decodeCommand, type Outcome, replies, storeCommandOf, type Work } from "../model/Messages.ts"
+import { Connection } from "./Connection.ts"
+import type { Cost } from "./Cost.ts"
+import { type Executed, Execution } from "./Execution.ts"
+import { Functions } from "./Functions.ts"
+import { ownPrefix } from "./Guard.ts"
+import { type Entry, type Head, Journal, type Position } from "./Journal.ts"
+
+export interface State extends Head {
+  /** The size of the pages in use. */
+  readonly bytes: number
+}
+
+/** The reply of the store to its part of a command. */
+export interface StoreReply {
+  readonly isDone: boolean
+  readonly reply: Uint8Array
+}
+
+export type Progress =
+  /** The statements of this command have succeeded, and wait for the reply of the store. */
+  | { readonly _tag: "Store"; readonly index: number }
+  | { readonly _tag: "Applied"; readonly replies: ReadonlyArray<Uint8Array>; readonly state: State }
+
+/** This server must stop, because trying again won't help. */
+export class Fatal extends Error {
+  override readonly name = "Fatal"
+}
+
+type Applying<A> = Generator<number, A, StoreReply>
+
+const unreadable = Uint8Array.of(1)
+const conflict = replies.encode({ _tag: "Conflict" })
+
+/** One transaction of SQLite ends after so many commands, or bytes of results. */
+const [groupCommandsMax, groupBytesMax] = [256, resultBytesMax]
+
+/** SQLite copies its write-ahead log into the main file when the log has so many pages. */
+const checkpointPages = 4000
+
+/** The journal is trimmed once in so many transactions. */
+const trimEvery = 64
+
+const savepoint = `${ownPrefix}_command`
+
+const sqlite = (process.versions["sqlite"] ?? "").split(".").reduce((number, part) => 1000 * number + Number(part), 0)
+
+const foreign = (): Fatal =>
+  new Fatal("the file does not belong to this server's log. Delete it and start the server again, which rebuilds it")
+
+const tooOld = (index: number, message: string): Fatal =>
+  new Fatal(
+    `the statement of entry ${index} was accepted by a newer version of SQLite than this server's ${
+      process.versions["sqlite"]
+    }, which says: ${message}. Start this server with the newest version of Node that the cluster has`
+  )
+
+export class Writer {
+  readonly #path: string
+  readonly #connection: Connection
+  readonly #functions: Functions
+  readonly #journal: Journal
+  #head: Head
+  #applying: Applying<Array<Uint8Array>> | undefined
+  #groups = 0
+
+  constructor({ isFrozen, path }: { readonly path: string; readonly isFrozen: boolean }) {
+    this.#path = path
+    this.#connection = new Connection(path, true)
+    // After a power loss, the file lacks the last commands at worst, and the log has them.
+    this.#connection.database.exec(
+      `pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = ${
+        32 << 20
+      }; pragma cache_size = -32768`
+    )
+    this.#setCheckpoints(!isFrozen)
+    this.#functions = new Functions(this.#connection.database)
+    this.#journal = new Journal(this.#connection)
+    Execution.prepare(this.#connection)
+    this.#head = this.#journal.head()
+  }
+
+  #run(sql: string): void {
+    this.#connection.own(sql).run()
+  }
+
+  #pragma(name: string): number {
+    return Number(this.#connection.own(`pragma ${name}`).get()?.[name])
+  }
+
+  #setCheckpoints(isOn: boolean): void {
+    this.#connection.database.exec(`pragma wal_autocheckpoint = ${isOn ? checkpointPages : 0}`)
+  }
+
+  state(): State {
+    const bytes = (this.#pragma("page_count") - this.#pragma("freelist_count")) * this.#pragma("page_size")
+    return { ...this.#head, bytes }
+  }
+
+  continues(position: Position): boolean {
+    return this.#journal.continues(position)
+  }
+
+  /**
+   * Leaves the main file unchanged until `thaw`, and lets its write-ahead log only grow. Returns
+   * how many bytes of both hold the present state.
+   */
+  freeze(): readonly [number, number] {
+    this.#setCheckpoints(false)
+    const { checkpointed, log } = this.#connection.own("pragma wal_checkpoint(passive)").get() ?? {}
+    if (Number(log) < 0) throw new Error("another program is using the file")
+    // A long read has kept the checkpoint from copying everything.
+    const logBytes = log === checkpointed ? 0 : 32 + Number(log) * (24 + this.#pragma("page_size"))
+    return [statSync(this.#path).size, logBytes]
+  }
+
+  thaw(): void {
+    this.#setCheckpoints(true)
+  }
+
+  #begin(isMigration: boolean): void {
+    if (isMigration) this.#connection.database.exec("pragma foreign_keys = off")
+    this.#run("begin immediate")
+  }
+
+  /** Takes back a transaction that is still open. */
+  #end(isMigration: boolean): void {
+    if (this.#connection.database.isTransaction) this.#run("rollback")
+    if (isMigration) this.#connection.database.exec("pragma foreign_keys = on")
+  }
+
+  #execute(work: Work, costs?: Array<Cost>): Executed {
+    const execution = new Execution(this.#connection, costs)
+    this.#functions.begin(work)
+    const executed = execution.run(work)
+    if (execution.mayChangeSchema) this.#connection.forget()
+    return executed
+  }
+
+  rehearse(work: Work): Uint8Array {
+    const costs: Array<Cost> = []
+    const isMigration = work.isMigration === true
+    try {
+      this.#begin(isMigration)
+      const executed = this.#execute(work, costs)
+      if (executed._tag !== "Ran") return replies.encode(executed)
+      const { revision, schema } = this.#head
+      return replies.encode({
+        _tag: "Rehearsed",
+        results: executed.results,
+        proof: { schema, sqlite, ...(costs.some(({ isRecursive }) => isRecursive) ? { revision } : {}) },
+        isBrief: !executed.mayChangeSchema && !isMigration && costs.every(({ isBrief, isWrite }) => isBrief && isWrite),
+        isWrite: executed.mayChangeSchema || costs.some(({ isWrite }) => isWrite)
+      })
+    } finally {
+      this.#end(isMigration)
+    }
+  }
+
+  /** Applies one command. Returns its entry, and whether it has changed the schema. */
+  *#write(committed: Committed, { proof, work }: Command, head: Head): Applying<readonly [Entry, boolean]> {
+    const { index, term } = committed
+    if (proof.schema !== head.schema || (proof.revision ?? head.revision) !== head.revision) {
+      return [{ index, term, reply: conflict, usedStore: false }, false]
+    }
+    this.#run(`savepoint ${savepoint}`)
+    const executed = this.#execute(work)
+    if (
+      executed._tag === "Failed" && proof.sqlite > sqlite &&
+      /syntax error|no such (?:function|module)/.test(executed.message)
+    ) {
+      throw tooOld(index, executed.message)
+    }
+    const stored = executed._tag === "Ran" && storeCommandOf(committed.command) !== undefined ? yield index : undefined
+    const outcome: Outcome = executed._tag !== "Ran"
+      ? executed
+      : stored?.isDone === false
+      ? { _tag: "StoreRefused", reply: stored.reply }
+      : { _tag: "Done", revision: index, results: executed.results }
+    if (this.#connection.database.isTransaction) {
+      if (outcome._tag !== "Done") this.#run(`rollback to ${savepoint}`)
+      this.#run(`release ${savepoint}`)
+    }
+    const hasNewSchema = outcome._tag === "Done" && executed._tag === "Ran" && executed.mayChangeSchema
+    return [{ index, term, reply: replies.encode(outcome), usedStore: stored !== undefined }, hasNewSchema]
+  }
+
+  /**
+   * Applies the first commands in one transaction, and returns their entries. Returns none if a
+   * command has rolled back the transaction, as `or rollback` does. `failed` then has its entry.
+   */
+  *#group(commands: ReadonlyArray<Committed>, failed: Map<number, Entry>, trimTo: number): Applying<Array<Entry>> {
+    const entries: Array<Entry> = []
+    let [head, bytes, isMigration] = [this.#head, 0, false]
+    try {
+      for (const committed of commands) {
+        const { index, term } = committed
+        const command = decodeCommand(committed.command)
+        const isAlone = command?.work.isMigration === true
+        if (entries.length === 0) this.#begin(isMigration = isAlone)
+        else if (isAlone || isMigration || bytes > groupBytesMax) break
+        const [entry, hasNewSchema] = command === undefined || failed.has(index)
+          ? [failed.get(index) ?? { index, term, reply: unreadable, usedStore: false }, false]
+          : yield* this.#write(committed, command, head)
+        if (!this.#connection.database.isTransaction) {
+          failed.set(index, entry)
+          this.#connection.forget()
+          return []
+        }
+        entries.push(entry)
+        bytes += entry.reply.length
+        head = { revision: index, schema: head.schema + Number(hasNewSchema) }
+      }
+      this.#journal.append(this.#head.revision, head, entries)
+      if (++this.#groups % trimEvery === 0) this.#journal.trim(trimTo)
+      this.#run("commit")
+      this.#head = head
+      return entries
+    } finally {
+      this.#end(isMigration)
+    }
+  }
+
+  *#all(commands: ReadonlyArray<Committed>, after: number, trimTo: number): Applying<Array<Uint8Array>> {
+    const results: Array<Uint8Array> = []
+    for (const committed of commands) {
+      if (committed.index > this.#head.revision) break
+      const entry = this.#journal.find(committed)
+      if (entry === undefined) throw foreign()
+      if (entry.usedStore) yield committed.index
+      results.push(entry.reply)
+    }
+    const previous = commands[results.length - 1]?.index ?? after
+    if (results.length < commands.length && previous !== this.#head.revision) throw foreign()
+    const failed = new Map<number, Entry>()
+    while (results.length < commands.length) {
+      const next = commands.slice(results.length, results.length + groupCommandsMax)
+      for (const { reply } of yield* this.#group(next, failed, trimTo)) results.push(reply)
+    }
+    return results
+  }
+
+  #progress(step: IteratorResult<number, Array<Uint8Array>>): Progress {
+    return step.done === true
+      ? { _tag: "Applied", replies: step.value, state: this.state() }
+      : { _tag: "Store", index: step.value }
+  }
+
+  /**
+   * Begins to apply the commands that follow entry `after`. It may ask for the same reply of the
+   * store several times. The journal may forget the commands before `trimTo`.
+   */
+  apply(commands: ReadonlyArray<Committed>, after: number, trimTo: number): Progress {
+    this.#applying = this.#all(commands, after, trimTo)
+    return this.#progress(this.#applying.next())
+  }
+
+  resume(reply: StoreReply): Progress {
+    if (this.#applying === undefined) throw new Error("no command waits for the store")
+    return this.#progress(this.#applying.next(reply))
+  }
+
+  close(): void {
+    this.#functions.close()
+    this.#connection.database.close()
+  }
+}

@@ -1,0 +1,36 @@
+/**
+ * The program that runs one connection of SQLite for a server. Node can't interrupt a statement,
+ * not even by ending its worker thread. Only a process can be stopped at a time limit.
+ */
+import { Buffer } from "node:buffer"
+import { readSync, writeSync } from "node:fs"
+import { Worker } from "node:worker_threads"
+import { type Call, Frames, perform, toFrame } from "./Calls.ts"
+import { open, type Opened, type Opening, type Role } from "./Roles.ts"
+
+const [input, output, lifeline] = [3, 4, 5]
+
+// A terminal and systemd send these to all processes, and the server still needs this one to stop.
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {})
+
+// Ends this process when the server has ended, even in the middle of a statement.
+new Worker(
+  `try { require("node:fs").readSync(${lifeline}, new Uint8Array(1)) } finally { process.kill(process.pid, "SIGKILL") }`,
+  { eval: true, execArgv: [] }
+).unref()
+
+let opening: Opening | undefined
+let opened: Opened<Role> | undefined
+
+const frames = new Frames<Opening | Call>()
+const piece = Buffer.allocUnsafe(256 << 10)
+for (let length; (length = readSync(input, piece)) > 0;) {
+  for (const message of frames.add(Buffer.from(piece.subarray(0, length)))) {
+    if ("role" in message) opening = message
+    else {
+      const frame = toFrame(perform(() => opened ??= open(opening as Opening), message))
+      for (let at = 0; at < frame.length;) at += writeSync(output, frame, at)
+    }
+  }
+}
+process.kill(process.pid, "SIGKILL")

@@ -1,0 +1,174 @@
+/**
+ * Copies the files of a database into a snapshot, and back.
+ *
+ * ```
+ * content = format u8 · index f64 · term f64 · size of the main file f64 · main file · write-ahead log
+ * ```
+ */
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { Buffer } from "node:buffer"
+import * as Fs from "node:fs"
+import { dirname } from "node:path"
+import type { Position } from "../engine/Journal.ts"
+
+const format = 1
+const headerBytes = 25
+const pieceBytes = 256 << 10
+
+export class FileError extends Data.TaggedError("FileError")<{ readonly message: string }> {}
+
+type Operation = "open" | "close" | "read" | "write" | "fsync" | "rename" | "rm"
+
+export interface Header extends Position {
+  readonly mainBytes: number
+}
+
+const encodeHeader = ({ index, mainBytes, term }: Header): Uint8Array => {
+  const header = Buffer.alloc(headerBytes, format)
+  for (const [i, number] of [index, term, mainBytes].entries()) header.writeDoubleBE(number, 1 + 8 * i)
+  return header
+}
+
+const decodeHeader = (header: Buffer): Header => {
+  if (header[0] !== format) {
+    throw new Error(
+      `a database of the snapshot has format ${header[0]}, and this version of Titan reads format ${format}`
+    )
+  }
+  return { index: header.readDoubleBE(1), term: header.readDoubleBE(9), mainBytes: header.readDoubleBE(17) }
+}
+
+/** Runs a file operation until it succeeds. */
+export type Persist = <A>(operation: Effect.Effect<A, FileError>) => Effect.Effect<A>
+
+export class Files {
+  readonly path: string
+  readonly #isBlocking: boolean
+  readonly #persist: Persist
+
+  /** With `isBlocking`, no operation waits, so that simulations repeat exactly. */
+  constructor(path: string, isBlocking: boolean, persist: Persist) {
+    this.path = path
+    this.#isBlocking = isBlocking
+    this.#persist = persist
+  }
+
+  #call(name: Operation, ...values: ReadonlyArray<unknown>): Effect.Effect<number, FileError> {
+    const failed = (error: unknown): FileError => new FileError({ message: String(error) })
+    if (this.#isBlocking) return Effect.try({ try: () => Reflect.apply(Fs[`${name}Sync`], Fs, values), catch: failed })
+    // A descriptor must not be closed during an operation.
+    return Effect.uninterruptible(Effect.callback((resume) => {
+      const done = (error: unknown, result: number): void =>
+        resume(error ? Effect.fail(failed(error)) : Effect.succeed(result))
+      Reflect.apply(Fs[name], Fs, [...values, done])
+    }))
+  }
+
+  #open(path: string, flags: string): Effect.Effect<number, never, Scope.Scope> {
+    return Effect.acquireRelease(
+      this.#persist(this.#call("open", path, flags, 0o600)),
+      (file) => Effect.ignore(this.#call("close", file)),
+      { interruptible: true }
+    )
+  }
+
+  #syncDirectory(): Effect.Effect<void> {
+    // Windows can't open a directory.
+    if (process.platform === "win32") return Effect.void
+    return Effect.scoped(
+      Effect.flatMap(this.#open(dirname(this.path), "r"), (it) => this.#persist(this.#call("fsync", it)))
+    )
+  }
+
+  #pieces(file: number, size: number): Stream.Stream<Uint8Array> {
+    return Stream.unfold(0, (at) => {
+      if (at >= size) return Effect.undefined
+      const piece = Buffer.allocUnsafe(Math.min(pieceBytes, size - at))
+      return Effect.flatMap(
+        Effect.orDie(this.#call("read", file, piece, 0, piece.length, at)),
+        (length) =>
+          length === 0
+            ? Effect.die(new Error(`${this.path} has become shorter`))
+            : Effect.succeed([piece.subarray(0, length), at + length] as const)
+      )
+    })
+  }
+
+  /** Opens the files at once, so that a restore can replace them while the stream runs. */
+  readonly copy = Effect.fnUntraced(
+    function*(this: Files, position: Position, [mainBytes, logBytes]: readonly [number, number]) {
+      const main = this.#pieces(yield* this.#open(this.path, "r"), mainBytes)
+      const log = logBytes === 0 ? Stream.empty : this.#pieces(yield* this.#open(`${this.path}-wal`, "r"), logBytes)
+      return Stream.succeed(encodeHeader({ ...position, mainBytes })).pipe(Stream.concat(main), Stream.concat(log))
+    }
+  )
+
+  /** Deletes the database. The main file goes first, because SQLite ignores a log without it. */
+  remove(): Effect.Effect<void> {
+    const remove = (end: string) => this.#persist(this.#call("rm", this.path + end, { force: true }))
+    return Effect.andThen(Effect.forEach(["", "-wal", "-shm"], remove), this.#syncDirectory())
+  }
+
+  #write(file: number, bytes: Uint8Array, at: number): Effect.Effect<void> {
+    if (bytes.length === 0) return Effect.void
+    return Effect.flatMap(
+      this.#persist(this.#call("write", file, bytes, 0, bytes.length, at)),
+      (length) => this.#write(file, bytes.subarray(length), at + length)
+    )
+  }
+
+  /** Returns functions that write new files, and that put them in place. */
+  readonly #incoming = Effect.fnUntraced(function*(this: Files, { mainBytes }: Header) {
+    const [mainPath, logPath] = [`${this.path}.new`, `${this.path}.new-wal`]
+    const [main, log] = [yield* this.#open(mainPath, "w"), yield* this.#open(logPath, "w")]
+    let at = 0
+    const write = (piece: Uint8Array): Effect.Effect<void> => {
+      const [from, inMain] = [at, Math.max(0, Math.min(piece.length, mainBytes - at))]
+      at += piece.length
+      return Effect.andThen(
+        this.#write(main, piece.subarray(0, inMain), from),
+        this.#write(log, piece.subarray(inMain), from + inMain - mainBytes)
+      )
+    }
+    const install = (file: number, from: string, to: string) =>
+      this.#persist(Effect.andThen(this.#call("fsync", file), this.#call("rename", from, to))).pipe(
+        Effect.andThen(this.#syncDirectory())
+      )
+    return {
+      write,
+      finish: Effect.andThen(install(log, logPath, `${this.path}-wal`), install(main, mainPath, this.path))
+    }
+  })
+
+  /**
+   * Reads the content of a snapshot, and returns its position. `makeRoom` returns false if the
+   * present files can stay, and otherwise closes and removes them.
+   */
+  restore<E>(
+    content: Stream.Stream<Uint8Array, E>,
+    makeRoom: (position: Position) => Effect.Effect<boolean>
+  ): Effect.Effect<Position, E> {
+    return Effect.scoped(Effect.gen({ self: this }, function*() {
+      let beginning = Buffer.alloc(0)
+      let header: Header | undefined
+      let target: { write: (piece: Uint8Array) => Effect.Effect<void>; finish: Effect.Effect<void> } | undefined
+      const scope = yield* Effect.scope
+      const begin = Effect.gen({ self: this }, function*() {
+        header = decodeHeader(beginning)
+        if (!(yield* makeRoom(header))) return
+        target = yield* Scope.provide(this.#incoming(header), scope)
+        yield* target.write(beginning.subarray(headerBytes))
+      })
+      yield* Stream.runForEach(content, (piece) => {
+        if (header !== undefined) return target?.write(piece) ?? Effect.void
+        beginning = Buffer.concat([beginning, piece])
+        return beginning.length < headerBytes ? Effect.void : begin
+      })
+      if (target !== undefined) yield* target.finish
+      return header ?? (yield* Effect.die(new Error("a database of the snapshot is empty")))
+    }))
+  }
+}

@@ -1,0 +1,166 @@
+/** Runs a connection of SQLite for a server: in a process of its own, or in this thread for tests. */
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import { Buffer } from "node:buffer"
+import { type ChildProcess, spawn } from "node:child_process"
+import type { Readable, Writable } from "node:stream"
+import { type Answer, type Call, Frames, perform, toFrame, type Trouble } from "../engine/Calls.ts"
+import { open, type Opened, type Opening, type Role } from "../engine/Roles.ts"
+import { source } from "./ProgramSource.ts"
+
+/** A call has failed for a reason of this machine. */
+export class HostError extends Data.TaggedError("HostError")<Trouble & { readonly isTimeout?: boolean }> {}
+
+type Method<R extends Role, M extends keyof Opened<R>> = Extract<Opened<R>[M], (...values: never) => unknown>
+
+/** Runs calls in order. The connection opens at the first call, and again after its end. */
+export interface Host<R extends Role> {
+  readonly call: <M extends keyof Opened<R> & string>(
+    method: M,
+    values: Parameters<Method<R, M>>,
+    limitMs?: number
+  ) => Effect.Effect<ReturnType<Method<R, M>>, HostError>
+  /** The number of calls without an answer. */
+  readonly load: () => number
+  /** Closes the connection, and fails the calls without an answer. */
+  readonly stop: Effect.Effect<void>
+}
+
+export type MakeHost = <R extends Role>(opening: () => Opening<R>) => Host<R>
+
+const toEffect = (answer: Answer): Effect.Effect<never, HostError> =>
+  "trouble" in answer ? Effect.fail(new HostError(answer.trouble)) : Effect.succeed(answer.value as never)
+
+/** Has no time limits. Nothing here waits, so simulations repeat exactly. */
+export const inThread: MakeHost = (opening) => {
+  let opened: Opened<Role> | undefined
+  return {
+    call: (method, values) =>
+      Effect.suspend(() => toEffect(perform(() => opened ??= open(opening()), { method, values }))),
+    load: () => 0,
+    stop: Effect.sync(() => {
+      opened?.close()
+      opened = undefined
+    })
+  }
+}
+
+interface Waiting {
+  readonly call: Call
+  readonly limitMs: number | undefined
+  readonly resume: (result: Effect.Effect<never, HostError>) => void
+}
+
+class Process {
+  readonly #opening: () => Opening
+  readonly waiting: Array<Waiting> = []
+  #child: ChildProcess | undefined
+  /** Resolves when the previous process has ended, and so has given up its locks. */
+  #ended: Promise<unknown> = Promise.resolve()
+  #sent = 0
+  #isFlushing = false
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(opening: () => Opening) {
+    this.#opening = opening
+  }
+
+  #start(): ChildProcess {
+    // The options of the server, such as a debugger's port or preloaded modules, are not for SQLite.
+    const env = { ...process.env, NODE_OPTIONS: "" }
+    const child = spawn(process.execPath, ["--no-warnings", "-"], {
+      env,
+      stdio: ["pipe", "ignore", "inherit", "pipe", "pipe", "pipe"],
+      windowsHide: true
+    })
+    const onEnd = (how: unknown): void => {
+      if (child === this.#child) this.end({ message: `the process of SQLite has ended (${how})`, isFatal: false })
+    }
+    child.on("error", onEnd).on("exit", (code, signal) => onEnd(signal ?? `exit code ${code}`))
+    for (const pipe of child.stdio ?? []) pipe?.on("error", () => {})
+    const frames = new Frames<Answer>()
+    ;(child.stdio?.[4] as Readable | undefined)?.on("data", (piece: Buffer) => {
+      if (child === this.#child) this.#receive(frames.add(piece))
+    })
+    child.stdin?.end(source)
+    this.#write(child, toFrame(this.#opening()))
+    // The time limit of the first call begins when the connection is open.
+    this.waiting.unshift({ call: { method: "toString", values: [] }, limitMs: undefined, resume: () => {} })
+    return child
+  }
+
+  #write(child: ChildProcess, bytes: Buffer): void {
+    ;(child.stdio?.[3] as Writable | undefined)?.write(bytes)
+  }
+
+  #receive(answers: ReadonlyArray<Answer>): void {
+    if (answers.length === 0) return
+    const answered = this.waiting.splice(0, answers.length)
+    this.#sent -= answers.length
+    this.#watchFirst()
+    for (const [i, answer] of answers.entries()) answered[i]?.resume(toEffect(answer))
+  }
+
+  /** Starts the time limit of the call that the process is running. */
+  #watchFirst(): void {
+    clearTimeout(this.#timer)
+    const [first] = this.waiting
+    if (this.#sent === 0 || first?.limitMs === undefined) return
+    // After a pause of the server, the answer may be there already.
+    const expire = (): void =>
+      void setImmediate(() => {
+        if (this.waiting[0] === first) {
+          this.end({ message: "the time limit is reached", isFatal: false, isTimeout: true })
+        }
+      })
+    this.#timer = setTimeout(expire, first.limitMs)
+  }
+
+  /** Sends the calls of one tick together. */
+  #flushSoon(): void {
+    if (this.#isFlushing) return
+    this.#isFlushing = true
+    void this.#ended.then(() => {
+      this.#isFlushing = false
+      if (this.waiting.length === this.#sent) return
+      const child = this.#child ??= this.#start()
+      const isIdle = this.#sent === 0
+      this.#write(child, Buffer.concat(this.waiting.slice(this.#sent).map(({ call }) => toFrame(call))))
+      this.#sent = this.waiting.length
+      if (isIdle) this.#watchFirst()
+    })
+  }
+
+  add(waiting: Waiting): void {
+    this.waiting.push(waiting)
+    this.#flushSoon()
+  }
+
+  /** Kills the process. After a timeout, the next process gets the calls that have not begun. */
+  end(trouble: Trouble & { readonly isTimeout?: boolean }): Promise<unknown> {
+    const child = this.#child
+    const failed = this.waiting.splice(0, trouble.isTimeout === true ? 1 : Infinity)
+    this.#child = undefined
+    this.#sent = 0
+    clearTimeout(this.#timer)
+    if (child?.pid !== undefined && child.exitCode === null && child.signalCode === null) {
+      this.#ended = new Promise((resolve) => child.once("exit", resolve))
+      child.kill("SIGKILL")
+    }
+    for (const pipe of child?.stdio ?? []) pipe?.destroy()
+    for (const { resume } of failed) resume(Effect.fail(new HostError(trouble)))
+    if (this.waiting.length > 0) this.#flushSoon()
+    return this.#ended
+  }
+}
+
+export const inProcess: MakeHost = (opening) => {
+  const running = new Process(opening)
+  return {
+    call: (method, values, limitMs) =>
+      Effect.callback((resume) => running.add({ call: { method, values }, limitMs, resume })),
+    load: () => running.waiting.length,
+    // SQLite's files survive the end of a process at any moment.
+    stop: Effect.asVoid(Effect.promise(() => running.end({ message: "the database is closed", isFatal: false })))
+  }
+}

@@ -1,0 +1,78 @@
+/** A SQLite database as a state machine beside the key-value store. */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { mkdirSync } from "node:fs"
+import { dirname } from "node:path"
+import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
+import * as Reply from "../../../services/machine/Reply.ts"
+import { type ReadContext, StateMachine } from "../../../services/StateMachine.ts"
+import { orUndefined, queries, type Query, replies, storeCommandOf } from "../model/Messages.ts"
+import { type DatabaseOptions, defaults } from "../model/Options.ts"
+import type { HostError } from "./Host.ts"
+import { Replica } from "./Replica.ts"
+
+export interface Options extends Omit<DatabaseOptions, "migrations"> {
+  /** The SQLite file. */
+  readonly path: string
+  /** Runs SQLite in this thread and without time limits, so that simulations repeat exactly. */
+  readonly isInThread?: boolean | undefined
+}
+
+/** Migrations may rebuild large tables. */
+const migrationMsMax = 600_000
+
+const timeLimit = (limitMs: number): Uint8Array =>
+  replies.encode({
+    _tag: "Failed",
+    reason: "TimeLimit",
+    code: 0,
+    position: 0,
+    message:
+      `the statement took longer than ${limitMs} ms; add an index, change fewer rows at once, or raise statementMsMax`
+  })
+
+const answering = (replica: Replica, { statementMsMax = defaults.statementMsMax }: Options) => {
+  const answer = (query: Query): Effect.Effect<Uint8Array> => {
+    const limitMs = query._tag === "Rehearse" && query.work.isMigration === true ? migrationMsMax : statementMsMax
+    const asked: Effect.Effect<Uint8Array, HostError> = query._tag === "Rehearse"
+      ? replica.rehearse(query.work, limitMs)
+      : replica.present.whenOpen(Effect.suspend(() => replica.readers.read(query.statement, replica.state, limitMs)))
+    return Effect.catch(asked, (error) =>
+      error.isTimeout === true
+        ? Effect.succeed(timeLimit(limitMs))
+        : replica.present.isOpen()
+        ? Effect.succeed(Reply.failure(`this server cannot use its database: ${error.message}`))
+        : answer(query))
+  }
+  const ask = (query: Query, read: ReadContext | undefined): Effect.Effect<Uint8Array> => {
+    if (!replica.isOpen) return Effect.andThen(replica.open, () => ask(query, read))
+    const reply = query._tag === "Read" ? replica.readers.readAtOnce(query.statement, replica.state) : undefined
+    if (reply !== undefined) return Effect.succeed(reply)
+    // A later state is as linearizable as the present one, because the caller is still waiting.
+    return Effect.andThen(read?.leave ?? Effect.void, () => answer(query))
+  }
+  return PromptQueries.make((bytes, read) => {
+    const query = orUndefined(() => queries.decode(bytes))
+    return query === undefined ? Effect.succeed(Reply.unreadable) : ask(query, read)
+  })
+}
+
+const make = Effect.fnUntraced(function*(options: Options) {
+  mkdirSync(dirname(options.path), { recursive: true, mode: 0o700 })
+  const replica = new Replica(options.path, options.isInThread === true)
+  yield* Effect.addFinalizer(() => replica.close)
+  return StateMachine.of({
+    apply: (commands, store) => replica.apply(commands, store),
+    query: answering(replica, options),
+    snapshot: replica.snapshot,
+    restore: (content) => replica.restore(content),
+    isAhead: () => replica.state.revision > replica.position.index,
+    storeCommandOf,
+    roleFor: (kind, request) =>
+      kind === "query" && orUndefined(() => queries.decode(request))?._tag === "Rehearse" ? "write" : undefined
+  })
+})
+
+/** Returns the state machine of one database on one server. */
+export const layer = (options: Options): Layer.Layer<StateMachine> =>
+  Layer.fresh(Layer.effect(StateMachine, make(options)))

@@ -1,0 +1,196 @@
+/**
+ * One server's copy of a database. The log and the snapshots are the truth: the file only saves
+ * the time to rebuild it from them.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Latch from "effect/Latch"
+import * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import * as Reply from "../../../services/machine/Reply.ts"
+import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
+import { StorageError } from "../../../services/Storage.ts"
+import { codecs, decoded } from "../../kv/v2/Messages.ts"
+import type { Position } from "../engine/Journal.ts"
+import type { State, StoreReply } from "../engine/Writer.ts"
+import { storeCommandOf, type Work } from "../model/Messages.ts"
+import { type FileError, Files } from "./Files.ts"
+import { type Host, type HostError, inProcess, inThread } from "./Host.ts"
+import { Readers } from "./Readers.ts"
+
+const beginning: Position = { index: 0, term: 0 }
+
+/** The pause after an error of the disk, and the number of attempts between two lines of the log. */
+const [pauseMs, attemptsPerLine] = [1000, 60]
+
+/** Sends the store its part of a command. Only a transaction whose conditions hold counts as done. */
+const applyPart = (store: ApplyToStore | undefined, { command, ...at }: Committed): Effect.Effect<StoreReply> => {
+  const part = storeCommandOf(command)
+  if (store === undefined || part === undefined || decoded(codecs.command, part)?._tag !== "Write") {
+    return Effect.succeed({ isDone: false, reply: Reply.unreadable })
+  }
+  return Effect.map(store({ ...at, command: part }), (reply) => {
+    const result = reply[0] === Reply.understood ? decoded(codecs.result, reply.subarray(1)) : undefined
+    const isDone = result?._tag === "Done" && (result.result._tag !== "Ran" || result.result.succeeded)
+    return { isDone, reply: isDone ? new Uint8Array() : reply }
+  })
+}
+
+export class Replica {
+  readonly readers: Readers
+  readonly writer: Host<"Writer">
+  /** The state of the file. After a restart, it is ahead of `position`. */
+  state: State = { revision: 0, schema: 0, bytes: 0 }
+  /** The last command that the node has applied. */
+  position = beginning
+  /** Closed while commands are applied, because a rehearsal must not run between their calls. */
+  readonly #idle = Latch.makeUnsafe(true)
+  /** Closed while a snapshot replaces the files. */
+  readonly present = Latch.makeUnsafe(true)
+  readonly #files: Files
+  /** Holds the files that a snapshot is reading. */
+  #copying: Scope.Closeable | undefined
+  /** The positions of the last two snapshots. A restart may need the earlier one. */
+  #snapshots: readonly [number, number] = [0, 0]
+
+  constructor(path: string, isInThread: boolean) {
+    const makeHost = isInThread ? inThread : inProcess
+    this.#files = new Files(path, isInThread, (operation) => this.#persist(operation))
+    this.readers = new Readers(path, makeHost)
+    this.writer = makeHost(() => ({ role: "Writer", options: { path, isFrozen: this.#copying !== undefined } }))
+  }
+
+  /** Tries again until it succeeds, because no server may skip a command. */
+  #persist<A>(operation: Effect.Effect<A, HostError | FileError>, attempt = 0): Effect.Effect<A> {
+    return Effect.catch(operation, (error) => {
+      const { path } = this.#files
+      if (error._tag === "HostError" && error.isFatal) {
+        return Effect.die(new StorageError({ reason: "Corrupt", path, message: `${path}: ${error.message}` }))
+      }
+      const text = "cannot write a database, and tries again until it can: free some disk space, or check the disk"
+      const line = Effect.annotateLogs(Effect.logError(text), { path, problem: error.message })
+      return (attempt % attemptsPerLine === 0 ? line : Effect.void).pipe(
+        Effect.andThen(Effect.sleep(pauseMs)),
+        Effect.andThen(() => this.#persist(operation, attempt + 1))
+      )
+    })
+  }
+
+  readonly stop: Effect.Effect<void> = Effect.suspend(() => Effect.andThen(this.readers.stop, this.writer.stop))
+
+  readonly close: Effect.Effect<void> = Effect.suspend(() => {
+    const copying = this.#copying
+    this.#copying = undefined
+    this.present.closeUnsafe()
+    this.#idle.closeUnsafe()
+    return Effect.andThen(this.stop, copying === undefined ? Effect.void : Scope.close(copying, Exit.void))
+  })
+
+  #readState(): Effect.Effect<void> {
+    return Effect.map(this.#persist(this.writer.call("state", [])), (state) => void (this.state = state))
+  }
+
+  /** Removes the file, unless it continues `position`. Returns true if it has done so. */
+  #makeRoom(position: Position): Effect.Effect<boolean> {
+    // A damaged file continues nothing.
+    const asked = Effect.catchIf(
+      this.writer.call("continues", [position]),
+      ({ isFatal }) => isFatal,
+      () => Effect.succeed(false)
+    )
+    return Effect.flatMap(
+      this.#persist(asked),
+      (isKept) => isKept ? Effect.succeed(false) : Effect.as(Effect.andThen(this.stop, this.#files.remove()), true)
+    )
+  }
+
+  #isOpen = false
+
+  /** Opens the file, if no snapshot has done so. The node then begins with the first command. */
+  readonly open: Effect.Effect<void> = Effect.suspend(() =>
+    this.#isOpen ? Effect.void : this.#alone(Effect.andThen(this.#makeRoom(beginning), this.#readState()))
+  )
+
+  get isOpen(): boolean {
+    return this.#isOpen
+  }
+
+  #alone<E>(replace: Effect.Effect<void, E>): Effect.Effect<void, E> {
+    this.present.closeUnsafe()
+    this.#idle.closeUnsafe()
+    return Effect.map(replace, () => {
+      this.#isOpen = true
+      this.present.openUnsafe()
+      this.#idle.openUnsafe()
+    })
+  }
+
+  readonly apply = Effect.fnUntraced(
+    function*(this: Replica, commands: ReadonlyArray<Committed>, store?: ApplyToStore) {
+      if (!this.#isOpen) yield* this.open
+      // The store must get each part once, however often the writer asks.
+      const stored = new Map<number, StoreReply>()
+      let byIndex: ReadonlyMap<number, Committed> | undefined
+      const attempt = Effect.gen({ self: this }, function*() {
+        let progress = yield* this.writer.call("apply", [commands, this.position.index, this.#snapshots[0]])
+        while (progress._tag === "Store") {
+          byIndex ??= new Map(commands.map((one) => [one.index, one]))
+          const reply = stored.get(progress.index) ??
+            (yield* applyPart(store, byIndex.get(progress.index) as Committed))
+          stored.set(progress.index, reply)
+          progress = yield* this.writer.call("resume", [reply])
+        }
+        return progress
+      })
+      this.#idle.closeUnsafe()
+      const { replies, state } = yield* this.#persist(attempt)
+      const { index, term } = commands.at(-1) ?? this.position
+      this.position = { index, term }
+      this.state = state
+      this.#idle.openUnsafe()
+      return replies
+    }
+  )
+
+  rehearse(work: Work, limitMs: number): Effect.Effect<Uint8Array, HostError> {
+    return Effect.suspend(() =>
+      this.#idle.isOpen()
+        ? this.writer.call("rehearse", [work], limitMs)
+        : Effect.andThen(this.#idle.await, () => this.rehearse(work, limitMs))
+    )
+  }
+
+  #endCopy(scope: Scope.Closeable | undefined): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      if (scope === undefined || scope !== this.#copying) return Effect.void
+      this.#copying = undefined
+      const thaw = this.present.isOpen() ? Effect.ignore(this.writer.call("thaw", [])) : Effect.void
+      return Effect.andThen(Scope.close(scope, Exit.void), thaw)
+    })
+  }
+
+  /** See `StateMachine.snapshot`. It copies no pages before its stream runs. */
+  readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>> = Effect.gen({ self: this }, function*() {
+    yield* this.open
+    // The node never runs the stream of a snapshot that has failed before.
+    yield* this.#endCopy(this.#copying)
+    const scope = this.#copying = Scope.makeUnsafe()
+    const sizes = yield* this.#persist(this.writer.call("freeze", []))
+    this.#snapshots = [this.#snapshots[1], this.position.index]
+    const content = yield* Scope.provide(this.#files.copy(this.position, sizes), scope)
+    return Stream.ensuring(content, this.#endCopy(scope))
+  })
+
+  /** Keeps the present file if it has the state of the snapshot, or a later one. */
+  restore<E>(content: Stream.Stream<Uint8Array, E>): Effect.Effect<void, E> {
+    return Effect.suspend(() =>
+      this.#alone(
+        Effect.flatMap(this.#files.restore(content, (position) => this.#makeRoom(position)), ({ index, term }) => {
+          this.position = { index, term }
+          this.#snapshots = [0, index]
+          return this.#readState()
+        })
+      )
+    )
+  }
+}
