@@ -2,10 +2,12 @@
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
 import { randomFillSync } from "node:crypto"
 import * as NamedRequests from "../../../services/machine/NamedRequests.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
-import type { RaftClient } from "../../../services/RaftClient.ts"
+import { type RaftClient, subscribe } from "../../../services/RaftClient.ts"
+import type { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import type { Reading } from "../../kv/Arguments.ts"
 import { readWith } from "../../kv/client/StoreAccess.ts"
 import { machinePrefix } from "../model/Limits.ts"
@@ -16,6 +18,8 @@ import {
   queries,
   type Query,
   replies,
+  type Subscription,
+  subscriptions,
   type Work
 } from "../model/Messages.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
@@ -47,9 +51,14 @@ export const circumstances: Effect.Effect<Pick<Work, "timeMs" | "seed">> = Effec
 export interface Access {
   readonly ask: (query: Query, reading?: Reading) => Effect.Effect<Outcome, SqlFailure>
   readonly propose: (command: Command, store?: Uint8Array) => Effect.Effect<Outcome, SqlFailure>
+  /** Returns the messages of one server. It doesn't connect again after a failure. */
+  readonly subscribe: (
+    subscription: Subscription,
+    options?: { readonly atLeader?: boolean | undefined }
+  ) => Stream.Stream<Uint8Array, SubscriptionFailed | DatabaseError>
 }
 
-const noDatabase = (name: string, { message }: Reply.Malformed): DatabaseError =>
+const noDatabase = (name: string, { message }: { readonly message: string }): DatabaseError =>
   new DatabaseError({
     reason: "NoDatabase",
     message: message.includes("has no state machine") || message.includes("no server has")
@@ -68,7 +77,12 @@ export const make = (client: Client, name: string): Access => {
     ask: (query, reading = {}) =>
       Effect.flatMap(readWith(client, NamedRequests.encode(machine, queries.encode(query)), reading), decode),
     propose: (command, store) =>
-      Effect.flatMap(client.propose(NamedRequests.encode(machine, encodeCommand(command, store))), decode)
+      Effect.flatMap(client.propose(NamedRequests.encode(machine, encodeCommand(command, store))), decode),
+    subscribe: (subscription, options) =>
+      Stream.mapError(
+        subscribe(client, NamedRequests.encode(machine, subscriptions.encode(subscription)), options),
+        (error) => error.message.includes("has no state machine") ? noDatabase(name, error) : error
+      )
   }
 }
 

@@ -5,6 +5,7 @@
  * command = 16 · Command | 17 · a command of the store, as bytes · Command
  * query   = 16 · Query
  * reply   = 0 · Outcome
+ * subscription = 16 · Subscription, whose case decides the format of the messages
  * ```
  *
  * The process that runs SQLite loads this module, so it imports nothing from Effect.
@@ -75,6 +76,12 @@ const query = union({
   Rehearse: struct({ work })
 })
 export type Query = TypeOf<typeof query>
+
+const subscription = union({
+  /** Delivers the changes of a table from revision `from`, which belongs to `clusterId`. */
+  Watch: struct({ table: text, from: count }, { clusterId: text })
+})
+export type Subscription = TypeOf<typeof subscription>
 
 const result = struct({ columns: list(text), rows: list(list(value)), changes: count, lastInsertRowid: value }, {
   /** The hash of the rows. Only rehearsals have it. */
@@ -147,6 +154,7 @@ const plain = codecOf(plainKind, command)
 const joint = codecOf(jointKind, struct({ store: bytes, command }))
 
 export const queries = codecOf(plainKind, query)
+export const subscriptions = codecOf(plainKind, subscription)
 export const replies = codecOf(understood, outcome)
 
 /** Encodes a command. With `store`, it takes effect together with that command of the store. */

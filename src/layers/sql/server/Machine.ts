@@ -1,12 +1,14 @@
 /** A SQLite database as a state machine beside the key-value store. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
 import { mkdirSync } from "node:fs"
 import { dirname } from "node:path"
 import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
+import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import { type ReadContext, StateMachine } from "../../../services/StateMachine.ts"
-import { orUndefined, queries, type Query, replies, storeCommandOf } from "../model/Messages.ts"
+import { orUndefined, queries, type Query, replies, storeCommandOf, subscriptions } from "../model/Messages.ts"
 import { type DatabaseOptions, defaults } from "../model/Options.ts"
 import type { HostError } from "./Host.ts"
 import { Replica } from "./Replica.ts"
@@ -57,6 +59,20 @@ const answering = (replica: Replica, { statementMsMax = defaults.statementMsMax 
   })
 }
 
+const refuse = (message: string): Stream.Stream<never, SubscriptionFailed> =>
+  Stream.fail(new SubscriptionFailed({ reason: "Refused", message }))
+
+const subscribing = (replica: Replica): NonNullable<StateMachine["Service"]["subscribe"]> => (bytes) => {
+  const subscription = orUndefined(() => subscriptions.decode(bytes))
+  if (subscription === undefined) return refuse("this server can't read the subscription; upgrade it")
+  return Stream.unwrap(Effect.map(replica.open, () => {
+    switch (subscription._tag) {
+      case "Watch":
+        return refuse("this server has no watches of tables")
+    }
+  }))
+}
+
 const make = Effect.fnUntraced(function*(options: Options) {
   mkdirSync(dirname(options.path), { recursive: true, mode: 0o700 })
   const replica = new Replica(options.path, options.isInThread === true)
@@ -64,6 +80,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   return StateMachine.of({
     apply: (commands, store) => replica.apply(commands, store),
     query: answering(replica, options),
+    subscribe: subscribing(replica),
     snapshot: replica.snapshot,
     restore: (content) => replica.restore(content),
     isAhead: () => replica.state.revision > replica.position.index,
