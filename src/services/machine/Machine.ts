@@ -9,6 +9,7 @@ import type { LogIndex, Term } from "../../domain/Entry.ts"
 import type { Renumbering } from "../../domain/Numbering.ts"
 import type { ProposeError, Role, SubscriptionFailed } from "../RaftErrors.ts"
 import type { Limit } from "../status/LimitAdvice.ts"
+import type { MachineStatus } from "../status/MachineStatus.ts"
 import type { SchemaLayout } from "./SchemaLayout.ts"
 import type { Codec } from "./ValueCodec.ts"
 
@@ -154,6 +155,8 @@ export class StateMachine extends Context.Service<StateMachine, {
    * `titan status`, metrics and the log. It should be quick.
    */
   readonly limits?: () => ReadonlyArray<Limit>
+  /** Describes a machine beside the key-value store in the server's status. It should be quick. */
+  readonly status?: () => Omit<MachineStatus, "name">
   /**
    * Returns the role that a client's token needs for a request. By default, commands need `write`,
    * and queries and subscriptions need `read`. The machine can only require more, such as `write`
@@ -441,6 +444,8 @@ export interface NamedMachines {
   readonly problemWith: (commands: ReadonlyArray<Pick<Committed, "index" | "command">>) => string | undefined
   /** True if a machine could misread commands from before the present state. */
   readonly mayMisread: () => boolean
+  /** Returns the status of each machine that reports one. */
+  readonly statuses: () => ReadonlyArray<MachineStatus>
 }
 
 /**

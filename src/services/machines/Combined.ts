@@ -176,7 +176,8 @@ const describe = (parts: Parts): NamedMachines => {
       }
       return undefined
     },
-    mayMisread: () => [...parts.values()].some((part) => part.mayMisread)
+    mayMisread: () => [...parts.values()].some((part) => part.mayMisread),
+    statuses: () => [...parts].flatMap(([name, { machine }]) => machine.status ? { name, ...machine.status() } : [])
   }
 }
 

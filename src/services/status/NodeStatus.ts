@@ -10,6 +10,7 @@ import type { Snapshot } from "../../domain/Snapshot.ts"
 import type { Contact } from "../Transport.ts"
 import type { Gap } from "./LeaderlessClock.ts"
 import type { Limit } from "./LimitAdvice.ts"
+import type { MachineStatus } from "./MachineStatus.ts"
 
 /**
  * The status of a node, and its view of the cluster.
@@ -99,6 +100,8 @@ export interface Status {
   readonly timeline?: string | undefined
   /** The certificates with which this server works, if it uses TLS. */
   readonly certificates?: ReadonlyArray<Certificate> | undefined
+  /** The state machines beside the store that report their status, such as SQL databases. */
+  readonly machines?: ReadonlyArray<MachineStatus> | undefined
 }
 
 /**
@@ -149,6 +152,7 @@ type Around =
   | "limits"
   | "timeline"
   | "certificates"
+  | "machines"
 
 /**
  * The progress of another member, as its leader knows it.

@@ -6,6 +6,7 @@ import * as Schema from "effect/Schema"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { majority } from "../../domain/Quorum.ts"
+import { MachineStatus } from "./MachineStatus.ts"
 import type { Status } from "./NodeStatus.ts"
 import * as Readiness from "./Readiness.ts"
 
@@ -121,7 +122,9 @@ const addedFields = {
    */
   timeline: Schema.optionalKey(Schema.String),
   /** The certificates in use and when they expire, in milliseconds since 1970. */
-  certificates: Schema.optionalKey(Schema.Array(Schema.Struct({ name: Schema.String, validUntilMs: Schema.Finite })))
+  certificates: Schema.optionalKey(Schema.Array(Schema.Struct({ name: Schema.String, validUntilMs: Schema.Finite }))),
+  /** The state machines beside the store that report their status, such as SQL databases. */
+  machines: Schema.optionalKey(Schema.Array(MachineStatus))
 }
 
 /**
@@ -248,7 +251,8 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
   supportedLevels: Object.fromEntries(status.supportedLevels ?? []),
   ...(status.limits === undefined ? {} : { limits: status.limits }),
   ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
-  ...(status.certificates === undefined ? {} : { certificates: status.certificates })
+  ...(status.certificates === undefined ? {} : { certificates: status.certificates }),
+  ...(status.machines?.length ? { machines: status.machines } : {})
 })
 
 /** Converts the `Status` of a node. Example: `report(yield* node.status, (id) => urls[id])`. */

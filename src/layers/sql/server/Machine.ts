@@ -84,6 +84,11 @@ const make = Effect.fnUntraced(function*(options: Options) {
     snapshot: replica.snapshot,
     restore: (content) => replica.restore(content),
     isAhead: () => replica.state.revision > replica.position.index,
+    status: () => {
+      const [writeProblem] = replica.problems.values()
+      const { bytes, revision } = replica.state
+      return { bytes, revision, ...(writeProblem === undefined ? {} : { writeProblem }) }
+    },
     storeCommandOf,
     roleFor: (kind, request) =>
       kind === "query" && orUndefined(() => queries.decode(request))?._tag === "Rehearse" ? "write" : undefined

@@ -60,6 +60,9 @@ export class Replica {
     this.writer = makeHost(() => ({ role: "Writer", options: { path, isFrozen: this.#copying !== undefined } }))
   }
 
+  /** The errors of the operations that are waiting for their next attempt. */
+  readonly problems = new Map<object, string>()
+
   /** Tries again until it succeeds, because no server may skip a command. */
   #persist<A>(operation: Effect.Effect<A, HostError | FileError>, attempt = 0): Effect.Effect<A> {
     return Effect.catch(operation, (error) => {
@@ -69,9 +72,11 @@ export class Replica {
       }
       const text = "cannot write a database, and tries again until it can: free some disk space, or check the disk"
       const line = Effect.annotateLogs(Effect.logError(text), { path, problem: error.message })
+      this.problems.set(operation, error.message)
       return (attempt % attemptsPerLine === 0 ? line : Effect.void).pipe(
         Effect.andThen(Effect.sleep(pauseMs)),
-        Effect.andThen(() => this.#persist(operation, attempt + 1))
+        Effect.andThen(() => this.#persist(operation, attempt + 1)),
+        attempt === 0 ? Effect.ensuring(Effect.sync(() => this.problems.delete(operation))) : (again) => again
       )
     })
   }

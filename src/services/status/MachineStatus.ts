@@ -1,0 +1,27 @@
+/** The status of the state machines beside the store. */
+import * as Schema from "effect/Schema"
+
+/** One server's copy of a state machine. The database `shop` has the name `sql.shop`. */
+export const MachineStatus = Schema.Struct({
+  name: Schema.String,
+  bytes: Schema.Finite,
+  /** The log index of its last command. */
+  revision: Schema.Int,
+  /** The error of a write to its own files, while the server tries that write again. */
+  writeProblem: Schema.optionalKey(Schema.String),
+  /** Counts of events since the server started, for metrics. */
+  counts: Schema.optionalKey(Schema.Record(Schema.String, Schema.Finite))
+})
+export type MachineStatus = typeof MachineStatus.Type
+
+/** Returns the name of the SQL database that a state machine is, if it is one. */
+export const databaseOf = (machine: string): string | undefined => /^sql\.(.+)$/.exec(machine)?.[1]
+
+/** Returns the SQL databases of a server, under their own names. */
+export const databasesIn = (
+  { machines = [] }: { readonly machines?: ReadonlyArray<MachineStatus> | undefined }
+): ReadonlyArray<MachineStatus> =>
+  machines.flatMap((machine) => {
+    const name = databaseOf(machine.name)
+    return name === undefined ? [] : { ...machine, name }
+  })
