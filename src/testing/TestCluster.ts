@@ -27,6 +27,7 @@ import { ClusterPicture } from "./cluster/ClusterPicture.ts"
 import { connect } from "./cluster/Connection.ts"
 import { Nodes } from "./cluster/Nodes.ts"
 import { Process } from "./cluster/Process.ts"
+import * as Program from "./cluster/Program.ts"
 import { Watch } from "./cluster/Watch.ts"
 import { CurrentRecorder, type Recorder } from "./picture/Recorder.ts"
 import { Figure3, type Violation } from "./rules/Figure3.ts"
@@ -61,6 +62,8 @@ export interface TestCluster {
    * Throws if the node is down.
    */
   readonly machine: (id: NodeId) => StateMachine["Service"]
+  /** Returns the path of a node's SQLite file. Delete or damage it only while the node is down. */
+  readonly databaseFile: (id: NodeId, name: string) => string
   readonly running: () => ReadonlyArray<NodeId>
   /**
    * Runs a check of the test's own. An error that it throws becomes the cluster's violation, unless
@@ -112,6 +115,8 @@ const optionNames: KnownOptions.Names<Options> = {
   size: true,
   spares: true,
   stateMachine: true,
+  databases: true,
+  machines: true,
   seed: true,
   settings: true,
   network: true,
@@ -151,6 +156,9 @@ const tapOf = (
     }
   }
 }
+
+const laterConfigurations = (statuses: ReadonlyArray<RaftNode.Status>, index: number) =>
+  statuses.filter(({ configurationIndex }) => configurationIndex > index).map(({ configuration }) => configuration)
 
 /**
  * Starts a cluster that runs until the scope of the test closes.
@@ -212,7 +220,9 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   const figure3 = new Figure3(diskOf)
   figure3.configuration = first
   const watch = new Watch(figure3, diskOf, options.observe, recorder)
-  const nodes = new Nodes(options, { ids, first, network, watch, disks, processes, parent: yield* Scope.Scope })
+  const { databaseFile, seeded, stateMachine } = yield* Program.make(options)
+  const parent = yield* Scope.Scope
+  const nodes = new Nodes({ ...options, stateMachine }, { ids, first, network, watch, disks, processes, parent })
   const { of, up } = nodes
   yield* Effect.addFinalizer((exit) =>
     Effect.andThen(
@@ -229,13 +239,14 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   const client = yield* RaftClient.make({ endpoints: ids }, connect({ node, running, processes }))
   const cluster: TestCluster = {
     ids,
-    client: picture?.client(client) ?? client,
+    client: seeded(picture?.client(client) ?? client),
     network,
     disks,
     processes,
     figure3,
     node,
     machine: (id) => of(up, id).machine,
+    databaseFile: (id, name) => databaseFile(nodes.known(id), name),
     running,
     guard: (check) => watch.guard(check),
     violation: () => watch.violation,
@@ -249,8 +260,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     restart: nodes.start,
     mayBeInForce: Effect.map(nodes.statuses, (statuses) => [
       figure3.committedConfiguration ?? first,
-      ...statuses.filter(({ configurationIndex }) => configurationIndex > figure3.committed.length)
-        .map(({ configuration }) => configuration)
+      ...laterConfigurations(statuses, figure3.committed.length)
     ]),
     statuses: nodes.statuses,
     leader: nodes.leader

@@ -75,7 +75,7 @@ const applyMixed = Effect.fnUntraced(function*(store: Machine, parts: Parts, com
   const toStore: ApplyToStore = (command) => Effect.map(store.apply([command]), ([reply = Reply.unreadable]) => reply)
   /** The machine whose share contains commands for the store. They follow the store's own share. */
   let joined: string | undefined
-  /** Apart from that, the machines don't depend on each other, so each applies its share at once. */
+  /** The machines are otherwise independent, so each applies its share at once. */
   const applyShares = Effect.fnUntraced(function*() {
     const ordered = [...shares].toSorted(([a], [b]) => Number(a === joined) - Number(b === joined))
     for (const [name, { commands, positions }] of ordered) {

@@ -2,7 +2,9 @@ import type * as Layer from "effect/Layer"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { Numbering } from "../../domain/Numbering.ts"
 import type { Settings } from "../../domain/Settings.ts"
+import type { Machines } from "../../layers/kv/Store.ts"
 import type * as TransportMemory from "../../layers/peer/TransportMemory.ts"
+import type { Databases } from "../../layers/sql/model/Options.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import type { Storage, StorageError } from "../../services/Storage.ts"
 import type { Observed } from "../rules/Observed.ts"
@@ -21,7 +23,15 @@ export interface Options {
    * are added (`RaftNode.reconfigure`). Default 0.
    */
   readonly spares?: number
-  readonly stateMachine: Layer.Layer<StateMachine>
+  /** The state machine of every node. Default: the store, with `databases` and `machines`. */
+  readonly stateMachine?: Layer.Layer<StateMachine>
+  /**
+   * SQL databases beside the store, as a server takes them. Each node has temporary files, which
+   * survive its crashes. Statements have no time limit.
+   */
+  readonly databases?: Databases
+  /** State machines beside the store, by name. */
+  readonly machines?: Machines
   /** The seed of everything random: election timeouts and the network. */
   readonly seed: number
   /** Unlike on a server, `electionGraceMsMax` is 0 by default, so that timeouts are fixed. */

@@ -25,9 +25,11 @@ import * as RaftNode from "../../services/RaftNode.ts"
 import { StateMachine } from "../../services/StateMachine.ts"
 import { Storage, type StorageError } from "../../services/Storage.ts"
 import { Transport } from "../../services/Transport.ts"
-import type { Options } from "./ClusterOptions.ts"
+import type { Options as ClusterOptions } from "./ClusterOptions.ts"
 import type { Process } from "./Process.ts"
 import type { Watch } from "./Watch.ts"
+
+type Options = ClusterOptions & Required<Pick<ClusterOptions, "stateMachine">>
 
 /** Tells the layers of a node which one they are built for. */
 export const StartingNode = Context.Reference<NodeId>("titan/testing/StartingNode", { defaultValue: () => "" })

@@ -1,6 +1,5 @@
 /** Sends the requests of one database, and decodes their replies. */
 import * as Clock from "effect/Clock"
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { randomFillSync } from "node:crypto"
@@ -24,7 +23,10 @@ import {
 } from "../model/Messages.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 
-export type Client = Pick<RaftClient["Service"], "propose" | "read" | "readStale" | "subscribe">
+export type Client = Pick<RaftClient["Service"], "propose" | "read" | "readStale" | "subscribe"> & {
+  /** Makes the seeds of `random()` and `randomblob()`, so that tests repeat exactly. */
+  readonly seeds?: (bytes: number) => Uint8Array
+}
 
 const seedBytes = 16
 
@@ -37,18 +39,9 @@ const secureSeed = (): Uint8Array => {
   return seed
 }
 
-/** Makes the seeds of `random()` and `randomblob()`. Simulations replace it. */
-export const Seeds = Context.Reference<() => Uint8Array>("titan/sql/Seeds", { defaultValue: () => secureSeed })
-
-/** Returns the time and the seed for the statements of one transaction. */
-export const circumstances: Effect.Effect<Pick<Work, "timeMs" | "seed">> = Effect.withFiber((fiber) =>
-  Effect.succeed({
-    timeMs: Math.max(0, Math.floor(fiber.getRef(Clock.Clock).currentTimeMillisUnsafe())),
-    seed: fiber.getRef(Seeds)()
-  })
-)
-
 export interface Access {
+  /** Returns the time and the seed for the statements of one transaction. */
+  readonly circumstances: Effect.Effect<Pick<Work, "timeMs" | "seed">>
   readonly ask: (query: Query, reading?: Reading) => Effect.Effect<Outcome, SqlFailure>
   readonly propose: (command: Command, store?: Uint8Array) => Effect.Effect<Outcome, SqlFailure>
   /** Returns the messages of one server. It doesn't connect again after a failure. */
@@ -74,6 +67,12 @@ export const make = (client: Client, name: string): Access => {
       (error) => error.reason === "TooNew" ? noDatabase(name, error) : error
     )
   return {
+    circumstances: Effect.withFiber((fiber) =>
+      Effect.succeed({
+        timeMs: Math.max(0, Math.floor(fiber.getRef(Clock.Clock).currentTimeMillisUnsafe())),
+        seed: client.seeds?.(seedBytes) ?? secureSeed()
+      })
+    ),
     ask: (query, reading = {}) =>
       Effect.flatMap(readWith(client, NamedRequests.encode(machine, queries.encode(query)), reading), decode),
     propose: (command, store) =>

@@ -15,7 +15,7 @@ import * as Txn from "../../kv/client/Txn.ts"
 import { codecs } from "../../kv/v2/Messages.ts"
 import { transactionStatementsMax } from "../model/Limits.ts"
 import type { Proof, Seen, Statement, StatementResult, Work } from "../model/Messages.ts"
-import { type Access, circumstances, unexpected } from "./Access.ts"
+import { type Access, unexpected } from "./Access.ts"
 import { conflict, DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
 import type * as Service from "./Service.ts"
 import * as Statements from "./Statements.ts"
@@ -214,7 +214,7 @@ const pauseMsMax = 50
 const turnMsMax = 10_000
 
 export const make = (access: Access): Pick<Service.Database, "transaction" | "begin"> => {
-  const begin = Effect.map(circumstances, (given) => new Attempt(access, given))
+  const begin = Effect.map(access.circumstances, (given) => new Attempt(access, given))
   /** Transactions that have met a conflict take turns, because at most one of them could win. */
   const turns = Semaphore.makeUnsafe(1)
   const inTurn = <A, E, R>(effect: Effect.Effect<A, E, R>) =>

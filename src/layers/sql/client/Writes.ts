@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import type { Proof, Statement, Work } from "../model/Messages.ts"
 import { TextCache } from "../model/TextCache.ts"
-import { type Access, circumstances, unexpected } from "./Access.ts"
+import { type Access, unexpected } from "./Access.ts"
 import { conflict, fromFailure, type SqlFailure } from "./DatabaseError.ts"
 import type { Result } from "./Service.ts"
 import { toResult } from "./Statements.ts"
@@ -44,7 +44,7 @@ export const make = (access: Access): Write => {
       return commit(work, outcome.proof, attempt)
     })
   return (statements, options) =>
-    Effect.flatMap(circumstances, ({ seed, timeMs }) => {
+    Effect.flatMap(access.circumstances, ({ seed, timeMs }) => {
       const work: Work = { timeMs, seed, statements, ...options }
       return known !== undefined && options === undefined && statements.every(({ sql }) => brief.get(sql))
         ? commit(work, known, 1)

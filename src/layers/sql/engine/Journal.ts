@@ -29,7 +29,7 @@ export interface Head {
   readonly schema: number
 }
 
-/** Each row has the commands of one transaction of SQLite: those after `previous` up to `revision`. */
+/** A row has the commands of one SQLite transaction: those after `previous` up to `revision`. */
 const table = `${ownPrefix}_journal`
 
 /** The most rows that one call deletes, so that no command waits long. */

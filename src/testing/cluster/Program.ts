@@ -1,0 +1,72 @@
+/** Builds the state machine of a test cluster's nodes from its options. */
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import type * as Scope from "effect/Scope"
+import { mkdtempSync, rmSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import type { NodeId } from "../../domain/NodeId.ts"
+import * as Store from "../../layers/kv/Store.ts"
+import type { Client } from "../../layers/sql/client/Access.ts"
+import { machinePrefix, nameProblem } from "../../layers/sql/model/Limits.ts"
+import type { Databases } from "../../layers/sql/model/Options.ts"
+import { SettingsError } from "../../services/RaftErrors.ts"
+import type { StateMachine } from "../../services/StateMachine.ts"
+import { Draws } from "../simulation/Draws.ts"
+import type { Options } from "./ClusterOptions.ts"
+import { StartingNode } from "./Nodes.ts"
+
+interface Program {
+  readonly stateMachine: Layer.Layer<StateMachine>
+  readonly databaseFile: (id: NodeId, name: string) => string
+  /** Gives the statements of a client random numbers that the cluster's seed determines. */
+  readonly seeded: <C extends Client>(client: C) => C
+}
+
+const noDatabase = (name: string): never => {
+  throw new Error(`the cluster has no database ${name}`)
+}
+
+const temporaryDirectory = Effect.acquireRelease(
+  Effect.sync(() => mkdtempSync(join(tmpdir(), "titan-databases-"))),
+  (directory) => Effect.sync(() => rmSync(directory, { recursive: true, force: true }))
+)
+
+const withDatabases = Effect.fnUntraced(function*(databases: Databases, { machines, seed }: Options) {
+  const message = Object.keys(databases).map(nameProblem).find((problem) => problem !== undefined)
+  if (message !== undefined) throw new SettingsError({ message })
+  const Machine = yield* Effect.promise(() => import("../../layers/sql/server/Machine.ts"))
+  const directory = yield* temporaryDirectory
+  const databaseFile: Program["databaseFile"] = (id, name) =>
+    Object.hasOwn(databases, name) ? join(directory, id, "sql", `${name}.db`) : noDatabase(name)
+  const machinesOf = (id: NodeId): Store.Machines =>
+    Object.fromEntries(
+      Object.entries(databases).map(([name, options]) => [
+        machinePrefix + name,
+        Machine.layer({ ...options, path: databaseFile(id, name), isInThread: true })
+      ])
+    )
+  const draws = new Draws(seed)
+  const seeds = (length: number): Uint8Array => Uint8Array.from({ length }, () => draws.below(256))
+  const program: Program = {
+    stateMachine: Layer.unwrap(
+      Effect.map(StartingNode, (id) => Store.layerWithMachines({ ...machines, ...machinesOf(id) }))
+    ),
+    databaseFile,
+    seeded: (client) => ({ ...client, seeds })
+  }
+  return program
+})
+
+export const make = (options: Options): Effect.Effect<Program, never, Scope.Scope> => {
+  const { databases, machines, stateMachine } = options
+  if (stateMachine !== undefined && (databases ?? machines) !== undefined) {
+    const message = "databases and machines run beside the key-value store, so leave out stateMachine"
+    throw new SettingsError({ message })
+  }
+  return databases !== undefined ? withDatabases(databases, options) : Effect.succeed({
+    stateMachine: stateMachine ?? Store.layerWithMachines(machines ?? {}),
+    databaseFile: (_, name) => noDatabase(name),
+    seeded: (client) => client
+  })
+}

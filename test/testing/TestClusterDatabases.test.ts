@@ -1,0 +1,49 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import { existsSync } from "node:fs"
+import * as Store from "../../src/layers/kv/Store.ts"
+import * as Database from "../../src/layers/sql/Database.ts"
+import * as TestCluster from "../../src/testing/TestCluster.ts"
+
+const start = Effect.fnUntraced(function*(seed: number) {
+  const cluster = yield* TestCluster.make({ size: 3, seed, databases: { shop: {} } })
+  const shop = Database.make(cluster.client, "shop")
+  yield* TestCluster.whileTimePasses(shop.migrate("create table orders (item text, token default (random()))"))
+  yield* TestCluster.whileTimePasses(shop.run("insert into orders (item) values ('tea')"))
+  return { cluster, shop }
+})
+
+describe("a test cluster with databases", () => {
+  it.effect("keeps a node's file through a crash, and removes it at the end", () =>
+    Effect.gen(function*() {
+      const file = yield* Effect.scoped(Effect.gen(function*() {
+        const { cluster, shop } = yield* start(1)
+        const file = cluster.databaseFile(yield* Effect.map(cluster.leader, String), "shop")
+        yield* Effect.forEach(cluster.ids, (id) => cluster.crash(id))
+        assert.isTrue(existsSync(file))
+        yield* Effect.forEach(cluster.ids, cluster.restart)
+        assert.deepEqual(yield* TestCluster.whileTimePasses(shop.all("select item from orders")), [{ item: "tea" }])
+        return file
+      }))
+      assert.isFalse(existsSync(file))
+    }))
+
+  it.effect("takes random numbers from its seed", () =>
+    Effect.gen(function*() {
+      const token = (seed: number) =>
+        Effect.scoped(
+          Effect.flatMap(start(seed), ({ shop }) => TestCluster.whileTimePasses(shop.get("select token from orders")))
+        )
+      assert.deepEqual(yield* token(1), yield* token(1))
+      assert.notDeepEqual(yield* token(1), yield* token(2))
+    }))
+
+  it.effect("refuses another state machine, and a name that servers refuse", () =>
+    Effect.gen(function*() {
+      const refusal = (options: Partial<TestCluster.Options>) =>
+        TestCluster.make({ size: 1, seed: 1, ...options }).pipe(Effect.sandbox, Effect.flip, Effect.map(Cause.pretty))
+      assert.include(yield* refusal({ databases: { shop: {} }, stateMachine: Store.layer }), "leave out stateMachine")
+      assert.include(yield* refusal({ databases: { "../shop": {} } }), "../shop")
+    }))
+})
