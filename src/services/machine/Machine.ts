@@ -174,6 +174,11 @@ export class StateMachine extends Context.Service<StateMachine, {
    * its own files does after a restart. The node takes no snapshot meanwhile.
    */
   readonly isAhead?: () => boolean
+  /**
+   * Returns the time that the present work may take before it counts as stalled, which costs a
+   * leader its leadership. The default is two election timeouts.
+   */
+  readonly patienceMs?: () => number
   /** Coordinates new commands in a cluster that is being upgraded. */
   readonly levels?: Levels
   /**

@@ -264,6 +264,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
         { concurrency: "unbounded", discard: true }
       ).pipe(Effect.andThen(Effect.never)),
     isFullFor: (command) => route(command, isFullFor, () => false),
+    patienceMs: () => all.reduce((most, machine) => Math.max(most, machine.patienceMs?.() ?? 0), 0),
     isAhead: () => all.some((machine) => machine.isAhead?.() === true),
     limits: () => [
       ...store.limits?.() ?? [],

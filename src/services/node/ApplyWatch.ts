@@ -21,8 +21,11 @@ export class ApplyWatch {
   #isExcluded = false
   readonly #now: () => number
 
-  /** `now` returns monotonic milliseconds. */
-  constructor(now: () => number) {
+  readonly #patienceMs: (() => number) | undefined
+
+  /** `now` returns monotonic milliseconds. `patienceMs` is that of the state machine. */
+  constructor(now: () => number, patienceMs?: () => number) {
+    this.#patienceMs = patienceMs
     this.#now = now
   }
 
@@ -71,6 +74,8 @@ export class ApplyWatch {
   stall(nowMs: number, stallMs: number): Stall | undefined {
     const ms = nowMs - this.#sinceMs
     const patienceMs = Math.max(stallMs, Math.min(2 * this.#longestMs, patienceMsMax))
-    return ms >= patienceMs && !this.#isExcluded ? { ...this.#current, ms } : undefined
+    return ms >= patienceMs && !this.#isExcluded && ms >= (this.#patienceMs?.() ?? 0)
+      ? { ...this.#current, ms }
+      : undefined
   }
 }

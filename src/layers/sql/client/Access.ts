@@ -22,6 +22,7 @@ import {
   type Work
 } from "../model/Messages.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
+import * as SlowQueries from "./SlowQueries.ts"
 
 export type Client = Pick<RaftClient["Service"], "propose" | "read" | "readStale" | "subscribe"> & {
   /** Makes the seeds of `random()` and `randomblob()`, so that tests repeat exactly. */
@@ -66,6 +67,8 @@ export const make = (client: Client, name: string): Access => {
       Reply.read(reply, replies),
       (error) => error.reason === "TooNew" ? noDatabase(name, error) : error
     )
+  const read = (query: Query, reading: Reading): Effect.Effect<Outcome, SqlFailure> =>
+    Effect.flatMap(readWith(client, NamedRequests.encode(machine, queries.encode(query)), reading), decode)
   return {
     circumstances: Effect.withFiber((fiber) =>
       Effect.succeed({
@@ -73,8 +76,7 @@ export const make = (client: Client, name: string): Access => {
         seed: client.seeds?.(seedBytes) ?? secureSeed()
       })
     ),
-    ask: (query, reading = {}) =>
-      Effect.flatMap(readWith(client, NamedRequests.encode(machine, queries.encode(query)), reading), decode),
+    ask: (query, reading = {}) => SlowQueries.ask((one) => read(one, reading), query),
     propose: (command, store) =>
       Effect.flatMap(client.propose(NamedRequests.encode(machine, encodeCommand(command, store))), decode),
     subscribe: (subscription, options) =>

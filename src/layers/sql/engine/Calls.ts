@@ -5,6 +5,8 @@ import { deserialize, serialize } from "node:v8"
 export interface Call {
   readonly method: string
   readonly values: ReadonlyArray<unknown>
+  /** The process passes over such a call if those before it have taken long. */
+  readonly canWait?: boolean
 }
 
 /** An error of this machine, such as a full disk. */
@@ -12,9 +14,18 @@ export interface Trouble {
   readonly message: string
   /** True if trying again won't help. */
   readonly isFatal: boolean
+  readonly isTimeout?: boolean
+  /** The call has not begun, and its caller should send it again. */
+  readonly isPassedOver?: boolean
 }
 
-export type Answer = { readonly value: unknown } | { readonly trouble: Trouble }
+/** `ms` is the time that the call has taken. */
+export type Answer = ({ readonly value: unknown } | { readonly trouble: Trouble }) & { readonly ms?: number }
+
+/** Calls that take so many milliseconds hold up those behind them. */
+export const holdUpMs = 50
+
+export const passedOver: Answer = { trouble: { message: "other calls took long", isFatal: false, isPassedOver: true } }
 
 /** SQLite's codes for a damaged file. */
 const damaged: ReadonlySet<number> = new Set([11, 26])

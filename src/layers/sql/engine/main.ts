@@ -5,7 +5,7 @@
 import { Buffer } from "node:buffer"
 import { readSync, writeSync } from "node:fs"
 import { Worker } from "node:worker_threads"
-import { type Call, Frames, perform, toFrame } from "./Calls.ts"
+import { type Answer, type Call, Frames, holdUpMs, passedOver, perform, toFrame } from "./Calls.ts"
 import { open, type Opened, type Opening, type Role } from "./Roles.ts"
 
 const [input, output, lifeline] = [3, 4, 5]
@@ -22,13 +22,21 @@ new Worker(
 let opening: Opening | undefined
 let opened: Opened<Role> | undefined
 
+const timed = (call: Call): Answer => {
+  const beganMs = performance.now()
+  return { ...perform(() => opened ??= open(opening as Opening), call), ms: performance.now() - beganMs }
+}
+
 const frames = new Frames<Opening | Call>()
 const piece = Buffer.allocUnsafe(256 << 10)
 for (let length; (length = readSync(input, piece)) > 0;) {
+  let spentMs = 0
   for (const message of frames.add(Buffer.from(piece.subarray(0, length)))) {
     if ("role" in message) opening = message
     else {
-      const frame = toFrame(perform(() => opened ??= open(opening as Opening), message))
+      const answer = message.canWait === true && spentMs > holdUpMs ? passedOver : timed(message)
+      if (message.canWait === true) spentMs += answer.ms ?? 0
+      const frame = toFrame(answer)
       for (let at = 0; at < frame.length;) at += writeSync(output, frame, at)
     }
   }

@@ -18,6 +18,9 @@ export const batchStatementsMax = 10_000
 /** The most statements of a transaction with a function. Each one runs the earlier ones again. */
 export const transactionStatementsMax = 1000
 
+/** The time limit of a migration, which may rebuild large tables, in milliseconds. */
+export const migrationMsMax = 600_000
+
 const namePattern = /^[a-z0-9][a-z0-9_-]{0,59}$/
 
 /** Returns the reason why `name` can't name a database. Files may not tell letter cases apart. */

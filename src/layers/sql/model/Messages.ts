@@ -73,7 +73,9 @@ export type Command = TypeOf<typeof command>
 const query = union({
   Read: struct({ statement }),
   /** Runs statements that may write, and takes them back. */
-  Rehearse: struct({ work })
+  Rehearse: struct({ work }),
+  /** Asks for the outcome of a slow query. */
+  Fetch: struct({ ticket: text })
 })
 export type Query = TypeOf<typeof query>
 
@@ -124,7 +126,11 @@ const outcome = union({
   /** The store has refused its command with this reply, so the statements were taken back. */
   StoreRefused: struct({ reply: bytes }),
   /** The statement of a read would write. */
-  IsWrite: struct({})
+  IsWrite: struct({}),
+  /** The statement is still running. */
+  Slow: struct({ ticket: text }),
+  /** The ticket is from another server, or has ended. */
+  NoTicket: struct({})
 })
 export type Outcome = TypeOf<typeof outcome>
 

@@ -4,12 +4,27 @@ import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import { type ChildProcess, spawn } from "node:child_process"
 import type { Readable, Writable } from "node:stream"
-import { type Answer, type Call, Frames, perform, toFrame, type Trouble } from "../engine/Calls.ts"
+import {
+  type Answer,
+  type Call,
+  Frames,
+  holdUpMs,
+  passedOver,
+  perform,
+  toFrame,
+  type Trouble
+} from "../engine/Calls.ts"
 import { open, type Opened, type Opening, type Role } from "../engine/Roles.ts"
 import { source } from "./ProgramSource.ts"
 
 /** A call has failed for a reason of this machine. */
-export class HostError extends Data.TaggedError("HostError")<Trouble & { readonly isTimeout?: boolean }> {}
+export class HostError extends Data.TaggedError("HostError")<Trouble> {}
+
+/** The time limit of a call. `onTime` gets the time that it has taken. */
+export interface Timed {
+  readonly limitMs: number
+  readonly onTime?: (ms: number) => void
+}
 
 type Method<R extends Role, M extends keyof Opened<R>> = Extract<Opened<R>[M], (...values: never) => unknown>
 
@@ -18,10 +33,10 @@ export interface Host<R extends Role> {
   readonly call: <M extends keyof Opened<R> & string>(
     method: M,
     values: Parameters<Method<R, M>>,
-    limitMs?: number
+    timed?: Timed
   ) => Effect.Effect<ReturnType<Method<R, M>>, HostError>
-  /** The number of calls without an answer. */
-  readonly load: () => number
+  /** Returns true if the present call is taking long. */
+  readonly isHeldUp: () => boolean
   /** Closes the connection, and fails the calls without an answer. */
   readonly stop: Effect.Effect<void>
 }
@@ -37,7 +52,7 @@ export const inThread: MakeHost = (opening) => {
   return {
     call: (method, values) =>
       Effect.suspend(() => toEffect(perform(() => opened ??= open(opening()), { method, values }))),
-    load: () => 0,
+    isHeldUp: () => false,
     stop: Effect.sync(() => {
       opened?.close()
       opened = undefined
@@ -47,9 +62,14 @@ export const inThread: MakeHost = (opening) => {
 
 interface Waiting {
   readonly call: Call
-  readonly limitMs: number | undefined
+  readonly timed?: Timed | undefined
   readonly resume: (result: Effect.Effect<never, HostError>) => void
 }
+
+/** A process for reads ends after so many milliseconds without one, which frees its memory. */
+const idleMs = 60_000
+
+export const closed: Trouble = { message: "the database is closed", isFatal: false }
 
 class Process {
   readonly #opening: () => Opening
@@ -58,6 +78,8 @@ class Process {
   /** Resolves when the previous process has ended, and so has given up its locks. */
   #ended: Promise<unknown> = Promise.resolve()
   #sent = 0
+  /** The time at which the present call began. */
+  #sinceMs = 0
   #isFlushing = false
   #timer: NodeJS.Timeout | undefined
 
@@ -85,7 +107,7 @@ class Process {
     child.stdin?.end(source)
     this.#write(child, toFrame(this.#opening()))
     // The time limit of the first call begins when the connection is open.
-    this.waiting.unshift({ call: { method: "toString", values: [] }, limitMs: undefined, resume: () => {} })
+    this.waiting.unshift({ call: { method: "toString", values: [] }, resume: () => {} })
     return child
   }
 
@@ -98,14 +120,21 @@ class Process {
     const answered = this.waiting.splice(0, answers.length)
     this.#sent -= answers.length
     this.#watchFirst()
-    for (const [i, answer] of answers.entries()) answered[i]?.resume(toEffect(answer))
+    for (const [i, answer] of answers.entries()) {
+      if (answer.ms !== undefined) answered[i]?.timed?.onTime?.(answer.ms)
+      answered[i]?.resume(toEffect(answer))
+    }
   }
 
   /** Starts the time limit of the call that the process is running. */
   #watchFirst(): void {
     clearTimeout(this.#timer)
     const [first] = this.waiting
-    if (this.#sent === 0 || first?.limitMs === undefined) return
+    this.#sinceMs = performance.now()
+    if (first === undefined && this.#opening().role === "Reader") {
+      this.#timer = setTimeout(() => this.waiting.length === 0 && this.end(closed), idleMs).unref()
+    }
+    if (this.#sent === 0 || first?.timed === undefined) return
     // After a pause of the server, the answer may be there already.
     const expire = (): void =>
       void setImmediate(() => {
@@ -113,7 +142,11 @@ class Process {
           this.end({ message: "the time limit is reached", isFatal: false, isTimeout: true })
         }
       })
-    this.#timer = setTimeout(expire, first.limitMs)
+    this.#timer = setTimeout(expire, first.timed.limitMs)
+  }
+
+  isHeldUp(): boolean {
+    return this.#sent > 0 && this.waiting[0]?.timed !== undefined && performance.now() - this.#sinceMs > holdUpMs
   }
 
   /** Sends the calls of one tick together. */
@@ -136,10 +169,12 @@ class Process {
     this.#flushSoon()
   }
 
-  /** Kills the process. After a timeout, the next process gets the calls that have not begun. */
-  end(trouble: Trouble & { readonly isTimeout?: boolean }): Promise<unknown> {
+  /** Kills the process. After a timeout, the next process gets the calls that can't wait. */
+  end(trouble: Trouble): Promise<unknown> {
     const child = this.#child
     const failed = this.waiting.splice(0, trouble.isTimeout === true ? 1 : Infinity)
+    const behind = this.waiting.splice(0)
+    this.waiting.push(...behind.filter(({ timed }) => timed === undefined))
     this.#child = undefined
     this.#sent = 0
     clearTimeout(this.#timer)
@@ -148,7 +183,9 @@ class Process {
       child.kill("SIGKILL")
     }
     for (const pipe of child?.stdio ?? []) pipe?.destroy()
-    for (const { resume } of failed) resume(Effect.fail(new HostError(trouble)))
+    if (trouble.isTimeout === true) failed[0]?.timed?.onTime?.(Infinity)
+    for (const { resume } of failed) resume(toEffect({ trouble }))
+    for (const { resume, timed } of behind) if (timed !== undefined) resume(toEffect(passedOver))
     if (this.waiting.length > 0) this.#flushSoon()
     return this.#ended
   }
@@ -157,10 +194,12 @@ class Process {
 export const inProcess: MakeHost = (opening) => {
   const running = new Process(opening)
   return {
-    call: (method, values, limitMs) =>
-      Effect.callback((resume) => running.add({ call: { method, values }, limitMs, resume })),
-    load: () => running.waiting.length,
+    call: (method, values, timed) =>
+      Effect.callback((resume) =>
+        running.add({ call: { method, values, canWait: timed !== undefined }, timed, resume })
+      ),
+    isHeldUp: () => running.isHeldUp(),
     // SQLite's files survive the end of a process at any moment.
-    stop: Effect.asVoid(Effect.promise(() => running.end({ message: "the database is closed", isFatal: false })))
+    stop: Effect.asVoid(Effect.promise(() => running.end(closed)))
   }
 }

@@ -8,10 +8,12 @@ import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import { type ReadContext, StateMachine } from "../../../services/StateMachine.ts"
+import { migrationMsMax } from "../model/Limits.ts"
 import { orUndefined, queries, type Query, replies, storeCommandOf, subscriptions } from "../model/Messages.ts"
 import { type DatabaseOptions, defaults } from "../model/Options.ts"
 import type { HostError } from "./Host.ts"
 import { Replica } from "./Replica.ts"
+import { Tickets } from "./Tickets.ts"
 
 export interface Options extends Omit<DatabaseOptions, "migrations"> {
   /** The SQLite file. */
@@ -19,9 +21,6 @@ export interface Options extends Omit<DatabaseOptions, "migrations"> {
   /** Runs SQLite in this thread and without time limits, so that simulations repeat exactly. */
   readonly isInThread?: boolean | undefined
 }
-
-/** Migrations may rebuild large tables. */
-const migrationMsMax = 600_000
 
 const timeLimit = (limitMs: number): Uint8Array =>
   replies.encode({
@@ -33,9 +32,13 @@ const timeLimit = (limitMs: number): Uint8Array =>
       `the statement took longer than ${limitMs} ms; add an index, change fewer rows at once, or raise statementMsMax`
   })
 
-const answering = (replica: Replica, { statementMsMax = defaults.statementMsMax }: Options) => {
-  const answer = (query: Query): Effect.Effect<Uint8Array> => {
-    const limitMs = query._tag === "Rehearse" && query.work.isMigration === true ? migrationMsMax : statementMsMax
+type Asked = Exclude<Query, { readonly _tag: "Fetch" }>
+
+const answering = (replica: Replica, tickets: Tickets, { statementMsMax = defaults.statementMsMax }: Options) => {
+  const limitOf = (query: Asked): number =>
+    query._tag === "Rehearse" && query.work.isMigration === true ? migrationMsMax : statementMsMax
+  const answer = (query: Asked): Effect.Effect<Uint8Array> => {
+    const limitMs = limitOf(query)
     const asked: Effect.Effect<Uint8Array, HostError> = query._tag === "Rehearse"
       ? replica.rehearse(query.work, limitMs)
       : replica.present.whenOpen(Effect.suspend(() => replica.readers.read(query.statement, replica.state, limitMs)))
@@ -47,11 +50,15 @@ const answering = (replica: Replica, { statementMsMax = defaults.statementMsMax 
         : answer(query))
   }
   const ask = (query: Query, read: ReadContext | undefined): Effect.Effect<Uint8Array> => {
+    if (query._tag === "Fetch") return tickets.fetch(query.ticket)
     if (!replica.isOpen) return Effect.andThen(replica.open, () => ask(query, read))
     const reply = query._tag === "Read" ? replica.readers.readAtOnce(query.statement, replica.state) : undefined
     if (reply !== undefined) return Effect.succeed(reply)
     // A later state is as linearizable as the present one, because the caller is still waiting.
-    return Effect.andThen(read?.leave ?? Effect.void, () => answer(query))
+    return Effect.andThen(
+      read?.leave ?? Effect.void,
+      () => tickets.run(answer(query), query._tag === "Read" ? 0 : limitOf(query))
+    )
   }
   return PromptQueries.make((bytes, read) => {
     const query = orUndefined(() => queries.decode(bytes))
@@ -76,10 +83,11 @@ const subscribing = (replica: Replica): NonNullable<StateMachine["Service"]["sub
 const make = Effect.fnUntraced(function*(options: Options) {
   mkdirSync(dirname(options.path), { recursive: true, mode: 0o700 })
   const replica = new Replica(options.path, options.isInThread === true)
-  yield* Effect.addFinalizer(() => replica.close)
+  const tickets = new Tickets()
+  yield* Effect.addFinalizer(() => Effect.andThen(Effect.sync(() => tickets.close()), replica.close))
   return StateMachine.of({
     apply: (commands, store) => replica.apply(commands, store),
-    query: answering(replica, options),
+    query: answering(replica, tickets, options),
     subscribe: subscribing(replica),
     snapshot: replica.snapshot,
     restore: (content) => replica.restore(content),
@@ -89,6 +97,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
       const { bytes, revision } = replica.state
       return { bytes, revision, ...(writeProblem === undefined ? {} : { writeProblem }) }
     },
+    // A rehearsal can come first. Every server needs the same time, so another leader would not help.
+    patienceMs: () => replica.isWorking ? 2 * (options.statementMsMax ?? defaults.statementMsMax) : 0,
     storeCommandOf,
     roleFor: (kind, request) =>
       kind === "query" && orUndefined(() => queries.decode(request))?._tag === "Rehearse" ? "write" : undefined

@@ -3,25 +3,35 @@
  * found out that it has none. All others run in processes, under the time limit.
  */
 import * as Effect from "effect/Effect"
+import type * as Latch from "effect/Latch"
 import type { Head } from "../engine/Journal.ts"
 import { Reader } from "../engine/Reader.ts"
 import type { Statement } from "../model/Messages.ts"
 import { TextCache } from "../model/TextCache.ts"
-import type { Host, HostError, MakeHost } from "./Host.ts"
+import { closed, type Host, HostError, type MakeHost } from "./Host.ts"
+import { Scheduler } from "./Scheduler.ts"
 
-/** The most processes for reads. Each starts when the others are busy. */
-const processesMax = 4
+/** The most slow reads that run at the same time. Each process starts when it is needed. */
+const slowReadsMax = 3
 
 export class Readers {
   readonly #path: string
+  /** Closed while there is no file to read. */
+  readonly #present: Latch.Latch
   readonly #hosts: ReadonlyArray<Host<"Reader">>
+  readonly #scheduler: Scheduler<Host<"Reader">>
   readonly #brief = new TextCache<true>()
   #schema = 0
   #own: Reader | undefined
 
-  constructor(path: string, makeHost: MakeHost) {
+  constructor(path: string, makeHost: MakeHost, present: Latch.Latch) {
+    this.#present = present
     this.#path = path
-    this.#hosts = Array.from({ length: processesMax }, () => makeHost(() => ({ role: "Reader", options: { path } })))
+    const open = (): Host<"Reader"> => makeHost(() => ({ role: "Reader", options: { path } }))
+    this.#hosts = Array.from({ length: slowReadsMax }, open)
+    const shared = open()
+    this.#scheduler = new Scheduler(shared, this.#hosts)
+    this.#hosts = [shared, ...this.#hosts]
   }
 
   /** Returns the reply, if the statement is known to be brief. */
@@ -33,8 +43,15 @@ export class Readers {
   }
 
   read(statement: Statement, { revision, schema }: Head, limitMs: number): Effect.Effect<Uint8Array, HostError> {
-    const host = this.#hosts.reduce((best, one) => one.load() < best.load() ? one : best)
-    return Effect.map(host.call("read", [statement, revision, schema], limitMs), ({ isBrief, reply }) => {
+    const answered = this.#scheduler.run(
+      [statement],
+      limitMs,
+      (host, timed) =>
+        this.#present.isOpen()
+          ? host.call("read", [statement, revision, schema], timed)
+          : Effect.fail(new HostError(closed))
+    )
+    return Effect.map(answered, ({ isBrief, reply }) => {
       if (isBrief && schema === this.#schema) this.#brief.set(statement.sql, true)
       return reply
     })

@@ -15,8 +15,9 @@ import type { Position } from "../engine/Journal.ts"
 import type { State, StoreReply } from "../engine/Writer.ts"
 import { storeCommandOf, type Work } from "../model/Messages.ts"
 import { type FileError, Files } from "./Files.ts"
-import { type Host, type HostError, inProcess, inThread } from "./Host.ts"
+import { type Host, type HostError, inProcess, inThread, type Timed } from "./Host.ts"
 import { Readers } from "./Readers.ts"
+import { Scheduler } from "./Scheduler.ts"
 
 const beginning: Position = { index: 0, term: 0 }
 
@@ -48,6 +49,7 @@ export class Replica {
   /** Closed while a snapshot replaces the files. */
   readonly present = Latch.makeUnsafe(true)
   readonly #files: Files
+  readonly #rehearsals: Scheduler<Host<"Writer">>
   /** Holds the files that a snapshot is reading. */
   #copying: Scope.Closeable | undefined
   /** The positions of the last two snapshots. A restart may need the earlier one. */
@@ -56,8 +58,9 @@ export class Replica {
   constructor(path: string, isInThread: boolean) {
     const makeHost = isInThread ? inThread : inProcess
     this.#files = new Files(path, isInThread, (operation) => this.#persist(operation))
-    this.readers = new Readers(path, makeHost)
+    this.readers = new Readers(path, makeHost, this.present)
     this.writer = makeHost(() => ({ role: "Writer", options: { path, isFrozen: this.#copying !== undefined } }))
+    this.#rehearsals = new Scheduler(this.writer, [this.writer])
   }
 
   /** The errors of the operations that are waiting for their next attempt. */
@@ -157,12 +160,18 @@ export class Replica {
     }
   )
 
+  #rehearse(work: Work, timed: Timed): Effect.Effect<Uint8Array, HostError> {
+    if (this.#idle.isOpen()) return this.writer.call("rehearse", [work], timed)
+    return Effect.andThen(Effect.interruptible(this.#idle.await), () => this.#rehearse(work, timed))
+  }
+
   rehearse(work: Work, limitMs: number): Effect.Effect<Uint8Array, HostError> {
-    return Effect.suspend(() =>
-      this.#idle.isOpen()
-        ? this.writer.call("rehearse", [work], limitMs)
-        : Effect.andThen(this.#idle.await, () => this.rehearse(work, limitMs))
-    )
+    return this.#rehearsals.run(work.statements, limitMs, (_, timed) => this.#rehearse(work, timed))
+  }
+
+  /** True while commands wait for a statement, and not for the disk. */
+  get isWorking(): boolean {
+    return !this.#idle.isOpen() && this.problems.size === 0
   }
 
   #endCopy(scope: Scope.Closeable | undefined): Effect.Effect<void> {

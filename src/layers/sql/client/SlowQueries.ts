@@ -1,0 +1,52 @@
+/** Waits for statements that take longer than a request may. The server gives them a ticket. */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import { passing } from "../../kv/client/PassingErrors.ts"
+import { migrationMsMax } from "../model/Limits.ts"
+import type { Outcome, Query } from "../model/Messages.ts"
+import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
+
+type Read = (query: Query) => Effect.Effect<Outcome, SqlFailure>
+
+/** The longest pause between two requests for a ticket, in milliseconds. */
+const pauseMsMax = 100
+
+/** Reads that any server may answer visit the servers in turn, and only one has the ticket. */
+const missesMax = 32
+
+/** A statement begins again if its server has stopped, or no longer leads. */
+const beginningsMax = 3
+
+const lost = (): DatabaseError =>
+  new DatabaseError({
+    reason: "TimeLimit",
+    message: `not applied: the server of this slow statement changed ${beginningsMax} times; try again`
+  })
+
+/** Returns `NoTicket` if the server with the ticket doesn't answer. */
+const fetch = Effect.fnUntraced(function*(read: Read, ticket: string, patienceMs: number) {
+  const untilMs = (yield* Clock.currentTimeMillis) + patienceMs
+  for (let [round, misses] = [1, 0];; round++) {
+    if (misses === 0) yield* Effect.sleep(Math.min(5 * round, pauseMsMax))
+    const isPatient = (yield* Clock.currentTimeMillis) < untilMs
+    const outcome = yield* Effect.catchIf(
+      read({ _tag: "Fetch", ticket }),
+      ({ _tag }) => isPatient && passing.has(_tag),
+      () => Effect.succeed<Outcome>({ _tag: "Slow", ticket })
+    )
+    misses = outcome._tag === "NoTicket" ? misses + 1 : 0
+    if (outcome._tag !== "Slow" && (misses === 0 || misses >= missesMax)) return outcome
+  }
+})
+
+/** Returns the outcome of a query, however long its statement takes. */
+export const ask = (read: Read, query: Query, beginning = 1): Effect.Effect<Outcome, SqlFailure> =>
+  Effect.flatMap(read(query), (first) => {
+    if (first._tag !== "Slow") return Effect.succeed(first)
+    // The rehearsal of a migration can hold up the server for longer than the deadline of a request.
+    const patienceMs = query._tag === "Rehearse" && query.work.isMigration === true ? migrationMsMax : 0
+    return Effect.flatMap(fetch(read, first.ticket, patienceMs), (outcome) => {
+      if (outcome._tag !== "NoTicket") return Effect.succeed(outcome)
+      return beginning < beginningsMax ? ask(read, query, beginning + 1) : Effect.fail(lost())
+    })
+  })

@@ -1,0 +1,88 @@
+/**
+ * Keeps the answers of slow statements until their clients fetch them. Clients send reads in
+ * batches and expect an answer within a second, so a slow statement first gets a ticket.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type * as Fiber from "effect/Fiber"
+import { randomUUID } from "node:crypto"
+import { replies } from "../model/Messages.ts"
+
+/** The time after which a statement gets a ticket, in milliseconds. */
+const promptMs = 50
+
+/** The time after which a ticket ends if its client doesn't ask, in milliseconds. */
+const keptMs = 15_000
+
+const ticketsMax = 10_000
+
+const tooMany = replies.encode({
+  _tag: "Failed",
+  reason: "Limit",
+  code: 0,
+  position: 0,
+  message: `${ticketsMax} slow statements are waiting on this server; try again later, and send fewer at once`
+})
+
+const unknown = replies.encode({ _tag: "NoTicket" })
+
+interface Ticket {
+  readonly fiber: Fiber.Fiber<Uint8Array>
+  readonly expiry: NodeJS.Timeout
+}
+
+export class Tickets {
+  readonly #open = new Map<string, Ticket>()
+
+  #end(ticket: string): void {
+    const { expiry, fiber } = this.#open.get(ticket) ?? {}
+    this.#open.delete(ticket)
+    clearTimeout(expiry)
+    fiber?.interruptUnsafe()
+  }
+
+  #issue(fiber: Fiber.Fiber<Uint8Array>, blocksMs: number): Uint8Array {
+    if (this.#open.size >= ticketsMax) {
+      fiber.interruptUnsafe()
+      return tooMany
+    }
+    const ticket = randomUUID()
+    this.#open.set(ticket, { fiber, expiry: setTimeout(() => this.#end(ticket), keptMs + blocksMs).unref() })
+    return replies.encode({ _tag: "Slow", ticket })
+  }
+
+  /**
+   * Returns the reply of `answer`, or a ticket for it. `blocksMs` is the time for which the
+   * statement can hold up commands, and with them the requests of its client.
+   */
+  run(answer: Effect.Effect<Uint8Array>, blocksMs: number): Effect.Effect<Uint8Array> {
+    return Effect.callback((resume) => {
+      const fiber = Effect.runFork(answer)
+      const exit = fiber.pollUnsafe()
+      if (exit !== undefined) return resume(exit)
+      // Only statements in other processes take time, and no test clock controls these.
+      const timer = setTimeout(() => {
+        ignore()
+        resume(Effect.succeed(this.#issue(fiber, blocksMs)))
+      }, promptMs)
+      const ignore = fiber.addObserver((ended) => {
+        clearTimeout(timer)
+        resume(ended)
+      })
+      return Effect.sync(() => fiber.interruptUnsafe())
+    })
+  }
+
+  fetch(ticket: string): Effect.Effect<Uint8Array> {
+    const found = this.#open.get(ticket)
+    if (found === undefined) return Exit.succeed(unknown)
+    const exit = found.fiber.pollUnsafe()
+    if (exit === undefined) found.expiry.refresh()
+    else this.#end(ticket)
+    return exit ?? Exit.succeed(replies.encode({ _tag: "Slow", ticket }))
+  }
+
+  close(): void {
+    for (const ticket of this.#open.keys()) this.#end(ticket)
+  }
+}
