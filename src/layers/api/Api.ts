@@ -31,6 +31,7 @@ import {
   Stopped
 } from "./Errors.ts"
 import { text } from "./Parameters.ts"
+import { sql } from "./sql/SqlApi.ts"
 import { keys } from "./store/KeysApi.ts"
 import { store } from "./store/StoreApi.ts"
 
@@ -241,7 +242,7 @@ export class ServerApi extends HttpApi.make("titan").add(cluster).add(node).anno
 })) {}
 
 export class Api
-  extends HttpApi.make("titan").add(keys).add(store).add(cluster).add(node).annotateMerge(OpenApi.annotations({
+  extends HttpApi.make("titan").add(keys).add(store).add(sql).add(cluster).add(node).annotateMerge(OpenApi.annotations({
     title: "Titan",
     version,
     description:

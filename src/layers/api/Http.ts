@@ -138,6 +138,17 @@ const node = (options: Urls) =>
                 : Effect.fail(new Api.NotReady({ message: problem })))))
     }))
 
+/** Servers whose clients send no statements never load their code. */
+const sql = (options: Store.Options) =>
+  HttpApiBuilder.group(Api.Api, "sql", (handlers) =>
+    Effect.gen(function*() {
+      const raftNode = yield* RaftNode.RaftNode
+      let loading: Promise<typeof import("./routes/Sql.ts")> | undefined
+      const route = Effect.promise(() => loading ??= import("./routes/Sql.ts"))
+      return handlers.handleRaw("execute", (asked) =>
+        answerErrors(options, asked.request)(Effect.flatMap(route, ({ answer }) => answer(raftNode, options, asked))))
+    }))
+
 const namesParameter = HttpApiMiddleware.layerSchemaErrorTransform(
   Api.NamesParameter,
   (error) =>
@@ -251,7 +262,13 @@ export const layer = (options: Options) => {
   }
   return Layer.merge(
     HttpApiBuilder.layer(Api.Api, { openapiPath: "/openapi.json" }).pipe(
-      Layer.provide([Keys.group(complete), Store.group(complete), Members.group(complete), node(complete)]),
+      Layer.provide([
+        Keys.group(complete),
+        Store.group(complete),
+        sql(complete),
+        Members.group(complete),
+        node(complete)
+      ]),
       Layer.provide(namesParameter)
     ),
     guard(options)

@@ -43,6 +43,7 @@ const parameters: Readonly<Record<string, ReadonlySet<string>>> = {
   sessions: none,
   snapshot: new Set(["consistency"]),
   txn: none,
+  sql: new Set(["consistency", "min-index"]),
   watch: new Set([...ofRanges, "from", "previous", "only"]),
   leases: none,
   compaction: none,

@@ -376,6 +376,7 @@ describe("the server itself", () => {
         "/v1/members/{id}/promote",
         "/v1/sessions",
         "/v1/snapshot",
+        "/v1/sql/{name}",
         "/v1/status",
         "/v1/store",
         "/v1/txn",

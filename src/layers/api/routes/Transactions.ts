@@ -19,7 +19,7 @@ export interface Options {
 }
 
 /** Base64 takes a third more than the values, and keys may have escapes. */
-const bodyBytesMax = ({ valueBytesMax }: Options): number => 2 * valueBytesMax + (64 << 10)
+export const bodyBytesMax = ({ valueBytesMax }: Options): number => 2 * valueBytesMax + (64 << 10)
 
 const respond = (operation: Operation) => ({ result, revision }: Extract<StoreAnswer, { readonly _tag: "Done" }>) =>
   result._tag === "Ran"

@@ -1,0 +1,146 @@
+/** `POST /v1/sql/NAME`: runs statements. A server loads this module at the first such request. */
+import * as Effect from "effect/Effect"
+import * as ErrorResponse from "../../../services/ErrorResponse.ts"
+import type * as RaftNode from "../../../services/RaftNode.ts"
+import * as SqlAccess from "../../sql/client/Access.ts"
+import { conflict, fromFailure } from "../../sql/client/DatabaseError.ts"
+import { toResult } from "../../sql/client/Statements.ts"
+import * as Database from "../../sql/Database.ts"
+import { nameProblem } from "../../sql/model/Limits.ts"
+import * as Access from "../Access.ts"
+import type { Request } from "../Answers.ts"
+import * as Errors from "../Errors.ts"
+import * as JsonBody from "../JsonBody.ts"
+import { bad, type Mode, type Node, parseSession, read, type SessionHeaders, type Target, write } from "../Requests.ts"
+import { Body } from "../sql/SqlApi.ts"
+import * as SqlJson from "../sql/SqlJson.ts"
+import * as JsonText from "../store/JsonText.ts"
+import { bodyBytesMax, type Options } from "./Transactions.ts"
+
+export interface Asked {
+  readonly request: Request
+  readonly params: { readonly name: string }
+  readonly query: Mode
+  readonly headers: SessionHeaders
+}
+
+type Results = Effect.Effect<ReadonlyArray<Database.Result>, Database.SqlFailure>
+
+const parseStatements = ({ sql, statements, values }: typeof Body.Type) => {
+  const given = sql === undefined ? statements : [{ sql, values }]
+  if (given === undefined || (statements !== undefined && (sql !== undefined || values !== undefined))) {
+    return bad("body: give either sql with its values, or statements")
+  }
+  return Effect.forEach(given, (one, i) =>
+    Effect.mapBoth(Effect.fromResult(SqlJson.parseValues(one.values)), {
+      onSuccess: (values): Database.Statement => ({ sql: one.sql, values }),
+      onFailure: (problem) => new Errors.BadRequest({ message: (statements ? `statements.${i}.` : "") + problem })
+    }))
+}
+
+/** `Database` passes the errors of its client on. */
+const needsWrite = Effect.fail(
+  new Errors.Forbidden({
+    message: "this needs a token with the role write; the role read allows one statement that only reads",
+    role: "write"
+  })
+) as Effect.Effect<never>
+
+/** The state machine tells which queries need more than the role `read`, as for other clients. */
+const onlyReading = (node: Node): Target => {
+  const isRead = (query: Uint8Array): boolean => node.roleFor?.("query", query) === "read"
+  return {
+    ...node,
+    propose: () => needsWrite,
+    read: (query, options) => isRead(query) ? node.read(query, options) : needsWrite,
+    readStale: (query, options) => isRead(query) ? node.readStale(query, options) : needsWrite
+  }
+}
+
+/** No database has this schema, so the command changes nothing. */
+const nothing = {
+  _tag: "Write",
+  work: { timeMs: 0, seed: new Uint8Array(), statements: [] },
+  proof: { schema: Number.MAX_SAFE_INTEGER, sqlite: 0 }
+} as const
+
+/**
+ * Runs statements with one number of a session. The rehearsal of a repeated request can fail
+ * because the first one was applied, as for a unique key. An empty command with the same number
+ * then gets the first answer.
+ */
+const once = (target: Target, name: string, run: (client: SqlAccess.Client) => Results): Results => {
+  let isUsed = false
+  const propose: Target["propose"] = (command) => {
+    if (isUsed) return Effect.fail(conflict(1)) as Effect.Effect<never>
+    isUsed = true
+    return target.propose(command)
+  }
+  return Effect.catchTag(
+    run({ ...target, propose }),
+    "DatabaseError",
+    (error) =>
+      isUsed || error.reason === "NoDatabase"
+        ? Effect.fail(error)
+        : Effect.flatMap(SqlAccess.make(target, name).propose(nothing), (first) =>
+          first._tag === "Done"
+            ? Effect.succeed(first.results.map((one) => toResult(one, first.revision)))
+            : Effect.fail(first._tag === "Failed" && first.code !== error.code ? fromFailure(first) : error))
+  )
+}
+
+const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Asked) {
+  const { headers, params: { name }, query, request } = asked
+  const body = yield* JsonBody.readLong(request, Body, bodyBytesMax(options))
+  const problem = nameProblem(name)
+  if (problem !== undefined) return yield* bad(`name: ${problem}`)
+  const statements = yield* parseStatements(body)
+  const single = body.sql === undefined ? undefined : statements[0]
+  if (single === undefined && (query.consistency ?? "linearizable") !== "linearizable") {
+    return yield* bad("consistency: only for one statement, because the leader runs a batch")
+  }
+  const mayWrite = options.tokens === undefined || Access.refuseRole(options.tokens, request, "write") === undefined
+  const inSession = yield* parseSession(headers)
+  const on = (client: SqlAccess.Client, reading?: Parameters<Database.Database["execute"]>[2]): Results => {
+    const database = Database.make(client, name)
+    return single === undefined
+      ? database.batch(statements)
+      : Effect.map(database.execute(single.sql, single.values, reading), (result) => [result])
+  }
+  const permitted = mayWrite ? node : onlyReading(node)
+  const [results, staleness] = yield* read(query, {
+    read: (reading) =>
+      mayWrite && inSession !== undefined
+        ? write(node, inSession, (target) => once(target, name, (client) => on(client, reading)))
+        : on(permitted, reading),
+    readStale: (reading) => {
+      let stale: RaftNode.StaleAnswer
+      const readStale: Node["readStale"] = (bytes, given) =>
+        Effect.map(permitted.readStale(bytes, given), (answer) => stale = answer)
+      const results = on({ ...permitted, readStale }, { ...reading, consistency: "stale" })
+      return Effect.map(results, (answer) => ({ ...stale, answer }))
+    }
+  })
+  const [first] = results
+  const revision = first?.revision ?? 0
+  const text = single !== undefined && first !== undefined
+    ? SqlJson.resultText(first, revision)
+    : JsonText.object({ results: JsonText.list(results, (one) => SqlJson.resultText(one)), revision })
+  return yield* JsonText.respond(text, staleness)
+})
+
+/** These errors hide their messages from the clients of a program, but the caller here needs them. */
+export const answer = (node: Node, options: Options, asked: Asked) =>
+  run(node, options, asked).pipe(
+    Effect.catchTag("DatabaseError", ({ _tag, code, message, outcome, position, reason }) =>
+      ErrorResponse.respond({ _tag, reason, message: message.replace(/^not applied: /, ""), code, position, outcome })),
+    Effect.catchTag("Malformed", (error) =>
+      error.reason === "Failed"
+        ? ErrorResponse.respond({
+          _tag: error._tag,
+          reason: error.reason,
+          message: error.message,
+          outcome: error.outcome
+        })
+        : Effect.fail(error))
+  )
