@@ -192,11 +192,37 @@ groups:
           summary: "The store is full on {{ $labels.instance }}, and refuses writes that need more room than is left"
           action: "Reads, deletes and writes that fit still work. titan status shows which limit is reached. If it is the store's: delete keys and failed jobs, and run titan compact. Or raise --store-bytes-max and Node's heap on every server."
 
+      - alert: TitanDatabaseFillsUp
+        expr: label_replace(titan_limit_used / titan_limit_max{limit=~"sql[.].+"}, "database", "$1", "limit", "sql[.](.+)-bytes") > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The database {{ $labels.database }} is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
+          action: "A full database refuses inserts and updates. Delete rows or drop tables, or raise its bytesMax on every server. The page Databases of the dashboard shows the size of each table."
+
+      - alert: TitanDatabaseFull
+        expr: increase(titan_sql_failures_total{reason="Full"}[5m]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "The database {{ $labels.database }} is full on {{ $labels.instance }}, or a write needed more room than is left"
+          action: "Reads, deletes and drops still work. titan status shows its size. Delete rows or drop tables, or raise its bytesMax on every server."
+
+      - alert: TitanDatabaseStuck
+        expr: titan_sql_write_stuck == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} cannot write the database {{ $labels.database }}"
+          action: "The server applies nothing meanwhile, also to the store. titan status and its log have the error. Free space or repair the disk; the server goes on by itself, without a restart."
+
       - alert: TitanLimitNear
         # The other rules have the limits that are left out here. A full history is normal.
         expr: >-
-          titan_limit_used{limit!~"(store|history|disk|heap)-bytes|open-files"}
-          / titan_limit_max{limit!~"(store|history|disk|heap)-bytes|open-files"} > 0.9
+          titan_limit_used{limit!~"(store|history|disk|heap|sql[.].+)-bytes|open-files"}
+          / titan_limit_max{limit!~"(store|history|disk|heap|sql[.].+)-bytes|open-files"} > 0.9
         for: 1m
         labels:
           severity: warning
@@ -398,3 +424,13 @@ groups:
         annotations:
           summary: "A program has waited {{ $value | humanizeDuration }} for {{ with $labels.name }}the {{ $labels.kind }} {{ . }}{{ else }}another {{ $labels.kind }}{{ end }}"
           action: "The page Locks of the dashboard shows the holders. If one hangs, stop its program, or end its lease there. If holders change, more programs ask than get their turn. Programs that are meant to stand by should use an election, which raises no alert."
+
+  - name: titan-databases
+    rules:
+      - alert: TitanStatementsTimeOut
+        expr: increase(titan_sql_failures_total{reason="TimeLimit"}[15m]) > 5
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value | humanize }} statements of the database {{ $labels.database }} reached the time limit on {{ $labels.instance }} in the last 15 minutes"
+          action: "Other writes wait while the leader tries a slow one. Find the statements by the errors of your programs. Add an index, or change fewer rows at once; otherwise raise statementMsMax."

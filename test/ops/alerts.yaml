@@ -123,3 +123,24 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples: [{ labels: '{alertname="TitanDiskSlow", instance="b"}', value: 1 }]
+
+  - name: one database is full and stuck, and another has slow statements and mistakes
+    interval: 15s
+    input_series:
+      - { series: 'titan_limit_used{instance="a", limit="sql.shop-bytes"}', values: "95x40" }
+      - { series: 'titan_limit_max{instance="a", limit="sql.shop-bytes"}', values: "100x40" }
+      - { series: 'titan_limit_used{instance="a", limit="sql.blog-bytes"}', values: "80x40" }
+      - { series: 'titan_limit_max{instance="a", limit="sql.blog-bytes"}', values: "100x40" }
+      - { series: 'titan_sql_write_stuck{instance="a", database="shop"}', values: "1x40" }
+      - { series: 'titan_sql_write_stuck{instance="a", database="blog"}', values: "0x40" }
+      - { series: 'titan_sql_failures_total{instance="a", database="shop", reason="Full"}', values: "0+1x40" }
+      - { series: 'titan_sql_failures_total{instance="a", database="blog", reason="TimeLimit"}', values: "0+1x40" }
+      - { series: 'titan_sql_failures_total{instance="a", database="blog", reason="Constraint"}', values: "0+9x40" }
+    promql_expr_test:
+      - expr: count by (alertname, database) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="TitanDatabaseFillsUp", database="shop"}', value: 1 }
+          - { labels: '{alertname="TitanDatabaseFull", database="shop"}', value: 1 }
+          - { labels: '{alertname="TitanDatabaseStuck", database="shop"}', value: 1 }
+          - { labels: '{alertname="TitanStatementsTimeOut", database="blog"}', value: 1 }

@@ -50,6 +50,7 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   stalledLong: stall(10_000),
   limitNear: store(80),
   limitReached: store(100),
+  databaseStuck: withLeader({ machines: [{ name: "sql.shop", bytes: 0, revision: 0, writeProblem: "disk is full" }] }),
   sessionsRefused: recently({ sessionsRefused: 12 }),
   certificateExpires: expiring(1),
   certificateExpired: expiring(0),
@@ -112,6 +113,8 @@ const limitOf: Readonly<Record<string, string>> = {
   TitanLimitNear: "sessions",
   TitanStoreFillsUp: "store-bytes",
   TitanStoreFull: "store-bytes",
+  TitanDatabaseFillsUp: "sql.{name}-bytes",
+  TitanDatabaseFull: "sql.{name}-bytes",
   TitanDiskFillsUp: "disk-bytes",
   TitanHeapRunsOut: "heap-bytes",
   TitanFilesRunOut: "open-files"

@@ -14,7 +14,8 @@ import {
   type Found,
   memberLag
 } from "../../services/status/ClusterHealth.ts"
-import { duration } from "../../services/text/Wording.ts"
+import { databasesIn } from "../../services/status/MachineStatus.ts"
+import { byteSize, duration } from "../../services/text/Wording.ts"
 import * as Table from "../text/Table.ts"
 import type { Survey } from "./Survey.ts"
 
@@ -74,9 +75,21 @@ const toleranceLines = (survey: Survey): ReadonlyArray<string> => {
   return [`${counted} ${up === 1 ? "is" : "are"} up, and ${majority(voters.length)} must be, ${follows}`]
 }
 
+/** Returns a table with each server's copy of each database, between empty lines. */
+const databaseLines = ({ servers }: Survey): ReadonlyArray<string> => {
+  const rows = servers.flatMap((found) => answeredStatus(found) ?? []).flatMap((status) =>
+    databasesIn(status).map(({ bytes, name, revision }) => {
+      const limit = status.limits?.find((one) => one.name === `sql.${name}-bytes`)
+      return [name, status.id, byteSize(bytes), limit === undefined ? "-" : byteSize(limit.max), String(revision)]
+    })
+  ).toSorted(([a = ""], [b = ""]) => a.localeCompare(b, "en"))
+  return rows.length === 0 ? [] : ["", Table.format([["DATABASE", "SERVER", "SIZE", "LIMIT", "REVISION"], ...rows]), ""]
+}
+
 export const text = (survey: Survey): string =>
   [
     Table.format([heading, ...survey.servers.map((found) => row(survey, found))]),
+    ...databaseLines(survey),
     ...toleranceLines(survey),
     ...judge(survey).map(({ advice, text }) => `${text}: ${advice}`)
   ].join("\n")

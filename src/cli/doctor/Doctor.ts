@@ -9,6 +9,7 @@ import * as Result from "effect/Result"
 import { defaults } from "../../domain/Settings.ts"
 import { openFilesMax } from "../../layers/server/ConnectionLimit.ts"
 import { answeredStatuses } from "../../services/status/ClusterHealth.ts"
+import { nextSnapshotBytes } from "../../services/status/MachineStatus.ts"
 import { type ServerStatus, version } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
 import * as Survey from "../cluster/Survey.ts"
@@ -41,7 +42,7 @@ const checkDisk = (directory: string, { electionMs, statuses }: Conditions) =>
     const written: Verdict.Finding = Result.isSuccess(measured)
       ? Verdict.fsync(measured.success, electionMs)
       : Verdict.fsyncFailed(place, measured.failure)
-    const snapshotBytes = Math.max(0, ...statuses.map((status) => status.snapshotBytes))
+    const snapshotBytes = Math.max(0, ...statuses.map((one) => nextSnapshotBytes(one.snapshotBytes, one.machines)))
     return [written, Verdict.space(place, yield* MachineProbes.freeBytes(place), snapshotBytes)]
   })
 

@@ -7,6 +7,7 @@ import type { Status } from "../../services/RaftNode.ts"
 import { measureLag } from "../../services/status/FollowerLag.ts"
 import { faultTolerance, version } from "../../services/status/ServerStatus.ts"
 import * as BackupMetrics from "./BackupMetrics.ts"
+import * as DatabaseMetrics from "./DatabaseMetrics.ts"
 import { counter, each, gauge, histogram, type Metric, type Seen } from "./Metric.ts"
 import * as ProcessMetrics from "./ProcessMetrics.ts"
 import type { Family } from "./Text.ts"
@@ -343,6 +344,7 @@ export const catalogue: ReadonlyArray<Metric> = [
   ...limits,
   ...disk,
   ...BackupMetrics.all,
+  ...DatabaseMetrics.all,
   ...network,
   ...WorkloadMetrics.workload,
   ...ProcessMetrics.processes

@@ -5,6 +5,7 @@
 import * as ClusterHealth from "../status/ClusterHealth.ts"
 import { measureLag } from "../status/FollowerLag.ts"
 import * as Limits from "../status/LimitAdvice.ts"
+import { databasesIn } from "../status/MachineStatus.ts"
 import { describeStalledWork } from "../status/Readiness.ts"
 import type { ServerStatus } from "../status/ServerStatus.ts"
 import { counted, duration, listed } from "../text/Wording.ts"
@@ -52,6 +53,13 @@ const limits = (statuses: Statuses): Findings => {
     })
   })
 }
+
+const stuckDatabases = (status: ServerStatus): Findings =>
+  databasesIn(status).flatMap(({ name, writeProblem }) =>
+    writeProblem === undefined
+      ? []
+      : finding("databaseStuck", [status.id], { database: name, detail: ` (${writeProblem})` })
+  )
 
 /** Certificates by their names in `ServerStatus`. */
 const certificateNames: Readonly<Record<string, string>> = { server: "certificate", ca: "CA" }
@@ -223,6 +231,7 @@ export const judge = (answers: Answers): Findings => {
     ...differences("clusters", statuses, ({ clusterId }) => clusterId),
     ...Availability.silence(answers),
     ...(leader === undefined ? [] : oldLeaders(statuses, leader)),
+    ...statuses.flatMap(stuckDatabases),
     ...statuses.flatMap((status) => ownTrouble(status, leader !== undefined)),
     ...limits(statuses),
     ...statuses.flatMap(certificates),

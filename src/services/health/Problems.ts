@@ -183,9 +183,22 @@ export const problems = {
   limitNear: {
     ...warn("limits", "limits"),
     ...limit,
-    alerts: ["TitanLimitNear", "TitanStoreFillsUp", "TitanDiskFillsUp", "TitanHeapRunsOut", "TitanFilesRunOut"]
+    alerts: [
+      "TitanLimitNear",
+      "TitanStoreFillsUp",
+      "TitanDiskFillsUp",
+      "TitanHeapRunsOut",
+      "TitanFilesRunOut",
+      "TitanDatabaseFillsUp"
+    ]
   },
-  limitReached: { ...fail("limits", "limits"), ...limit, alerts: ["TitanStoreFull"] },
+  limitReached: { ...fail("limits", "limits"), ...limit, alerts: ["TitanStoreFull", "TitanDatabaseFull"] },
+  databaseStuck: {
+    ...fail("database files", "disk-full"),
+    text: "{servers} cannot write the database {database}{detail}",
+    advice: "free some disk space, or check the disk. The server applies nothing meanwhile, and goes on by itself",
+    alerts: ["TitanDatabaseStuck"]
+  },
   sessionsRefused: {
     ...warn("sessions", "limits"),
     text: `{servers} refused {value} sessions ${lately("sessionsRefused")}, because all --sessions were in use`,

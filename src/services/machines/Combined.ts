@@ -177,7 +177,8 @@ const describe = (parts: Parts): NamedMachines => {
       return undefined
     },
     mayMisread: () => [...parts.values()].some((part) => part.mayMisread),
-    statuses: () => [...parts].flatMap(([name, { machine }]) => machine.status ? { name, ...machine.status() } : [])
+    statuses: () =>
+      [...parts].flatMap(([name, { machine }]) => machine.status ? Object.assign({ name }, machine.status()) : [])
   }
 }
 

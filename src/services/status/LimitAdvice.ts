@@ -122,11 +122,21 @@ const kinds: Readonly<Record<string, Kind>> = {
   }
 }
 
+const database = (name: string): Kind => ({
+  of: `the database ${name}`,
+  warnFrom: 0.8,
+  advice: () =>
+    "a full database refuses inserts and updates: delete rows or drop tables, or raise its bytesMax on every server"
+})
+
 /** A limit that only a later version knows. */
 const unknown = (name: string): Kind => ({ of: name, warnFrom: usual, advice: () => "see docs/explanation/limits.md" })
 
-export const findKind = ({ name }: Limit): Kind =>
-  (Object.hasOwn(kinds, name) ? kinds[name] : undefined) ?? unknown(name)
+export const findKind = ({ name }: Limit): Kind => {
+  const [, ofDatabase] = /^sql\.(.+)-bytes$/.exec(name) ?? []
+  if (ofDatabase !== undefined) return database(ofDatabase)
+  return (Object.hasOwn(kinds, name) ? kinds[name] : undefined) ?? unknown(name)
+}
 
 export const usedShare = ({ max, used }: Limit): number => max > 0 ? used / max : 1
 

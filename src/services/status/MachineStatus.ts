@@ -25,3 +25,7 @@ export const databasesIn = (
     const name = databaseOf(machine.name)
     return name === undefined ? [] : { ...machine, name }
   })
+
+/** Estimates the size of the next snapshot, because databases may have grown since the latest one. */
+export const nextSnapshotBytes = (latestBytes: number, machines: ReadonlyArray<MachineStatus> = []): number =>
+  Math.max(latestBytes, machines.reduce((sum, { bytes }) => sum + bytes, 0))

@@ -21,7 +21,7 @@ import {
   subscriptions,
   type Work
 } from "../model/Messages.ts"
-import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
+import { DatabaseError, full, type SqlFailure } from "./DatabaseError.ts"
 import * as SlowQueries from "./SlowQueries.ts"
 
 export type Client = Pick<RaftClient["Service"], "propose" | "read" | "readStale" | "subscribe"> & {
@@ -62,8 +62,10 @@ const noDatabase = (name: string, { message }: { readonly message: string }): Da
 
 export const make = (client: Client, name: string): Access => {
   const machine = machinePrefix + name
+  const accept = (outcome: Outcome): Effect.Effect<Outcome, SqlFailure> =>
+    outcome._tag === "Failed" && outcome.reason === "Full" ? Effect.fail(full(name)) : Effect.succeed(outcome)
   const decode = (reply: Uint8Array): Effect.Effect<Outcome, SqlFailure> =>
-    reply[0] === Reply.understood ? Effect.succeed(replies.decode(reply)) : Effect.mapError(
+    reply[0] === Reply.understood ? accept(replies.decode(reply)) : Effect.mapError(
       Reply.read(reply, replies),
       (error) => error.reason === "TooNew" ? noDatabase(name, error) : error
     )
@@ -78,7 +80,12 @@ export const make = (client: Client, name: string): Access => {
     ),
     ask: (query, reading = {}) => SlowQueries.ask((one) => read(one, reading), query),
     propose: (command, store) =>
-      Effect.flatMap(client.propose(NamedRequests.encode(machine, encodeCommand(command, store))), decode),
+      Effect.matchEffect(client.propose(NamedRequests.encode(machine, encodeCommand(command, store))), {
+        onSuccess: decode,
+        // With a part for the store, the store is the likely cause: the rest has just been rehearsed.
+        onFailure: (error) =>
+          Effect.fail(error._tag === "DiskFull" && error.isStoreFull === true && !store ? full(name) : error)
+      }),
     subscribe: (subscription, options) =>
       Stream.mapError(
         subscribe(client, NamedRequests.encode(machine, subscriptions.encode(subscription)), options),

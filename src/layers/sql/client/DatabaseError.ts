@@ -16,6 +16,7 @@ import { type Failure, reasons } from "../model/Messages.ts"
  * - `Constraint`: a row would violate a constraint, such as `unique`.
  * - `Refused`: it could have different results on different servers, such as `attach`.
  * - `Limit`, `TimeLimit`: it returns too much, or takes too long.
+ * - `Full`: the database has no room for it (`bytesMax`). Deletes and drops still work.
  * - `Conflict`: other writes changed what the transaction had read. Run it again.
  * - `Condition`: a condition of `require` is false.
  * - `NoDatabase`: the servers have no database with this name.
@@ -54,6 +55,13 @@ export const fromFailure = ({ code, message, position, reason }: Failure, isInBa
     message: `not applied: ${isInBatch ? `statement ${position + 1}: ` : ""}${message}`,
     ...(code === 0 ? {} : { code }),
     ...(isInBatch ? { position } : {})
+  })
+
+export const full = (name: string): DatabaseError =>
+  new DatabaseError({
+    reason: "Full",
+    message:
+      `not applied: the database ${name} has no room for this write; delete rows or drop tables first, or raise its bytesMax on every server`
   })
 
 export const conflict = (attempts: number): DatabaseError =>

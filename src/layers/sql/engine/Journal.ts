@@ -35,7 +35,13 @@ const table = `${ownPrefix}_journal`
 /** The most rows that one call deletes, so that no command waits long. */
 const trimRowsMax = 256
 
+/** An estimate of the bytes that a row needs besides its entries. */
+const rowOverhead = 24
+const rowBytes = `length(entries) + ${rowOverhead}`
+
 export class Journal {
+  /** The size of all rows up to a revision. */
+  #size: { readonly revision: number; bytes: number } | undefined
   readonly #connection: Connection
   /** The row that was read last, by index. */
   #recent = new Map<number, Entry>()
@@ -53,12 +59,18 @@ export class Journal {
   }
 
   append(previous: number, { revision, schema }: Head, all: ReadonlyArray<Entry>): void {
-    this.#connection.own(`insert into ${table} values (?, ?, ?, ?)`).run(
-      revision,
-      previous,
-      schema,
-      entries.encode(all)
-    )
+    const [before, encoded] = [this.bytesAt(previous), entries.encode(all)]
+    this.#connection.own(`insert into ${table} values (?, ?, ?, ?)`).run(revision, previous, schema, encoded)
+    this.#size = { revision, bytes: before + encoded.length + rowOverhead }
+  }
+
+  /** Returns the size of the rows. `revision` is the last one, and reveals a rollback. */
+  bytesAt(revision: number): number {
+    if (this.#size?.revision !== revision) {
+      const row = this.#connection.own(`select total(${rowBytes}) as bytes from ${table}`).get()
+      this.#size = { revision, bytes: Number(row?.["bytes"]) }
+    }
+    return this.#size.bytes
   }
 
   find({ index, term }: Position): Entry | undefined {
@@ -82,6 +94,9 @@ export class Journal {
   /** Deletes some of the rows before `revision`. */
   trim(revision: number): void {
     const oldest = `select revision from ${table} where revision < ? order by revision limit ${trimRowsMax}`
-    this.#connection.own(`delete from ${table} where revision in (${oldest})`).run(revision)
+    const deleted = this.#connection.own(
+      `delete from ${table} where revision in (${oldest}) returning ${rowBytes} as bytes`
+    )
+    for (const { bytes } of deleted.all(revision)) if (this.#size !== undefined) this.#size.bytes -= Number(bytes)
   }
 }

@@ -3,6 +3,7 @@ import { statSync } from "node:fs"
 import type { Committed } from "../../../services/StateMachine.ts"
 import { resultBytesMax } from "../model/Limits.ts"
 import { type Command, decodeCommand, type Outcome, replies, storeCommandOf, type Work } from "../model/Messages.ts"
+import { lacksRoom, slackBytes } from "../model/Size.ts"
 import { Connection } from "./Connection.ts"
 import type { Cost } from "./Cost.ts"
 import { type Executed, Execution } from "./Execution.ts"
@@ -11,7 +12,7 @@ import { ownPrefix } from "./Guard.ts"
 import { type Entry, type Head, Journal, type Position } from "./Journal.ts"
 
 export interface State extends Head {
-  /** The size of the pages in use. */
+  /** The size of the pages in use, without the journal, which users can't make smaller. */
   readonly bytes: number
 }
 
@@ -35,6 +36,8 @@ type Applying<A> = Generator<number, A, StoreReply>
 
 const unreadable = Uint8Array.of(1)
 const conflict = replies.encode({ _tag: "Conflict" })
+/** The client has the words for this failure, because it knows the name of the database. */
+const full = replies.encode({ _tag: "Failed", reason: "Full", code: 0, message: "", position: 0 })
 
 /** One transaction of SQLite ends after so many commands, or bytes of results. */
 const [groupCommandsMax, groupBytesMax] = [256, resultBytesMax]
@@ -98,7 +101,7 @@ export class Writer {
 
   state(): State {
     const bytes = (this.#pragma("page_count") - this.#pragma("freelist_count")) * this.#pragma("page_size")
-    return { ...this.#head, bytes }
+    return { ...this.#head, bytes: Math.max(0, bytes - this.#journal.bytesAt(this.#head.revision)) }
   }
 
   continues(position: Position): boolean {
@@ -141,19 +144,23 @@ export class Writer {
     return executed
   }
 
-  rehearse(work: Work): Uint8Array {
+  rehearse(work: Work, bytesMax = Infinity): Uint8Array {
     const costs: Array<Cost> = []
     const isMigration = work.isMigration === true
     try {
       this.#begin(isMigration)
+      const { bytes } = this.state()
       const executed = this.#execute(work, costs)
       if (executed._tag !== "Ran") return replies.encode(executed)
+      const growth = this.state().bytes - bytes
+      if (lacksRoom(work, growth, bytesMax - bytes)) return full
       const { revision, schema } = this.#head
       return replies.encode({
         _tag: "Rehearsed",
         results: executed.results,
         proof: { schema, sqlite, ...(costs.some(({ isRecursive }) => isRecursive) ? { revision } : {}) },
-        isBrief: !executed.mayChangeSchema && !isMigration && costs.every(({ isBrief, isWrite }) => isBrief && isWrite),
+        isBrief: growth <= slackBytes && !executed.mayChangeSchema && !isMigration &&
+          costs.every(({ isBrief, isWrite }) => isBrief && isWrite),
         isWrite: executed.mayChangeSchema || costs.some(({ isWrite }) => isWrite)
       })
     } finally {

@@ -14,6 +14,7 @@ import { type DatabaseOptions, defaults } from "../model/Options.ts"
 import type { HostError } from "./Host.ts"
 import { Replica } from "./Replica.ts"
 import { Tickets } from "./Tickets.ts"
+import { Usage } from "./Usage.ts"
 
 export interface Options extends Omit<DatabaseOptions, "migrations"> {
   /** The SQLite file. */
@@ -34,13 +35,18 @@ const timeLimit = (limitMs: number): Uint8Array =>
 
 type Asked = Exclude<Query, { readonly _tag: "Fetch" }>
 
-const answering = (replica: Replica, tickets: Tickets, { statementMsMax = defaults.statementMsMax }: Options) => {
+const answering = (
+  replica: Replica,
+  tickets: Tickets,
+  usage: Usage,
+  { statementMsMax = defaults.statementMsMax }: Options
+) => {
   const limitOf = (query: Asked): number =>
     query._tag === "Rehearse" && query.work.isMigration === true ? migrationMsMax : statementMsMax
   const answer = (query: Asked): Effect.Effect<Uint8Array> => {
     const limitMs = limitOf(query)
     const asked: Effect.Effect<Uint8Array, HostError> = query._tag === "Rehearse"
-      ? replica.rehearse(query.work, limitMs)
+      ? replica.rehearse(query.work, limitMs, usage.bytesMax)
       : replica.present.whenOpen(Effect.suspend(() => replica.readers.read(query.statement, replica.state, limitMs)))
     return Effect.catch(asked, (error) =>
       error.isTimeout === true
@@ -53,11 +59,15 @@ const answering = (replica: Replica, tickets: Tickets, { statementMsMax = defaul
     if (query._tag === "Fetch") return tickets.fetch(query.ticket)
     if (!replica.isOpen) return Effect.andThen(replica.open, () => ask(query, read))
     const reply = query._tag === "Read" ? replica.readers.readAtOnce(query.statement, replica.state) : undefined
-    if (reply !== undefined) return Effect.succeed(reply)
+    if (reply !== undefined) return Effect.succeed(usage.count(reply, "reads"))
     // A later state is as linearizable as the present one, because the caller is still waiting.
     return Effect.andThen(
       read?.leave ?? Effect.void,
-      () => tickets.run(answer(query), query._tag === "Read" ? 0 : limitOf(query))
+      () =>
+        tickets.run(
+          Effect.map(answer(query), (it) => usage.count(it, "reads")),
+          query._tag === "Read" ? 0 : limitOf(query)
+        )
     )
   }
   return PromptQueries.make((bytes, read) => {
@@ -84,18 +94,21 @@ const make = Effect.fnUntraced(function*(options: Options) {
   mkdirSync(dirname(options.path), { recursive: true, mode: 0o700 })
   const replica = new Replica(options.path, options.isInThread === true)
   const tickets = new Tickets()
+  const usage = new Usage(replica, options.bytesMax ?? defaults.bytesMax)
   yield* Effect.addFinalizer(() => Effect.andThen(Effect.sync(() => tickets.close()), replica.close))
   return StateMachine.of({
-    apply: (commands, store) => replica.apply(commands, store),
-    query: answering(replica, tickets, options),
+    apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),
+    query: answering(replica, tickets, usage, options),
     subscribe: subscribing(replica),
     snapshot: replica.snapshot,
     restore: (content) => replica.restore(content),
     isAhead: () => replica.state.revision > replica.position.index,
+    isFullFor: usage.isFullFor,
+    limits: usage.limits,
     status: () => {
       const [writeProblem] = replica.problems.values()
       const { bytes, revision } = replica.state
-      return { bytes, revision, ...(writeProblem === undefined ? {} : { writeProblem }) }
+      return { bytes, revision, counts: { ...usage.counts }, ...(writeProblem === undefined ? {} : { writeProblem }) }
     },
     // A rehearsal can come first. Every server needs the same time, so another leader would not help.
     patienceMs: () => replica.isWorking ? 2 * (options.statementMsMax ?? defaults.statementMsMax) : 0,

@@ -160,13 +160,13 @@ export class Replica {
     }
   )
 
-  #rehearse(work: Work, timed: Timed): Effect.Effect<Uint8Array, HostError> {
-    if (this.#idle.isOpen()) return this.writer.call("rehearse", [work], timed)
-    return Effect.andThen(Effect.interruptible(this.#idle.await), () => this.#rehearse(work, timed))
+  #rehearse(work: Work, timed: Timed, bytesMax?: number): Effect.Effect<Uint8Array, HostError> {
+    if (this.#idle.isOpen()) return this.writer.call("rehearse", [work, bytesMax], timed)
+    return Effect.andThen(Effect.interruptible(this.#idle.await), () => this.#rehearse(work, timed, bytesMax))
   }
 
-  rehearse(work: Work, limitMs: number): Effect.Effect<Uint8Array, HostError> {
-    return this.#rehearsals.run(work.statements, limitMs, (_, timed) => this.#rehearse(work, timed))
+  rehearse(work: Work, limitMs: number, bytesMax?: number): Effect.Effect<Uint8Array, HostError> {
+    return this.#rehearsals.run(work.statements, limitMs, (_, timed) => this.#rehearse(work, timed, bytesMax))
   }
 
   /** True while commands wait for a statement, and not for the disk. */

@@ -1,0 +1,66 @@
+/** The size limit of a database on one server, and its figures for the status and the metrics. */
+import * as Reply from "../../../services/machine/Reply.ts"
+import type { StateMachine } from "../../../services/StateMachine.ts"
+import { decodeCommand, type Outcome, reasons, replies } from "../model/Messages.ts"
+import { lacksRoom, mayGrow } from "../model/Size.ts"
+import type { Replica } from "./Replica.ts"
+
+type Machine = StateMachine["Service"]
+
+const kindOf = (outcome: Outcome): number | undefined => replies.encode(outcome)[1]
+
+const done = kindOf({ _tag: "Done", revision: 0, results: [] })
+const conflict = kindOf({ _tag: "Conflict" })
+const failed = kindOf({ _tag: "Failed", reason: "Full", code: 0, message: "", position: 0 })
+
+export class Usage {
+  readonly #replica: Replica
+  readonly bytesMax: number
+  /** Failures are counted under `failed.` and their reason. */
+  readonly counts: Record<string, number> & Record<"reads" | "writes" | "conflicts", number> = {
+    reads: 0,
+    writes: 0,
+    conflicts: 0,
+    ...Object.fromEntries([...reasons, "Server"].map((reason) => [`failed.${reason}`, 0]))
+  }
+
+  constructor(replica: Replica, bytesMax: number) {
+    this.#replica = replica
+    this.bytesMax = bytesMax
+  }
+
+  #fail(reason: string): void {
+    this.counts[`failed.${reason}`] = (this.counts[`failed.${reason}`] ?? 0) + 1
+  }
+
+  /** Counts a reply without decoding its rows, and returns it. */
+  readonly count = (reply: Uint8Array, success: "reads" | "writes"): Uint8Array => {
+    if (reply[0] !== Reply.understood) {
+      if (reply.length > Reply.unreadable.length) this.#fail("Server")
+    } else if (reply[1] === done) this.counts[success]++
+    else if (reply[1] === conflict) this.counts.conflicts++
+    else if (reply[1] === failed) {
+      const outcome = replies.decode(reply)
+      if (outcome._tag === "Failed") this.#fail(outcome.reason)
+    }
+    return reply
+  }
+
+  readonly countApplied = (all: ReadonlyArray<Uint8Array>): ReadonlyArray<Uint8Array> =>
+    all.map((reply) => this.count(reply, "writes"))
+
+  /** Catches the statements that need no rehearsal, and those that others have overtaken. */
+  readonly isFullFor = (bytes: Uint8Array): boolean => {
+    const roomBytes = this.bytesMax - this.#replica.state.bytes
+    if (bytes.length < roomBytes) return false
+    const command = decodeCommand(bytes)
+    if (command?._tag !== "Write" || !mayGrow(command.work)) return false
+    const isFull = lacksRoom(command.work, bytes.length, roomBytes)
+    if (isFull) this.#fail("Full")
+    return isFull
+  }
+
+  readonly limits: NonNullable<Machine["limits"]> = () => [
+    { name: "bytes", used: this.#replica.state.bytes, max: this.bytesMax }
+  ]
+}
