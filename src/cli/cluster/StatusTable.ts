@@ -14,6 +14,7 @@ import {
   type Found,
   memberLag
 } from "../../services/status/ClusterHealth.ts"
+import { databaseLimitedBy } from "../../services/status/LimitAdvice.ts"
 import { databasesIn } from "../../services/status/MachineStatus.ts"
 import { byteSize, duration } from "../../services/text/Wording.ts"
 import * as Table from "../text/Table.ts"
@@ -79,7 +80,7 @@ const toleranceLines = (survey: Survey): ReadonlyArray<string> => {
 const databaseLines = ({ servers }: Survey): ReadonlyArray<string> => {
   const rows = servers.flatMap((found) => answeredStatus(found) ?? []).flatMap((status) =>
     databasesIn(status).map(({ bytes, name, revision }) => {
-      const limit = status.limits?.find((one) => one.name === `sql.${name}-bytes`)
+      const limit = status.limits?.find((one) => databaseLimitedBy(one) === name)
       return [name, status.id, byteSize(bytes), limit === undefined ? "-" : byteSize(limit.max), String(revision)]
     })
   ).toSorted(([a = ""], [b = ""]) => a.localeCompare(b, "en"))

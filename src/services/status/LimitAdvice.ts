@@ -132,8 +132,11 @@ const database = (name: string): Kind => ({
 /** A limit that only a later version knows. */
 const unknown = (name: string): Kind => ({ of: name, warnFrom: usual, advice: () => "see docs/explanation/limits.md" })
 
-export const findKind = ({ name }: Limit): Kind => {
-  const [, ofDatabase] = /^sql\.(.+)-bytes$/.exec(name) ?? []
+/** Returns the name of the SQL database, if this is the limit of one. */
+export const databaseLimitedBy = ({ name }: Limit): string | undefined => /^sql\.(.+)-bytes$/.exec(name)?.[1]
+
+export const findKind = (limit: Limit): Kind => {
+  const [{ name }, ofDatabase] = [limit, databaseLimitedBy(limit)]
   if (ofDatabase !== undefined) return database(ofDatabase)
   return (Object.hasOwn(kinds, name) ? kinds[name] : undefined) ?? unknown(name)
 }

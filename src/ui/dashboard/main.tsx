@@ -1,6 +1,8 @@
 /** The dashboard at `/ui`. */
 import { render, type VNode } from "preact"
 import { useEffect, useState } from "preact/hooks"
+import { databasesOf } from "./databases/Summaries.ts"
+import { Databases } from "./pages/Databases.tsx"
 import { Jobs } from "./pages/Jobs.tsx"
 import { Keys } from "./pages/Keys.tsx"
 import { Locks } from "./pages/Locks.tsx"
@@ -21,6 +23,7 @@ const pages = [
   ["locks", "Locks", Locks],
   ["jobs", "Scheduled jobs", Jobs],
   ["queues", "Queues", Queues],
+  ["databases", "Databases", Databases],
   ["members", "Members", Members]
 ] as const
 
@@ -48,10 +51,11 @@ const Dashboard = (): VNode => {
       </main>
     )
   }
+  const linked = pages.filter(([path]) => path !== "databases" || path === page || databasesOf(cluster.view).length > 0)
   return (
     <ClusterProvider value={cluster}>
       <ChangesProvider value={{ isEnabled, enable }}>
-        <Header pages={pages.map(([path, title]) => [path, title])} />
+        <Header pages={linked.map(([path, title]) => [path, title])} />
         <main>
           <ConnectionNotice />
           <UpgradeNotice />

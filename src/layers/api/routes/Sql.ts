@@ -38,16 +38,18 @@ const parseStatements = ({ sql, statements, values }: typeof Body.Type) => {
     }))
 }
 
-/** `Database` passes the errors of its client on. */
-const needsWrite = Effect.fail(
-  new Errors.Forbidden({
-    message: "this needs a token with the role write; the role read allows one statement that only reads",
-    role: "write"
-  })
-) as Effect.Effect<never>
+/** With this header, a request has only the role `read`, whatever its token allows. */
+const readOnlyHeader = "titan-read-only"
+
+const refusals = {
+  role: "this needs a token with the role write; the role read allows one statement that only reads",
+  header: `the header ${readOnlyHeader} allows one statement that only reads`
+}
 
 /** The state machine tells which queries need more than the role `read`, as for other clients. */
-const onlyReading = (node: Node): Target => {
+const onlyReading = (node: Node, message: string): Target => {
+  // `Database` passes the errors of its client on.
+  const needsWrite = Effect.fail(new Errors.Forbidden({ message, role: "write" })) as Effect.Effect<never>
   const isRead = (query: Uint8Array): boolean => node.roleFor?.("query", query) === "read"
   return {
     ...node,
@@ -99,7 +101,9 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
   if (single === undefined && (query.consistency ?? "linearizable") !== "linearizable") {
     return yield* bad("consistency: only for one statement, because the leader runs a batch")
   }
-  const mayWrite = options.tokens === undefined || Access.refuseRole(options.tokens, request, "write") === undefined
+  const isReadOnly = request.headers[readOnlyHeader] !== undefined
+  const mayWrite = !isReadOnly &&
+    (options.tokens === undefined || Access.refuseRole(options.tokens, request, "write") === undefined)
   const inSession = yield* parseSession(headers)
   const on = (client: SqlAccess.Client, reading?: Parameters<Database.Database["execute"]>[2]): Results => {
     const database = Database.make(client, name)
@@ -107,7 +111,7 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
       ? database.batch(statements)
       : Effect.map(database.execute(single.sql, single.values, reading), (result) => [result])
   }
-  const permitted = mayWrite ? node : onlyReading(node)
+  const permitted = mayWrite ? node : onlyReading(node, isReadOnly ? refusals.header : refusals.role)
   const [results, staleness] = yield* read(query, {
     read: (reading) =>
       mayWrite && inSession !== undefined

@@ -1,0 +1,116 @@
+/** The statements of the page "Databases", and their results as text. */
+import { byteSize } from "../../../services/text/Wording.ts"
+import { RequestFailed, send } from "../state/Requests.ts"
+
+export type Value =
+  | null
+  | number
+  | string
+  | { readonly base64: string }
+  | { readonly integer: string }
+  | { readonly real: string }
+
+export interface Result {
+  readonly columns: ReadonlyArray<string>
+  readonly rows: ReadonlyArray<ReadonlyArray<Value>>
+  readonly changes: number
+}
+
+interface Options {
+  readonly values?: Readonly<Record<string, Value>>
+  /** Without this, the server answers a statement that writes with 403. */
+  readonly mayWrite?: boolean
+}
+
+/** Runs one statement. Throws `RequestFailed`. */
+export const run = async (database: string, sql: string, { mayWrite, values }: Options = {}): Promise<Result> => {
+  const response = await send(`v1/sql/${encodeURIComponent(database)}`, {
+    method: "POST",
+    headers: { "content-type": "application/json", ...(mayWrite === true ? {} : { "titan-read-only": "true" }) },
+    body: JSON.stringify({ sql, values })
+  })
+  return response.json().catch(() => {
+    throw new RequestFailed(0, { message: "the connection was lost during the answer", outcome: "unknown" })
+  })
+}
+
+export interface Column {
+  readonly name: string
+  readonly type: string
+  readonly isKey: boolean
+}
+
+export interface Table {
+  readonly name: string
+  /** `table`, `view`, `virtual`, or `shadow` for the storage of a virtual table. */
+  readonly kind: string
+  readonly hasRowid: boolean
+  readonly columns: ReadonlyArray<Column>
+}
+
+/** Leaves out the columns of views, because one view of a missing table would fail the whole list. */
+const tablesSql = String.raw`select t.name, t.type, t.wr, iif(t.type = 'view', '[]',
+    (select json_group_array(json_array(name, type, pk)) from pragma_table_xinfo(t.name) where hidden != 1))
+  from pragma_table_list t
+  where t.schema = 'main' and t.name not like 'sqlite\_%' escape '\' and t.name not like '\_titan%' escape '\'
+  order by t.name`
+
+export const listTables = async (database: string): Promise<ReadonlyArray<Table>> =>
+  (await run(database, tablesSql)).rows.map(([table, kind, withoutRowid, json]) => {
+    const columns: ReadonlyArray<readonly [string, string, number]> = JSON.parse(String(json))
+    return {
+      name: String(table),
+      kind: String(kind),
+      hasRowid: withoutRowid === 0,
+      columns: columns.map(([name, type, key]) => ({ name, type, isKey: key > 0 }))
+    }
+  })
+
+/** The most pages of 4 KiB that a measurement reads, of a table and of each of its indexes. */
+export const pagesMax = { quick: 2048, thorough: 262_144 } as const
+
+export interface Size {
+  readonly rows: number
+  /** Includes the indexes. */
+  readonly bytes: number
+  /** True if the measurement has stopped early, so that the table is larger. */
+  readonly isPartial: boolean
+}
+
+/** A table without a rowid has rows in its inner pages too. */
+const sizeSql = `select s.type, (
+    select json_array(count(*), total(pgsize), total(iif(pagetype = 'leaf' or not :hasRowid, ncell, 0)))
+    from (select pgsize, pagetype, ncell from dbstat where name = s.name limit :pages))
+  from sqlite_schema s where s.tbl_name = :name and s.rootpage > 0`
+
+export const measure = async (database: string, { hasRowid, name }: Table, pages: number): Promise<Size> => {
+  const { rows } = await run(database, sizeSql, { values: { name, pages, hasRowid: Number(hasRowid) } })
+  const size = { rows: 0, bytes: 0, isPartial: false }
+  for (const [type, json] of rows) {
+    const [read, bytes, cells]: readonly [number, number, number] = JSON.parse(String(json))
+    if (type === "table") size.rows = cells
+    size.bytes += bytes
+    size.isPartial ||= read === pages
+  }
+  return size
+}
+
+export const firstRowsOf = (table: string): string => `select * from "${table.replaceAll(`"`, `""`)}" limit 100`
+
+const [charactersMax, blobBytesMax] = [300, 24]
+
+/** Returns the beginning of a value, and a note that is no part of it. */
+export const shorten = (value: Value): { readonly text: string; readonly note?: string } => {
+  if (value === null) return { text: "", note: "NULL" }
+  if (typeof value === "number") return { text: String(value) }
+  if (typeof value === "string") {
+    if (value.length <= charactersMax) return { text: value }
+    const text = value.slice(0, charactersMax).replace(/[\uD800-\uDBFF]$/, "")
+    return { text, note: `… ${byteSize(new Blob([value]).size)}` }
+  }
+  if (!("base64" in value)) return { text: "integer" in value ? value.integer : value.real }
+  const bytes = Math.floor(value.base64.replace(/=+$/, "").length * 3 / 4)
+  const first = atob(value.base64.slice(0, blobBytesMax * 4 / 3))
+  const hex = Array.from(first, (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0")).join("")
+  return { text: "", note: bytes > blobBytesMax ? `x'${hex}… ${byteSize(bytes)}` : `x'${hex}'` }
+}

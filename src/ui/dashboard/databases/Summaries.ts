@@ -1,0 +1,19 @@
+/** The databases of a cluster, from the statuses that the page gets anyway. */
+import type { ClusterView } from "../../../layers/ui/Protocol.ts"
+import { databaseLimitedBy, type Limit } from "../../../services/status/LimitAdvice.ts"
+
+export interface Summary {
+  readonly name: string
+  readonly limit: Limit
+}
+
+/** Prefers the figures of the leader, because its limits count. */
+export const databasesOf = (view: ClusterView | undefined): ReadonlyArray<Summary> => {
+  const servers = view?.servers ?? []
+  const limits = [...servers, ...servers.filter(({ id }) => id === view?.leader)]
+    .flatMap(({ status }) => status?.limits ?? [])
+  return [...new Map(limits.map((limit) => [limit.name, limit])).values()].flatMap((limit) => {
+    const name = databaseLimitedBy(limit)
+    return name === undefined ? [] : { name, limit }
+  })
+}

@@ -1,0 +1,52 @@
+/** The page "Databases": the size of each database, and the tables and a query of one. */
+import type { VNode } from "preact"
+import { useState } from "preact/hooks"
+import { isNear, isReached } from "../../../services/status/LimitAdvice.ts"
+import { byteSize } from "../../../services/text/Wording.ts"
+import { Query } from "../databases/Query.tsx"
+import { firstRowsOf } from "../databases/Statements.ts"
+import { databasesOf } from "../databases/Summaries.ts"
+import { Tables } from "../databases/Tables.tsx"
+import { useCluster } from "../state/Cluster.ts"
+import { linkTo, useRoute } from "../state/Route.ts"
+
+const Database = ({ name }: { readonly name: string }): VNode => {
+  const [version, setVersion] = useState(0)
+  const [given, give] = useState<{ readonly sql: string }>()
+  const refresh = () => setVersion((before) => before + 1)
+  return (
+    <>
+      <Query database={name} given={given} onChange={refresh} />
+      <Tables
+        database={name}
+        version={version}
+        onRefresh={refresh}
+        onOpen={(table) => give({ sql: firstRowsOf(table) })}
+      />
+    </>
+  )
+}
+
+export const Databases = (): VNode => {
+  const { view } = useCluster()
+  const { rest } = useRoute()
+  const all = databasesOf(view)
+  const shown = rest === "" ? all[0] : all.find(({ name }) => name === rest)
+  return (
+    <>
+      <nav class="jobs-states sql-databases" aria-label="Databases">
+        {all.map(({ limit, name }) => (
+          <a key={name} href={linkTo("databases", name)} aria-current={name === shown?.name ? "true" : undefined}>
+            <strong class="jobs-line">{name}</strong>
+            <span class={isReached(limit) ? "fail" : isNear(limit) ? "warn" : undefined}>
+              {byteSize(limit.used)} of {byteSize(limit.max)}
+            </span>
+          </a>
+        ))}
+      </nav>
+      {shown !== undefined
+        ? <Database key={shown.name} name={shown.name} />
+        : view !== undefined && <p class="panel empty jobs-line">This cluster has no database {rest}</p>}
+    </>
+  )
+}
