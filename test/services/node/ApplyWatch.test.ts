@@ -262,4 +262,16 @@ describe("a batch", () => {
       yield* Effect.forkChild(watch.during(work, Effect.never), { startImmediately: true })
       assert.deepStrictEqual(watch.stall(5600, 600), { ...work, ms: 600 })
     }))
+
+  it.effect("has as much time as its state machine asks for", () =>
+    Effect.gen(function*() {
+      let patienceMs = 5000
+      const watch = new ApplyWatch(() => 0, () => patienceMs)
+      const work = { work: "Apply", from: 4, to: 4 } as const
+      yield* Effect.forkChild(watch.during(work, Effect.never), { startImmediately: true })
+      assert.isUndefined(watch.stall(4999, 600))
+      assert.isDefined(watch.stall(5000, 600))
+      patienceMs = 0
+      assert.isDefined(watch.stall(600, 600))
+    }))
 })

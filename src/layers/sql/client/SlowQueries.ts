@@ -45,8 +45,9 @@ export const ask = (read: Read, query: Query, beginning = 1): Effect.Effect<Outc
     if (first._tag !== "Slow") return Effect.succeed(first)
     // The rehearsal of a migration can hold up the server for longer than the deadline of a request.
     const patienceMs = query._tag === "Rehearse" && query.work.isMigration === true ? migrationMsMax : 0
-    return Effect.flatMap(fetch(read, first.ticket, patienceMs), (outcome) => {
-      if (outcome._tag !== "NoTicket") return Effect.succeed(outcome)
-      return beginning < beginningsMax ? ask(read, query, beginning + 1) : Effect.fail(lost())
-    })
+    return Effect.filterOrElse(
+      fetch(read, first.ticket, patienceMs),
+      ({ _tag }) => _tag !== "NoTicket",
+      () => beginning < beginningsMax ? ask(read, query, beginning + 1) : Effect.fail(lost())
+    )
   })

@@ -1,0 +1,103 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Database from "../../../src/layers/sql/Database.ts"
+import * as TestCluster from "../../../src/testing/TestCluster.ts"
+
+const withShop = (
+  test: (shop: Database.Database, client: TestCluster.TestCluster["client"]) => Effect.Effect<void, unknown>
+) =>
+() =>
+  Effect.gen(function*() {
+    const { client } = yield* TestCluster.make({ size: 3, seed: 1, databases: { shop: {} } })
+    const shop = Database.make(client, "shop")
+    yield* TestCluster.whileTimePasses(Effect.andThen(shop.migrate("create table t (v unique)"), test(shop, client)))
+  })
+
+const messageOf = <A>(effect: Effect.Effect<A, Database.SqlFailure>) =>
+  Effect.map(Effect.flip(effect), (e) => e.message)
+
+describe("a database", () => {
+  it.effect(
+    "returns each value as it was stored",
+    withShop(Effect.fnUntraced(function*(shop) {
+      const values = [null, 0, -7, 1.5, Infinity, 2 ** 53 - 1, -(2n ** 63n), "", "\uFEFFß😀", Uint8Array.of(0, 255)]
+      yield* shop.batch(values.map((v) => ({ sql: "insert into t values (?)", values: [v] })))
+      assert.deepEqual(yield* shop.all("select v from t order by rowid"), values.map((v) => ({ v })))
+      assert.deepEqual(yield* shop.get("select typeof(:n) as n, @b as b, '?' as q", { n: 7, b: true }), {
+        n: "integer",
+        b: 1,
+        q: "?"
+      })
+    }))
+  )
+
+  it.effect(
+    "refuses values that don't fit the statement",
+    withShop(Effect.fnUntraced(function*(shop) {
+      const cases: ReadonlyArray<readonly [string, unknown, string]> = [
+        ["(?), (?)", [1], "needs 2 values, and got 1"],
+        ["(?)", [undefined], "the value 1 is undefined"],
+        ["(?)", [new Date()], "toISOString"],
+        ["(?)", [2n ** 63n], "more than 64 bits"],
+        ["(?)", 7, "must be a list"],
+        ["($1)", [1], "write ? instead"],
+        ["(:a)", { b: 1 }, "the value :a is undefined"]
+      ]
+      for (const [sql, values, expected] of cases) {
+        assert.include(yield* messageOf(shop.run(`insert into t values ${sql}`, values as never)), expected)
+      }
+      assert.deepEqual(yield* shop.all("select * from t"), [])
+    }))
+  )
+
+  it.effect(
+    "applies all of a batch or nothing",
+    withShop(Effect.fnUntraced(function*(shop) {
+      const batch = (...all: Array<number>) =>
+        shop.batch(all.map((v) => ({ sql: "insert into t values (?)", values: [v] })))
+      // The first one fails in its rehearsal, and the last one in the log.
+      assert.include(yield* messageOf(batch(1, 1)), "statement 2: UNIQUE")
+      yield* batch(1)
+      assert.include(yield* messageOf(batch(2, 3, 1)), "statement 3: UNIQUE")
+      assert.deepEqual(yield* shop.all("select v from t"), [{ v: 1 }])
+    }))
+  )
+
+  it.effect(
+    "sends a write that looks like a read through the log",
+    withShop(Effect.fnUntraced(function*(shop) {
+      const sql = "with one as (select 1) insert into t select * from one"
+      assert.include(yield* messageOf(shop.run(sql, [], { consistency: "follower" })), "no read")
+      const { changes, revision } = yield* shop.run(sql)
+      assert.strictEqual(changes, 1)
+      assert.deepEqual(yield* shop.all("select v from t", [], { consistency: "stale", minIndex: revision }), [{ v: 1 }])
+    }))
+  )
+
+  it.effect(
+    "rehearses a write without a loop once for each schema",
+    withShop(Effect.fnUntraced(function*(shop, client) {
+      let rehearsals = 0
+      const counted = Database.make({ ...client, read: (query) => (rehearsals++, client.read(query)) }, "shop")
+      const thrice = Effect.fnUntraced(function*(sql: string) {
+        rehearsals = 0
+        yield* Effect.replicateEffect(counted.run(sql), 3)
+        return rehearsals
+      })
+      assert.strictEqual(yield* thrice("insert into t values (null)"), 1)
+      assert.strictEqual(yield* thrice("update t set v = null"), 3)
+      yield* shop.run("create trigger all_rows after insert on t begin update t set v = null; end")
+      assert.strictEqual(yield* thrice("insert into t values (null)"), 3)
+      assert.deepEqual(yield* shop.get("select count(*) as n from t"), { n: 6 })
+    }))
+  )
+
+  it.effect(
+    "names a database that the servers lack",
+    withShop(Effect.fnUntraced(function*(_, client) {
+      for (const sql of ["select 1", "create table t (v)"]) {
+        assert.include(yield* messageOf(Database.make(client, "shpo").run(sql)), "shpo")
+      }
+    }))
+  )
+})
