@@ -44,6 +44,9 @@
  *
  * `--vs bullmq` measures job queues on Titan and on BullMQ with Redis.
  *
+ * `--vs dqlite` and `--vs postgres-sql` run the same statements on a database of Titan, and on
+ * three servers of dqlite or one of PostgreSQL.
+ *
  * These options apply to several benchmarks:
  *
  * - `--seconds`: the length of each measurement (default 4)
@@ -81,6 +84,7 @@ import * as Restart from "./restart.ts"
 import * as Rolling from "./rolling.ts"
 import * as Scaling from "./scaling.ts"
 import * as Snapshot from "./snapshot.ts"
+import * as Sql from "./sql.ts"
 import * as Start from "./start.ts"
 import * as Step from "./step.ts"
 import * as Store from "./store.ts"
@@ -183,8 +187,10 @@ const benches = {
   wal: Wal.bench(options),
   workers: Workers.bench(options),
   "--vs bullmq": VersusBullMQ.bench(options),
+  "--vs dqlite": Sql.bench("dqlite", options),
   "--vs etcd": Versus.bench(options),
-  "--vs postgres": Entities.bench(options)
+  "--vs postgres": Entities.bench(options),
+  "--vs postgres-sql": Sql.bench("postgres", options)
 }
 
 const isBench = (wanted: string): wanted is keyof typeof benches => Object.hasOwn(benches, wanted)

@@ -1,0 +1,124 @@
+/**
+ * Compares a database of Titan with dqlite or PostgreSQL. Titan and dqlite have three servers each,
+ * and PostgreSQL has one. All sync their logs before they acknowledge a write. One other process
+ * has the callers; only those of the row `local` are in the process of one of Titan's servers.
+ */
+import * as Console from "effect/Console"
+import * as Effect from "effect/Effect"
+import { execFile, spawn, spawnSync } from "node:child_process"
+import { once } from "node:events"
+import { mkdirSync } from "node:fs"
+import { join, resolve } from "node:path"
+import { promisify } from "node:util"
+import * as LocalCluster from "../test/processes/LocalCluster.ts"
+import * as Clients from "./clients.ts"
+import * as Directory from "./directory.ts"
+import * as Postgres from "./postgres.ts"
+import type { Operation, Round, Setup } from "./sqlLoad.ts"
+import * as Table from "./table.ts"
+
+const schema = `create table orders (id integer primary key, account integer, note text);
+  create table accounts (id integer primary key, balance integer, note text);
+  with recursive ids(id) as (select 1 union all select id + 1 from ids where id < 10000)
+  insert into accounts select id, 0, '${"x".repeat(100)}' from ids`
+
+const callers: Readonly<Record<Operation, ReadonlyArray<number>>> = {
+  insert: [1, 16, 64, 256],
+  update: [1, 64],
+  transaction: [1, 64],
+  select: [1, 64],
+  range: [64],
+  local: [64]
+}
+
+interface Options {
+  readonly seconds: number
+  readonly rounds: number
+  readonly nodeOptions: ReadonlyArray<string>
+}
+
+/** Returns operations per second. */
+type Measure = (operation: Operation, inFlight: number) => Effect.Effect<number, Clients.InvalidRound>
+
+const startLoad = Effect.fnUntraced(function*({ nodeOptions, seconds }: Options, setup: Setup) {
+  const client = yield* Clients.start<Round>(nodeOptions, ["bench/sqlLoad.ts", JSON.stringify(setup)])
+  return (operation: Operation, inFlight: number, more: Partial<Round> = {}) =>
+    Effect.suspend(() => client({ operation, inFlight, seconds, measureAtMs: Date.now() + 1000, ...more })).pipe(
+      Effect.flatMap((outcome) => Clients.combine([outcome])),
+      Effect.map(({ perSecond }) => perSecond)
+    )
+})
+
+const titan = Effect.fnUntraced(function*(directory: string, options: Options) {
+  const port = yield* LocalCluster.freePorts(3)
+  const peers = Object.fromEntries([0, 1, 2].map((i) => [`n${i + 1}`, `http://127.0.0.1:${port + i}`]))
+  const start = (id: string) => startLoad(options, { id, peers, directory: join(directory, id) })
+  const [local] = yield* Effect.all([start("n1"), start("n2"), start("n3")])
+  const remote = yield* startLoad(options, { endpoints: Object.values(peers) })
+  yield* remote("select", 1, { schema })
+  return ((operation, inFlight) => (operation === "local" ? local : remote)(operation, inFlight)) satisfies Measure
+})
+
+const postgres = Effect.fnUntraced(function*(directory: string, options: Options) {
+  const { analyze, url } = yield* Postgres.make(directory)
+  const load = yield* startLoad(options, { postgres: url })
+  yield* Effect.andThen(load("select", 1, { schema }), analyze)
+  return load satisfies Measure
+})
+
+const needed = "--vs dqlite needs Debian packages: apt-get install --no-install-recommends golang-go gcc " +
+  "libdqlite-dev libraft-dev libsqlite3-dev golang-github-canonical-go-dqlite-dev"
+
+const dqlite = Effect.fnUntraced(function*(directory: string, { seconds }: Options) {
+  const program = join(directory, "dqlite-load")
+  const env = { ...process.env, GO111MODULE: "off", GOPATH: "/usr/share/gocode", SCHEMA: schema }
+  const flags = ["build", "-tags", "libsqlite3", "-o", program, resolve("bench/dqlite-load/main.go")]
+  const built = spawnSync("go", flags, { env: { ...env, CGO_LDFLAGS_ALLOW: "-Wl,-z,now" }, encoding: "utf8" })
+  if (built.status !== 0) {
+    return yield* new Postgres.Missing({ message: `${needed}\n${built.error?.message ?? built.stderr}` })
+  }
+  const port = yield* LocalCluster.freePorts(3)
+  const addresses = [0, 1, 2].map((i) => `127.0.0.1:${port + i}`)
+  for (const [i, address] of addresses.entries()) {
+    const home = join(directory, `dqlite-${i}`)
+    mkdirSync(home)
+    const server = yield* Effect.acquireRelease(
+      Effect.sync(() =>
+        spawn(program, ["serve", home, address, ...addresses.slice(0, Math.min(i, 1))], {
+          stdio: ["ignore", "pipe", 2]
+        })
+      ),
+      (child) => LocalCluster.stopped(child, "SIGKILL")
+    )
+    yield* Effect.promise(() => Promise.race([once(server.stdout ?? server, "data"), once(server, "exit")]))
+  }
+  const load = (operation: string, inFlight: number) =>
+    Effect.tryPromise({
+      try: () => promisify(execFile)(program, [operation, String(inFlight), String(seconds), ...addresses], { env }),
+      catch: (error) => new Clients.InvalidRound({ message: String(error) })
+    }).pipe(Effect.map(({ stdout }) => Number(stdout)))
+  yield* load("prepare", 1)
+  // Only the leader of dqlite answers.
+  return ((operation, inFlight) => load(operation === "local" ? "select" : operation, inFlight)) satisfies Measure
+})
+
+export const bench = Effect.fnUntraced(function*(name: "dqlite" | "postgres", options: Options) {
+  const directory = yield* Directory.make
+  const theirs: Measure = name === "dqlite" ? yield* dqlite(directory, options) : yield* postgres(directory, options)
+  const ours: Measure = yield* titan(directory, options)
+  const all = Object.entries(callers) as Array<[Operation, ReadonlyArray<number>]>
+  yield* Table.progress("warming up")
+  for (const [operation] of all) yield* Effect.all([theirs(operation, 64), ours(operation, 64)])
+  yield* Console.log(`${"row".padEnd(16)}${`${name}/s`.padStart(11)}    Titan/s   ratio`)
+  const ratios: Record<string, number> = {}
+  for (const [operation, inFlight] of all.flatMap(([one, counts]) => counts.map((count) => [one, count] as const))) {
+    const round = Effect.all([theirs(operation, inFlight), ours(operation, inFlight)])
+    const rounds = yield* Effect.replicateEffect(round, options.rounds)
+    const [a, b] = [Table.median(rounds.map((one) => one[0])), Table.median(rounds.map((one) => one[1]))]
+    const row = `${operation}-${inFlight}`
+    ratios[row] = Math.round(100 * b / a) / 100
+    yield* Table.progress("")
+    yield* Console.log(`${row.padEnd(16)}${Table.cell(a, 11)}${Table.cell(b, 11)}${Table.cell(b / a, 8, 2)}`)
+  }
+  return { ratios, ...options }
+})
