@@ -16,6 +16,7 @@ import * as Cluster from "../../layers/server/Cluster.ts"
 import * as BackupFile from "../../layers/storage/BackupFile.ts"
 import * as RestoreFiles from "../../layers/storage/Restore.ts"
 import { timeText } from "../../layers/wire/RestoredId.ts"
+import { databaseOf } from "../../services/machine/MachineNames.ts"
 import { listed } from "../../services/text/Wording.ts"
 import { CommandFailed, failed, usageError } from "../Outcome.ts"
 import * as ServerFlags from "../server/SettingFlags.ts"
@@ -171,11 +172,13 @@ const restore = Effect.fnUntraced(function*(flags: Flags) {
   const peers = Array.from(urls, ([one, url]) => `--peer ${one}=${url}`).join(" ")
   const state = summary.keys === null ? "state" : `${summary.keys} keys`
   const them = others.length === 0 ? "it" : "them all"
-  const start = summary.keys === null || summary.machines !== undefined
+  const databases = (summary.machines ?? []).flatMap((machine) => databaseOf(machine) ?? [])
+  const given = [peers, `--data-dir ${directory}`, ...databases.map((name) => `--database ${name}`)].join(" ")
+  const start = summary.keys === null || (summary.machines ?? []).length > databases.length
     ? `Start your program as server ${id} in ${directory}, because the backup has the state of its own state machines. Its peers are ${
       Array.from(urls, ([one, url]) => `${one}=${url}`).join(" ")
     }`
-    : `Start ${them}: titan serve --id ${id} ${peers} --data-dir ${directory}`
+    : `Start ${them}: titan serve --id ${id} ${given}`
   const text = [
     `${id} is a server of the new cluster ${clusterId}, in ${directory}, with the ${state} that cluster ${backup.head.clusterId} had at index ` +
     `${backup.snapshot.last.index}. Its first write gets a revision above ${index}.`,

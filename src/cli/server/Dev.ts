@@ -11,6 +11,7 @@ import type * as Scope from "effect/Scope"
 import { createServer } from "node:net"
 import { basename, resolve } from "node:path"
 import * as RaftClientHttp from "../../layers/client-protocol/RaftClientHttp.ts"
+import * as DatabaseSettings from "../../layers/server/DatabaseSettings.ts"
 import * as Preparation from "../../layers/server/Preparation.ts"
 import type { Values } from "../../layers/server/ServerSettings.ts"
 import { makeDirectory } from "../../layers/storage/wal/File.ts"
@@ -110,7 +111,7 @@ const serveCommand = (member: Member, { directory, members, semiSpace, values }:
   // Both formats are for people: in a terminal and in a file.
   "--log-format",
   process.stderr.isTTY ? "pretty" : "logfmt",
-  ...ServerFlags.toArguments(values),
+  ...ServerFlags.toArguments({ ...values, databases: values.databases?.map(DatabaseSettings.withAbsolutePath) }),
   stopWithParent
 ]
 
@@ -251,6 +252,7 @@ export const command = Command.make("dev", {
       }
     }
     yield* Effect.mapError(Preparation.checkNumbers({ values }), invalidSettings)
+    yield* Effect.mapError(DatabaseSettings.check(values), invalidSettings)
     // The servers inherit these variables and log unknown ones themselves.
     const { unread } = yield* Sources.Sources
     unread.length = 0

@@ -71,5 +71,6 @@ export const toArguments = (values: Values): ReadonlyArray<string> =>
   keys.flatMap((key) => {
     const [{ flag }, value] = [describe(key), values[key]]
     if (value === undefined) return []
-    return typeof value === "boolean" ? [value ? `--${flag}` : `--no-${flag}`] : [`--${flag}`, String(value)]
+    if (typeof value === "boolean") return [value ? `--${flag}` : `--no-${flag}`]
+    return [value].flat().flatMap((one) => [`--${flag}`, String(one)])
   })

@@ -30,6 +30,7 @@ import type { PeerInbox } from "../peer/connections/PeerInbox.ts"
 import * as RaftHttp from "../peer/RaftHttp.ts"
 import * as TransportHttp from "../peer/TransportHttp.ts"
 import * as TransportSocket from "../peer/TransportSocket.ts"
+import type { Databases } from "../sql/model/Options.ts"
 import * as StorageFile from "../storage/StorageFile.ts"
 import * as AutomaticBackups from "./AutomaticBackups.ts"
 import { type Cluster, etcdUrl } from "./Cluster.ts"
@@ -80,6 +81,7 @@ export interface Options {
 export interface StoreOptions extends Options {
   readonly valueBytesMax: number
   readonly storeLimits: Store.Limits
+  readonly databases?: Databases | undefined
 }
 
 /**
@@ -260,12 +262,12 @@ export const served = <E, R>(
 }
 
 /**
- * Returns the store, with the machines beside it. Warns if it could not hold a single one of the
- * longest values, because such a limit is probably in the wrong unit. The server starts anyway, as
- * earlier versions do.
+ * Returns the store, with the databases and machines beside it. Warns if it could not hold a single
+ * one of the longest values, because such a limit is probably in the wrong unit. The server starts
+ * anyway, as earlier versions do.
  */
 export const store = (
-  { cluster: { id }, storeLimits, valueBytesMax }: StoreOptions,
+  { cluster: { id }, databases = {}, directory, storeLimits, valueBytesMax }: StoreOptions,
   machines: Store.Machines = {}
 ) => {
   const { storeBytesMax = Infinity } = storeLimits
@@ -278,8 +280,14 @@ export const store = (
       "is soon full: give the limit in bytes, the same on every server"
     yield* Effect.annotateLogs(Effect.logWarning(text), { node: id })
   })
+  const ofDatabases = Object.keys(databases).length === 0
+    ? Effect.succeed({})
+    : Effect.map(
+      Effect.promise(() => import("../sql/server/Databases.ts")),
+      (all) => all.machinesOf(databases, directory)
+    )
   return Layer.merge(
-    Store.layerWithMachines(machines, storeLimits),
+    Layer.unwrap(Effect.map(ofDatabases, (more) => Store.layerWithMachines({ ...machines, ...more }, storeLimits))),
     storeBytesMax < valueBytesMax ? Layer.effectDiscard(warning) : Layer.empty
   )
 }

@@ -8,7 +8,9 @@ import type { Options as ClientOptions } from "../../services/RaftClient.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
 import { shown } from "../kv/Arguments.ts"
 import * as NamedLayers from "../kv/machine/NamedLayers.ts"
+import type { Databases } from "../sql/model/Options.ts"
 import type { PeerProtocol } from "./Composition.ts"
+import * as DatabaseSettings from "./DatabaseSettings.ts"
 import * as OptionNames from "./OptionNames.ts"
 import type { Description } from "./Preparation.ts"
 import * as SecretFile from "./SecretFile.ts"
@@ -23,7 +25,9 @@ import * as SettingNames from "./SettingNames.ts"
  * @category options
  * @since 0.2.0
  */
-export interface Options extends Omit<OptionNames.FlagOptions, "peers" | "backupEvery" | keyof StoreLimits> {
+export interface Options
+  extends Omit<OptionNames.FlagOptions, "peers" | "databases" | "backupEvery" | keyof StoreLimits>
+{
   /** The id of this server, such as `n1`. */
   readonly id: string
   /**
@@ -106,11 +110,12 @@ const names: KnownOptions.Names<Omit<Options, keyof OptionNames.FlagOptions>> = 
 }
 
 /** The options that only `Server.ts` uses. */
-const otherNames = { stateMachine: true, machines: true, databases: true, commandBytesMax: true, routes: true } as const
+const otherNames = { stateMachine: true, machines: true, commandBytesMax: true, routes: true } as const
 
 /** Options of a program, which may have others from elsewhere. */
 export type Given = Partial<Options> & StoreLimits & {
   readonly machines?: NamedLayers.Machines | undefined
+  readonly databases?: Databases | undefined
   readonly stateMachine?: unknown
 }
 
@@ -165,6 +170,7 @@ const findProblem = (options: Given): string | undefined =>
     ?? tlsProblem(options.tls)
     ?? tokenProblem(options)
     ?? machineProblem(options)
+    ?? DatabaseSettings.problem(options.databases)
 
 /** Reads the token in the file that the setting `name` gives. */
 export const readToken = (name: string, path: string): Effect.Effect<Redacted.Redacted, SettingsError> =>
@@ -184,10 +190,15 @@ export const describe = Effect.fnUntraced(function*(options: Given): Effect.fn.R
   if (problem !== undefined) return yield* invalid(problem)
   const { peers, settings, token, tokenFile } = options
   const listed = isPeerList(peers) ? peers : peers && Object.entries(peers).map(([id, url]) => `${id}=${url}`)
-  const found = OptionNames.find({ ...options, peers: listed })
+  const databases = DatabaseSettings.isList(options.databases) ? undefined : options.databases
+  const found = OptionNames.find({
+    ...options,
+    peers: listed,
+    databases: databases === undefined ? options.databases : Object.keys(databases)
+  })
   if ("problem" in found) return yield* invalid(found.problem)
   return {
-    description: { values: found.values, raft: settings },
+    description: { values: found.values, raft: settings, databases },
     token: tokenFile === undefined ? token : yield* readToken("tokenFile", tokenFile),
     name: SettingNames.asGiven(found.givenAs)
   }

@@ -7,11 +7,13 @@ import * as Raft from "../../domain/Settings.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import type * as RaftClientHttp from "../client-protocol/RaftClientHttp.ts"
+import type { Databases } from "../sql/model/Options.ts"
 import { awaitKilled } from "../storage/wal/Lock.ts"
 import * as AutomaticBackups from "./AutomaticBackups.ts"
 import * as Cluster from "./Cluster.ts"
 import type * as Composition from "./Composition.ts"
 import * as Limits from "./ConnectionLimit.ts"
+import * as DatabaseSettings from "./DatabaseSettings.ts"
 import * as Membership from "./Membership.ts"
 import * as Security from "./Security.ts"
 import { invalid, type ServerError } from "./ServerError.ts"
@@ -23,6 +25,8 @@ export interface Description {
   readonly values: Values
   /** Settings of Raft in a program, which may have no flag. */
   readonly raft?: Partial<Raft.Settings> | undefined
+  /** The databases of a program, with options that have no flag. */
+  readonly databases?: Databases | undefined
 }
 
 const rangeProblem = (values: Values, name: Name): string | undefined => {
@@ -88,7 +92,8 @@ export const check = Effect.fnUntraced(function*(description: Description) {
   const cluster = yield* parseCluster(values, (yield* Security.tlsFiles(values)) !== undefined)
   const raft = yield* checkNumbers(description)
   const backups = yield* AutomaticBackups.parse(values, yield* SettingNames)
-  return { cluster, values, givenName: description.values.cluster, raft, backups }
+  const databases = yield* DatabaseSettings.check(values, description.databases)
+  return { cluster, values, givenName: description.values.cluster, raft, backups, databases }
 })
 
 export type Checked = Effect.Success<ReturnType<typeof check>>
@@ -105,7 +110,7 @@ export interface Prepared<E = never> {
  * Loads the files. A server that joins a cluster asks it with the token, and waits for the answer.
  */
 export const prepare = Effect.fnUntraced(function*<E = never>(
-  { backups, cluster, givenName, raft, values }: Checked,
+  { backups, cluster, databases, givenName, raft, values }: Checked,
   token: Effect.Effect<RaftClientHttp.Security["token"], E>
 ): Effect.fn.Return<Prepared<E>, StorageError | SettingsError | ServerError | E> {
   const { connectionsMax, waitingBytesMax, waitingRequestsMax } = values
@@ -131,6 +136,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
     clusterId,
     directory,
     backups,
+    databases,
     allowedHosts,
     settings: raft,
     valueBytesMax,

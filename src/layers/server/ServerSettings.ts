@@ -6,6 +6,7 @@ import * as Raft from "../../domain/Settings.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import * as Connections from "../http/Connections.ts"
 import { valueBytesMax, valueBytesMaxDefault } from "../kv/model/Limits.ts"
+import * as Sql from "../sql/model/Options.ts"
 import * as StorageFile from "../storage/StorageFile.ts"
 
 /** The type of a value. A list of words allows only these, and the first is the default. */
@@ -159,6 +160,28 @@ const server = {
     min: 1,
     meaning:
       "Maximum memory for the history, with which clients read earlier revisions and resume watches; at the limit, the oldest changes are deleted"
+  },
+  databases: {
+    flag: "database",
+    plural: "databases",
+    type: "list",
+    meaning:
+      "NAME of a SQL database, or NAME=DIR with the directory of its migrations; repeat it for each database, and give the same names to every server"
+  },
+  databaseBytesMax: {
+    flag: "database-bytes-max",
+    type: "number",
+    default: Sql.defaults.bytesMax,
+    min: 1,
+    meaning: "Maximum size of each SQL database; the leader refuses writes that may need more room"
+  },
+  statementMsMax: {
+    flag: "statement-ms-max",
+    type: "number",
+    default: Sql.defaults.statementMsMax,
+    min: 1,
+    max: Sql.statementMsLongest,
+    meaning: "Maximum time of a SQL statement or transaction"
   },
   peerProtocol: {
     flag: "peer-protocol",

@@ -19,6 +19,7 @@ import type {
   RequestKind,
   StateMachine
 } from "../machine/Machine.ts"
+import { databaseOf, databaseSetting, wordsFor } from "../machine/MachineNames.ts"
 import * as NamedRequests from "../machine/NamedRequests.ts"
 import * as PromptQueries from "../machine/PromptQueries.ts"
 import * as Reply from "../machine/Reply.ts"
@@ -43,6 +44,11 @@ const openingProblem = (
 ): string | undefined => {
   const part = parts.get(name)
   const advice = "Start this server with the program that the other servers run"
+  const database = databaseOf(name)
+  if (part === undefined && database !== undefined) {
+    return `the cluster has the database ${database} since entry ${index}, and this server does not have it. Start it with `
+      + `${databaseSetting(database)}. A database can't be removed or renamed, because its statements are in the log`
+  }
   if (part === undefined) {
     return `the cluster has the state machine ${name} since entry ${index}, and this program does not have it. ${advice}, `
       + `whose option machines contains ${name}. A machine can't be removed or renamed, because its commands are in the log`
@@ -182,7 +188,11 @@ const describe = (parts: Parts): NamedMachines => {
   }
 }
 
-const noMachine = (name: string): string => `this server has no state machine ${JSON.stringify(name)}`
+const noMachine = (machine: string): string => {
+  const { kind, name } = wordsFor(machine)
+  const advice = name === machine ? "" : `. Check the name, or start every server with ${databaseSetting(name)}`
+  return `this server has no ${kind} ${JSON.stringify(name)}${advice}`
+}
 
 /** Runs the work of a machine as leader, once the machine is open. */
 const whileLeading = ({ machine, name, ready }: NamedMachine, leader: Leader): ReadonlyArray<Effect.Effect<never>> => {

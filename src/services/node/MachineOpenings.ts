@@ -8,6 +8,7 @@ import * as Levels from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { isLeader, type LeaderState, mustMove, type NodeState } from "../../domain/NodeState.ts"
 import type { StateMachine } from "../machine/Machine.ts"
+import { databaseSetting, wordsFor } from "../machine/MachineNames.ts"
 import { levelIn } from "../machine/NamedRequests.ts"
 import * as Reply from "../machine/Reply.ts"
 import type { Transport } from "../Transport.ts"
@@ -73,15 +74,17 @@ export class MachineOpenings {
     const announced = this.#announced(state)
     const servers = [...state.role.progress.keys()].filter((id) => (levelIn(announced.get(id), name) ?? -1) < level)
     if (servers.length === 0) return "Soon"
-    const what = level === 0 ? `the state machine ${name}` : `feature level ${level} of the state machine ${name}`
-    const message = `${what} takes commands once every member has it: ${listToUpgrade(servers, announced)}`
+    const words = wordsFor(name)
+    const what = `${level === 0 ? "" : `feature level ${level} of `}the ${words.kind} ${words.name}`
+    const how = words.name === name ? "" : `; each needs ${databaseSetting(words.name)}`
+    const message = `${what} takes commands once every member has it: ${listToUpgrade(servers, announced)}${how}`
     if ([...announced.values()].some((supported) => levelIn(supported, name) !== undefined)) {
       return Reply.tooNew({ message, servers })
     }
     // The name is more likely wrong than new.
-    const names = [...new Set([...announced.values()].flatMap(Object.keys))].toSorted()
-    const others = names.length === 0 ? "none" : names.join(", ")
-    const unknown = `no server has a state machine ${JSON.stringify(name)}; the servers have ${others}`
+    const all = [...new Set([...announced.values()].flatMap(Object.keys))].toSorted().map(wordsFor)
+    const others = all.flatMap((one) => one.kind === words.kind ? [one.name] : []).join(", ") || "none"
+    const unknown = `no server has a ${words.kind} ${JSON.stringify(words.name)}; the servers have ${others}`
     return Reply.tooNew({ message: `${unknown}. Check the name. If it is new, ${message}`, servers })
   }
 }

@@ -52,14 +52,6 @@ export interface Access {
   ) => Stream.Stream<Uint8Array, SubscriptionFailed | DatabaseError>
 }
 
-const noDatabase = (name: string, { message }: { readonly message: string }): DatabaseError =>
-  new DatabaseError({
-    reason: "NoDatabase",
-    message: message.includes("has no state machine") || message.includes("no server has")
-      ? `not applied: the server has no database ${name}. Check the name, or add it to the option databases of every server`
-      : message
-  })
-
 export const make = (client: Client, name: string): Access => {
   const machine = machinePrefix + name
   const accept = (outcome: Outcome): Effect.Effect<Outcome, SqlFailure> =>
@@ -67,7 +59,7 @@ export const make = (client: Client, name: string): Access => {
   const decode = (reply: Uint8Array): Effect.Effect<Outcome, SqlFailure> =>
     reply[0] === Reply.understood ? accept(replies.decode(reply)) : Effect.mapError(
       Reply.read(reply, replies),
-      (error) => error.reason === "TooNew" ? noDatabase(name, error) : error
+      (error) => error.reason === "TooNew" ? new DatabaseError({ reason: "NoDatabase", message: error.message }) : error
     )
   const read = (query: Query, reading: Reading): Effect.Effect<Outcome, SqlFailure> =>
     Effect.flatMap(readWith(client, NamedRequests.encode(machine, queries.encode(query)), reading), decode)
@@ -89,7 +81,10 @@ export const make = (client: Client, name: string): Access => {
     subscribe: (subscription, options) =>
       Stream.mapError(
         subscribe(client, NamedRequests.encode(machine, subscriptions.encode(subscription)), options),
-        (error) => error.message.includes("has no state machine") ? noDatabase(name, error) : error
+        (error) =>
+          error.message.includes("has no database")
+            ? new DatabaseError({ reason: "NoDatabase", message: error.message })
+            : error
       )
   }
 }

@@ -1,5 +1,5 @@
 /** One connection to a SQLite file, which runs the statements of programs under the guard. */
-import { DatabaseSync, type SQLInputValue, type StatementSync } from "node:sqlite"
+import type { SQLInputValue, StatementSync } from "node:sqlite"
 import { answerBytesMax, rowsMax } from "../model/Limits.ts"
 import type { Statement } from "../model/Messages.ts"
 import { fromStatement, keywordOf } from "../model/SqlText.ts"
@@ -8,6 +8,7 @@ import type { Value } from "../model/Values.ts"
 import { type Cost, costOf, type Instruction } from "./Cost.ts"
 import { Refusal } from "./Failures.ts"
 import { Guard } from "./Guard.ts"
+import { DatabaseSync } from "./Sqlite.ts"
 
 /** A compiled statement. */
 export interface Prepared {

@@ -1,10 +1,11 @@
 /** Replaces the functions of SQLite that read a clock, random numbers, or facts of one server. */
 import { Buffer } from "node:buffer"
 import { createHash } from "node:crypto"
-import { DatabaseSync, type SQLOutputValue, type StatementSync } from "node:sqlite"
+import type { SQLOutputValue, StatementSync } from "node:sqlite"
 import { answerBytesMax } from "../model/Limits.ts"
 import type { Work } from "../model/Messages.ts"
 import { Refusal } from "./Failures.ts"
+import { DatabaseSync } from "./Sqlite.ts"
 
 /** The position of the time among the arguments of each function. */
 const timeFunctions = { date: 0, time: 0, datetime: 0, julianday: 0, unixepoch: 0, strftime: 1, timediff: 0 } as const

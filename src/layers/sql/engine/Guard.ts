@@ -1,5 +1,5 @@
 /** Decides what the statements of programs may do. SQLite asks while it compiles them. */
-import { constants } from "node:sqlite"
+import { constants } from "./Sqlite.ts"
 
 /** The names of Titan's own tables and savepoints begin with this. */
 export const ownPrefix = "_titan"

@@ -11,7 +11,7 @@ export interface DatabaseOptions {
    * A directory with `.sql` files, or their texts by name. Each runs once in the cluster, in the
    * order of the names.
    */
-  readonly migrations?: string | Readonly<Record<string, string>> | undefined
+  readonly migrations?: string | URL | Readonly<Record<string, string>> | undefined
   /** The size from which the database refuses writes that may need room. Default 10 GiB. */
   readonly bytesMax?: number | undefined
   /** The longest time of a statement or transaction, in milliseconds. Default 5,000. */
@@ -27,3 +27,6 @@ export interface DatabaseOptions {
 export type Databases = Readonly<Record<string, DatabaseOptions>>
 
 export const defaults = { bytesMax: 10 * 2 ** 30, statementMsMax: 5000 } as const
+
+/** The highest `statementMsMax`, because timers of Node can't wait longer. */
+export const statementMsLongest = 2 ** 31 - 1

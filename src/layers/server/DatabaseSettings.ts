@@ -1,0 +1,131 @@
+/** Checks the databases of a server, from its flags, variables or options. Loads no SQLite. */
+import * as Effect from "effect/Effect"
+import { isAbsolute, resolve } from "node:path"
+import * as KnownOptions from "../../services/KnownOptions.ts"
+import type { SettingsError } from "../../services/RaftErrors.ts"
+import { shown } from "../kv/Arguments.ts"
+import { nameProblem } from "../sql/model/Limits.ts"
+import { type DatabaseOptions, type Databases, statementMsLongest } from "../sql/model/Options.ts"
+import { invalid } from "./ServerError.ts"
+import { complete, type Values } from "./ServerSettings.ts"
+import { SettingNames } from "./SettingNames.ts"
+
+const optionNames: KnownOptions.Names<DatabaseOptions> = { migrations: true, bytesMax: true, statementMsMax: true }
+
+const isPlainObject = (value: unknown): value is object =>
+  typeof value === "object" && value !== null && Symbol.iterator in value === false && "then" in value === false
+
+const limitProblem = (name: string, value: unknown, max: number): string | undefined =>
+  value === undefined || (Number.isSafeInteger(value) && Number(value) >= 1 && Number(value) <= max)
+    ? undefined
+    : `${name}: expected a whole number from 1 to ${max}, but it is ${shown(value)}`
+
+const migrationsProblem = (given: unknown): string | undefined => {
+  if (given === undefined || (typeof given === "string" && given !== "")) return undefined
+  if (given instanceof URL) return given.protocol === "file:" ? undefined : "migrations: expected a URL with file:"
+  if (!isPlainObject(given)) {
+    return `migrations: expected the path of a directory, or an object with texts by name, but it is ${shown(given)}`
+  }
+  const [name, text] = Object.entries(given).find(([, one]) => typeof one !== "string") ?? []
+  return name === undefined ? undefined : `migrations.${name}: expected SQL as text, but it is ${shown(text)}`
+}
+
+const databaseProblem = (name: string, given: DatabaseOptions): string | undefined => {
+  const wrongName = nameProblem(name)
+  if (wrongName !== undefined) return `databases: ${wrongName}`
+  if (!isPlainObject(given)) {
+    return `databases.${name}: expected an object, such as {} or { migrations: "migrations" }, but it is ${
+      shown(given)
+    }`
+  }
+  const unknown = KnownOptions.problem(given, optionNames, `the database ${name}`)
+  const problem = migrationsProblem(given.migrations)
+    ?? limitProblem("bytesMax", given.bytesMax, Number.MAX_SAFE_INTEGER)
+    ?? limitProblem("statementMsMax", given.statementMsMax, statementMsLongest)
+  return unknown ?? (problem && `databases.${name}.${problem}`)
+}
+
+/** Returns true for a list as `TITAN_DATABASES` has it. */
+export const isList = (databases: unknown): boolean => [databases].flat().every((one) => typeof one === "string")
+
+/** Returns the reason why the option `databases` of a program is invalid, if there is one. */
+export const problem = (databases: unknown): string | undefined => {
+  if (databases === undefined || isList(databases)) return undefined
+  if (!isPlainObject(databases)) {
+    return `databases must be an object with the options of each database, such as { shop: {} }, but is ${
+      shown(databases)
+    }`
+  }
+  return Object.entries(databases).map(([name, given]) => databaseProblem(name, given)).find(Boolean)
+}
+
+const split = (text: string): readonly [name: string, migrations: string | undefined] => {
+  const at = text.indexOf("=")
+  return at < 0 ? [text, undefined] : [text.slice(0, at), text.slice(at + 1)]
+}
+
+/** Makes the directory in `NAME=DIR` absolute. */
+export const withAbsolutePath = (text: string): string => {
+  const [name, migrations] = split(text)
+  return migrations === undefined || isAbsolute(migrations) ? text : `${name}=${resolve(migrations)}`
+}
+
+const fromList = Effect.fnUntraced(function*(texts: ReadonlyArray<string>) {
+  const setting = (yield* SettingNames)("databases")
+  const databases = new Map<string, DatabaseOptions>()
+  for (const text of texts) {
+    const [name, migrations] = split(text)
+    const wrong = nameProblem(name)
+      ?? (migrations === "" ? "expected NAME or NAME=DIR, such as shop=migrations" : undefined)
+      ?? (databases.has(name) ? `${name} is given twice` : undefined)
+    if (wrong !== undefined) return yield* invalid(`${setting} ${text}: ${wrong}`)
+    databases.set(name, { migrations })
+  }
+  return Object.fromEntries(databases)
+})
+
+/** Returns true if a version, such as "24.16.0", is `major`.`minor` or later. */
+const isFrom = (version: string, major: number, minor: number): boolean => {
+  const [first = 0, second = 0] = version.split(".").map(Number)
+  return first > major || (first === major && second >= minor)
+}
+
+/**
+ * Returns the reason why a runtime can't run databases, if there is one. Earlier releases of Node
+ * lack limits or the authorizer, or store other values for the same statements.
+ */
+export const runtimeProblem = (versions: Readonly<Record<string, string | undefined>>): string | undefined => {
+  const { node = "0", sqlite = "0" } = versions
+  const other = ["Bun", "Deno", "Electron"].find((name) => versions[name.toLowerCase()] !== undefined)
+  if (other === undefined && (node.startsWith("24.") ? isFrom(node, 24, 16) : isFrom(node, 26, 1))) {
+    return isFrom(sqlite, 3, 53) ? undefined : "this Node lacks SQLite 3.53 or later; install an official build of Node"
+  }
+  const runtime = other === undefined ? `Node ${node}` : `${other} ${versions[other.toLowerCase()]}`
+  return `a server with databases needs Node 24 from 24.16, or Node 26.1 or later, but this is ${runtime}. `
+    + "Run the servers on such a Node; clients of a database don't need it"
+}
+
+const processProblem = (): string | undefined => {
+  if (process.getBuiltinModule("node:sea").isSea()) {
+    return "not possible in a single executable application, because SQLite runs in further processes of Node"
+  }
+  return process.getBuiltinModule("node:sqlite") === undefined
+    ? "this Node has no module node:sqlite; start it without --no-experimental-sqlite"
+    : undefined
+}
+
+/** Returns the databases with all their limits. `given` is the checked option of a program. */
+export const check = Effect.fnUntraced(function*(
+  values: Values,
+  given?: Databases
+): Effect.fn.Return<Databases, SettingsError> {
+  const { databaseBytesMax, databases = [], statementMsMax } = complete(values)
+  const all = Object.entries(given ?? (yield* fromList(databases)))
+  const wrong = all.length === 0 ? undefined : runtimeProblem(process.versions) ?? processProblem()
+  if (wrong !== undefined) return yield* invalid(`${(yield* SettingNames)("databases")}: ${wrong}`)
+  return Object.fromEntries(all.map(([name, options]) => [name, {
+    migrations: options.migrations,
+    bytesMax: options.bytesMax ?? databaseBytesMax,
+    statementMsMax: options.statementMsMax ?? statementMsMax
+  }]))
+})

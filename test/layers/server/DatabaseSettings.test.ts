@@ -1,0 +1,121 @@
+/** The databases of a server, from options, variables and flags. */
+import { assert, describe, it } from "@effect/vitest"
+import * as ConfigProvider from "effect/ConfigProvider"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Schema from "effect/Schema"
+import { existsSync } from "node:fs"
+import { join, resolve } from "node:path"
+import { runtimeProblem, withAbsolutePath } from "../../../src/layers/server/DatabaseSettings.ts"
+import type { Given } from "../../../src/layers/server/Options.ts"
+import * as Preparation from "../../../src/layers/server/Preparation.ts"
+import * as Server from "../../../src/layers/server/Server.ts"
+import * as Variables from "../../../src/layers/server/Variables.ts"
+import * as Database from "../../../src/layers/sql/Database.ts"
+import * as StateMachine from "../../../src/services/StateMachine.ts"
+import { directory, runHere } from "../../cli/titan.ts"
+import { freePorts } from "../../processes/LocalCluster.ts"
+import { quietly } from "../storageDirectory.ts"
+
+const Total = StateMachine.reducer({ command: Schema.Int, state: Schema.Int, initial: 0, apply: (sum, n) => sum + n })
+
+const oneServer = Effect.gen(function*() {
+  const [port, root] = [yield* freePorts(1), yield* directory]
+  return { id: "n1", peers: { n1: `http://127.0.0.1:${port}` }, directory: join(root, "n1") }
+})
+
+const databasesOf = (options: Given, env: Record<string, string>) =>
+  Variables.read({ id: "n1", peers: { n1: "http://127.0.0.1:7101" }, ...options }).pipe(
+    Effect.flatMap(({ description }) => Preparation.check(description)),
+    Effect.map(({ databases }) => databases),
+    Effect.provide(ConfigProvider.layer(ConfigProvider.fromEnv({ env })))
+  )
+
+describe("the databases of a server", () => {
+  it.effect("come from variables, unless the program has its own", () =>
+    Effect.gen(function*() {
+      const env = { TITAN_DATABASES: "shop, logs", TITAN_STATEMENT_MS_MAX: "700" }
+      const limits = { migrations: undefined, bytesMax: 10 * 2 ** 30, statementMsMax: 700 }
+      assert.deepStrictEqual(yield* databasesOf({}, env), { shop: limits, logs: limits })
+      assert.deepStrictEqual(yield* databasesOf({ databases: {} }, env), {})
+      const databases = { a: {}, b: { bytesMax: 5, statementMsMax: 6 } }
+      assert.deepStrictEqual(yield* databasesOf({ databases, databaseBytesMax: 9 }, env), {
+        a: { ...limits, bytesMax: 9 },
+        b: { ...limits, bytesMax: 5, statementMsMax: 6 }
+      })
+    }))
+
+  it.live("are checked before the server creates anything", () =>
+    Effect.gen(function*() {
+      const options = yield* oneServer
+      const mistakes: ReadonlyArray<readonly [object, RegExp]> = [
+        [{ databases: null }, /^databases must be an object/],
+        [{ databases: new Map([["shop", {}]]) }, /^databases must be an object/],
+        [{ databases: { "../Shop": {} } }, /^databases: "..\/Shop" is no name of a database/],
+        [{ databases: { shop: "migrations" } }, /^databases.shop: expected an object, such as/],
+        [{ databases: { shop: { migration: "m" } } }, /^the database shop has no option "migration"/],
+        [{ databases: { shop: { migrations: ["a"] } } }, /^databases.shop.migrations: expected the path/],
+        [{ databases: { shop: { migrations: { a: 1 } } } }, /^databases.shop.migrations.a: expected SQL/],
+        [{ databases: { shop: { bytesMax: "1GB" } } }, /^databases.shop.bytesMax: expected a whole number/],
+        [{ databases: { shop: { statementMsMax: Infinity } } }, /^databases.shop.statementMsMax: expected/],
+        [{ databases: { shop: {} }, stateMachine: Total.layer }, /^databases: not possible with stateMachine/],
+        [{ databases: { shop: {} }, machines: { "sql.shop": Total } }, /needs the name sql.shop, which machines has/]
+      ]
+      for (const [given, message] of mistakes) {
+        const error = yield* Effect.flip(Layer.build(Server.layer({ ...options, ...given })))
+        assert.strictEqual(error._tag, "SettingsError")
+        assert.match(error.message, message)
+      }
+      assert.isFalse(existsSync(options.directory))
+    }))
+
+  it.live("are checked by titan serve and titan dev", () =>
+    Effect.gen(function*() {
+      const mistakes = [
+        [["--database", "Shop"], /--database Shop: "Shop" is no name of a database/],
+        [["--database", "shop="], /--database shop=: expected NAME or NAME=DIR/],
+        [["--database", "shop", "--database", "shop"], /shop is given twice/],
+        [["--statement-ms-max", "0"], /--statement-ms-max 0: expected 1 to/]
+      ] as const
+      for (const command of [["serve", "--id", "n1", "--peer", "n1=http://127.0.0.1:7101"], ["dev"]]) {
+        for (const [flags, message] of mistakes) {
+          const { code, stderr } = yield* runHere([...command, "--data-dir", yield* directory, ...flags])
+          assert.strictEqual(code, 2, stderr)
+          assert.match(stderr, message)
+        }
+      }
+    }))
+
+  it("have absolute directories in the commands of titan dev", () => {
+    assert.deepStrictEqual(["a", "a=b=c"].map(withAbsolutePath), ["a", `a=${resolve("b=c")}`])
+  })
+
+  it("need a Node whose SQLite computes what the other servers do", () => {
+    const sqlite = "3.53.0"
+    for (const node of ["24.16.0", "26.1.0", "27.0.0"]) assert.isUndefined(runtimeProblem({ node, sqlite }))
+    for (const node of ["22.24.0", "24.15.0", "25.9.0", "26.0.0"]) {
+      assert.include(runtimeProblem({ node, sqlite }), `this is Node ${node}`)
+    }
+    assert.include(runtimeProblem({ node: "24.16.0", sqlite: "3.46.1" }), "lacks SQLite 3.53")
+    assert.include(runtimeProblem({ node: "26.1.0", bun: "1.3.0" }), "this is Bun 1.3.0")
+    assert.include(runtimeProblem({ node: "26.1.0", deno: "2.5.0" }), "this is Deno 2.5.0")
+  })
+
+  it.live("are called databases when one is missing", () =>
+    Effect.gen(function*() {
+      const options = yield* oneServer
+      const using = Effect.gen(function*() {
+        yield* (yield* Database.named("shop")).run("create table a (b)")
+        const other = yield* Database.named("shpo")
+        const error = yield* Effect.flip(other.all("select 1"))
+        assert.deepInclude(error, { reason: "NoDatabase" })
+        assert.match(error.message, /has no database "shpo". Check the name, or .* --database shpo/)
+      })
+      yield* Effect.provide(
+        using,
+        Server.layer({ ...options, databases: { shop: {} }, client: { deadlineMs: 30_000 } })
+      )
+      const error = yield* Effect.flip(Effect.provide(Server.running, Server.layer(options)))
+      assert.match(error.message, /has the database shop since entry \d+, .* --database shop, or shop in the option/)
+    }).pipe(quietly))
+})
