@@ -15,6 +15,7 @@ import { DatabaseError, fromFailure, type SqlFailure } from "./client/DatabaseEr
 import type { Database, Result, Statement } from "./client/Service.ts"
 import * as Statements from "./client/Statements.ts"
 import * as Transactions from "./client/Transactions.ts"
+import * as Watches from "./client/Watches.ts"
 import * as Writes from "./client/Writes.ts"
 import { batchStatementsMax, nameProblem } from "./model/Limits.ts"
 import type * as Messages from "./model/Messages.ts"
@@ -22,6 +23,7 @@ import { keywordOf } from "./model/SqlText.ts"
 
 export { DatabaseError, type SqlFailure } from "./client/DatabaseError.ts"
 export type * from "./client/Service.ts"
+export type { Change, WatchError, WatchOptions } from "./client/Watches.ts"
 export type { Value } from "./model/Values.ts"
 
 /** Statements that begin with these words usually read. The server tells if one writes. */
@@ -71,11 +73,12 @@ const checkAll = (given: ReadonlyArray<Statement>): Effect.Effect<Array<Messages
   })
 
 const create = (client: Access.Client, name: string): Database => {
-  const access = Access.make(client, name)
+  const { access, ...watches } = Watches.make(Access.make(client, name))
   const write = Writes.make(access)
   return {
     name,
     ...single(access, write),
+    ...watches,
     ...Transactions.make(access),
     batch: (given) => Effect.flatMap(checkAll(given), (all) => all.length === 0 ? Effect.succeed([]) : write(all)),
     migrate: (sql, first = []) =>

@@ -91,6 +91,14 @@ export interface Database extends Statements<Reading & Abortable> {
   readonly transaction: <A>(body: (tx: Transaction) => Promise<A> | A, options?: Abortable) => Promise<A>
   /** Begins a transaction that is not run again after a conflict. */
   readonly begin: () => Promise<OpenTransaction>
+  /**
+   * Delivers the changed rows of a table in order, without gaps or repeats, beginning with the
+   * writes after this call. It throws `Compacted` if changes would be missing.
+   */
+  readonly watch: <R = AnyRow>(
+    table: string,
+    options?: Sql.WatchOptions & Abortable
+  ) => AsyncIterableIterator<Sql.Change<R>>
 }
 
 type Run = Promises["run"]
@@ -151,7 +159,8 @@ const running = <A>(run: Run, body: (tx: Transaction) => Promise<A> | A) => (tx:
 
 /** Returns a function that makes clients of databases. `run` must use the same `runtime`. */
 export const make =
-  ({ run }: Promises, runtime: ManagedRuntime.ManagedRuntime<RaftClient, unknown>) => (name: string): Database => {
+  ({ followStarted, run }: Promises, runtime: ManagedRuntime.ManagedRuntime<RaftClient, unknown>) =>
+  (name: string): Database => {
     const message = nameProblem(name)
     if (message !== undefined) throw forCaller(new SettingsError({ message }))
     let known: Sql.Database | undefined
@@ -171,6 +180,8 @@ export const make =
         const problem = typeof body === "function" ? undefined : "transaction takes a function; batch takes a list"
         return using((on) => Effect.andThen(refuseIf(problem), on.transaction(running(run, body))), options)
       },
+      watch: <R>(table: string, options?: Sql.WatchOptions & Abortable) =>
+        followStarted((others) => Effect.flatMap(database, (on) => on.startWatch<R>(table, others)), options),
       begin: async () => {
         const tx = await using((on) => on.begin, undefined)
         const [transaction, settled] = transactionOf(run, tx)

@@ -62,7 +62,7 @@ export class RevisionMismatch extends Schema.TaggedError<RevisionMismatch>()("Re
  */
 export class Compacted extends Schema.TaggedError<Compacted>()("Compacted", { revision: Revision, outcome }) {
   override get message(): string {
-    return `the history up to revision ${this.revision} no longer exists; read the present keys, and go on from there`
+    return `the history up to revision ${this.revision} no longer exists; read the present keys or rows, and go on from there`
   }
 
   [ErrorResponse.symbol]() {

@@ -216,6 +216,18 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
         const asked = (store: Store, others: Others<O>) => WatchStart.openAt(start, (from) => ask(store, others, from))
         return () => open(asked, options, site)
       }, site)
+    },
+    /** Does the same for a stream whose start `begin` fixes. */
+    followStarted: <A, E, O extends Abortable>(
+      begin: (others: Others<O>) => Effect.Effect<Stream.Stream<A, E>>,
+      options: O | undefined
+    ): AsyncIterableIterator<A> => {
+      const site = callSite()
+      if (typeof options === "function") throw forCaller(malformed(noCallback), site)
+      return PromiseIterators.make(() => {
+        const started = closed.aborted ? Effect.never : Fiber.join(runtime.runFork(begin(split(options)[0])))
+        return () => open(() => Stream.unwrap(started), options, site)
+      }, site)
     }
   }
 }

@@ -1,9 +1,11 @@
 /** The types of a database's client. */
 import type * as Effect from "effect/Effect"
+import type * as Stream from "effect/Stream"
 import type { Reading } from "../../kv/Arguments.ts"
 import type * as Txn from "../../kv/client/Txn.ts"
 import type { Value } from "../model/Values.ts"
 import type { SqlFailure } from "./DatabaseError.ts"
+import type { Change, WatchError, WatchOptions } from "./Watches.ts"
 
 /**
  * The values of a statement: a list for `?`, or an object for names such as `:id`. `true` and
@@ -146,4 +148,14 @@ export interface Database extends Statements<Reading> {
   ) => Effect.Effect<A, E | SqlFailure, R>
   /** Begins a transaction that is not run again after a conflict. */
   readonly begin: Effect.Effect<OpenTransaction>
+  /**
+   * Returns the changed rows of a table in order, without gaps or repeats. It fails with
+   * `Compacted` if changes would be missing. It starts when the stream runs.
+   */
+  readonly watch: <R = Row>(table: string, options?: WatchOptions) => Stream.Stream<Change<R>, WatchError>
+  /** Starts a watch now. Its stream has all later writes of this client, whenever it runs. */
+  readonly startWatch: <R = Row>(
+    table: string,
+    options?: WatchOptions
+  ) => Effect.Effect<Stream.Stream<Change<R>, WatchError>>
 }

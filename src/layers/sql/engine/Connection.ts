@@ -7,7 +7,7 @@ import { TextCache } from "../model/TextCache.ts"
 import type { Value } from "../model/Values.ts"
 import { type Cost, costOf, type Instruction } from "./Cost.ts"
 import { Refusal } from "./Failures.ts"
-import { Guard } from "./Guard.ts"
+import { Guard, recorderName } from "./Guard.ts"
 import { DatabaseSync } from "./Sqlite.ts"
 
 /** A compiled statement. */
@@ -39,6 +39,8 @@ const tooMuch = (what: string): Refusal =>
 
 /** The longest wait for a lock. Only the recovery of a log after a crash holds one against readers. */
 const busyMs = 1000
+
+const reserved = new RegExp(recorderName, "i")
 
 export class Connection {
   readonly database: DatabaseSync
@@ -100,6 +102,7 @@ export class Connection {
     const text = fromStatement(sql)
     if (text === "") throw new Refusal("Statement", "the statement is empty")
     const compiled = this.guarded(false, () => this.database.prepare(text))
+    if (reserved.test(compiled.sourceSQL)) throw new Refusal("Refused", `the name ${recorderName} belongs to Titan`)
     compiled.setReturnArrays(true)
     compiled.setReadBigInts(true)
     compiled.setAllowBareNamedParameters(false)

@@ -10,6 +10,7 @@ import { argumentsOf, type Budget, type Connection, type Prepared } from "./Conn
 import type { Cost } from "./Cost.ts"
 import { Refusal, toFailure } from "./Failures.ts"
 import { ownPrefix } from "./Guard.ts"
+import type { Recorder } from "./Recorder.ts"
 
 export type Executed =
   | { readonly _tag: "Ran"; readonly results: ReadonlyArray<StatementResult>; readonly mayChangeSchema: boolean }
@@ -47,6 +48,7 @@ const isDeferred = (sql: unknown): boolean =>
 
 export class Execution {
   readonly #connection: Connection
+  readonly #recorder: Recorder
   /** Set for a rehearsal, which collects the cost of each statement. */
   readonly #costs: Array<Cost> | undefined
   #mayChangeSchema = false
@@ -56,7 +58,8 @@ export class Execution {
     database.exec(`create temp table ${ownPrefix}_reset (id integer primary key)`)
   }
 
-  constructor(connection: Connection, costs?: Array<Cost>) {
+  constructor(connection: Connection, recorder: Recorder, costs?: Array<Cost>) {
+    this.#recorder = recorder
     this.#connection = connection
     this.#costs = costs
   }
@@ -68,6 +71,14 @@ export class Execution {
   #checkSchema(): void {
     const tables = this.#connection.own("select sql from sqlite_schema where type = 'table' and sql like '%deferred%'")
     if (tables.all().some(({ sql }) => isDeferred(sql))) throw new Refusal("Refused", deferred)
+  }
+
+  #recorded(prepared: Prepared, statement: Statement, budget: Budget): StatementResult {
+    if (changingSchema.has(prepared.keyword)) {
+      return this.#recorder.changeSchema(prepared, () => this.#step(prepared, statement, budget))
+    }
+    if (changingRows.has(prepared.keyword)) this.#recorder.beforeChange(prepared)
+    return this.#step(prepared, statement, budget)
   }
 
   #step(prepared: Prepared, statement: Statement, budget: Budget): StatementResult {
@@ -97,10 +108,10 @@ export class Execution {
   }
 
   #statement(statement: Statement, budget: Budget): StatementResult {
-    if (statement.isScript !== true) return this.#step(this.#connection.prepare(statement.sql), statement, budget)
+    if (statement.isScript !== true) return this.#recorded(this.#connection.prepare(statement.sql), statement, budget)
     for (let rest = fromStatement(statement.sql); rest !== "";) {
       const [prepared, after] = this.#connection.prepareFirst(rest)
-      this.#step(prepared, { sql: "", values: [] }, { bytes: answerBytesMax })
+      this.#recorded(prepared, { sql: "", values: [] }, { bytes: answerBytesMax })
       rest = after
     }
     return noResult
@@ -136,6 +147,7 @@ export class Execution {
     const connection = this.#connection
     const results: Array<StatementResult> = []
     const budget = { bytes: this.#costs === undefined ? resultBytesMax : answerBytesMax }
+    this.#recorder.begin()
     // `last_insert_rowid()` and `changes()` must not tell what this connection has run before.
     connection.own(`replace into temp.${ownPrefix}_reset values (0)`).run()
     connection.guard.isMigration = isMigration

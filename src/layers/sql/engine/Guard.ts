@@ -4,6 +4,9 @@ import { constants } from "./Sqlite.ts"
 /** The names of Titan's own tables and savepoints begin with this. */
 export const ownPrefix = "_titan"
 
+/** The table, function and triggers of `Recorder.ts`. No text of a program may have this name. */
+export const recorderName = `${ownPrefix}_recorder`
+
 /** These have the same result on every server. Virtual tables and `alter table` use the last ones. */
 const sharedPragmas: ReadonlySet<string> = new Set([
   "table_info",
@@ -47,7 +50,8 @@ const temporary: ReadonlySet<number> = new Set([
   constants.SQLITE_CREATE_TEMP_VIEW
 ])
 
-const isOwn = (name: string | null): boolean => name?.toLowerCase().startsWith(ownPrefix) === true
+const isOwn = (name: string | null): boolean =>
+  name?.toLowerCase().startsWith(ownPrefix) === true && !name.startsWith(recorderName)
 
 const onOneServer = (what: string): string =>
   `${what} can differ between servers, so only a read outside of a transaction may use it`
@@ -63,6 +67,8 @@ export class Guard {
   refusal: string | undefined
   /** Set if a statement has a recursive query. */
   sawRecursion = false
+  /** Sees the actions of Titan's own statements. `context` is their trigger or view. */
+  observe: ((action: number, first: string, context: string | null) => void) | undefined
 
   constructor(isWriter: boolean) {
     this.#isWriter = isWriter
@@ -108,8 +114,10 @@ export class Guard {
     action: number,
     first: string | null,
     second: string | null,
-    database: string | null
+    database: string | null,
+    context: string | null
   ): number => {
+    this.observe?.(action, first ?? "", context)
     if (!this.isOn) return constants.SQLITE_OK
     const isSkipped = this.isMigration && (action === constants.SQLITE_TRANSACTION
       ? first !== "ROLLBACK"

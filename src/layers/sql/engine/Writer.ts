@@ -9,10 +9,12 @@ import type { Cost } from "./Cost.ts"
 import { type Executed, Execution } from "./Execution.ts"
 import { Functions } from "./Functions.ts"
 import { ownPrefix } from "./Guard.ts"
+import { History } from "./History.ts"
 import { type Entry, type Head, Journal, type Position } from "./Journal.ts"
+import { Recorder } from "./Recorder.ts"
 
 export interface State extends Head {
-  /** The size of the pages in use, without the journal, which users can't make smaller. */
+  /** The size of the pages in use, without journal and history, which users can't make smaller. */
   readonly bytes: number
 }
 
@@ -67,6 +69,8 @@ export class Writer {
   readonly #connection: Connection
   readonly #functions: Functions
   readonly #journal: Journal
+  readonly #history: History
+  readonly #recorder: Recorder
   #head: Head
   #applying: Applying<Array<Uint8Array>> | undefined
   #groups = 0
@@ -83,6 +87,8 @@ export class Writer {
     this.#setCheckpoints(!isFrozen)
     this.#functions = new Functions(this.#connection.database)
     this.#journal = new Journal(this.#connection)
+    this.#history = new History(this.#connection)
+    this.#recorder = new Recorder(this.#connection)
     Execution.prepare(this.#connection)
     this.#head = this.#journal.head()
   }
@@ -101,7 +107,10 @@ export class Writer {
 
   state(): State {
     const bytes = (this.#pragma("page_count") - this.#pragma("freelist_count")) * this.#pragma("page_size")
-    return { ...this.#head, bytes: Math.max(0, bytes - this.#journal.bytesAt(this.#head.revision)) }
+    return {
+      ...this.#head,
+      bytes: Math.max(0, bytes - this.#journal.bytesAt(this.#head.revision) - this.#history.bytes)
+    }
   }
 
   continues(position: Position): boolean {
@@ -137,7 +146,7 @@ export class Writer {
   }
 
   #execute(work: Work, costs?: Array<Cost>): Executed {
-    const execution = new Execution(this.#connection, costs)
+    const execution = new Execution(this.#connection, this.#recorder, costs)
     this.#functions.begin(work)
     const executed = execution.run(work)
     if (execution.mayChangeSchema) this.#connection.forget()
@@ -190,6 +199,7 @@ export class Writer {
       : { _tag: "Done", revision: index, results: executed.results }
     if (this.#connection.database.isTransaction) {
       if (outcome._tag !== "Done") this.#run(`rollback to ${savepoint}`)
+      else this.#history.add(index, this.#recorder.end())
       this.#run(`release ${savepoint}`)
     }
     const hasNewSchema = outcome._tag === "Done" && executed._tag === "Ran" && executed.mayChangeSchema
@@ -203,6 +213,7 @@ export class Writer {
   *#group(commands: ReadonlyArray<Committed>, failed: Map<number, Entry>, trimTo: number): Applying<Array<Entry>> {
     const entries: Array<Entry> = []
     let [head, bytes, isMigration] = [this.#head, 0, false]
+    this.#history.begin()
     try {
       for (const committed of commands) {
         const { index, term } = committed
@@ -222,9 +233,11 @@ export class Writer {
         bytes += entry.reply.length
         head = { revision: index, schema: head.schema + Number(hasNewSchema) }
       }
+      this.#history.flush(head.revision)
       this.#journal.append(this.#head.revision, head, entries)
       if (++this.#groups % trimEvery === 0) this.#journal.trim(trimTo)
       this.#run("commit")
+      this.#history.commit()
       this.#head = head
       return entries
     } finally {

@@ -79,13 +79,13 @@ const answering = (
 const refuse = (message: string): Stream.Stream<never, SubscriptionFailed> =>
   Stream.fail(new SubscriptionFailed({ reason: "Refused", message }))
 
-const subscribing = (replica: Replica): NonNullable<StateMachine["Service"]["subscribe"]> => (bytes) => {
+const subscribing = (replica: Replica): NonNullable<StateMachine["Service"]["subscribe"]> => (bytes, { clusterId }) => {
   const subscription = orUndefined(() => subscriptions.decode(bytes))
   if (subscription === undefined) return refuse("this server can't read the subscription; upgrade it")
   return Stream.unwrap(Effect.map(replica.open, () => {
     switch (subscription._tag) {
       case "Watch":
-        return refuse("this server has no watches of tables")
+        return replica.watches.watch(subscription, clusterId, () => replica.state.revision)
     }
   }))
 }

@@ -18,6 +18,7 @@ import { type FileError, Files } from "./Files.ts"
 import { type Host, type HostError, inProcess, inThread, type Timed } from "./Host.ts"
 import { Readers } from "./Readers.ts"
 import { Scheduler } from "./Scheduler.ts"
+import { Watches } from "./Watches.ts"
 
 const beginning: Position = { index: 0, term: 0 }
 
@@ -39,6 +40,7 @@ const applyPart = (store: ApplyToStore | undefined, { command, ...at }: Committe
 
 export class Replica {
   readonly readers: Readers
+  readonly watches: Watches
   readonly writer: Host<"Writer">
   /** The state of the file. After a restart, it is ahead of `position`. */
   state: State = { revision: 0, schema: 0, bytes: 0 }
@@ -59,6 +61,7 @@ export class Replica {
     const makeHost = isInThread ? inThread : inProcess
     this.#files = new Files(path, isInThread, (operation) => this.#persist(operation))
     this.readers = new Readers(path, makeHost, this.present)
+    this.watches = new Watches(path, this.present)
     this.writer = makeHost(() => ({ role: "Writer", options: { path, isFrozen: this.#copying !== undefined } }))
     this.#rehearsals = new Scheduler(this.writer, [this.writer])
   }
@@ -84,7 +87,10 @@ export class Replica {
     })
   }
 
-  readonly stop: Effect.Effect<void> = Effect.suspend(() => Effect.andThen(this.readers.stop, this.writer.stop))
+  readonly stop: Effect.Effect<void> = Effect.suspend(() => {
+    this.watches.stop()
+    return Effect.andThen(this.readers.stop, this.writer.stop)
+  })
 
   readonly close: Effect.Effect<void> = Effect.suspend(() => {
     const copying = this.#copying
@@ -156,6 +162,7 @@ export class Replica {
       this.position = { index, term }
       this.state = state
       this.#idle.openUnsafe()
+      this.watches.notify()
       return replies
     }
   )

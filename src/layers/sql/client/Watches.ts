@@ -1,0 +1,234 @@
+/**
+ * Watches a table at any server, and goes on at another one after a failure. Each change arrives
+ * exactly once, in order.
+ */
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
+import * as KnownOptions from "../../../services/KnownOptions.ts"
+import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import * as Pauses from "../../../services/RestartPauses.ts"
+import { malformed } from "../../kv/client/StoreAccess.ts"
+import * as Arguments from "../../kv/client/StoreArguments.ts"
+import { Compacted } from "../../kv/client/StoreErrors.ts"
+import { Input } from "../../kv/v2/MessageBytes.ts"
+import { positionAfter, startAfter } from "../../kv/v2/ResumePosition.ts"
+import { events, kinds, type Run, type WatchEvent } from "../model/Changes.ts"
+import { type Value, value } from "../model/Values.ts"
+import { type Access, unexpected } from "./Access.ts"
+import { DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
+import type { Row } from "./Service.ts"
+
+/**
+ * One change of one row. `before` and `after` have all columns, except virtual generated ones.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type Change<R = Row> =
+  & {
+    /** The revision of the write. All changes of a transaction have the same one. */
+    readonly revision: number
+    /**
+     * Pass it as `after` to go on behind this change. A watch that goes on in the middle of a
+     * revision repeats that revision.
+     */
+    readonly position: string
+  }
+  & (
+    | { readonly type: "insert"; readonly before: undefined; readonly after: R }
+    | { readonly type: "update"; readonly before: R; readonly after: R }
+    | { readonly type: "delete"; readonly before: R; readonly after: undefined }
+  )
+
+/**
+ * Options of a watch.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface WatchOptions {
+  /** The first revision to deliver. Default: the first one after the watch has started. */
+  readonly from?: number | undefined
+  /** Delivers what follows the `position` of a change. It notices a restored cluster. */
+  readonly after?: string | undefined
+  /** Watches at the leader if possible, which learns of changes some milliseconds earlier. */
+  readonly atLeader?: boolean | undefined
+}
+
+/**
+ * The errors with which a watch can end.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export type WatchError = Compacted | SubscriptionFailed | SqlFailure
+
+const watchProblem = (table: unknown, options: WatchOptions): string | undefined =>
+  (typeof table === "string" ? undefined : "the first argument of watch must be the name of a table")
+    ?? Arguments.flags(options, ["atLeader"])
+    ?? KnownOptions.problem<WatchOptions>(options, { from: true, after: true, atLeader: true }, "a watch")
+    ?? Arguments.wholeNumber("from", options.from)
+    ?? (options.from !== undefined && options.after !== undefined ? "give either from or after, not both" : undefined)
+    ?? (options.after !== undefined && startAfter(String(options.after)) === undefined
+      ? `after must be the position of an earlier change, such as "42@…", but is ${JSON.stringify(options.after)}`
+      : undefined)
+
+interface Piece extends Run {
+  readonly columns: ReadonlyArray<string>
+  /** True if no further piece has this revision. */
+  isLast: boolean
+}
+
+/** The progress of one watch, over all its connections. */
+class Cursor {
+  /** The first revision that is not delivered. */
+  from: number
+  clusterId: string | undefined
+  /** Holds a revision until it is complete, because another server may order its rows otherwise. */
+  #held: Array<Piece> = []
+
+  constructor(from: number, clusterId: string | undefined) {
+    this.from = from
+    this.clusterId = clusterId
+  }
+
+  /** Returns the pieces that an event completes. */
+  accept(event: WatchEvent): ReadonlyArray<Piece | Compacted> {
+    if (event._tag === "Compacted") return [new Compacted({ revision: event.revision })]
+    if (event._tag === "Started") {
+      this.clusterId = event.clusterId
+      this.#held = []
+      return []
+    }
+    for (const { columns, runs } of event.sections) {
+      for (const run of runs) {
+        if (run.revision < this.from) continue
+        const previous = this.#held.at(-1)
+        if (previous?.revision === run.revision) previous.isLast = false
+        this.#held.push({ ...run, columns, isLast: true })
+      }
+    }
+    this.from = Math.max(this.from, event.reached + 1)
+    const complete = this.#held.splice(0, this.#held.findLastIndex(({ revision }) => revision < this.from) + 1)
+    return complete.map((piece) => piece.rows.length === 0 ? new Compacted({ revision: piece.revision }) : piece)
+  }
+
+  changesOf({ columns, isLast, revision, rows }: Piece): Array<Change> {
+    const input = new Input(rows, 0)
+    const row = (): Record<string, Value> => Object.fromEntries(columns.map((name) => [name, value.read(input)]))
+    const changes: Array<Change> = []
+    while (input.left > 0) {
+      const type = kinds[input.byte()]
+      const before = type === "insert" ? undefined : row()
+      const after = type === "delete" ? undefined : row()
+      const position = positionAfter(isLast && input.left === 0 ? revision : revision - 1, this.clusterId)
+      changes.push({ type, revision, before, after, position } as Change)
+    }
+    return changes
+  }
+}
+
+const ended = new SubscriptionFailed({ reason: "Interrupted", message: "the server ended the watch" })
+
+/** The pause before a watch connects again grows from 50 ms to 2 s. */
+const pauses = Schedule.jittered(Pauses.growing({ firstMs: 50, longestMs: 2000 }))
+
+const canRetry = (error: WatchError): boolean => error._tag === "SubscriptionFailed" && error.canRetry
+
+const follow = (access: Access, table: string, cursor: Cursor, { atLeader }: WatchOptions) =>
+  Stream.suspend(() => {
+    const { clusterId, from } = cursor
+    return access.subscribe({ _tag: "Watch", table, from, ...(clusterId === undefined ? {} : { clusterId }) }, {
+      atLeader
+    })
+  }).pipe(
+    Stream.concat(Stream.fail(ended)),
+    Stream.retry(($) => $(pauses).pipe(Schedule.while(({ input }) => canRetry(input)))),
+    Stream.flatMap((message) => decoded(cursor, cursor.accept(events.decode(message))))
+  )
+
+/** The bytes of rows that are decoded together. */
+const decodeBytes = 64 << 10
+
+const decoded = (cursor: Cursor, pieces: ReadonlyArray<Piece | Compacted>): Stream.Stream<Change, Compacted> =>
+  Stream.flattenIterable(Stream.unfold(0, (first) => {
+    let [at, bytes, piece] = [first, 0, pieces[first]]
+    if (piece === undefined) return Effect.undefined
+    if (piece instanceof Compacted) return Effect.fail(piece)
+    const changes: Array<Array<Change>> = []
+    for (; piece !== undefined && !(piece instanceof Compacted) && bytes < decodeBytes; piece = pieces[++at]) {
+      changes.push(cursor.changesOf(piece))
+      bytes += piece.rows.length
+    }
+    return Effect.succeed([changes.flat(), at] as const)
+  }))
+
+/** The first revision of a watch, once the cluster has told it. */
+interface Start {
+  from?: number
+}
+
+const lookUp = "select name, type from pragma_table_list where schema = 'main' and name = ? collate nocase"
+
+const noTable = (table: string, type: Value | undefined): DatabaseError =>
+  new DatabaseError({
+    reason: "Statement",
+    message: type === undefined
+      ? `cannot watch ${table}: no such table. Check the name, or create the table first`
+      : `cannot watch ${table}: views, virtual tables and internal tables have no changes. Watch an ordinary table`
+  })
+
+/** Returns the watches of a database, and an access whose writes wait for earlier watches to start. */
+export const make = (access: Access) => {
+  const unfixed = new Set<Start>()
+  /** Looks for a table. The revision of the answer fixes the starts of all earlier watches. */
+  const find = (table: string): Effect.Effect<ReadonlyArray<Value>, SqlFailure> =>
+    Effect.suspend(() => {
+      const earlier = [...unfixed]
+      return Effect.flatMap(access.ask({ _tag: "Read", statement: { sql: lookUp, values: [table] } }), (outcome) => {
+        if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome))
+        if (outcome._tag !== "Done") return unexpected(outcome)
+        for (const start of earlier) if (unfixed.delete(start)) start.from = outcome.revision + 1
+        return Effect.succeed(outcome.results[0]?.rows[0] ?? [])
+      })
+    })
+  const waitFor = (table: string): ReturnType<typeof find> =>
+    Effect.catchTag(
+      find(table),
+      "NoLeader",
+      ({ message }) =>
+        Effect.logWarning(`a watch waits until the cluster answers: ${message}`).pipe(
+          Effect.andThen(Effect.sleep(1000)),
+          Effect.andThen(() => waitFor(table))
+        )
+    )
+  const open = (table: string, options: WatchOptions, start: Start): Stream.Stream<Change, WatchError> =>
+    Stream.unwrap(Effect.map(waitFor(table), ([name, type]): Stream.Stream<Change, WatchError> => {
+      if (type !== "table" || /^(?:sqlite_|_titan)/.test(String(name))) return Stream.fail(noTable(table, type))
+      const { after, from = start.from ?? 0 } = options
+      const position = after === undefined ? undefined : startAfter(after)
+      return follow(access, String(name), new Cursor(position?.from ?? from, position?.clusterId), options)
+    }))
+  const startWatch = <R>(table: string, options: WatchOptions = {}) =>
+    Effect.suspend((): Effect.Effect<Stream.Stream<Change<R>, WatchError>> => {
+      const problem = watchProblem(table, options)
+      if (problem !== undefined) return Effect.succeed(Stream.fail(malformed(problem)))
+      const start: Start = {}
+      const changes = Stream.suspend(() => open(table, options, start)) as Stream.Stream<Change<R>, WatchError>
+      if (options.from !== undefined || options.after !== undefined) return Effect.succeed(changes)
+      unfixed.add(start)
+      return Effect.as(Effect.ignore(find("")), changes)
+    })
+  const propose: Access["propose"] = (command, store) =>
+    Effect.suspend(() =>
+      unfixed.size === 0
+        ? access.propose(command, store)
+        : Effect.andThen(find(""), () => access.propose(command, store))
+    )
+  return {
+    access: { ...access, propose },
+    startWatch,
+    watch: <R>(table: string, options?: WatchOptions) => Stream.unwrap(startWatch<R>(table, options))
+  }
+}

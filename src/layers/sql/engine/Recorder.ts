@@ -1,0 +1,193 @@
+/**
+ * Records the rows that a command changes, with temporary triggers that call a function. SQLite's
+ * session extension would skip rows without a primary key, and has no limit on its memory.
+ *
+ * A temporary table holds the length of the record. SQLite rolls it back together with the rows, so
+ * the record follows savepoints and failed statements.
+ */
+import { Output } from "../../kv/v2/MessageBytes.ts"
+import { commandBytesMax, kinds } from "../model/Changes.ts"
+import { answerBytesMax } from "../model/Limits.ts"
+import { type Value, value } from "../model/Values.ts"
+import type { Connection, Prepared } from "./Connection.ts"
+import { ownPrefix, recorderName } from "./Guard.ts"
+import type { Recorded, Shape } from "./History.ts"
+import { Replacements } from "./Replacements.ts"
+
+/** Changes of one table that follow each other in the record. */
+interface Span {
+  readonly shape: Shape
+  readonly start: number
+  end: number
+}
+
+/** A span takes no further row from this size. */
+const spanBytes = 64 << 10
+
+/** A longer span would not fit into a row of the history. */
+const spanBytesMax = answerBytesMax - (1 << 20)
+
+/** The memory that a span itself takes. */
+const spanCost = 128
+
+/** A function takes at most 1,000 arguments, so wide rows need further calls of this kind. */
+const [valuesMax, continued] = [900, kinds.length]
+
+export const quoted = (name: string): string => `"${name.replaceAll("\"", "\"\"")}"`
+
+const triggerOf = (id: number, { columns, table }: Shape, kind: number): string => {
+  const of = (row: string): Array<string> => columns.map((name) => `${row}.${quoted(name)}`)
+  const values = [...kinds[kind] === "insert" ? [] : of("old"), ...kinds[kind] === "delete" ? [] : of("new")]
+  let call = "length"
+  for (let at = 0; at < values.length; at += valuesMax) {
+    call = `${recorderName}(${call}, ${4 * id + (at === 0 ? kind : continued)}, ${values.slice(at, at + valuesMax)})`
+  }
+  return `create temp trigger ${recorderName}_${id}_${kind} after ${kinds[kind]} on main.${quoted(table)}
+    begin update ${recorderName} set length = ${call} where id = 0; end`
+}
+
+const plain = (text: string): string => text.toLowerCase().replaceAll(/["'`]/g, "")
+
+const noRows = new Uint8Array()
+
+export class Recorder {
+  readonly #connection: Connection
+  readonly #replacements: Replacements
+  /** Triggers name their shapes by position. A rollback can bring back earlier triggers. */
+  readonly #shapes: Array<Shape> = []
+  /** The positions of the shapes, by the definitions of their tables. */
+  readonly #ids = new Map<string, number>()
+  #out: Output | undefined
+  #spans: Array<Span> = []
+  /** The tables whose changes are incomplete. */
+  readonly #gaps = new Set<string>()
+
+  constructor(connection: Connection) {
+    this.#connection = connection
+    this.#replacements = new Replacements(connection)
+    const { database } = connection
+    database.exec(`create temp table ${recorderName} (id integer primary key, length)`)
+    database.exec(`insert into temp.${recorderName} values (0, 0)`)
+    database.function(
+      recorderName,
+      { varargs: true, useBigIntArguments: true },
+      (length, code, ...values) => this.#record(Number(length), Number(code), values as Array<Value>)
+    )
+    this.#install(this.#tables())
+  }
+
+  /** Takes back the changes after `length`. */
+  #shorten(length: number): Span | undefined {
+    let last = this.#spans.at(-1)
+    for (; last !== undefined && last.start >= length; last = this.#spans.at(-1)) this.#spans.pop()
+    if (last !== undefined && last.end > length) last.end = length
+    return last
+  }
+
+  /** Returns the new length of the record. */
+  #record(length: number, code: number, values: ReadonlyArray<Value>): number {
+    const [shape, kind] = [this.#shapes[code >> 2] as Shape, code & 3]
+    if (this.#gaps.has(shape.table)) return length
+    const out = this.#out ??= new Output()
+    const start = out.length
+    let span = this.#shorten(length)
+    if (span?.shape !== shape || span.end !== start || (kind !== continued && start - span.start >= spanBytes)) {
+      this.#spans.push(span = { shape, start, end: start })
+    }
+    if (kind !== continued) out.byte(kind)
+    for (const one of values) value.write(out, one)
+    span.end = out.length
+    if (span.end - span.start > spanBytesMax || span.end + spanCost * this.#spans.length > commandBytesMax) {
+      this.#gaps.add(shape.table)
+    }
+    return span.end
+  }
+
+  /** Returns the positions of the shapes of all tables that can be watched, by name. */
+  #tables(): Map<string, number> {
+    const tables = this.#connection.own(
+      `select name, sql from sqlite_schema where type = 'table' and name not glob '${ownPrefix}*' and name not glob 'sqlite_*'
+       and name in (select name from pragma_table_list where schema = 'main' and type = 'table')`
+    )
+    return new Map(tables.all().map(({ name, sql }) => [String(name), this.#idOf(String(name), String(sql))]))
+  }
+
+  #idOf(table: string, definition: string): number {
+    const known = this.#ids.get(definition)
+    if (known !== undefined) return known
+    // The expression of a virtual column may fail, which would make a delete fail.
+    const stored = this.#connection.own("select name from pragma_table_xinfo(?, 'main') where hidden <> 2").all(table)
+    this.#ids.set(definition, this.#shapes.length)
+    return this.#shapes.push({ table, columns: stored.map(({ name }) => String(name)) }) - 1
+  }
+
+  /** Creates the triggers that are missing. */
+  #install(tables: ReadonlyMap<string, number>): void {
+    const triggers = this.#connection.own("select name from sqlite_temp_schema where type = 'trigger'")
+    const present = new Set(triggers.all().map(({ name }) => name))
+    for (const id of tables.values()) {
+      for (const kind of kinds.keys()) {
+        if (present.has(`${recorderName}_${id}_${kind}`)) continue
+        this.#connection.database.exec(triggerOf(id, this.#shapes[id] as Shape, kind))
+      }
+    }
+  }
+
+  /** Drops the triggers of the tables that `sql` may name, because they would hold on to columns. */
+  #uninstall(tables: ReadonlyMap<string, number>, sql: string): void {
+    const text = plain(sql)
+    for (const [table, id] of tables) {
+      if (!text.includes(plain(table))) continue
+      for (const kind of kinds.keys()) this.#connection.database.exec(`drop trigger temp.${recorderName}_${id}_${kind}`)
+    }
+  }
+
+  /** Called before each command or rehearsal. */
+  begin(): void {
+    this.#connection.own(`update temp.${recorderName} set length = 0 where id = 0`).run()
+    // Gives its memory to the next message.
+    this.#out?.done()
+    this.#out = undefined
+    this.#spans = []
+    if (this.#gaps.size > 0) this.#gaps.clear()
+  }
+
+  /** Called before a statement that may change rows. */
+  beforeChange(prepared: Prepared): void {
+    for (const table of this.#replacements.prepare(prepared)) this.#gaps.add(table)
+  }
+
+  /** Runs a statement that changes the schema, and adapts the triggers. */
+  changeSchema<A>({ compiled, keyword }: Prepared, run: () => A): A {
+    const before = this.#tables()
+    if (keyword === "alter") this.#uninstall(before, compiled.sourceSQL)
+    else if (keyword === "drop") this.#replacements.turn(false)
+    try {
+      return run()
+    } finally {
+      if (this.#connection.database.isTransaction) this.#adapt(before)
+    }
+  }
+
+  #adapt(before: ReadonlyMap<string, number>): void {
+    const after = this.#tables()
+    this.#install(after)
+    for (const table of before.keys()) if (!after.has(table)) this.#gaps.add(table)
+    // A table has rows from its beginning after `rename to` and `create table … as select`.
+    for (const table of after.keys()) {
+      if (before.has(table)) continue
+      if (this.#connection.database.prepare(`select 1 from main.${quoted(table)}`).get()) this.#gaps.add(table)
+    }
+  }
+
+  /** Returns the changes since `begin`. */
+  end(): ReadonlyArray<Recorded> {
+    const gaps = Array.from(this.#gaps, (table): Recorded => ({ shape: { table, columns: [] }, rows: noRows }))
+    const record = this.#out?.done()
+    this.#out = undefined
+    if (record === undefined) return gaps
+    this.#shorten(Number(this.#connection.own(`select length from temp.${recorderName}`).get()?.["length"]))
+    const complete = this.#spans.splice(0).filter(({ shape }) => !this.#gaps.has(shape.table))
+    return gaps.concat(complete.map(({ end, shape, start }) => ({ shape, rows: record.subarray(start, end) })))
+  }
+}

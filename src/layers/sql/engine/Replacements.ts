@@ -1,0 +1,112 @@
+/**
+ * Lets the recorder see the rows that `replace` deletes. SQLite runs triggers for them only with
+ * `pragma recursive_triggers`, which also changes when the triggers of programs run. So the pragma
+ * is on only for statements whose other triggers run just as they do without it.
+ */
+import { codeOf } from "../model/SqlText.ts"
+import type { Connection, Prepared } from "./Connection.ts"
+import { constants } from "./Sqlite.ts"
+
+interface Plan {
+  /** The value of the pragma, unless both have the same effect. */
+  readonly isOn: boolean | undefined
+  /** The tables in which the statement may replace rows unseen. */
+  readonly gaps: ReadonlyArray<string>
+}
+
+/** A table or a trigger. */
+interface Definition {
+  readonly type: string
+  readonly name: string
+  readonly owner: string
+  readonly sql: string
+}
+
+/** A write that a statement may make, itself or in `trigger`. */
+interface Write {
+  readonly table: string
+  readonly isDelete: boolean
+  readonly trigger: Definition | undefined
+}
+
+const writing: ReadonlySet<number> = new Set([
+  constants.SQLITE_INSERT,
+  constants.SQLITE_UPDATE,
+  constants.SQLITE_DELETE
+])
+
+const mayReplace = (sql: string): boolean => /replace/i.test(sql) && /\breplace\b(?!\s*\()/i.test(codeOf(sql))
+
+const isOnDelete = ({ sql }: Definition): boolean =>
+  /\b(?:delete|insert|update)\b/i.exec(codeOf(sql))?.[0].toLowerCase() === "delete"
+
+const isOn = ({ owner }: Definition, table: string): boolean => owner.toLowerCase() === table.toLowerCase()
+
+export class Replacements {
+  readonly #connection: Connection
+  readonly #plans = new WeakMap<Prepared, Plan>()
+  #isOn = false
+
+  constructor(connection: Connection) {
+    this.#connection = connection
+  }
+
+  /** Sets the pragma. After a change, SQLite compiles all statements again. */
+  turn(isOn: boolean): void {
+    if (isOn !== this.#isOn) this.#connection.database.exec(`pragma recursive_triggers = ${isOn}`)
+    this.#isOn = isOn
+  }
+
+  /** Returns the writes of a statement in the order of its program, and the triggers in it. */
+  #compile(sql: string, triggers: ReadonlyArray<Definition>): readonly [Array<Write>, Array<Definition>] {
+    const { database, guard } = this.#connection
+    const writes: Array<Write> = []
+    const used = new Set<Definition>()
+    this.turn(true)
+    guard.observe = (action, table, context) => {
+      const trigger = triggers.find(({ name }) => name === context)
+      if (trigger !== undefined) used.add(trigger)
+      if (writing.has(action)) writes.push({ table, trigger, isDelete: action === constants.SQLITE_DELETE })
+    }
+    try {
+      database.prepare(sql)
+    } catch {
+      // The pragma has added a trigger that can't run.
+      return [writes, [...triggers]]
+    } finally {
+      guard.observe = undefined
+    }
+    return [writes, [...used]]
+  }
+
+  #plan(sql: string): Plan {
+    const definitions = this.#connection.own(
+      "select type, name, tbl_name as owner, sql from sqlite_schema where type = 'trigger' or (type = 'table' and sql like '%replace%')"
+    ).all() as unknown as Array<Definition>
+    const triggers = definitions.filter(({ type }) => type === "trigger")
+    if (triggers.length === 0) return { isOn: true, gaps: [] }
+    const isReplacing = mayReplace(sql)
+    const replacing = definitions.filter((one) => mayReplace(one.sql))
+    if (!isReplacing && replacing.length === 0) return { isOn: false, gaps: [] }
+    const [writes, used] = this.#compile(sql, triggers)
+    // Triggers inherit `or replace` from the statement that runs them.
+    const isInherited = used.some((trigger) => replacing.includes(trigger))
+    const targets = writes.filter(({ isDelete, table, trigger }) =>
+      !isDelete && (isReplacing || (isInherited && trigger !== undefined) ||
+        replacing.some((one) => one.type === "table" && isOn(one, table)))
+    ).map(({ table }) => table)
+    if (targets.length === 0) return { isOn: used.length === 0 ? undefined : false, gaps: [] }
+    const first = writes.findIndex(({ trigger }) => trigger !== undefined)
+    const mayRecurse = first >= 0 && writes.slice(first).some(({ table }) => used.some((one) => isOn(one, table)))
+    const runsMore = used.some((one) => isOnDelete(one) && targets.some((table) => isOn(one, table)))
+    return mayRecurse || runsMore ? { isOn: false, gaps: targets } : { isOn: true, gaps: [] }
+  }
+
+  /** Sets the pragma for a statement. Returns the tables in which it may replace rows unseen. */
+  prepare(prepared: Prepared): ReadonlyArray<string> {
+    let plan = this.#plans.get(prepared)
+    if (plan === undefined) this.#plans.set(prepared, plan = this.#plan(prepared.compiled.sourceSQL))
+    if (plan.isOn !== undefined) this.turn(plan.isOn)
+    return plan.gaps
+  }
+}
