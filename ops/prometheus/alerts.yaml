@@ -218,6 +218,14 @@ groups:
           summary: "{{ $labels.instance }} cannot write the database {{ $labels.database }}"
           action: "The server applies nothing meanwhile, also to the store. titan status and its log have the error. Free space or repair the disk; the server goes on by itself, without a restart."
 
+      - alert: TitanDatabaseDiffers
+        expr: titan_sql_differing_tables > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "The database {{ $labels.database }} differs between servers: {{ $labels.instance }} disagrees with the leader"
+          action: "titan doctor names the tables, and the server that differs from the majority, which may be the leader. Stop that server, and put a new one in its place with titan member replace."
+
       - alert: TitanLimitNear
         # The other rules have the limits that are left out here. A full history is normal.
         expr: >-

@@ -26,6 +26,12 @@ export const all: ReadonlyArray<Metric> = [
     ofDatabases(({ writeProblem }) => Number(writeProblem !== undefined)),
     "database"
   ),
+  gauge(
+    "titan_sql_differing_tables",
+    "Tables in which this server's copy differed from the leader's at the latest comparison",
+    ofDatabases(({ comparison }) => comparison?.differing.length),
+    "database"
+  ),
   counter(
     "titan_sql_reads_total",
     "Reads outside of transactions that this server has answered",

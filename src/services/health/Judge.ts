@@ -61,6 +61,28 @@ const stuckDatabases = (status: ServerStatus): Findings =>
       : finding("databaseStuck", [status.id], { database: name, detail: ` (${writeProblem})` })
   )
 
+/** Groups the servers of each comparison by their hash. A majority of them is probably right. */
+const differingDatabases = (statuses: Statuses): Findings => {
+  const results = statuses.flatMap((status) =>
+    databasesIn(status).flatMap(({ comparison, name }) => comparison ? { comparison, name, id: status.id } : [])
+  )
+  return [...Map.groupBy(results, (one) => `${one.name} ${one.comparison.revision}`).values()].flatMap((all) => {
+    const groups = [...Map.groupBy(all, ({ comparison }) => comparison.hash).values()]
+    if (groups.length < 2) return []
+    const majority = groups.find(({ length }) => 2 * length > all.length) ?? []
+    const odd = idsOf(all.filter((one) => !majority.includes(one)))
+    const tables = listed([...new Set(all.flatMap(({ comparison }) => comparison.differing))])
+    const hasMajority = majority.length > 0
+    const servers = hasMajority ? `${listed(odd)} and the majority (${listed(idsOf(majority))})` : listed(odd)
+    return finding("databaseDiffers", odd, {
+      database: all[0]?.name ?? "",
+      detail: `${servers} disagree about ${tables}`,
+      first: hasMajority ? "" : "no majority agrees, so compare the rows to find the right copy. Then ",
+      which: hasMajority && odd.length === 1 ? listed(odd) : "one wrong server at a time"
+    })
+  })
+}
+
 /** Certificates by their names in `ServerStatus`. */
 const certificateNames: Readonly<Record<string, string>> = { server: "certificate", ca: "CA" }
 
@@ -232,6 +254,7 @@ export const judge = (answers: Answers): Findings => {
     ...Availability.silence(answers),
     ...(leader === undefined ? [] : oldLeaders(statuses, leader)),
     ...statuses.flatMap(stuckDatabases),
+    ...differingDatabases(statuses),
     ...statuses.flatMap((status) => ownTrouble(status, leader !== undefined)),
     ...limits(statuses),
     ...statuses.flatMap(certificates),

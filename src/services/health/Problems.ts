@@ -199,6 +199,13 @@ export const problems = {
     advice: "free some disk space, or check the disk. The server applies nothing meanwhile, and goes on by itself",
     alerts: ["TitanDatabaseStuck"]
   },
+  databaseDiffers: {
+    ...fail("database copies", "database-copies"),
+    text: "the database {database} differs between servers: {detail}",
+    advice:
+      "{first}stop {which}, and put a new server in its place with titan member replace. Don't reuse its directory or its backups, which may have the difference too (docs/how-to/sql.md)",
+    alerts: ["TitanDatabaseDiffers"]
+  },
   sessionsRefused: {
     ...warn("sessions", "limits"),
     text: `{servers} refused {value} sessions ${lately("sessionsRefused")}, because all --sessions were in use`,

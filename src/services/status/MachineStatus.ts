@@ -1,6 +1,15 @@
 /** The status of the state machines beside the store. */
 import * as Schema from "effect/Schema"
 
+/** The result of a comparison of the servers' copies. Equal copies have the same `hash`. */
+export const Comparison = Schema.Struct({
+  revision: Schema.Int,
+  hash: Schema.String,
+  /** The first tables that differ from those of the server that led the comparison. */
+  differing: Schema.Array(Schema.String)
+})
+export type Comparison = typeof Comparison.Type
+
 /** One server's copy of a state machine. The database `shop` has the name `sql.shop`. */
 export const MachineStatus = Schema.Struct({
   name: Schema.String,
@@ -9,6 +18,8 @@ export const MachineStatus = Schema.Struct({
   revision: Schema.Int,
   /** The error of a write to its own files, while the server tries that write again. */
   writeProblem: Schema.optionalKey(Schema.String),
+  /** The latest comparison in which the server has taken part since it started. */
+  comparison: Schema.optionalKey(Comparison),
   /** Counts of events since the server started, for metrics. */
   counts: Schema.optionalKey(Schema.Record(Schema.String, Schema.Finite))
 })

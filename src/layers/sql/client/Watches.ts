@@ -17,7 +17,6 @@ import { events, kinds, type Run, type WatchEvent } from "../model/Changes.ts"
 import { type Value, value } from "../model/Values.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
-import type { Row } from "./Service.ts"
 
 /**
  * One change of one row. `before` and `after` have all columns, except virtual generated ones.
@@ -25,7 +24,7 @@ import type { Row } from "./Service.ts"
  * @category models
  * @since 0.2.0
  */
-export type Change<R = Row> =
+export type Change<R = Record<string, Value>> =
   & {
     /** The revision of the write. All changes of a transaction have the same one. */
     readonly revision: number

@@ -1,8 +1,9 @@
 /** The kinds of connections that a server can open. */
+import { Hasher } from "./Hasher.ts"
 import { Reader } from "./Reader.ts"
 import { Writer } from "./Writer.ts"
 
-const roles = { Reader, Writer }
+const roles = { Hasher, Reader, Writer }
 
 export type Role = keyof typeof roles
 

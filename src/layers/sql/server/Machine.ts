@@ -11,6 +11,7 @@ import { type ReadContext, StateMachine } from "../../../services/StateMachine.t
 import { migrationMsMax } from "../model/Limits.ts"
 import { orUndefined, queries, type Query, replies, storeCommandOf, subscriptions } from "../model/Messages.ts"
 import { type DatabaseOptions, defaults } from "../model/Options.ts"
+import { Comparison } from "./Comparison.ts"
 import type { HostError } from "./Host.ts"
 import { Replica } from "./Replica.ts"
 import { Tickets } from "./Tickets.ts"
@@ -96,10 +97,12 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const tickets = new Tickets()
   const usage = new Usage(replica, options.bytesMax ?? defaults.bytesMax)
   yield* Effect.addFinalizer(() => Effect.andThen(Effect.sync(() => tickets.close()), replica.close))
+  const comparison = new Comparison(replica, options.path, yield* Effect.scope)
   return StateMachine.of({
-    apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),
+    apply: (commands, store) => Effect.map(comparison.apply(commands, store), usage.countApplied),
     query: answering(replica, tickets, usage, options),
     subscribe: subscribing(replica),
+    whileLeading: (leader) => comparison.whileLeading(leader),
     snapshot: replica.snapshot,
     restore: (content) => replica.restore(content),
     isAhead: () => replica.state.revision > replica.position.index,
@@ -108,7 +111,13 @@ const make = Effect.fnUntraced(function*(options: Options) {
     status: () => {
       const [writeProblem] = replica.problems.values()
       const { bytes, revision } = replica.state
-      return { bytes, revision, counts: { ...usage.counts }, ...(writeProblem === undefined ? {} : { writeProblem }) }
+      return {
+        bytes,
+        revision,
+        counts: { ...usage.counts },
+        ...(writeProblem === undefined ? {} : { writeProblem }),
+        ...(comparison.latest === undefined ? {} : { comparison: comparison.latest })
+      }
     },
     // A rehearsal can come first. Every server needs the same time, so another leader would not help.
     patienceMs: () => replica.isWorking ? 2 * (options.statementMsMax ?? defaults.statementMsMax) : 0,

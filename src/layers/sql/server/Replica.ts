@@ -41,6 +41,7 @@ const applyPart = (store: ApplyToStore | undefined, { command, ...at }: Committe
 export class Replica {
   readonly readers: Readers
   readonly watches: Watches
+  readonly hasher: Host<"Hasher">
   readonly writer: Host<"Writer">
   /** The state of the file. After a restart, it is ahead of `position`. */
   state: State = { revision: 0, schema: 0, bytes: 0 }
@@ -62,6 +63,7 @@ export class Replica {
     this.#files = new Files(path, isInThread, (operation) => this.#persist(operation))
     this.readers = new Readers(path, makeHost, this.present)
     this.watches = new Watches(path, this.present)
+    this.hasher = makeHost(() => ({ role: "Hasher", options: { path } }))
     this.writer = makeHost(() => ({ role: "Writer", options: { path, isFrozen: this.#copying !== undefined } }))
     this.#rehearsals = new Scheduler(this.writer, [this.writer])
   }
@@ -89,7 +91,7 @@ export class Replica {
 
   readonly stop: Effect.Effect<void> = Effect.suspend(() => {
     this.watches.stop()
-    return Effect.andThen(this.readers.stop, this.writer.stop)
+    return Effect.all([this.hasher.stop, this.readers.stop, this.writer.stop], { discard: true })
   })
 
   readonly close: Effect.Effect<void> = Effect.suspend(() => {

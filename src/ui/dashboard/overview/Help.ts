@@ -111,6 +111,13 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     steps: ["Leave the original running. Never start the copy again, because it lacks the later writes."],
     page: "docs/how-to/members.md"
   },
+  "database-copies": {
+    title: "A database differs between servers",
+    meaning:
+      "The servers compare their copies of each database from time to time. One has other rows or another schema, because its file was changed or damaged. It gives wrong answers, and passes its copy on while it leads.",
+    steps: ["Stop the server that differs, and replace it by one with a new id and an empty directory."],
+    page: "docs/how-to/sql.md"
+  },
   behind: {
     title: "A server is far behind",
     meaning:
