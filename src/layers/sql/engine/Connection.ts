@@ -1,13 +1,14 @@
 /** One connection to a SQLite file, which runs the statements of programs under the guard. */
+import { Buffer } from "node:buffer"
 import type { SQLInputValue, StatementSync } from "node:sqlite"
 import { answerBytesMax, rowsMax } from "../model/Limits.ts"
 import type { Statement } from "../model/Messages.ts"
-import { fromStatement, keywordOf } from "../model/SqlText.ts"
+import { firstOf, fromStatement, keywordOf } from "../model/SqlText.ts"
 import { TextCache } from "../model/TextCache.ts"
 import type { Value } from "../model/Values.ts"
 import { type Cost, costOf, type Instruction } from "./Cost.ts"
-import { Refusal } from "./Failures.ts"
-import { Guard, recorderName } from "./Guard.ts"
+import { codeOf, Refusal } from "./Failures.ts"
+import { Guard, mentionsOwn, recorderName } from "./Guard.ts"
 import { DatabaseSync } from "./Sqlite.ts"
 
 /** A compiled statement. */
@@ -15,7 +16,13 @@ export interface Prepared {
   readonly compiled: StatementSync
   readonly keyword: string
   readonly columns: ReadonlyArray<string>
+  /** The tables that it inserts into or updates. */
+  readonly written: ReadonlyArray<string>
+  readonly mentionsOwn: boolean
+  readonly changesStatistics: boolean
   cost?: Cost
+  /** The functions that must not read the clock. See `checkClock`. */
+  clockFaults?: ReadonlySet<string | undefined>
 }
 
 /** The room that is left for the rows of an answer. */
@@ -26,16 +33,25 @@ export interface Budget {
 /** Node binds every number as a real one, which a text column would store as "7.0". */
 const toBound = (value: Value): SQLInputValue => Number.isSafeInteger(value) ? BigInt(value as number) : value
 
+/** SQLite's own limit. Many more would overflow the stack. */
+const valuesMax = 32_766
+
 /** Returns the arguments with which Node runs a statement. */
-export const argumentsOf = ({ names, values }: Statement): Array<SQLInputValue> =>
-  names === undefined
+export const argumentsOf = ({ names, values }: Statement): Array<SQLInputValue> => {
+  if (values.length > valuesMax) throw new Refusal("Statement", `a statement has at most ${valuesMax} values`)
+  return names === undefined
     ? values.map(toBound)
     : [Object.fromEntries(names.map((name, i) => [name, toBound(values[i] ?? null)])) as never]
+}
 
-const sizeOf = (value: Value): number => typeof value === "string" || value instanceof Uint8Array ? 4 + value.length : 4
+const sizeOf = (value: Value): number =>
+  4 + (typeof value === "string" ? Buffer.byteLength(value) : value instanceof Uint8Array ? value.length : 0)
 
 const tooMuch = (what: string): Refusal =>
   new Refusal("Limit", `the result has more than ${what}; select fewer columns, or use where and limit for pages`)
+
+/** SQLite's codes for a statement that the guard has denied. */
+const deniedCodes: ReadonlySet<number> = new Set([1, 23])
 
 /** The longest wait for a lock. Only the recovery of a log after a crash holds one against readers. */
 const busyMs = 1000
@@ -47,7 +63,9 @@ export class Connection {
   readonly guard: Guard
   readonly #own = new Map<string, StatementSync>()
   readonly #prepared = new TextCache<Prepared>()
-  #schemaVersion: unknown
+  readonly #facts = new Map<string, unknown>()
+  /** True while statements write nothing to a disk before their transaction ends. */
+  isInMemory = false
 
   constructor(path: string, isWriter: boolean) {
     this.database = new DatabaseSync(path, { readOnly: !isWriter, timeout: busyMs })
@@ -69,29 +87,60 @@ export class Connection {
   /** Forgets compiled statements, whose columns and cost depend on the schema. */
   forget(): void {
     this.#prepared.clear()
+    this.#facts.clear()
   }
 
-  /** Returns true, and forgets compiled statements, if the schema has changed since the last call. */
-  noticeSchema(): boolean {
-    const version = this.own("pragma schema_version").get()?.["schema_version"]
-    if (version === this.#schemaVersion) return false
-    this.#schemaVersion = version
+  /** Returns a fact about the schema, which `find` works out once. */
+  perSchema<A>(key: string, find: () => A): A {
+    if (!this.#facts.has(key)) this.#facts.set(key, find())
+    return this.#facts.get(key) as A
+  }
+
+  /**
+   * Makes SQLite read schema and statistics from the file again, as after a restart. A rollback
+   * leaves the statistics of `analyze` in memory, and they decide the order of rows.
+   */
+  reload(): void {
+    this.database.exec("pragma writable_schema = reset")
     this.forget()
-    // Only a statement that runs makes the connection read the new schema.
-    this.own("select 1 from sqlite_schema limit 1").get()
-    return true
   }
 
-  /** Calls SQLite for a program. `isRunning` is false while it compiles. */
-  guarded<A>(isRunning: boolean, call: () => A): A {
+  /** Changes `isInMemory`. This drops everything temporary, so it creates that again. */
+  setInMemory(isOn: boolean): void {
+    const temporary = this.own("select type, name, sql from temp.sqlite_schema where sql is not null").all().map(
+      ({ name, sql, type }) => ({ name, sql, rows: type === "table" ? this.own(`select * from temp.${name}`).all() : [] })
+    )
+    this.database.exec(`pragma temp_store = ${isOn ? "memory" : "default"}; pragma cache_spill = ${!isOn}`)
+    this.isInMemory = isOn
+    for (const { name, rows, sql } of temporary) {
+      this.database.exec(`${sql}`.replace(/^CREATE (TABLE|TRIGGER|VIEW)/, "CREATE TEMP $1"))
+      for (const row of rows.map(Object.values)) {
+        this.own(`insert into temp.${name} values (${row.map(() => "?").join()})`).run(...row.map(toBound))
+      }
+    }
+  }
+
+  /** Lets one of Titan's own statements use rows that are longer than those of programs. */
+  unlimited<A>(call: () => A): A {
+    this.database.limits.length = Infinity
+    try {
+      return call()
+    } finally {
+      this.database.limits.length = answerBytesMax
+    }
+  }
+
+  /** Calls SQLite for a program. */
+  guarded<A>(call: () => A, isPragma = false): A {
     const { guard } = this
     guard.isOn = true
-    guard.isRunning = isRunning
+    guard.isPragma = isPragma
     guard.refusal = undefined
     try {
       return call()
     } catch (error) {
-      throw guard.refusal === undefined ? error : new Refusal("Refused", guard.refusal)
+      const isDenied = guard.refusal !== undefined && deniedCodes.has(codeOf(error))
+      throw isDenied ? new Refusal("Refused", guard.refusal ?? "") : error
     } finally {
       guard.isOn = false
     }
@@ -101,13 +150,21 @@ export class Connection {
   prepareFirst(sql: string): readonly [Prepared, string] {
     const text = fromStatement(sql)
     if (text === "") throw new Refusal("Statement", "the statement is empty")
-    const compiled = this.guarded(false, () => this.database.prepare(text))
+    // SQLite and Node copy all the text that they get, which is much for a script.
+    const [first, keyword] = [firstOf(text), keywordOf(text)]
+    if (first.includes("\0")) throw new Refusal("Statement", "the statement contains the character U+0000")
+    this.guard.written.clear()
+    this.guard.sawStatistics = false
+    const compiled = this.guarded(() => this.database.prepare(first), keyword === "pragma")
+    const [written, changesStatistics] = [[...this.guard.written], this.guard.sawStatistics]
     if (reserved.test(compiled.sourceSQL)) throw new Refusal("Refused", `the name ${recorderName} belongs to Titan`)
     compiled.setReturnArrays(true)
     compiled.setReadBigInts(true)
     compiled.setAllowBareNamedParameters(false)
     const columns = compiled.columns().map(({ name }) => name)
-    return [{ compiled, columns, keyword: keywordOf(text) }, fromStatement(text.slice(compiled.sourceSQL.length))]
+    const source = compiled.sourceSQL
+    const prepared = { compiled, columns, keyword, written, changesStatistics, mentionsOwn: mentionsOwn(source) }
+    return [prepared, fromStatement(text.slice(source.length))]
   }
 
   prepare(sql: string): Prepared {
@@ -119,20 +176,26 @@ export class Connection {
     return prepared.keyword === "pragma" || this.guard.isMigration ? prepared : this.#prepared.set(sql, prepared)
   }
 
+  programOf({ compiled }: Prepared): ReadonlyArray<Instruction> {
+    return this.guarded(() => this.database.prepare(`explain ${compiled.sourceSQL}`).all()) as never
+  }
+
   costOf(prepared: Prepared): Cost {
     if (prepared.keyword === "explain") return { isWrite: false, isBrief: false, isRecursive: false }
     if (prepared.cost !== undefined) return prepared.cost
     const sequence = this.own("select rootpage from sqlite_schema where name = 'sqlite_sequence'").get()
     this.guard.sawRecursion = false
-    const program = this.guarded(false, () => this.database.prepare(`explain ${prepared.compiled.sourceSQL}`).all())
+    const program = this.programOf(prepared)
     const root = Number(sequence?.["rootpage"] ?? -1)
-    return prepared.cost = costOf(program as unknown as Array<Instruction>, this.guard.sawRecursion, root)
+    return prepared.cost = costOf(program, this.guard.sawRecursion, root)
   }
 
   /** Runs a statement that has columns. */
-  rows({ compiled }: Prepared, statement: Statement, budget: Budget): Array<Array<Value>> {
+  rows({ columns, compiled }: Prepared, statement: Statement, budget: Budget): Array<Array<Value>> {
     const bytesMax = budget.bytes
-    return this.guarded(true, () => {
+    for (const name of columns) budget.bytes -= sizeOf(name)
+    if (budget.bytes < 0) throw tooMuch(`${bytesMax} bytes`)
+    return this.guarded(() => {
       const rows: Array<Array<Value>> = []
       const take = (row: Array<Value>): void => {
         for (const value of row) budget.bytes -= sizeOf(value)
@@ -140,10 +203,18 @@ export class Connection {
         if (rows.push(row) > rowsMax) throw tooMuch(`${rowsMax} rows`)
       }
       const values = argumentsOf(statement)
-      if (statement.isFirst !== true) { for (const row of compiled.iterate(...values)) take(row as never) }
-      else {
+      if (statement.isFirst === true) {
         const row = compiled.get(...values)
         if (row !== undefined) take(row as never)
+        return rows
+      }
+      const iterator = compiled.iterate(...values)
+      try {
+        for (const row of iterator) take(row as never)
+      } catch (error) {
+        // Node doesn't reset a statement that has failed here, and its next use would fail too.
+        iterator.return?.()
+        throw error
       }
       return rows
     })

@@ -1,4 +1,6 @@
 /** Reads from the program of a statement whether it writes, and how long it can take. */
+import { recorderName } from "./Guard.ts"
+import { linearFunctions } from "./Names.ts"
 
 /** An instruction, as `explain` lists it. */
 export interface Instruction {
@@ -6,20 +8,26 @@ export interface Instruction {
   readonly opcode: string
   readonly p1: number
   readonly p2: number
+  readonly p3: number
+  readonly p4: string | null
+  readonly p5: number
 }
+
+type Program = ReadonlyArray<Instruction>
 
 export interface Cost {
   readonly isWrite: boolean
-  /** The statement has no loop over a table, so it touches only a few pages. */
+  /** The time depends only on the values and rows that the statement names, not on its tables. */
   readonly isBrief: boolean
   /** The statement may never end. */
   readonly isRecursive: boolean
 }
 
-const loops: ReadonlySet<string> = new Set(["Next", "Prev", "VNext", "SorterNext"])
+/** These jump back to the beginning of a loop over a cursor. */
+const loopEnds: ReadonlySet<string> = new Set(["Next", "Prev", "SorterNext"])
 
-/** These visit a whole table, or change the schema. */
-const wholeTables: ReadonlySet<string> = new Set([
+/** These visit a whole table, or change the schema. Virtual tables hide their loops. */
+const unbounded: ReadonlySet<string> = new Set([
   "Count",
   "Clear",
   "Destroy",
@@ -27,31 +35,88 @@ const wholeTables: ReadonlySet<string> = new Set([
   "SqlExec",
   "SetCookie",
   "LoadAnalysis",
-  "VFilter"
+  "VFilter",
+  "VUpdate"
 ])
 
-/** Loops over the statement's own values are short, unless several are nested. */
-const ownLoopsMax = 2
+/** Each instruction can handle a value of 8 MiB. Reads get less, because they block a server. */
+const limits = {
+  read: { instructions: 400, calls: 16, columns: 100 },
+  write: { instructions: 50_000, calls: 64, columns: 100 }
+} as const
 
-const opens = /^(?:Open|Reopen|SorterOpen|VOpen)/
+/** Triggers that start each other multiply their work. */
+const triggersMax = 12
+
+const opens = /^(?:Open|Reopen|SorterOpen)/
+
+/** Returns the name of the function that an instruction calls, such as `date` for `date(-1)`. */
+export const calledBy = ({ opcode, p4 }: Instruction): string | undefined =>
+  opcode === "Function" || opcode === "PureFunc" ? p4?.slice(0, p4.lastIndexOf("(")) : undefined
+
+const isLinear = (instruction: Instruction): boolean => {
+  const name = calledBy(instruction)
+  return name === undefined || linearFunctions.has(name) || linearFunctions.has(instruction.p4 ?? "")
+}
+
+/** Each trigger and each action of a foreign key has a program of its own. */
+const split = (all: Program): Array<Program> => {
+  const programs: Array<Array<Instruction>> = []
+  for (const instruction of all) {
+    if (instruction.addr === 0) programs.push([])
+    programs.at(-1)?.push(instruction)
+  }
+  return programs
+}
+
+/**
+ * A new row of a parent table looks for its children only while a foreign key is violated. That
+ * needs an index to be brief, unless the statement can't violate one.
+ */
+const isForOrphans = (program: Program, end: Instruction, mayViolate: boolean): boolean => {
+  const guard = program.findLast(({ addr, opcode }) => addr < end.addr && opcode === "FkIfZero")
+  if (guard === undefined || guard.p2 <= end.addr) return false
+  return !mayViolate || program.slice(guard.addr, end.addr).some(({ opcode }) => opcode === "SeekGE")
+}
+
+/** Returns the first and last address of each loop, or `undefined` if one is over a table. */
+const ownLoops = (program: Program, sequenceRoot: number, mayViolate: boolean): Array<[number, number]> | undefined => {
+  const loops: Array<[number, number]> = []
+  for (const instruction of program) {
+    const { addr, opcode, p1, p2 } = instruction
+    if ((opcode === "Yield" && p2 !== 0) || opcode === "RowSetRead") loops.push([addr, Math.max(addr, p2 - 1)])
+    if (!loopEnds.has(opcode) || isForOrphans(program, instruction, mayViolate)) continue
+    const isOpening = (one: Instruction): boolean => one.p1 === p1 && opens.test(one.opcode)
+    // The table for `returning` is opened by the last instructions, which run first.
+    const opened = program.findLast((one) => one.addr < addr && isOpening(one)) ?? program.findLast(isOpening)
+    if (opened?.opcode === "OpenEphemeral" || opened?.opcode === "SorterOpen") loops.push([p2, addr])
+    else if (opened?.opcode !== "OpenRead" || opened.p2 !== sequenceRoot) return undefined
+  }
+  return loops
+}
+
+const isBrief = (whole: Program, isWrite: boolean, sequenceRoot: number): boolean => {
+  const programs = split(whole).filter((program) => program.every((one) => calledBy(one) !== recorderName))
+  const all = programs.flat()
+  const limit = isWrite ? limits.write : limits.read
+  const count = (...opcodes: ReadonlyArray<string>): number => all.filter((one) => opcodes.includes(one.opcode)).length
+  const calls = count("Function", "PureFunc", "Concat")
+  if (all.length > limit.instructions || calls > limit.calls || count("Program") > triggersMax) return false
+  const isWide = ({ opcode, p2 }: Instruction): boolean => opcode === "ResultRow" && p2 > limit.columns
+  if (all.some((one) => unbounded.has(one.opcode) || isWide(one) || !isLinear(one))) return false
+  const mayViolate = all.some(({ opcode, p2 }) => opcode === "FkCounter" && p2 > 0)
+  return programs.every((program, i) => {
+    // The actions of foreign keys can start themselves again.
+    if (i > 0 && program.some(({ opcode, p5 }) => opcode === "Program" && p5 === 0)) return false
+    const loops = ownLoops(program, sequenceRoot, mayViolate)?.sort(([a], [b]) => a - b)
+    if (loops === undefined) return false
+    if (loops.length > 0 && (i > 0 || (!isWrite && calls > 0))) return false
+    return loops.every(([first], k) => first > (loops[k - 1]?.[1] ?? -1))
+  })
+}
 
 /** `sequenceRoot` is the first page of the table for `autoincrement`, which has a row per table. */
-export const costOf = (program: ReadonlyArray<Instruction>, isRecursive: boolean, sequenceRoot: number): Cost => {
-  let [isBrief, ownLoops] = [!isRecursive, 0]
-  let cursors = new Map<number, Instruction>()
-  for (const instruction of program) {
-    const { addr, opcode, p1 } = instruction
-    // Each trigger has a program of its own.
-    if (addr === 0) cursors = new Map()
-    if (opens.test(opcode)) cursors.set(p1, instruction)
-    if (wholeTables.has(opcode)) isBrief = false
-    if (opcode === "InitCoroutine") ownLoops++
-    if (!loops.has(opcode)) continue
-    // The table for `returning` is opened by the last instructions, which run first.
-    const opened = cursors.get(p1) ?? program.findLast((one) => one.p1 === p1 && opens.test(one.opcode))
-    if (opened?.opcode === "OpenEphemeral") ownLoops++
-    else if (opened?.opcode !== "OpenRead" || opened.p2 !== sequenceRoot) isBrief = false
-  }
+export const costOf = (program: Program, isRecursive: boolean, sequenceRoot: number): Cost => {
   const isWrite = program.some(({ opcode, p2 }) => opcode === "Transaction" && p2 !== 0)
-  return { isWrite, isBrief: isBrief && ownLoops <= ownLoopsMax, isRecursive }
+  return { isWrite, isBrief: !isRecursive && isBrief(program, isWrite, sequenceRoot), isRecursive }
 }

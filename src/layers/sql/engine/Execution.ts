@@ -8,9 +8,11 @@ import { codeOf, fromStatement } from "../model/SqlText.ts"
 import { narrowed, type Value, value } from "../model/Values.ts"
 import { argumentsOf, type Budget, type Connection, type Prepared } from "./Connection.ts"
 import type { Cost } from "./Cost.ts"
-import { Refusal, toFailure } from "./Failures.ts"
+import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.ts"
+import type { Functions } from "./Functions.ts"
 import { ownPrefix } from "./Guard.ts"
 import type { Recorder } from "./Recorder.ts"
+import { checkClock, checkDefinition, checkReads, checkRowids, writesVirtualTable } from "./Rules.ts"
 
 export type Executed =
   | { readonly _tag: "Ran"; readonly results: ReadonlyArray<StatementResult>; readonly mayChangeSchema: boolean }
@@ -41,24 +43,29 @@ const isAsSeen = (seen: Seen, sql: string, { changes, lastInsertRowid, rows }: S
   && (seen.lastInsertRowid ?? lastInsertRowid) === lastInsertRowid
   && (seen.digest === undefined || Buffer.compare(seen.digest, digestOf(sql, rows)) === 0)
 
-const deferred = "foreign keys that are deferrable initially deferred are not supported; remove these words"
+/** The `.dump` of sqlite3 has this statement, which needs a writable schema. */
+const createsSequence = /^CREATE TABLE IF NOT EXISTS sqlite_sequence\(name,seq\);/
 
-const isDeferred = (sql: unknown): boolean =>
-  /(?<!\bnot\s+)\bdeferrable\s+initially\s+deferred/i.test(codeOf(String(sql)))
+const exhausted = "a table has used up its rowids or segments; lower its number in sqlite_sequence, or optimize it"
 
 export class Execution {
   readonly #connection: Connection
   readonly #recorder: Recorder
+  readonly #functions: Functions
   /** Set for a rehearsal, which collects the cost of each statement. */
   readonly #costs: Array<Cost> | undefined
   #mayChangeSchema = false
+  #hasVirtualWrites = false
+  /** SQLite's message for a statement that it could not compile, and that should have run. */
+  uncompiled: string | undefined
 
   /** Creates the table that `run` needs. */
   static prepare({ database }: Connection): void {
     database.exec(`create temp table ${ownPrefix}_reset (id integer primary key)`)
   }
 
-  constructor(connection: Connection, recorder: Recorder, costs?: Array<Cost>) {
+  constructor(connection: Connection, functions: Functions, recorder: Recorder, costs?: Array<Cost>) {
+    this.#functions = functions
     this.#recorder = recorder
     this.#connection = connection
     this.#costs = costs
@@ -68,9 +75,38 @@ export class Execution {
     return this.#mayChangeSchema
   }
 
-  #checkSchema(): void {
-    const tables = this.#connection.own("select sql from sqlite_schema where type = 'table' and sql like '%deferred%'")
-    if (tables.all().some(({ sql }) => isDeferred(sql))) throw new Refusal("Refused", deferred)
+  #failure(error: unknown, position: number): Failure {
+    const isExhausted = this.#connection.isInMemory && errorCodeOf(error) === fullCode
+    return toFailure(isExhausted ? new Refusal("Limit", exhausted) : error, position)
+  }
+
+  #compile<A>({ seen }: Statement, prepare: () => A): A {
+    try {
+      return prepare()
+    } catch (error) {
+      if (errorCodeOf(error) === 1 && seen?.code === undefined) this.uncompiled = (error as Error).message
+      throw error
+    }
+  }
+
+  #perform(prepared: Prepared, statement: Statement, budget: Budget): StatementResult {
+    const connection = this.#connection
+    const { columns, compiled, keyword } = prepared
+    const rows = columns.length === 0 ? [] : connection.rows(prepared, statement, budget)
+    if (keyword === "select") return { ...noResult, columns, rows }
+    const counted = columns.length === 0
+      ? connection.guarded(() => compiled.run(...argumentsOf(statement)), keyword === "pragma")
+      : this.#counted()
+    const isChange = changingRows.has(keyword) && (keyword !== "with" || connection.costOf(prepared).isWrite)
+    const lastInsertRowid = narrowed(BigInt(counted.lastInsertRowid))
+    return { columns, rows, changes: isChange ? Number(counted.changes) : 0, lastInsertRowid }
+  }
+
+  #checkRows(prepared: Prepared): void {
+    checkClock(this.#connection, prepared, this.#functions.clockReaders)
+    if (!changingRows.has(prepared.keyword)) return
+    checkRowids(this.#connection, prepared)
+    this.#hasVirtualWrites ||= writesVirtualTable(this.#connection, prepared)
   }
 
   #recorded(prepared: Prepared, statement: Statement, budget: Budget): StatementResult {
@@ -83,22 +119,26 @@ export class Execution {
 
   #step(prepared: Prepared, statement: Statement, budget: Budget): StatementResult {
     const connection = this.#connection
-    const { columns, compiled, keyword } = prepared
-    const cost = this.#costs === undefined ? undefined : connection.costOf(prepared)
-    if (cost !== undefined) this.#costs?.push(cost)
+    const { keyword } = prepared
     if (keyword === "explain") throw new Refusal("Refused", "explain is possible only outside of a transaction")
-    this.#mayChangeSchema ||= changingSchema.has(keyword)
-    const rows = columns.length === 0 ? [] : connection.rows(prepared, statement, budget)
-    if (keyword === "select") return { ...noResult, columns, rows }
-    const counted = columns.length === 0
-      ? connection.guarded(true, () => compiled.run(...argumentsOf(statement)))
-      : this.#counted()
-    if (changingSchema.has(keyword)) this.#checkSchema()
+    this.#costs?.push(connection.costOf(prepared))
+    const isDefinition = changingSchema.has(keyword)
+    if (isDefinition) checkDefinition(prepared)
+    else if (prepared.mentionsOwn) checkReads(connection, prepared)
+    this.#mayChangeSchema ||= isDefinition || prepared.changesStatistics
+    if (this.#functions.clockReaders.size > 0) this.#functions.clockReaders.clear()
+    let result: StatementResult
+    try {
+      result = this.#perform(prepared, statement, budget)
+    } catch (error) {
+      // `or fail` keeps the rows before the error.
+      if (this.#failure(error, 0).reason === "Constraint" && connection.database.isTransaction) this.#checkRows(prepared)
+      throw error
+    }
     // Statements after a change of the schema, or after its rollback, may have other columns.
-    if (this.#mayChangeSchema) connection.forget()
-    const isChange = changingRows.has(keyword) && (keyword !== "with" || connection.costOf(prepared).isWrite)
-    const lastInsertRowid = narrowed(BigInt(counted.lastInsertRowid))
-    return { columns, rows, changes: isChange ? Number(counted.changes) : 0, lastInsertRowid }
+    if (isDefinition || (this.#mayChangeSchema && keyword === "rollback")) connection.forget()
+    this.#checkRows(prepared)
+    return result
   }
 
   #counted(): { readonly changes: number | bigint; readonly lastInsertRowid: number | bigint } {
@@ -108,9 +148,13 @@ export class Execution {
   }
 
   #statement(statement: Statement, budget: Budget): StatementResult {
-    if (statement.isScript !== true) return this.#recorded(this.#connection.prepare(statement.sql), statement, budget)
+    const connection = this.#connection
+    if (statement.isScript !== true) {
+      return this.#recorded(this.#compile(statement, () => connection.prepare(statement.sql)), statement, budget)
+    }
     for (let rest = fromStatement(statement.sql); rest !== "";) {
-      const [prepared, after] = this.#connection.prepareFirst(rest)
+      const text = rest.replace(createsSequence, "select 1;")
+      const [prepared, after] = this.#compile(statement, () => connection.prepareFirst(text))
       this.#recorded(prepared, { sql: "", values: [] }, { bytes: answerBytesMax })
       rest = after
     }
@@ -135,7 +179,7 @@ export class Execution {
       const result = this.#statement(statement, { bytes: answerBytesMax })
       return isAsSeen(seen, sql, result) ? { ...result, columns: [], rows: [] } : undefined
     } catch (error) {
-      if (toFailure(error, 0).code !== seen.code) return undefined
+      if (this.#failure(error, 0).code !== seen.code) return undefined
       // `or rollback` has ended the whole transaction.
       if (!this.#connection.database.isTransaction) throw error
       return noResult
@@ -158,10 +202,12 @@ export class Execution {
         if (result === undefined) return { _tag: "Conflict" }
         results.push(result)
       }
+      // A savepoint makes fts5 write what it has collected, so that its errors belong to this command.
+      if (this.#hasVirtualWrites) connection.own(`savepoint ${ownPrefix}_flush`).run()
       if (isMigration) this.#checkForeignKeys()
       return { _tag: "Ran", results, mayChangeSchema: this.#mayChangeSchema }
     } catch (error) {
-      return { _tag: "Failed", ...toFailure(error, Math.min(results.length, Math.max(0, statements.length - 1))) }
+      return { _tag: "Failed", ...this.#failure(error, Math.min(results.length, Math.max(0, statements.length - 1))) }
     } finally {
       connection.guard.isMigration = false
     }

@@ -25,6 +25,9 @@ const reasonsByCode: Readonly<Record<number, Failure["reason"]>> = {
 /** A statement can leave the index of a full-text table inconsistent on every server. */
 const corruptVirtualTable = 267
 
+/** SQLite has this code for a full disk, but also for a table without a further rowid. */
+export const fullCode = 13
+
 /** Returns SQLite's extended result code, or 0 for another error. */
 export const codeOf = (error: unknown): number => Number(Reflect.get(Object(error), "errcode") ?? 0)
 

@@ -5,22 +5,15 @@ import type { SQLOutputValue, StatementSync } from "node:sqlite"
 import { answerBytesMax } from "../model/Limits.ts"
 import type { Work } from "../model/Messages.ts"
 import { Refusal } from "./Failures.ts"
+import { localFunctions } from "./Names.ts"
 import { DatabaseSync } from "./Sqlite.ts"
 
 /** The position of the time among the arguments of each function. */
-const timeFunctions = { date: 0, time: 0, datetime: 0, julianday: 0, unixepoch: 0, strftime: 1, timediff: 0 } as const
+const timeFunctions = { date: 0, time: 0, datetime: 0, julianday: 0, unixepoch: 0, strftime: 1 } as const
 
 const clockWords = { current_date: "date", current_time: "time", current_timestamp: "datetime" } as const
 
-const localFunctions = [
-  "total_changes",
-  "sqlite_version",
-  "sqlite_source_id",
-  "sqlite_compileoption_get",
-  "sqlite_compileoption_used",
-  "fts5_source_id",
-  "fts3_tokenizer"
-]
+const clockArguments: ReadonlySet<string> = new Set(["now", "subsec", "subsecond"])
 
 /** SQLite reads a blob as text here, up to a zero byte. */
 const wordOf = (value: SQLOutputValue | undefined): string =>
@@ -34,6 +27,8 @@ export class Functions {
   readonly #calls = new Map<string, StatementSync>()
   #work: Pick<Work, "timeMs" | "seed"> = { timeMs: 0, seed: new Uint8Array() }
   #draws = 0
+  /** Collects the functions that get `'now'`. */
+  readonly clockReaders = new Set<string>()
 
   constructor(database: DatabaseSync) {
     const options = { varargs: true, useBigIntArguments: true }
@@ -42,12 +37,15 @@ export class Functions {
     for (const [name, at] of Object.entries(timeFunctions)) {
       database.function(name, pure, (...values) => this.#time(name, at, values))
     }
-    for (const [name, as] of Object.entries(clockWords)) database.function(name, () => this.#time(as, 0, []))
+    database.function("timediff", { ...pure, varargs: false }, (a, b) => {
+      return this.#call("timediff", [a, b].map((one) => clockArguments.has(wordOf(one)) ? this.#read("timediff") : one))
+    })
+    for (const [name, as] of Object.entries(clockWords)) database.function(name, () => this.#call(as, [this.#now()]))
     database.function("random", () => this.#random(8).readBigInt64BE())
-    database.function("randomblob", { useBigIntArguments: true }, (size) => this.#random(Math.trunc(Number(size))))
+    database.function("randomblob", { useBigIntArguments: true }, (size) => this.#random(this.#integer(size)))
     for (const name of localFunctions) {
       database.function(name, options, () => {
-        throw new Refusal("Refused", `${name}() can differ between servers, so only a read may use it`)
+        throw new Refusal("Refused", `${name}() can differ between servers, so a write can't use it`)
       })
     }
   }
@@ -68,18 +66,38 @@ export class Functions {
     return createHash("shake256", { outputLength }).update(this.#work.seed).update(String(this.#draws++)).digest()
   }
 
+  #integer(value: SQLOutputValue): number {
+    return Number(typeof value === "bigint" ? value : this.#select("cast(? as integer)", [value]))
+  }
+
+  #now(): string {
+    return new Date(Math.min(this.#work.timeMs, 8e15)).toISOString()
+  }
+
+  #read(name: string): string {
+    this.clockReaders.add(name)
+    return this.#now()
+  }
+
   #time(name: string, at: number, given: ReadonlyArray<SQLOutputValue>): SQLOutputValue {
-    const now = (): string => new Date(Math.min(this.#work.timeMs, 8e15)).toISOString()
-    const values = (given.length === at && name !== "timediff" ? [...given, "now"] : given).flatMap((value, i) => {
-      const word = i < at ? "" : wordOf(value)
-      if (i === at || name === "timediff") {
-        if (word === "subsec" || word === "subsecond") return name === "timediff" ? [now()] : [now(), word]
-        return [word === "now" ? now() : value]
-      }
-      if (word !== "localtime" && word !== "utc") return [value]
-      throw new Refusal("Refused", `'${word}' depends on the time zone of a server; store UTC, which is the default`)
-    })
-    const sql = `select ${name}(${values.map(() => "?").join()}) as result`
+    const word = given.length === at ? "now" : wordOf(given[at])
+    const isNow = clockArguments.has(word)
+    for (const modifier of given.slice(at + 1).map(wordOf)) {
+      // The present time is in UTC already.
+      if (modifier !== "localtime" && (modifier !== "utc" || isNow)) continue
+      throw new Refusal("Refused", `'${modifier}' depends on the time zone of a server; store UTC, which is the default`)
+    }
+    if (!isNow) return this.#call(name, given)
+    const last = word === "now" ? [] : [word]
+    return this.#call(name, [...given.slice(0, at), this.#read(name), ...given.slice(at + 1), ...last])
+  }
+
+  #call(name: string, values: ReadonlyArray<SQLOutputValue>): SQLOutputValue {
+    return this.#select(`${name}(${values.map(() => "?").join()})`, values)
+  }
+
+  #select(expression: string, values: ReadonlyArray<SQLOutputValue>): SQLOutputValue {
+    const sql = `select ${expression} as result`
     const call = this.#calls.get(sql) ?? this.#plain.prepare(sql)
     this.#calls.set(sql, call)
     call.setReadBigInts(true)

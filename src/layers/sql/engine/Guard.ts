@@ -1,4 +1,5 @@
 /** Decides what the statements of programs may do. SQLite asks while it compiles them. */
+import { localFunctions, localTables, sharedFunctions, sharedModules } from "./Names.ts"
 import { constants } from "./Sqlite.ts"
 
 /** The names of Titan's own tables and savepoints begin with this. */
@@ -7,7 +8,14 @@ export const ownPrefix = "_titan"
 /** The table, function and triggers of `Recorder.ts`. No text of a program may have this name. */
 export const recorderName = `${ownPrefix}_recorder`
 
-/** These have the same result on every server. Virtual tables and `alter table` use the last ones. */
+export const ownNames = `names that begin with ${ownPrefix} belong to Titan`
+
+const ownName = new RegExp(String.raw`(?<![\w$])${ownPrefix}`, "i")
+
+/** SQLite also takes a text in single quotes as a name, so those count. */
+export const mentionsOwn = (sql: string): boolean => ownName.test(sql)
+
+/** These have the same result on every server. `alter table` uses the last one. */
 const sharedPragmas: ReadonlySet<string> = new Set([
   "table_info",
   "table_xinfo",
@@ -40,8 +48,11 @@ const localPragmas: ReadonlySet<string> = new Set([
   "module_list"
 ])
 
-/** Tools write these into their migrations, which run without foreign keys anyway. */
-const migrationPragmas: ReadonlySet<string> = new Set(["foreign_keys", "defer_foreign_keys"])
+/** Virtual tables use these. */
+const innerPragmas: ReadonlySet<string> = new Set(["data_version", "page_size"])
+
+/** Tools write these into their migrations, where they do nothing. */
+const migrationPragmas: ReadonlySet<string> = new Set(["foreign_keys", "defer_foreign_keys", "writable_schema"])
 
 const temporary: ReadonlySet<number> = new Set([
   constants.SQLITE_CREATE_TEMP_INDEX,
@@ -49,6 +60,8 @@ const temporary: ReadonlySet<number> = new Set([
   constants.SQLITE_CREATE_TEMP_TRIGGER,
   constants.SQLITE_CREATE_TEMP_VIEW
 ])
+
+const noTemporary = "temporary tables, views and triggers would be lost when a server restarts; create a normal one"
 
 const isOwn = (name: string | null): boolean =>
   name?.toLowerCase().startsWith(ownPrefix) === true && !name.startsWith(recorderName)
@@ -61,14 +74,18 @@ export class Guard {
   /** False while Titan runs its own statements. */
   isOn = false
   isMigration = false
-  /** True while SQLite runs a statement. Only virtual tables and `pragma_…` compile others then. */
-  isRunning = false
+  /** True while SQLite compiles a statement that is a pragma. */
+  isPragma = false
+  /** Collects the tables that a statement inserts into or updates, also by triggers. */
+  readonly written = new Set<string>()
   /** The reason of the latest refusal. */
   refusal: string | undefined
   /** Set if a statement has a recursive query. */
   sawRecursion = false
   /** Sees the actions of Titan's own statements. `context` is their trigger or view. */
   observe: ((action: number, first: string, context: string | null) => void) | undefined
+  /** Set if a statement changes the table with the results of `analyze`. */
+  sawStatistics = false
 
   constructor(isWriter: boolean) {
     this.#isWriter = isWriter
@@ -79,12 +96,38 @@ export class Guard {
     if (!localPragmas.has(name) || argument !== null) {
       return `pragma ${name} is a setting of Titan, which programs can't use`
     }
-    return this.#isWriter && !this.isRunning ? onOneServer(`pragma ${name}`) : undefined
+    return this.#isWriter && (this.isPragma || !innerPragmas.has(name)) ? onOneServer(`pragma ${name}`) : undefined
   }
 
   #table(name: string): string | undefined {
-    const isLocal = name === "dbstat" || (name.startsWith("pragma_") && localPragmas.has(name.slice("pragma_".length)))
+    const isLocal = localTables.has(name) || (name.startsWith("pragma_") && localPragmas.has(name.slice("pragma_".length)))
     return this.#isWriter && isLocal ? onOneServer(name) : undefined
+  }
+
+  #function(name: string): string | undefined {
+    // `alter table` calls functions whose names begin with sqlite_.
+    const isInner = name === recorderName || (name.startsWith("sqlite_") && !localFunctions.has(name))
+    return this.#isWriter && !isInner && !sharedFunctions.has(name) ? onOneServer(`${name}()`) : undefined
+  }
+
+  #module(name: string): string | undefined {
+    if (sharedModules.has(name)) return undefined
+    return `the module ${name} can differ between servers; use one of ${[...sharedModules].join(", ")}`
+  }
+
+  /** Returns true for the parts of a statement that SQLite should leave out. */
+  #isSkipped(action: number, first: string | null, second: string | null): boolean {
+    switch (action) {
+      case constants.SQLITE_TRANSACTION:
+        return this.isMigration && first !== "ROLLBACK"
+      case constants.SQLITE_PRAGMA:
+        return this.isMigration && migrationPragmas.has(first?.toLowerCase() ?? "")
+      case constants.SQLITE_ANALYZE:
+        return isOwn(first)
+      default:
+        // The places of tables in the file differ between servers, so they read as null.
+        return this.#isWriter && action === constants.SQLITE_READ && second === "rootpage" && first === "sqlite_master"
+    }
   }
 
   #problem(action: number, first: string | null, second: string | null, database: string | null): string | undefined {
@@ -95,18 +138,25 @@ export class Guard {
       case constants.SQLITE_TRANSACTION:
         return "begin, commit and rollback are not possible as statements; use transaction or batch"
       case constants.SQLITE_PRAGMA:
-        return this.#pragma(first?.toLowerCase() ?? "", second)
+        return database === "temp" ? noTemporary : this.#pragma(first?.toLowerCase() ?? "", second)
+      case constants.SQLITE_SAVEPOINT:
+        // The connection would stay in that transaction, and never see a later write.
+        if (!this.#isWriter) return "a savepoint is possible only in a transaction or batch"
+        break
+      case constants.SQLITE_FUNCTION:
+        return this.#function(second?.toLowerCase() ?? "")
       case constants.SQLITE_RECURSIVE:
         this.sawRecursion = true
         return undefined
       case constants.SQLITE_CREATE_VTABLE:
-        return this.#table(second?.toLowerCase() ?? "")
+        return this.#module(second?.toLowerCase() ?? "")
     }
-    if (temporary.has(action) || (database === "temp" && action === constants.SQLITE_INSERT)) {
-      return "temporary tables, views and triggers would be lost when a server restarts; create a normal one"
-    }
+    if (temporary.has(action) || (database === "temp" && action === constants.SQLITE_INSERT)) return noTemporary
     const isColumn = action === constants.SQLITE_READ || action === constants.SQLITE_UPDATE
-    if (isOwn(first) || (!isColumn && isOwn(second))) return `names that begin with ${ownPrefix} belong to Titan`
+    if (isOwn(first) || (!isColumn && isOwn(second))) return ownNames
+    if (action !== constants.SQLITE_READ && first === "sqlite_stat1") this.sawStatistics = true
+    const isWritten = action === constants.SQLITE_INSERT || action === constants.SQLITE_UPDATE
+    if (isWritten && database === "main") this.written.add(first ?? "")
     return action === constants.SQLITE_READ ? this.#table(first?.toLowerCase() ?? "") : undefined
   }
 
@@ -119,10 +169,7 @@ export class Guard {
   ): number => {
     this.observe?.(action, first ?? "", context)
     if (!this.isOn) return constants.SQLITE_OK
-    const isSkipped = this.isMigration && (action === constants.SQLITE_TRANSACTION
-      ? first !== "ROLLBACK"
-      : action === constants.SQLITE_PRAGMA && migrationPragmas.has(first?.toLowerCase() ?? ""))
-    if (isSkipped) return constants.SQLITE_IGNORE
+    if (this.#isSkipped(action, first, second)) return constants.SQLITE_IGNORE
     const problem = this.#problem(action, first, second, database)
     if (problem === undefined) return constants.SQLITE_OK
     this.refusal = problem

@@ -60,7 +60,8 @@ export class Journal {
 
   append(previous: number, { revision, schema }: Head, all: ReadonlyArray<Entry>): void {
     const [before, encoded] = [this.bytesAt(previous), entries.encode(all)]
-    this.#connection.own(`insert into ${table} values (?, ?, ?, ?)`).run(revision, previous, schema, encoded)
+    const insert = this.#connection.own(`insert into ${table} values (?, ?, ?, ?)`)
+    this.#connection.unlimited(() => insert.run(revision, previous, schema, encoded))
     this.#size = { revision, bytes: before + encoded.length + rowOverhead }
   }
 
@@ -75,8 +76,8 @@ export class Journal {
 
   find({ index, term }: Position): Entry | undefined {
     if (!this.#recent.has(index)) {
-      const row = this.#connection.own(`select entries from ${table} where revision >= ? order by revision limit 1`)
-        .get(index)
+      const next = this.#connection.own(`select entries from ${table} where revision >= ? order by revision limit 1`)
+      const row = this.#connection.unlimited(() => next.get(index))
       const all = row === undefined ? [] : entries.decode(row["entries"] as Uint8Array)
       this.#recent = new Map(all.map((one) => [one.index, one]))
     }

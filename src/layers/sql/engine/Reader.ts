@@ -23,7 +23,7 @@ export class Reader {
     const connection = this.#connection
     let [outcome, isBrief]: [Outcome, boolean] = [{ _tag: "IsWrite" }, false]
     try {
-      if (schema !== this.#schema) connection.noticeSchema()
+      if (schema !== this.#schema) connection.reload()
       this.#schema = schema
       const prepared = connection.prepare(statement.sql)
       const cost = connection.costOf(prepared)

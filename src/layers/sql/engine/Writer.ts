@@ -1,5 +1,5 @@
 /** The only connection that changes a database. It applies commands, and rehearses statements. */
-import { statSync } from "node:fs"
+import { statfsSync, statSync } from "node:fs"
 import type { Committed } from "../../../services/StateMachine.ts"
 import { resultBytesMax } from "../model/Limits.ts"
 import { type Command, decodeCommand, type Outcome, replies, storeCommandOf, type Work } from "../model/Messages.ts"
@@ -7,6 +7,7 @@ import { lacksRoom, slackBytes } from "../model/Size.ts"
 import { Connection } from "./Connection.ts"
 import type { Cost } from "./Cost.ts"
 import { type Executed, Execution } from "./Execution.ts"
+import { codeOf, fullCode } from "./Failures.ts"
 import { Functions } from "./Functions.ts"
 import { ownPrefix } from "./Guard.ts"
 import { History } from "./History.ts"
@@ -50,6 +51,9 @@ const checkpointPages = 4000
 /** The journal is trimmed once in so many transactions. */
 const trimEvery = 64
 
+/** With less free space, a full disk is the likely cause of an error. */
+const roomBytesMin = 1 << 20
+
 const savepoint = `${ownPrefix}_command`
 
 const sqlite = (process.versions["sqlite"] ?? "").split(".").reduce((number, part) => 1000 * number + Number(part), 0)
@@ -74,10 +78,15 @@ export class Writer {
   #head: Head
   #applying: Applying<Array<Uint8Array>> | undefined
   #groups = 0
+  /** True if the open transaction has run a statement that may change the schema. */
+  #mayChangeSchema = false
+  /** See `Execution.uncompiled`. */
+  #uncompiled: string | undefined
 
   constructor({ isFrozen, path }: { readonly path: string; readonly isFrozen: boolean }) {
     this.#path = path
     this.#connection = new Connection(path, true)
+    this.#functions = new Functions(this.#connection.database)
     // After a power loss, the file lacks the last commands at worst, and the log has them.
     this.#connection.database.exec(
       `pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = ${
@@ -85,7 +94,6 @@ export class Writer {
       }; pragma cache_size = -32768`
     )
     this.#setCheckpoints(!isFrozen)
-    this.#functions = new Functions(this.#connection.database)
     this.#journal = new Journal(this.#connection)
     this.#history = new History(this.#connection)
     this.#recorder = new Recorder(this.#connection)
@@ -143,17 +151,44 @@ export class Writer {
   #end(isMigration: boolean): void {
     if (this.#connection.database.isTransaction) this.#run("rollback")
     if (isMigration) this.#connection.database.exec("pragma foreign_keys = on")
+    if (this.#mayChangeSchema) this.#connection.reload()
+    this.#mayChangeSchema = false
   }
 
   #execute(work: Work, costs?: Array<Cost>): Executed {
-    const execution = new Execution(this.#connection, this.#recorder, costs)
+    const execution = new Execution(this.#connection, this.#functions, this.#recorder, costs)
     this.#functions.begin(work)
-    const executed = execution.run(work)
-    if (execution.mayChangeSchema) this.#connection.forget()
-    return executed
+    try {
+      return execution.run(work)
+    } finally {
+      this.#mayChangeSchema ||= execution.mayChangeSchema
+      this.#uncompiled = execution.uncompiled
+    }
+  }
+
+  /**
+   * Throws the error, unless it may have another cause than a full disk. The caller then tries
+   * again in memory: if a statement has the same error there, it has it on every server.
+   */
+  #suspectStatement(error: unknown): void {
+    if (codeOf(error) !== fullCode) throw error
+    const { bavail, bsize } = statfsSync(this.#path)
+    if (bavail * bsize < roomBytesMin) throw error
+    this.#connection.setInMemory(true)
   }
 
   rehearse(work: Work, bytesMax = Infinity): Uint8Array {
+    try {
+      return this.#rehearse(work, bytesMax)
+    } catch (error) {
+      this.#suspectStatement(error)
+      return this.#rehearse(work, bytesMax)
+    } finally {
+      if (this.#connection.isInMemory) this.#connection.setInMemory(false)
+    }
+  }
+
+  #rehearse(work: Work, bytesMax: number): Uint8Array {
     const costs: Array<Cost> = []
     const isMigration = work.isMigration === true
     try {
@@ -185,12 +220,8 @@ export class Writer {
     }
     this.#run(`savepoint ${savepoint}`)
     const executed = this.#execute(work)
-    if (
-      executed._tag === "Failed" && proof.sqlite > sqlite &&
-      /syntax error|no such (?:function|module)/.test(executed.message)
-    ) {
-      throw tooOld(index, executed.message)
-    }
+    // The rehearsal has compiled the same texts with the same schema.
+    if (this.#uncompiled !== undefined && proof.sqlite > sqlite) throw tooOld(index, this.#uncompiled)
     const stored = executed._tag === "Ran" && storeCommandOf(committed.command) !== undefined ? yield index : undefined
     const outcome: Outcome = executed._tag !== "Ran"
       ? executed
@@ -220,18 +251,19 @@ export class Writer {
         const command = decodeCommand(committed.command)
         const isAlone = command?.work.isMigration === true
         if (entries.length === 0) this.#begin(isMigration = isAlone)
-        else if (isAlone || isMigration || bytes > groupBytesMax) break
+        else if (isAlone || isMigration || this.#mayChangeSchema || bytes > groupBytesMax) break
         const [entry, hasNewSchema] = command === undefined || failed.has(index)
           ? [failed.get(index) ?? { index, term, reply: unreadable, usedStore: false }, false]
           : yield* this.#write(committed, command, head)
         if (!this.#connection.database.isTransaction) {
           failed.set(index, entry)
-          this.#connection.forget()
           return []
         }
         entries.push(entry)
         bytes += entry.reply.length
         head = { revision: index, schema: head.schema + Number(hasNewSchema) }
+        // A later rollback must not make these commands run yet again.
+        if (failed.has(index)) break
       }
       this.#history.flush(head.revision)
       this.#journal.append(this.#head.revision, head, entries)
@@ -242,6 +274,17 @@ export class Writer {
       return entries
     } finally {
       this.#end(isMigration)
+    }
+  }
+
+  *#groupOrFull(commands: ReadonlyArray<Committed>, failed: Map<number, Entry>, trimTo: number): Applying<Array<Entry>> {
+    try {
+      return yield* this.#group(commands, failed, trimTo)
+    } catch (error) {
+      this.#suspectStatement(error)
+      return yield* this.#group(commands, failed, trimTo)
+    } finally {
+      if (this.#connection.isInMemory) this.#connection.setInMemory(false)
     }
   }
 
@@ -259,7 +302,7 @@ export class Writer {
     const failed = new Map<number, Entry>()
     while (results.length < commands.length) {
       const next = commands.slice(results.length, results.length + groupCommandsMax)
-      for (const { reply } of yield* this.#group(next, failed, trimTo)) results.push(reply)
+      for (const { reply } of yield* this.#groupOrFull(next, failed, trimTo)) results.push(reply)
     }
     return results
   }
@@ -275,6 +318,7 @@ export class Writer {
    * store several times. The journal may forget the commands before `trimTo`.
    */
   apply(commands: ReadonlyArray<Committed>, after: number, trimTo: number): Progress {
+    this.#applying?.return([])
     this.#applying = this.#all(commands, after, trimTo)
     return this.#progress(this.#applying.next())
   }

@@ -2,7 +2,9 @@
 
 const comment = String.raw`--[^\n]*|/\*[^]*?(?:\*/|$)`
 const padding = new RegExp(String.raw`[\s;]+|${comment}`, "y")
-const quotedOrComment = new RegExp(String.raw`'[^']*'|"[^"]*"|\x60[^\x60]*\x60|\[[^\]]*\]|${comment}`, "g")
+const quoted = String.raw`'[^']*'?|"[^"]*"?|\x60[^\x60]*\x60?|\[[^\]]*\]?`
+const quotedOrComment = new RegExp(`${quoted}|${comment}`, "g")
+const semicolon = new RegExp(`;|${quoted}|${comment}`, "g")
 
 /** Removes spaces, comments and semicolons before the next statement. */
 export const fromStatement = (sql: string): string => {
@@ -16,6 +18,18 @@ export const keywordOf = (sql: string): string => /^[a-z]*/i.exec(fromStatement(
 
 /** Replaces texts, quoted names and comments by spaces. */
 export const codeOf = (sql: string): string => sql.replace(quotedOrComment, " ")
+
+/** Returns a beginning of the text that contains all of its first statement. */
+export const firstOf = (sql: string): string => {
+  semicolon.lastIndex = 0
+  for (let found; (found = semicolon.exec(sql)) !== null;) {
+    if (found[0] !== ";") continue
+    const first = sql.slice(0, semicolon.lastIndex)
+    // The body of a trigger has semicolons.
+    return /\btrigger\b/i.test(first) && /\btrigger\b/i.test(codeOf(first)) ? sql : first
+  }
+  return sql
+}
 
 /** The parameters of a statement. */
 export interface Placeholders {

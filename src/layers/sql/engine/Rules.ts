@@ -1,0 +1,103 @@
+/** The rules for writes that the guard can't check while SQLite compiles a statement. */
+import type { StatementSync } from "node:sqlite"
+import { codeOf } from "../model/SqlText.ts"
+import type { Connection, Prepared } from "./Connection.ts"
+import { calledBy } from "./Cost.ts"
+import { Refusal } from "./Failures.ts"
+import { mentionsOwn, ownNames, ownPrefix } from "./Guard.ts"
+import { quoted } from "./Recorder.ts"
+
+/** After this rowid, SQLite chooses new ones with random numbers that no seed controls. */
+const rowidMax = 2n ** 63n - 1n
+
+interface Table {
+  readonly isVirtual: boolean
+  /** These return a row if the table has the largest rowid. */
+  readonly probes: ReadonlyArray<StatementSync>
+}
+
+const probeOf = (connection: Connection, table: string): Array<StatementSync> => {
+  const columns = connection.own("select lower(name) as name, pk from pragma_table_xinfo(?, 'main')").all(table)
+  const rowid = ["rowid", "_rowid_", "oid"].find((alias) => columns.every(({ name }) => name !== alias))
+    ?? columns.find(({ pk }) => pk === 1)?.["name"]
+  if (rowid === undefined) return []
+  return [connection.database.prepare(`select 1 from main.${quoted(table)} where ${quoted(`${rowid}`)} = ${rowidMax}`)]
+}
+
+const tableOf = (connection: Connection, table: string): Table =>
+  connection.perSchema(`table ${table}`, () => {
+    const listed = "select name, type, wr from pragma_table_list where schema = 'main' and"
+    const found = connection.own(`${listed} arg = ?`).get(table)
+    const isVirtual = found?.["type"] === "virtual"
+    const stored = isVirtual
+      ? connection.own(`${listed} type = 'shadow' and instr(name, ?) = 1`).all(`${table}_`)
+      : found?.["type"] === "table"
+      ? [found]
+      : []
+    return { isVirtual, probes: stored.flatMap(({ name, wr }) => wr === 0 ? probeOf(connection, `${name}`) : []) }
+  })
+
+export const writesVirtualTable = (connection: Connection, { written }: Prepared): boolean =>
+  written.some((name) => tableOf(connection, name).isVirtual)
+
+export const checkRowids = (connection: Connection, { written }: Prepared): void => {
+  for (const name of written) {
+    if (tableOf(connection, name).probes.every((probe) => probe.get() === undefined)) continue
+    throw new Refusal("Refused", `the rowid ${rowidMax} would make later rowids of ${name} random; use a smaller one`)
+  }
+}
+
+/** Returns true if an index or a generated column may call the function. */
+const isInIndex = (connection: Connection, name: string): boolean =>
+  connection.perSchema(`function ${name}`, () =>
+    connection.own("select type, sql from sqlite_schema where type in ('table', 'index') and instr(lower(sql), ?)")
+      .all(name).some(({ sql, type }) => type === "index" || /\bas\s*\(/i.test(codeOf(`${sql}`))))
+
+const clockFaultsOf = (connection: Connection, prepared: Prepared): ReadonlySet<string | undefined> => {
+  const program = connection.programOf(prepared)
+  const calls = (opcode: string) => new Set(program.filter((one) => one.opcode === opcode).map(calledBy))
+  const [inSchema, elsewhere] = [calls("PureFunc"), calls("Function")]
+  return new Set([...inSchema].filter((name) => !elsewhere.has(name) || isInIndex(connection, `${name}`)))
+}
+
+/**
+ * An index with the present time would no longer match its table, which SQLite reports as damage.
+ * The replaced functions can't see their caller, so a statement fails if that may be an index.
+ * `names` are the functions that have read the clock.
+ */
+export const checkClock = (connection: Connection, prepared: Prepared, names: ReadonlySet<string>): void => {
+  const { compiled, keyword } = prepared
+  for (const name of names) {
+    const isFault = keyword === "create"
+      ? /^create\s+(?:unique\s+)?index\b/i.test(codeOf(compiled.sourceSQL))
+      : keyword === "alter"
+        || (prepared.written.length > 0 && (prepared.clockFaults ??= clockFaultsOf(connection, prepared)).has(name))
+    if (!isFault) continue
+    throw new Refusal(
+      "Refused",
+      `${name}() is part of an index, check or generated column, so it can't take 'now' here; use current_timestamp`
+    )
+  }
+}
+
+/** SQLite doesn't ask the guard about the columns of `using`, or when it copies a whole table. */
+export const checkReads = (connection: Connection, prepared: Prepared): void => {
+  const tables = connection.own("select rootpage from sqlite_schema where instr(tbl_name, ?) = 1").all(ownPrefix)
+  const roots = new Set(tables.map(({ rootpage }) => rootpage))
+  if (connection.programOf(prepared).some(({ opcode, p2, p3 }) => opcode === "OpenRead" && p3 === 0 && roots.has(p2))) {
+    throw new Refusal("Refused", ownNames)
+  }
+}
+
+/** SQLite checks such keys when a transaction ends, and several commands share one. */
+const deferred = "foreign keys that are deferrable initially deferred are not supported; remove these words"
+
+const isDeferred = (sql: string): boolean =>
+  [...codeOf(sql).matchAll(/\b(not\s+)?deferrable\s+initially\s+deferred/gi)].some(([, not]) => not === undefined)
+
+/** The guard sees neither the new name of a table, nor the tables that a definition refers to. */
+export const checkDefinition = ({ compiled, keyword }: Prepared): void => {
+  if (keyword !== "create" && keyword !== "alter") return
+  if (isDeferred(compiled.sourceSQL)) throw new Refusal("Refused", deferred)
+  if (mentionsOwn(compiled.sourceSQL)) throw new Refusal("Refused", ownNames)
+}
