@@ -108,7 +108,11 @@ export class Connection {
   /** Changes `isInMemory`. This drops everything temporary, so it creates that again. */
   setInMemory(isOn: boolean): void {
     const temporary = this.own("select type, name, sql from temp.sqlite_schema where sql is not null").all().map(
-      ({ name, sql, type }) => ({ name, sql, rows: type === "table" ? this.own(`select * from temp.${name}`).all() : [] })
+      ({ name, sql, type }) => ({
+        name,
+        sql,
+        rows: type === "table" ? this.own(`select * from temp.${name}`).all() : []
+      })
     )
     this.database.exec(`pragma temp_store = ${isOn ? "memory" : "default"}; pragma cache_spill = ${!isOn}`)
     this.isInMemory = isOn

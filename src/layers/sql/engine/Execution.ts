@@ -132,7 +132,9 @@ export class Execution {
       result = this.#perform(prepared, statement, budget)
     } catch (error) {
       // `or fail` keeps the rows before the error.
-      if (this.#failure(error, 0).reason === "Constraint" && connection.database.isTransaction) this.#checkRows(prepared)
+      if (this.#failure(error, 0).reason === "Constraint" && connection.database.isTransaction) {
+        this.#checkRows(prepared)
+      }
       throw error
     }
     // Statements after a change of the schema, or after its rollback, may have other columns.

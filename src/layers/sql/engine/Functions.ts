@@ -85,7 +85,10 @@ export class Functions {
     for (const modifier of given.slice(at + 1).map(wordOf)) {
       // The present time is in UTC already.
       if (modifier !== "localtime" && (modifier !== "utc" || isNow)) continue
-      throw new Refusal("Refused", `'${modifier}' depends on the time zone of a server; store UTC, which is the default`)
+      throw new Refusal(
+        "Refused",
+        `'${modifier}' depends on the time zone of a server; store UTC, which is the default`
+      )
     }
     if (!isNow) return this.#call(name, given)
     const last = word === "now" ? [] : [word]

@@ -100,7 +100,8 @@ export class Guard {
   }
 
   #table(name: string): string | undefined {
-    const isLocal = localTables.has(name) || (name.startsWith("pragma_") && localPragmas.has(name.slice("pragma_".length)))
+    const isLocal = localTables.has(name) ||
+      (name.startsWith("pragma_") && localPragmas.has(name.slice("pragma_".length)))
     return this.#isWriter && isLocal ? onOneServer(name) : undefined
   }
 

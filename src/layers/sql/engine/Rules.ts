@@ -49,9 +49,12 @@ export const checkRowids = (connection: Connection, { written }: Prepared): void
 
 /** Returns true if an index or a generated column may call the function. */
 const isInIndex = (connection: Connection, name: string): boolean =>
-  connection.perSchema(`function ${name}`, () =>
-    connection.own("select type, sql from sqlite_schema where type in ('table', 'index') and instr(lower(sql), ?)")
-      .all(name).some(({ sql, type }) => type === "index" || /\bas\s*\(/i.test(codeOf(`${sql}`))))
+  connection.perSchema(
+    `function ${name}`,
+    () =>
+      connection.own("select type, sql from sqlite_schema where type in ('table', 'index') and instr(lower(sql), ?)")
+        .all(name).some(({ sql, type }) => type === "index" || /\bas\s*\(/i.test(codeOf(`${sql}`)))
+  )
 
 const clockFaultsOf = (connection: Connection, prepared: Prepared): ReadonlySet<string | undefined> => {
   const program = connection.programOf(prepared)

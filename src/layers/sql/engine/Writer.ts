@@ -277,7 +277,11 @@ export class Writer {
     }
   }
 
-  *#groupOrFull(commands: ReadonlyArray<Committed>, failed: Map<number, Entry>, trimTo: number): Applying<Array<Entry>> {
+  *#groupOrFull(
+    commands: ReadonlyArray<Committed>,
+    failed: Map<number, Entry>,
+    trimTo: number
+  ): Applying<Array<Entry>> {
     try {
       return yield* this.#group(commands, failed, trimTo)
     } catch (error) {

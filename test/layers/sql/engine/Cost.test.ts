@@ -14,7 +14,10 @@ const schema = `
   create table chain (id integer primary key, previous unique references chain on delete cascade);
   create virtual table words using fts5 (body);
   create table fan (a);
-  ${Array.from({ length: 6 }, (_, i) => `create trigger f${i} after delete on fan begin delete from fan where rowid = 1; end;`).join("")}
+  ${
+  Array.from({ length: 6 }, (_, i) =>
+    `create trigger f${i} after delete on fan begin delete from fan where rowid = 1; end;`).join("")
+}
   insert into people (id) values (1)`
 
 const list = (length: number, item: (i: number) => string): string => Array.from({ length }, (_, i) => item(i)).join()

@@ -48,7 +48,8 @@ describe("the replaced functions", () => {
 
   it("draw numbers that depend only on the seed", () => {
     const copy = opened()
-    const draw = (seed: number) => brief(copy.commit(workOf(["values (random()), (random())"], { seed: Buffer.of(seed) })))
+    const draw = (seed: number) =>
+      brief(copy.commit(workOf(["values (random()), (random())"], { seed: Buffer.of(seed) })))
     expect(draw(1)).toEqual(draw(1))
     expect(new Set([draw(1), draw(2)].flat(2)).size).toBe(4)
   })

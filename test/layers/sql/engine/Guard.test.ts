@@ -47,7 +47,9 @@ describe("the guard", () => {
   })
 
   it("refuses a fact of one server as the default of a column", () => {
-    expect(opened("create table t (a default (sqlite_version()))").write("insert into t default values")).toEqual(refused)
+    expect(opened("create table t (a default (sqlite_version()))").write("insert into t default values")).toEqual(
+      refused
+    )
   })
 
   it("hides the layout of the file and the journal from writes", () => {

@@ -88,7 +88,9 @@ describe("definitions", () => {
   })
 
   it("leave Titan's prefix to values", () => {
-    expect(opened("create table t (a_titan)").write("insert into t values ('_titan') returning *")).toEqual([["_titan"]])
+    expect(opened("create table t (a_titan)").write("insert into t values ('_titan') returning *")).toEqual([[
+      "_titan"
+    ]])
   })
 
   it("can't defer a foreign key", () => {
