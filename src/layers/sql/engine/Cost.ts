@@ -108,7 +108,7 @@ const isBrief = (whole: Program, isWrite: boolean, sequenceRoot: number): boolea
   return programs.every((program, i) => {
     // The actions of foreign keys can start themselves again.
     if (i > 0 && program.some(({ opcode, p5 }) => opcode === "Program" && p5 === 0)) return false
-    const loops = ownLoops(program, sequenceRoot, mayViolate)?.sort(([a], [b]) => a - b)
+    const loops = ownLoops(program, sequenceRoot, mayViolate)?.toSorted(([a], [b]) => a - b)
     if (loops === undefined) return false
     if (loops.length > 0 && (i > 0 || (!isWrite && calls > 0))) return false
     return loops.every(([first], k) => first > (loops[k - 1]?.[1] ?? -1))
