@@ -51,6 +51,11 @@ export interface Changed {
 export interface Result extends Changed {
   readonly columns: ReadonlyArray<string>
   readonly rows: ReadonlyArray<ReadonlyArray<Value>>
+  /**
+   * The positions of real numbers that look like integers, such as 2.0. Positions count the values
+   * of all rows, from 0.
+   */
+  readonly wholeReals?: ReadonlyArray<number>
 }
 
 /**
@@ -158,4 +163,8 @@ export interface Database extends Statements<Reading> {
     table: string,
     options?: WatchOptions
   ) => Effect.Effect<Stream.Stream<Change<R>, WatchError>>
+  /** Like `transaction`, for a `body` that commits by itself and may go on afterwards. */
+  readonly attempts: <A, E, R>(
+    body: (tx: OpenTransaction) => Effect.Effect<A, E, R>
+  ) => Effect.Effect<A, E | SqlFailure, R>
 }

@@ -4,11 +4,12 @@ import type { Malformed } from "../../../services/StateMachine.ts"
 import { shown } from "../../kv/Arguments.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import type * as Messages from "../model/Messages.ts"
+import { toRow } from "../model/Rows.ts"
 import { type Placeholders, placeholdersOf } from "../model/SqlText.ts"
 import { TextCache } from "../model/TextCache.ts"
 import type { Value } from "../model/Values.ts"
 import type { SqlFailure } from "./DatabaseError.ts"
-import type { Changed, Result, Row, Statements, Values } from "./Service.ts"
+import type { Changed, Result, Statements, Values } from "./Service.ts"
 
 const placeholders = new TextCache<Placeholders>()
 
@@ -57,20 +58,13 @@ export const toStatement = (sql: string, given: Values = []): Messages.Statement
   return checked(sql, names.map(valueOf), names)
 }
 
-const toRow = (columns: ReadonlyArray<string>, values: ReadonlyArray<Value>): Row => {
-  // An assignment to this name would set the prototype.
-  if (columns.includes("__proto__")) return Object.fromEntries(columns.map((name, i) => [name, values[i] ?? null]))
-  const row: Row = {}
-  for (let i = 0; i < columns.length; i++) row[columns[i] ?? ""] = values[i] ?? null
-  return row
-}
-
 export const toResult = (result: Messages.StatementResult, revision: number): Result => ({
   columns: result.columns,
   rows: result.rows,
   changes: result.changes,
   lastInsertRowid: result.lastInsertRowid as number | bigint,
-  revision
+  revision,
+  ...(result.wholeReals && { wholeReals: result.wholeReals })
 })
 
 /** Keeps the getter with which a transaction notices that `lastInsertRowid` is used. */

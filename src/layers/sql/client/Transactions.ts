@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Random from "effect/Random"
 import * as Result from "effect/Result"
+import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { expecting, malformed } from "../../kv/client/StoreAccess.ts"
@@ -213,40 +214,47 @@ const pauseMsMax = 50
  */
 const turnMsMax = 10_000
 
-export const make = (access: Access): Pick<Service.Database, "transaction" | "begin"> => {
+export const make = (access: Access): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
   const begin = Effect.map(access.circumstances, (given) => new Attempt(access, given))
   /** Transactions that have met a conflict take turns, because at most one of them could win. */
   const turns = Semaphore.makeUnsafe(1)
-  const inTurn = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
-    Effect.scoped(Effect.andThen(
-      Effect.timeoutOption(
-        Effect.acquireRelease(turns.take(1), () => turns.release(1), { interruptible: true }),
-        turnMsMax
-      ),
-      effect
-    ))
-  const transaction: Service.Database["transaction"] = <A, E, R>(
-    body: (tx: Service.Transaction) => Effect.Effect<A, E, R>
+  /** The turn ends with `use`, or earlier with `leave`. */
+  const inTurn = <A, E, R>(use: (leave: Effect.Effect<void>) => Effect.Effect<A, E, R>) =>
+    Effect.acquireUseRelease(Scope.make(), (scope) => {
+      const take = Effect.acquireRelease(turns.take(1), () => turns.release(1), { interruptible: true })
+      return Effect.andThen(
+        Effect.timeoutOption(Scope.provide(take, scope), turnMsMax),
+        use(Scope.close(scope, Exit.void))
+      )
+    }, Scope.close)
+  const attempts: Service.Database["attempts"] = <A, E, R>(
+    body: (tx: Service.OpenTransaction) => Effect.Effect<A, E, R>
   ) => {
     /** Returns `undefined` after a conflict, whatever the function has made of it. */
-    const once = Effect.fnUntraced(function*() {
+    const once = Effect.fnUntraced(function*(afterCommit: Effect.Effect<void>) {
       const attempt = yield* begin
-      const exit = yield* Effect.exit(Effect.tap(Effect.suspend(() => body(toTransaction(attempt))), attempt.commit))
+      const commit = Effect.andThen(attempt.commit, afterCommit)
+      const exit = yield* Effect.exit(Effect.suspend(() => body({ ...toTransaction(attempt), commit })))
       attempt.isOver = true
       return attempt.hasConflict ? undefined : exit
     })
-    const again = Effect.gen(function*() {
-      for (let attempts = 1; attempts < attemptsMax; attempts++) {
-        const exit = yield* once()
+    const again = Effect.fnUntraced(function*(leave: Effect.Effect<void>) {
+      for (let count = 1; count < attemptsMax; count++) {
+        const exit = yield* once(leave)
         if (exit !== undefined) return exit
-        yield* Effect.sleep((yield* Random.next) * Math.min(attempts, pauseMsMax))
+        yield* Effect.sleep((yield* Random.next) * Math.min(count, pauseMsMax))
       }
       return Exit.fail(conflict(attemptsMax))
     })
-    return Effect.flatMap(once(), (exit) => exit ?? Effect.flatten(inTurn(again)))
+    return Effect.flatMap(
+      once(Effect.void),
+      (exit): Effect.Effect<A, E | SqlFailure, R> =>
+        exit ?? Effect.flatMap(inTurn(again), (last): Exit.Exit<A, E | SqlFailure> => last)
+    )
   }
   return {
-    transaction,
+    attempts,
+    transaction: (body) => attempts(({ commit, ...tx }) => Effect.tap(body(tx), commit)),
     begin: Effect.map(begin, (attempt) => ({ ...toTransaction(attempt), commit: attempt.commit }))
   }
 }

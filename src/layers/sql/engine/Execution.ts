@@ -4,6 +4,7 @@ import { createHash } from "node:crypto"
 import { Output } from "../../kv/v2/MessageBytes.ts"
 import { answerBytesMax, batchStatementsMax, resultBytesMax } from "../model/Limits.ts"
 import type { Failure, Seen, Statement, StatementResult, Work } from "../model/Messages.ts"
+import { wholeRealsOf } from "../model/Rows.ts"
 import { codeOf, fromStatement } from "../model/SqlText.ts"
 import { narrowed, type Value, value } from "../model/Values.ts"
 import { argumentsOf, type Budget, type Connection, type Prepared } from "./Connection.ts"
@@ -173,7 +174,8 @@ export class Execution {
   #checked(statement: Statement, budget: Budget): StatementResult | undefined {
     const { seen, sql } = statement
     if (seen === undefined) {
-      const result = this.#statement(statement, budget)
+      const ran = this.#statement(statement, budget)
+      const result = { ...ran, ...wholeRealsOf(ran.rows) }
       const hasDigest = this.#costs !== undefined && result.columns.length > 0
       return hasDigest ? { ...result, digest: digestOf(sql, result.rows) } : result
     }

@@ -1,6 +1,7 @@
 /** Answers reads from a connection that can't write. */
 import { answerBytesMax } from "../model/Limits.ts"
 import { type Outcome, replies, type Statement } from "../model/Messages.ts"
+import { wholeRealsOf } from "../model/Rows.ts"
 import { Connection } from "./Connection.ts"
 import { toFailure } from "./Failures.ts"
 
@@ -31,7 +32,11 @@ export class Reader {
         const rows = connection.rows(prepared, statement, { bytes: answerBytesMax })
         // A later command may have changed the schema, and SQLite has then compiled the text again.
         const columns = prepared.compiled.columns().map(({ name }) => name)
-        outcome = { _tag: "Done", revision, results: [{ columns, rows, changes: 0, lastInsertRowid: 0 }] }
+        outcome = {
+          _tag: "Done",
+          revision,
+          results: [{ columns, rows, changes: 0, lastInsertRowid: 0, ...wholeRealsOf(rows) }]
+        }
         isBrief = cost.isBrief
       }
     } catch (error) {

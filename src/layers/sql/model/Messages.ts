@@ -87,7 +87,9 @@ export type Subscription = TypeOf<typeof subscription>
 
 const result = struct({ columns: list(text), rows: list(list(value)), changes: count, lastInsertRowid: value }, {
   /** The hash of the rows. Only rehearsals have it. */
-  digest: bytes
+  digest: bytes,
+  /** See `wholeRealsOf`. */
+  wholeReals: list(count)
 })
 export type StatementResult = TypeOf<typeof result>
 
