@@ -42,7 +42,14 @@ describe("package.json", () => {
 
   it("names each path as the namespace of src/index.ts", async () => {
     const namespaces = Object.keys(await import("titan-raft")).map((name) => `./${name}`)
-    assert.sameMembers(paths.map(([path]) => path), [".", "./promise", "./testing", ...namespaces])
+    assert.sameMembers(paths.map(([path]) => path), [
+      ".",
+      "./promise",
+      "./kysely",
+      "./drizzle",
+      "./testing",
+      ...namespaces
+    ])
   })
 
   it("allows imports of every public module by its path, and of no other module", async () => {

@@ -64,12 +64,16 @@ const shown = TypeScriptExamples.examplesOf(TypeScriptExamples.allBlocks())
 const clients = ["client.ts", "increment.ts"]
 const clusters = ["bank", "flags", "job"]
 
+/** The entries for Kysely and Drizzle need these libraries, and have a test of their own. */
+const modules = Object.keys(manifest.exports).filter((path) =>
+  !["./package.json", "./kysely", "./drizzle"].includes(path)
+)
+
 /**
  * Returns one program that runs everything except the tests, because each start of a process takes
  * longer than most examples.
  */
 const everything = (): string => {
-  const modules = Object.keys(manifest.exports).filter((path) => path !== "./package.json")
   const names = modules.map((_, i) => `m${i}`)
   const programs = [...shown.map(({ path }) => path), ...clients].filter((path) => !path.endsWith(".test.ts"))
   return [
@@ -124,7 +128,7 @@ await titan.close()
 `
 
 const printed = [
-  new RegExp(`^${Object.keys(manifest.exports).length - 1} modules$`, "m"),
+  new RegExp(`^${modules.length} modules$`, "m"),
   /^100 true\nnot applied: account\/7 has revision \d+; read it, and decide again$/m,
   /^10 visits$/m,
   /^done 70 30$/m,
@@ -196,6 +200,18 @@ describe("installed in an empty project", () => {
       })),
     300_000
   )
+
+  it.live("without effect, Kysely and Drizzle have types and run", () =>
+    Effect.scoped(Effect.gen(function*() {
+      const folder = yield* project
+      const libraries = ["kysely", "drizzle-orm"].map((name) => `${name}@${manifest.devDependencies[name]}`)
+      yield* run(folder, "npm", [...npmInstall, pack().path, ...libraries])
+      assert.isFalse(existsSync(join(folder, "node_modules/effect")))
+      cpSync(join(root, "test/fixtures/libraries.ts"), join(folder, "libraries.ts"))
+      // The declarations of Drizzle import drivers that are not installed.
+      yield* run(folder, join(root, "node_modules/.bin/tsc"), ["--types", "node", "--skipLibCheck"])
+      assert.match(yield* run(folder, "node", ["libraries.ts"], yield* servedUrl), /^tea jam, 2 jobs$/m)
+    })), 300_000)
 
   it.live.each([newest, oldest])(
     "with effect %s, every module loads, and the examples and a server run",

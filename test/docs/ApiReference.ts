@@ -51,9 +51,9 @@ export const modules = (): ReadonlyArray<Module> => {
   const others = publicModules()
     .filter((file) => !barrels.has(file) && !named.some((module) => module.file === file))
     .map((file) => {
-      const name = basename(file, ".ts")
+      const name = basename(file, ".ts").toLowerCase()
       const values = membersOf(file).filter((one) =>
-        linesOf(join(root, one.file))[one.line - 1]?.startsWith("export const ")
+        /^export (?:const |class \w+Dialect )/.test(linesOf(join(root, one.file))[one.line - 1] ?? "")
       )
       const names = values.map((one) => one.name).join(", ")
       return { file, name, statement: `import { ${names} } from "titan-raft/${name}"` }

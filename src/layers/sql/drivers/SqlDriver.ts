@@ -1,0 +1,222 @@
+/**
+ * Provides Effect's `SqlClient` for a database of the cluster, so that `SqlModel`, `SqlSchema`,
+ * `SqlResolver`, `Migrator` and programs for Effect's other SQLite drivers run on Titan.
+ *
+ * @since 0.2.0
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Reactivity from "effect/reactivity/Reactivity"
+import * as SqlClient from "effect/sql/SqlClient"
+import type { Connection } from "effect/sql/SqlConnection"
+import type { SqlError } from "effect/sql/SqlError"
+import * as Statement from "effect/sql/Statement"
+import * as Stream from "effect/Stream"
+import * as KnownOptions from "../../../services/KnownOptions.ts"
+import type { RaftClient } from "../../../services/RaftClient.ts"
+import { SettingsError } from "../../../services/RaftErrors.ts"
+import { malformed } from "../../kv/client/StoreAccess.ts"
+import * as Database from "../Database.ts"
+import { nameProblem } from "../model/Limits.ts"
+import { toRow } from "../model/Rows.ts"
+import { toSqlError } from "./SqlErrors.ts"
+
+/**
+ * Options for a `SqlClient`.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface Options {
+  /** The name of the database in the servers' option `databases`. */
+  readonly database: string
+  /** Changes the names of columns in results, such as `String.snakeToCamel`. */
+  readonly transformResultNames?: ((name: string) => string) | undefined
+  /** Changes the names in statements, such as `String.camelToSnake`. */
+  readonly transformQueryNames?: ((name: string) => string) | undefined
+  /** Further attributes for the spans of statements. */
+  readonly spanAttributes?: Readonly<Record<string, unknown>> | undefined
+}
+
+const names = { database: true, transformResultNames: true, transformQueryNames: true, spanAttributes: true } as const
+
+const listsOf = ({ columns, rows, wholeReals }: Database.Result, isSafe: boolean): Database.Result["rows"] => {
+  if (!isSafe) return rows
+  const reals = new Set(wholeReals)
+  return rows.map((row, i) =>
+    row.map((one, j) => Number.isSafeInteger(one) && !reals.has(i * columns.length + j) ? BigInt(one as number) : one)
+  )
+}
+
+const rowsOf = (result: Database.Result, isSafe: boolean): ReadonlyArray<Database.Row> =>
+  listsOf(result, isSafe).map((row) => toRow(result.columns, row))
+
+const rawOf = (result: Database.Result, isSafe: boolean): unknown =>
+  result.columns.length > 0 ? rowsOf(result, isSafe) : {
+    changes: isSafe ? BigInt(result.changes) : result.changes,
+    // A transaction depends on the rowid only if the program reads it.
+    get lastInsertRowid() {
+      return isSafe ? BigInt(result.lastInsertRowid) : result.lastInsertRowid
+    }
+  }
+
+/** Gives `read` the result of a request, and the caller's `SafeIntegers`. */
+const reading = <A, B>(
+  request: Effect.Effect<A, Database.SqlFailure>,
+  read: (result: A, isSafe: boolean) => B
+): Effect.Effect<B, SqlError> =>
+  Effect.withFiber((fiber) =>
+    Effect.mapBoth(request, {
+      onFailure: toSqlError("execute"),
+      onSuccess: (result) => read(result, fiber.getRef(SqlClient.SafeIntegers))
+    })
+  )
+
+const connectionOf = (on: Pick<Database.Statements<never>, "execute">): Connection => {
+  const send = (sql: string, values: ReadonlyArray<unknown>) => on.execute(sql, values as Database.Values)
+  const execute: Connection["execute"] = (sql, values, transform) =>
+    reading(send(sql, values), (result, isSafe) => transform?.(rowsOf(result, isSafe)) ?? rowsOf(result, isSafe))
+  const executeValues: Connection["executeValues"] = (sql, values) => reading(send(sql, values), listsOf)
+  return {
+    execute,
+    executeUnprepared: execute,
+    executeValues,
+    executeValuesUnprepared: executeValues,
+    executeRaw: (sql, values) => reading(send(sql, values), rawOf),
+    executeStream: (sql, values, transform) => Stream.fromIterableEffect(execute(sql, values, transform))
+  }
+}
+
+/** The connection for statements outside of transactions. It sends a batch as one command. */
+const plainOf = (database: Database.Database): Connection => ({
+  ...connectionOf(database),
+  executeBatch: (statements) =>
+    reading(
+      database.batch(statements.map(([sql, values]) => ({ sql, values: values as Database.Values }))),
+      (results, isSafe) => results.map((result) => rowsOf(result, isSafe))
+    )
+})
+
+/** The connection of one attempt of a transaction. */
+interface Attempt extends Connection {
+  readonly titan: Database.OpenTransaction
+  /** The savepoints of the nested transactions, by depth. */
+  readonly savepoints: Map<number, Database.Savepoint>
+}
+
+/** Passes an attempt to Effect's `withTransaction`, which takes no arguments for a connection. */
+const NextAttempt = Context.Service<Attempt>("titan/sql/SqlDriver/NextAttempt")
+
+const withTransactionOf = (
+  database: Database.Database,
+  { transactionService }: SqlClient.SqlClient,
+  spanAttributes: ReadonlyArray<readonly [string, unknown]>
+): SqlClient.SqlClient["withTransaction"] => {
+  // Effect's part keeps track of nesting, spans, `afterCommit` and reactivity.
+  const once = SqlClient.makeWithTransaction<SqlClient.TransactionConnection, Attempt>({
+    transactionService: transactionService as never,
+    spanAttributes,
+    acquireConnection: () => Effect.withFiber((fiber) => Effect.succeed(Context.getUnsafe(fiber.context, NextAttempt))),
+    begin: () => Effect.void,
+    commit: ({ titan }) => Effect.mapError(titan.commit, toSqlError("commit")),
+    rollback: () => Effect.void,
+    savepoint: ({ savepoints, titan }, depth) =>
+      Effect.mapBoth(titan.savepoint, {
+        onFailure: toSqlError("savepoint"),
+        onSuccess: (savepoint) => void savepoints.set(depth, savepoint)
+      }),
+    rollbackSavepoint: ({ savepoints }, depth) =>
+      Effect.mapError(savepoints.get(depth)?.rollback ?? Effect.void, toSqlError("rollback"))
+  })
+  return (effect) =>
+    Effect.flatMap(
+      Effect.serviceOption(transactionService),
+      (outer) =>
+        outer._tag === "Some" ? once(effect) : database.attempts((titan) => {
+          const attempt: Attempt = { ...connectionOf(titan), titan, savepoints: new Map() }
+          return Effect.exit(Effect.provideService(once(effect), NextAttempt, attempt))
+        }).pipe(Effect.mapError(toSqlError("commit")), Effect.flatten)
+    )
+}
+
+const make = Effect.fnUntraced(function*(options: Options) {
+  const message = typeof options !== "object" || options === null
+    ? "the options of SqlDriver.layer must be an object, such as { database: \"shop\" }"
+    : KnownOptions.problem(options, names, "SqlDriver.layer") ?? nameProblem(options.database)
+  if (message !== undefined) return yield* new SettingsError({ message })
+  const database = yield* Database.named(options.database)
+  const { transformQueryNames, transformResultNames } = options
+  const attributes = { "db.system.name": "sqlite", "db.namespace": database.name, ...options.spanAttributes }
+  const spanAttributes = Object.entries(attributes)
+  const client = yield* SqlClient.make({
+    driver: "titan",
+    acquirer: Effect.succeed(plainOf(database)),
+    compiler: Statement.makeCompilerSqlite(transformQueryNames),
+    transformRows: transformResultNames && Statement.defaultTransforms(transformResultNames).array,
+    spanAttributes
+  })
+  return Object.assign(client, { withTransaction: withTransactionOf(database, client, spanAttributes) })
+})
+
+/**
+ * Provides `SqlClient` for a database of the servers.
+ *
+ * **Details**
+ *
+ * `withTransaction` holds no locks. If other writes change what its effect has read, the effect
+ * runs again, so put other work into `sql.afterCommit`. The `reason.cause` of a `SqlError` is the
+ * error of Titan.
+ *
+ * **Example** (Counting orders)
+ *
+ * ```ts
+ * import { Effect } from "effect"
+ * import { SqlClient } from "effect/sql"
+ * import { SqlDriver } from "titan-raft"
+ *
+ * const count = Effect.gen(function*() {
+ *   const sql = yield* SqlClient.SqlClient
+ *   return yield* sql<{ orders: number }>`select count(*) as orders from orders`
+ * }).pipe(Effect.provide(SqlDriver.layer({ database: "shop" })))
+ * ```
+ *
+ * @category layers
+ * @since 0.2.0
+ */
+export const layer = (options: Options): Layer.Layer<SqlClient.SqlClient, SettingsError, RaftClient> =>
+  Layer.effect(SqlClient.SqlClient, make(options)).pipe(Layer.provide(Reactivity.layer))
+
+const outside = "SqlDriver.transaction needs a transaction; use it within sql.withTransaction of SqlDriver.layer"
+
+/**
+ * Returns the transaction of the surrounding `withTransaction`, which also takes jobs and keys.
+ * Fails outside of one.
+ *
+ * **Example** (Adding an order together with its job)
+ *
+ * ```ts
+ * import { Effect, Schema } from "effect"
+ * import { SqlClient } from "effect/sql"
+ * import { JobQueue, SqlDriver } from "titan-raft"
+ *
+ * const order = Effect.gen(function*() {
+ *   const sql = yield* SqlClient.SqlClient
+ *   const emails = yield* JobQueue.make({ name: "emails", payload: Schema.String })
+ *   yield* sql.withTransaction(Effect.gen(function*() {
+ *     yield* sql`insert into orders (item) values (${"tea"})`
+ *     const tx = yield* SqlDriver.transaction
+ *     yield* tx.add(emails, "ada@example.org")
+ *   }))
+ * })
+ * ```
+ *
+ * @category accessors
+ * @since 0.2.0
+ */
+export const transaction: Effect.Effect<Database.Transaction, SqlError, SqlClient.SqlClient> = Effect.gen(function*() {
+  const { transactionService } = yield* SqlClient.SqlClient
+  const current = yield* Effect.serviceOption(transactionService)
+  const titan = current._tag === "Some" ? (current.value[0] as Partial<Attempt>).titan : undefined
+  return titan ?? (yield* toSqlError("transaction")(malformed(outside)))
+})

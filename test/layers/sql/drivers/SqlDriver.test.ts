@@ -1,0 +1,337 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import * as KeyValueStore from "effect/persistence/KeyValueStore"
+import * as Schema from "effect/Schema"
+import * as Model from "effect/schema/Model"
+import type * as Scope from "effect/Scope"
+import * as Migrator from "effect/sql/Migrator"
+import * as SqlClient from "effect/sql/SqlClient"
+import type { SqlError } from "effect/sql/SqlError"
+import * as SqlModel from "effect/sql/SqlModel"
+import * as SqlResolver from "effect/sql/SqlResolver"
+import * as SqlSchema from "effect/sql/SqlSchema"
+import * as Stream from "effect/Stream"
+import * as String from "effect/String"
+import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
+import * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
+import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
+import * as Database from "../../../../src/layers/sql/Database.ts"
+import * as SqlDriver from "../../../../src/layers/sql/drivers/SqlDriver.ts"
+import { RaftClient } from "../../../../src/services/RaftClient.ts"
+import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+
+type Services = SqlClient.SqlClient | RaftClient | KeyValueClient.KeyValueClient | Scope.Scope
+
+/** `shop` reaches the same database from outside of every transaction. */
+const test = <E>(
+  title: string,
+  body: (sql: SqlClient.SqlClient, shop: Database.Database) => Effect.Effect<unknown, E, Services>,
+  options: Partial<SqlDriver.Options> = {}
+) =>
+  it.effect(title, () =>
+    Effect.gen(function*() {
+      const { client } = yield* TestCluster.make({ size: 1, seed: 1, databases: { shop: {} } })
+      const shop = Database.make(client, "shop")
+      const layer = Layer.merge(SqlDriver.layer({ database: "shop", ...options }), KeyValueClient.KeyValueClient.layer)
+      yield* shop.migrate("create table users (id integer primary key, name text unique)").pipe(
+        Effect.andThen(Effect.flatMap(SqlClient.SqlClient, (sql) => body(sql, shop))),
+        Effect.provide(layer),
+        Effect.provideService(RaftClient, client),
+        TestCluster.whileTimePasses
+      )
+    }))
+
+const add = (sql: SqlClient.SqlClient, name: string) => sql`insert into users (name) values (${name})`
+const names = (sql: SqlClient.SqlClient) =>
+  Effect.map(sql`select name from users order by id`.values, (all) => all.flat())
+
+describe("the statements of SqlClient", () => {
+  test(
+    "return rows, values, raw results and streams",
+    Effect.fn(function*(sql) {
+      assert.deepEqual(yield* add(sql, "it's"), [])
+      assert.deepEqual(yield* add(sql, "bob").raw, { changes: 1, lastInsertRowid: 2 })
+      assert.deepEqual(yield* sql.withTransaction(add(sql, "eve").raw), { changes: 1, lastInsertRowid: 3 })
+      const [query, rows] = [sql`select * from users where id < ${3}`, [{ id: 1, name: "it's" }, {
+        id: 2,
+        name: "bob"
+      }]]
+      for (const read of [query, query.raw, query.unprepared, Stream.runCollect(query.stream)]) {
+        assert.deepEqual(yield* read, rows)
+      }
+      for (const read of [query.values, query.valuesUnprepared]) {
+        assert.deepEqual(yield* read, [[1, "it's"], [2, "bob"]])
+      }
+    })
+  )
+
+  test(
+    "transform names, in transactions too",
+    Effect.fn(function*(sql) {
+      yield* sql`create table people (first_name text)`
+      yield* sql`insert into people ${sql.insert({ firstName: "ada" })}`
+      assert.deepEqual(yield* sql.withTransaction(sql`select * from people`), [{ firstName: "ada" }])
+      assert.deepEqual(yield* Stream.runCollect(sql`select * from people`.stream), [{ firstName: "ada" }])
+      const plain = sql.withoutTransforms()
+      assert.deepEqual(yield* plain.withTransaction(plain`select * from people`), [{ first_name: "ada" }])
+    }),
+    { transformQueryNames: String.camelToSnake, transformResultNames: String.snakeToCamel }
+  )
+
+  test(
+    "return integers as bigint with SafeIntegers, and leave real numbers",
+    Effect.fn(function*(sql) {
+      const query = sql`values (1, 2.0, 2.5), (3.0, ${2n ** 60n}, 4)`.values
+      assert.deepEqual(yield* query, [[1, 2, 2.5], [3, 2n ** 60n, 4]])
+      const safely = Effect.provideService(SqlClient.SafeIntegers, true)
+      for (const read of [query, sql.withTransaction(query)]) {
+        assert.deepEqual(yield* safely(read), [[1n, 2, 2.5], [3, 2n ** 60n, 4n]])
+      }
+      assert.deepEqual(yield* safely(add(sql, "a").raw), { changes: 1n, lastInsertRowid: 1n })
+      assert.deepEqual(yield* safely(sql`delete from users returning id, 1.0 as real`), [{ id: 1n, real: 1 }])
+    })
+  )
+
+  test(
+    "run as one transaction in a batch",
+    Effect.fn(function*(sql) {
+      assert.deepEqual(yield* sql.batch([add(sql, "a"), sql`select name from users`]), [[], [{ name: "a" }]])
+      yield* Effect.flip(sql.batch([add(sql, "b"), add(sql, "a")]))
+      yield* Effect.flip(sql.withTransaction(Effect.andThen(sql.batch([add(sql, "c")]), Effect.fail("no"))))
+      assert.deepEqual(yield* names(sql), ["a"])
+    })
+  )
+
+  test(
+    "fail with classified reasons",
+    Effect.fn(function*(sql) {
+      yield* add(sql, "a")
+      assert.deepInclude((yield* Effect.flip(add(sql, "a"))).reason, {
+        _tag: "UniqueViolation",
+        constraint: "users.name"
+      })
+      const texts = ["insert into users values (1, 'b')", "selec", "select * from later", "select json('{')", "begin"]
+      assert.deepEqual(
+        yield* Effect.forEach(texts, (text) => Effect.map(Effect.flip(sql.unsafe(text)), ({ reason }) => reason._tag)),
+        ["ConstraintError", "SqlSyntaxError", "SqlSyntaxError", "UnknownError", "AuthorizationError"]
+      )
+      yield* sql`create table later (x)`
+      assert.deepEqual(yield* sql`select * from later`, [])
+    })
+  )
+
+  test(
+    "need valid options",
+    Effect.fn(function*() {
+      const refusal = (options: unknown) => Effect.flip(Layer.build(SqlDriver.layer(options as SqlDriver.Options)))
+      assert.match((yield* refusal("shop")).message, /such as \{ database/)
+      assert.match((yield* refusal({ database: "Shop" })).message, /no name of a database/)
+      assert.match((yield* refusal({ database: "shop", filename: "a.db" })).message, /filename/)
+    })
+  )
+})
+
+describe("withTransaction", () => {
+  test(
+    "hides its rows from others, and takes them back after a failure",
+    Effect.fn(function*(sql, shop) {
+      const error = new Database.DatabaseError({ reason: "Limit", message: "of the program" })
+      const failed = yield* Effect.flip(sql.withTransaction(Effect.gen(function*() {
+        yield* add(sql, "inside")
+        assert.deepEqual(yield* shop.all("insert into users (name) values ('outside') returning id"), [{ id: 1 }])
+        return yield* error
+      })))
+      assert.strictEqual(failed, error)
+      assert.deepEqual(yield* names(sql), ["outside"])
+    })
+  )
+
+  test(
+    "runs again after a conflict, with one job and one afterCommit",
+    Effect.fn(function*(sql, shop) {
+      const emails = yield* JobQueue.make({ name: "emails", payload: Schema.Number })
+      const [ids, after, closed] = [[] as Array<string>, [] as Array<unknown>, [] as Array<number>]
+      yield* sql.withTransaction(Effect.gen(function*() {
+        const count = (yield* names(sql)).length
+        yield* Effect.addFinalizer(() => Effect.sync(() => closed.push(count)))
+        yield* add(sql, `after ${count}`)
+        ids.push((yield* (yield* SqlDriver.transaction).add(emails, count)).id)
+        yield* sql.afterCommit(Effect.orDie(Effect.map(sql.withTransaction(names(sql)), (all) => void after.push(all))))
+        if (count === 0) yield* shop.run("insert into users (name) values ('other')")
+      }))
+      assert.deepEqual([after, closed], [[["other", "after 1"]], []])
+      const jobs = yield* Effect.forEach(ids, (id) => emails.get(id))
+      assert.deepEqual(jobs.flatMap(Option.toArray).map(({ payload }) => payload), [1])
+    })
+  )
+
+  test(
+    "runs again after a conflict within a nested one that is caught",
+    Effect.fn(function*(sql, shop) {
+      let runs = 0
+      yield* sql.withTransaction(Effect.gen(function*() {
+        yield* names(sql)
+        yield* Effect.ignore(sql.withTransaction(Effect.gen(function*() {
+          if (++runs === 1) yield* shop.run("insert into users (name) values ('other')")
+          yield* add(sql, "nested")
+        })))
+      }))
+      assert.deepEqual([runs, yield* names(sql)], [2, ["other", "nested"]])
+    })
+  )
+
+  test(
+    "depends on the rowid only if the program reads it",
+    Effect.fn(function*(sql, shop) {
+      let runs = 0
+      yield* sql.withTransaction(
+        Effect.andThen(add(sql, "a").raw, () => shop.run("insert into users (name) values (?)", [++runs]))
+      )
+      assert.deepEqual(yield* names(sql), ["1", "a"])
+    })
+  )
+
+  test(
+    "takes back the rows, keys and callbacks of a nested one",
+    Effect.fn(function*(sql) {
+      const after: Array<string> = []
+      const step = Effect.fn(function*(name: string) {
+        yield* add(sql, name)
+        yield* (yield* SqlDriver.transaction).store(Txn.put(name, ""))
+        yield* sql.afterCommit(Effect.sync(() => void after.push(name)))
+      })
+      yield* sql.withTransaction(Effect.gen(function*() {
+        yield* sql.withTransaction(step("a"))
+        yield* Effect.flip(sql.withTransaction(Effect.all([step("b"), sql.withTransaction(step("c")), step("a")])))
+        yield* step("d")
+      }))
+      const store = yield* KeyValueClient.KeyValueClient
+      const keys = yield* Effect.filter(
+        ["a", "b", "c", "d"],
+        (key) => Effect.map(store.get(key), Option.isSome)
+      )
+      assert.deepEqual([yield* names(sql), keys, after], [["a", "d"], ["a", "d"], ["a", "d"]])
+    })
+  )
+
+  test(
+    "keeps a constraint's error typed, and commits nothing after or rollback",
+    Effect.fn(function*(sql) {
+      yield* add(sql, "a")
+      const again = sql`insert or rollback into users (name) values ('a')`
+      for (const body of [again, sql.withTransaction(again), Effect.andThen(add(sql, "b"), Effect.ignore(again))]) {
+        assert.strictEqual(
+          (yield* Effect.flip(sql.withTransaction<never, SqlError, unknown>(body))).reason._tag,
+          "UniqueViolation"
+        )
+      }
+      assert.deepEqual(yield* names(sql), ["a"])
+    })
+  )
+
+  test(
+    "refuses a fiber that outlives it, and jobs outside of it",
+    Effect.fn(function*(sql) {
+      const ended = yield* Deferred.make<void>()
+      const late = yield* sql.withTransaction(Effect.forkChild(Effect.andThen(Deferred.await(ended), add(sql, "late"))))
+      yield* Deferred.succeed(ended, undefined)
+      assert.match((yield* Effect.flip(Fiber.join(late))).message, /ended/)
+      assert.match((yield* Effect.flip(SqlDriver.transaction)).message, /within sql.withTransaction/)
+      assert.deepEqual(yield* names(sql), [])
+    })
+  )
+
+  it.effect("fails without being retryable if the outcome of its commit is unknown", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.make({ size: 1, seed: 1, databases: { shop: {} } })
+      const lost = { _tag: "OutcomeUnknown", outcome: "unknown", message: "unknown" } as never
+      const error = yield* Effect.flatMap(SqlClient.SqlClient, (sql) => sql.withTransaction(sql`create table a (b)`))
+        .pipe(
+          Effect.provide(SqlDriver.layer({ database: "shop" })),
+          Effect.provideService(RaftClient, { ...cluster.client, propose: () => Effect.fail(lost) }),
+          Effect.flip,
+          TestCluster.whileTimePasses
+        )
+      assert.deepEqual(error._tag === "SqlError" ? [error.isRetryable, error.reason.cause] : [], [false, lost])
+    }))
+})
+
+describe("Effect's modules for SQL", () => {
+  const User = Schema.Struct({ id: Schema.Number, name: Schema.String })
+
+  test(
+    "SqlModel inserts, updates, finds and deletes",
+    Effect.fn(function*() {
+      class Person extends Model.Class<Person>("Person")({
+        id: Model.Field({ select: Schema.Number, update: Schema.Number, json: Schema.Number }),
+        name: Schema.String
+      }) {}
+      const people = yield* SqlModel.makeRepository(Person, {
+        tableName: "users",
+        idColumn: "id",
+        spanPrefix: "People"
+      })
+      const { id } = yield* people.insert({ name: "ada" })
+      yield* people.update({ id, name: "bob" })
+      assert.deepEqual({ ...yield* people.findById(id) }, { id: 1, name: "bob" })
+      yield* people.delete(id)
+      assert.strictEqual((yield* Effect.flip(people.findById(id)))._tag, "NoSuchElementError")
+    })
+  )
+
+  test(
+    "SqlResolver batches requests, apart from those of a transaction",
+    Effect.fn(function*(sql) {
+      const batches: Array<ReadonlyArray<string>> = []
+      const insert = SqlResolver.request(SqlResolver.ordered({
+        Request: Schema.String,
+        Result: User,
+        execute: (all) => {
+          batches.push(all)
+          return sql`insert into users ${sql.insert(all.map((name) => ({ name })))} returning *`
+        }
+      }))
+      const failing = Effect.exit(sql.withTransaction(Effect.andThen(insert("lost"), Effect.fail("no"))))
+      const [a, b] = yield* Effect.all([insert("a"), insert("b"), failing], { concurrency: "unbounded" })
+      assert.sameDeepMembers(batches, [["a", "b"], ["lost"]])
+      const all = SqlSchema.findAll({ Request: Schema.Void, Result: User, execute: () => sql`select * from users` })
+      assert.deepEqual(yield* all(undefined), [a, b])
+    })
+  )
+
+  test(
+    "Migrator runs each migration once for several programs, and none after a failure",
+    Effect.fn(function*(sql) {
+      const script = (...texts: ReadonlyArray<string>) =>
+        Effect.flatMap(SqlClient.SqlClient, (own) => Effect.forEach(texts, (text) => own.unsafe(text)))
+      const files = {
+        "1_notes": script("create table notes (text)", "insert into notes values ('a;b')"),
+        "2_more": script("insert into notes values ('c')")
+      }
+      const migrate = (all: Record<string, ReturnType<typeof script>>) =>
+        Effect.provide(Migrator.make({})({ loader: Migrator.fromRecord(all) }), SqlDriver.layer({ database: "shop" }), {
+          local: true
+        })
+      const done = yield* Effect.all([migrate(files), migrate(files), migrate(files)], { concurrency: "unbounded" })
+      assert.deepEqual(done.flat(), [[1, "notes"], [2, "more"]])
+      const error = yield* Effect.flip(
+        migrate({ ...files, "3_broken": script("delete from notes", "drop table missing") })
+      )
+      assert.deepInclude(error, { _tag: "MigrationError", kind: "Failed" })
+      assert.deepEqual(yield* sql`select * from notes`.values, [["a;b"], ["c"]])
+    })
+  )
+
+  test("KeyValueStore keeps text and bytes", () =>
+    Effect.gen(function*() {
+      const store = yield* KeyValueStore.KeyValueStore
+      yield* store.set("text", "it's")
+      yield* store.set("bytes", Uint8Array.of(0, 255))
+      assert.deepEqual([yield* store.get("text"), yield* store.getUint8Array("bytes")], ["it's", Uint8Array.of(0, 255)])
+      assert.strictEqual(yield* store.size, 2)
+    }).pipe(Effect.provide(KeyValueStore.layerSql())))
+})
