@@ -46,9 +46,11 @@ const refusals = {
   header: `the header ${readOnlyHeader} allows one statement that only reads`
 }
 
+/** A node has other errors than a client. `Database` passes them on to the response. */
+const asClient = (target: Target): SqlAccess.Client => target as unknown as SqlAccess.Client
+
 /** The state machine tells which queries need more than the role `read`, as for other clients. */
 const onlyReading = (node: Node, message: string): Target => {
-  // `Database` passes the errors of its client on.
   const needsWrite = Effect.fail(new Errors.Forbidden({ message, role: "write" })) as Effect.Effect<never>
   const isRead = (query: Uint8Array): boolean => node.roleFor?.("query", query) === "read"
   return {
@@ -71,7 +73,7 @@ const nothing = {
  * because the first one was applied, as for a unique key. An empty command with the same number
  * then gets the first answer.
  */
-const once = (target: Target, name: string, run: (client: SqlAccess.Client) => Results): Results => {
+const once = (target: Target, name: string, run: (client: Target) => Results): Results => {
   let isUsed = false
   const propose: Target["propose"] = (command) => {
     if (isUsed) return Effect.fail(conflict(1)) as Effect.Effect<never>
@@ -84,7 +86,7 @@ const once = (target: Target, name: string, run: (client: SqlAccess.Client) => R
     (error) =>
       isUsed || error.reason === "NoDatabase"
         ? Effect.fail(error)
-        : Effect.flatMap(SqlAccess.make(target, name).propose(nothing), (first) =>
+        : Effect.flatMap(SqlAccess.make(asClient(target), name).propose(nothing), (first) =>
           first._tag === "Done"
             ? Effect.succeed(first.results.map((one) => toResult(one, first.revision)))
             : Effect.fail(first._tag === "Failed" && first.code !== error.code ? fromFailure(first) : error))
@@ -105,8 +107,8 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
   const mayWrite = !isReadOnly &&
     (options.tokens === undefined || Access.refuseRole(options.tokens, request, "write") === undefined)
   const inSession = yield* parseSession(headers)
-  const on = (client: SqlAccess.Client, reading?: Parameters<Database.Database["execute"]>[2]): Results => {
-    const database = Database.make(client, name)
+  const on = (client: Target, reading?: Parameters<Database.Database["execute"]>[2]): Results => {
+    const database = Database.make(asClient(client), name)
     return single === undefined
       ? database.batch(statements)
       : Effect.map(database.execute(single.sql, single.values, reading), (result) => [result])
@@ -135,16 +137,13 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
 
 /** These errors hide their messages from the clients of a program, but the caller here needs them. */
 export const answer = (node: Node, options: Options, asked: Asked) =>
-  run(node, options, asked).pipe(
-    Effect.catchTag("DatabaseError", ({ _tag, code, message, outcome, position, reason }) =>
-      ErrorResponse.respond({ _tag, reason, message: message.replace(/^not applied: /, ""), code, position, outcome })),
-    Effect.catchTag("Malformed", (error) =>
-      error.reason === "Failed"
-        ? ErrorResponse.respond({
-          _tag: error._tag,
-          reason: error.reason,
-          message: error.message,
-          outcome: error.outcome
-        })
-        : Effect.fail(error))
-  )
+  Effect.catchTags(run(node, options, asked), {
+    DatabaseError: ({ _tag, code, message, outcome, position, reason }) =>
+      ErrorResponse.respond({ _tag, reason, message: message.replace(/^not applied: /, ""), code, position, outcome }),
+    Malformed: (error) => {
+      const { _tag, message, outcome, reason } = error
+      return reason === "Failed" ? ErrorResponse.respond({ _tag, reason, message, outcome }) : Effect.fail(error)
+    },
+    // Only clients over the network have this error.
+    Unauthorized: Effect.die
+  })
