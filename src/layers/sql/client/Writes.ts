@@ -15,7 +15,7 @@ const attemptsMax = 100
 
 export type Write = (
   statements: ReadonlyArray<Statement>,
-  options?: Pick<Work, "isMigration">
+  options?: Pick<Work, "isMigration" | "isUnchecked">
 ) => Effect.Effect<ReadonlyArray<Result>, SqlFailure>
 
 export const make = (access: Access): Write => {

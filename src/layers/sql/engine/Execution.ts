@@ -191,7 +191,7 @@ export class Execution {
   }
 
   /** After any other outcome than `Ran`, the caller must take the statements back. */
-  run({ isMigration = false, statements }: Work): Executed {
+  run({ isMigration = false, isUnchecked = false, statements }: Work): Executed {
     const connection = this.#connection
     const results: Array<StatementResult> = []
     const budget = { bytes: this.#costs === undefined ? resultBytesMax : answerBytesMax }
@@ -208,7 +208,7 @@ export class Execution {
       }
       // A savepoint makes fts5 write what it has collected, so that its errors belong to this command.
       if (this.#hasVirtualWrites) connection.own(`savepoint ${ownPrefix}_flush`).run()
-      if (isMigration) this.#checkForeignKeys()
+      if (isMigration && !isUnchecked) this.#checkForeignKeys()
       return { _tag: "Ran", results, mayChangeSchema: this.#mayChangeSchema }
     } catch (error) {
       return { _tag: "Failed", ...this.#failure(error, Math.min(results.length, Math.max(0, statements.length - 1))) }

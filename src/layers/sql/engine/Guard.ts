@@ -135,7 +135,7 @@ export class Guard {
     switch (action) {
       case constants.SQLITE_ATTACH:
       case constants.SQLITE_DETACH:
-        return "attach and vacuum need files that other servers don't have; use titan sql export for a copy"
+        return "attach and vacuum need files that other servers don't have; use titan sql --export for a copy"
       case constants.SQLITE_TRANSACTION:
         return "begin, commit and rollback are not possible as statements; use transaction or batch"
       case constants.SQLITE_PRAGMA:

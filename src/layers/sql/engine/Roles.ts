@@ -1,9 +1,10 @@
 /** The kinds of connections that a server can open. */
+import { Exporter } from "./Exporter.ts"
 import { Hasher } from "./Hasher.ts"
 import { Reader } from "./Reader.ts"
 import { Writer } from "./Writer.ts"
 
-const roles = { Hasher, Reader, Writer }
+const roles = { Exporter, Hasher, Reader, Writer }
 
 export type Role = keyof typeof roles
 

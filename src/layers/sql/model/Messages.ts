@@ -49,7 +49,9 @@ export type Statement = TypeOf<typeof statement>
 /** Statements that run as one transaction, with the time and the random numbers that they get. */
 const work = struct({ timeMs: count, seed: bytes, statements: list(statement) }, {
   /** Checks foreign keys only at the end, so that tables can be rebuilt. Has a longer time limit. */
-  isMigration: flag
+  isMigration: flag,
+  /** This migration is a step of an import, and a later step checks the foreign keys. */
+  isUnchecked: flag
 })
 export type Work = TypeOf<typeof work>
 
@@ -81,7 +83,9 @@ export type Query = TypeOf<typeof query>
 
 const subscription = union({
   /** Delivers the changes of a table from revision `from`, which belongs to `clusterId`. */
-  Watch: struct({ table: text, from: count }, { clusterId: text })
+  Watch: struct({ table: text, from: count }, { clusterId: text }),
+  /** Delivers one of `exportHeads`, and then a SQLite file with all commands up to `revision`. */
+  Export: struct({ revision: count })
 })
 export type Subscription = TypeOf<typeof subscription>
 
@@ -163,6 +167,7 @@ const joint = codecOf(jointKind, struct({ store: bytes, command }))
 
 export const queries = codecOf(plainKind, query)
 export const subscriptions = codecOf(plainKind, subscription)
+export const exportHeads = codecOf(understood, struct({ revision: count, bytes: count }))
 export const replies = codecOf(understood, outcome)
 
 /** Encodes a command. With `store`, it takes effect together with that command of the store. */

@@ -12,6 +12,7 @@ import { migrationMsMax } from "../model/Limits.ts"
 import { orUndefined, queries, type Query, replies, storeCommandOf, subscriptions } from "../model/Messages.ts"
 import { type DatabaseOptions, defaults } from "../model/Options.ts"
 import { Comparison } from "./Comparison.ts"
+import { Exports } from "./Exports.ts"
 import type { HostError } from "./Host.ts"
 import { Replica } from "./Replica.ts"
 import { Tickets } from "./Tickets.ts"
@@ -80,11 +81,15 @@ const answering = (
 const refuse = (message: string): Stream.Stream<never, SubscriptionFailed> =>
   Stream.fail(new SubscriptionFailed({ reason: "Refused", message }))
 
-const subscribing = (replica: Replica): NonNullable<StateMachine["Service"]["subscribe"]> => (bytes, { clusterId }) => {
+type Subscribe = NonNullable<StateMachine["Service"]["subscribe"]>
+
+const subscribing = (replica: Replica, copies: Exports): Subscribe => (bytes, { clusterId }) => {
   const subscription = orUndefined(() => subscriptions.decode(bytes))
   if (subscription === undefined) return refuse("this server can't read the subscription; upgrade it")
   return Stream.unwrap(Effect.map(replica.open, () => {
     switch (subscription._tag) {
+      case "Export":
+        return copies.send(subscription.revision)
       case "Watch":
         return replica.watches.watch(subscription, clusterId, () => replica.state.revision)
     }
@@ -101,7 +106,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   return StateMachine.of({
     apply: (commands, store) => Effect.map(comparison.apply(commands, store), usage.countApplied),
     query: answering(replica, tickets, usage, options),
-    subscribe: subscribing(replica),
+    subscribe: subscribing(replica, new Exports(replica, options.path)),
     whileLeading: (leader) => comparison.whileLeading(leader),
     snapshot: replica.snapshot,
     restore: (content) => replica.restore(content),

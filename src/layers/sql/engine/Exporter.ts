@@ -1,0 +1,35 @@
+/** Copies a database into a plain SQLite file, while other connections go on writing. */
+import { DatabaseSync } from "node:sqlite"
+import { Connection } from "./Connection.ts"
+import { ownPrefix } from "./Guard.ts"
+import { Journal } from "./Journal.ts"
+
+export class Exporter {
+  readonly #source: DatabaseSync
+
+  constructor({ path }: { readonly path: string }) {
+    this.#source = new DatabaseSync(path, { readOnly: true, timeout: 1000 })
+  }
+
+  /** Writes the state of one moment into the empty file `target`. Returns its revision. */
+  copyTo(target: string): number {
+    this.#source.exec("pragma synchronous = off")
+    // Unlike a plain `vacuum`, this keeps all rowids. It leaves out deleted data.
+    this.#source.prepare("vacuum into ?").run(target)
+    const connection = new Connection(target, true)
+    const { database } = connection
+    try {
+      database.exec("pragma journal_mode = memory; pragma synchronous = off; pragma secure_delete = on")
+      const { revision } = new Journal(connection).head()
+      const own = database.prepare("select type, name from sqlite_schema where name glob ? order by rowid desc")
+      for (const { name, type } of own.all(`${ownPrefix}*`)) database.exec(`drop ${type} if exists "${name}"`)
+      return revision
+    } finally {
+      database.close()
+    }
+  }
+
+  close(): void {
+    this.#source.close()
+  }
+}
