@@ -65,7 +65,6 @@ export class Exports {
       if (ms >= behindMsMax) return yield* unavailable("this server lacks the latest writes; try again later")
       yield* Effect.sleep(pauseMs)
     }
-    yield* this.#turn
     const { bavail, bsize } = yield* io(() => statfs(this.#path))
     const neededBytes = replica.state.bytes + spareBytes
     if (bavail * bsize < neededBytes) {
@@ -87,6 +86,6 @@ export class Exports {
 
   /** Returns a message of `exportHeads`, and then the bytes of a file with at least this revision. */
   send(minRevision: number): Stream.Stream<Uint8Array, SubscriptionFailed> {
-    return Stream.unwrap(this.#copy(minRevision))
+    return Stream.unwrap(Effect.andThen(this.#turn, () => this.#copy(minRevision)))
   }
 }
