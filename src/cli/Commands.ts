@@ -17,6 +17,7 @@ const modules = {
   elect: () => import("./coordination/Elect.ts"),
   cron: () => import("./coordination/Cron.ts"),
   queue: () => import("./queue/Queue.ts"),
+  sql: () => import("./sql/Sql.ts"),
   export: () => import("./store/Export.ts"),
   import: () => import("./store/Import.ts"),
   store: () => import("./store/StoreSize.ts"),

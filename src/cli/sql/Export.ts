@@ -1,0 +1,90 @@
+/** `titan sql NAME --export FILE`: saves a database as a SQLite file. */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import { randomUUID } from "node:crypto"
+import { existsSync, statSync } from "node:fs"
+import { link, open, rename, rm } from "node:fs/promises"
+import { dirname, join } from "node:path"
+import * as Access from "../../layers/sql/client/Access.ts"
+import * as Database from "../../layers/sql/Database.ts"
+import { exportHeads } from "../../layers/sql/model/Messages.ts"
+import * as BackupTarget from "../../layers/storage/BackupTarget.ts"
+import { byteSize } from "../../services/text/Wording.ts"
+import * as Client from "../Client.ts"
+import { CommandFailed, failed, notMet, unavailable, usageError } from "../Outcome.ts"
+
+const failure = (exitCode: number, tag: string, message: string): CommandFailed =>
+  new CommandFailed({ exitCode, tag, message })
+
+const exists = (file: string): CommandFailed =>
+  failure(notMet, "FileExists", `${file} exists; choose another name, or replace it with --overwrite`)
+
+const io = <A>(file: string, operation: () => Promise<A>): Effect.Effect<A, CommandFailed> =>
+  Effect.uninterruptible(Effect.tryPromise({
+    try: operation,
+    catch: (error) => failure(failed, "StorageError", `cannot write ${file}: ${Object(error).message}`)
+  }))
+
+/** Returns the path that the export may take, after symbolic links. */
+export const checkTarget = Effect.fnUntraced(function*(file: string, mayOverwrite: boolean) {
+  if (file === "" || (yield* io(file, () => BackupTarget.isStream(file)))) {
+    return yield* usageError("--export: expected the name of a regular file")
+  }
+  const path = yield* io(file, () => BackupTarget.fileAt(file))
+  if (!mayOverwrite && existsSync(path)) return yield* exists(file)
+  // SQLite would apply the log of the former file to the new one.
+  const log = [`${path}-wal`, `${path}-journal`].find((one) =>
+    (statSync(one, { throwIfNoEntry: false })?.size ?? 0) > 0
+  )
+  if (log === undefined) return path
+  return yield* failure(
+    notMet,
+    "FileExists",
+    `${log} exists; close the program that uses ${file}, or choose another name`
+  )
+})
+
+/** Unlike `rename`, `link` fails if a file has appeared meanwhile. Some file systems lack it. */
+const install = async (from: string, to: string, mayOverwrite: boolean): Promise<boolean> => {
+  if (!mayOverwrite && await link(from, to).then(() => true, () => false)) return true
+  if (!mayOverwrite && existsSync(to)) return false
+  await rename(from, to)
+  return true
+}
+
+const notWritten = (file: string) => (error: Client.Refusal): CommandFailed => {
+  const { message, ...others } = Client.toReadFailure(error)
+  // The advice of a subscription is for programs.
+  const cause = message.replace(/; subscribe .*/, "; run the command again")
+  return new CommandFailed({ ...others, message: `${file} was not written: ${cause}` })
+}
+
+export const run = Effect.fnUntraced(
+  function*(client: Access.Client, name: string, path: string, mayOverwrite: boolean) {
+    const temporary = join(dirname(path), `.titan-export-${randomUUID()}`)
+    const handle = yield* Effect.acquireRelease(
+      io(path, () => open(temporary, "wx", 0o600)),
+      (opened) => Effect.ignore(io(path, () => opened.close().finally(() => rm(temporary, { force: true }))))
+    )
+    let head: ReturnType<typeof exportHeads.decode> | undefined
+    const receive = (message: Uint8Array): Effect.Effect<void, CommandFailed> => {
+      if (head !== undefined) return io(path, () => handle.appendFile(message))
+      head = exportHeads.decode(message)
+      return Effect.void
+    }
+    // This read is linearizable, so its revision includes all acknowledged writes.
+    const { revision } = yield* Effect.mapError(Database.make(client, name).execute("select 1"), notWritten(path))
+    const messages = Access.make(client, name).subscribe({ _tag: "Export", revision })
+    yield* Stream.runForEach(Stream.mapError(messages, notWritten(path)), receive)
+    const { size } = yield* io(path, () => handle.sync().then(() => handle.stat()))
+    if (head === undefined || size !== head.bytes) {
+      return yield* failure(unavailable, "Unavailable", `${path} was not written: the copy is incomplete; try again`)
+    }
+    if (!(yield* io(path, () => install(temporary, path, mayOverwrite)))) return yield* exists(path)
+    return {
+      json: { database: name, file: path, revision: head.revision, sizeBytes: size },
+      text: `saved database ${name} at revision ${head.revision} in ${path}: ${byteSize(size)}`
+    }
+  },
+  Effect.scoped
+)

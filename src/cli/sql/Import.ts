@@ -1,0 +1,194 @@
+/**
+ * `titan sql NAME --import FILE`: copies a SQLite file into a database. It takes many commands, so
+ * it first checks whatever could be refused.
+ */
+import * as Console from "effect/Console"
+import * as Effect from "effect/Effect"
+import { statSync } from "node:fs"
+import * as Access from "../../layers/sql/client/Access.ts"
+import * as Writes from "../../layers/sql/client/Writes.ts"
+import * as Database from "../../layers/sql/Database.ts"
+import type { Statement } from "../../layers/sql/model/Messages.ts"
+import { counted } from "../../services/text/Wording.ts"
+import type * as Client from "../Client.ts"
+import { CommandFailed, notMet, usageError } from "../Outcome.ts"
+import * as StandardError from "../text/StandardError.ts"
+import * as Results from "./Results.ts"
+import { type Definition, plain, quoted, SourceFile } from "./SourceFile.ts"
+
+const reading = <A>(file: string, read: () => A): Effect.Effect<A, CommandFailed> =>
+  Effect.try({
+    try: read,
+    catch: (error) => {
+      const { message } = Object(error)
+      const advice = /not a database/.test(message) ? "; for a text with statements, use --file" : ""
+      return usageError(Results.visible(`cannot read ${file}: ${message}${advice}`))
+    }
+  })
+
+const refusal = (file: string, problem: string): CommandFailed =>
+  new CommandFailed({
+    exitCode: notMet,
+    tag: "ImportRefused",
+    outcome: "not-applied",
+    message: Results.visible(`cannot import ${file}, and nothing was changed: ${problem}`)
+  })
+
+/** Opens and checks a file, which stays open until the scope closes. */
+export const open = Effect.fnUntraced(function*(file: string) {
+  if (!(yield* reading(file, () => statSync(file).isFile()))) return yield* usageError(`${file} is no regular file`)
+  const source = yield* Effect.acquireRelease(
+    reading(file, () => new SourceFile(file)),
+    (opened) => Effect.sync(() => opened.close())
+  )
+  const problem = yield* reading(file, () => source.problem())
+  return problem === undefined ? source : yield* refusal(file, problem)
+})
+
+const create = ({ sql }: Definition): Statement => plain(sql)
+
+/** Rows may refer to rows that follow, so only the last step checks foreign keys. */
+const unchecked = { isMigration: true, isUnchecked: true } as const
+
+const progressMs = 5000
+
+export class Import {
+  readonly #file: string
+  readonly #source: SourceFile
+  readonly #database: Database.Database
+  readonly #access: Access.Access
+  readonly #write: Writes.Write
+  #rows = 0
+  /** The present step, once the database has changed. */
+  #step: string | undefined
+
+  constructor(client: Access.Client, name: string, file: string, source: SourceFile) {
+    this.#file = file
+    this.#source = source
+    this.#database = Database.make(client, name)
+    this.#access = Access.make(client, name)
+    this.#write = Writes.make(this.#access)
+  }
+
+  /** Returns the statements that drop what has the same names as in the file. */
+  readonly #drops = Effect.fnUntraced(function*(this: Import, mayOverwrite: boolean) {
+    const names = new Set(this.#source.definitions.map(({ name }) => name.toLowerCase()))
+    const present = yield* this.#database.all<Definition>("select type, name from sqlite_schema order by rowid desc")
+    const taken = present.filter(({ name }) => names.has(name.toLowerCase()))
+    const first = taken.at(-1)
+    if (first === undefined || mayOverwrite) {
+      return taken.map(({ name, type }) => plain(`drop ${type} if exists ${quoted(name)}`))
+    }
+    return yield* refusal(
+      this.#file,
+      `the database has the ${first.type} ${first.name} already. With --overwrite, the tables of the file replace those with the same names`
+    )
+  })
+
+  /** Lets the leader run the whole schema, and take it back. */
+  readonly #checkSchema = Effect.fnUntraced(function*(this: Import, drops: ReadonlyArray<Statement>) {
+    const definitions = (["table", "index", "view", "trigger"] as const).flatMap((type) => this.#source.ofType(type))
+    const statements = [...drops, ...definitions.map(create)]
+    const work = { ...yield* this.#access.circumstances, ...unchecked, statements }
+    const outcome = yield* this.#access.ask({ _tag: "Rehearse", work })
+    if (outcome._tag !== "Failed") return
+    const failed = definitions[outcome.position - drops.length]
+    return yield* refusal(
+      this.#file,
+      `${failed === undefined ? "" : `${failed.type} ${failed.name}: `}${outcome.message}`
+    )
+  })
+
+  /** Only the leader knows the limit of commands. It gets a command of the largest row's size. */
+  readonly #checkSizes = Effect.fnUntraced(function*(this: Import) {
+    let acceptedBytes = 0
+    for (const table of this.#source.ofType("table")) {
+      const [largest] = yield* reading(this.#file, () => [...this.#source.inserts(table, true)])
+      if (largest === undefined || largest[2] <= acceptedBytes) continue
+      const work = { ...yield* this.#access.circumstances, ...unchecked, statements: [largest[0]] }
+      // No database has this schema, so the command changes nothing.
+      const proposed = this.#access.propose({
+        _tag: "Write",
+        work,
+        proof: { schema: Number.MAX_SAFE_INTEGER, sqlite: 0 }
+      })
+      yield* Effect.catchTag(proposed, "TooLarge", ({ limitBytes, sizeBytes }) =>
+        refusal(
+          this.#file,
+          `a row of ${table.name} needs ${sizeBytes} bytes, and the servers accept ${limitBytes}; raise their --value-bytes-max`
+        ))
+      acceptedBytes = largest[2]
+    }
+  })
+
+  readonly #copy = Effect.fnUntraced(function*(this: Import, table: Definition) {
+    this.#step = `the rows of ${table.name}`
+    const inserts = this.#source.inserts(table)
+    for (;;) {
+      const next = yield* reading(this.#file, () => inserts.next())
+      if (next.done === true) return
+      yield* this.#write([next.value[0]], unchecked)
+      this.#rows += next.value[1]
+    }
+  })
+
+  readonly #change = Effect.fnUntraced(function*(this: Import, drops: ReadonlyArray<Statement>) {
+    const source = this.#source
+    const tables = source.ofType("table")
+    this.#step = "the tables"
+    // Full-text tables can have views as their content.
+    yield* Effect.tapError(
+      this.#write([...drops, ...[...tables, ...source.ofType("view")].map(create)], unchecked),
+      (error) => Effect.sync(() => void (this.#step = Object(error).outcome === "not-applied" ? undefined : this.#step))
+    )
+    for (const table of tables) yield* this.#copy(table)
+    for (const one of [...tables, ...source.ofType("index")]) {
+      this.#step = `the index ${one.name}`
+      const statements = one.type === "index" ? [create(one)] : yield* reading(this.#file, () => source.fullText(one))
+      if (statements.length > 0) yield* this.#write(statements, unchecked)
+    }
+    this.#step = "the triggers and the check of foreign keys"
+    const last = [...yield* reading(this.#file, () => source.counters()), ...source.ofType("trigger").map(create)]
+    yield* this.#write([...last, plain("select 1")], { isMigration: true })
+  })
+
+  #state(): string {
+    return Results.visible(
+      `The import has stopped at ${this.#step}, after ${
+        counted(this.#rows, "row")
+      }. The database keeps the tables so far, ` +
+        "which may lack rows, indexes and triggers. Run the command again with --overwrite, or drop them"
+    )
+  }
+
+  #failed(error: Client.Refusal): CommandFailed {
+    const { exitCode, message, tag = "Failed" } = Results.toFailed(error)
+    return this.#step === undefined
+      ? Results.toFailed(error)
+      : new CommandFailed({ exitCode, tag, message: `${message.replace(/^not applied: /, "")}. ${this.#state()}` })
+  }
+
+  run(mayOverwrite: boolean) {
+    const progress = Effect.suspend(() =>
+      this.#step === undefined || !process.stderr.isTTY
+        ? Effect.void
+        : Console.error(Results.visible(`${counted(this.#rows, "row")} so far; now at ${this.#step}`))
+    )
+    return Effect.gen({ self: this }, function*() {
+      const drops = yield* this.#drops(mayOverwrite)
+      yield* this.#checkSchema(drops)
+      yield* this.#checkSizes()
+      yield* Effect.forkScoped(Effect.forever(Effect.delay(progress, progressMs)))
+      yield* this.#change(drops)
+      const [tables, rows, { name }] = [this.#source.ofType("table").length, this.#rows, this.#database]
+      return {
+        json: { database: name, file: this.#file, tables, rows },
+        text: `imported ${counted(tables, "table")} with ${counted(rows, "row")} into database ${name}`
+      }
+    }).pipe(
+      Effect.scoped,
+      Effect.mapError((error) => this.#failed(error)),
+      Effect.onInterrupt(() => this.#step === undefined ? Effect.void : StandardError.warn(this.#state()))
+    )
+  }
+}

@@ -1,0 +1,146 @@
+/** `titan sql NAME`: runs statements in a database, or imports or exports it. */
+import * as Argument from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Result from "effect/Result"
+import * as SqlJson from "../../layers/api/sql/SqlJson.ts"
+import * as Database from "../../layers/sql/Database.ts"
+import { nameProblem } from "../../layers/sql/model/Limits.ts"
+import * as TextFile from "../../layers/wire/TextFile.ts"
+import { RaftClient } from "../../services/RaftClient.ts"
+import * as Client from "../Client.ts"
+import { usageError } from "../Outcome.ts"
+import * as Signals from "../Signals.ts"
+import * as InputFile from "../text/InputFile.ts"
+import * as JsonText from "../text/JsonText.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
+import * as Export from "./Export.ts"
+import * as Prompt from "./Prompt.ts"
+import * as Run from "./Run.ts"
+
+const parameters = {
+  name: Argument.String("NAME").pipe(Argument.withDescription("The name of the database")),
+  sql: Argument.String("SQL").pipe(
+    Argument.optional,
+    Argument.withDescription("The statements; default: standard input, or a prompt on a terminal")
+  ),
+  texts: Argument.String("VALUE").pipe(
+    Argument.variadic(),
+    Argument.withDescription("A value for each ?, as text. Numeric columns convert it")
+  ),
+  values: PlainFlag.optionalText(
+    "values",
+    "The values as JSON, with their types: a list for ?, or an object for :name"
+  ),
+  file: PlainFlag.optionalText("file", "Read the statements from this file"),
+  csv: PlainFlag.boolean("csv", "Print CSV with a heading. Null is an empty field, and a blob is hexadecimal"),
+  import: PlainFlag.optionalText(
+    "import",
+    "Copy the tables, indexes, views and triggers of this SQLite file into the database"
+  ),
+  export: PlainFlag.optionalText(
+    "export",
+    "Save the database of one moment as this SQLite file, readable only by its owner"
+  ),
+  overwrite: PlainFlag.boolean(
+    "overwrite",
+    "With --export: replace the file. With --import: first drop the tables and views that the file has too"
+  ),
+  ...Client.reading,
+  ...Client.flags
+}
+
+type Flags = Command.Command.Config.Infer<typeof parameters>
+
+const usageProblem = (flags: Flags): string | undefined => {
+  const given = Object.entries({
+    SQL: flags.sql,
+    "--file": flags.file,
+    "--import": flags.import,
+    "--export": flags.export
+  })
+    .flatMap(([name, value]) => Option.isSome(value) ? [name] : [])
+  if (given.length > 1) return `${given.join(" and ")}: give only one of them`
+  if (flags.csv && flags.json) return "--csv and --json: give only one of them"
+  if (flags.texts.length > 0 && Option.isSome(flags.values)) return "VALUE and --values: give only one of them"
+  const isCopy = Option.isSome(flags.import) || Option.isSome(flags.export)
+  if (flags.overwrite && !isCopy) return "--overwrite: only with --import or --export"
+  if (isCopy && (flags.csv || Option.isSome(flags.values) || flags.consistency !== "linearizable")) {
+    return `--csv, --values and --consistency: not with ${given[0]}, which copies a whole SQLite file`
+  }
+  const problem = Client.argumentProblem(
+    [...Option.toArray(flags.sql), ...Option.toArray(flags.values), ...flags.texts].join()
+  )
+  return problem === undefined ? nameProblem(flags.name) : `an argument ${problem}; use --file`
+}
+
+const parseValues = ({ texts, values }: Flags): Result.Result<Database.Values | undefined, string> =>
+  Option.isNone(values)
+    ? Result.succeed(texts.length === 0 ? undefined : texts)
+    : Result.flatMap(
+      Result.mapError(JsonText.parse(values.value), (problem) => `values: ${problem}`),
+      SqlJson.parseValues
+    )
+
+const readFile = Effect.fnUntraced(function*(file: string) {
+  const [bytes, name] = [yield* InputFile.read(file, "statements"), InputFile.describeFile(file)]
+  if (bytes.toString("latin1", 0, 16) === "SQLite format 3\0") {
+    return yield* usageError(`${name} is a SQLite database, not a text; use --import`)
+  }
+  const text = TextFile.decodeStrictly(bytes)
+  return yield* text === undefined ? usageError(`${name} is not UTF-8; save it as UTF-8`) : Run.parse(text, name)
+})
+
+const connected = <A, E, R>(flags: Flags, use: (client: RaftClient["Service"]) => Effect.Effect<A, E, R>) =>
+  Client.withClient(flags, Effect.flatMap(RaftClient, use), flags.timeoutMs)
+
+const runStatements = Effect.fnUntraced(function*(flags: Flags, minIndex: { readonly minIndex?: number }) {
+  const { consistency, file, name, sql } = flags
+  const options: Run.Options = {
+    format: flags.json ? "json" : flags.csv ? "csv" : "table",
+    reading: { consistency, ...minIndex },
+    values: yield* Effect.mapError(Effect.fromResult(parseValues(flags)), (problem) => usageError(`--${problem}`))
+  }
+  if (Option.isNone(sql) && Option.isNone(file) && options.values === undefined && process.stdin.isTTY) {
+    const terminal = { input: process.stdin, output: process.stdout.isTTY ? process.stdout : process.stderr }
+    return yield* connected(flags, (client) => Prompt.run(Database.make(client, name), options, terminal))
+  }
+  const pieces = Option.isSome(sql) && sql.value !== "-"
+    ? yield* Run.parse(sql.value, "SQL")
+    : yield* readFile(Option.getOrElse(file, () => "-"))
+  yield* connected(flags, (client) => Run.run(Database.make(client, name), pieces, options))
+})
+
+const exportTo = Effect.fnUntraced(function*(flags: Flags, file: string) {
+  const path = yield* Export.checkTarget(file, flags.overwrite)
+  return yield* connected(flags, (client) => Export.run(client, flags.name, path, flags.overwrite))
+})
+
+const importFrom = Effect.fnUntraced(function*(flags: Flags, file: string) {
+  // Only an import needs SQLite in this process.
+  const { Import, open } = yield* Effect.promise(() => import("./Import.ts"))
+  const source = yield* open(file)
+  return yield* connected(flags, (client) => new Import(client, flags.name, file, source).run(flags.overwrite))
+}, Effect.scoped)
+
+export const command = Command.make("sql", parameters, (flags) =>
+  Effect.gen(function*() {
+    const problem = usageProblem(flags)
+    if (problem !== undefined) return yield* usageError(problem)
+    const minIndex = yield* Client.parseMinIndex(flags)
+    const file = Option.getOrUndefined(Option.orElse(flags.import, () => flags.export))
+    if (file === undefined) return yield* runStatements(flags, minIndex)
+    yield* Signals.stopOnHangUps
+    const { json, text } = Option.isSome(flags.import) ? yield* importFrom(flags, file) : yield* exportTo(flags, file)
+    yield* Client.print(flags, json, text)
+  })).pipe(
+    Command.withDescription(
+      "Run statements in a SQL database, or import or export a SQLite file. Several statements take effect together or not at all. " +
+        "--json prints a line for each, as the HTTP API does. Exit code 3: the database has refused a statement or a file"
+    ),
+    Command.withExamples([
+      { command: `titan sql shop "select * from orders where item = ?" tea`, description: "Print rows as a table" },
+      { command: "titan sql shop --export shop.db", description: "Save a copy that sqlite3 can open" }
+    ])
+  )
