@@ -1,7 +1,11 @@
 /** Describes the commands in a log for `titan inspect log`, as one line of text and as JSON. */
 import { isUtf8 } from "node:buffer"
+import { valueText } from "../../layers/api/sql/SqlJson.ts"
 import { decodeCommand } from "../../layers/kv/client/StoreAccess.ts"
 import type { Compare, Keys, Operation } from "../../layers/kv/v2/Operations.ts"
+import { machinePrefix } from "../../layers/sql/model/Limits.ts"
+import * as Sql from "../../layers/sql/model/Messages.ts"
+import type { Value } from "../../layers/sql/model/Values.ts"
 import * as NamedRequests from "../../services/machine/NamedRequests.ts"
 import { base64 } from "../Client.ts"
 
@@ -104,6 +108,46 @@ const partJson = (value: unknown): unknown => {
   return typeof value === "object" && value !== null ? toJson(value) : value
 }
 
+/** A line shows so many statements of a command, and so many values of each. */
+const [statementsMax, valuesMax, sqlLengthMax] = [5, 10, 200]
+
+const firstOf = <A>(all: ReadonlyArray<A>, max: number, textOf: (one: A, i: number) => string): Array<string> => [
+  ...all.slice(0, max).map(textOf),
+  ...all.length > max ? [`… ${all.length - max} more`] : []
+]
+
+const sqlValueText = (value: Value): string =>
+  typeof value === "string"
+    ? shown(Buffer.from(value))
+    : value instanceof Uint8Array
+    ? `${value.length} bytes`
+    : `${value}`
+
+const statementText = ({ names, sql, values }: Sql.Statement): string => {
+  const listed = firstOf(values, valuesMax, (value, i) => (names ? `${names[i]}=` : "") + sqlValueText(value))
+  return shown(Buffer.from(sql), sqlLengthMax) + (listed.length === 0 ? "" : ` [${listed.join(", ")}]`)
+}
+
+const describeSql = (database: string, command: Sql.Command, store: Uint8Array | undefined): Described => {
+  const start = `database ${JSON.stringify(database)}:`
+  if (command._tag !== "Write") {
+    return { json: { database, ...toJson(command) }, text: [start, ...fields(command)].join(" ") }
+  }
+  const { statements, ...work } = command.work
+  const joint = store === undefined ? undefined : describeStore(store)
+  const listed = statements.map(({ names, sql, values }) => ({
+    sql,
+    values: values.map((value): unknown => JSON.parse(valueText(value))),
+    ...(names && { names })
+  }))
+  return {
+    json: { _tag: command._tag, database, ...toJson(work), statements: listed, ...(joint && { store: joint.json }) },
+    text: `${start} ${work.isMigration === true ? "migration " : ""}${
+      firstOf(statements, statementsMax, statementText).join("; ")
+    }${joint === undefined ? "" : ` with ${joint.text}`}`
+  }
+}
+
 const describeNamed = (bytes: Uint8Array): Described => {
   if (NamedRequests.isOpening(bytes)) {
     const { level, name } = NamedRequests.decodeOpening(bytes)
@@ -114,6 +158,8 @@ const describeNamed = (bytes: Uint8Array): Described => {
   }
   const { name, request } = NamedRequests.decode(bytes)
   if (request.length === 0) throw new RangeError("the command ends within the name of its machine")
+  const sql = name.startsWith(machinePrefix) ? Sql.decodeCommand(request) : undefined
+  if (sql !== undefined) return describeSql(name.slice(machinePrefix.length), sql, Sql.storeCommandOf(request))
   return {
     json: { machine: name, request: base64(request) },
     text: `machine ${JSON.stringify(name)}: ${opaque(request)}`

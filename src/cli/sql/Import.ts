@@ -72,8 +72,12 @@ export class Import {
 
   /** Returns the statements that drop what has the same names as in the file. */
   readonly #drops = Effect.fnUntraced(function*(this: Import, mayOverwrite: boolean) {
-    const names = new Set(this.#source.definitions.map(({ name }) => name.toLowerCase()))
-    const present = yield* this.#database.all<Definition>("select type, name from sqlite_schema order by rowid desc")
+    const names = new Set(
+      [...this.#source.ofType("table"), ...this.#source.ofType("view")].map(({ name }) => name.toLowerCase())
+    )
+    const present = yield* this.#database.all<Definition>(
+      "select type, name from sqlite_schema where type in ('table', 'view') order by rowid desc"
+    )
     const taken = present.filter(({ name }) => names.has(name.toLowerCase()))
     const first = taken.at(-1)
     if (first === undefined || mayOverwrite) {

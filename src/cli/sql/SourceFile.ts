@@ -1,5 +1,6 @@
 /** Reads a SQLite file, and returns the statements that rebuild it. */
-import { DatabaseSync, type SQLOutputValue } from "node:sqlite"
+import type { SQLOutputValue } from "node:sqlite"
+import { DatabaseSync } from "../../layers/sql/engine/Sqlite.ts"
 import type { Statement } from "../../layers/sql/model/Messages.ts"
 import type { Value } from "../../layers/sql/model/Values.ts"
 

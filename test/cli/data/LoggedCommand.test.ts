@@ -5,6 +5,7 @@ import { resolve } from "node:path"
 import { describeCommand } from "../../../src/cli/data/LoggedCommand.ts"
 import { codecs, type StoreCommand } from "../../../src/layers/kv/v2/Messages.ts"
 import type { Operation } from "../../../src/layers/kv/v2/Operations.ts"
+import { encodeCommand } from "../../../src/layers/sql/model/Messages.ts"
 import * as NamedRequests from "../../../src/services/machine/NamedRequests.ts"
 import * as Titan from "../titan.ts"
 
@@ -62,6 +63,28 @@ describe("titan inspect log", () => {
         else: [{ _tag: "Delete", keys: { from: "b", to: "" }, previous: true }]
       },
       bytes: Buffer.from(codecs.command.encode(command)).toString("base64")
+    })
+  })
+
+  it("shows the statements of a database, with their values and their part of the store", () => {
+    const statements = [
+      { sql: "insert into t\nvalues (?, ?, ?, ?)", values: ["tea", 2n ** 60n, Uint8Array.of(1), null] },
+      { sql: "delete from t where id = :id", values: [7], names: [":id"] }
+    ]
+    const command = encodeCommand(
+      { _tag: "Write", work: { timeMs: 5, seed: bytes("s"), statements }, proof: { schema: 1, sqlite: 1 } },
+      codecs.command.encode({ _tag: "Write", operation: { _tag: "Put", key: bytes("a"), value: bytes("b") } })
+    )
+    const { json, text } = describeCommand(NamedRequests.encode("sql.shop", command))
+    assert.strictEqual(
+      text,
+      String.raw`database "shop": "insert into t\nvalues (?, ?, ?, ?)" ["tea", 1152921504606846976, 1 bytes, null]; ` +
+        `"delete from t where id = :id" [:id=7] with put "a" "b"`
+    )
+    assert.deepNestedInclude(json, {
+      database: "shop",
+      "statements[0].values": ["tea", { integer: "1152921504606846976" }, { base64: "AQ==" }, null],
+      "store.operation.key": "a"
     })
   })
 

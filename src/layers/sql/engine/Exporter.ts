@@ -1,8 +1,8 @@
 /** Copies a database into a plain SQLite file, while other connections go on writing. */
-import { DatabaseSync } from "node:sqlite"
 import { Connection } from "./Connection.ts"
 import { ownPrefix } from "./Guard.ts"
 import { Journal } from "./Journal.ts"
+import { DatabaseSync } from "./Sqlite.ts"
 
 export class Exporter {
   readonly #source: DatabaseSync

@@ -1,0 +1,106 @@
+/** Tests imports, and the exports that return their files. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { readdirSync, readFileSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { DatabaseSync } from "node:sqlite"
+import * as Titan from "../titan.ts"
+import { start } from "./shopServer.ts"
+
+const created = (path: string, script: string): string => {
+  using database = new DatabaseSync(path, { enableForeignKeyConstraints: false })
+  database.exec(`begin; ${script}; commit`)
+  return path
+}
+
+/** Returns everything that a program can see of `shop.sql`. */
+const contentOf = (path: string) => {
+  using database = new DatabaseSync(path, { readOnly: true, readBigInts: true, returnArrays: true })
+  return [
+    "select type, name, sql from sqlite_schema order by name",
+    ...["child", "parent", `"odd ""name"""`, "backwards", "log", "notes"].map((name) =>
+      `select _rowid_, * from ${name}`
+    ),
+    ...["pairs", "words", "boxes", "sqlite_sequence", "notes_config"].map((name) => `select * from ${name}`),
+    "select rowid, v, hex(v) from anything",
+    "select rowid from codes('c77')",
+    "pragma user_version",
+    "pragma integrity_check",
+    "pragma journal_mode"
+  ].map((sql) => database.prepare(sql).all())
+}
+
+const shopSql = readFileSync(join(import.meta.dirname, "shop.sql"), "utf8")
+
+describe("titan sql --import and --export", { tags: "slow" }, () => {
+  it.live.each(["UTF-8", "UTF-16le"])(
+    "return the same rows and schema for a file in %s",
+    (encoding) =>
+      Effect.gen(function*() {
+        const { directory, path, sql } = yield* start
+        const invalidText = encoding === "UTF-8" ? "insert into anything values (cast(x'ff41' as text))" : ""
+        const expected = contentOf(created(path("expected.db"), shopSql + invalidText))
+        const source = created(path("in.db"), `pragma encoding = '${encoding}'; ${shopSql}${invalidText}`)
+        assert.deepInclude(yield* sql("--import", source), { code: 0, stderr: "" })
+        assert.deepInclude(yield* sql("--export", path("out.db")), { code: 0, stderr: "" })
+        assert.deepStrictEqual(contentOf(path("out.db")), expected)
+        assert.sameMembers(readdirSync(directory), ["expected.db", "in.db", "n1", "out.db"])
+      })
+  )
+
+  it.live("change nothing if a part of the file would be refused", () =>
+    Effect.gen(function*() {
+      const { path, sql } = yield* start
+      yield* sql("create table Taken (v)")
+      for (
+        const [i, [script, message]] of [
+          ["create table taken (v)", "has the table Taken already"],
+          ["create table b (v references a); insert into b values (9)", "a row of b refers to a missing row of a"],
+          ["create table b (v); insert into b values (zeroblob(1200000))", "a row of b needs"],
+          ["create virtual table b using fts5(v, content='')", "stores no text"],
+          ["create index taken on a (id)", "index taken: there is already a table"]
+        ].entries()
+      ) {
+        const file = created(path(`${i}.db`), `create table a (id integer primary key); ${script}`)
+        const { code, stderr } = yield* sql("--import", file)
+        assert.include(stderr, message ?? "")
+        assert.strictEqual(code, 3)
+      }
+      const names = "select name from sqlite_schema where name not glob '_titan*'"
+      assert.strictEqual((yield* sql(names, "--csv")).stdout, "name\nTaken")
+    }))
+
+  it.live("tell what a failure leaves, and begin again with --overwrite", () =>
+    Effect.gen(function*() {
+      const { path, sql } = yield* start
+      const rows = "create table a (v); insert into a values ('2020-01-01');"
+      const local = created(path("local.db"), `${rows} create table b (v)`)
+      yield* sql("create table b (v unique); create table c (v references b (v)); insert into b values (1)")
+      yield* sql("insert into c values (1)")
+      const { code, stderr } = yield* sql("--import", local, "--overwrite")
+      assert.match(stderr, /stopped at .* foreign keys, after 1 row\. .* again with --overwrite/)
+      assert.strictEqual(code, 3)
+      yield* sql("drop table c")
+      assert.deepInclude(yield* sql("--import", local, "--overwrite"), { code: 0 })
+      assert.strictEqual((yield* sql("select * from a", "--csv")).stdout, "v\n2020-01-01")
+    }))
+
+  it.live("replace a file only with --overwrite, and only by a complete export", () =>
+    Effect.gen(function*() {
+      const { directory, path, shop, sql, url } = yield* start
+      const file = path("out.db")
+      writeFileSync(file, "mine")
+      assert.strictEqual((yield* sql("--export", file)).code, 3)
+      const other = yield* Titan.runHere(["sql", "other", "--export", file, "--overwrite", "--endpoint", url])
+      assert.include(other.stderr, "out.db was not written")
+      assert.deepStrictEqual([readFileSync(file, "utf8"), readdirSync(directory).toSorted()], ["mine", [
+        "n1",
+        "out.db"
+      ]])
+      yield* Effect.promise(() => shop.migrate("create table t (v); insert into t values ('secret'), ('kept')"))
+      yield* Effect.promise(() => shop.run("delete from t where v = 'secret' returning v"))
+      assert.deepInclude(JSON.parse((yield* sql("--export", file, "--overwrite", "--json")).stdout), { file })
+      assert.include(readFileSync(file, "latin1"), "kept")
+      assert.notMatch(readFileSync(file, "latin1"), /secret|_titan/)
+    }))
+})

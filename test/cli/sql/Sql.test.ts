@@ -1,0 +1,72 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { writeFileSync } from "node:fs"
+import * as Titan from "../titan.ts"
+import { start } from "./shopServer.ts"
+
+describe("titan sql", () => {
+  it.live("prints rows as a table, as CSV and as JSON", () =>
+    Effect.gen(function*() {
+      const { sql } = yield* start
+      yield* sql("create table t (id integer primary key, v)")
+      const inserted = yield* sql(
+        "insert into t values (?, ?), (2, null), (3, ''), (4, x'00ff')",
+        "1",
+        "007,\"\u001b\n"
+      )
+      assert.match(inserted.stdout, /^4 rows changed, revision \d+$/)
+      assert.deepStrictEqual((yield* sql("select v, id from t")).stdout.split("\n"), [
+        "v              id",
+        "-------------  --",
+        String.raw`007,"\u001b\n  1`,
+        "NULL           2",
+        "               3",
+        "x'00ff'        4"
+      ])
+      assert.strictEqual((yield* sql("select * from t", "--csv")).stdout, `id,v\n1,"007,""\u001b\n"\n2,\n3,""\n4,00ff`)
+      const { stdout } = yield* sql("select :a + 1", "--values", `{"a":{"integer":"9007199254740993"}}`, "--json")
+      assert.deepStrictEqual(JSON.parse(stdout).rows, [[{ integer: "9007199254740994" }]])
+    }), { tags: "slow" })
+
+  it.live("runs all statements of a file or none", () =>
+    Effect.gen(function*() {
+      const { path, sql } = yield* start
+      const run = (text: string, encoding: BufferEncoding = "utf8") => {
+        writeFileSync(path("a.sql"), `\ufeff${text.replaceAll("\n", "\r\n")}`, encoding)
+        return sql("--file", path("a.sql"), "--csv")
+      }
+      const schema = "create table t (v unique);\ncreate trigger more after insert on t begin\nselect 1;\nend;\n"
+      assert.deepInclude(yield* run(`${schema}insert into t values (1), (1);`), {
+        code: 3,
+        stderr: "titan: not applied: line 5: UNIQUE constraint failed: t.v"
+      })
+      assert.deepInclude(yield* run(`begin;\n${schema}`), { code: 2 })
+      const done = yield* run(`begin;\n${schema}insert into t values ('é;');\ncommit;\nselect * from t`, "utf16le")
+      assert.deepInclude(done, { code: 0, stdout: "v\né;" })
+      const dump = "create table c (p references t (v));\ninsert into c values (2); -- first\ninsert into t values (2);"
+      assert.deepInclude(yield* run(`PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n${dump}\nCOMMIT;`), { code: 0 })
+      assert.deepInclude(yield* run("select * from c;\nselect * from d"), {
+        code: 3,
+        stdout: "p\n2",
+        stderr: "titan: line 2: no such table: d"
+      })
+    }), { tags: "slow" })
+
+  it.live.each(
+    [
+      [["Shop", "select 1"], "no name of a database"],
+      [["shop", " -- nothing"], "has no statement"],
+      [["shop", "delete from t; rollback"], "rollback works only at the prompt"],
+      [["shop", "select 1", "--export", "a.db"], "SQL and --export"],
+      [["shop", "select 1", "--overwrite"], "only with --import or --export"],
+      [["shop", "select ?", "--values", "[{}]"], "--values.0: must be"],
+      [["shop", "--import", import.meta.filename], "use --file"],
+      [["shop", "--export", "-"], "regular file"]
+    ] as const
+  )("refuses %j before it connects", ([args, message]) =>
+    Effect.gen(function*() {
+      const { code, stderr } = yield* Titan.runHere(["sql", ...args, "--endpoint", "not a URL"])
+      assert.include(stderr, message)
+      assert.strictEqual(code, 2)
+    }))
+})
