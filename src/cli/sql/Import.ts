@@ -6,9 +6,10 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import { statSync } from "node:fs"
 import * as Access from "../../layers/sql/client/Access.ts"
+import { fromFailure } from "../../layers/sql/client/DatabaseError.ts"
 import * as Writes from "../../layers/sql/client/Writes.ts"
 import * as Database from "../../layers/sql/Database.ts"
-import type { Statement } from "../../layers/sql/model/Messages.ts"
+import type { Proof, Statement } from "../../layers/sql/model/Messages.ts"
 import { counted } from "../../services/text/Wording.ts"
 import type * as Client from "../Client.ts"
 import { CommandFailed, notMet, usageError } from "../Outcome.ts"
@@ -59,6 +60,7 @@ export class Import {
   readonly #access: Access.Access
   readonly #write: Writes.Write
   #rows = 0
+  #proof: Proof | undefined
   /** The present step, once the database has changed. */
   #step: string | undefined
 
@@ -68,6 +70,21 @@ export class Import {
     this.#database = Database.make(client, name)
     this.#access = Access.make(client, name)
     this.#write = Writes.make(this.#access)
+  }
+
+  #rehearse(statements: ReadonlyArray<Statement>) {
+    return Effect.flatMap(
+      this.#access.circumstances,
+      (given) => this.#access.ask({ _tag: "Rehearse", work: { ...given, ...unchecked, statements } })
+    )
+  }
+
+  #propose(statement: Statement, proof: Proof) {
+    return Effect.flatMap(
+      this.#access.circumstances,
+      (given) =>
+        this.#access.propose({ _tag: "Write", work: { ...given, ...unchecked, statements: [statement] }, proof })
+    )
   }
 
   /** Returns the statements that drop what has the same names as in the file. */
@@ -93,8 +110,7 @@ export class Import {
   readonly #checkSchema = Effect.fnUntraced(function*(this: Import, drops: ReadonlyArray<Statement>) {
     const definitions = (["table", "index", "view", "trigger"] as const).flatMap((type) => this.#source.ofType(type))
     const statements = [...drops, ...definitions.map(create)]
-    const work = { ...yield* this.#access.circumstances, ...unchecked, statements }
-    const outcome = yield* this.#access.ask({ _tag: "Rehearse", work })
+    const outcome = yield* this.#rehearse(statements)
     if (outcome._tag !== "Failed") return
     const failed = definitions[outcome.position - drops.length]
     return yield* refusal(
@@ -109,13 +125,8 @@ export class Import {
     for (const table of this.#source.ofType("table")) {
       const [largest] = yield* reading(this.#file, () => [...this.#source.inserts(table, true)])
       if (largest === undefined || largest[2] <= acceptedBytes) continue
-      const work = { ...yield* this.#access.circumstances, ...unchecked, statements: [largest[0]] }
       // No database has this schema, so the command changes nothing.
-      const proposed = this.#access.propose({
-        _tag: "Write",
-        work,
-        proof: { schema: Number.MAX_SAFE_INTEGER, sqlite: 0 }
-      })
+      const proposed = this.#propose(largest[0], { schema: Number.MAX_SAFE_INTEGER, sqlite: 0 })
       yield* Effect.catchTag(proposed, "TooLarge", ({ limitBytes, sizeBytes }) =>
         refusal(
           this.#file,
@@ -125,14 +136,30 @@ export class Import {
     }
   })
 
+  /**
+   * Skips the rehearsal, which takes five times as long as the insert. An insert has no loop as long
+   * as the schema is that of `proof`, in which the new tables have no triggers.
+   */
+  #insert(statement: Statement): Effect.Effect<unknown, Database.SqlFailure> {
+    const proof = this.#proof
+    if (proof === undefined) return this.#write([statement], unchecked)
+    return Effect.flatMap(this.#propose(statement, proof), (outcome) => {
+      if (outcome._tag === "Done") return Effect.void
+      if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome))
+      this.#proof = undefined
+      return this.#insert(statement)
+    })
+  }
+
+  /** Reads the next rows while the servers apply the previous ones. */
   readonly #copy = Effect.fnUntraced(function*(this: Import, table: Definition) {
     this.#step = `the rows of ${table.name}`
     const inserts = this.#source.inserts(table)
-    for (;;) {
-      const next = yield* reading(this.#file, () => inserts.next())
-      if (next.done === true) return
-      yield* this.#write([next.value[0]], unchecked)
-      this.#rows += next.value[1]
+    const read = reading(this.#file, () => inserts.next())
+    for (let next = yield* read; next.done !== true;) {
+      const [statement, rows] = next.value
+      const inserted = Effect.map(this.#insert(statement), () => this.#rows += rows)
+      next = (yield* Effect.all([inserted, Effect.delay(read, 1)], { concurrency: 2 }))[1]
     }
   })
 
@@ -145,6 +172,8 @@ export class Import {
       this.#write([...drops, ...[...tables, ...source.ofType("view")].map(create)], unchecked),
       (error) => Effect.sync(() => void (this.#step = Object(error).outcome === "not-applied" ? undefined : this.#step))
     )
+    const rehearsed = yield* this.#rehearse([plain("select 1")])
+    if (rehearsed._tag === "Rehearsed") this.#proof = rehearsed.proof
     for (const table of tables) yield* this.#copy(table)
     for (const one of [...tables, ...source.ofType("index")]) {
       this.#step = `the index ${one.name}`

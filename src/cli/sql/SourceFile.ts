@@ -20,14 +20,11 @@ export const [insertBytes, insertValues] = [256 << 10, 8000]
 const moduleOf = ({ sql }: Definition): string | undefined =>
   /^create virtual table\s[^]*?\busing\s+["'`[]?(\w+)/i.exec(sql)?.[1]?.toLowerCase()
 
-const isFullText = (table: Definition): boolean => /^fts[345]$/.test(moduleOf(table) ?? "")
+const isFullText = (table: Definition): boolean => moduleOf(table) === "fts5"
 
 /** Returns the table whose text a full-text table indexes without storing it, or "" for none. */
 const contentOf = (table: Definition): string | undefined =>
   isFullText(table) ? /[(,]\s*content\s*=\s*["'`[]?([^\s,)"'`\]]*)/i.exec(table.sql)?.[1] : undefined
-
-/** These modules show the data of other tables. */
-const withoutRows: ReadonlySet<string> = new Set(["fts5vocab", "fts4aux", "fts3tokenize"])
 
 /** Returns a sum whose depth stays within SQLite's limit. */
 const sumOf = (terms: ReadonlyArray<string>): string =>
@@ -124,7 +121,7 @@ export class SourceFile {
   /** Returns the columns that hold a table's own data, with its rowid unless a column has it. */
   #columns(table: Definition): ReadonlyArray<string> {
     const module = moduleOf(table)
-    if (withoutRows.has(module ?? "") || contentOf(table) !== undefined) return []
+    if (module === "fts5vocab" || contentOf(table) !== undefined) return []
     const all = this.#all("select name, hidden, pk from pragma_table_xinfo(?)", table.name)
     const stored = all.filter(([, hidden]) => hidden === 0n).map(([name]) => quoted(String(name)))
     const [[isWithoutRowid] = []] = this.#all("select wr from pragma_table_list(?)", table.name)
@@ -154,7 +151,10 @@ export class SourceFile {
       [{ sql: beginning + rows.join(), values }, rows.length, bytes] as const
     let insert = new Insert()
     for (const row of this.#rows(`select ${columns.map(read).join()} from ${quoted(table.name)} ${largest}`)) {
-      const rowBytes = row.reduce<number>((sum, value) => sum + (Object(value).length ?? 0), 0)
+      const rowBytes = row.reduce<number>(
+        (sum, value) => sum + (typeof value === "string" || value instanceof Uint8Array ? value.length : 0),
+        0
+      )
       const isFull = insert.bytes + rowBytes > insertBytes || insert.rows.length * row.length >= insertValues
       if (isFull && insert.rows.length > 0) {
         yield finish(insert)
@@ -168,7 +168,7 @@ export class SourceFile {
   /** Returns the statements that give a full-text table its settings, and the index of its content. */
   fullText(table: Definition): ReadonlyArray<Statement> {
     const name = quoted(table.name)
-    const settings = moduleOf(table) === "fts5"
+    const settings = isFullText(table)
       ? this.#all(`select k, v from ${quoted(`${table.name}_config`)} where k != 'version'`)
       : []
     return [

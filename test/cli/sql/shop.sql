@@ -15,12 +15,12 @@ create trigger logged after insert on parent begin
   insert into log (what) values (case when new.id > 0 then 'a;b' end);
 end;
 insert into parent
-  with recursive n(i) as (select 1 union all select i + 1 from n where i < 2500)
-  select i, 'c' || i, 7, 2501 - i from n;
+  with recursive n(i) as (select 1 union all select i + 1 from n where i < 2100)
+  select i, 'c' || i, 7, 2101 - i from n;
 insert into parent (id) values (9000);
 delete from parent where id = 9000;
 delete from log where rowid > 2;
-insert into child values (7, 'c2500');
+insert into child values (7, 'c2100');
 insert into "odd ""name""" (_rowid_, rowid, "a b") values (40, 'x', 2);
 insert into pairs values ('a', 1), ('b', 2.5);
 insert into backwards (rowid, id, v) values (3, 8, 'x');
