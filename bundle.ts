@@ -6,12 +6,34 @@
  *
  * Also bundles the parts of `@effect/platform-node` that Titan uses into its own modules.
  */
-import { globSync } from "node:fs"
+import { globSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { build, type BuildOptions, type Plugin } from "rolldown"
 import { checks, http, lazyModules, licenses, withoutNativeMasks } from "./bundlePlugins.ts"
 
 const dist = join(import.meta.dirname, "dist")
+
+/**
+ * Replaces `ProgramSource.js` by the text of the program that runs SQLite, before anything bundles
+ * it. A path would be wrong once a user has bundled Titan again, or installed another version.
+ */
+const embedSqlProgram = async (): Promise<void> => {
+  const { output: [program] } = await build({
+    input: join(dist, "layers/sql/engine/main.js"),
+    platform: "node",
+    logLevel: "warn",
+    checks,
+    write: false,
+    output: { format: "cjs", strict: true, codeSplitting: false, comments: false, minify: { mangle: false } }
+  })
+  const foreign = program.moduleIds.find((id) => !id.startsWith(dist) && !id.startsWith("\0"))
+  if (foreign !== undefined) throw new Error(`the processes of SQLite must load no packages, but import ${foreign}`)
+  const path = join(dist, "layers/sql/server/ProgramSource.js")
+  writeFileSync(path, `export const source = ${JSON.stringify(program.code)}\n`)
+  writeFileSync(`${path}.map`, JSON.stringify({ version: 3, sources: [], names: [], mappings: "" }))
+}
+
+await embedSqlProgram()
 
 await build({
   input: join(dist, "main.js"),
