@@ -64,7 +64,7 @@ export const rows = {
   QueueBusy: { status: 409, exitCode: 3, page: jobs },
   DatabaseError: {
     status: 400,
-    statusIf: { Constraint: 409, Conflict: 409, Condition: 409, NoDatabase: 404, Full: 507 },
+    statusIf: { Constraint: 409, Conflict: 409, Condition: 409, NoDatabase: 404, Migration: 503, Full: 507 },
     exitCode: 3,
     page: "errors.md#databases"
   },

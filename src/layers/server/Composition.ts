@@ -30,7 +30,6 @@ import type { PeerInbox } from "../peer/connections/PeerInbox.ts"
 import * as RaftHttp from "../peer/RaftHttp.ts"
 import * as TransportHttp from "../peer/TransportHttp.ts"
 import * as TransportSocket from "../peer/TransportSocket.ts"
-import type { Databases } from "../sql/model/Options.ts"
 import * as StorageFile from "../storage/StorageFile.ts"
 import * as AutomaticBackups from "./AutomaticBackups.ts"
 import { type Cluster, etcdUrl } from "./Cluster.ts"
@@ -45,6 +44,7 @@ import type * as Security from "./Security.ts"
 import type { ServerError } from "./ServerError.ts"
 import type { Values } from "./ServerSettings.ts"
 import { SettingNames } from "./SettingNames.ts"
+import * as SqlDatabases from "./SqlDatabases.ts"
 import * as SymptomReport from "./SymptomReport.ts"
 
 /** A protocol for calling other servers. Every server accepts all. */
@@ -78,10 +78,9 @@ export interface Options {
 }
 
 /** The options of a server with the key-value store. */
-export interface StoreOptions extends Options {
+export interface StoreOptions extends Options, Pick<SqlDatabases.Options, "databases" | "token"> {
   readonly valueBytesMax: number
   readonly storeLimits: Store.Limits
-  readonly databases?: Databases | undefined
 }
 
 /**
@@ -262,12 +261,12 @@ export const served = <E, R>(
 }
 
 /**
- * Returns the store, with the databases and machines beside it. Warns if it could not hold a single
- * one of the longest values, because such a limit is probably in the wrong unit. The server starts
- * anyway, as earlier versions do.
+ * Returns the store, with the machines beside it. Warns if it could not hold a single one of the
+ * longest values, because such a limit is probably in the wrong unit. The server starts anyway, as
+ * earlier versions do.
  */
 export const store = (
-  { cluster: { id }, databases = {}, directory, storeLimits, valueBytesMax }: StoreOptions,
+  { cluster: { id }, storeLimits, valueBytesMax }: StoreOptions,
   machines: Store.Machines = {}
 ) => {
   const { storeBytesMax = Infinity } = storeLimits
@@ -280,14 +279,8 @@ export const store = (
       "is soon full: give the limit in bytes, the same on every server"
     yield* Effect.annotateLogs(Effect.logWarning(text), { node: id })
   })
-  const ofDatabases = Object.keys(databases).length === 0
-    ? Effect.succeed({})
-    : Effect.map(
-      Effect.promise(() => import("../sql/server/Databases.ts")),
-      (all) => all.machinesOf(databases, directory)
-    )
   return Layer.merge(
-    Layer.unwrap(Effect.map(ofDatabases, (more) => Store.layerWithMachines({ ...machines, ...more }, storeLimits))),
+    Store.layerWithMachines(machines, storeLimits),
     storeBytesMax < valueBytesMax ? Layer.effectDiscard(warning) : Layer.empty
   )
 }
@@ -296,8 +289,10 @@ export const store = (
 export const layer = (
   options: StoreOptions
 ): Layer.Layer<RaftNode.RaftNode | PeerInbox, StorageError | RaftNode.SettingsError | ServerError | ServeError> =>
-  served(options, () => LogLevel.layer).pipe(
-    // Built first, so that the log is read before any request is accepted.
-    Layer.provideMerge(node(options)),
-    Layer.provide(store(options))
-  )
+  Layer.unwrap(Effect.map(SqlDatabases.open(options), ({ machines, migrating }) =>
+    migrating.pipe(
+      Layer.provide(served(options, () => LogLevel.layer)),
+      // Built first, so that the log is read before any request is accepted.
+      Layer.provideMerge(node(options)),
+      Layer.provide(store(options, machines))
+    )))

@@ -6,6 +6,7 @@ import type { SettingsError } from "../../services/RaftErrors.ts"
 import { shown } from "../kv/Arguments.ts"
 import { nameProblem } from "../sql/model/Limits.ts"
 import { type DatabaseOptions, type Databases, statementMsLongest } from "../sql/model/Options.ts"
+import type { Described } from "../sql/server/Databases.ts"
 import { invalid } from "./ServerError.ts"
 import { complete, type Values } from "./ServerSettings.ts"
 import { SettingNames } from "./SettingNames.ts"
@@ -114,18 +115,33 @@ const processProblem = (): string | undefined => {
     : undefined
 }
 
-/** Returns the databases with all their limits. `given` is the checked option of a program. */
+const readMigrations = Effect.fnUntraced(function*(given: DatabaseOptions["migrations"], setting: string) {
+  if (given === undefined) return []
+  const { read } = yield* Effect.promise(() => import("../sql/server/MigrationFiles.ts"))
+  return yield* Effect.try({
+    try: () => read(given),
+    catch: (error) => invalid(`${setting}: ${error instanceof Error ? error.message : String(error)}`)
+  })
+})
+
+/** Returns the databases with their limits and migrations. `given` has passed `problem`. */
 export const check = Effect.fnUntraced(function*(
   values: Values,
   given?: Databases
-): Effect.fn.Return<Databases, SettingsError> {
+): Effect.fn.Return<ReadonlyArray<Described>, SettingsError> {
   const { databaseBytesMax, databases = [], statementMsMax } = complete(values)
+  const setting = (yield* SettingNames)("databases")
   const all = Object.entries(given ?? (yield* fromList(databases)))
   const wrong = all.length === 0 ? undefined : runtimeProblem(process.versions) ?? processProblem()
-  if (wrong !== undefined) return yield* invalid(`${(yield* SettingNames)("databases")}: ${wrong}`)
-  return Object.fromEntries(all.map(([name, options]) => [name, {
-    migrations: options.migrations,
-    bytesMax: options.bytesMax ?? databaseBytesMax,
-    statementMsMax: options.statementMsMax ?? statementMsMax
-  }]))
+  if (wrong !== undefined) return yield* invalid(`${setting}: ${wrong}`)
+  return yield* Effect.forEach(all, ([name, options]) =>
+    Effect.map(
+      readMigrations(options.migrations, given === undefined ? `${setting} ${name}` : `databases.${name}.migrations`),
+      (migrations) => ({
+        name,
+        migrations,
+        bytesMax: options.bytesMax ?? databaseBytesMax,
+        statementMsMax: options.statementMsMax ?? statementMsMax
+      })
+    ))
 })

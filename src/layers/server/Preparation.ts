@@ -86,7 +86,7 @@ export const checkNumbers = Effect.fnUntraced(function*({ raft, values }: Descri
   return "problems" in made ? yield* invalid(made.problems.join("; ")) : overrides
 })
 
-/** Checks all settings. Opens nothing. */
+/** Checks all settings, and reads the migrations. Changes nothing. */
 export const check = Effect.fnUntraced(function*(description: Description) {
   const values = complete(description.values)
   const cluster = yield* parseCluster(values, (yield* Security.tlsFiles(values)) !== undefined)
@@ -137,6 +137,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
     directory,
     backups,
     databases,
+    token: databases.some(({ migrations }) => migrations.length > 0) ? yield* token : undefined,
     allowedHosts,
     settings: raft,
     valueBytesMax,

@@ -27,7 +27,7 @@ const oneServer = Effect.gen(function*() {
 const databasesOf = (options: Given, env: Record<string, string>) =>
   Variables.read({ id: "n1", peers: { n1: "http://127.0.0.1:7101" }, ...options }).pipe(
     Effect.flatMap(({ description }) => Preparation.check(description)),
-    Effect.map(({ databases }) => databases),
+    Effect.map(({ databases }) => Object.fromEntries(databases.map(({ name, ...others }) => [name, others]))),
     Effect.provide(ConfigProvider.layer(ConfigProvider.fromEnv({ env })))
   )
 
@@ -35,7 +35,7 @@ describe("the databases of a server", () => {
   it.effect("come from variables, unless the program has its own", () =>
     Effect.gen(function*() {
       const env = { TITAN_DATABASES: "shop, logs", TITAN_STATEMENT_MS_MAX: "700" }
-      const limits = { migrations: undefined, bytesMax: 10 * 2 ** 30, statementMsMax: 700 }
+      const limits = { migrations: [], bytesMax: 10 * 2 ** 30, statementMsMax: 700 }
       assert.deepStrictEqual(yield* databasesOf({}, env), { shop: limits, logs: limits })
       assert.deepStrictEqual(yield* databasesOf({ databases: {} }, env), {})
       const databases = { a: {}, b: { bytesMax: 5, statementMsMax: 6 } }
@@ -56,6 +56,7 @@ describe("the databases of a server", () => {
         [{ databases: { shop: { migration: "m" } } }, /^the database shop has no option "migration"/],
         [{ databases: { shop: { migrations: ["a"] } } }, /^databases.shop.migrations: expected the path/],
         [{ databases: { shop: { migrations: { a: 1 } } } }, /^databases.shop.migrations.a: expected SQL/],
+        [{ databases: { shop: { migrations: "missing" } } }, /^databases.shop.migrations: \/.*missing is no directory/],
         [{ databases: { shop: { bytesMax: "1GB" } } }, /^databases.shop.bytesMax: expected a whole number/],
         [{ databases: { shop: { statementMsMax: Infinity } } }, /^databases.shop.statementMsMax: expected/],
         [{ databases: { shop: {} }, stateMachine: Total.layer }, /^databases: not possible with stateMachine/],
@@ -75,6 +76,7 @@ describe("the databases of a server", () => {
         [["--database", "Shop"], /--database Shop: "Shop" is no name of a database/],
         [["--database", "shop="], /--database shop=: expected NAME or NAME=DIR/],
         [["--database", "shop", "--database", "shop"], /shop is given twice/],
+        [["--database", "shop=missing"], /--database shop: \/.*missing is no directory/],
         [["--statement-ms-max", "0"], /--statement-ms-max 0: expected 1 to/]
       ] as const
       for (const command of [["serve", "--id", "n1", "--peer", "n1=http://127.0.0.1:7101"], ["dev"]]) {

@@ -5,7 +5,7 @@ import * as Stream from "effect/Stream"
 import { randomFillSync } from "node:crypto"
 import * as NamedRequests from "../../../services/machine/NamedRequests.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
-import { type RaftClient, subscribe } from "../../../services/RaftClient.ts"
+import { type DeadlineExceeded, type RaftClient, subscribe } from "../../../services/RaftClient.ts"
 import type { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import type { Reading } from "../../kv/Arguments.ts"
 import { readWith } from "../../kv/client/StoreAccess.ts"
@@ -24,9 +24,16 @@ import {
 import { DatabaseError, full, type SqlFailure } from "./DatabaseError.ts"
 import * as SlowQueries from "./SlowQueries.ts"
 
+/** A database of the server that runs in the client's own process. */
+export interface OwnDatabase {
+  /** Returns the wait for this server's migrations, or `undefined` once they are applied. */
+  readonly migrating: () => Effect.Effect<void, DatabaseError | DeadlineExceeded> | undefined
+}
+
 export type Client = Pick<RaftClient["Service"], "propose" | "read" | "readStale" | "subscribe"> & {
   /** Makes the seeds of `random()` and `randomblob()`, so that tests repeat exactly. */
   readonly seeds?: (bytes: number) => Uint8Array
+  readonly ownDatabases?: ReadonlyMap<string, OwnDatabase>
 }
 
 const seedBytes = 16
@@ -52,7 +59,7 @@ export interface Access {
   ) => Stream.Stream<Uint8Array, SubscriptionFailed | DatabaseError>
 }
 
-export const make = (client: Client, name: string): Access => {
+const direct = (client: Client, name: string): Access => {
   const machine = machinePrefix + name
   const accept = (outcome: Outcome): Effect.Effect<Outcome, SqlFailure> =>
     outcome._tag === "Failed" && outcome.reason === "Full" ? Effect.fail(full(name)) : Effect.succeed(outcome)
@@ -87,6 +94,29 @@ export const make = (client: Client, name: string): Access => {
             : error
       )
   }
+}
+
+/** Lets all requests wait for the migrations. A subscription begins anyway if they take long. */
+const afterMigrations = (access: Access, { migrating }: OwnDatabase): Access => {
+  const after = <A>(request: () => Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> => {
+    const wait = migrating()
+    return wait === undefined ? request() : Effect.andThen(wait, request)
+  }
+  return {
+    ...access,
+    ask: (...given) => after(() => access.ask(...given)),
+    propose: (...given) => after(() => access.propose(...given)),
+    subscribe: (...given) =>
+      Stream.unwrap(Effect.as(
+        Effect.catchTag(migrating() ?? Effect.void, "DeadlineExceeded", () => Effect.void),
+        access.subscribe(...given)
+      ))
+  }
+}
+
+export const make = (client: Client, name: string): Access => {
+  const own = client.ownDatabases?.get(name)
+  return own === undefined ? direct(client, name) : afterMigrations(direct(client, name), own)
 }
 
 /** Returns a defect for an outcome that the request can't have. */

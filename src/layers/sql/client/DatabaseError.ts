@@ -17,6 +17,7 @@ import { type Failure, reasons } from "../model/Messages.ts"
  * - `Refused`: it could have different results on different servers, such as `attach`.
  * - `Limit`, `TimeLimit`: it returns too much, or takes too long.
  * - `Full`: the database has no room for it (`bytesMax`). Deletes and drops still work.
+ * - `Migration`: a migration of the server has failed, or is not applied yet.
  * - `Conflict`: other writes changed what the transaction had read. Run it again.
  * - `Condition`: a condition of `require` is false.
  * - `NoDatabase`: the servers have no database with this name.

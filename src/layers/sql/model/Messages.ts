@@ -98,7 +98,7 @@ const result = struct({ columns: list(text), rows: list(list(value)), changes: c
 export type StatementResult = TypeOf<typeof result>
 
 /** The reasons why a statement fails. */
-export const reasons = ["Statement", "Constraint", "Refused", "Limit", "TimeLimit", "Full"] as const
+export const reasons = ["Statement", "Constraint", "Refused", "Limit", "TimeLimit", "Full", "Migration"] as const
 
 const messageBytes = 400
 

@@ -1,15 +1,63 @@
 /** The databases of one server. Only a server that has some loads this module, and SQLite. */
+import * as Effect from "effect/Effect"
 import { join } from "node:path"
 import type { Machines } from "../../kv/Store.ts"
+import type { Client, OwnDatabase } from "../client/Access.ts"
+import * as Database from "../Database.ts"
 import { machinePrefix } from "../model/Limits.ts"
-import type { Databases } from "../model/Options.ts"
+import type { DatabaseOptions } from "../model/Options.ts"
 import * as Machine from "./Machine.ts"
+import type { Migration } from "./MigrationFiles.ts"
+import { MigrationGate } from "./MigrationGate.ts"
+import * as Migrations from "./Migrations.ts"
 
-/** Returns a state machine for each database, with its file in the data directory. */
-export const machinesOf = (databases: Databases, directory: string): Machines =>
-  Object.fromEntries(
-    Object.entries(databases).map(([name, options]) => [
-      machinePrefix + name,
-      Machine.layer({ ...options, path: join(directory, "sql", `${name}.db`) })
-    ])
+/** A database whose options are checked, and whose migrations are read. */
+export interface Described extends Omit<DatabaseOptions, "migrations"> {
+  readonly name: string
+  readonly migrations: ReadonlyArray<Migration>
+}
+
+export interface Databases {
+  /** A state machine for each database, with its file in the data directory. */
+  readonly machines: Machines
+  /** Applies the migrations. `local` is a client that asks only this server. */
+  readonly migrate: (cluster: Client, local: Client) => Effect.Effect<void>
+  /** Returns the databases for the client of this server's program. */
+  readonly own: (url: string, deadlineMs: number) => ReadonlyMap<string, OwnDatabase>
+}
+
+const migrate = ({ migrations, name }: Described, gate: MigrationGate, cluster: Client, local: Client) =>
+  Migrations.apply({
+    cluster: Database.make(cluster, name),
+    local: Database.make(local, name),
+    onDelay: (reason) => gate.delay = reason
+  }, migrations).pipe(
+    Effect.matchEffect({
+      onSuccess: () => Effect.sync(() => gate.end()),
+      // The server goes on, because the cluster may need its vote.
+      onFailure: ({ message }) => {
+        const advice = `${message}; then start the server again`
+        return Effect.map(Effect.logError(advice), () => gate.end(advice))
+      }
+    }),
+    Effect.annotateLogs({ database: name })
   )
+
+export const make = (described: ReadonlyArray<Described>, directory: string): Databases => {
+  const all = described.map((one) => [one, new MigrationGate(one.name, one.migrations.length > 0)] as const)
+  return {
+    machines: Object.fromEntries(all.map(([{ bytesMax, name, statementMsMax }, gate]) => [
+      machinePrefix + name,
+      Machine.layer({ bytesMax, statementMsMax, gate, path: join(directory, "sql", `${name}.db`) })
+    ])),
+    migrate: (cluster, local) =>
+      Effect.forEach(all, ([one, gate]) => gate.isOpen ? Effect.void : migrate(one, gate, cluster, local), {
+        concurrency: "unbounded",
+        discard: true
+      }),
+    own: (url, deadlineMs) =>
+      new Map(all.map(([{ name }, gate]) => [name, {
+        migrating: () => gate.isOpen ? undefined : gate.enter(url, deadlineMs)
+      }]))
+  }
+}

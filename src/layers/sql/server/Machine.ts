@@ -14,6 +14,7 @@ import { type DatabaseOptions, defaults } from "../model/Options.ts"
 import { Comparison } from "./Comparison.ts"
 import { Exports } from "./Exports.ts"
 import type { HostError } from "./Host.ts"
+import type { MigrationGate } from "./MigrationGate.ts"
 import { Replica } from "./Replica.ts"
 import { Tickets } from "./Tickets.ts"
 import { Usage } from "./Usage.ts"
@@ -23,6 +24,8 @@ export interface Options extends Omit<DatabaseOptions, "migrations"> {
   readonly path: string
   /** Runs SQLite in this thread and without time limits, so that simulations repeat exactly. */
   readonly isInThread?: boolean | undefined
+  /** Holds statements that miss a table until this server's migrations are applied. */
+  readonly gate?: MigrationGate | undefined
 }
 
 const timeLimit = (limitMs: number): Uint8Array =>
@@ -41,7 +44,7 @@ const answering = (
   replica: Replica,
   tickets: Tickets,
   usage: Usage,
-  { statementMsMax = defaults.statementMsMax }: Options
+  { gate, statementMsMax = defaults.statementMsMax }: Options
 ) => {
   const limitOf = (query: Asked): number =>
     query._tag === "Rehearse" && query.work.isMigration === true ? migrationMsMax : statementMsMax
@@ -57,17 +60,21 @@ const answering = (
         ? Effect.succeed(Reply.failure(`this server cannot use its database: ${error.message}`))
         : answer(query))
   }
+  const afterMigrations = (query: Asked): Effect.Effect<Uint8Array> =>
+    gate === undefined || (query._tag === "Rehearse" && query.work.isMigration === true)
+      ? answer(query)
+      : gate.around(() => answer(query))
   const ask = (query: Query, read: ReadContext | undefined): Effect.Effect<Uint8Array> => {
     if (query._tag === "Fetch") return tickets.fetch(query.ticket)
     if (!replica.isOpen) return Effect.andThen(replica.open, () => ask(query, read))
     const reply = query._tag === "Read" ? replica.readers.readAtOnce(query.statement, replica.state) : undefined
-    if (reply !== undefined) return Effect.succeed(usage.count(reply, "reads"))
+    if (reply !== undefined && gate?.concerns(reply) !== true) return Effect.succeed(usage.count(reply, "reads"))
     // A later state is as linearizable as the present one, because the caller is still waiting.
     return Effect.andThen(
       read?.leave ?? Effect.void,
       () =>
         tickets.run(
-          Effect.map(answer(query), (it) => usage.count(it, "reads")),
+          Effect.map(afterMigrations(query), (it) => usage.count(it, "reads")),
           query._tag === "Read" ? 0 : limitOf(query)
         )
     )
@@ -83,10 +90,10 @@ const refuse = (message: string): Stream.Stream<never, SubscriptionFailed> =>
 
 type Subscribe = NonNullable<StateMachine["Service"]["subscribe"]>
 
-const subscribing = (replica: Replica, copies: Exports): Subscribe => (bytes, { clusterId }) => {
+const subscribing = (replica: Replica, copies: Exports, { gate }: Options): Subscribe => (bytes, { clusterId }) => {
   const subscription = orUndefined(() => subscriptions.decode(bytes))
   if (subscription === undefined) return refuse("this server can't read the subscription; upgrade it")
-  return Stream.unwrap(Effect.map(replica.open, () => {
+  return Stream.unwrap(Effect.map(Effect.andThen(gate?.settled ?? Effect.void, replica.open), () => {
     switch (subscription._tag) {
       case "Export":
         return copies.send(subscription.revision)
@@ -106,7 +113,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   return StateMachine.of({
     apply: (commands, store) => Effect.map(comparison.apply(commands, store), usage.countApplied),
     query: answering(replica, tickets, usage, options),
-    subscribe: subscribing(replica, new Exports(replica, options.path)),
+    subscribe: subscribing(replica, new Exports(replica, options.path), options),
     whileLeading: (leader) => comparison.whileLeading(leader),
     snapshot: replica.snapshot,
     restore: (content) => replica.restore(content),
