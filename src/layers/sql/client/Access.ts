@@ -17,6 +17,7 @@ import {
   queries,
   type Query,
   replies,
+  type Statement,
   type Subscription,
   subscriptions,
   type Work
@@ -28,6 +29,8 @@ import * as SlowQueries from "./SlowQueries.ts"
 export interface OwnDatabase {
   /** Returns the wait for this server's migrations, or `undefined` once they are applied. */
   readonly migrating: () => Effect.Effect<void, DatabaseError | DeadlineExceeded> | undefined
+  /** Reads the server's file, unless that is too old. Returns the outcome or the reply. */
+  readonly readStale: (statement: Statement, minIndex: number) => Effect.Effect<Outcome | Uint8Array> | undefined
 }
 
 export type Client = Pick<RaftClient["Service"], "propose" | "read" | "readStale" | "subscribe"> & {
@@ -61,6 +64,7 @@ export interface Access {
 
 const direct = (client: Client, name: string): Access => {
   const machine = machinePrefix + name
+  const own = client.ownDatabases?.get(name)
   const accept = (outcome: Outcome): Effect.Effect<Outcome, SqlFailure> =>
     outcome._tag === "Failed" && outcome.reason === "Full" ? Effect.fail(full(name)) : Effect.succeed(outcome)
   const decode = (reply: Uint8Array): Effect.Effect<Outcome, SqlFailure> =>
@@ -77,7 +81,14 @@ const direct = (client: Client, name: string): Access => {
         seed: client.seeds?.(seedBytes) ?? secureSeed()
       })
     ),
-    ask: (query, reading = {}) => SlowQueries.ask((one) => read(one, reading), query),
+    ask: (query, reading = {}) => {
+      const local = query._tag === "Read" && reading.consistency === "stale"
+        ? own?.readStale(query.statement, reading.minIndex ?? 0)
+        : undefined
+      return local === undefined
+        ? SlowQueries.ask((one) => read(one, reading), query)
+        : Effect.flatMapEager(local, (answer) => answer instanceof Uint8Array ? decode(answer) : Effect.succeed(answer))
+    },
     propose: (command, store) =>
       Effect.matchEffect(client.propose(NamedRequests.encode(machine, encodeCommand(command, store))), {
         onSuccess: decode,

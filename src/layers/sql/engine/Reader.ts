@@ -2,8 +2,10 @@
 import { answerBytesMax } from "../model/Limits.ts"
 import { type Outcome, replies, type Statement } from "../model/Messages.ts"
 import { wholeRealsOf } from "../model/Rows.ts"
+import { narrowed } from "../model/Values.ts"
 import { Connection } from "./Connection.ts"
 import { toFailure } from "./Failures.ts"
+import type { Head } from "./Journal.ts"
 
 export interface Answered {
   readonly reply: Uint8Array
@@ -19,29 +21,33 @@ export class Reader {
     this.#connection = new Connection(path, false)
   }
 
-  /** `revision` and `schema` describe the state that the server had applied when it got the read. */
-  read(statement: Statement, revision: number, schema: number): Answered {
+  /**
+   * `revision` and `schema` describe the state that the server had applied when it got the read.
+   * `isCurrent` is true if the file can't have a later one.
+   */
+  run(statement: Statement, { revision, schema }: Head, isCurrent = false): readonly [Outcome, isBrief: boolean] {
     const connection = this.#connection
-    let [outcome, isBrief]: [Outcome, boolean] = [{ _tag: "IsWrite" }, false]
     try {
       if (schema !== this.#schema) connection.reload()
       this.#schema = schema
       const prepared = connection.prepare(statement.sql)
-      const cost = connection.costOf(prepared)
-      if (!cost.isWrite) {
-        const rows = connection.rows(prepared, statement, { bytes: answerBytesMax })
-        // A later command may have changed the schema, and SQLite has then compiled the text again.
-        const columns = prepared.compiled.columns().map(({ name }) => name)
-        outcome = {
-          _tag: "Done",
-          revision,
-          results: [{ columns, rows, changes: 0, lastInsertRowid: 0, ...wholeRealsOf(rows) }]
-        }
-        isBrief = cost.isBrief
+      const { isBrief, isWrite } = connection.costOf(prepared)
+      if (isWrite) return [{ _tag: "IsWrite" }, false]
+      const rows = connection.rows(prepared, statement, { bytes: answerBytesMax })
+      // A later command may have changed the schema, and SQLite has then compiled the text again.
+      const columns = isCurrent ? [...prepared.columns] : prepared.compiled.columns().map(({ name }) => name)
+      const result = { columns, rows, changes: 0, lastInsertRowid: 0, ...wholeRealsOf(rows) }
+      for (const row of rows) {
+        for (const [i, value] of row.entries()) if (typeof value === "bigint") row[i] = narrowed(value)
       }
+      return [{ _tag: "Done", revision, results: [result] }, isBrief]
     } catch (error) {
-      outcome = { _tag: "Failed", ...toFailure(error, 0) }
+      return [{ _tag: "Failed", ...toFailure(error, 0) }, false]
     }
+  }
+
+  read(statement: Statement, revision: number, schema: number): Answered {
+    const [outcome, isBrief] = this.run(statement, { revision, schema })
     return { reply: replies.encode(outcome), isBrief }
   }
 

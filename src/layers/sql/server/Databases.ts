@@ -6,6 +6,7 @@ import type { Client, OwnDatabase } from "../client/Access.ts"
 import * as Database from "../Database.ts"
 import { machinePrefix } from "../model/Limits.ts"
 import type { DatabaseOptions } from "../model/Options.ts"
+import type * as LocalReads from "./LocalReads.ts"
 import * as Machine from "./Machine.ts"
 import type { Migration } from "./MigrationFiles.ts"
 import { MigrationGate } from "./MigrationGate.ts"
@@ -45,10 +46,17 @@ const migrate = ({ migrations, name }: Described, gate: MigrationGate, cluster: 
 
 export const make = (described: ReadonlyArray<Described>, directory: string): Databases => {
   const all = described.map((one) => [one, new MigrationGate(one.name, one.migrations.length > 0)] as const)
+  const localReads = new Map<string, LocalReads.Read>()
   return {
     machines: Object.fromEntries(all.map(([{ bytesMax, name, statementMsMax }, gate]) => [
       machinePrefix + name,
-      Machine.layer({ bytesMax, statementMsMax, gate, path: join(directory, "sql", `${name}.db`) })
+      Machine.layer({
+        bytesMax,
+        statementMsMax,
+        gate,
+        onLocalReads: (read) => localReads.set(name, read),
+        path: join(directory, "sql", `${name}.db`)
+      })
     ])),
     migrate: (cluster, local) =>
       Effect.forEach(all, ([one, gate]) => gate.isOpen ? Effect.void : migrate(one, gate, cluster, local), {
@@ -57,7 +65,8 @@ export const make = (described: ReadonlyArray<Described>, directory: string): Da
       }),
     own: (url, deadlineMs) =>
       new Map(all.map(([{ name }, gate]) => [name, {
-        migrating: () => gate.isOpen ? undefined : gate.enter(url, deadlineMs)
+        migrating: () => gate.isOpen ? undefined : gate.enter(url, deadlineMs),
+        readStale: (statement, minIndex) => localReads.get(name)?.(statement, minIndex)
       }]))
   }
 }

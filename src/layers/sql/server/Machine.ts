@@ -14,6 +14,7 @@ import { type DatabaseOptions, defaults } from "../model/Options.ts"
 import { Comparison } from "./Comparison.ts"
 import { Exports } from "./Exports.ts"
 import type { HostError } from "./Host.ts"
+import * as LocalReads from "./LocalReads.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
 import { Replica } from "./Replica.ts"
 import { Tickets } from "./Tickets.ts"
@@ -26,6 +27,8 @@ export interface Options extends Omit<DatabaseOptions, "migrations"> {
   readonly isInThread?: boolean | undefined
   /** Holds statements that miss a table until this server's migrations are applied. */
   readonly gate?: MigrationGate | undefined
+  /** Gets the function with which the server's own program reads the file. */
+  readonly onLocalReads?: ((read: LocalReads.Read) => void) | undefined
 }
 
 const timeLimit = (limitMs: number): Uint8Array =>
@@ -44,7 +47,7 @@ const answering = (
   replica: Replica,
   tickets: Tickets,
   usage: Usage,
-  { gate, statementMsMax = defaults.statementMsMax }: Options
+  { gate, onLocalReads, statementMsMax = defaults.statementMsMax }: Options
 ) => {
   const limitOf = (query: Asked): number =>
     query._tag === "Rehearse" && query.work.isMigration === true ? migrationMsMax : statementMsMax
@@ -67,18 +70,24 @@ const answering = (
   const ask = (query: Query, read: ReadContext | undefined): Effect.Effect<Uint8Array> => {
     if (query._tag === "Fetch") return tickets.fetch(query.ticket)
     if (!replica.isOpen) return Effect.andThen(replica.open, () => ask(query, read))
-    const reply = query._tag === "Read" ? replica.readers.readAtOnce(query.statement, replica.state) : undefined
+    const outcome = query._tag === "Read"
+      ? replica.readers.readAtOnce(query.statement, replica.state, replica.isIdle)
+      : undefined
+    const reply = outcome && replies.encode(outcome)
     if (reply !== undefined && gate?.concerns(reply) !== true) return Effect.succeed(usage.count(reply, "reads"))
     // A later state is as linearizable as the present one, because the caller is still waiting.
     return Effect.andThen(
       read?.leave ?? Effect.void,
       () =>
         tickets.run(
-          Effect.map(afterMigrations(query), (it) => usage.count(it, "reads")),
+          counted(query),
           query._tag === "Read" ? 0 : limitOf(query)
         )
     )
   }
+  const counted = (query: Asked): Effect.Effect<Uint8Array> =>
+    Effect.map(afterMigrations(query), (reply) => usage.count(reply, "reads"))
+  onLocalReads?.(LocalReads.make(replica, usage, (statement) => counted({ _tag: "Read", statement })))
   return PromptQueries.make((bytes, read) => {
     const query = orUndefined(() => queries.decode(bytes))
     return query === undefined ? Effect.succeed(Reply.unreadable) : ask(query, read)

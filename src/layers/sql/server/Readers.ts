@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import type * as Latch from "effect/Latch"
 import type { Head } from "../engine/Journal.ts"
 import { Reader } from "../engine/Reader.ts"
-import type { Statement } from "../model/Messages.ts"
+import type { Outcome, Statement } from "../model/Messages.ts"
 import { TextCache } from "../model/TextCache.ts"
 import { closed, type Host, HostError, type MakeHost } from "./Host.ts"
 import { Scheduler } from "./Scheduler.ts"
@@ -34,12 +34,12 @@ export class Readers {
     this.#hosts = [shared, ...this.#hosts]
   }
 
-  /** Returns the reply, if the statement is known to be brief. */
-  readAtOnce(statement: Statement, { revision, schema }: Head): Uint8Array | undefined {
-    if (schema !== this.#schema) this.#brief.clear()
-    this.#schema = schema
+  /** Returns the outcome, if the statement is known to be brief. See `Reader.run`. */
+  readAtOnce(statement: Statement, head: Head, isCurrent: boolean): Outcome | undefined {
+    if (head.schema !== this.#schema) this.#brief.clear()
+    this.#schema = head.schema
     if (this.#brief.get(statement.sql) === undefined) return undefined
-    return (this.#own ??= new Reader({ path: this.#path })).read(statement, revision, schema).reply
+    return (this.#own ??= new Reader({ path: this.#path })).run(statement, head, isCurrent)[0]
   }
 
   read(statement: Statement, { revision, schema }: Head, limitMs: number): Effect.Effect<Uint8Array, HostError> {

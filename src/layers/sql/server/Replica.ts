@@ -178,6 +178,11 @@ export class Replica {
     return this.#rehearsals.run(work.statements, limitMs, (_, timed) => this.#rehearse(work, timed, bytesMax))
   }
 
+  /** True unless commands or a snapshot are changing the file. */
+  get isIdle(): boolean {
+    return this.#idle.isOpen()
+  }
+
   /** True while commands wait for a statement, and not for the disk. */
   get isWorking(): boolean {
     return !this.#idle.isOpen() && this.problems.size === 0

@@ -1,0 +1,40 @@
+/** Answers the stale reads of a server's own program from its file, without the node. */
+import * as Effect from "effect/Effect"
+import type { Outcome, Statement } from "../model/Messages.ts"
+import type { Replica } from "./Replica.ts"
+import type { Usage } from "./Usage.ts"
+
+/** Returns `undefined` if this server has not applied `minIndex`, or has no file at the moment. */
+export type Read = (statement: Statement, minIndex: number) => Effect.Effect<Outcome | Uint8Array> | undefined
+
+/** A program that reads in a loop lets the event loop run after so many milliseconds. */
+const sliceMs = 2
+
+/** `answer` runs a statement that may take long, and returns its reply. */
+export const make = (
+  replica: Replica,
+  usage: Usage,
+  answer: (statement: Statement) => Effect.Effect<Uint8Array>
+): Read => {
+  let slice: { readonly endMs: number; readonly waiting: Array<(next: Effect.Effect<void>) => void> } | undefined
+  const beginSlice = (): NonNullable<typeof slice> => {
+    const begun = slice = { endMs: performance.now() + sliceMs, waiting: [] } as NonNullable<typeof slice>
+    setImmediate(() => {
+      slice = undefined
+      for (const resume of begun.waiting) resume(Effect.void)
+    })
+    return begun
+  }
+  const read = (statement: Statement): Effect.Effect<Outcome | Uint8Array> => {
+    const { endMs, waiting } = slice ?? beginSlice()
+    if (performance.now() > endMs) {
+      return Effect.andThen(Effect.callback<void>((resume) => void waiting.push(resume)), () => read(statement))
+    }
+    const outcome = replica.readers.readAtOnce(statement, replica.state, replica.isIdle)
+    if (outcome?._tag !== "Done") return answer(statement)
+    usage.counts.reads++
+    return Effect.succeed(outcome)
+  }
+  return (statement, minIndex) =>
+    replica.isOpen && replica.present.isOpen() && minIndex <= replica.state.revision ? read(statement) : undefined
+}

@@ -1,0 +1,37 @@
+/** Stale reads in the process of a server. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { join } from "node:path"
+import { serve } from "../../../../src/promise.ts"
+import { directory } from "../../../cli/titan.ts"
+import { freePorts } from "../../../processes/LocalCluster.ts"
+
+const stale = { consistency: "stale" } as const
+const sql = "select * from t where id = 1"
+
+describe("a stale read in a server's program", { tags: "slow" }, () => {
+  it.live("sees its own file, and lets the event loop run", () =>
+    Effect.gen(function*() {
+      const [port, root] = [yield* freePorts(1), yield* directory]
+      const options = { id: "n1", peers: { n1: `http://127.0.0.1:${port}` }, directory: join(root, "n1") }
+      const titan = yield* Effect.acquireRelease(
+        Effect.promise(() => serve({ ...options, databases: { shop: {} }, client: { deadlineMs: 50_000 } })),
+        (started) => Effect.promise(() => started.close())
+      )
+      yield* Effect.promise(async () => {
+        const shop = titan.database("shop")
+        await shop.migrate("create table t (id integer primary key, a); insert into t values (1, 9007199254740993)")
+        await shop.get(sql, [], stale)
+        const loop = { hasRun: false, reads: 0 }
+        setImmediate(() => loop.hasRun = true)
+        while (!loop.hasRun && loop.reads++ < 100_000) {
+          assert.deepEqual(await shop.get(sql, [], stale), { id: 1, a: 9007199254740993n })
+        }
+        assert.isTrue(loop.hasRun)
+        const { revision } = await shop.run("alter table t rename a to b")
+        for (let i = 0; i < 2; i++) {
+          assert.hasAllKeys(await shop.get(sql, [], { ...stale, minIndex: revision }), ["id", "b"])
+        }
+      })
+    }))
+})
