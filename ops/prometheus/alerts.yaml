@@ -199,7 +199,7 @@ groups:
           severity: warning
         annotations:
           summary: "The database {{ $labels.database }} is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
-          action: "A full database refuses inserts and updates. Delete rows or drop tables, or raise its bytesMax on every server. The page Databases of the dashboard shows the size of each table."
+          action: "A full database refuses inserts and updates. Delete rows or drop tables, or raise --database-bytes-max (bytesMax) on every server. The page Databases of the dashboard shows the size of each table."
 
       - alert: TitanDatabaseFull
         expr: increase(titan_sql_failures_total{reason="Full"}[5m]) > 0
@@ -207,7 +207,7 @@ groups:
           severity: critical
         annotations:
           summary: "The database {{ $labels.database }} is full on {{ $labels.instance }}, or a write needed more room than is left"
-          action: "Reads, deletes and drops still work. titan status shows its size. Delete rows or drop tables, or raise its bytesMax on every server."
+          action: "Reads, deletes and drops still work. titan status shows its size. Delete rows or drop tables, or raise --database-bytes-max (bytesMax) on every server."
 
       - alert: TitanDatabaseStuck
         expr: titan_sql_write_stuck == 1
@@ -441,4 +441,4 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value | humanize }} statements of the database {{ $labels.database }} reached the time limit on {{ $labels.instance }} in the last 15 minutes"
-          action: "Other writes wait while the leader tries a slow one. Find the statements by the errors of your programs. Add an index, or change fewer rows at once; otherwise raise statementMsMax."
+          action: "Other writes wait while the leader tries a slow one. Find the statements by the errors of your programs. Add an index, or change fewer rows at once; otherwise raise --statement-ms-max (statementMsMax)."

@@ -16,6 +16,7 @@ export interface Limit {
 /** The settings that advice mentions, with their flags. The whole table would be slow to load. */
 export const flags = {
   storeBytesMax: "--store-bytes-max",
+  databaseBytesMax: "--database-bytes-max",
   sessionsMax: "--sessions",
   membersMax: "--members-max",
   connectionsMax: "--connections-max"
@@ -125,8 +126,10 @@ const kinds: Readonly<Record<string, Kind>> = {
 const database = (name: string): Kind => ({
   of: `the database ${name}`,
   warnFrom: 0.8,
-  advice: () =>
-    "a full database refuses inserts and updates: delete rows or drop tables, or raise its bytesMax on every server"
+  advice: (setting) =>
+    `a full database refuses inserts and updates: delete rows or drop tables, or raise ${
+      setting("databaseBytesMax")
+    } on every server`
 })
 
 /** A limit that only a later version knows. */

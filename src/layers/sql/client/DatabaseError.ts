@@ -62,7 +62,7 @@ export const full = (name: string): DatabaseError =>
   new DatabaseError({
     reason: "Full",
     message:
-      `not applied: the database ${name} has no room for this write; delete rows or drop tables first, or raise its bytesMax on every server`
+      `not applied: the database ${name} has no room for this write; delete rows or drop tables first, or raise its bytesMax (--database-bytes-max) on every server`
   })
 
 export const conflict = (attempts: number): DatabaseError =>

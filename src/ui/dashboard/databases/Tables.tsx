@@ -118,7 +118,7 @@ export const Tables = ({ database, onOpen, onRefresh, version }: {
               <th scope="col">Table</th>
               <th scope="col">Columns</th>
               <th scope="col" class="number">Rows</th>
-              <th scope="col" class="number">Size with indexes</th>
+              <th scope="col" class="number" title="With its indexes">Size</th>
               <td />
             </tr>
           </thead>

@@ -1,5 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as TestClock from "effect/testing/TestClock"
+import { mkdirSync, rmSync } from "node:fs"
 import * as StatusTable from "../../../../src/cli/cluster/StatusTable.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import * as Metrics from "../../../../src/layers/metrics/Metrics.ts"
@@ -91,8 +93,30 @@ describe("a server with a database", () => {
       const { limits = [], machines = [] } = report(yield* node().status, () => undefined)
       const text = StatusTable.text(surveyOf(view([up("n1", { limits, machines })])))
       assert.match(text, new RegExp(`^shop +n1 +2[\\d.]+ KiB +256 KiB +${revision}$`, "m"))
-      assert.match(text, /^the database shop is full \(.* of 256 KiB\) on n1: .*delete rows.*bytesMax/m)
+      assert.match(text, /^the database shop is full \(.* of 256 KiB\) on n1: .*delete rows.*--database-bytes-max/m)
       assert.strictEqual(nextSnapshotBytes(1000, machines), yield* bytes)
+    }))
+
+  it.effect("reports that it cannot write the file, until it can", () =>
+    Effect.gen(function*() {
+      const cluster = yield* TestCluster.make({ size: 3, seed: 1, databases: { shop: {} } })
+      const shop = Database.make(cluster.client, "shop")
+      yield* run(shop.migrate("create table old (x)"))
+      const leader = yield* cluster.leader
+      const id = cluster.ids.find((one) => one !== leader) ?? ""
+      const database = Effect.map(Effect.suspend(() => cluster.node(id).status), (status) => databasesIn(status)[0])
+      const file = cluster.databaseFile(id, "shop")
+      yield* cluster.crash(id)
+      rmSync(file)
+      mkdirSync(file)
+      yield* cluster.restart(id)
+      yield* TestClock.adjust("3 seconds")
+      assert.include((yield* database)?.writeProblem, "unable to open")
+      rmSync(file, { recursive: true })
+      const { revision } = yield* run(shop.run("insert into old values (1)"))
+      yield* TestClock.adjust("3 seconds")
+      assert.include(yield* database, { revision })
+      assert.notProperty(yield* database, "writeProblem")
     }))
 
   it.effect("counts reads, writes, conflicts and failures", () =>
