@@ -37,6 +37,6 @@ export const databasesIn = (
     return name === undefined ? [] : { ...machine, name }
   })
 
-/** Estimates the size of the next snapshot, because databases may have grown since the latest one. */
+/** Estimates the size of the next snapshot. Databases may have grown since the latest one. */
 export const nextSnapshotBytes = (latestBytes: number, machines: ReadonlyArray<MachineStatus> = []): number =>
   Math.max(latestBytes, machines.reduce((sum, { bytes }) => sum + bytes, 0))

@@ -92,7 +92,7 @@ const direct = (client: Client, name: string): Access => {
     propose: (command, store) =>
       Effect.matchEffect(client.propose(NamedRequests.encode(machine, encodeCommand(command, store))), {
         onSuccess: decode,
-        // With a part for the store, the store is the likely cause: the rest has just been rehearsed.
+        // With a part for the store, the store is the likely cause, after a rehearsal of the rest.
         onFailure: (error) =>
           Effect.fail(error._tag === "DiskFull" && error.isStoreFull === true && !store ? full(name) : error)
       }),

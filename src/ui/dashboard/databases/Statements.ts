@@ -48,7 +48,7 @@ export interface Table {
   readonly columns: ReadonlyArray<Column>
 }
 
-/** Leaves out the columns of views, because one view of a missing table would fail the whole list. */
+/** Leaves out the columns of views, because a view of a missing table would fail the list. */
 const tablesSql = String.raw`select t.name, t.type, t.wr, iif(t.type = 'view', '[]',
     (select json_group_array(json_array(name, type, pk)) from pragma_table_xinfo(t.name) where hidden != 1))
   from pragma_table_list t
@@ -67,7 +67,7 @@ export const listTables = async (database: string): Promise<ReadonlyArray<Table>
   })
 
 /** The most pages of 4 KiB that a measurement reads, of a table and of each of its indexes. */
-export const pagesMax = { quick: 2048, thorough: 262_144 } as const
+export const pagesMax = { quick: 2048, thorough: 131_072 } as const
 
 export interface Size {
   readonly rows: number

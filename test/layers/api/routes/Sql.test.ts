@@ -118,6 +118,7 @@ describe("POST /v1/sql/NAME", { tags: "slow" }, () => {
         // The server then knows the text, and would skip its rehearsal.
         assert.strictEqual((yield* ask({ sql }, writer)).status, 200)
         assert.deepInclude(yield* ask({ sql }, reader), { status: 403, role: "write" })
+        assert.deepInclude(yield* ask({ sql }, { ...writer, "titan-read-only": "true" }), { status: 403 })
         assert.deepInclude(yield* ask({ statements: [{ sql }] }, reader), { status: 403 })
         assert.deepInclude(yield* Effect.promise(() => shop.run(sql).catch((error) => error)), { _tag: "Unauthorized" })
       }

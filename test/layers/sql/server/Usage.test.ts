@@ -29,7 +29,7 @@ const start = Effect.gen(function*() {
 })
 
 const assertFull = (error: Error): void => {
-  assert.include(error, { _tag: "DatabaseError", reason: "Full", outcome: "not-applied" })
+  assert.include<object>(error, { _tag: "DatabaseError", reason: "Full", outcome: "not-applied" })
   assert.include(error.message, "the database shop has no room")
 }
 
