@@ -32,8 +32,9 @@ const read = (store: Pick<Call["store"], "read">, operation: Get): Effect.Effect
 /** Reads this server's own state, which needs no leader. */
 const readOwn = (call: Call, operation: Get): Effect.Effect<Page, EtcdError> => {
   const store = StoreAccess.direct(call.node)
-  const asked = OwnState.readTold(call, (options) => store.readStale({ _tag: "Run", operation }, ["Done"], options))
-  return Effect.flatMap(asked, toPage)
+  const ask = (options: { readonly minIndex: number }) => store.readStale({ _tag: "Run", operation }, ["Done"], options)
+  const { revision } = operation
+  return Effect.flatMap(revision ? OwnState.readAt(call, revision, ask) : OwnState.readTold(call, ask), toPage)
 }
 
 /** Returns the keys that follow `last` in the order of the request. */

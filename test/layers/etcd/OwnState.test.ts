@@ -26,7 +26,8 @@ it.live("a client finds its own writes at the same server, and watches only late
       const key = new TextEncoder().encode("key")
       for (let i = 0; i < writes; i++) {
         const revision = (yield* put({ key })).header?.revision ?? 0n
-        const found = yield* range({ key, serializable: true })
+        // Software transactions of etcd's clients name the revision.
+        const found = yield* range({ key, serializable: true, revision: i % 2 === 0 ? 0n : revision })
         assert.strictEqual(found.kvs[0]?.modRevision, revision)
 
         const next = (yield* put({ key })).header?.revision ?? 0n
@@ -36,6 +37,8 @@ it.live("a client finds its own writes at the same server, and watches only late
         send({ requestUnion: { case: "cancelRequest", value: { watchId: created.watchId } } })
         assert.isTrue((yield* take).canceled)
       }
+      const future = yield* Effect.flip(range({ key, serializable: true, revision: 2n ** 52n }))
+      assert.include(future.details, "future revision")
     }
   }))
 
