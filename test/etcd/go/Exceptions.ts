@@ -136,7 +136,8 @@ export const differ: ReadonlyArray<Exception> = [
 
 /**
  * These tests compare revisions with those of a new cluster of etcd, which begin with 1 and have no
- * gaps. They run with revisions that are numbered so.
+ * gaps, or expect one response of a watch for each revision. They run with revisions that are
+ * numbered and delivered so.
  */
 export const expectSmallRevisions: ReadonlySet<string> = new Set([
   "TestKVCompact",
@@ -168,6 +169,7 @@ export const expectSmallRevisions: ReadonlySet<string> = new Set([
   "TestV3WatchMultipleWatchersSynced",
   "TestV3WatchMultipleWatchersUnsynced",
   "TestWatchCompactRevision",
+  "TestWatchMultiWatcher",
   "TestWatchReconnInit",
   "TestWatchRequestProgress",
   "TestWatchResumeCompacted",

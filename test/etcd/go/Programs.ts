@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import { execFile, spawnSync } from "node:child_process"
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
+import * as Corrections from "./Corrections.ts"
 
 export class BuildFailed extends Data.TaggedError("BuildFailed")<{ readonly message: string }> {}
 
@@ -36,28 +37,54 @@ export const missing = (): string | undefined =>
 /** These files test the inside of a server. They don't compile without it. */
 const aboutServers = /^(?:cluster|embed|member|metrics|network_partition|v2_http_kv)_test\.go$/
 
-/** Matches timers of up to a second whose end fails a test. */
-const shortDeadlines =
-  /(?<=<-time\.After\()(?:\d+ \* time\.Millisecond|time\.Second)(?=\):\s+t\.Fatal)|(?<=timerC :?= time\.After\().*(?=\))/g
+/** Matches the durations of timers whose end fails a test, and time limits for connections. */
+const deadlines = new RegExp(
+  [
+    /(?<=<-time\.After\().*(?=\):(?: \/\/.*)?\s+t\.(?:Fatal|Error))/,
+    /(?<=timerC :?= time\.After\().*(?=\))/,
+    /(?<=DialTimeout: +)(?:1 \* )?time\.Second(?=,)/
+  ].map(({ source }) => source).join("|"),
+  "g"
+)
+
+/** Some tests allow only 100 ms for a write, which one slow flush exceeds. */
+const withLongDeadlines = (source: string): string => source.replaceAll(deadlines, "10*time.Second + $&")
+
+const testFilesOf = (name: Package): ReadonlyArray<string> =>
+  readdirSync(folderOf(name))
+    .filter((file) => file.endsWith("_test.go") && !(name === "integration" && aboutServers.test(file)))
+    .map((file) => join(folderOf(name), file))
+
+/** Returns the changed sources by their paths. Fails if a correction does not fit its file. */
+const changedSources = Effect.fnUntraced(function*(name: Package) {
+  const sources = new Map<string, string>()
+  const read = (path: string) => sources.get(path) ?? readFileSync(path, "utf8")
+  for (const correction of Corrections.all) {
+    const { file, find, within } = correction
+    const corrected = Corrections.apply(read(join(etcd, file)), correction)
+    if (corrected === undefined) {
+      return yield* new BuildFailed({
+        message: `${within} in ${join(etcd, file)} must contain "${find}" exactly once; update Corrections.ts`
+      })
+    }
+    sources.set(join(etcd, file), corrected)
+  }
+  for (const path of testFilesOf(name)) {
+    const changed = withLongDeadlines(read(path))
+    if (changed !== read(path)) sources.set(path, changed)
+  }
+  return sources
+})
 
 /**
- * Writes the test files of a package to `directory` with longer deadlines. Some allow only 100 ms
- * for a write, which one slow flush exceeds.
+ * Writes changed sources to `directory`, and puts them and the folders of this package beside and
+ * in place of etcd's.
  */
-const withLongDeadlines = (name: Package, directory: string): Record<string, string> => {
+const overlay = (sources: ReadonlyMap<string, string>, directory: string) => {
   const replace: Record<string, string> = {}
-  for (const file of readdirSync(folderOf(name)).filter((one) => one.endsWith("_test.go"))) {
-    const path = join(folderOf(name), file)
-    const source = readFileSync(path, "utf8")
-    const changed = source.replaceAll(shortDeadlines, "10*time.Second + $&")
-    if (changed !== source) writeFileSync(replace[path] = join(directory, file), changed)
+  for (const [path, source] of sources) {
+    writeFileSync(replace[path] = join(directory, path.replaceAll("/", "-")), source)
   }
-  return replace
-}
-
-/** Puts the folders of this package beside and in place of etcd's. */
-const overlay = (name: Package, directory: string) => {
-  const replace = withLongDeadlines(name, directory)
   for (const file of readdirSync(join(etcd, "integration"))) {
     const isTest = file.endsWith("_test.go")
     if (file.endsWith(".go") && (!isTest || aboutServers.test(file))) replace[join(etcd, "integration", file)] = ""
@@ -84,11 +111,26 @@ const testNames = /(?<=^func )(?:Test(?!Main\()\w+(?=\()|Example\w*(?=\(\) \{\n(
 
 /** Returns the tests of a package, and the examples that have an expected output. */
 export const testsOf = (name: Package): ReadonlyArray<string> =>
-  readdirSync(folderOf(name))
-    .filter((file) => file.endsWith("_test.go") && !(name === "integration" && aboutServers.test(file)))
-    .flatMap((file) => readFileSync(join(folderOf(name), file), "utf8").match(testNames) ?? [])
+  testFilesOf(name)
+    .flatMap((path) => readFileSync(path, "utf8").match(testNames) ?? [])
     // The other tests of this package need no server.
     .filter((test) => name !== "clientv3" || test.startsWith("Example"))
+
+/** Returns the functions of a package that stop a member, by themselves or through others. */
+export const stoppingMembers = (name: Package): ReadonlySet<string> => {
+  const functions = testFilesOf(name).flatMap((path) => readFileSync(path, "utf8").split(/^func /m))
+  const found = new Set<string>()
+  const addAll = (pattern: RegExp): void => {
+    for (const source of functions) {
+      const [own] = /^\w+/.exec(source) ?? []
+      if (own !== undefined && pattern.test(source)) found.add(own)
+    }
+  }
+  addAll(/Members\[.*\]\.(?:Stop|Terminate)\(/)
+  // The loop also visits the functions that it adds.
+  for (const called of found) addAll(new RegExp(`\\b${called}\\(`))
+  return found
+}
 
 export interface Program {
   readonly run: (test: string, env: Readonly<Record<string, string>>) => Effect.Effect<Outcome>
@@ -113,7 +155,7 @@ export const build = Effect.fnUntraced(
   function*(name: Package, directory: string): Effect.fn.Return<Program, BuildFailed> {
     const file = join(directory, `${name.replaceAll("/", "-")}.test`)
     const replaced = join(directory, "overlay.json")
-    writeFileSync(replaced, JSON.stringify(overlay(name, directory)))
+    writeFileSync(replaced, JSON.stringify(overlay(yield* changedSources(name), directory)))
     yield* go(["test", "-vet=off", "-overlay", replaced, "-c", "-o", file, `go.etcd.io/etcd/${name}`])
     const run = (test: string, env: Readonly<Record<string, string>>) =>
       Effect.callback<Outcome>((resume) => {

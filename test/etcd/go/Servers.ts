@@ -18,6 +18,15 @@ export type Environment = Readonly<
   Record<"TEST_MEMBERS" | "TEST_BRIDGES" | "TEST_CONTROL" | "TEST_WATCHES", string>
 >
 
+/**
+ * A test can stop `stoppable` members, and they replace a leader quickly. `steady` members keep
+ * their leader during a pause of the machine, because tests compare terms and times to live.
+ */
+export type Kind = "stoppable" | "steady"
+
+/** The shortest election timeout of steady members. */
+const steadyMs = 2000
+
 interface Member {
   /** Starts the process unless it is running. */
   readonly start: Effect.Effect<void>
@@ -25,10 +34,11 @@ interface Member {
   readonly stop: Effect.Effect<void>
 }
 
-const ofTitan = Effect.fnUntraced(function*(root: string, clients: ReadonlyArray<string>) {
+const ofTitan = Effect.fnUntraced(function*(root: string, clients: ReadonlyArray<string>, kind: Kind) {
   const cluster = yield* LocalCluster.make({
     size,
     root,
+    args: kind === "steady" ? ["--election-timeout-ms", `${steadyMs}-${2 * steadyMs}`] : [],
     envOf: (id) => ({ TITAN_ETCD_LISTEN: clients[Number(id.slice(1)) - 1] ?? "" })
   })
   yield* cluster.leader.pipe(
@@ -40,7 +50,7 @@ const ofTitan = Effect.fnUntraced(function*(root: string, clients: ReadonlyArray
   }))
 })
 
-const ofEtcd = Effect.fnUntraced(function*(root: string, clients: ReadonlyArray<string>) {
+const ofEtcd = Effect.fnUntraced(function*(root: string, clients: ReadonlyArray<string>, kind: Kind) {
   const first = yield* LocalCluster.freePorts(size)
   const peerOf = (i: number) => `http://127.0.0.1:${first + i}`
   const all = clients.map((_, i) => `e${i}=${peerOf(i)}`).join(",")
@@ -55,7 +65,7 @@ const ofEtcd = Effect.fnUntraced(function*(root: string, clients: ReadonlyArray<
       "initial-cluster": all,
       // Some tests wait 0.3 s for the end of a term.
       "heartbeat-interval": "10",
-      "election-timeout": "100",
+      "election-timeout": kind === "steady" ? String(steadyMs) : "100",
       // A new cluster can change its members at once.
       "strict-reconfig-check": "false"
     }
@@ -93,18 +103,19 @@ const control = (members: ReadonlyArray<Member>, port: number) =>
 /** Starts the members. They are killed when the scope closes. */
 export const make = Effect.fnUntraced(function*(
   system: "titan" | "etcd",
-  root: string
+  root: string,
+  kind: Kind
 ): Effect.fn.Return<Environment, NoServers, Scope.Scope> {
   const first = yield* LocalCluster.freePorts(2 * size + 1)
   const addresses = Array.from({ length: 2 * size }, (_, i) => `127.0.0.1:${first + i}`)
   const clients = addresses.slice(0, size)
   const port = first + 2 * size
-  const members = yield* system === "titan" ? ofTitan(root, clients) : ofEtcd(root, clients)
-  yield* control(members, port)
+  const members = yield* system === "titan" ? ofTitan(root, clients, kind) : ofEtcd(root, clients, kind)
+  if (kind === "stoppable") yield* control(members, port)
   return {
     TEST_MEMBERS: clients.join(","),
     TEST_BRIDGES: addresses.slice(size).join(","),
-    TEST_CONTROL: `http://127.0.0.1:${port}`,
+    TEST_CONTROL: kind === "stoppable" ? `http://127.0.0.1:${port}` : "",
     TEST_WATCHES: system === "titan" ? "titan_subscriptions" : "etcd_debugging_mvcc_watcher_total"
   }
 })

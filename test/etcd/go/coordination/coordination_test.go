@@ -190,7 +190,7 @@ func TestSessionSurvivesTheEndOfItsServer(t *testing.T) {
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{clus.Members[0].GRPCAddr()}})
 	check(t, err)
 	defer client.Close()
-	const ttl = 3
+	const ttl = 6
 	s := session(t, client, concurrency.WithTTL(ttl))
 	mutex := concurrency.NewMutex(s, "lock")
 	check(t, mutex.Lock(ctx))

@@ -122,10 +122,16 @@ func (b *bridge) resume() {
 	}
 }
 
+// blackhole starts or ends the loss of data. The end breaks the connections that have lost some.
 func (b *bridge) blackhole(lost bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.lost = lost
+	if !lost {
+		for conn := range b.conns {
+			conn.Close()
+		}
+	}
 }
 
 // close refuses new connections, breaks the present ones, and waits until both are done.

@@ -153,9 +153,7 @@ func NewClusterByConfig(t testing.TB, cfg *ClusterConfig) *cluster {
 		c.Members = append(c.Members, m)
 	}
 	// The leader must be one of the members, as in a cluster of this size.
-	if cfg.Size < len(servers) && os.Getenv("NOLEAD") == "" {
-		c.WaitLeader(t)
-	}
+	c.WaitLeader(t)
 	return c
 }
 
@@ -234,6 +232,10 @@ func agreedLeader(members []*member) uint64 {
 		}
 		status, err := m.status()
 		if err != nil || status.Leader == 0 || (leader != 0 && leader != status.Leader) {
+			return 0
+		}
+		// Titan's headers show a new term up to 100 ms late, and tests compare them.
+		if status.Header.RaftTerm != status.RaftTerm {
 			return 0
 		}
 		leader = status.Leader

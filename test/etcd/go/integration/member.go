@@ -122,6 +122,16 @@ func untilNil(attempt func(ctx context.Context) error) error {
 	}
 }
 
+// Until waits for a condition. The corrections of etcd's tests call it.
+func Until(t testing.TB, holds func() bool) {
+	t.Helper()
+	for end := time.Now().Add(requestTimeout); !holds(); time.Sleep(pollInterval) {
+		if time.Now().After(end) {
+			t.Fatalf("the condition was not met within %v", requestTimeout)
+		}
+	}
+}
+
 // GRPCAddr returns the address for clients.
 func (m *member) GRPCAddr() string { return m.bridge.address }
 
@@ -270,10 +280,7 @@ func (m *member) UnpauseConnections() { m.bridge.resume() }
 func (m *member) Blackhole() { m.bridge.blackhole(true) }
 
 // Unblackhole ends Blackhole.
-func (m *member) Unblackhole() {
-	m.bridge.drop()
-	m.bridge.blackhole(false)
-}
+func (m *member) Unblackhole() { m.bridge.blackhole(false) }
 
 // InjectPartition skips the test.
 func (m *member) InjectPartition(t testing.TB, _ ...*member) {
@@ -321,6 +328,12 @@ func (m *member) Metric(string) (string, error) {
 		}
 	}
 	return "", nil
+}
+
+// HasWatches returns true if so many watches are open.
+func (m *member) HasWatches(count int) bool {
+	open, err := m.Metric("")
+	return err == nil && open == fmt.Sprint(count)
 }
 
 func (m *member) close() {

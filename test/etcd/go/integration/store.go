@@ -58,13 +58,40 @@ func empty(servers []string) (revision int64, err error) {
 				return err
 			}
 		}
-		response, err := client.Get(ctx, "/")
+		// A watch that connects again repeats the revision of its start, so no test may see that one.
+		if _, err := client.Put(ctx, unwatched, ""); err != nil {
+			return err
+		}
+		response, err := client.Delete(ctx, unwatched)
 		if err == nil {
 			revision = response.Header.Revision
 		}
 		return err
 	})
+	for i := 0; i < len(servers) && err == nil; i++ {
+		err = hasApplied(servers[i], revision)
+	}
 	return revision, err
+}
+
+// unwatched is a key that no test uses.
+const unwatched = "\x01"
+
+// hasApplied waits until a server's own store has reached a revision. Otherwise its watches could
+// deliver the changes of earlier tests.
+func hasApplied(server string, revision int64) error {
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{server}})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return untilNil(func(ctx context.Context) error {
+		response, err := client.Get(ctx, unwatched, clientv3.WithSerializable())
+		if err == nil && response.Header.Revision < revision {
+			return fmt.Errorf("%s has not reached revision %d", server, revision)
+		}
+		return err
+	})
 }
 
 func answers(server string) error {
