@@ -25,6 +25,7 @@ export const everyTest = ["{test,examples}/**/*.test.ts"]
  */
 const ofProcesses = [
   "test/{browser,chaos,cli,etcd,processes}/**/*.test.ts",
+  "test/docs/pages.test.ts",
   "test/fuzz/processes.test.ts",
   "test/readme.test.ts"
 ]

@@ -10,8 +10,12 @@ import { join } from "node:path"
 import * as Tokens from "../../src/layers/http/Tokens.ts"
 import * as Titan from "../cli/titan.ts"
 import { freePorts } from "../processes/LocalCluster.ts"
+import { strain } from "../processes/Strain.ts"
 import { temporaryDirectory } from "../processes/withCluster.ts"
 import * as Browser from "./Browser.ts"
+
+/** The page's header shows a warning about a busy machine only if all servers answer. */
+const allWork = new RegExp(`All 3 servers work|${strain}`, "i")
 
 const put = (url: string, key: string, value: string) =>
   Effect.promise(async () => {
@@ -73,7 +77,7 @@ describe.skipIf(Browser.isMissing)(`the dashboard${Browser.skipped}`, () => {
           const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
           yield* Effect.promise(async () => {
             await Browser.visit(page, `${other?.url}/ui`)
-            await page.getByText("All 3 servers work").waitFor()
+            await page.locator(".sentence strong").getByText(allWork).waitFor()
           })
           yield* leader.stop("SIGKILL")
           yield* Effect.promise(async () => {
@@ -83,7 +87,7 @@ describe.skipIf(Browser.isMissing)(`the dashboard${Browser.skipped}`, () => {
           const next = yield* cluster.leader
           yield* Effect.promise(() => page.getByText(`${next.id} was elected and leads`).first().waitFor())
           yield* leader.start
-          yield* Effect.promise(() => page.getByText("All 3 servers work").waitFor())
+          yield* Effect.promise(() => page.locator(".sentence strong").getByText(allWork).waitFor())
           assert.deepStrictEqual(problems, [])
         }).pipe(Effect.scoped)
       ),

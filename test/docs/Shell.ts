@@ -11,6 +11,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { createInterface } from "node:readline"
 import { freePorts } from "../processes/LocalCluster.ts"
+import { withoutStrain } from "../processes/Strain.ts"
 import * as Pages from "./Pages.ts"
 import { type Fence, type Page, valueOf } from "./Pages.ts"
 import { isShown } from "./Shown.ts"
@@ -81,7 +82,9 @@ const withPorts = (commands: string): string =>
  * shows, because an election or a busy machine may delay that.
  */
 const isLook = ({ text }: Fence): boolean =>
-  text.trim().split("\n").every((line) => /^titan (?:get|list|status|member list|queue list)\b[^|&;]*$/.test(line))
+  text.trim().split("\n").every((line) =>
+    /^titan (?:get|list|status|doctor|member list|queue list)\b[^|&;]*$/.test(line)
+  )
 
 /** Returns whether the fence starts `titan dev`. All pages share one such cluster. */
 const startsDev = ({ text }: Fence): boolean => text === "titan dev\n"
@@ -91,7 +94,8 @@ const runFence = (shell: Shell, page: Page, fence: Fence, ports: Ports) =>
     const output = startsDev(fence) ? (yield* (yield* Workshop).dev).output : `${shell.home}.${fence.line}.out`
     // A shell that reads its commands from a pipe reports killed jobs in more detail than one at a
     // terminal.
-    const printed = () => ports.toShown(readFileSync(output, "utf8")).replaceAll(/^bash: line \d+: .*\n/gm, "")
+    const printed = () =>
+      withoutStrain(ports.toShown(readFileSync(output, "utf8")).replaceAll(/^bash: line \d+: .*\n/gm, ""))
     const shown = shownAfter(page, fence)
     const differs = (how: string) =>
       Effect.fail(new Differs({ message: `${page.path}:${fence.line} ${how}\n${fence.text}\n${printed()}` }))

@@ -6,6 +6,7 @@ import { execFile } from "node:child_process"
 import * as Configuration from "../../../src/domain/Configuration.ts"
 import * as StorageFile from "../../../src/layers/storage/StorageFile.ts"
 import { Storage } from "../../../src/services/Storage.ts"
+import { withoutStrain } from "../../processes/Strain.ts"
 import * as Titan from "../titan.ts"
 
 const stackTrace = /\n\s+at /
@@ -45,7 +46,7 @@ describe("one server", () => {
       const listed = JSON.parse((yield* here("list", "a/", "--json")).stdout) as { items: Array<{ key: string }> }
       assert.deepStrictEqual(listed.items.map((item) => item.key), ["a/b"])
       assert.match(
-        (yield* here("status")).stdout,
+        withoutStrain((yield* here("status")).stdout),
         /n1 +Leader +\d+ .* ok\n1 of 1 voter is up, and 1 must be, so none may fail now$/
       )
       assert.deepInclude(yield* here("delete", "a/b"), { code: 0, stdout: `deleted at revision ${revision + 4}` })
