@@ -80,6 +80,8 @@ export class Connection {
     const known = this.#own.get(sql)
     if (known !== undefined) return known
     const compiled = this.database.prepare(sql)
+    // Otherwise `run` throws in Node 26 while the last rowid is too large for a number.
+    if (compiled.columns().length === 0) compiled.setReadBigInts(true)
     this.#own.set(sql, compiled)
     return compiled
   }

@@ -13,7 +13,7 @@ import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.
 import type { Functions } from "./Functions.ts"
 import { ownPrefix } from "./Guard.ts"
 import type { Recorder } from "./Recorder.ts"
-import { checkClock, checkDefinition, checkReads, checkRowids, writesVirtualTable } from "./Rules.ts"
+import { checkClock, checkDefinition, checkReads, checkRowids, checkSchema, writesVirtualTable } from "./Rules.ts"
 
 export type Executed =
   | { readonly _tag: "Ran"; readonly results: ReadonlyArray<StatementResult>; readonly mayChangeSchema: boolean }
@@ -140,6 +140,7 @@ export class Execution {
     }
     // Statements after a change of the schema, or after its rollback, may have other columns.
     if (isDefinition || (this.#mayChangeSchema && keyword === "rollback")) connection.forget()
+    if (isDefinition) checkSchema(connection, prepared)
     this.#checkRows(prepared)
     return result
   }

@@ -5,7 +5,6 @@ import type { SQLOutputValue, StatementSync } from "node:sqlite"
 import { answerBytesMax } from "../model/Limits.ts"
 import type { Work } from "../model/Messages.ts"
 import { Refusal } from "./Failures.ts"
-import { localFunctions } from "./Names.ts"
 import { DatabaseSync } from "./Sqlite.ts"
 
 /** The position of the time among the arguments of each function. */
@@ -43,11 +42,6 @@ export class Functions {
     for (const [name, as] of Object.entries(clockWords)) database.function(name, () => this.#call(as, [this.#now()]))
     database.function("random", () => this.#random(8).readBigInt64BE())
     database.function("randomblob", { useBigIntArguments: true }, (size) => this.#random(this.#integer(size)))
-    for (const name of localFunctions) {
-      database.function(name, options, () => {
-        throw new Refusal("Refused", `${name}() can differ between servers, so a write can't use it`)
-      })
-    }
   }
 
   /** Gives the following statements the time and the seed of their command. */

@@ -10,6 +10,9 @@ export const recorderName = `${ownPrefix}_recorder`
 
 export const ownNames = `names that begin with ${ownPrefix} belong to Titan`
 
+/** A table with such a name would hide one that Titan reads. */
+export const pragmaNames = "names that begin with pragma_ belong to SQLite"
+
 const ownName = new RegExp(String.raw`(?<![\w$])${ownPrefix}`, "i")
 
 /** SQLite also takes a text in single quotes as a name, so those count. */
@@ -106,12 +109,14 @@ export class Guard {
   }
 
   #function(name: string): string | undefined {
-    // `alter table` calls functions whose names begin with sqlite_.
+    if (name === "fts3_tokenizer") return "fts3_tokenizer() handles addresses in memory, so programs can't use it"
     const isInner = name === recorderName || (name.startsWith("sqlite_") && !localFunctions.has(name))
-    return this.#isWriter && !isInner && !sharedFunctions.has(name) ? onOneServer(`${name}()`) : undefined
+    return this.#isWriter && !isInner && !sharedFunctions.has(name) ? onOneServer(`${name}() is unknown or`) : undefined
   }
 
-  #module(name: string): string | undefined {
+  #module(table: string, name: string): string | undefined {
+    if (/^pragma(?:_|$)/i.test(table)) return pragmaNames
+    if (isOwn(table)) return ownNames
     if (sharedModules.has(name)) return undefined
     return `the module ${name} can differ between servers; use one of ${[...sharedModules].join(", ")}`
   }
@@ -150,7 +155,10 @@ export class Guard {
         this.sawRecursion = true
         return undefined
       case constants.SQLITE_CREATE_VTABLE:
-        return this.#module(second?.toLowerCase() ?? "")
+        return this.#module(first ?? "", second?.toLowerCase() ?? "")
+      case constants.SQLITE_CREATE_TABLE:
+      case constants.SQLITE_CREATE_VIEW:
+        if (/^pragma_/i.test(first ?? "")) return pragmaNames
     }
     if (temporary.has(action) || (database === "temp" && action === constants.SQLITE_INSERT)) return noTemporary
     const isColumn = action === constants.SQLITE_READ || action === constants.SQLITE_UPDATE

@@ -139,7 +139,8 @@ export class History {
   #write(key: bigint, sections: ReadonlyArray<Section>): void {
     const chunk = chunks.encode(sections)
     const total = this.#end.total + rowBytes + chunk.length
-    this.#connection.own(`insert into ${table} values (?, ?, ?, ?)`).run(key, this.#end.key, total, chunk)
+    const insert = this.#connection.own(`insert into ${table} values (?, ?, ?, ?)`)
+    this.#connection.unlimited(() => insert.run(key, this.#end.key, total, chunk))
     const isFull = total - this.#end.trimmed > historyBytesMax
     if (isFull) {
       const kept = `select key from ${table} where total > ? order by key limit 1`

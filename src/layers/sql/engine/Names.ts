@@ -29,10 +29,9 @@ export const sharedFunctions = setOf(`${linear}
   geopoly_area geopoly_bbox geopoly_blob geopoly_ccw geopoly_contains_point geopoly_group_bbox
   geopoly_json geopoly_overlap geopoly_regular geopoly_svg geopoly_within geopoly_xform`)
 
-/** These describe one server. The default of a column can call them, which the guard never sees. */
+/** `alter table` calls functions whose names begin with `sqlite_`, but these describe a server. */
 export const localFunctions = setOf(`
-  total_changes sqlite_version sqlite_source_id sqlite_compileoption_get sqlite_compileoption_used
-  sqlite_offset fts5_source_id fts3_tokenizer`)
+  sqlite_version sqlite_source_id sqlite_compileoption_get sqlite_compileoption_used sqlite_offset`)
 
 /** fts3 and fts4 are missing, because their work depends on which commands share a transaction. */
 export const sharedModules = setOf("fts5 fts5vocab rtree rtree_i32 geopoly")

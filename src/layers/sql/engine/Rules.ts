@@ -3,8 +3,8 @@ import type { StatementSync } from "node:sqlite"
 import { codeOf } from "../model/SqlText.ts"
 import type { Connection, Prepared } from "./Connection.ts"
 import { calledBy } from "./Cost.ts"
-import { Refusal } from "./Failures.ts"
-import { mentionsOwn, ownNames, ownPrefix } from "./Guard.ts"
+import { Refusal, toFailure } from "./Failures.ts"
+import { mentionsOwn, ownNames, ownPrefix, pragmaNames } from "./Guard.ts"
 import { quoted } from "./Recorder.ts"
 
 /** After this rowid, SQLite chooses new ones with random numbers that no seed controls. */
@@ -103,4 +103,40 @@ export const checkDefinition = ({ compiled, keyword }: Prepared): void => {
   if (keyword !== "create" && keyword !== "alter") return
   if (isDeferred(compiled.sourceSQL)) throw new Refusal("Refused", deferred)
   if (mentionsOwn(compiled.sourceSQL)) throw new Refusal("Refused", ownNames)
+  if (keyword === "alter" && /(?<![\w$])pragma_/i.test(compiled.sourceSQL)) throw new Refusal("Refused", pragmaNames)
+}
+
+/** SQLite asks the guard about the functions in defaults only from version 3.54. */
+const checkDefaults = (connection: Connection, { compiled }: Prepared): void => {
+  const sql = compiled.sourceSQL
+  if (!/\bdefault\s*\(/i.test(codeOf(sql))) return
+  const defaults = connection.own(
+    `select distinct dflt_value as value from sqlite_schema s, pragma_table_xinfo(s.name, 'main')
+     where s.type = 'table' and s.rootpage > 0 and instr(?, dflt_value)`
+  )
+  for (const { value } of defaults.all(sql)) {
+    try {
+      if (codeOf(`${value}`).includes("(")) connection.guarded(() => connection.database.prepare(`select ${value}`))
+    } catch (error) {
+      // A transaction can go on after other failures, but this statement has had its effect.
+      throw new Refusal("Refused", toFailure(error, 0).message)
+    }
+  }
+}
+
+const shadows = "select lower(name) from pragma_table_list where type = 'shadow'"
+
+/** An index there damages a full-text table, and a foreign key makes SQLite crash. */
+const onShadows = `
+  select tbl_name as name from sqlite_schema where type = 'index' and sql is not null and lower(tbl_name) in (${shadows})
+  union all select k."table" from sqlite_schema s, pragma_foreign_key_list(s.name, 'main') k
+  where s.type = 'table' and lower(k."table") in (${shadows})`
+
+/** Checks the schema after a statement has changed it. */
+export const checkSchema = (connection: Connection, prepared: Prepared): void => {
+  if (prepared.keyword !== "create" && prepared.keyword !== "alter") return
+  const find = (sql: string): unknown => connection.own(sql).get()?.["name"]
+  const shadow = find("select 1 as name from sqlite_schema where type = 'table' and rootpage = 0") && find(onShadows)
+  if (shadow) throw new Refusal("Refused", `${shadow} is part of a virtual table, so no index or key can refer to it`)
+  checkDefaults(connection, prepared)
 }

@@ -46,10 +46,11 @@ describe("the guard", () => {
     expect(copy.read(sql)).toBeInstanceOf(Array)
   })
 
-  it("refuses a fact of one server as the default of a column", () => {
-    expect(opened("create table t (a default (sqlite_version()))").write("insert into t default values")).toEqual(
-      refused
-    )
+  it.each(["sqlite_version()", "total_changes()", "uuid()"])("lets no column have the default %s", (call) => {
+    const copy = opened("create table t (a default (lower('a')), b default \"c(\")")
+    for (const sql of [`create table u (a default (1 + ${call}))`, `alter table t add c default/**/(${call})`]) {
+      expect(copy.write(sql)).toMatch(/^Refused: (?:.* can differ|no such function)/)
+    }
   })
 
   it("hides the layout of the file and the journal from writes", () => {
@@ -65,6 +66,10 @@ describe("the guard", () => {
     expect(copy.read("select * from t")).toEqual([])
     copy.write("insert into t values (1)")
     expect(copy.read("select * from t")).toEqual([[1]])
+  })
+
+  it("lets no read handle addresses in memory", () => {
+    expect(opened().read("select fts3_tokenizer(?)", ["simple"])).toEqual(refused)
   })
 
   it("lets no statement write another file", () => {

@@ -93,6 +93,27 @@ describe("definitions", () => {
     ]])
   })
 
+  it.each([
+    "create unique index i on words_docsize (sz)",
+    "create table t (a references WORDS_data)",
+    "create virtual table later using rtree (id, a, b)",
+    "alter table words rename to later"
+  ])("can't refer to the parts of a virtual table by %s", (sql) => {
+    const copy = opened(
+      "create virtual table words using fts5 (a); create table c (a references later_node, b references later_idx)"
+    )
+    expect(copy.write(sql)).toEqual(refused("part of a virtual table"))
+  })
+
+  it.each([
+    "create table pragma_table_xinfo (a)",
+    "create view Pragma_foreign_key_check as select 1",
+    "create virtual table pragma_table_list using fts5 (a)",
+    "alter table t rename to [pragma_table_list]"
+  ])("can't hide the table of a pragma by %s", (sql) => {
+    expect(opened("create table t (a)").write(sql)).toEqual(refused("belong to SQLite"))
+  })
+
   it("can't defer a foreign key", () => {
     const copy = opened("create table p (id integer primary key)")
     const key = "a references p deferrable /* ! */ initially\ndeferred"

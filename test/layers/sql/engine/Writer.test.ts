@@ -18,6 +18,13 @@ describe("the writer", () => {
     expect([asked, copy.read("select * from t")]).toEqual([2, [[1], [2]]])
   })
 
+  it("goes on after a rowid that is too large for a number", () => {
+    const copy = opened(schema)
+    expect(copy.commit(workOf([`insert into t (rowid) values (${2n ** 60n})`])))
+      .toMatchObject({ results: [{ lastInsertRowid: 2n ** 60n }] })
+    expect(copy.write("insert into t values (1) returning rowid")).toEqual([[2n ** 60n + 1n]])
+  })
+
   it("keeps a reply that is longer than a row may be", () => {
     const copy = opened(schema)
     copy.store = () => ({ isDone: false, reply: new Uint8Array(9 << 20) })
