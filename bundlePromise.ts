@@ -26,10 +26,11 @@ const sourceMaps: Plugin = {
 }
 
 /**
- * The server, with the parts that it imports at the first request for the dashboard or for metrics.
- * Another version may have replaced the package by then.
+ * The server, with the parts that it imports at the first request for the dashboard, metrics or
+ * SQL. Another version may have replaced the package by then. The databases themselves load at the
+ * start of a server that has some.
  */
-const serverParts = /[\\/](?:ServerPromises|Dashboard|WorkloadReader)\.js$/
+const serverParts = /[\\/](?:ServerPromises|Dashboard|WorkloadReader|routes[\\/]Sql)\.js$/
 
 rmSync(folder, { recursive: true, force: true })
 

@@ -102,6 +102,8 @@ export default defineConfig({
         "/comparison"
       ]]),
       group("Tutorials", [
+        ["Titan in any Node program", "/tutorials/node"],
+        ["An order and its email", "/tutorials/order-and-email"],
         ["Your own state machine", "/tutorials/state-machine"],
         ["Test it under faults", "/tutorials/testing"],
         ["A job that runs once", "/tutorials/run-once"],
@@ -109,6 +111,8 @@ export default defineConfig({
         ["HTTP from any language", "/tutorials/http"]
       ]),
       group("How to", [
+        ["Use a SQL database", "/how-to/sql"],
+        ["Kysely, Drizzle and SqlClient", "/how-to/sql-libraries"],
         ["Operate a cluster", "/OPERATING"],
         ["TLS and tokens", "/how-to/tls"],
         ["Add, replace, remove servers", "/how-to/members"],

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import { createServer } from "node:http"
 import { setImmediate as tick } from "node:timers/promises"
 import { compileFunction } from "node:vm"
-import { connect, type Queue, serve, type TitanClient, Txn } from "../../src/promise.ts"
+import { connect, type Database, type Queue, serve, type TitanClient, Txn } from "../../src/promise.ts"
 import { directory } from "../cli/titan.ts"
 import { freePorts } from "../processes/LocalCluster.ts"
 import { pageOf } from "./Pages.ts"
@@ -42,6 +42,7 @@ interface Variables extends Record<string, unknown> {
   titan: TitanClient
   id: string
   emails?: Queue
+  shop?: Database
 }
 
 const evaluate = (code: string, variables: Variables): Promise<unknown> => {
@@ -67,11 +68,12 @@ const prepare = async (code: string, variables: Variables): Promise<void> => {
 }
 
 /** Reads the first value of an iterable. Watches need a change for that. */
-const readFirst = async (iterable: AsyncIterable<unknown>, { emails, titan }: Variables): Promise<void> => {
+const readFirst = async (iterable: AsyncIterable<unknown>, { emails, shop, titan }: Variables): Promise<void> => {
   await Promise.all([
     titan.put("config/a", "1"),
     titan.putJson("users/ben", { name: "Ben" }),
-    emails?.add({ to: "ben" })
+    emails?.add({ to: "ben" }),
+    shop?.run("insert into orders (item) values ('coffee')")
   ])
   for await (const _ of iterable) break
 }
@@ -81,7 +83,7 @@ const variablesOf = (url: string, dataDirectory: string) => ({
   Txn,
   serve: (options: Parameters<typeof serve>[0]) => {
     const orders = { initial: [], apply: (state: Array<unknown>, order: unknown) => state.push(order), query: () => 1 }
-    return serve({ ...options, machines: { orders }, log: () => {} })
+    return serve({ ...options, machines: { orders }, databases: { shop: {} }, log: () => {} })
   },
   id: "n1",
   peers: { n1: url },

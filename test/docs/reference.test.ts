@@ -42,6 +42,7 @@ const promiseMembers = (): ReadonlyArray<string> => {
     titan.cache("a", { lookup: String, timeToLive: "1 minute" }),
     titan.circuitBreaker("a"),
     titan.machine("a"),
+    titan.database("a"),
     titan.schema(String)
   ]
   const ofServers: Record<keyof EmbeddedServer, true> = {

@@ -2,7 +2,7 @@
  * Programs that only talk to a cluster load nothing of a server.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { assertNone, targetOf, withoutDocstrings } from "./tree.ts"
+import { assertNone, linesWhere, sources, targetOf, withoutDocstrings } from "./tree.ts"
 
 /**
  * Returns the modules that Node loads with a module. `import type` and `import()` load nothing at
@@ -30,6 +30,33 @@ describe("clients load no server", () => {
     "src/layers/kv/Client.ts",
     "src/layers/coordination/Lock.ts",
     "src/layers/effect/queue/JobQueue.ts",
+    "src/layers/sql/Database.ts",
     "src/promise.ts"
   ])("%s", (entry) => assertNone(loadedWith(entry).filter(isOfServer)))
+})
+
+const isOfDatabases = (file: string): boolean => /^src\/layers\/sql\/(?:server|engine)\//.test(file)
+
+describe("only servers with databases load SQLite", () => {
+  it("the check finds its modules", () => {
+    assert.include(
+      loadedWith("src/layers/sql/server/Databases.ts").filter(isOfDatabases),
+      "src/layers/sql/engine/Sqlite.ts"
+    )
+  })
+
+  it.each([
+    "src/index.ts",
+    "src/promise.ts",
+    "src/testing.ts",
+    "src/cli/server/Serve.ts",
+    "src/layers/server/ServerPromises.ts"
+  ])(
+    "%s",
+    (entry) => assertNone(loadedWith(entry).filter(isOfDatabases))
+  )
+
+  it("no module imports values of node:sqlite, because bundlers would move that to the top", () => {
+    assertNone(linesWhere(sources, (line) => /^(?!import type ).*from "node:sqlite"/.test(line)))
+  })
 })
