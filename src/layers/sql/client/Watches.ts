@@ -178,7 +178,7 @@ const noTable = (table: string, type: Value | undefined): DatabaseError =>
       : `cannot watch ${table}: views, virtual tables and internal tables have no changes. Watch an ordinary table`
   })
 
-/** Returns the watches of a database, and an access whose writes wait for earlier watches to start. */
+/** Returns the watches of a database, and an access whose writes wait for them to start. */
 export const make = (access: Access) => {
   const unfixed = new Set<Start>()
   /** Looks for a table. The revision of the answer fixes the starts of all earlier watches. */

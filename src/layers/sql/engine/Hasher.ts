@@ -1,4 +1,4 @@
-/** Hashes what programs can see of a database, regardless of its pages and the version of SQLite. */
+/** Hashes the schema and rows of a database, regardless of its pages and its version of SQLite. */
 import { createHash, type Hash } from "node:crypto"
 import { Output } from "../../kv/v2/MessageBytes.ts"
 import type { TableHash } from "../model/Comparison.ts"

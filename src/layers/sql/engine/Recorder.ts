@@ -133,7 +133,7 @@ export class Recorder {
     }
   }
 
-  /** Drops the triggers of the tables that `sql` may name, because they would hold on to columns. */
+  /** Drops the triggers of the tables that `sql` may name, because they hold on to columns. */
   #uninstall(tables: ReadonlyMap<string, number>, sql: string): void {
     const text = plain(sql)
     for (const [table, id] of tables) {

@@ -11,7 +11,7 @@ import { codecOf } from "./Messages.ts"
 /** The kinds of changes, by their byte. */
 export const kinds = ["insert", "update", "delete"] as const
 
-/** Empty `rows` stand for a gap: the command has changed the table in a way that is not recorded. */
+/** Empty `rows` stand for a gap: the changes of the command are not recorded. */
 const run = struct({ revision: count, rows: bytes })
 export type Run = TypeOf<typeof run>
 

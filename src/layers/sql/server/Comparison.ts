@@ -40,7 +40,7 @@ export class Comparison {
   latest: Result | undefined
   #isChanged = false
   #running: Fiber.Fiber<void> | undefined
-  /** Set while the process is ready. It gets the revision at which the process has begun to read. */
+  /** Set while the process is ready. It gets the revision that the process reads. */
   #begun: Deferred.Deferred<number> | undefined
   #own: Hashes | undefined
   #ofLeader: Hashes | undefined
@@ -84,7 +84,7 @@ export class Comparison {
     )
   }
 
-  /** Runs between two commands. A server that is not ready, as when it catches up, takes no part. */
+  /** Runs between two commands. A server whose process is not ready takes no part. */
   #obey(command: Command, index: number): Effect.Effect<void> {
     if (this.#replica.state.revision !== index) return Effect.void
     if (command._tag === "Compared") {
