@@ -9,6 +9,7 @@
  *   the core; it takes all options but `--history` and `--rate`
  * - `--queues` is like `--programs`, but simulates only job queues, with the clients and servers of
  *   earlier releases among those of this version; it needs the git history
+ * - `--databases` simulates a SQL database beside the store, and compares it with a plain SQLite
  * - `--rate` measures how much faster than real time five nodes are simulated, without faults
  * - `--picture FILE` writes the run of `--seed`, or the failing run, as an HTML file that shows
  *   what each server did; by default, a failing run gets a file in `node_modules/.cache/titan-raft`
@@ -22,13 +23,14 @@ import * as Simulation from "../../src/testing/Simulation.ts"
 import { actKinds } from "../../src/testing/simulation/Operator.ts"
 import * as Run from "../../src/testing/simulation/Run.ts"
 import * as Swarm from "../../src/testing/simulation/Swarm.ts"
+import type { Workload } from "../../src/testing/simulation/Workload.ts"
 import { noCoverage } from "./coordination.ts"
 import * as Programs from "./programs/campaign.ts"
 import { workload, workloadWith } from "./workload.ts"
 
 const usage =
   "usage: npm run simulate -- [--seed N [--keep 1,2] [--history FILE] | --seeds N | --minutes M | --rate] " +
-  "[--programs | --queues] [--first N] [--lines N] [--picture FILE] [--json]"
+  "[--programs | --queues | --databases] [--first N] [--lines N] [--picture FILE] [--json]"
 
 class UsageError extends Error {}
 
@@ -54,6 +56,7 @@ const readFlags = () => {
       rate: { type: "boolean", default: false },
       programs: { type: "boolean", default: false },
       queues: { type: "boolean", default: false },
+      databases: { type: "boolean", default: false },
       json: { type: "boolean", default: false }
     }
   })
@@ -63,6 +66,9 @@ const readFlags = () => {
   const other = values.queues ? "--queues" : values.programs ? "--programs" : undefined
   if (other !== undefined && (values.rate || values.history !== undefined || values.picture !== undefined)) {
     throw new UsageError(`${other} can't be combined with --rate, --history or --picture`)
+  }
+  if (values.databases && (other !== undefined || values.rate)) {
+    throw new UsageError(`--databases can't be combined with ${other ?? "--rate"}`)
   }
   if (values.rate && values.picture !== undefined) throw new UsageError("--rate can't be combined with --picture")
   const minutes = values.minutes === undefined ? undefined : Number(values.minutes)
@@ -83,6 +89,7 @@ const readFlags = () => {
     rate: values.rate,
     programs: values.programs,
     queues: values.queues,
+    databases: values.databases,
     json: values.json
   }
 }
@@ -91,17 +98,25 @@ type Flags = ReturnType<typeof readFlags>
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`)
 
-const replayOf = ({ keep, seed }: Simulation.Failure): string =>
-  `npm run simulate -- --seed ${seed} --keep ${keep.join(",") || "0"}`
-
-const printFailure = (failure: Simulation.Failure, { lines }: Flags): void => {
-  print("")
-  print(Simulation.format(failure, { replay: replayOf(failure), ...(lines === undefined ? {} : { lines }) }))
+/** The clients of the runs, and the changes of their plans. */
+interface Subject {
+  readonly workload: Workload
+  readonly overrides: Swarm.Overrides
+  readonly coverage: object
 }
 
-const printPicture = (failure: Simulation.Failure, { picture }: Flags): void => {
-  const file = picture === undefined ? {} : { file: picture }
-  print(Simulation.writePicture(failure, { replay: replayOf(failure), ...file }))
+const replayOf = ({ keep, seed }: Simulation.Failure, { databases }: Flags): string =>
+  `npm run simulate -- ${databases ? "--databases " : ""}--seed ${seed} --keep ${keep.join(",") || "0"}`
+
+const printFailure = (failure: Simulation.Failure, flags: Flags): void => {
+  const { lines } = flags
+  print("")
+  print(Simulation.format(failure, { replay: replayOf(failure, flags), ...(lines === undefined ? {} : { lines }) }))
+}
+
+const printPicture = (failure: Simulation.Failure, flags: Flags): void => {
+  const file = flags.picture === undefined ? {} : { file: flags.picture }
+  print(Simulation.writePicture(failure, { replay: replayOf(failure, flags), ...file }))
 }
 
 const write = (file: string, text: string): void => {
@@ -113,9 +128,9 @@ const write = (file: string, text: string): void => {
 }
 
 /** Replays one seed with its trace. */
-const replay = (seed: number, flags: Flags): number => {
-  const plan = Swarm.plan(seed, flags.keep === undefined ? {} : { keep: flags.keep })
-  const report = Run.run(plan, workload, { trace: true, record: true })
+const replay = (seed: number, flags: Flags, subject: Subject): number => {
+  const plan = Swarm.plan(seed, { ...subject.overrides, ...(flags.keep === undefined ? {} : { keep: flags.keep }) })
+  const report = Run.run(plan, subject.workload, { trace: true, record: true })
   if (flags.history !== undefined) write(flags.history, report.history)
   const { violation } = report
   const failure: Simulation.Failure = {
@@ -179,7 +194,7 @@ function* seedsFrom(first: number, count: number) {
 const round = (value: number): string => Math.round(value).toLocaleString("en")
 
 /** Runs many seeds and reports the progress. */
-const campaign = (flags: Flags): number => {
+const campaign = (flags: Flags, { coverage, overrides, workload: clients }: Subject): number => {
   const startMs = performance.now()
   let toldMs = startMs
   const elapsedMs = () => performance.now() - startMs
@@ -196,8 +211,8 @@ const campaign = (flags: Flags): number => {
         } sessions, ${round(totals.retried)} retries, ${round(totals.expired)} expired\n`
     )
   }
-  const coverage = noCoverage()
-  const hunted = Simulation.hunt(workloadWith(coverage), {
+  const hunted = Simulation.hunt(clients, {
+    overrides,
     seeds: seedsFrom(flags.first, flags.seeds),
     onRun: (soFar) => {
       if (performance.now() - toldMs > 2000) {
@@ -246,7 +261,7 @@ const campaign = (flags: Flags): number => {
   if (flags.json) {
     const found = failure === undefined
       ? null
-      : { seed: failure.seed, property: failure.property, detail: failure.detail, replay: replayOf(failure) }
+      : { seed: failure.seed, property: failure.property, detail: failure.detail, replay: replayOf(failure, flags) }
     const wallMs = Math.round(elapsedMs())
     print(JSON.stringify({
       simulate: "campaign",
@@ -266,15 +281,22 @@ const campaign = (flags: Flags): number => {
   return failure === undefined && problems.length === 0 ? 0 : 1
 }
 
+const simulate = async (flags: Flags): Promise<number> => {
+  const run = (subject: Subject): number =>
+    flags.seed === undefined ? campaign(flags, subject) : replay(flags.seed, flags, subject)
+  const coverage = noCoverage()
+  if (!flags.databases) return run({ workload: workloadWith(coverage), overrides: {}, coverage })
+  const { overrides, withDatabases } = await import("./databases.ts")
+  return withDatabases((clients) => run({ workload: clients, overrides, coverage: {} }))
+}
+
 try {
   const flags = readFlags()
   process.exitCode = flags.programs || flags.queues
     ? Programs.main(flags, print, flags.queues ? await Programs.withReleasedQueues() : {})
     : flags.rate
     ? rate(flags)
-    : flags.seed === undefined
-    ? campaign(flags)
-    : replay(flags.seed, flags)
+    : await simulate(flags)
 } catch (error) {
   const isUsage = error instanceof UsageError || (error instanceof TypeError && "code" in error)
   if (!isUsage) throw error
