@@ -45,7 +45,7 @@ const isDue = (state: NodeState): boolean => {
   const { lastApplied, settings, snapshot, unsnapshottedBytes } = state
   const { logBytesMax, logEntriesMax, snapshotBytes, snapshotEntries, snapshotGrowthPercent } = settings
   const entries = lastApplied - snapshot.last.index
-  if (entries <= 0) return false
+  if (entries <= 0 || lastApplied < state.aheadIndex) return false
   if (2 * entries >= logEntriesMax || 2 * unsnapshottedBytes >= logBytesMax || isFull(state)) return true
   return (entries >= snapshotEntries || unsnapshottedBytes >= snapshotBytes)
     && unsnapshottedBytes * 100 >= snapshot.sizeBytes * snapshotGrowthPercent
@@ -67,10 +67,12 @@ export const makeRoom = <S extends NodeState>(state: S, turn: Turn.Turn): S =>
  * become shorter once committed entries are applied and saved in a snapshot.
  *
  * A log that is full of uncommitted entries must accept more, because a majority may need them. The
- * same holds for a follower that has lost its state, because it cannot take a snapshot.
+ * same holds for a follower that has lost its state, or whose state machine is ahead of the
+ * committed entries, because it cannot take a snapshot.
  */
 export const isMakingRoom = (state: NodeState): boolean =>
   isFull(state) && !needsSnapshot(state) && state.commitIndex > state.snapshot.last.index
+  && state.commitIndex >= state.aheadIndex
 
 /**
  * Requests a snapshot, unless one is in progress or there is nothing new to save. The first one of

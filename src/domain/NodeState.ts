@@ -30,6 +30,11 @@ export interface NodeState {
    * there (`Beginning.ts`).
    */
   readonly movesTo: LogIndex
+  /**
+   * The last entry that the state machine's own files contained at the start, or 0. A snapshot
+   * before it would hold a later state than it says.
+   */
+  readonly aheadIndex: LogIndex
   /** Persistent on all servers. */
   readonly term: Term
   readonly votedFor: NodeId | undefined
@@ -207,6 +212,7 @@ export const make = (options: {
   readonly numbering?: Numbering
   /** See `Recovered.movesTo`. */
   readonly movesTo?: LogIndex | undefined
+  readonly aheadIndex?: LogIndex
   /** The configuration in force at `prev`. */
   readonly configuration: Configuration.Configuration
   readonly hardState: HardState
@@ -230,6 +236,7 @@ export const make = (options: {
     settings,
     numbering: options.numbering ?? countingFromOne,
     movesTo: options.movesTo ?? 0,
+    aheadIndex: options.aheadIndex ?? 0,
     term: hardState.term,
     votedFor: hardState.votedFor,
     log,

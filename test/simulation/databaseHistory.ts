@@ -27,7 +27,9 @@ const staleOnes = (all: ReadonlyArray<Seen>): ReadonlyArray<string> => {
   let known = 0
   return moments.toSorted((a, b) => a.ns - b.ns).flatMap(({ ns, seen: { isWrite, n, returnNs } }) => {
     if (ns === returnNs) known = Math.max(known, n)
-    else if (n < known + Number(isWrite)) return [`Linearizability: a request at ${ns} ns has event ${n}, after ${known}`]
+    else if (n < known + Number(isWrite)) {
+      return [`Linearizability: a request at ${ns} ns has event ${n}, after ${known}`]
+    }
     return []
   })
 }
@@ -48,7 +50,9 @@ export class DatabaseHistory {
   applied({ command, index }: Committed, reply: Uint8Array): void {
     const first = this.#applied.get(index)
     if (first === undefined) this.#applied.set(index, { command: hex(command), reply: reply.slice() })
-    else if (Buffer.compare(first.reply, reply) !== 0) this.problems.push(`Equal servers: entry ${index} has two replies`)
+    else if (Buffer.compare(first.reply, reply) !== 0) {
+      this.problems.push(`Equal servers: entry ${index} has two replies`)
+    }
   }
 
   /** Runs the committed writes. Returns their results, and the balances after each event. */
@@ -58,7 +62,8 @@ export class DatabaseHistory {
     for (const [index, { command, reply }] of [...this.#applied].toSorted(([a], [b]) => a - b)) {
       const write = this.#sent.get(command)
       const outcome = write?.kind === "store" ? "Done" : orUndefined(() => replies.decode(reply))?._tag
-      if (write === undefined || outcome === "Conflict") continue
+      // A leader with the earlier program appends commands that no server can read.
+      if (write === undefined || outcome === undefined || outcome === "Conflict") continue
       const row = plain.run(write.program)
       if ((row !== undefined) !== (outcome === "Done")) {
         findings.push(`One SQLite: entry ${index} (${write.tag}) has the reply ${outcome}, instead of ${text(row)}`)

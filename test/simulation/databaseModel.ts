@@ -48,9 +48,9 @@ const event = (tag: string): Statement => ({ sql: "insert into events (tag) valu
 
 const inOrder = (...steps: ReadonlyArray<Step>): Program =>
   function*() {
-    let first: Row | undefined
-    for (const step of steps) first = { ...(yield step), ...first }
-    return first ?? {}
+    const rows: Array<Row> = []
+    for (const step of steps) rows.push(yield step)
+    return rows[0] ?? {}
   }
 
 export const setUp: Write = { tag: "", kind: "migration", program: inOrder({ sql: schema }) }

@@ -46,7 +46,10 @@ const clientsOf = (draws: Draws) => {
     subscribe: () => Stream.never
   } satisfies Partial<RaftClient["Service"]>
   const seeds = (length: number) => Uint8Array.from({ length }, () => draws.below(256))
-  return { shop: Database.make({ ...client, seeds }, "shop"), store: KeyValueClient.make(client as unknown as RaftClient["Service"]) }
+  return {
+    shop: Database.make({ ...client, seeds }, "shop"),
+    store: KeyValueClient.make(client as unknown as RaftClient["Service"])
+  }
 }
 
 type Clients = ReturnType<typeof clientsOf>
@@ -120,8 +123,11 @@ const programsOf = (history: DatabaseHistory, draws: Draws, directory: string, f
     StateMachine.useSync((machine): StateMachine["Service"] => ({
       ...machine,
       apply: (commands) =>
-        Effect.tap(machine.apply(commands), (replies) =>
-          Effect.sync(() => commands.forEach((one, i) => history.applied(one, replies[i] ?? new Uint8Array()))))
+        Effect.tap(
+          machine.apply(commands),
+          (replies) =>
+            Effect.sync(() => commands.forEach((one, i) => history.applied(one, replies[i] ?? new Uint8Array())))
+        )
     }))
   )
   // A run never closes its scopes, so `files` ends the connections that are left.

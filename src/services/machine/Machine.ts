@@ -5,7 +5,7 @@
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
-import type { LogIndex, Term } from "../../domain/Entry.ts"
+import type { EntryId, LogIndex, Term } from "../../domain/Entry.ts"
 import type { Renumbering } from "../../domain/Numbering.ts"
 import type { ProposeError, Role, SubscriptionFailed } from "../RaftErrors.ts"
 import type { Limit } from "../status/LimitAdvice.ts"
@@ -170,10 +170,13 @@ export class StateMachine extends Context.Service<StateMachine, {
    */
   readonly storeCommandOf?: (command: Uint8Array) => Uint8Array | undefined
   /**
-   * Returns true while the machine holds a later state than the node has applied, as a machine with
-   * its own files does after a restart. The node takes no snapshot meanwhile.
+   * For a machine that keeps its state in files of its own. The node calls it once, before anything
+   * else. It returns the last entry that the files contain, and the node takes no snapshot before
+   * that entry. If the log lacks the entry, the files may be of another cluster, and it returns 0.
    */
-  readonly isAhead?: () => boolean
+  readonly reopen?: (isInLog: (entry: EntryId) => boolean) => Effect.Effect<LogIndex>
+  /** Runs after a snapshot has failed, whose stream may never have begun. */
+  readonly onSnapshotFailed?: Effect.Effect<void>
   /**
    * Returns the time that the present work may take before it counts as stalled, which costs a
    * leader its leadership. The default is two election timeouts.

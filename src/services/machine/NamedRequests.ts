@@ -50,10 +50,12 @@ export const encode = (name: string, request: Uint8Array): Uint8Array => {
   return bytes
 }
 
+const decoder = new TextDecoder()
+
 /** Decodes a request to a machine. Never fails: damaged bytes only have another name. */
 export const decode = (bytes: Uint8Array): Request => {
   const end = 2 + (bytes[1] ?? 0)
-  return { name: new TextDecoder().decode(bytes.subarray(2, end)), request: bytes.subarray(end) }
+  return { name: decoder.decode(bytes.subarray(2, end)), request: bytes.subarray(end) }
 }
 
 export const encodeOpening = (opening: Opening): Uint8Array => {

@@ -156,6 +156,13 @@ const declaring = (guard: CommandGuard.CommandGuard) => (step: typeof Step.step)
   }
 }
 
+/** See `StateMachine.reopen`. */
+export const reopen = (
+  machine: StateMachine["Service"],
+  { entries, prev }: Recovered
+): Effect.Effect<number, StorageError> =>
+  refusing(machine.reopen?.(({ index, term }) => entries[index - prev.index - 1]?.term === term) ?? Effect.succeed(0))
+
 /** Restores a machine without a schema, and checks those that share its log (`NamedMachines`). */
 const openNamed = Effect.fnUntraced(function*<A>(
   machine: StateMachine["Service"],

@@ -204,9 +204,20 @@ const whileLeading = ({ machine, name, ready }: NamedMachine, leader: Leader): R
 
 const named = (limit: Limit, machine: string): Limit => ({ ...limit, name: `${machine}-${limit.name}` })
 
+/** Returns the command of the store within a command of another machine. */
+const storeCommandIn = (parts: Parts, command: Uint8Array): Uint8Array | undefined => {
+  if (!NamedRequests.isNamed(command) || NamedRequests.isOpening(command)) return undefined
+  const { name, request } = NamedRequests.decode(command)
+  return parts.get(name)?.machine.storeCommandOf?.(request)
+}
+
 /** Returns the levels of the store, which also tell the other machines when the level rises. */
 const tellingAll = (levels: Levels, parts: Parts): Levels => ({
   ...levels,
+  neededFor: (command) => {
+    const part = storeCommandIn(parts, command)
+    return Math.max(levels.neededFor(command), part === undefined ? 0 : levels.neededFor(part))
+  },
   onLevel: (level, index) => {
     levels.onLevel?.(level, index)
     for (const { machine } of parts.values()) machine.onStoreLevel?.(level)
@@ -225,6 +236,16 @@ const router = (store: Machine, parts: Parts) =>
   const part = NamedRequests.isOpening(bytes) ? undefined : parts.get(name)
   return part === undefined ? otherwise(name) : ask(part.machine, request)
 }
+
+/** Returns the members for machines with files of their own. */
+const filesOf = (all: ReadonlyArray<Machine>): Pick<Machine, "reopen" | "onSnapshotFailed"> => ({
+  reopen: (isInLog) =>
+    Effect.map(
+      Effect.all(all.flatMap(({ reopen }) => reopen === undefined ? [] : [reopen(isInLog)])),
+      (indices) => Math.max(0, ...indices)
+    ),
+  onSnapshotFailed: Effect.all(all.flatMap(({ onSnapshotFailed }) => onSnapshotFailed ?? []), { discard: true })
+})
 
 /** Returns the store together with `machines`, as the state machine of a node. */
 export const combine = (store: Machine, machines: Readonly<Record<string, Machine>>): Machine => {
@@ -276,7 +297,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
       ).pipe(Effect.andThen(Effect.never)),
     isFullFor: (command) => route(command, isFullFor, () => false),
     patienceMs: () => all.reduce((most, machine) => Math.max(most, machine.patienceMs?.() ?? 0), 0),
-    isAhead: () => all.some((machine) => machine.isAhead?.() === true),
+    ...filesOf(all),
     limits: () => [
       ...store.limits?.() ?? [],
       ...[...parts.values()].flatMap(({ machine, name }) =>

@@ -80,8 +80,8 @@ export interface Applier {
    */
   readonly renumber: (renumbering: Numbering.Renumbering) => Effect.Effect<void>
   readonly lastApplied: () => LogIndex
-  /** See `StateMachine.isAhead`. */
-  readonly isAhead: () => boolean
+  /** See `StateMachine.onSnapshotFailed`. */
+  readonly onSnapshotFailed: Effect.Effect<void>
   readonly sessions: () => Pick<Sessions, "size" | "active" | "hasRoom" | "isNew">
   readonly run: Effect.Effect<never, StorageError>
 }
@@ -439,7 +439,7 @@ export const make = Effect.fnUntraced(function*(given: Given) {
     restore: (to) => Queue.offerUnsafe(tasks, { _tag: "Restore", last: to }),
     serve: (...read) => Queue.offerUnsafe(tasks, toRead(...read)),
     lastApplied: () => last.index,
-    isAhead: () => parts.stateMachine.isAhead?.() === true,
+    onSnapshotFailed: parts.stateMachine.onSnapshotFailed ?? Effect.void,
     sessions: () => sessions,
     capture: asked((captured) => Queue.offerUnsafe(tasks, { _tag: "Capture", captured })),
     renumber: (renumbering) => asked((done) => Queue.offerUnsafe(tasks, { _tag: "Renumber", renumbering, done })),

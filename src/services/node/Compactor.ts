@@ -67,7 +67,7 @@ export interface Compactor {
 
 interface Parts {
   readonly storage: Storage["Service"]
-  readonly applier: Pick<Applier, "capture" | "isAhead" | "lastApplied" | "renumber">
+  readonly applier: Pick<Applier, "capture" | "lastApplied" | "onSnapshotFailed" | "renumber">
   readonly state: () => NodeState
   readonly offer: (event: Event) => void
   readonly counts: Counts
@@ -96,7 +96,8 @@ const reportsOfRecovered = {
  * entries trigger another attempt.
  */
 const handleFailure =
-  ({ counts, offer, state }: Parts) => (error: StorageError | SnapshotFailed): Effect.Effect<void, StorageError> => {
+  ({ applier, counts, offer, state }: Parts) =>
+  (error: StorageError | SnapshotFailed): Effect.Effect<void, StorageError> => {
     if (error._tag === "StorageError" && error.reason !== "DiskFull") return Effect.fail(error)
     counts.snapshotsFailed++
     const line = Effect.annotateLogs(
@@ -106,7 +107,9 @@ const handleFailure =
         problem: error.message
       }
     )
-    return Effect.andThen(line, Effect.sleep(failedPauseMs)).pipe(
+    return line.pipe(
+      Effect.andThen(applier.onSnapshotFailed),
+      Effect.andThen(Effect.sleep(failedPauseMs)),
       Effect.ensuring(
         Effect.sync(() => offer({ _tag: "SnapshotFailed", isUnwritable: error._tag === "SnapshotFailed" }))
       )
@@ -181,7 +184,7 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
     const latest = snapshot.last.index < taken.last.index ? taken : snapshot
     // Checked before the state is copied, because a copy that nobody reads would stay open.
     const isNew = isDamaged || applier.lastApplied() > latest.last.index
-    if (!isNew || applier.lastApplied() === 0 || applier.isAhead() || mustMove(state())) {
+    if (!isNew || applier.lastApplied() < Math.max(1, state().aheadIndex) || mustMove(state())) {
       offer({ _tag: "SnapshotFailed" })
       return latest
     }

@@ -73,13 +73,14 @@ export class ProgressRules {
     const { lastApplied, settings: { logEntriesMax }, snapshot } = after
     const applied = lastApplied - snapshot.last.index
     demand(
-      event._tag !== "Applied" || 2 * applied < logEntriesMax || after.isTakingSnapshot,
+      event._tag !== "Applied" || 2 * applied < logEntriesMax || after.isTakingSnapshot ||
+        lastApplied < after.aheadIndex,
       "a snapshot is due when half of the log's limit is applied",
       () => `${after.id} has applied ${applied} entries since its last one`
     )
     // A server that has lost its state can't take a snapshot, and a majority may need its copy.
     const isFull = Log.length(before.log) >= logEntriesMax && before.commitIndex > before.snapshot.last.index
-      && !needsSnapshot(before)
+      && !needsSnapshot(before) && before.commitIndex >= before.aheadIndex
     const isGrowing = after.log.lastIndex > before.log.lastIndex && after.log.prev.index === before.log.prev.index
     const isOwn = isLeader(after) && event._tag !== "Propose" && event._tag !== "OpenSession"
     demand(

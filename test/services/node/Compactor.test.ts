@@ -45,7 +45,7 @@ const compacting = Effect.gen(function*() {
         return { last, content: Stream.ensuring(streamOf(`state at ${last.index}`), Effect.sync(() => released++)) }
       }),
       renumber: () => Effect.void,
-      isAhead: () => false,
+      onSnapshotFailed: Effect.void,
       lastApplied: () => last.index
     },
     state: () => state,

@@ -14,6 +14,7 @@ export interface Trouble {
   readonly message: string
   /** True if trying again won't help. */
   readonly isFatal: boolean
+  readonly isDamaged?: boolean
   readonly isTimeout?: boolean
   /** The call has not begun, and its caller should send it again. */
   readonly isPassedOver?: boolean
@@ -39,7 +40,7 @@ export const perform = (target: () => object, { method, values }: Call): Answer 
     const { errcode = 0, message = String(error), name } = Object(error)
     if (!damaged.has(errcode & 0xff)) return { trouble: { message, isFatal: name === "Fatal" } }
     const advice = "Delete the file and start the server again, which rebuilds it"
-    return { trouble: { message: `${message}. ${advice}`, isFatal: true } }
+    return { trouble: { message: `${message}. ${advice}`, isFatal: true, isDamaged: true } }
   }
 }
 

@@ -4,7 +4,7 @@
  * commands that the file has already, so that sessions and the store get the same results again.
  */
 import { bytes, count, flag, list, struct, type TypeOf } from "../../kv/v2/Encoding.ts"
-import { codecOf } from "../model/Messages.ts"
+import { codecOf, orUndefined } from "../model/Messages.ts"
 import type { Connection } from "./Connection.ts"
 import { ownPrefix } from "./Guard.ts"
 
@@ -38,6 +38,9 @@ const trimRowsMax = 256
 /** An estimate of the bytes that a row needs besides its entries. */
 const rowOverhead = 24
 const rowBytes = `length(entries) + ${rowOverhead}`
+
+/** SQLite's code for a damaged file. */
+const corrupt = 11
 
 export class Journal {
   /** The size of all rows up to a revision. */
@@ -74,15 +77,25 @@ export class Journal {
     return this.#size.bytes
   }
 
+  /** Returns the entries of the row that has `index`, or of the next one. */
+  #row(index: number): ReadonlyArray<Entry> {
+    const next = this.#connection.own(`select entries from ${table} where revision >= ? order by revision limit 1`)
+    const row = this.#connection.unlimited(() => next.get(index))
+    const all = row === undefined ? [] : orUndefined(() => entries.decode(row["entries"] as Uint8Array))
+    if (all === undefined) throw Object.assign(new Error("the journal is damaged"), { errcode: corrupt })
+    return all
+  }
+
   find({ index, term }: Position): Entry | undefined {
-    if (!this.#recent.has(index)) {
-      const next = this.#connection.own(`select entries from ${table} where revision >= ? order by revision limit 1`)
-      const row = this.#connection.unlimited(() => next.get(index))
-      const all = row === undefined ? [] : entries.decode(row["entries"] as Uint8Array)
-      this.#recent = new Map(all.map((one) => [one.index, one]))
-    }
+    if (!this.#recent.has(index)) this.#recent = new Map(this.#row(index).map((one) => [one.index, one]))
     const found = this.#recent.get(index)
     return found?.term === term ? found : undefined
+  }
+
+  /** Returns the position of the last command. */
+  last(): Position {
+    const { index = 0, term = 0 } = this.#row(this.head().revision).at(-1) ?? {}
+    return { index, term }
   }
 
   /** Returns true if the file had the state at `position`, and knows all results since then. */

@@ -2,7 +2,15 @@
 import { statfsSync, statSync } from "node:fs"
 import type { Committed } from "../../../services/StateMachine.ts"
 import { resultBytesMax } from "../model/Limits.ts"
-import { type Command, decodeCommand, type Outcome, replies, storeCommandOf, type Work } from "../model/Messages.ts"
+import {
+  type Command,
+  decodeCommand,
+  orUndefined,
+  type Outcome,
+  replies,
+  storeCommandOf,
+  type Work
+} from "../model/Messages.ts"
 import { lacksRoom, slackBytes } from "../model/Size.ts"
 import { Connection } from "./Connection.ts"
 import type { Cost } from "./Cost.ts"
@@ -119,6 +127,17 @@ export class Writer {
       ...this.#head,
       bytes: Math.max(0, bytes - this.#journal.bytesAt(this.#head.revision) - this.#history.bytes)
     }
+  }
+
+  /** Returns the last command. Refuses a file with other tables, which may be their only copy. */
+  last(): Position {
+    const others = this.#connection.own(`select 1 from sqlite_schema where tbl_name not glob '${ownPrefix}*'`)
+    if (this.#head.revision === 0 && others.get() !== undefined) {
+      throw new Fatal(
+        "Titan has not written this file. Move it out of the data directory, and load it with titan sql NAME --import FILE"
+      )
+    }
+    return this.#journal.last()
   }
 
   continues(position: Position): boolean {
@@ -332,8 +351,13 @@ export class Writer {
     return this.#progress(this.#applying.next(reply))
   }
 
+  /** Leaves the files as the end of a process does, because a snapshot may be reading them. */
   close(): void {
+    // The last connection would copy the log into the main file, unless it can only read.
+    const last = orUndefined(() => new Connection(this.#path, false))
+    orUndefined(() => last?.noticeSchema())
     this.#functions.close()
     this.#connection.database.close()
+    last?.database.close()
   }
 }

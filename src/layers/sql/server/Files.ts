@@ -106,6 +106,10 @@ export class Files {
     }
   )
 
+  exists(): boolean {
+    return Fs.existsSync(this.path)
+  }
+
   /** Deletes the database. The main file goes first, because SQLite ignores a log without it. */
   remove(): Effect.Effect<void> {
     const remove = (end: string) => this.#persist(this.#call("rm", this.path + end, { force: true }))

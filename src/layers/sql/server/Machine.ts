@@ -126,7 +126,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
     whileLeading: (leader) => comparison.whileLeading(leader),
     snapshot: replica.snapshot,
     restore: (content) => replica.restore(content),
-    isAhead: () => replica.state.revision > replica.position.index,
+    reopen: (isInLog) => replica.reopen(isInLog),
+    onSnapshotFailed: replica.endSnapshot,
     isFullFor: usage.isFullFor,
     limits: usage.limits,
     status: () => {

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Latch from "effect/Latch"
 import * as Scope from "effect/Scope"
+import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import * as Reply from "../../../services/machine/Reply.ts"
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
@@ -22,10 +23,10 @@ import { Watches } from "./Watches.ts"
 
 const beginning: Position = { index: 0, term: 0 }
 
-/** The pause after an error of the disk, and the number of attempts between two lines of the log. */
+/** The pause after an error of the disk, and the attempts between two lines of the log. */
 const [pauseMs, attemptsPerLine] = [1000, 60]
 
-/** Sends the store its part of a command. Only a transaction whose conditions hold counts as done. */
+/** Sends the store its part of a command. It counts as done only if its conditions hold. */
 const applyPart = (store: ApplyToStore | undefined, { command, ...at }: Committed): Effect.Effect<StoreReply> => {
   const part = storeCommandOf(command)
   if (store === undefined || part === undefined || decoded(codecs.command, part)?._tag !== "Write") {
@@ -106,25 +107,49 @@ export class Replica {
     return Effect.map(this.#persist(this.writer.call("state", [])), (state) => void (this.state = state))
   }
 
-  /** Removes the file, unless it continues `position`. Returns true if it has done so. */
-  #makeRoom(position: Position): Effect.Effect<boolean> {
-    // A damaged file continues nothing.
-    const asked = Effect.catchIf(
-      this.writer.call("continues", [position]),
-      ({ isFatal }) => isFatal,
-      () => Effect.succeed(false)
-    )
-    return Effect.flatMap(
-      this.#persist(asked),
-      (isKept) => isKept ? Effect.succeed(false) : Effect.as(Effect.andThen(this.stop, this.#files.remove()), true)
+  /** Asks the writer about a file that may be damaged. */
+  #inspect<A>(question: Effect.Effect<A, HostError>, ifDamaged: A): Effect.Effect<A> {
+    return this.#persist(
+      Effect.catchIf(question, ({ isDamaged }) => isDamaged === true, () => Effect.succeed(ifDamaged))
     )
   }
 
+  /** The last command of the file at the start, if the log doesn't have it. */
+  #unconfirmed: number | undefined
+
+  /** See `StateMachine.reopen`. */
+  reopen(isInLog: (entry: Position) => boolean): Effect.Effect<number> {
+    if (!this.#files.exists()) return Effect.succeed(0)
+    return Effect.map(this.#inspect(this.writer.call("last", []), beginning), (last) => {
+      if (isInLog(last)) return last.index
+      this.#unconfirmed = last.index
+      return 0
+    })
+  }
+
+  /** Removes the file, unless it continues `position`. Returns true if it has done so. */
+  #makeRoom(position: Position): Effect.Effect<boolean> {
+    return Effect.gen({ self: this }, function*() {
+      // Rows that neither the snapshot nor the log has are not those of this cluster.
+      const isKept = (this.#unconfirmed ?? position.index) === position.index
+        && (yield* this.#inspect(this.writer.call("continues", [position]), false))
+      if (!isKept) yield* Effect.andThen(this.stop, this.#files.remove())
+      this.#unconfirmed = undefined
+      return !isKept
+    })
+  }
+
   #isOpen = false
+  /** A subscription may open the file at the same time as the apply loop. */
+  readonly #replacing = Semaphore.makeUnsafe(1)
 
   /** Opens the file, if no snapshot has done so. The node then begins with the first command. */
   readonly open: Effect.Effect<void> = Effect.suspend(() =>
-    this.#isOpen ? Effect.void : this.#alone(Effect.andThen(this.#makeRoom(beginning), this.#readState()))
+    this.#isOpen ?
+      Effect.void :
+      this.#replacing.withPermit(Effect.suspend(() =>
+        this.#isOpen ? Effect.void : this.#alone(Effect.andThen(this.#makeRoom(beginning), this.#readState()))
+      ))
   )
 
   get isOpen(): boolean {
@@ -192,16 +217,22 @@ export class Replica {
     return Effect.suspend(() => {
       if (scope === undefined || scope !== this.#copying) return Effect.void
       this.#copying = undefined
-      const thaw = this.present.isOpen() ? Effect.ignore(this.writer.call("thaw", [])) : Effect.void
-      return Effect.andThen(Scope.close(scope, Exit.void), thaw)
+      return Effect.andThen(Scope.close(scope, Exit.void), this.#thaw)
     })
   }
+
+  /** A call during a restore would create the file that the restore has removed. */
+  readonly #thaw: Effect.Effect<void> = Effect.suspend(() =>
+    this.present.isOpen() && this.#copying === undefined ? Effect.ignore(this.writer.call("thaw", [])) : Effect.void
+  )
+
+  /** Ends a snapshot whose stream never runs, so that the write-ahead log stops growing. */
+  readonly endSnapshot: Effect.Effect<void> = Effect.suspend(() => this.#endCopy(this.#copying))
 
   /** See `StateMachine.snapshot`. It copies no pages before its stream runs. */
   readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>> = Effect.gen({ self: this }, function*() {
     yield* this.open
-    // The node never runs the stream of a snapshot that has failed before.
-    yield* this.#endCopy(this.#copying)
+    yield* this.endSnapshot
     const scope = this.#copying = Scope.makeUnsafe()
     const sizes = yield* this.#persist(this.writer.call("freeze", []))
     this.#snapshots = [this.#snapshots[1], this.position.index]
@@ -211,7 +242,7 @@ export class Replica {
 
   /** Keeps the present file if it has the state of the snapshot, or a later one. */
   restore<E>(content: Stream.Stream<Uint8Array, E>): Effect.Effect<void, E> {
-    return Effect.suspend(() =>
+    const restoring = Effect.suspend(() =>
       this.#alone(
         Effect.flatMap(this.#files.restore(content, (position) => this.#makeRoom(position)), ({ index, term }) => {
           this.position = { index, term }
@@ -220,5 +251,6 @@ export class Replica {
         })
       )
     )
+    return Effect.andThen(this.#replacing.withPermit(restoring), this.#thaw)
   }
 }
