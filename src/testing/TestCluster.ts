@@ -220,7 +220,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   const figure3 = new Figure3(diskOf)
   figure3.configuration = first
   const watch = new Watch(figure3, diskOf, options.observe, recorder)
-  const { databaseFile, seeded, stateMachine } = yield* Program.make(options)
+  const { databaseFile, prepare, stateMachine } = yield* Program.make(options)
   const parent = yield* Scope.Scope
   const nodes = new Nodes({ ...options, stateMachine }, { ids, first, network, watch, disks, processes, parent })
   const { of, up } = nodes
@@ -239,7 +239,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   const client = yield* RaftClient.make({ endpoints: ids }, connect({ node, running, processes }))
   const cluster: TestCluster = {
     ids,
-    client: seeded(picture?.client(client) ?? client),
+    client: yield* prepare(picture?.client(client) ?? client),
     network,
     disks,
     processes,

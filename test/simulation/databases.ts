@@ -27,7 +27,7 @@ import type { RequestFailure } from "../../src/testing/simulation/SessionClient.
 import type { Overrides } from "../../src/testing/simulation/Swarm.ts"
 import type { Session, Workload } from "../../src/testing/simulation/Workload.ts"
 import { DatabaseHistory } from "./databaseHistory.ts"
-import { allEvents, drawWrite, reads, type Row, setUp, type Statement, type Write } from "./databaseModel.ts"
+import { allEvents, drawWrite, reads, type Row, setUp, type Statement, type Step, type Write } from "./databaseModel.ts"
 
 /** A snapshot has at least 16 KiB, which would take too long in the usual pieces. */
 export const overrides: Overrides = { settings: { snapshotChunkBytes: 8192, snapshotBytesPerSecondMax: 1 << 20 } }
@@ -54,7 +54,8 @@ const clientsOf = (draws: Draws) => {
 
 type Clients = ReturnType<typeof clientsOf>
 
-const stepsOf = ({ program }: Write) => [...program()]
+/** Only for programs that ignore the rows of their statements. */
+const stepsOf = ({ program }: Write): Array<Step> => [...program() as Iterable<Step>]
 
 const inTransaction = ({ program }: Write) =>
   Effect.fnUntraced(function*(tx: Database.Transaction) {

@@ -4,6 +4,7 @@
  */
 import * as Simulation from "../../src/testing/Simulation.ts"
 import { coordination } from "./coordination.ts"
+import { overrides, withDatabases } from "./databases.ts"
 import { machines, singleKeys } from "./workload.ts"
 
 export interface Found {
@@ -22,7 +23,9 @@ export const hunt = (
     : options.clients === "machines"
     ? machines
     : singleKeys
-  const { failure, runs } = Simulation.hunt(workload, { seeds, shrink: false })
+  const { failure, runs } = options.clients === "databases"
+    ? withDatabases((clients) => Simulation.hunt(clients, { seeds, overrides, shrink: false }))
+    : Simulation.hunt(workload, { seeds, shrink: false })
   if (failure === undefined) return { runs }
   const { detail, property, seed } = failure
   return { runs, found: { seed, property, detail } }

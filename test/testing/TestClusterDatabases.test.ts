@@ -7,9 +7,9 @@ import * as Database from "../../src/layers/sql/Database.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 
 const start = Effect.fnUntraced(function*(seed: number) {
-  const cluster = yield* TestCluster.make({ size: 3, seed, databases: { shop: {} } })
+  const migrations = { orders: "create table orders (item text, token default (random()))" }
+  const cluster = yield* TestCluster.make({ size: 3, seed, databases: { shop: { migrations } } })
   const shop = Database.make(cluster.client, "shop")
-  yield* TestCluster.whileTimePasses(shop.migrate("create table orders (item text, token default (random()))"))
   yield* TestCluster.whileTimePasses(shop.run("insert into orders (item) values ('tea')"))
   return { cluster, shop }
 })

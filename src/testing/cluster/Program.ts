@@ -1,6 +1,7 @@
 /** Builds the state machine of a test cluster's nodes from its options. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as References from "effect/References"
 import type * as Scope from "effect/Scope"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -19,8 +20,11 @@ import { StartingNode } from "./Nodes.ts"
 interface Program {
   readonly stateMachine: Layer.Layer<StateMachine>
   readonly databaseFile: (id: NodeId, name: string) => string
-  /** Gives the statements of a client random numbers that the cluster's seed determines. */
-  readonly seeded: <C extends Client>(client: C) => C
+  /**
+   * Begins the migrations. Returns a client whose statements wait for them, and get random numbers
+   * that the cluster's seed determines.
+   */
+  readonly prepare: <C extends Client>(client: C) => Effect.Effect<C, never, Scope.Scope>
 }
 
 const noDatabase = (name: string): never => {
@@ -32,11 +36,27 @@ const temporaryDirectory = Effect.acquireRelease(
   (directory) => Effect.sync(() => rmSync(directory, { recursive: true, force: true }))
 )
 
+const loadSql = Effect.promise(() =>
+  Promise.all([
+    import("../../layers/sql/server/Machine.ts"),
+    import("../../layers/sql/server/Databases.ts"),
+    import("../../layers/sql/server/MigrationFiles.ts")
+  ])
+)
+
+/** The longest wait of a statement for the migrations, in milliseconds. */
+const migrationsMs = 30_000
+
 const withDatabases = Effect.fnUntraced(function*(databases: Databases, { machines, seed }: Options) {
   const message = Object.keys(databases).map(nameProblem).find((problem) => problem !== undefined)
   if (message !== undefined) throw new SettingsError({ message })
-  const Machine = yield* Effect.promise(() => import("../../layers/sql/server/Machine.ts"))
+  const [Machine, Server, MigrationFiles] = yield* loadSql
   const directory = yield* temporaryDirectory
+  const described = Object.entries(databases).map(([name, { migrations = {} }]) => ({
+    name,
+    migrations: MigrationFiles.read(migrations)
+  }))
+  const { migrate, own } = Server.make(described, directory)
   const databaseFile: Program["databaseFile"] = (id, name) =>
     Object.hasOwn(databases, name) ? join(directory, id, "sql", `${name}.db`) : noDatabase(name)
   const machinesOf = (id: NodeId): Store.Machines =>
@@ -53,7 +73,11 @@ const withDatabases = Effect.fnUntraced(function*(databases: Databases, { machin
       Effect.map(StartingNode, (id) => Store.layerWithMachines({ ...machines, ...machinesOf(id) }))
     ),
     databaseFile,
-    seeded: (client) => ({ ...client, seeds })
+    prepare: (given) => {
+      const client = { ...given, seeds }
+      const migrating = Effect.provideService(migrate(client, client), References.MinimumLogLevel, "Warn")
+      return Effect.as(Effect.forkScoped(migrating), { ...client, ownDatabases: own("the test cluster", migrationsMs) })
+    }
   }
   return program
 })
@@ -67,6 +91,6 @@ export const make = (options: Options): Effect.Effect<Program, never, Scope.Scop
   return databases !== undefined ? withDatabases(databases, options) : Effect.succeed({
     stateMachine: stateMachine ?? Store.layerWithMachines(machines ?? {}),
     databaseFile: (_, name) => noDatabase(name),
-    seeded: (client) => client
+    prepare: Effect.succeed
   })
 }

@@ -77,7 +77,7 @@ describe("queries that leave the state", () => {
       const end = yield* Deferred.make<void>()
       let running = 0
       const query: Machine["query"] = Effect.fnUntraced(function*(asked) {
-        yield* (yield* CurrentRead).leave ?? assert.fail()
+        yield* (yield* CurrentRead)?.leave ?? assert.fail()
         running++
         return yield* Effect.as(Deferred.await(end), asked)
       })

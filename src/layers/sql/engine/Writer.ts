@@ -355,7 +355,7 @@ export class Writer {
   close(): void {
     // The last connection would copy the log into the main file, unless it can only read.
     const last = orUndefined(() => new Connection(this.#path, false))
-    orUndefined(() => last?.noticeSchema())
+    orUndefined(() => last?.own("pragma schema_version").get())
     this.#functions.close()
     this.#connection.database.close()
     last?.database.close()

@@ -211,7 +211,7 @@ describe("a snapshot", () => {
   it.effect("that has failed before its stream holds back no checkpoints", () =>
     Effect.gen(function*() {
       const { grows, replica } = yield* running
-      yield* replica.snapshot
+      yield* Effect.asVoid(replica.snapshot)
       yield* replica.endSnapshot
       assert.isTrue(yield* grows(4))
     }))
