@@ -8,7 +8,7 @@ import { TextCache } from "../model/TextCache.ts"
 import type { Value } from "../model/Values.ts"
 import { type Cost, costOf, type Instruction } from "./Cost.ts"
 import { codeOf, Refusal } from "./Failures.ts"
-import { Guard, mentionsOwn, recorderName } from "./Guard.ts"
+import { Guard, mentionsOwn, ownPrefix, recorderName } from "./Guard.ts"
 import { DatabaseSync } from "./Sqlite.ts"
 
 /** A compiled statement. */
@@ -20,6 +20,7 @@ export interface Prepared {
   readonly written: ReadonlyArray<string>
   readonly mentionsOwn: boolean
   readonly changesStatistics: boolean
+  readonly isRecursive: boolean
   cost?: Cost
   /** The functions that must not read the clock. See `checkClock`. */
   clockFaults?: ReadonlySet<string | undefined>
@@ -55,6 +56,9 @@ const deniedCodes: ReadonlySet<number> = new Set([1, 23])
 
 /** The longest wait for a lock. Only the recovery of a log after a crash holds one against readers. */
 const busyMs = 1000
+
+/** A temporary table of the writer, whose rows set `changes()` and `last_insert_rowid()`. */
+export const countersTable = `${ownPrefix}_reset`
 
 const reserved = new RegExp(recorderName, "i")
 
@@ -160,16 +164,25 @@ export class Connection {
     const [first, keyword] = [firstOf(text), keywordOf(text)]
     if (first.includes("\0")) throw new Refusal("Statement", "the statement contains the character U+0000")
     this.guard.written.clear()
-    this.guard.sawStatistics = false
+    this.guard.sawStatistics = this.guard.sawRecursion = false
     const compiled = this.guarded(() => this.database.prepare(first), keyword === "pragma")
-    const [written, changesStatistics] = [[...this.guard.written], this.guard.sawStatistics]
+    const { sawRecursion: isRecursive, sawStatistics: changesStatistics } = this.guard
+    const written = [...this.guard.written]
     if (reserved.test(compiled.sourceSQL)) throw new Refusal("Refused", `the name ${recorderName} belongs to Titan`)
     compiled.setReturnArrays(true)
     compiled.setReadBigInts(true)
     compiled.setAllowBareNamedParameters(false)
     const columns = compiled.columns().map(({ name }) => name)
     const source = compiled.sourceSQL
-    const prepared = { compiled, columns, keyword, written, changesStatistics, mentionsOwn: mentionsOwn(source) }
+    const prepared = {
+      compiled,
+      columns,
+      keyword,
+      written,
+      changesStatistics,
+      isRecursive,
+      mentionsOwn: mentionsOwn(source)
+    }
     return [prepared, fromStatement(text.slice(source.length))]
   }
 
@@ -182,18 +195,37 @@ export class Connection {
     return prepared.keyword === "pragma" || this.guard.isMigration ? prepared : this.#prepared.set(sql, prepared)
   }
 
+  /** Returns the values of `changes()` and `last_insert_rowid()`. */
+  counters(): { readonly changes: bigint; readonly lastInsertRowid: bigint } {
+    const counts = this.own("select changes() as changes, last_insert_rowid() as lastInsertRowid")
+    counts.setReadBigInts(true)
+    return counts.get() as never
+  }
+
+  /** Gives the counters the same values on every connection. */
+  resetCounters(): void {
+    this.own(`replace into temp.${countersTable} values (0)`).run()
+  }
+
   programOf({ compiled }: Prepared): ReadonlyArray<Instruction> {
-    return this.guarded(() => this.database.prepare(`explain ${compiled.sourceSQL}`).all()) as never
+    const { changes, lastInsertRowid } = this.counters()
+    const program = this.guarded(() => this.database.prepare(`explain ${compiled.sourceSQL}`).all())
+    // To explain a write clears `changes()`, and only some servers explain it. Only rows can set it.
+    if (changes !== this.counters().changes) {
+      const rows = "with recursive c (n) as (select 1 union all select n + 1 from c where n < ?)"
+      this.own(`delete from temp.${countersTable}`).run()
+      this.own(`${rows} replace into temp.${countersTable} select ? from c`).run(changes, lastInsertRowid)
+    }
+    return program as never
   }
 
   costOf(prepared: Prepared): Cost {
     if (prepared.keyword === "explain") return { isWrite: false, isBrief: false, isRecursive: false }
     if (prepared.cost !== undefined) return prepared.cost
     const sequence = this.own("select rootpage from sqlite_schema where name = 'sqlite_sequence'").get()
-    this.guard.sawRecursion = false
     const program = this.programOf(prepared)
     const root = Number(sequence?.["rootpage"] ?? -1)
-    return prepared.cost = costOf(program, this.guard.sawRecursion, root)
+    return prepared.cost = costOf(program, prepared.isRecursive, root)
   }
 
   /** Runs a statement that has columns. */

@@ -7,7 +7,7 @@ import type { Failure, Seen, Statement, StatementResult, Work } from "../model/M
 import { wholeRealsOf } from "../model/Rows.ts"
 import { codeOf, fromStatement } from "../model/SqlText.ts"
 import { narrowed, type Value, value } from "../model/Values.ts"
-import { argumentsOf, type Budget, type Connection, type Prepared } from "./Connection.ts"
+import { argumentsOf, type Budget, type Connection, countersTable, type Prepared } from "./Connection.ts"
 import type { Cost } from "./Cost.ts"
 import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.ts"
 import type { Functions } from "./Functions.ts"
@@ -62,7 +62,7 @@ export class Execution {
 
   /** Creates the table that `run` needs. */
   static prepare({ database }: Connection): void {
-    database.exec(`create temp table ${ownPrefix}_reset (id integer primary key)`)
+    database.exec(`create temp table ${countersTable} (id integer primary key)`)
   }
 
   constructor(connection: Connection, functions: Functions, recorder: Recorder, costs?: Array<Cost>) {
@@ -97,7 +97,7 @@ export class Execution {
     if (keyword === "select") return { ...noResult, columns, rows }
     const counted = columns.length === 0
       ? connection.guarded(() => compiled.run(...argumentsOf(statement)), keyword === "pragma")
-      : this.#counted()
+      : connection.counters()
     const isChange = changingRows.has(keyword) && (keyword !== "with" || connection.costOf(prepared).isWrite)
     const lastInsertRowid = narrowed(BigInt(counted.lastInsertRowid))
     return { columns, rows, changes: isChange ? Number(counted.changes) : 0, lastInsertRowid }
@@ -120,9 +120,12 @@ export class Execution {
 
   #step(prepared: Prepared, statement: Statement, budget: Budget): StatementResult {
     const connection = this.#connection
-    const { keyword } = prepared
+    const { isRecursive, keyword } = prepared
     if (keyword === "explain") throw new Refusal("Refused", "explain is possible only outside of a transaction")
-    this.#costs?.push(connection.costOf(prepared))
+    // A migration is never brief, and reading its programs would take longer than running them.
+    this.#costs?.push(
+      connection.guard.isMigration ? { isWrite: true, isBrief: false, isRecursive } : connection.costOf(prepared)
+    )
     const isDefinition = changingSchema.has(keyword)
     if (isDefinition) checkDefinition(prepared)
     else if (prepared.mentionsOwn) checkReads(connection, prepared)
@@ -143,12 +146,6 @@ export class Execution {
     if (isDefinition) checkSchema(connection, prepared)
     this.#checkRows(prepared)
     return result
-  }
-
-  #counted(): { readonly changes: number | bigint; readonly lastInsertRowid: number | bigint } {
-    const counts = this.#connection.own("select changes() as changes, last_insert_rowid() as lastInsertRowid")
-    counts.setReadBigInts(true)
-    return counts.get() as never
   }
 
   #statement(statement: Statement, budget: Budget): StatementResult {
@@ -198,7 +195,7 @@ export class Execution {
     const budget = { bytes: this.#costs === undefined ? resultBytesMax : answerBytesMax }
     this.#recorder.begin()
     // `last_insert_rowid()` and `changes()` must not tell what this connection has run before.
-    connection.own(`replace into temp.${ownPrefix}_reset values (0)`).run()
+    connection.resetCounters()
     connection.guard.isMigration = isMigration
     try {
       if (statements.length > batchStatementsMax) throw new Refusal("Limit", "the batch has too many statements")

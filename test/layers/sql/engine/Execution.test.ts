@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest"
 import type { Statement } from "../../../../src/layers/sql/model/Messages.ts"
-import { workOf } from "./copy.ts"
+import { brief, workOf } from "./copy.ts"
 import { opened } from "./opened.ts"
 
 const family = `
@@ -84,6 +84,16 @@ describe("statements", () => {
     expect([insert(1), insert(2)]).toEqual([expect.stringMatching(/UNIQUE/), [[2]]])
     const parse = (text: string) => copy.read("select json(?)", [text])
     expect([parse("{"), parse("1")]).toEqual(["Statement: malformed JSON", [["1"]]])
+  })
+
+  it("see the changes of the one before, also at their first use and in a rehearsal", () => {
+    const copy = opened(family)
+    const texts = [
+      "insert into parents (name) values (date('now')), (2)",
+      "update parents set name = changes() || last_insert_rowid() where id = 1 returning name"
+    ]
+    expect([brief(copy.rehearse(...texts)), copy.write(...texts)]).toEqual([[["23"]], [["23"]]])
+    expect(opened(family).write(...texts)).toEqual([["23"]])
   })
 
   it("keep values exactly", () => {

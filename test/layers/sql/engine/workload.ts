@@ -89,10 +89,12 @@ export const drawWork = (below: (max: number) => number, isPlain: boolean): Work
     const sql = texts[below(below(3) === 0 ? 10 : texts.length)] ?? ""
     return { sql, values: sql.split("?").slice(1).map(() => below(20)), ...(below(4) === 0 && { isFirst: true }) }
   }
+  const statements = Array.from({ length: below(2) === 0 ? 1 : 1 + below(4) }, statement)
+  if (!isPlain) statements.push({ sql: "select changes(), last_insert_rowid()", values: [] })
   return {
     timeMs: timeMs + below(1e9),
     seed: Uint8Array.of(below(256)),
-    statements: Array.from({ length: below(2) === 0 ? 1 : 1 + below(4) }, statement),
+    statements,
     ...(!isPlain && below(30) === 0 && { isMigration: true })
   }
 }
