@@ -98,6 +98,21 @@ const databasesMax = 1000
  * Returns a database of the cluster that `client` reaches. Throws a `SettingsError` for an invalid
  * name.
  *
+ * **Example** (Using the database of a test cluster)
+ *
+ * ```ts
+ * import { Effect } from "effect"
+ * import { Database } from "titan-raft"
+ * import { TestCluster } from "titan-raft/testing"
+ *
+ * const program = Effect.gen(function*() {
+ *   const cluster = yield* TestCluster.make({ size: 1, databases: { shop: {} } })
+ *   return yield* Database.make(cluster.client, "shop").get("select 1 + 1 as sum")
+ * }).pipe(Effect.scoped)
+ *
+ * await Effect.runPromise(program) // => { sum: 2 }
+ * ```
+ *
  * @category constructors
  * @since 0.2.0
  */
