@@ -2,6 +2,7 @@
  * Judges a cluster by the answers of its servers. A server of an earlier version lacks some fields,
  * which is never a problem. `Problems.ts` has the thresholds and the words.
  */
+import { groupBy } from "effect/Array"
 import * as ClusterHealth from "../status/ClusterHealth.ts"
 import { measureLag } from "../status/FollowerLag.ts"
 import * as Limits from "../status/LimitAdvice.ts"
@@ -66,10 +67,10 @@ const differingDatabases = (statuses: Statuses): Findings => {
   const results = statuses.flatMap((status) =>
     databasesIn(status).flatMap(({ comparison, name }) => comparison ? { comparison, name, id: status.id } : [])
   )
-  return [...Map.groupBy(results, (one) => `${one.name} ${one.comparison.revision}`).values()].flatMap((all) => {
-    const groups = [...Map.groupBy(all, ({ comparison }) => comparison.hash).values()]
+  return Object.values(groupBy(results, (one) => `${one.name} ${one.comparison.revision}`)).flatMap((all) => {
+    const groups = Object.values(groupBy(all, ({ comparison }) => comparison.hash))
     if (groups.length < 2) return []
-    const majority = groups.find(({ length }) => 2 * length > all.length) ?? []
+    const majority: typeof results = groups.find(({ length }) => 2 * length > all.length) ?? []
     const odd = idsOf(all.filter((one) => !majority.includes(one)))
     const tables = listed([...new Set(all.flatMap(({ comparison }) => comparison.differing))])
     const hasMajority = majority.length > 0

@@ -25,14 +25,18 @@ class Page {
   readonly previous: bigint
   readonly last: bigint
   readonly bytes: number
-  readonly tables: ReadonlyMap<string, ReadonlyArray<Section>>
+  readonly tables = new Map<string, Array<Section>>()
   readonly #messages = new Map<string | undefined, Uint8Array>()
 
   constructor([chunks, bytes]: ReturnType<typeof chunksAfter>) {
     this.previous = chunks[0]?.previous ?? 0n
     this.last = chunks.at(-1)?.key ?? 0n
     this.bytes = bytes
-    this.tables = Map.groupBy(chunks.flatMap(({ sections }) => sections), ({ table }) => table)
+    for (const section of chunks.flatMap(({ sections }) => sections)) {
+      const sections = this.tables.get(section.table) ?? []
+      sections.push(section)
+      this.tables.set(section.table, sections)
+    }
   }
 
   messageFor(table: string): Uint8Array {
