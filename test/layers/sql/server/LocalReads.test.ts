@@ -22,10 +22,11 @@ describe("a stale read in a server's program", { tags: "slow" }, () => {
         const shop = titan.database("shop")
         await shop.migrate("create table t (id integer primary key, a); insert into t values (1, 9007199254740993)")
         await shop.get(sql, [], stale)
-        const loop = { hasRun: false, reads: 0 }
+        const loop = { hasRun: false }
         setImmediate(() => loop.hasRun = true)
-        while (!loop.hasRun && loop.reads++ < 100_000) {
+        for (let reads = 0; reads < 100_000; reads++) {
           assert.deepEqual(await shop.get(sql, [], stale), { id: 1, a: 9007199254740993n })
+          if (loop.hasRun) break
         }
         assert.isTrue(loop.hasRun)
         const { revision } = await shop.run("alter table t rename a to b")
