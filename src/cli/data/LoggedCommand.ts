@@ -130,9 +130,6 @@ const statementText = ({ names, sql, values }: Sql.Statement): string => {
 
 const describeSql = (database: string, command: Sql.Command, store: Uint8Array | undefined): Described => {
   const start = `database ${JSON.stringify(database)}:`
-  if (command._tag !== "Write") {
-    return { json: { database, ...toJson(command) }, text: [start, ...fields(command)].join(" ") }
-  }
   const { statements, ...work } = command.work
   const joint = store === undefined ? undefined : describeStore(store)
   const listed = statements.map(({ names, sql, values }) => ({

@@ -137,8 +137,8 @@ export class Import {
   })
 
   /**
-   * Skips the rehearsal, which takes five times as long as the insert. An insert has no loop as long
-   * as the schema is that of `proof`, in which the new tables have no triggers.
+   * Skips the rehearsal, which takes five times as long as the insert. An insert ends quickly in
+   * the schema of `proof`, because the new tables have no triggers yet.
    */
   #insert(statement: Statement): Effect.Effect<unknown, Database.SqlFailure> {
     const proof = this.#proof

@@ -38,7 +38,7 @@ class Insert {
   readonly values: Array<Value> = []
   bytes = 0
 
-  /** Returns the expression for a value. Messages can't tell 1.0 from 1, and their text is UTF-8. */
+  /** Returns the expression for a value. Messages can't tell 1.0 from 1, and have only UTF-8. */
   #bind(value: SQLOutputValue, isSwapped: boolean): string {
     if (value === null) return "null"
     if (Object.is(value, -0)) return "-0.0"
@@ -65,7 +65,7 @@ export class SourceFile {
    * This is not possible in a UTF-16 file, whose text needs a conversion.
    */
   readonly #isSwapped: boolean
-  /** Everything but the tables of SQLite, of its modules, and of Titan, in the order of creation. */
+  /** All but the tables of SQLite, its modules and Titan, in the order of creation. */
   readonly definitions: ReadonlyArray<Definition>
 
   /** Throws if the file is no database. All later calls see the state of this moment. */
@@ -165,7 +165,7 @@ export class SourceFile {
     if (insert.rows.length > 0) yield finish(insert)
   }
 
-  /** Returns the statements that give a full-text table its settings, and the index of its content. */
+  /** Returns the statements that set up a full-text table, and index its content. */
   fullText(table: Definition): ReadonlyArray<Statement> {
     const name = quoted(table.name)
     const settings = isFullText(table)
@@ -177,7 +177,7 @@ export class SourceFile {
     ]
   }
 
-  /** Returns the statements for the counters of `autoincrement`, and for the numbers in the header. */
+  /** Returns the statements for the counters of `autoincrement` and of the header. */
   counters(): ReadonlyArray<Statement> {
     const hasSequences = this.#all("select 1 from sqlite_schema where name = 'sqlite_sequence'").length > 0
     const sequences = hasSequences ? this.#all("select name, seq from sqlite_sequence") : []

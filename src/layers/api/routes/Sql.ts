@@ -135,7 +135,7 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
   return yield* JsonText.respond(text, staleness)
 })
 
-/** These errors hide their messages from the clients of a program, but the caller here needs them. */
+/** These errors hide their messages from a program's clients, but this caller needs them. */
 export const answer = (node: Node, options: Options, asked: Asked) =>
   Effect.catchTags(run(node, options, asked), {
     DatabaseError: ({ _tag, code, message, outcome, position, reason }) =>

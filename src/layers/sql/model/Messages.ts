@@ -48,7 +48,7 @@ export type Statement = TypeOf<typeof statement>
 
 /** Statements that run as one transaction, with the time and the random numbers that they get. */
 const work = struct({ timeMs: count, seed: bytes, statements: list(statement) }, {
-  /** Checks foreign keys only at the end, so that tables can be rebuilt. Has a longer time limit. */
+  /** Checks foreign keys only at the end, so that tables can be rebuilt. Has more time. */
   isMigration: flag,
   /** This migration is a step of an import, and a later step checks the foreign keys. */
   isUnchecked: flag

@@ -84,7 +84,7 @@ export class Exports {
     return Stream.concat(Stream.succeed(exportHeads.encode({ revision, bytes: size })), pieces(file))
   })
 
-  /** Returns a message of `exportHeads`, and then the bytes of a file with at least this revision. */
+  /** Returns a message of `exportHeads`, and then a file with at least this revision. */
   send(minRevision: number): Stream.Stream<Uint8Array, SubscriptionFailed> {
     return Stream.unwrap(Effect.andThen(this.#turn, () => this.#copy(minRevision)))
   }

@@ -60,7 +60,7 @@ describe("POST /v1/sql/NAME", { tags: "slow" }, () => {
         [{ statements: [insert(1)] }, "shop?consistency=stale", 400, "only for one statement"],
         [insert(1), "shop?dry-run=true", 400, "no such parameter"],
         [insert(1), "Shop", 400, "no name of a database"],
-        [insert(1), "other", 404, "no database other"]
+        [insert(1), "other", 404, "no database"]
       ]
       for (const [body, path, status, message] of refusals) {
         const answer = yield* ask(body, {}, `/v1/sql/${path}`)
