@@ -25,12 +25,12 @@ const [leasing, shutdown, watch] = [ofClient("leasing"), ofClient("server_shutdo
 
 /** A write whose caller has given up may still be applied, even between the test's next reads. */
 const writesInFlight = [
-  leasing("testLeasingDeleteRangeContend", "putkv.Put(ctx,", "putkv.Put(context.TODO(),"),
-  leasing("testLeasingDeleteRangeContend", "putkv.Get(ctx,", "putkv.Get(context.TODO(),"),
+  leasing("testLeasingDeleteRangeContend", "putkv.Put(ctx,", "putkv.Put(context.Background(),"),
+  leasing("testLeasingDeleteRangeContend", "putkv.Get(ctx,", "putkv.Get(context.Background(),"),
   leasing(
     "TestLeasingReconnectOwnerConsistency",
     "lresp, lerr :=",
-    `integration.Until(t, func() bool { _, err := clus.Client(0).Put(context.TODO(), "last", ""); return err == nil }); lresp, lerr :=`
+    `integration.Until(t, func() bool { _, err := clus.Client(0).Put(context.Background(), "last", ""); return err == nil }); lresp, lerr :=`
   )
 ]
 
@@ -69,7 +69,7 @@ const missingWaits = [
   watch(
     "TestWatchWithRequireLeader",
     "clus.Members[1].Stop(t)",
-    `integration.Until(t, func() bool { got, err := liveClient.Get(context.TODO(), "foo", clientv3.WithSerializable()); return err == nil && got.Count == 1 }); clus.Members[1].Stop(t)`
+    `integration.Until(t, func() bool { got, err := liveClient.Get(context.Background(), "foo", clientv3.WithSerializable()); return err == nil && got.Count == 1 }); clus.Members[1].Stop(t)`
   ),
   // `Stop` has waited for the end of the term. Titan accepts watches for only 1.5 seconds after it.
   watch("TestWatchWithRequireLeader", "tickDuration := 10 * time.Millisecond", "tickDuration := time.Duration(0)")

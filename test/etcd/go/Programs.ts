@@ -163,8 +163,8 @@ export const build = Effect.fnUntraced(
           cwd: folderOf(name),
           env: { ...process.env, ...env },
           maxBuffer: 2 ** 28
-        }, (_, stdout, stderr) => {
-          const output = stdout + stderr
+        }, (error, stdout, stderr) => {
+          const output = stdout + stderr + (error?.signal ? `\nended by ${error.signal}` : "")
           resume(Effect.succeed({ output, result: resultOf(output) }))
         })
         return Effect.sync(() => void child.kill("SIGKILL"))
