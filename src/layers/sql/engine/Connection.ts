@@ -54,7 +54,7 @@ const tooMuch = (what: string): Refusal =>
 /** SQLite's codes for a statement that the guard has denied. */
 const deniedCodes: ReadonlySet<number> = new Set([1, 23])
 
-/** The longest wait for a lock. Only the recovery of a log after a crash holds one against readers. */
+/** The longest wait for a lock. Readers wait only while a log is recovered after a crash. */
 const busyMs = 1000
 
 /** A temporary table of the writer, whose rows set `changes()` and `last_insert_rowid()`. */
@@ -210,7 +210,7 @@ export class Connection {
   programOf({ compiled }: Prepared): ReadonlyArray<Instruction> {
     const { changes, lastInsertRowid } = this.counters()
     const program = this.guarded(() => this.database.prepare(`explain ${compiled.sourceSQL}`).all())
-    // To explain a write clears `changes()`, and only some servers explain it. Only rows can set it.
+    // Explaining a write clears `changes()`, but not every server explains it. So set it again.
     if (changes !== this.counters().changes) {
       const rows = "with recursive c (n) as (select 1 union all select n + 1 from c where n < ?)"
       this.own(`delete from temp.${countersTable}`).run()

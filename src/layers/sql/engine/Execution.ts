@@ -204,7 +204,7 @@ export class Execution {
         if (result === undefined) return { _tag: "Conflict" }
         results.push(result)
       }
-      // A savepoint makes fts5 write what it has collected, so that its errors belong to this command.
+      // A savepoint makes fts5 flush its index, so that its errors belong to this command.
       if (this.#hasVirtualWrites) connection.own(`savepoint ${ownPrefix}_flush`).run()
       if (isMigration && !isUnchecked) this.#checkForeignKeys()
       return { _tag: "Ran", results, mayChangeSchema: this.#mayChangeSchema }
