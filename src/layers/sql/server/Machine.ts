@@ -52,6 +52,7 @@ const answering = (
   const limitOf = (query: Asked): number =>
     query._tag === "Rehearse" && query.work.isMigration === true ? migrationMsMax : statementMsMax
   const answer = (query: Asked): Effect.Effect<Uint8Array> => {
+    if (!replica.isOpen) return Effect.andThen(replica.open, () => answer(query))
     const limitMs = limitOf(query)
     const asked: Effect.Effect<Uint8Array, HostError> = query._tag === "Rehearse"
       ? replica.rehearse(query.work, limitMs, usage.bytesMax)
@@ -69,7 +70,6 @@ const answering = (
       : gate.around(() => answer(query))
   const ask = (query: Query, read: ReadContext | undefined): Effect.Effect<Uint8Array> => {
     if (query._tag === "Fetch") return tickets.fetch(query.ticket)
-    if (!replica.isOpen) return Effect.andThen(replica.open, () => ask(query, read))
     const outcome = query._tag === "Read"
       ? replica.readers.readAtOnce(query.statement, replica.state, replica.isIdle)
       : undefined

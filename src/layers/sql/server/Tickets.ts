@@ -2,6 +2,7 @@
  * Keeps the answers of slow statements until their clients fetch them. Clients send reads in
  * batches and expect an answer within a second, so a slow statement first gets a ticket.
  */
+import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
@@ -56,21 +57,23 @@ export class Tickets {
    * statement can hold up commands, and with them the requests of its client.
    */
   run(answer: Effect.Effect<Uint8Array>, blocksMs: number): Effect.Effect<Uint8Array> {
-    return Effect.callback((resume) => {
-      const fiber = Effect.runFork(answer)
-      const exit = fiber.pollUnsafe()
-      if (exit !== undefined) return resume(exit)
-      // Only statements in other processes take time, and no test clock controls these.
-      const timer = setTimeout(() => {
-        ignore()
-        resume(Effect.succeed(this.#issue(fiber, blocksMs)))
-      }, promptMs)
-      const ignore = fiber.addObserver((ended) => {
-        clearTimeout(timer)
-        resume(ended)
+    return Effect.contextWith((context: Context.Context<never>) =>
+      Effect.callback((resume) => {
+        const fiber = Effect.runForkWith(context)(answer)
+        const exit = fiber.pollUnsafe()
+        if (exit !== undefined) return resume(exit)
+        // Only statements in other processes take time, and no test clock controls these.
+        const timer = setTimeout(() => {
+          ignore()
+          resume(Effect.succeed(this.#issue(fiber, blocksMs)))
+        }, promptMs)
+        const ignore = fiber.addObserver((ended) => {
+          clearTimeout(timer)
+          resume(ended)
+        })
+        return Effect.sync(() => fiber.interruptUnsafe())
       })
-      return Effect.sync(() => fiber.interruptUnsafe())
-    })
+    )
   }
 
   fetch(ticket: string): Effect.Effect<Uint8Array> {
