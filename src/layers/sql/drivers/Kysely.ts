@@ -123,7 +123,7 @@ class Adapter extends Kysely.SqliteAdapter {
 
 class Introspector extends Kysely.SqliteIntrospector {
   override async getTables(options?: Kysely.DatabaseMetadataOptions): Promise<Array<Kysely.TableMetadata>> {
-    return (await super.getTables(options)).filter(({ name }) => !name.startsWith("_titan"))
+    return (await super.getTables(options)).filter(({ name }) => !/^(?:_titan|titan_migrations$)/.test(name))
   }
 }
 

@@ -130,6 +130,7 @@ describe("the dialect of Kysely", { concurrent: false }, () => {
   })
 
   it("lists only the program's tables", async () => {
+    await server.shop.run("create table titan_migrations (name text)")
     const tables = await open().introspection.getTables()
     assert.deepEqual(tables.map(({ name }) => name), ["orders", "stock"])
     assert.deepInclude(tables[0]?.columns[0], { name: "id", isAutoIncrementing: true })

@@ -1,4 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
+import * as Arr from "effect/Array"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -153,7 +154,7 @@ describe("withTransaction", () => {
   test(
     "runs again after a conflict, with one job and one afterCommit",
     Effect.fn(function*(sql, shop) {
-      const emails = yield* JobQueue.make({ name: "emails", payload: Schema.Number })
+      const emails = yield* JobQueue.make({ name: "emails", payload: Schema.Int })
       const [ids, after, closed] = [[] as Array<string>, [] as Array<unknown>, [] as Array<number>]
       yield* sql.withTransaction(Effect.gen(function*() {
         const count = (yield* names(sql)).length
@@ -261,13 +262,13 @@ describe("withTransaction", () => {
 })
 
 describe("Effect's modules for SQL", () => {
-  const User = Schema.Struct({ id: Schema.Number, name: Schema.String })
+  const User = Schema.Struct({ id: Schema.Int, name: Schema.String })
 
   test(
     "SqlModel inserts, updates, finds and deletes",
     Effect.fn(function*() {
       class Person extends Model.Class<Person>("Person")({
-        id: Model.Field({ select: Schema.Number, update: Schema.Number, json: Schema.Number }),
+        id: Model.Field({ select: Schema.Int, update: Schema.Int, json: Schema.Int }),
         name: Schema.String
       }) {}
       const people = yield* SqlModel.makeRepository(Person, {
@@ -292,7 +293,7 @@ describe("Effect's modules for SQL", () => {
         Result: User,
         execute: (all) => {
           batches.push(all)
-          return sql`insert into users ${sql.insert(all.map((name) => ({ name })))} returning *`
+          return sql`insert into users ${sql.insert(Arr.map(all, (name) => ({ name })))} returning *`
         }
       }))
       const failing = Effect.exit(sql.withTransaction(Effect.andThen(insert("lost"), Effect.fail("no"))))

@@ -4,6 +4,9 @@ import * as Effect from "effect/Effect"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+// `serve` would load these within the time limit of a hook, which is too short on a busy machine.
+import "../../../../src/layers/server/ServerPromises.ts"
+import "../../../../src/layers/sql/server/Databases.ts"
 import { type Database, serve, type TitanServer } from "../../../../src/promise.ts"
 import { freePorts } from "../../../processes/LocalCluster.ts"
 
@@ -20,7 +23,14 @@ export const shopServer = (schema: string): ShopServer => {
     const directory = mkdtempSync(join(tmpdir(), "titan-drivers-"))
     const peers = { n1: `http://127.0.0.1:${await Effect.runPromise(Effect.scoped(freePorts(1)))}` }
     const databases = { shop: { statementMsMax: 60_000 } }
-    const titan = await serve({ id: "n1", peers, directory: join(directory, "n1"), databases, log: () => {} })
+    const titan = await serve({
+      id: "n1",
+      peers,
+      directory: join(directory, "n1"),
+      databases,
+      client: { deadlineMs: 60_000 },
+      log: () => {}
+    })
     Object.assign(server, { titan, shop: titan.database("shop"), directory })
     return async () => {
       await titan.close()
