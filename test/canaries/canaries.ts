@@ -13,6 +13,7 @@ import { canaries as compaction } from "./canaries-compaction.ts"
 import { canaries as connections } from "./canaries-connections.ts"
 import { canaries as coordination } from "./canaries-coordination.ts"
 import { canaries as damage } from "./canaries-damage.ts"
+import { canaries as databases } from "./canaries-databases.ts"
 import { canaries as driver } from "./canaries-driver.ts"
 import { canaries as edges } from "./canaries-edges.ts"
 import { canaries as expiry } from "./canaries-expiry.ts"
@@ -63,13 +64,13 @@ interface Substitution {
 export type Check =
   /**
    * Seeded runs of the real driver. Its clients use single keys, the coordination store, machines
-   * beside it, or a feature of `test/simulation/programs`: `programs/locks`, or
+   * or a database beside it, or a feature of `test/simulation/programs`: `programs/locks`, or
    * `programs/locks/WallClock` for runs with one kind of faults.
    */
   | {
     readonly caughtBy: "simulation"
     readonly property: RegExp
-    readonly clients?: "coordination" | "machines" | `programs/${string}`
+    readonly clients?: "coordination" | "machines" | "databases" | `programs/${string}`
   }
   /** Breadth-first search of a small cluster within a named bound. */
   | { readonly caughtBy: "model"; readonly property: RegExp; readonly bound: string }
@@ -114,6 +115,7 @@ const single: ReadonlyArray<Canary> = [
   ...expiry,
   ...access,
   ...machines,
+  ...databases,
   ...edges
 ]
 

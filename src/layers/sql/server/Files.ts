@@ -18,6 +18,9 @@ const format = 1
 const headerBytes = 25
 const pieceBytes = 256 << 10
 
+/** One long sync at the end of a restore would delay the syncs of the log. */
+const unsyncedBytesMax = 16 << 20
+
 export class FileError extends Data.TaggedError("FileError")<{ readonly message: string }> {}
 
 type Operation = "open" | "close" | "read" | "write" | "fsync" | "rename" | "rm"
@@ -132,9 +135,10 @@ export class Files {
     const write = (piece: Uint8Array): Effect.Effect<void> => {
       const [from, inMain] = [at, Math.max(0, Math.min(piece.length, mainBytes - at))]
       at += piece.length
-      return Effect.andThen(
-        this.#write(main, piece.subarray(0, inMain), from),
-        this.#write(log, piece.subarray(inMain), from + inMain - mainBytes)
+      const isDue = Math.floor(at / unsyncedBytesMax) > Math.floor(from / unsyncedBytesMax)
+      return this.#write(main, piece.subarray(0, inMain), from).pipe(
+        Effect.andThen(this.#write(log, piece.subarray(inMain), from + inMain - mainBytes)),
+        Effect.andThen(isDue ? this.#persist(this.#call("fsync", inMain > 0 ? main : log)) : Effect.void)
       )
     }
     const install = (file: number, from: string, to: string) =>

@@ -36,18 +36,22 @@ describe("a node with a database", () => {
   it.effect("takes no snapshot while its file is ahead, and takes one afterwards", () =>
     Effect.gen(function*() {
       const { cluster, followers: [follower = ""], insert, leader } = yield* start(3)
-      yield* insert(2)
-      const early = yield* whileTimePasses(cluster.node(leader).takeSnapshot)
-      yield* insert(5)
+      const { lastApplied } = yield* cluster.node(leader).status
+      yield* whileTimePasses(cluster.node(leader).takeSnapshot)
+      const [last = assert.fail()] = (yield* insert(5)).toReversed()
       yield* TestClock.adjust(200)
+      yield* cluster.crash(follower)
+      yield* insert(1)
       yield* Effect.forEach(cluster.ids, (id) => cluster.crash(id))
-      // Without a quorum, a node knows only that its snapshot is committed.
-      yield* cluster.restart(leader)
-      assert.deepEqual((yield* whileTimePasses(cluster.node(leader).takeSnapshot)).last, early.last)
-      yield* cluster.restart(follower)
-      const [{ revision } = assert.fail()] = yield* insert(1)
-      yield* TestClock.adjust(200)
-      assert.isAtLeast((yield* whileTimePasses(cluster.node(follower).takeSnapshot)).last.index, revision)
+      // With the longer log, the leader wins. It knows only that its snapshot is committed.
+      yield* Effect.forEach([leader, follower], cluster.restart)
+      Object.assign(cluster.disks.get(follower) ?? {}, { syncDelayMs: 50 })
+      const node = cluster.node(follower)
+      while ((yield* node.status).lastApplied === 0) yield* TestClock.adjust(5)
+      assert.strictEqual((yield* node.status).lastApplied, lastApplied)
+      assert.strictEqual((yield* whileTimePasses(node.takeSnapshot)).last.index, 0)
+      yield* TestClock.adjust(1000)
+      assert.isAtLeast((yield* whileTimePasses(node.takeSnapshot)).last.index, last.revision)
     }))
 
   it.effect("takes entries into a full log if it needs them to catch up with its file", () =>
