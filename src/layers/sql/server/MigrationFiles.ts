@@ -7,7 +7,7 @@ import * as TextFile from "../../wire/TextFile.ts"
 import type { DatabaseOptions } from "../model/Options.ts"
 
 export interface Migration {
-  /** The name in `titan_migrations`: that of the file without `.sql`, or of its directory. */
+  /** The key in `titan_migrations`: the name of the file without `.sql`, or of its directory. */
   readonly name: string
   /** The path of the file, or else the name. */
   readonly source: string
