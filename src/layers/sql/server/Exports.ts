@@ -12,7 +12,8 @@ import { exportHeads } from "../model/Messages.ts"
 import { inProcess } from "./Host.ts"
 import type { Replica } from "./Replica.ts"
 
-const pieceBytes = 256 << 10
+/** Each piece takes a round trip to the client. */
+const pieceBytes = 1 << 20
 
 /** A copy must leave so much of the disk to the log. */
 const spareBytes = 256 << 20
