@@ -1,5 +1,5 @@
 /**
- * A driver of Drizzle for `titan.database(name)`. It needs the package `drizzle-orm`, and no Effect.
+ * A driver of Drizzle for `titan.database(name)`. It needs `drizzle-orm`, and no Effect.
  *
  * @since 0.2.0
  */
