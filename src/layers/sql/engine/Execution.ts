@@ -193,7 +193,7 @@ export class Execution {
     const connection = this.#connection
     const results: Array<StatementResult> = []
     const budget = { bytes: this.#costs === undefined ? resultBytesMax : answerBytesMax }
-    this.#recorder.begin()
+    this.#recorder.begin(statements)
     // `last_insert_rowid()` and `changes()` must not tell what this connection has run before.
     connection.resetCounters()
     connection.guard.isMigration = isMigration

@@ -3,11 +3,14 @@
  * session extension would skip rows without a primary key, and has no limit on its memory.
  *
  * A temporary table holds the length of the record. SQLite rolls it back together with the rows, so
- * the record follows savepoints and failed statements.
+ * the record follows savepoints and failed statements. When the record is full, the length becomes
+ * negative. Triggers then only clear the bit of their table, because Node keeps the arguments of
+ * each call in memory until the statement ends.
  */
 import { Output } from "../../kv/v2/MessageBytes.ts"
 import { commandBytesMax, kinds } from "../model/Changes.ts"
 import { answerBytesMax } from "../model/Limits.ts"
+import type { Statement } from "../model/Messages.ts"
 import { type Value, value } from "../model/Values.ts"
 import type { Connection, Prepared } from "./Connection.ts"
 import { ownPrefix, recorderName } from "./Guard.ts"
@@ -35,6 +38,9 @@ const [valuesMax, continued] = [900, kinds.length]
 
 export const quoted = (name: string): string => `"${name.replaceAll("\"", "\"\"")}"`
 
+/** Tables may share a bit, and then get a gap together. */
+const bitOf = (id: number): bigint => 1n << BigInt(id % 50)
+
 const triggerOf = (id: number, { columns, table }: Shape, kind: number): string => {
   const of = (row: string): Array<string> => columns.map((name) => `${row}.${quoted(name)}`)
   const values = [...kinds[kind] === "insert" ? [] : of("old"), ...kinds[kind] === "delete" ? [] : of("new")]
@@ -43,7 +49,8 @@ const triggerOf = (id: number, { columns, table }: Shape, kind: number): string 
     call = `${recorderName}(${call}, ${4 * id + (at === 0 ? kind : continued)}, ${values.slice(at, at + valuesMax)})`
   }
   return `create temp trigger ${recorderName}_${id}_${kind} after ${kinds[kind]} on main.${quoted(table)}
-    begin update ${recorderName} set length = ${call} where id = 0; end`
+    begin update ${recorderName} set length = case when length < 0 then length & ${~bitOf(id)}
+    else ${call} end where id = 0; end`
 }
 
 const plain = (text: string): string => text.toLowerCase().replaceAll(/["'`]/g, "")
@@ -58,6 +65,10 @@ export class Recorder {
   /** The positions of the shapes, by the definitions of their tables. */
   readonly #ids = new Map<string, number>()
   #out: Output | undefined
+  /** The length in the table at the beginning of the record. Not resetting it saves a statement. */
+  #base = 0
+  /** False if the length in the table is known to be that of `#out`. */
+  #mustAsk = false
   #spans: Array<Span> = []
   /** The tables whose changes are incomplete. */
   readonly #gaps = new Set<string>()
@@ -86,21 +97,21 @@ export class Recorder {
 
   /** Returns the new length of the record. */
   #record(length: number, code: number, values: ReadonlyArray<Value>): number {
+    if (length < 0) return length
     const [shape, kind] = [this.#shapes[code >> 2] as Shape, code & 3]
-    if (this.#gaps.has(shape.table)) return length
+    if (this.#out === undefined) this.#base = length
     const out = this.#out ??= new Output()
     const start = out.length
-    let span = this.#shorten(length)
+    let span = this.#shorten(length - this.#base)
     if (span?.shape !== shape || span.end !== start || (kind !== continued && start - span.start >= spanBytes)) {
       this.#spans.push(span = { shape, start, end: start })
     }
     if (kind !== continued) out.byte(kind)
     for (const one of values) value.write(out, one)
     span.end = out.length
-    if (span.end - span.start > spanBytesMax || span.end + spanCost * this.#spans.length > commandBytesMax) {
-      this.#gaps.add(shape.table)
-    }
-    return span.end
+    const hasRoom = span.end - span.start <= spanBytesMax && span.end + spanCost * this.#spans.length <= commandBytesMax
+    this.#mustAsk ||= !hasRoom
+    return hasRoom ? this.#base + span.end : Number(~bitOf(code >> 2))
   }
 
   /** Returns the positions of the shapes of all tables that can be watched, by name. */
@@ -143,8 +154,9 @@ export class Recorder {
   }
 
   /** Called before each command or rehearsal. */
-  begin(): void {
-    this.#connection.own(`update temp.${recorderName} set length = 0 where id = 0`).run()
+  begin(statements: ReadonlyArray<Statement>): void {
+    // A single statement that succeeds has taken nothing back.
+    this.#mustAsk = statements.length > 1 || statements[0]?.isScript === true || statements[0]?.seen !== undefined
     // Gives its memory to the next message.
     this.#out?.done()
     this.#out = undefined
@@ -180,13 +192,20 @@ export class Recorder {
     }
   }
 
-  /** Returns the changes since `begin`. */
+  /** Brings the record into line with the length in the table. */
+  #settle(): void {
+    const length = Number(this.#connection.own(`select length from temp.${recorderName}`).get()?.["length"])
+    if (length >= 0) return void this.#shorten(length - this.#base)
+    for (const [id, { table }] of this.#shapes.entries()) if ((BigInt(length) & bitOf(id)) === 0n) this.#gaps.add(table)
+    this.#connection.own(`update temp.${recorderName} set length = 0`).run()
+  }
+
+  /** Returns the changes since `begin`. The command must have succeeded. */
   end(): ReadonlyArray<Recorded> {
-    const gaps = Array.from(this.#gaps, (table): Recorded => ({ shape: { table, columns: [] }, rows: noRows }))
-    const record = this.#out?.done()
+    if (this.#out !== undefined && this.#mustAsk) this.#settle()
+    const gaps = [...this.#gaps].map((table): Recorded => ({ shape: { table, columns: [] }, rows: noRows }))
+    const record = this.#out?.done() ?? noRows
     this.#out = undefined
-    if (record === undefined) return gaps
-    this.#shorten(Number(this.#connection.own(`select length from temp.${recorderName}`).get()?.["length"]))
     const complete = this.#spans.splice(0).filter(({ shape }) => !this.#gaps.has(shape.table))
     return gaps.concat(complete.map(({ end, shape, start }) => ({ shape, rows: record.subarray(start, end) })))
   }

@@ -194,7 +194,9 @@ describe("the recorder", () => {
       "t gap",
       "other insert 1"
     ])
-    assert.deepEqual(run("insert into t values (zeroblob(8e6))"), ["t gap"])
+    const large = "insert into t values (zeroblob(8e6))"
+    assert.sameMembers(run(large, "insert into other values (2)"), ["t gap", "other gap"])
+    assert.deepEqual(run("savepoint s", large, "rollback to s", "insert into other values (3)"), ["other insert 3"])
     for (let i = 0; i < 4; i++) apply(["update t set a = a where rowid <= 10"])
     const [chunks, bytes] = chunksAfter(reader, 0n, Infinity)
     assert.closeTo(bytes, historyBytesMax, 2e6)
