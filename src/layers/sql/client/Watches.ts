@@ -14,6 +14,7 @@ import { Compacted } from "../../kv/client/StoreErrors.ts"
 import { Input } from "../../kv/v2/MessageBytes.ts"
 import { positionAfter, startAfter } from "../../kv/v2/ResumePosition.ts"
 import { events, kinds, type Run, type WatchEvent } from "../model/Changes.ts"
+import type { Query } from "../model/Messages.ts"
 import { type Value, value } from "../model/Values.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
@@ -181,20 +182,21 @@ const noTable = (table: string, type: Value | undefined): DatabaseError =>
 /** Returns the watches of a database, and an access whose writes wait for them to start. */
 export const make = (access: Access) => {
   const unfixed = new Set<Start>()
-  /** Looks for a table. The revision of the answer fixes the starts of all earlier watches. */
-  const find = (table: string): Effect.Effect<ReadonlyArray<Value>, SqlFailure> =>
+  /** Returns the first row of an answer, whose revision fixes the starts of all earlier watches. */
+  const ask = (query: Query): Effect.Effect<ReadonlyArray<Value>, SqlFailure> =>
     Effect.suspend(() => {
       const earlier = [...unfixed]
-      return Effect.flatMap(access.ask({ _tag: "Read", statement: { sql: lookUp, values: [table] } }), (outcome) => {
+      return Effect.flatMap(access.ask(query), (outcome) => {
         if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome))
         if (outcome._tag !== "Done") return unexpected(outcome)
         for (const start of earlier) if (unfixed.delete(start)) start.from = outcome.revision + 1
         return Effect.succeed(outcome.results[0]?.rows[0] ?? [])
       })
     })
-  const waitFor = (table: string): ReturnType<typeof find> =>
+  const fix = ask({ _tag: "Revision" })
+  const waitFor = (table: string): ReturnType<typeof ask> =>
     Effect.catchTag(
-      find(table),
+      ask({ _tag: "Read", statement: { sql: lookUp, values: [table] } }),
       "NoLeader",
       ({ message }) =>
         Effect.logWarning(`a watch waits until the cluster answers: ${message}`).pipe(
@@ -217,13 +219,13 @@ export const make = (access: Access) => {
       const changes = Stream.suspend(() => open(table, options, start)) as Stream.Stream<Change<R>, WatchError>
       if (options.from !== undefined || options.after !== undefined) return Effect.succeed(changes)
       unfixed.add(start)
-      return Effect.as(Effect.ignore(find("")), changes)
+      return Effect.as(Effect.ignore(fix), changes)
     })
   const propose: Access["propose"] = (command, store) =>
     Effect.suspend(() =>
       unfixed.size === 0
         ? access.propose(command, store)
-        : Effect.andThen(find(""), () => access.propose(command, store))
+        : Effect.andThen(fix, () => access.propose(command, store))
     )
   return {
     access: { ...access, propose },

@@ -77,7 +77,9 @@ const query = union({
   /** Runs statements that may write, and takes them back. */
   Rehearse: struct({ work }),
   /** Asks for the outcome of a slow query. */
-  Fetch: struct({ ticket: text })
+  Fetch: struct({ ticket: text }),
+  /** Asks for the revision, without waiting for a process. */
+  Revision: struct({})
 })
 export type Query = TypeOf<typeof query>
 

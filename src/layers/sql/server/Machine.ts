@@ -41,7 +41,7 @@ const timeLimit = (limitMs: number): Uint8Array =>
       `the statement took longer than ${limitMs} ms; add an index, change fewer rows at once, or raise statementMsMax`
   })
 
-type Asked = Exclude<Query, { readonly _tag: "Fetch" }>
+type Asked = Exclude<Query, { readonly _tag: "Fetch" | "Revision" }>
 
 const answering = (
   replica: Replica,
@@ -70,6 +70,9 @@ const answering = (
       : gate.around(() => answer(query))
   const ask = (query: Query, read: ReadContext | undefined): Effect.Effect<Uint8Array> => {
     if (query._tag === "Fetch") return tickets.fetch(query.ticket)
+    if (query._tag === "Revision") {
+      return Effect.succeed(replies.encode({ _tag: "Done", revision: replica.state.revision, results: [] }))
+    }
     const outcome = query._tag === "Read"
       ? replica.readers.readAtOnce(query.statement, replica.state, replica.isIdle)
       : undefined

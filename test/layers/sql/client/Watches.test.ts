@@ -7,6 +7,7 @@ import type { Client } from "../../../../src/layers/sql/client/Access.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
 import { SubscriptionFailed } from "../../../../src/services/RaftErrors.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import * as SqlServer from "../../api/routes/sqlServer.ts"
 
 const passing = TestCluster.whileTimePasses
 
@@ -165,4 +166,24 @@ describe("a watch of a table", () => {
       ]
       for (const [changes, message] of refusals) assert.include((yield* errorOf(changes)).message, message)
     }))
+})
+
+describe("a watch with promises", () => {
+  it.live(
+    "delivers the writes after its call, until its signal aborts",
+    () =>
+      Effect.flatMap(SqlServer.start(), ({ titan }) =>
+        Effect.promise(async () => {
+          const shop = titan.database("shop")
+          await shop.migrate("create table orders (item); insert into orders values ('early')")
+          const controller = new AbortController()
+          const changes = shop.watch("orders", { signal: controller.signal })
+          await shop.run("insert into orders values ('tea')")
+          assert.deepInclude((await changes.next()).value, { type: "insert", after: { item: "tea" } })
+          const next = changes.next()
+          controller.abort("enough")
+          assert.equal(await next.catch((reason: unknown) => reason), "enough")
+        })),
+    { tags: "slow" }
+  )
 })
