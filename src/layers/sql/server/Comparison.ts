@@ -19,7 +19,7 @@ const intervalMsMin = 600_000
 /** Larger databases are compared more rarely: one of 10 GB once a day. */
 const intervalMsPerByte = 86_400_000 / 1e10
 
-/** The time that servers get to start their process, and the longest time that it then waits. */
+/** The least time that servers get to start their process, and the longest that it waits. */
 const [startMs, readyMsMax] = [3000, 60_000]
 
 /** The most tables that a status names. */
@@ -124,7 +124,10 @@ export class Comparison {
     return Effect.gen({ self: this }, function*() {
       const before = this.#own
       yield* propose(encode({ _tag: "Prepare" }))
-      yield* Effect.sleep(startMs)
+      // The other servers get three times as long as the leader has needed, if that is long.
+      let waitedMs = 0
+      for (; this.#begun === undefined && waitedMs < readyMsMax / 4; waitedMs += 1000) yield* Effect.sleep(1000)
+      yield* Effect.sleep(Math.max(startMs, 2 * waitedMs))
       yield* propose(encode({ _tag: "Compare" }))
       if (this.#running !== undefined) yield* Fiber.await(this.#running)
       if (this.#own === undefined || this.#own === before) return false
