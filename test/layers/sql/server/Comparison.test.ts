@@ -40,7 +40,7 @@ const start = Effect.gen(function*() {
   return { compared, damage, findings, followers: cluster.ids.filter((id) => id !== leader), leader, shop, wait }
 })
 
-describe("the comparison of a database", () => {
+describe("the comparison of a database", { tags: "slow" }, () => {
   it.effect("finds equal copies while writes go on, and runs again only after a change", () =>
     Effect.gen(function*() {
       const { compared, findings, shop, wait } = yield* start
