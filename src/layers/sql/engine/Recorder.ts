@@ -33,6 +33,9 @@ const spanBytesMax = answerBytesMax - (1 << 20)
 /** The memory that a span itself takes. */
 const spanCost = 128
 
+/** The most arguments of all calls in one command. Node keeps about 40 bytes for each one. */
+const argumentsMax = 2_000_000
+
 /** A function takes at most 1,000 arguments, so wide rows need further calls of this kind. */
 const [valuesMax, continued] = [900, kinds.length]
 
@@ -70,6 +73,7 @@ export class Recorder {
   /** False if the length in the table is known to be that of `#out`. */
   #mustAsk = false
   #spans: Array<Span> = []
+  #arguments = 0
   /** The tables whose changes are incomplete. */
   readonly #gaps = new Set<string>()
 
@@ -109,7 +113,9 @@ export class Recorder {
     if (kind !== continued) out.byte(kind)
     for (const one of values) value.write(out, one)
     span.end = out.length
-    const hasRoom = span.end - span.start <= spanBytesMax && span.end + spanCost * this.#spans.length <= commandBytesMax
+    this.#arguments += 2 + values.length
+    const hasRoom = this.#arguments <= argumentsMax && span.end - span.start <= spanBytesMax &&
+      span.end + spanCost * this.#spans.length <= commandBytesMax
     this.#mustAsk ||= !hasRoom
     return hasRoom ? this.#base + span.end : Number(~bitOf(code >> 2))
   }
@@ -161,6 +167,7 @@ export class Recorder {
     this.#out?.done()
     this.#out = undefined
     this.#spans = []
+    this.#arguments = 0
     if (this.#gaps.size > 0) this.#gaps.clear()
   }
 
