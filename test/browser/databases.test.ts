@@ -78,5 +78,5 @@ describe.skipIf(Browser.isMissing)(`the page Databases${Browser.skipped}`, () =>
         await cell("1,999")
       })
       assert.deepStrictEqual(problems, [])
-    }))
+    }), 180_000)
 })

@@ -1,11 +1,12 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as TestClock from "effect/testing/TestClock"
-import { mkdirSync, rmSync } from "node:fs"
+import * as Fiber from "effect/Fiber"
+import { vi } from "vitest"
 import * as StatusTable from "../../../../src/cli/cluster/StatusTable.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import * as Metrics from "../../../../src/layers/metrics/Metrics.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
+import { Writer } from "../../../../src/layers/sql/engine/Writer.ts"
 import { RaftNode } from "../../../../src/services/RaftNode.ts"
 import { databasesIn, nextSnapshotBytes } from "../../../../src/services/status/MachineStatus.ts"
 import { report } from "../../../../src/services/status/ServerStatus.ts"
@@ -99,22 +100,17 @@ describe("a server with a database", () => {
 
   it.effect("reports that it cannot write the file, until it can", () =>
     Effect.gen(function*() {
-      const cluster = yield* TestCluster.make({ size: 3, seed: 1, databases: { shop: {} } })
-      const shop = Database.make(cluster.client, "shop")
-      yield* run(shop.migrate("create table old (x)"))
-      const leader = yield* cluster.leader
-      const id = cluster.ids.find((one) => one !== leader) ?? ""
-      const database = Effect.map(Effect.suspend(() => cluster.node(id).status), (status) => databasesIn(status)[0])
-      const file = cluster.databaseFile(id, "shop")
-      yield* cluster.crash(id)
-      rmSync(file)
-      mkdirSync(file)
-      yield* cluster.restart(id)
-      yield* TestClock.adjust("3 seconds")
-      assert.include((yield* database)?.writeProblem, "unable to open")
-      rmSync(file, { recursive: true })
-      const { revision } = yield* run(shop.run("insert into old values (1)"))
-      yield* TestClock.adjust("3 seconds")
+      const { node, shop } = yield* start
+      const database = Effect.map(node().status, (status) => databasesIn(status)[0])
+      const apply = vi.spyOn(Writer.prototype, "apply").mockImplementation(() => {
+        throw new Error("database or disk is full")
+      })
+      yield* Effect.addFinalizer(() => Effect.sync(() => apply.mockRestore()))
+      const adding = yield* Effect.forkChild(shop.run(insert, ["x"]))
+      yield* run(Effect.repeat(Effect.delay(database, 10), { until: () => apply.mock.calls.length > 0 }))
+      assert.include((yield* database)?.writeProblem, "disk is full")
+      apply.mockRestore()
+      const { revision } = yield* run(Fiber.join(adding))
       assert.include(yield* database, { revision })
       assert.notProperty(yield* database, "writeProblem")
     }))
