@@ -123,7 +123,7 @@ const fromProgram = <A>(call: () => Promise<A> | A): Effect.Effect<A, unknown> =
     )
   })
 
-/** Returns the transaction, and a function that waits for calls that the program has not awaited. */
+/** Returns the transaction, and a function that waits for the calls that are not awaited. */
 const transactionOf = (given: Run, tx: Sql.Transaction): readonly [Transaction, () => Promise<unknown>] => {
   const open = new Set<Promise<unknown>>()
   const run: Run = (ask, options) => {

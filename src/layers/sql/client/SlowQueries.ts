@@ -43,7 +43,7 @@ const fetch = Effect.fnUntraced(function*(read: Read, ticket: string, patienceMs
 export const ask = (read: Read, query: Query, beginning = 1): Effect.Effect<Outcome, SqlFailure> =>
   Effect.flatMap(read(query), (first) => {
     if (first._tag !== "Slow") return Effect.succeed(first)
-    // The rehearsal of a migration can hold up the server for longer than the deadline of a request.
+    // The rehearsal of a migration can hold up the server beyond the deadline of a request.
     const patienceMs = query._tag === "Rehearse" && query.work.isMigration === true ? migrationMsMax : 0
     return Effect.filterOrElse(
       fetch(read, first.ticket, patienceMs),

@@ -2,7 +2,7 @@
  * Copies the files of a database into a snapshot, and back.
  *
  * ```
- * content = format u8 · index f64 · term f64 · size of the main file f64 · main file · write-ahead log
+ * content = format u8 · index f64 · term f64 · main size f64 · main file · write-ahead log
  * ```
  */
 import * as Data from "effect/Data"

@@ -1,4 +1,4 @@
-/** Runs a connection of SQLite for a server: in a process of its own, or in this thread for tests. */
+/** Runs a connection of SQLite in a process of its own, or in this thread for tests. */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
@@ -88,7 +88,7 @@ class Process {
   }
 
   #start(): ChildProcess {
-    // The options of the server, such as a debugger's port or preloaded modules, are not for SQLite.
+    // The server's options, such as a debugger's port or preloaded modules, are not for SQLite.
     const env = { ...process.env, NODE_OPTIONS: "" }
     const child = spawn(process.execPath, ["--no-warnings", "-"], {
       env,

@@ -144,7 +144,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
         ...(comparison.latest === undefined ? {} : { comparison: comparison.latest })
       }
     },
-    // A rehearsal can come first. Every server needs the same time, so another leader would not help.
+    // A rehearsal can come first. Another leader would need the same time.
     patienceMs: () => replica.isWorking ? 2 * (options.statementMsMax ?? defaults.statementMsMax) : 0,
     storeCommandOf,
     roleFor: (kind, request) =>
