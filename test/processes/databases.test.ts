@@ -1,0 +1,208 @@
+/**
+ * Real processes with a database. Each order is a row and a job, and none may be lost or repeated.
+ *
+ * @module-tag slow
+ */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
+import * as Schedule from "effect/Schedule"
+import { spawnSync } from "node:child_process"
+import * as Fs from "node:fs"
+import { join } from "node:path"
+import { DatabaseSync } from "node:sqlite"
+import * as RaftClientHttp from "../../src/layers/client-protocol/RaftClientHttp.ts"
+import * as JobQueue from "../../src/layers/effect/queue/JobQueue.ts"
+import * as KeyValueClient from "../../src/layers/kv/Client.ts"
+import * as Database from "../../src/layers/sql/Database.ts"
+import * as Titan from "../cli/titan.ts"
+import * as LocalCluster from "./LocalCluster.ts"
+import { temporaryDirectory } from "./withCluster.ts"
+
+const timeout = 600_000
+
+const patiently = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.retry(effect, { schedule: Schedule.spaced(100), times: 900 })
+
+const until = (what: string, isSo: () => boolean) =>
+  patiently(Effect.suspend(() => isSo() ? Effect.void : Effect.fail(new LocalCluster.NotReady({ message: what }))))
+
+const fileOf = ({ dataDir }: LocalCluster.LocalNode): string => join(dataDir, "sql", "shop.db")
+
+const allOrders = "select group_concat(id) as ids from (select id from orders order by id)"
+
+/** Returns the orders in a server's own file. */
+const ordersIn = (node: LocalCluster.LocalNode) =>
+  Effect.try(() => {
+    using database = new DatabaseSync(fileOf(node), { readOnly: true })
+    return database.prepare(allOrders).get()?.["ids"]
+  })
+
+const makeShop = Effect.fnUntraced(function*(nodes: ReadonlyArray<LocalCluster.LocalNode>) {
+  const client = RaftClientHttp.layer({ endpoints: nodes.map(({ url }) => url), deadlineMs: 10_000 })
+  const context = yield* Layer.build(Layer.provideMerge(KeyValueClient.KeyValueClient.layer, client))
+  const shop = yield* Effect.provide(Database.named("shop"), context)
+  const emails = yield* Effect.provide(JobQueue.make<number>({ name: "emails" }), context)
+  const [acknowledged, unknown] = [new Set<number>(), new Set<number>()]
+  let sent = 0
+  /** The table has no key, so that a repeated row would stay. */
+  const create = shop.migrate("create table if not exists orders (id integer, filler default (randomblob(2000)))")
+  const order = Effect.suspend(() => {
+    const id = ++sent
+    unknown.add(id)
+    return shop.transaction((tx) =>
+      Effect.andThen(tx.run("insert into orders (id) values (?)", [id]), tx.add(emails, id))
+    )
+      .pipe(
+        Effect.map(() => void acknowledged.add(id)),
+        Effect.tapError((error) =>
+          Effect.sync(() => "outcome" in error && error.outcome !== "unknown" && unknown.delete(id))
+        )
+      )
+  })
+  /** Compares the orders with the client's outcomes, with the jobs, and with each server's file. */
+  const check = Effect.fnUntraced(function*(servers: ReadonlyArray<LocalCluster.LocalNode>) {
+    const stored = Effect.all([shop.get(allOrders), emails.counts, shop.get(allOrders)])
+    const [row, { waiting }] = yield* patiently(Effect.filterOrFail(stored, ([a, , b]) => a?.["ids"] === b?.["ids"]))
+    const ids = String(row?.["ids"]).split(",").map(Number)
+    assert.deepEqual(ids, [...new Set(ids)])
+    assert.includeMembers(ids, [...acknowledged])
+    assert.includeMembers([...unknown], ids)
+    assert.strictEqual(waiting, ids.length)
+    for (const node of servers) yield* patiently(Effect.filterOrFail(ordersIn(node), (own) => own === row?.["ids"]))
+  })
+  return {
+    shop,
+    acknowledged,
+    create,
+    check,
+    orders: (count: number) => Effect.replicateEffect(patiently(order), count, { concurrency: 4 }),
+    /** Orders until `work` ends, and lets the last requests finish. */
+    during: Effect.fnUntraced(function*<A, E, R>(work: Effect.Effect<A, E, R>) {
+      let isOver = false
+      const ordering = Effect.repeat(Effect.ignore(order), { schedule: Schedule.spaced(5), until: () => isOver })
+      const clients = yield* Effect.forkChild(Effect.replicateEffect(ordering, 4, { concurrency: 4 }))
+      yield* work
+      isOver = true
+      yield* Fiber.join(clients)
+    })
+  }
+})
+
+/** `flags` are those of the next start of each server. */
+const start = Effect.fnUntraced(function*(size: number, flags = { TITAN_DATABASES: "shop" } as Record<string, string>) {
+  const root = yield* temporaryDirectory
+  const args = ["--snapshot-entries", "20", "--statement-ms-max", "200000", ...LocalCluster.patient]
+  const cluster = yield* LocalCluster.make({ size, sizeMax: size + 1, root, args, envOf: () => flags })
+  yield* patiently(cluster.leader)
+  return { root, cluster, ...yield* makeShop(cluster.nodes) }
+})
+
+const titan = Effect.fnUntraced(function*(...args: ReadonlyArray<string>) {
+  const { code, stderr } = yield* Titan.runHere(args)
+  assert.strictEqual(code, 0, stderr)
+})
+
+const read = (path: string): string =>
+  Effect.runSync(Effect.orElseSucceed(Effect.try(() => Fs.readFileSync(path, "utf8")), () => ""))
+
+const childrenOf = (node: LocalCluster.LocalNode): ReadonlyArray<string> =>
+  read(`/proc/${node.pid()}/task/${node.pid()}/children`).split(" ").filter((pid) => pid !== "")
+
+/** Returns the state of a process, and its processor time in hundredths of a second. */
+const statusOf = (pid: string) => {
+  const [state = "X", ...numbers] = read(`/proc/${pid}/stat`).split(") ")[1]?.split(" ") ?? []
+  return { isAlive: !"XZ".includes(state), ticks: Number(numbers[10] ?? 0) }
+}
+
+describe("three servers with a database", () => {
+  it.live(
+    "get it by a rolling restart, keep each order through kills, and pass it to a new server",
+    () =>
+      Effect.gen(function*() {
+        const flags: Record<string, string> = {}
+        const { check, cluster, create, during, orders } = yield* start(3, flags)
+        flags["TITAN_DATABASES"] = "shop"
+        for (const [i, node] of cluster.nodes.entries()) {
+          const isRefusal = ({ message }: Error) => /once every member has it|has no database/.test(message)
+          if (i === 2) yield* patiently(Effect.filterOrFail(Effect.flip(create), isRefusal))
+          yield* Effect.andThen(node.stop("SIGTERM"), node.start)
+          yield* patiently(LocalCluster.status(node.url))
+        }
+        yield* patiently(create)
+        yield* during(Effect.gen(function*() {
+          yield* orders(8)
+          const leader = yield* patiently(cluster.leader)
+          yield* Effect.andThen(leader.stop("SIGKILL"), leader.start)
+          yield* orders(8)
+          yield* Effect.forEach(cluster.nodes, (node) => node.stop("SIGKILL"), { concurrency: 3 })
+          yield* Effect.forEach(cluster.nodes, (node) => node.start)
+          yield* orders(8)
+        }))
+        yield* cluster.join()
+        yield* check(cluster.nodes)
+      }),
+    timeout
+  )
+})
+
+describe("a server with a database", () => {
+  it.live("has its orders after a recovery, and those of a backup after a restore", () =>
+    Effect.gen(function*() {
+      const { acknowledged, check, cluster, create, orders, root } = yield* start(3)
+      const [left = assert.fail(), ...others] = [yield* cluster.leader, ...cluster.nodes]
+      const backup = join(root, "backup")
+      yield* Effect.andThen(patiently(create), orders(5))
+      yield* titan("snapshot", "save", backup, "--endpoint", left.url)
+      const saved = new Set(acknowledged)
+      yield* orders(5)
+      yield* check([left])
+      for (const node of others) yield* node.stop("SIGKILL")
+      yield* titan("recover", "--data-dir", left.dataDir, "--as-single-node", "--yes")
+      yield* Effect.andThen(left.start, orders(5))
+      yield* check([left])
+
+      yield* left.stop("SIGKILL")
+      Fs.renameSync(left.dataDir, join(root, "old"))
+      const own = ["--id", left.id, "--data-dir", left.dataDir, "--peer", `${left.id}=${left.url}`]
+      yield* titan("snapshot", "restore", backup, ...own)
+      // The restored cluster must not continue with the later file.
+      Fs.renameSync(join(root, "old", "sql"), join(left.dataDir, "sql"))
+      const lost = [...acknowledged].filter((id) => !saved.has(id))
+      for (const id of lost) acknowledged.delete(id)
+      yield* Effect.andThen(left.start, orders(1))
+      yield* check([left])
+      assert.notIncludeMembers(String(yield* ordersIn(left)).split(",").map(Number), lost.slice(0, 1))
+    }), timeout)
+
+  it.live.skipIf(process.platform !== "linux")(
+    "waits while SQLite can't write, and leaves no process behind when it is killed",
+    () =>
+      Effect.gen(function*() {
+        const { check, cluster, create, orders, shop } = yield* start(1)
+        const node = yield* cluster.leader
+        yield* Effect.andThen(patiently(create), orders(3))
+        const limit = (bytes: string): void => {
+          for (const pid of childrenOf(node)) spawnSync("prlimit", ["--pid", pid, `--fsize=${bytes}:`])
+        }
+        limit("1")
+        const waiting = yield* Effect.forkChild(orders(4))
+        yield* until("the line about the disk", () => node.output().includes("cannot write a database"))
+        limit("unlimited")
+        yield* Fiber.join(waiting)
+        yield* check([node])
+
+        yield* Effect.forkChild(
+          shop.get("with recursive c(x) as (select 1 union all select x from c) select count(*) from c")
+        )
+        const ticks = () => childrenOf(node).reduce((sum, pid) => sum + statusOf(pid).ticks, 0)
+        const before = ticks()
+        yield* until("the endless statement", () => ticks() > before + 200)
+        const children = childrenOf(node)
+        yield* node.stop("SIGKILL")
+        yield* until("the end of SQLite's processes", () => !children.some((pid) => statusOf(pid).isAlive))
+      }),
+    timeout
+  )
+})
