@@ -13,6 +13,9 @@ export interface Found {
   readonly detail: string
 }
 
+/** A run with SQLite takes seconds. */
+const databaseSeedsMax = 12
+
 /** Runs seeds until one breaks a property. */
 export const hunt = (
   options: { readonly firstSeed: number; readonly seeds: number; readonly clients: string | undefined }
@@ -24,7 +27,9 @@ export const hunt = (
     ? machines
     : singleKeys
   const { failure, runs } = options.clients === "databases"
-    ? withDatabases((clients) => Simulation.hunt(clients, { seeds, overrides, shrink: false }))
+    ? withDatabases((clients) =>
+      Simulation.hunt(clients, { seeds: seeds.slice(0, databaseSeedsMax), overrides, shrink: false })
+    )
     : Simulation.hunt(workload, { seeds, shrink: false })
   if (failure === undefined) return { runs }
   const { detail, property, seed } = failure
