@@ -8,7 +8,7 @@ import { TextCache } from "../model/TextCache.ts"
 import type { Value } from "../model/Values.ts"
 import { type Cost, costOf, type Instruction } from "./Cost.ts"
 import { codeOf, Refusal } from "./Failures.ts"
-import { Guard, mentionsOwn, ownPrefix, recorderName } from "./Guard.ts"
+import { Guard, mentionsOwn, onOneServer, ownPrefix, recorderName } from "./Guard.ts"
 import { DatabaseSync } from "./Sqlite.ts"
 
 /** A compiled statement. */
@@ -70,6 +70,8 @@ export class Connection {
   readonly #facts = new Map<string, unknown>()
   /** True while statements write nothing to a disk before their transaction ends. */
   isInMemory = false
+  /** Called before a statement of a program is compiled. */
+  beforeCompile: (() => void) | undefined
 
   constructor(path: string, isWriter: boolean) {
     this.database = new DatabaseSync(path, { readOnly: !isWriter, timeout: busyMs })
@@ -163,12 +165,16 @@ export class Connection {
     // SQLite and Node copy all the text that they get, which is much for a script.
     const [first, keyword] = [firstOf(text), keywordOf(text)]
     if (first.includes("\0")) throw new Refusal("Statement", "the statement contains the character U+0000")
+    this.beforeCompile?.()
     this.guard.written.clear()
-    this.guard.sawStatistics = this.guard.sawRecursion = false
+    this.guard.sawStatistics = this.guard.sawRecursion = this.guard.sawTemporary = false
     const compiled = this.guarded(() => this.database.prepare(first), keyword === "pragma")
     const { sawRecursion: isRecursive, sawStatistics: changesStatistics } = this.guard
     const written = [...this.guard.written]
     if (reserved.test(compiled.sourceSQL)) throw new Refusal("Refused", `the name ${recorderName} belongs to Titan`)
+    if (this.guard.sawTemporary && keyword !== "alter" && keyword !== "drop") {
+      throw new Refusal("Refused", onOneServer("sqlite_temp_schema"))
+    }
     compiled.setReturnArrays(true)
     compiled.setReadBigInts(true)
     compiled.setAllowBareNamedParameters(false)

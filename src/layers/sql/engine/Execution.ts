@@ -13,7 +13,15 @@ import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.
 import type { Functions } from "./Functions.ts"
 import { ownPrefix } from "./Guard.ts"
 import type { Recorder } from "./Recorder.ts"
-import { checkClock, checkDefinition, checkReads, checkRowids, checkSchema, writesVirtualTable } from "./Rules.ts"
+import {
+  checkClock,
+  checkDefinition,
+  checkReads,
+  checkRowids,
+  checkSchema,
+  configuresIndex,
+  writesVirtualTable
+} from "./Rules.ts"
 
 export type Executed =
   | { readonly _tag: "Ran"; readonly results: ReadonlyArray<StatementResult>; readonly mayChangeSchema: boolean }
@@ -129,7 +137,7 @@ export class Execution {
     const isDefinition = changingSchema.has(keyword)
     if (isDefinition) checkDefinition(prepared)
     else if (prepared.mentionsOwn) checkReads(connection, prepared)
-    this.#mayChangeSchema ||= isDefinition || prepared.changesStatistics
+    this.#mayChangeSchema ||= isDefinition || prepared.changesStatistics || configuresIndex(connection, prepared)
     if (this.#functions.clockReaders.size > 0) this.#functions.clockReaders.clear()
     let result: StatementResult
     try {

@@ -69,7 +69,7 @@ const noTemporary = "temporary tables, views and triggers would be lost when a s
 const isOwn = (name: string | null): boolean =>
   name?.toLowerCase().startsWith(ownPrefix) === true && !name.startsWith(recorderName)
 
-const onOneServer = (what: string): string =>
+export const onOneServer = (what: string): string =>
   `${what} can differ between servers, so only a read outside of a transaction may use it`
 
 export class Guard {
@@ -89,6 +89,8 @@ export class Guard {
   observe: ((action: number, first: string, context: string | null) => void) | undefined
   /** Set if a statement changes the table with the results of `analyze`. */
   sawStatistics = false
+  /** Set if a statement of the writer reads the list of the recorder's triggers. */
+  sawTemporary = false
 
   constructor(isWriter: boolean) {
     this.#isWriter = isWriter
@@ -164,6 +166,7 @@ export class Guard {
     const isColumn = action === constants.SQLITE_READ || action === constants.SQLITE_UPDATE
     if (isOwn(first) || (!isColumn && isOwn(second))) return ownNames
     if (action !== constants.SQLITE_READ && first === "sqlite_stat1") this.sawStatistics = true
+    if (this.#isWriter && first === "sqlite_temp_master") this.sawTemporary = true
     const isWritten = action === constants.SQLITE_INSERT || action === constants.SQLITE_UPDATE
     if (isWritten && database === "main") this.written.add(first ?? "")
     return action === constants.SQLITE_READ ? this.#table(first?.toLowerCase() ?? "") : undefined

@@ -13,6 +13,7 @@ import { answerBytesMax } from "../model/Limits.ts"
 import type { Statement } from "../model/Messages.ts"
 import { type Value, value } from "../model/Values.ts"
 import type { Connection, Prepared } from "./Connection.ts"
+import { Refusal } from "./Failures.ts"
 import { ownPrefix, recorderName } from "./Guard.ts"
 import type { Recorded, Shape } from "./History.ts"
 import { Replacements } from "./Replacements.ts"
@@ -88,7 +89,7 @@ export class Recorder {
       { varargs: true, useBigIntArguments: true },
       (length, code, ...values) => this.#record(Number(length), Number(code), values as Array<Value>)
     )
-    this.#install(this.#tables())
+    for (const id of this.#tables().values()) this.#install(id)
   }
 
   /** Takes back the changes after `length`. */
@@ -121,12 +122,14 @@ export class Recorder {
   }
 
   /** Returns the positions of the shapes of all tables that can be watched, by name. */
-  #tables(): Map<string, number> {
-    const tables = this.#connection.own(
-      `select name, sql from sqlite_schema where type = 'table' and name not glob '${ownPrefix}*' and name not glob 'sqlite_*'
-       and name in (select name from pragma_table_list where schema = 'main' and type = 'table')`
-    )
-    return new Map(tables.all().map(({ name, sql }) => [String(name), this.#idOf(String(name), String(sql))]))
+  #tables(): ReadonlyMap<string, number> {
+    return this.#connection.perSchema("recorded tables", () => {
+      const tables = this.#connection.own(
+        `select name, sql from sqlite_schema where type = 'table' and name not glob '${ownPrefix}*' and name not glob 'sqlite_*'
+         and name in (select name from pragma_table_list where schema = 'main' and type = 'table')`
+      )
+      return new Map(tables.all().map(({ name, sql }) => [String(name), this.#idOf(String(name), String(sql))]))
+    })
   }
 
   #idOf(table: string, definition: string): number {
@@ -138,24 +141,13 @@ export class Recorder {
     return this.#shapes.push({ table, columns: stored.map(({ name }) => String(name)) }) - 1
   }
 
-  /** Creates the triggers that are missing. */
-  #install(tables: ReadonlyMap<string, number>): void {
-    const triggers = this.#connection.own("select name from sqlite_temp_schema where type = 'trigger'")
-    const present = new Set(triggers.all().map(({ name }) => name))
-    for (const id of tables.values()) {
-      for (const kind of kinds.keys()) {
-        if (present.has(`${recorderName}_${id}_${kind}`)) continue
-        this.#connection.database.exec(triggerOf(id, this.#shapes[id] as Shape, kind))
-      }
-    }
+  #install(id: number): void {
+    for (const kind of kinds.keys()) this.#connection.database.exec(triggerOf(id, this.#shapes[id] as Shape, kind))
   }
 
-  /** Drops the triggers of the tables that `sql` may name, because they hold on to columns. */
-  #uninstall(tables: ReadonlyMap<string, number>, sql: string): void {
-    const text = plain(sql)
-    for (const [table, id] of tables) {
-      if (!text.includes(plain(table))) continue
-      for (const kind of kinds.keys()) this.#connection.database.exec(`drop trigger temp.${recorderName}_${id}_${kind}`)
+  #uninstall(id: number): void {
+    for (const kind of kinds.keys()) {
+      this.#connection.database.exec(`drop trigger if exists temp.${recorderName}_${id}_${kind}`)
     }
   }
 
@@ -179,19 +171,32 @@ export class Recorder {
   /** Runs a statement that changes the schema, and adapts the triggers. */
   changeSchema<A>({ compiled, keyword }: Prepared, run: () => A): A {
     const before = this.#tables()
-    if (keyword === "alter") this.#uninstall(before, compiled.sourceSQL)
-    else if (keyword === "drop") this.#replacements.turn(false)
+    const installed = new Map(before)
+    if (keyword === "alter") {
+      // Triggers hold on to the columns of their table.
+      const text = plain(compiled.sourceSQL)
+      for (const [table, id] of before) if (text.includes(plain(table)) && installed.delete(table)) this.#uninstall(id)
+    } else if (keyword === "drop") this.#replacements.turn(false)
     try {
       return run()
     } finally {
-      if (this.#connection.database.isTransaction) this.#adapt(before)
+      if (this.#connection.database.isTransaction) this.#adapt(before, installed)
     }
   }
 
-  #adapt(before: ReadonlyMap<string, number>): void {
+  /** Leaves the triggers that a restart would create, because they can make `alter table` fail. */
+  #adapt(before: ReadonlyMap<string, number>, installed: ReadonlyMap<string, number>): void {
     const after = this.#tables()
-    this.#install(after)
-    for (const table of before.keys()) if (!after.has(table)) this.#gaps.add(table)
+    // A new name also changes the definitions of the tables that refer to it.
+    for (const [table, id] of installed) if (after.get(table) !== id) this.#uninstall(id)
+    for (const [table, id] of after) if (installed.get(table) !== id) this.#install(id)
+    for (const table of before.keys()) {
+      if (after.has(table)) continue
+      this.#gaps.add(table)
+      if (this.#connection.own("select 1 from pragma_table_list(?) where type = 'shadow'").get(table)) {
+        throw new Refusal("Refused", `${table} would become a read-only part of the virtual table; rename one of them`)
+      }
+    }
     // A table has rows from its beginning after `rename to` and `create table … as select`.
     for (const table of after.keys()) {
       if (before.has(table)) continue

@@ -35,6 +35,8 @@ const writing: ReadonlySet<number> = new Set([
   constants.SQLITE_DELETE
 ])
 
+const anyTrigger = "select 1 from sqlite_schema where type = 'trigger'"
+
 const mayReplace = (sql: string): boolean => /replace/i.test(sql) && /\breplace\b(?!\s*\()/i.test(codeOf(sql))
 
 const isOnDelete = ({ sql }: Definition): boolean =>
@@ -49,6 +51,11 @@ export class Replacements {
 
   constructor(connection: Connection) {
     this.#connection = connection
+    // Otherwise earlier statements would decide which triggers are compiled, and which errors occur.
+    connection.beforeCompile = () => {
+      const find = (): boolean => connection.own(anyTrigger).get() !== undefined
+      if (this.#isOn && connection.perSchema("has triggers", find)) this.turn(false)
+    }
   }
 
   /** Sets the pragma. After a change, SQLite compiles all statements again. */

@@ -40,6 +40,13 @@ const tableOf = (connection: Connection, table: string): Table =>
 export const writesVirtualTable = (connection: Connection, { written }: Prepared): boolean =>
   written.some((name) => tableOf(connection, name).isVirtual)
 
+/**
+ * Returns true if a statement may set an option of fts5, which takes its value in the column `rank`.
+ * fts5 keeps some options in memory after a rollback, until the schema is loaded again.
+ */
+export const configuresIndex = (connection: Connection, prepared: Prepared): boolean =>
+  writesVirtualTable(connection, prepared) && /\brank\b/i.test(prepared.compiled.sourceSQL)
+
 export const checkRowids = (connection: Connection, { written }: Prepared): void => {
   for (const name of written) {
     if (tableOf(connection, name).probes.every((probe) => probe.get() === undefined)) continue
