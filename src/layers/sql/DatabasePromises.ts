@@ -123,16 +123,54 @@ const fromProgram = <A>(call: () => Promise<A> | A): Effect.Effect<A, unknown> =
     )
   })
 
-/** Returns the transaction, and a function that waits for the calls that are not awaited. */
-const transactionOf = (given: Run, tx: Sql.Transaction): readonly [Transaction, () => Promise<unknown>] => {
+/** The result of a transaction's call. `await` and `catch` both use `then`. */
+class Call<A> extends Promise<A> {
+  static override get [Symbol.species](): PromiseConstructor {
+    return Promise
+  }
+
+  isUsed = false
+
+  override then<B = A, C = never>(
+    onValue?: ((value: A) => B | PromiseLike<B>) | null,
+    onError?: ((error: unknown) => C | PromiseLike<C>) | null
+  ): Promise<B | C> {
+    this.isUsed = true
+    return super.then(onValue, onError)
+  }
+}
+
+/** Follows the calls of a transaction, so that a missing `await` doesn't commit a part of it. */
+const following = (given: Run): readonly [Run, settled: () => Promise<void>] => {
   const open = new Set<Promise<unknown>>()
+  const failed: Array<Call<unknown>> = []
   const run: Run = (ask, options) => {
     const result = given(ask, options)
-    const forget = (): void => void open.delete(result)
-    open.add(result)
-    result.then(forget, forget)
-    return result
+    const call = new Call<never>((resolve) => resolve(result as Promise<never>))
+    open.add(call)
+    void call.then(() => open.delete(call), () => open.delete(call) && failed.push(call))
+    call.isUsed = false
+    return call
   }
+  const settle = async (): Promise<void> => {
+    const earlier = failed.splice(0)
+    while (open.size > 0) {
+      await Promise.allSettled(open)
+      // The program may answer a result with another call, as in `forEach(async …)`.
+      await new Promise((resolve) => setTimeout(resolve))
+    }
+    // The function has returned, so it can't handle the later errors.
+    await (earlier.find(({ isUsed }) => !isUsed) ?? failed[0])
+  }
+  // A second commit must not pass over the error that has stopped the first.
+  let ended: Promise<void> | undefined
+  const settled = (): Promise<void> => ended ??= settle()
+  return [run, settled]
+}
+
+/** Returns the transaction, and a function that waits for the calls that are not awaited. */
+const transactionOf = (given: Run, tx: Sql.Transaction): readonly [Transaction, () => Promise<void>] => {
+  const [run, settled] = following(given)
   const plain = <A, E>(effect: Effect.Effect<A, E>): Promise<A> => run(() => effect, undefined)
   const transaction: Transaction = {
     ...statementsOf<never, never>(run, Effect.succeed(tx)),
@@ -146,7 +184,7 @@ const transactionOf = (given: Run, tx: Sql.Transaction): readonly [Transaction, 
     require: (condition) => plain(tx.require(condition)),
     savepoint: () => plain(Effect.map(tx.savepoint, ({ rollback }) => ({ rollback: () => plain(rollback) })))
   }
-  return [transaction, () => Promise.all(open)]
+  return [transaction, settled]
 }
 
 const running = <A>(run: Run, body: (tx: Transaction) => Promise<A> | A) => (tx: Sql.Transaction) =>

@@ -33,7 +33,9 @@ const checked = (sql: string, given: ReadonlyArray<unknown>, names?: ReadonlyArr
   for (const one of given) {
     const problem = valueProblem(one)
     if (problem !== undefined) return `the value ${names?.[values.length] ?? values.length + 1} ${problem}`
-    values.push(typeof one === "boolean" ? Number(one) : one as Value)
+    // The program may reuse a buffer between the rehearsal and the commit.
+    if (one instanceof Uint8Array) values.push(new Uint8Array(one))
+    else values.push(typeof one === "boolean" ? Number(one) : one as Value)
   }
   return names === undefined ? { sql, values } : { sql, values, names }
 }

@@ -14,9 +14,11 @@ import * as Reply from "../../../services/machine/Reply.ts"
 import { expecting, malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import { codecs } from "../../kv/v2/Messages.ts"
+import type { Operation } from "../../kv/v2/Operations.ts"
 import { transactionStatementsMax } from "../model/Limits.ts"
 import type { Proof, Seen, Statement, StatementResult, Work } from "../model/Messages.ts"
 import { type Access, unexpected } from "./Access.ts"
+import { CallOrder } from "./CallOrder.ts"
 import { conflict, DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
 import type * as Service from "./Service.ts"
 import * as Statements from "./Statements.ts"
@@ -29,6 +31,17 @@ interface Step {
 }
 
 const ended = "this transaction has ended; await all its statements before its function returns"
+
+const takenBack = "a rollback to an earlier savepoint has taken back this one; create it again"
+
+type StorePart = Extract<Operation, { readonly _tag: "Txn" }>
+
+/** Returns a copy, because the program may reuse its buffers before the commit. */
+const toStorePart = ({ operation }: Txn.Operation<unknown>): Effect.Effect<StorePart, SqlFailure> => {
+  if (Result.isFailure(operation)) return Effect.fail(malformed(operation.failure))
+  const copy = codecs.command.decode(codecs.command.encode({ _tag: "Write", operation: operation.success }))
+  return copy._tag === "Write" && copy.operation._tag === "Txn" ? Effect.succeed(copy.operation) : unexpected(copy)
+}
 
 const tooMany = (): DatabaseError =>
   new DatabaseError({
@@ -52,13 +65,14 @@ class Attempt {
   readonly #access: Access
   readonly #circumstances: Pick<Work, "timeMs" | "seed">
   readonly #steps: Array<Step> = []
-  readonly #operations: Array<Txn.Operation<unknown>> = []
-  readonly #conditions: Array<Txn.Condition> = []
-  /** Statements that a program begins together run in the order of their calls. */
-  readonly #turns = Semaphore.makeUnsafe(1)
+  readonly #operations: Array<StorePart["then"][number]> = []
+  readonly #conditions: Array<StorePart["compare"][number]> = []
+  readonly #order = new CallOrder()
   #proof: Proof | undefined
   #isWrite = false
-  #savepoints = 0
+  /** The savepoints that no rollback has taken back, by the position of their step. */
+  readonly #savepoints: Array<number> = []
+  #committed: Exit.Exit<void, SqlFailure> | undefined
   isOver = false
   hasConflict = false
 
@@ -67,12 +81,12 @@ class Attempt {
     this.#circumstances = given
   }
 
+  #ifOpen<A>(run: () => Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> {
+    return this.isOver ? Effect.fail(malformed(ended)) : this.hasConflict ? Effect.fail(conflict(1)) : run()
+  }
+
   #inTurn<A>(run: () => Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> {
-    return this.#turns.withPermit(
-      Effect.suspend(() =>
-        this.isOver ? Effect.fail(malformed(ended)) : this.hasConflict ? Effect.fail(conflict(1)) : run()
-      )
-    )
+    return this.#order.run((turn) => Effect.andThen(turn, () => this.#ifOpen(run)))
   }
 
   #work(next?: Statement): Work {
@@ -126,15 +140,23 @@ class Attempt {
     )
   }
 
-  /** Adds to the part of the store, after a check that names mistakes at their call. */
-  include(operations: ReadonlyArray<Txn.Operation<unknown>>, conditions: ReadonlyArray<Txn.Condition>) {
-    return this.#inTurn(() => {
-      const { operation } = Txn.if(...conditions).then(...operations)
-      if (Result.isFailure(operation)) return Effect.fail(malformed(operation.failure))
-      this.#operations.push(...operations)
-      this.#conditions.push(...conditions)
-      return Effect.void
-    })
+  /** Adds to the part of the store, at the place of this call, however long `make` takes. */
+  include<A, E>(
+    make: Effect.Effect<A, E>,
+    toTxn: (made: A) => Txn.Operation<unknown>
+  ): Effect.Effect<A, E | SqlFailure> {
+    return this.#order.run((turn) =>
+      Effect.gen({ self: this }, function*() {
+        const made = yield* make
+        const part = yield* toStorePart(toTxn(made))
+        yield* turn
+        return yield* this.#ifOpen(() => {
+          this.#operations.push(...part.then)
+          this.#conditions.push(...part.compare)
+          return Effect.succeed(made)
+        })
+      })
+    )
   }
 
   /** These statements have no result, so they wait for the next rehearsal. */
@@ -145,8 +167,11 @@ class Attempt {
 
   readonly savepoint: Effect.Effect<Service.Savepoint, SqlFailure> = Effect.suspend(() =>
     this.#inTurn(() => {
-      const [name, operations] = [`savepoint_${++this.#savepoints}`, this.#operations.length]
+      const [position, operations] = [this.#steps.length, this.#operations.length]
+      const name = `savepoint_${this.#savepoints.push(position)}`
       const rollback = this.#inTurn(() => {
+        if (!this.#savepoints.includes(position)) return Effect.fail(malformed(takenBack))
+        this.#savepoints.splice(this.#savepoints.indexOf(position) + 1)
         this.#operations.splice(operations)
         return this.#append(`rollback to ${name}`)
       })
@@ -156,8 +181,8 @@ class Attempt {
 
   #storeCommand(): Uint8Array | undefined {
     if (this.#operations.length + this.#conditions.length === 0) return undefined
-    const { operation } = Txn.if(...this.#conditions).then(...this.#operations)
-    return codecs.command.encode({ _tag: "Write", operation: Result.getOrThrow(operation) })
+    const operation: StorePart = { _tag: "Txn", compare: this.#conditions, then: this.#operations, else: [] }
+    return codecs.command.encode({ _tag: "Write", operation })
   }
 
   #propose(proof: Proof, store: Uint8Array | undefined): Effect.Effect<void, SqlFailure> {
@@ -180,11 +205,16 @@ class Attempt {
     return store === undefined && !this.#isWrite ? Effect.void : this.#propose(this.#proof, store)
   }
 
-  readonly commit: Effect.Effect<void, SqlFailure> = Effect.suspend(() =>
-    this.#inTurn(() => {
-      this.isOver = true
-      return this.#commit(this.#storeCommand())
-    })
+  /** A second commit must not claim that nothing was applied, so it repeats the first result. */
+  readonly commit: Effect.Effect<void, SqlFailure> = this.#order.run((turn) =>
+    Effect.andThen(turn, () =>
+      this.#committed ?? this.#ifOpen(() => {
+        this.isOver = true
+        return Effect.onExit(this.#commit(this.#storeCommand()), (exit) =>
+          Effect.sync(() => {
+            if (!Exit.hasInterrupts(exit)) this.#committed = exit
+          }))
+      }))
   )
 }
 
@@ -196,10 +226,10 @@ const toTransaction = (attempt: Attempt): Service.Transaction => ({
   ),
   add: (queue, payload, options) =>
     typeof queue?.adding === "function"
-      ? Effect.flatMap(queue.adding(payload, options), (job) => Effect.as(attempt.include([job], []), { id: job.id }))
+      ? Effect.map(attempt.include(queue.adding(payload, options), (job) => Txn.all(job)), ({ id }) => ({ id }))
       : Effect.fail(malformed("the first argument of add must be a queue, not its name")),
-  store: (operation) => attempt.include([operation], []),
-  require: (condition) => attempt.include([], [condition]),
+  store: (operation) => attempt.include(Effect.void, () => Txn.all(operation)),
+  require: (condition) => attempt.include(Effect.void, () => Txn.if(condition).then()),
   savepoint: attempt.savepoint
 })
 
@@ -234,8 +264,10 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
     const once = Effect.fnUntraced(function*(afterCommit: Effect.Effect<void>) {
       const attempt = yield* begin
       const commit = Effect.andThen(attempt.commit, afterCommit)
-      const exit = yield* Effect.exit(Effect.suspend(() => body({ ...toTransaction(attempt), commit })))
-      attempt.isOver = true
+      // After an abort, a function with promises goes on, and its next call has to fail.
+      const end = Effect.sync(() => void (attempt.isOver = true))
+      const running = Effect.suspend(() => body({ ...toTransaction(attempt), commit }))
+      const exit = yield* Effect.exit(Effect.ensuring(running, end))
       return attempt.hasConflict ? undefined : exit
     })
     const again = Effect.fnUntraced(function*(leave: Effect.Effect<void>) {

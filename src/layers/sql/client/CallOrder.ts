@@ -1,0 +1,24 @@
+/** Runs the calls of one transaction one at a time, in the order in which the program made them. */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+
+export class CallOrder {
+  readonly #places = new Set<Latch.Latch>()
+
+  /** Takes the next place at once. `call` may prepare its work before it waits for `turn`. */
+  run<A, E>(call: (turn: Effect.Effect<void>) => Effect.Effect<A, E>): Effect.Effect<A, E> {
+    return Effect.acquireUseRelease(
+      Effect.sync(() => {
+        const place = Latch.makeUnsafe(this.#places.size === 0)
+        this.#places.add(place)
+        return place
+      }),
+      (place) => call(place.await),
+      (place) => {
+        this.#places.delete(place)
+        const [next] = this.#places
+        return next === undefined ? Effect.void : Effect.asVoid(next.open)
+      }
+    )
+  }
+}
