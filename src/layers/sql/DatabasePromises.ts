@@ -9,6 +9,7 @@ import { malformed, refuseIf } from "../kv/client/StoreAccess.ts"
 import type * as Txn from "../kv/client/Txn.ts"
 import { forCaller, passOn } from "../kv/promise/PromiseErrors.ts"
 import { type Abortable, onlySignal, type Promises } from "../kv/promise/Promises.ts"
+import * as OutsideWrites from "./client/OutsideWrites.ts"
 import * as Sql from "./Database.ts"
 import { nameProblem } from "./model/Limits.ts"
 
@@ -105,13 +106,16 @@ type Run = Promises["run"]
 
 const statementsOf = <O extends Abortable, P>(
   run: Run,
-  on: Effect.Effect<Sql.Statements<P>>
+  on: Effect.Effect<Sql.Statements<P>>,
+  onCall?: (sql: string) => void
 ): Statements<O> => {
-  const calling = (name: keyof Sql.Statements<P>) => (sql: string, values?: Sql.Values, options?: O) =>
-    run(
+  const calling = (name: keyof Sql.Statements<P>) => (sql: string, values?: Sql.Values, options?: O) => {
+    onCall?.(sql)
+    return run(
       (_, others) => Effect.flatMap(on, (all): Effect.Effect<unknown, unknown> => all[name](sql, values, others as P)),
       options
     ) as Promise<never>
+  }
   return { run: calling("run"), all: calling("all"), get: calling("get"), execute: calling("execute") }
 }
 
@@ -207,16 +211,19 @@ export const make =
       (context) => known = Sql.make(Context.get(context, RaftClient), name)
     )
     const database = Effect.suspend(() => known === undefined ? made : Effect.succeed(known))
-    const using = <A, E>(use: (on: Sql.Database) => Effect.Effect<A, E>, options: Abortable | undefined) =>
-      run(onlySignal(() => Effect.flatMap(database, use)), options)
+    const using = <A, E>(use: (on: Sql.Database) => Effect.Effect<A, E>, options: Abortable | undefined) => {
+      OutsideWrites.note(name)
+      return run(onlySignal(() => Effect.flatMap(database, use)), options)
+    }
     return {
       name,
-      ...statementsOf<Reading & Abortable, Reading>(run, database),
+      ...statementsOf<Reading & Abortable, Reading>(run, database, (sql) => OutsideWrites.note(name, sql)),
       batch: (statements, options) => using((on) => on.batch(statements), options),
       migrate: (script, options) => using((on) => on.migrate(script), options),
       transaction: (body, options) => {
         const problem = typeof body === "function" ? undefined : "transaction takes a function; batch takes a list"
-        return using((on) => Effect.andThen(refuseIf(problem), on.transaction(running(run, body))), options)
+        const guarded = running(run, OutsideWrites.guard(name, body))
+        return using((on) => Effect.andThen(refuseIf(problem), on.transaction(guarded)), options)
       },
       watch: <R>(table: string, options?: Sql.WatchOptions & Abortable) =>
         followStarted((others) => Effect.flatMap(database, (on) => on.startWatch<R>(table, others)), options),

@@ -69,6 +69,6 @@ export const conflict = (attempts: number): DatabaseError =>
   new DatabaseError({
     reason: "Conflict",
     message: `not applied: other writes changed what this transaction had read${
-      attempts > 1 ? `, in each of ${attempts} attempts` : ""
-    }; run it again, or let it read fewer rows that others change`
+      attempts > 1 ? `, in each of ${attempts} attempts. Check that its function writes only with tx` : ""
+    }; ${attempts > 1 ? "then " : ""}run it again, or let it read fewer rows that others change`
   })
