@@ -19,6 +19,9 @@ const help = `End each statement with a semicolon. begin, commit and rollback ma
 .quit           leave, as does Ctrl-D
 Ctrl-C drops the input, or stops waiting for a statement.`
 
+/** Includes the habits from other prompts, which would otherwise wait for a semicolon. */
+const command = /^[.\\]|^(?:help|quit|exit);?$/
+
 const ofUsers = "from sqlite_schema where name not glob 'sqlite_*' and name not glob '_titan*'"
 
 class Session {
@@ -68,6 +71,7 @@ class Session {
   #command(line: string): Effect.Effect<void, Client.Refusal> {
     const [, word, name = null] = /^(\S+?)(?:\s+(.+?))?;?$/.exec(line) ?? []
     switch (word) {
+      case "help":
       case ".help":
         return Console.log(help)
       case ".tables":
@@ -76,6 +80,9 @@ class Session {
         const chosen = "sql is not null and (?1 is null or ?1 collate nocase in (name, tbl_name))"
         return this.#list(`select sql || ';' ${ofUsers} and ${chosen} order by rowid`, [name], "nothing found")
       }
+      case "quit":
+      case "exit":
+      case "\\q":
       case ".quit":
       case ".exit":
         this.isOver = true
@@ -87,7 +94,7 @@ class Session {
 
   /** Runs the statements that a line completes, up to the first that fails. */
   take(line: string): Effect.Effect<void, Client.Refusal> {
-    if (this.pending === "" && line.trimStart().startsWith(".")) return this.#command(line.trim())
+    if (this.pending === "" && command.test(line.trim())) return this.#command(line.trim())
     const pieces = Script.split(`${this.pending}${line}\n`)
     this.pending = pieces.at(-1)?.isEnded === false ? pieces.pop()?.sql ?? "" : ""
     return Effect.forEach(pieces, ({ sql }) => Effect.onInterrupt(this.#statement(sql), () => this.#stopped(sql)), {

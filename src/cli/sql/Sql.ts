@@ -53,6 +53,22 @@ const parameters = {
 
 type Flags = Command.Command.Config.Infer<typeof parameters>
 
+/** Recognizes arguments in the wrong place, which would get a misleading error. */
+const mixUp = ({ export: target, name, sql, texts }: Flags): string | undefined => {
+  if (/\s/.test(name)) return `the name of the database comes first, as in titan sql shop "select 1"`
+  if (/\.(?:db|sqlite3?)$/i.test(name)) {
+    return `NAME is a database of the servers, not a file; to load the file, use titan sql NAME --import ${name}`
+  }
+  if (Option.exists(target, (file) => /\.(?:sql|csv|json)$/i.test(file))) {
+    return "--export writes a SQLite file, not a text; name it like shop.db, or run a query with --csv or --json"
+  }
+  const text = Option.getOrElse(sql, () => "")
+  if (/^\S+\.sql$/i.test(text)) return `to run the statements of a file, use --file ${text}`
+  return /^[a-z]+$/i.test(text) && texts.length > 0
+    ? `put the statement in quotes, as in titan sql ${name} "select 1"`
+    : undefined
+}
+
 const usageProblem = (flags: Flags): string | undefined => {
   const given = Object.entries({
     SQL: flags.sql,
@@ -72,7 +88,7 @@ const usageProblem = (flags: Flags): string | undefined => {
   const problem = Client.argumentProblem(
     [...Option.toArray(flags.sql), ...Option.toArray(flags.values), ...flags.texts].join()
   )
-  return problem === undefined ? nameProblem(flags.name) : `an argument ${problem}; use --file`
+  return problem === undefined ? mixUp(flags) ?? nameProblem(flags.name) : `an argument ${problem}; use --file`
 }
 
 const parseValues = ({ texts, values }: Flags): Result.Result<Database.Values | undefined, string> =>

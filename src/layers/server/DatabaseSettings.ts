@@ -50,7 +50,10 @@ const databaseProblem = (name: string, given: DatabaseOptions): string | undefin
 export const isList = (databases: unknown): boolean => [databases].flat().every((one) => typeof one === "string")
 
 /** Returns the reason why the option `databases` of a program is invalid, if there is one. */
-export const problem = (databases: unknown): string | undefined => {
+export const problem = (options: { readonly databases?: unknown; readonly database?: unknown }): string | undefined => {
+  const { database, databases } = options
+  // The name of the flag is an option too, but takes only what the flag takes.
+  if (isPlainObject(database)) return "database: the option is called databases, as in databases: { shop: {} }"
   if (databases === undefined || isList(databases)) return undefined
   if (!isPlainObject(databases)) {
     return `databases must be an object with the options of each database, such as { shop: {} }, but is ${
@@ -118,10 +121,14 @@ const processProblem = (): string | undefined => {
 const readMigrations = Effect.fnUntraced(function*(given: DatabaseOptions["migrations"], setting: string) {
   if (given === undefined) return []
   const { read } = yield* Effect.promise(() => import("../sql/server/MigrationFiles.ts"))
-  return yield* Effect.try({
+  const all = yield* Effect.try({
     try: () => read(given),
     catch: (error) => invalid(`${setting}: ${error instanceof Error ? error.message : String(error)}`)
   })
+  if (all.length === 0 && (typeof given === "string" || given instanceof URL)) {
+    yield* Effect.logWarning(`${setting}: ${String(given)} has no migrations; their names must end with .sql`)
+  }
+  return all
 })
 
 /** Returns the databases with their limits and migrations. `given` has passed `problem`. */

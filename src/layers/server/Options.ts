@@ -170,7 +170,7 @@ const findProblem = (options: Given): string | undefined =>
     ?? tlsProblem(options.tls)
     ?? tokenProblem(options)
     ?? machineProblem(options)
-    ?? DatabaseSettings.problem(options.databases)
+    ?? DatabaseSettings.problem(options)
 
 /** Reads the token in the file that the setting `name` gives. */
 export const readToken = (name: string, path: string): Effect.Effect<Redacted.Redacted, SettingsError> =>

@@ -40,6 +40,7 @@ describe("the prompt of titan sql", { tags: "slow" }, () => {
           ".tables\r",
           ".schema T\r",
           ".nothing\r",
+          "\\dt\r",
           "begin; delete from t;\r"
         ]),
         RaftClientHttp.layer({ endpoints: [url], deadlineMs: 30_000 })
@@ -49,6 +50,7 @@ describe("the prompt of titan sql", { tags: "slow" }, () => {
       assert.deepStrictEqual(stderr, [
         "error: not applied: UNIQUE constraint failed: t.v",
         "error: there is no command .nothing; see .help",
+        "error: there is no command \\dt; see .help",
         "the open transaction was rolled back"
       ])
       assert.deepStrictEqual(yield* Effect.promise(() => shop.all("select v from t")), [{ v: 1 }])

@@ -55,6 +55,11 @@ describe("titan sql", () => {
   it.live.each(
     [
       [["Shop", "select 1"], "no name of a database"],
+      [["select 1"], "the name of the database comes first"],
+      [["shop.db"], "--import shop.db"],
+      [["shop", "changes.sql"], "--file changes.sql"],
+      [["shop", "select", "v", "from", "t"], "put the statement in quotes"],
+      [["shop", "--export", "dump.sql"], "writes a SQLite file, not a text"],
       [["shop", " -- nothing"], "has no statement"],
       [["shop", "delete from t; rollback"], "rollback works only at the prompt"],
       [["shop", "select 1", "--export", "a.db"], "SQL and --export"],

@@ -49,6 +49,7 @@ describe("the databases of a server", () => {
     Effect.gen(function*() {
       const options = yield* oneServer
       const mistakes: ReadonlyArray<readonly [object, RegExp]> = [
+        [{ database: { shop: {} } }, /^database: the option is called databases/],
         [{ databases: null }, /^databases must be an object/],
         [{ databases: new Map([["shop", {}]]) }, /^databases must be an object/],
         [{ databases: { "../Shop": {} } }, /^databases: "..\/Shop" is no name of a database/],

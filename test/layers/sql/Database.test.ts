@@ -36,7 +36,9 @@ describe("a database", () => {
     withShop(Effect.fnUntraced(function*(shop) {
       const cases: ReadonlyArray<readonly [string, unknown, string]> = [
         ["(?), (?)", [1], "needs 2 values, and got 1"],
-        ["(?)", [undefined], "the value 1 is undefined"],
+        ["(?)", [undefined], "the value at position 1 is undefined"],
+        ["(?)", [Promise.resolve(1)], "an await is missing"],
+        ["(?)", [[1, 2]], "json_each"],
         ["(?)", [new Date()], "toISOString"],
         ["(?)", [2n ** 63n], "more than 64 bits"],
         ["(?)", 7, "must be a list"],

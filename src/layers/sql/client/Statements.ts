@@ -22,6 +22,10 @@ const valueProblem = (given: unknown): string | undefined => {
   if (given === null || typeof given === "boolean" || given instanceof Uint8Array) return undefined
   const advice = given instanceof Date
     ? "date.toISOString() or date.getTime()"
+    : given instanceof Promise
+    ? "its result; an await is missing"
+    : Array.isArray(given)
+    ? "JSON.stringify(value); to match one of its items, write in (select value from json_each(?))"
     : typeof given === "object"
     ? "JSON.stringify(value)"
     : "null, a number, a string or a Uint8Array"
@@ -32,7 +36,9 @@ const checked = (sql: string, given: ReadonlyArray<unknown>, names?: ReadonlyArr
   const values: Array<Value> = []
   for (const one of given) {
     const problem = valueProblem(one)
-    if (problem !== undefined) return `the value ${names?.[values.length] ?? values.length + 1} ${problem}`
+    if (problem !== undefined) {
+      return `the value ${names?.[values.length] ?? `at position ${values.length + 1}`} ${problem}`
+    }
     // The program may reuse a buffer between the rehearsal and the commit.
     if (one instanceof Uint8Array) values.push(new Uint8Array(one))
     else values.push(typeof one === "boolean" ? Number(one) : one as Value)
@@ -42,7 +48,9 @@ const checked = (sql: string, given: ReadonlyArray<unknown>, names?: ReadonlyArr
 
 /** Returns a statement as messages have it, or the problem with it. */
 export const toStatement = (sql: string, given: Values = []): Messages.Statement | string => {
-  if (typeof sql !== "string") return `the statement must be a string, but is ${shown(sql)}`
+  if (typeof sql !== "string") {
+    return `the statement must be a string, but is ${shown(sql)}; write a call such as all("select ?", [7])`
+  }
   if (typeof given !== "object" || given === null || given instanceof Uint8Array || given instanceof Date) {
     return `the values must be a list, such as [7], or an object, but are ${shown(given)}`
   }
