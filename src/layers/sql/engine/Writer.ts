@@ -86,6 +86,9 @@ export class Writer {
   #head: Head
   #applying: Applying<Array<Uint8Array>> | undefined
   #groups = 0
+  #pageBytes: number | undefined
+  /** The size of the pages in use at `head`. */
+  #size: { readonly head: Head; readonly bytes: number } | undefined
   /** True if the open transaction has run a statement that may change the schema. */
   #mayChangeSchema = false
   /** See `Execution.uncompiled`. */
@@ -121,8 +124,19 @@ export class Writer {
     this.#connection.database.exec(`pragma wal_autocheckpoint = ${isOn ? checkpointPages : 0}`)
   }
 
+  /** SQLite compiles a pragma for each use, which takes as long as a short statement. */
+  #usedBytes(): number {
+    this.#pageBytes ??= this.#pragma("page_size")
+    return (this.#pragma("page_count") - this.#pragma("freelist_count")) * this.#pageBytes
+  }
+
+  #committedBytes(): number {
+    if (this.#size?.head !== this.#head) this.#size = { head: this.#head, bytes: this.#usedBytes() }
+    return this.#size.bytes
+  }
+
   state(): State {
-    const bytes = (this.#pragma("page_count") - this.#pragma("freelist_count")) * this.#pragma("page_size")
+    const bytes = this.#committedBytes()
     return {
       ...this.#head,
       bytes: Math.max(0, bytes - this.#journal.bytesAt(this.#head.revision) - this.#history.bytes)
@@ -215,7 +229,8 @@ export class Writer {
       const { bytes } = this.state()
       const executed = this.#execute(work, costs)
       if (executed._tag !== "Ran") return replies.encode(executed)
-      const growth = this.state().bytes - bytes
+      const isWrite = executed.mayChangeSchema || costs.some((cost) => cost.isWrite)
+      const growth = isWrite ? this.#usedBytes() - this.#committedBytes() : 0
       if (lacksRoom(work, growth, bytesMax - bytes)) return full
       const { revision, schema } = this.#head
       return replies.encode({
@@ -223,8 +238,8 @@ export class Writer {
         results: executed.results,
         proof: { schema, sqlite, ...(costs.some(({ isRecursive }) => isRecursive) ? { revision } : {}) },
         isBrief: growth <= slackBytes && !executed.mayChangeSchema && !isMigration &&
-          costs.every(({ isBrief, isWrite }) => isBrief && isWrite),
-        isWrite: executed.mayChangeSchema || costs.some(({ isWrite }) => isWrite)
+          costs.every((cost) => cost.isBrief && cost.isWrite),
+        isWrite
       })
     } finally {
       this.#end(isMigration)

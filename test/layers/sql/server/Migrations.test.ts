@@ -37,7 +37,7 @@ const stepsOf = async (titan: Pick<TitanServer, "database">, consistency?: "stal
   return rows.map(({ name }) => name).join(" ")
 }
 
-const failure = (promise: Promise<unknown>): Promise<Error> =>
+const failure = (promise: Promise<unknown>): Promise<Error & { _tag?: string; reason?: string; outcome?: string }> =>
   promise.then(() => assert.fail("it has succeeded"), (error: Error) => error)
 
 describe("migrations", { tags: "slow", timeout: 180_000 }, () => {
@@ -96,7 +96,7 @@ describe("migrations", { tags: "slow", timeout: 180_000 }, () => {
         const error = await failure(stepsOf(titan))
         assert.deepInclude(error, { _tag: "DatabaseError", reason: "Migration" })
         assert.match(error.message, /migration 2\.sql has failed, and changed nothing: near "selec": syntax error/)
-        assert.include(error.message, lines.find(({ level }) => level === "error")?.message)
+        assert.include(error.message, lines.find(({ level }) => level === "error")?.message ?? "no error in the log")
         await titan.put("store", "works")
         await using other = connect({ endpoints: [titan.url], deadlineMs })
         assert.strictEqual(await stepsOf(other), "one")
