@@ -52,6 +52,7 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   stalledLong: stall(10_000),
   limitNear: store(80),
   limitReached: store(100),
+  databaseMissing: withLeader({ machines: [{ name: "sql.shop", bytes: 0, revision: 0 }] }),
   databaseStuck: withLeader({ machines: [{ name: "sql.shop", bytes: 0, revision: 0, writeProblem: "disk is full" }] }),
   databaseDiffers: view([compared("n1", "a"), compared("n2", "a"), compared("n3", "b", "orders")]),
   sessionsRefused: recently({ sessionsRefused: 12 }),

@@ -149,7 +149,8 @@ export const awaitLeader = (members: ReadonlyArray<Pick<Member, "id">>): Effect.
 const welcome = (
   members: ReadonlyArray<Member & { readonly pid: number | undefined }>,
   { leaderless, leaderId }: Led,
-  directory: string
+  directory: string,
+  database: string | undefined
 ): string => {
   const example = `${members[0]?.url}/v1/kv/greeting`
   return [
@@ -168,6 +169,7 @@ const welcome = (
     `  curl -L -X PUT --data-binary hello ${example}`,
     `  curl -L ${example}`,
     `  curl -L -X DELETE ${example}`,
+    ...(database === undefined ? [] : [`  titan sql ${database} --endpoint ${members[0]?.url}`]),
     ...(members[0]?.etcdPort === undefined
       ? []
       : [`  etcdctl --endpoints ${members.map(({ etcdPort }) => `${host}:${etcdPort}`).join(",")} put greeting hello`]),
@@ -252,7 +254,7 @@ export const command = Command.make("dev", {
       }
     }
     yield* Effect.mapError(Preparation.checkNumbers({ values }), invalidSettings)
-    yield* Effect.mapError(DatabaseSettings.check(values), invalidSettings)
+    const [database] = yield* Effect.mapError(DatabaseSettings.check(values), invalidSettings)
     // The servers inherit these variables and log unknown ones themselves.
     const { unread } = yield* Sources.Sources
     unread.length = 0
@@ -276,7 +278,7 @@ export const command = Command.make("dev", {
     const client = Layer.orDie(RaftClientHttp.layer({ endpoints: members.map(({ url }) => url) }))
     const announce = awaitLeader(members).pipe(
       Effect.provide(client),
-      Effect.flatMap((found) => Console.log(welcome(running, found, directory)))
+      Effect.flatMap((found) => Console.log(welcome(running, found, directory, database?.name)))
     )
     return yield* Effect.raceFirst(watch(children), Effect.andThen(announce, Effect.never))
   }).pipe(Effect.scoped)).pipe(

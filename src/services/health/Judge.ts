@@ -62,6 +62,12 @@ const stuckDatabases = (status: ServerStatus): Findings =>
       : finding("databaseStuck", [status.id], { database: name, detail: ` (${writeProblem})` })
   )
 
+const missingDatabases = (statuses: Statuses): Findings =>
+  [...new Set(statuses.flatMap(databasesIn).map(({ name }) => name))].flatMap((database) => {
+    const without = statuses.filter((status) => databasesIn(status).every(({ name }) => name !== database))
+    return ifAny("databaseMissing", idsOf(without), { database })
+  })
+
 /** Groups the servers of each comparison by their hash. A majority of them is probably right. */
 const differingDatabases = (statuses: Statuses): Findings => {
   const results = statuses.flatMap((status) =>
@@ -257,6 +263,7 @@ export const judge = (answers: Answers): Findings => {
     ...statuses.flatMap(stuckDatabases),
     ...differingDatabases(statuses),
     ...statuses.flatMap((status) => ownTrouble(status, leader !== undefined)),
+    ...missingDatabases(statuses),
     ...limits(statuses),
     ...statuses.flatMap(certificates),
     ...copies(statuses),

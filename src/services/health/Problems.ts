@@ -199,6 +199,11 @@ export const problems = {
     advice: "free some disk space, or check the disk. The server applies nothing meanwhile, and goes on by itself",
     alerts: ["TitanDatabaseStuck"]
   },
+  databaseMissing: {
+    ...warn("databases", "versions"),
+    text: "the database {database} is missing on {servers}, so it takes no writes",
+    advice: "start every server with --database {database}, or with {database} in the option databases"
+  },
   databaseDiffers: {
     ...fail("database copies", "database-copies"),
     text: "the database {database} differs between servers: {detail}",
