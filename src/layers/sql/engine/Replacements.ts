@@ -35,8 +35,6 @@ const writing: ReadonlySet<number> = new Set([
   constants.SQLITE_DELETE
 ])
 
-const anyTrigger = "select 1 from sqlite_schema where type = 'trigger'"
-
 const mayReplace = (sql: string): boolean => /replace/i.test(sql) && /\breplace\b(?!\s*\()/i.test(codeOf(sql))
 
 const isOnDelete = ({ sql }: Definition): boolean =>
@@ -53,8 +51,7 @@ export class Replacements {
     this.#connection = connection
     // Otherwise earlier statements would decide which triggers are compiled, and which errors occur.
     connection.beforeCompile = () => {
-      const find = (): boolean => connection.own(anyTrigger).get() !== undefined
-      if (this.#isOn && connection.perSchema("has triggers", find)) this.turn(false)
+      if (this.#isOn && this.#definitions().some(({ type }) => type === "trigger")) this.turn(false)
     }
   }
 
@@ -86,10 +83,16 @@ export class Replacements {
     return [writes, [...used]]
   }
 
+  /** Returns all triggers, and the tables that may have `on conflict replace`. */
+  #definitions(): ReadonlyArray<Definition> {
+    return this.#connection.perSchema("replacements", () =>
+      this.#connection.own(
+        "select type, name, tbl_name as owner, sql from sqlite_schema where type = 'trigger' or (type = 'table' and sql like '%replace%')"
+      ).all() as unknown as Array<Definition>)
+  }
+
   #plan(sql: string): Plan {
-    const definitions = this.#connection.own(
-      "select type, name, tbl_name as owner, sql from sqlite_schema where type = 'trigger' or (type = 'table' and sql like '%replace%')"
-    ).all() as unknown as Array<Definition>
+    const definitions = this.#definitions()
     const triggers = definitions.filter(({ type }) => type === "trigger")
     if (triggers.length === 0) return { isOn: true, gaps: [] }
     const isReplacing = mayReplace(sql)

@@ -175,6 +175,11 @@ export class Writer {
     this.#setCheckpoints(true)
   }
 
+  /** Copies the write-ahead log into the main file, as far as reads allow. */
+  checkpoint(): void {
+    this.#connection.own("pragma wal_checkpoint(passive)").get()
+  }
+
   #begin(isMigration: boolean): void {
     if (isMigration) this.#connection.database.exec("pragma foreign_keys = off")
     this.#run("begin immediate")

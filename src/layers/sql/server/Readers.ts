@@ -8,6 +8,7 @@ import type { Head } from "../engine/Journal.ts"
 import { Reader } from "../engine/Reader.ts"
 import type { Outcome, Statement } from "../model/Messages.ts"
 import { TextCache } from "../model/TextCache.ts"
+import type { Checkpoints } from "./Checkpoints.ts"
 import { closed, type Host, HostError, type MakeHost } from "./Host.ts"
 import { Scheduler } from "./Scheduler.ts"
 
@@ -20,11 +21,13 @@ export class Readers {
   readonly #present: Latch.Latch
   readonly #hosts: ReadonlyArray<Host<"Reader">>
   readonly #scheduler: Scheduler<Host<"Reader">>
+  readonly #checkpoints: Checkpoints
   readonly #brief = new TextCache<true>()
   #schema = 0
   #own: Reader | undefined
 
-  constructor(path: string, makeHost: MakeHost, present: Latch.Latch) {
+  constructor(path: string, makeHost: MakeHost, present: Latch.Latch, checkpoints: Checkpoints) {
+    this.#checkpoints = checkpoints
     this.#present = present
     this.#path = path
     const open = (): Host<"Reader"> => makeHost(() => ({ role: "Reader", options: { path } }))
@@ -47,9 +50,11 @@ export class Readers {
       [statement],
       limitMs,
       (host, timed) =>
-        this.#present.isOpen()
-          ? host.call("read", [statement, revision, schema], timed)
-          : Effect.fail(new HostError(closed))
+        this.#checkpoints.around(Effect.suspend(() =>
+          this.#present.isOpen()
+            ? host.call("read", [statement, revision, schema], timed)
+            : Effect.fail(new HostError(closed))
+        ))
     )
     return Effect.map(answered, ({ isBrief, reply }) => {
       if (isBrief && schema === this.#schema) this.#brief.set(statement.sql, true)

@@ -8,13 +8,15 @@ import * as Latch from "effect/Latch"
 import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
+import { statSync } from "node:fs"
 import * as Reply from "../../../services/machine/Reply.ts"
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
 import { StorageError } from "../../../services/Storage.ts"
 import { codecs, decoded } from "../../kv/v2/Messages.ts"
 import type { Position } from "../engine/Journal.ts"
 import type { State, StoreReply } from "../engine/Writer.ts"
-import { storeCommandOf, type Work } from "../model/Messages.ts"
+import { orUndefined, storeCommandOf, type Work } from "../model/Messages.ts"
+import { Checkpoints } from "./Checkpoints.ts"
 import { type FileError, Files } from "./Files.ts"
 import { type Host, type HostError, inProcess, inThread, type Timed } from "./Host.ts"
 import { Readers } from "./Readers.ts"
@@ -62,7 +64,10 @@ export class Replica {
   constructor(path: string, isInThread: boolean) {
     const makeHost = isInThread ? inThread : inProcess
     this.#files = new Files(path, isInThread, (operation) => this.#persist(operation))
-    this.readers = new Readers(path, makeHost, this.present)
+    // The log must grow while a snapshot copies the main file.
+    const logBytes = (): number =>
+      this.#copying === undefined ? orUndefined(() => statSync(`${path}-wal`).size) ?? 0 : 0
+    this.readers = new Readers(path, makeHost, this.present, new Checkpoints(logBytes, this.#checkpoint))
     this.watches = new Watches(path, this.present)
     this.hasher = makeHost(() => ({ role: "Hasher", options: { path } }))
     this.writer = makeHost(() => ({ role: "Writer", options: { path, isFrozen: this.#copying !== undefined } }))
@@ -220,6 +225,11 @@ export class Replica {
       return Effect.andThen(Scope.close(scope, Exit.void), this.#thaw)
     })
   }
+
+  readonly #checkpoint: Effect.Effect<void> = Effect.suspend(() => {
+    if (!this.#idle.isOpen()) return Effect.andThen(this.#idle.await, this.#checkpoint)
+    return this.#copying === undefined ? Effect.ignore(this.writer.call("checkpoint", [])) : Effect.void
+  })
 
   /** A call during a restore would create the file that the restore has removed. */
   readonly #thaw: Effect.Effect<void> = Effect.suspend(() =>

@@ -1,0 +1,53 @@
+/**
+ * Limits SQLite's write-ahead log. SQLite begins that log anew only after a checkpoint during which
+ * no read has an older state, and a steady stream of slow reads never leaves such a moment. So when
+ * the log is long, new reads in processes wait for the running ones and for a checkpoint.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+
+/** Reads pause each time the log has grown by so much. A long export can make a pause useless. */
+export const pauseBytes = 64 << 20
+
+/** The longest wait for the writer, which may be running a migration. */
+const checkpointMsMax = 2000
+
+export class Checkpoints {
+  readonly #logBytes: () => number
+  readonly #checkpoint: Effect.Effect<void>
+  readonly #open = Latch.makeUnsafe(true)
+  readonly #drained = Latch.makeUnsafe(true)
+  #running = 0
+  /** The size of the log at the last pause, or 0 if it has begun anew since. */
+  #pausedAt = 0
+
+  constructor(logBytes: () => number, checkpoint: Effect.Effect<void>) {
+    this.#logBytes = logBytes
+    this.#checkpoint = checkpoint
+  }
+
+  #isDue(): boolean {
+    const bytes = this.#logBytes()
+    if (bytes < this.#pausedAt) this.#pausedAt = 0
+    if (bytes < this.#pausedAt + pauseBytes) return false
+    this.#pausedAt = bytes
+    return true
+  }
+
+  #pause(): Effect.Effect<void> {
+    this.#open.closeUnsafe()
+    const checkpoint = Effect.timeoutOption(Effect.interruptible(this.#checkpoint), checkpointMsMax)
+    return Effect.andThen(Effect.andThen(this.#drained.await, checkpoint), Effect.asVoid(this.#open.open))
+  }
+
+  /** Runs a read, after a pause if one is due. The read must have a time limit. */
+  around<A, E>(read: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    // The process goes on reading even if the caller gives up.
+    return Effect.uninterruptible(Effect.suspend(() => {
+      if (!this.#open.isOpen()) return Effect.andThen(this.#open.await, this.around(read))
+      if (this.#isDue()) return Effect.andThen(this.#pause(), this.around(read))
+      if (this.#running++ === 0) this.#drained.closeUnsafe()
+      return Effect.ensuring(read, Effect.sync(() => --this.#running === 0 && this.#drained.openUnsafe()))
+    }))
+  }
+}
