@@ -95,6 +95,26 @@ describe("a database", () => {
   )
 
   it.effect(
+    "rehearses again in another cluster with as many changes of the schema",
+    withShop(Effect.fnUntraced(function*(_, first) {
+      const second = (yield* TestCluster.make({ size: 1, seed: 2, databases: { shop: {} } })).client
+      yield* Database.make(second, "shop").migrate(
+        "create table t (v); create trigger all_rows after insert on t begin update t set v = null; end"
+      )
+      let [present, rehearsals] = [first, 0]
+      const shop = Database.make({
+        ...first,
+        read: (query) => (rehearsals++, present.read(query)),
+        propose: (command) => present.propose(command)
+      }, "shop")
+      yield* shop.run("insert into t values (1)")
+      present = second
+      yield* shop.run("insert into t values (1)")
+      assert.strictEqual(rehearsals, 2)
+    }, Effect.scoped))
+  )
+
+  it.effect(
     "names a database that the servers lack",
     withShop(Effect.fnUntraced(function*(_, client) {
       for (const sql of ["select 1", "create table t (v)"]) {

@@ -13,7 +13,7 @@ import * as Semaphore from "effect/Semaphore"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { expecting, malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
-import { codecs } from "../../kv/v2/Messages.ts"
+import { codecs, decoded } from "../../kv/v2/Messages.ts"
 import type { Operation } from "../../kv/v2/Operations.ts"
 import { transactionStatementsMax } from "../model/Limits.ts"
 import type { Proof, Seen, Statement, StatementResult, Work } from "../model/Messages.ts"
@@ -39,8 +39,10 @@ type StorePart = Extract<Operation, { readonly _tag: "Txn" }>
 /** Returns a copy, because the program may reuse its buffers before the commit. */
 const toStorePart = ({ operation }: Txn.Operation<unknown>): Effect.Effect<StorePart, SqlFailure> => {
   if (Result.isFailure(operation)) return Effect.fail(malformed(operation.failure))
-  const copy = codecs.command.decode(codecs.command.encode({ _tag: "Write", operation: operation.success }))
-  return copy._tag === "Write" && copy.operation._tag === "Txn" ? Effect.succeed(copy.operation) : unexpected(copy)
+  const copy = decoded(codecs.command, codecs.command.encode({ _tag: "Write", operation: operation.success }))
+  return copy?._tag === "Write" && copy.operation._tag === "Txn"
+    ? Effect.succeed(copy.operation)
+    : Effect.fail(malformed("this operation of the store has too many parts; split it"))
 }
 
 const tooMany = (): DatabaseError =>

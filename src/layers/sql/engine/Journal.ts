@@ -4,7 +4,7 @@
  * commands that the file has already, so that sessions and the store get the same results again.
  */
 import { bytes, count, flag, list, struct, type TypeOf } from "../../kv/v2/Encoding.ts"
-import { codecOf, orUndefined } from "../model/Messages.ts"
+import { codecOf, orUndefined, type Work } from "../model/Messages.ts"
 import type { Connection } from "./Connection.ts"
 import { ownPrefix } from "./Guard.ts"
 
@@ -28,6 +28,13 @@ export interface Head {
   /** See `Proof.schema`. */
   readonly schema: number
 }
+
+/**
+ * Returns the number of the schema after a change. A count would recur with another schema in a
+ * restored or new cluster, where the proofs of a running client would then pass.
+ */
+export const nextSchema = (schema: number, { seed }: Work): number =>
+  (schema + 1 + seed.subarray(8, 11).reduce((number, byte) => 256 * number + byte, 0)) % 2 ** 28
 
 /** A row has the commands of one SQLite transaction: those after `previous` up to `revision`. */
 const table = `${ownPrefix}_journal`

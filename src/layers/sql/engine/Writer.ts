@@ -19,7 +19,7 @@ import { codeOf, fullCode } from "./Failures.ts"
 import { Functions } from "./Functions.ts"
 import { ownPrefix } from "./Guard.ts"
 import { History } from "./History.ts"
-import { type Entry, type Head, Journal, type Position } from "./Journal.ts"
+import { type Entry, type Head, Journal, nextSchema, type Position } from "./Journal.ts"
 import { Recorder } from "./Recorder.ts"
 
 export interface State extends Head {
@@ -300,7 +300,10 @@ export class Writer {
         }
         entries.push(entry)
         bytes += entry.reply.length
-        head = { revision: index, schema: head.schema + Number(hasNewSchema) }
+        head = {
+          revision: index,
+          schema: hasNewSchema && command ? nextSchema(head.schema, command.work) : head.schema
+        }
         // A later rollback must not make these commands run yet again.
         if (failed.has(index)) break
       }

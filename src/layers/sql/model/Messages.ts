@@ -57,7 +57,7 @@ export type Work = TypeOf<typeof work>
 
 /** The circumstances of a rehearsal, on which a write relies. */
 const proof = struct({
-  /** The number of commands that had changed the schema. */
+  /** A number that changes with the schema. */
   schema: count,
   /** The version of SQLite, such as 3053004. */
   sqlite: count

@@ -156,7 +156,13 @@ class Process {
     void this.#ended.then(() => {
       this.#isFlushing = false
       if (this.waiting.length === this.#sent) return
-      const child = this.#child ??= this.#start()
+      try {
+        this.#child ??= this.#start()
+      } catch (error) {
+        // `spawn` throws some errors, such as a lack of memory, instead of emitting them.
+        return void this.end({ message: `cannot start the process of SQLite (${error})`, isFatal: false })
+      }
+      const child = this.#child
       const isIdle = this.#sent === 0
       this.#write(child, Buffer.concat(this.waiting.slice(this.#sent).map(({ call }) => toFrame(call))))
       this.#sent = this.waiting.length

@@ -144,8 +144,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
         ...(comparison.latest === undefined ? {} : { comparison: comparison.latest })
       }
     },
-    // A rehearsal can come first. Another leader would need the same time.
-    patienceMs: () => replica.isWorking ? 2 * (options.statementMsMax ?? defaults.statementMsMax) : 0,
+    patienceMs: () => replica.patienceMs(options.statementMsMax ?? defaults.statementMsMax),
     storeCommandOf,
     roleFor: (kind, request) =>
       kind === "query" && orUndefined(() => queries.decode(request))?._tag === "Rehearse" ? "write" : undefined

@@ -15,7 +15,8 @@ import { StorageError } from "../../../services/Storage.ts"
 import { codecs, decoded } from "../../kv/v2/Messages.ts"
 import type { Position } from "../engine/Journal.ts"
 import type { State, StoreReply } from "../engine/Writer.ts"
-import { orUndefined, storeCommandOf, type Work } from "../model/Messages.ts"
+import { migrationMsMax } from "../model/Limits.ts"
+import { decodeCommand, orUndefined, storeCommandOf, type Work } from "../model/Messages.ts"
 import { Checkpoints } from "./Checkpoints.ts"
 import { type FileError, Files } from "./Files.ts"
 import { type Host, type HostError, inProcess, inThread, type Timed } from "./Host.ts"
@@ -39,6 +40,15 @@ const applyPart = (store: ApplyToStore | undefined, { command, ...at }: Committe
     const isDone = result?._tag === "Done" && (result.result._tag !== "Ran" || result.result.succeeded)
     return { isDone, reply: isDone ? new Uint8Array() : reply }
   })
+}
+
+/** Each turn of a stalled node asks about the same commands, which may be large. */
+const migrations = new WeakMap<Committed, boolean>()
+
+const isMigration = (committed: Committed): boolean => {
+  const is = migrations.get(committed) ?? decodeCommand(committed.command)?.work.isMigration === true
+  migrations.set(committed, is)
+  return is
 }
 
 export class Replica {
@@ -80,6 +90,8 @@ export class Replica {
   /** Tries again until it succeeds, because no server may skip a command. */
   #persist<A>(operation: Effect.Effect<A, HostError | FileError>, attempt = 0): Effect.Effect<A> {
     return Effect.catch(operation, (error) => {
+      // Another attempt would start a process that nothing stops.
+      if (this.#isClosed) return Effect.interrupt
       const { path } = this.#files
       if (error._tag === "HostError" && error.isFatal) {
         return Effect.die(new StorageError({ reason: "Corrupt", path, message: `${path}: ${error.message}` }))
@@ -100,7 +112,10 @@ export class Replica {
     return Effect.all([this.hasher.stop, this.readers.stop, this.writer.stop], { discard: true })
   })
 
+  #isClosed = false
+
   readonly close: Effect.Effect<void> = Effect.suspend(() => {
+    this.#isClosed = true
     const copying = this.#copying
     this.#copying = undefined
     this.present.closeUnsafe()
@@ -189,7 +204,9 @@ export class Replica {
         return progress
       })
       this.#idle.closeUnsafe()
+      this.#applying = commands
       const { replies, state } = yield* this.#persist(attempt)
+      this.#applying = []
       const { index, term } = commands.at(-1) ?? this.position
       this.position = { index, term }
       this.state = state
@@ -205,7 +222,8 @@ export class Replica {
   }
 
   rehearse(work: Work, limitMs: number, bytesMax?: number): Effect.Effect<Uint8Array, HostError> {
-    return this.#rehearsals.run(work.statements, limitMs, (_, timed) => this.#rehearse(work, timed, bytesMax))
+    const running = this.#rehearsals.run(work.statements, limitMs, (_, timed) => this.#rehearse(work, timed, bytesMax))
+    return work.isMigration === true ? this.#migrating(running) : running
   }
 
   /** True unless commands or a snapshot are changing the file. */
@@ -213,9 +231,33 @@ export class Replica {
     return this.#idle.isOpen()
   }
 
-  /** True while commands wait for a statement, and not for the disk. */
-  get isWorking(): boolean {
-    return !this.#idle.isOpen() && this.problems.size === 0
+  #applying: ReadonlyArray<Committed> = []
+  /** The rehearsals of migrations that are running, and the end of the last one. */
+  readonly #migrations = { running: 0, endedMs: -Infinity }
+
+  #migrating<A, E>(effect: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    return Effect.acquireUseRelease(
+      Effect.sync(() => this.#migrations.running++),
+      () => effect,
+      () =>
+        Effect.sync(() => {
+          this.#migrations.running--
+          this.#migrations.endedMs = performance.now()
+        })
+    )
+  }
+
+  /**
+   * See `StateMachine.patienceMs`. A rehearsal can come before the commands. Another leader would
+   * need the same time, and would begin the rehearsal of a migration again.
+   */
+  patienceMs(statementMsMax: number): number {
+    if (this.#idle.isOpen() || this.problems.size > 0) return 0
+    const { endedMs, running } = this.#migrations
+    // The commands that have waited for a migration need some time after it.
+    const isMigrating = running > 0 || performance.now() - endedMs < statementMsMax
+      || this.#applying.some(isMigration)
+    return 2 * Math.max(statementMsMax, isMigrating ? migrationMsMax : 0)
   }
 
   #endCopy(scope: Scope.Closeable | undefined): Effect.Effect<void> {

@@ -1,9 +1,12 @@
 /** Runs SQLite in real processes. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import { join } from "node:path"
+import { migrationMsMax } from "../../../../src/layers/sql/model/Limits.ts"
 import { encodeCommand, type Outcome, replies, type Work } from "../../../../src/layers/sql/model/Messages.ts"
+import { inProcess } from "../../../../src/layers/sql/server/Host.ts"
 import { Replica } from "../../../../src/layers/sql/server/Replica.ts"
 import { temporaryDirectory } from "../../../processes/withCluster.ts"
 
@@ -43,6 +46,18 @@ describe("a statement that never ends", { tags: ["slow"] }, () => {
       assert.include((yield* Effect.flip(Fiber.join(running))).message, "closed")
     }))
 
+  it.live("may hold up commands for longer if it is a migration", () =>
+    Effect.gen(function*() {
+      const { apply, replica } = yield* start
+      const work = { ...workOf(`insert into t ${endless}`), isMigration: true }
+      yield* Effect.forkDetach(Effect.ignore(replica.rehearse(work, patientMs)), { startImmediately: true })
+      assert.strictEqual(replica.patienceMs(5000), 0)
+      const applying = yield* Effect.forkChild(apply("insert into t values (1)"), { startImmediately: true })
+      assert.isAbove(replica.patienceMs(5000), migrationMsMax)
+      yield* replica.close
+      assert.isTrue(Exit.hasInterrupts(yield* Fiber.await(applying)))
+    }))
+
   it.live("is stopped at its time limit, and the calls behind it still run", () =>
     Effect.gen(function*() {
       const { apply, read, replica } = yield* start
@@ -52,5 +67,21 @@ describe("a statement that never ends", { tags: ["slow"] }, () => {
       yield* apply("insert into t values (1)")
       assert.isTrue((yield* Fiber.join(running)).isTimeout)
       assert.deepEqual(rowsOf(yield* read("select v from t")), [[1]])
+    }))
+})
+
+describe("a process", () => {
+  it.live("that can't be started fails its calls", () =>
+    Effect.gen(function*() {
+      const path = join(yield* temporaryDirectory, "shop.db")
+      const host = inProcess(() => ({ role: "Writer", options: { path, isFrozen: false } }))
+      // `spawn` throws for this name, as it does without memory.
+      const { execPath } = process
+      process.execPath = "\0"
+      const error = yield* Effect.ensuring(
+        Effect.flip(host.call("state", [])),
+        Effect.sync(() => process.execPath = execPath)
+      )
+      assert.include(error.message, "cannot start")
     }))
 })

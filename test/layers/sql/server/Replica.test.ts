@@ -36,7 +36,7 @@ const start = Effect.fnUntraced(function*(path: string, log: ReadonlyArray<Commi
 })
 
 const command = (index: number, sql: string, store?: Txn.Operation<unknown>): Committed => {
-  const work = { timeMs: 0, seed: new Uint8Array(16).fill(index), statements: [{ sql, values: [] }] }
+  const work = { timeMs: 0, seed: Uint8Array.of(index), statements: [{ sql, values: [] }] }
   const part = store && codecs.command.encode({ _tag: "Write", operation: Result.getOrThrow(store.operation) })
   const proof = { schema: Number(index > 1), sqlite: 0 }
   return { index, term: 1, command: encodeCommand({ _tag: "Write", work, proof }, part) }
