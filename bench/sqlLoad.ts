@@ -5,6 +5,7 @@
 import * as PgClient from "@effect/sql-pg/PgClient"
 import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
+import * as References from "effect/References"
 import { SqlClient } from "effect/sql/SqlClient"
 import { Database, RaftClientHttp, Server } from "titan-raft"
 import * as Rounds from "./rounds.ts"
@@ -86,14 +87,14 @@ const answer = (system: System) =>
 
 const setup: Setup = JSON.parse(process.argv[2] ?? "")
 
-await ("postgres" in setup
-  ? Effect.runPromise(Effect.provide(
+const program: Effect.Effect<void, unknown> = "postgres" in setup
+  // The server's default allows 100 connections.
+  ? Effect.provide(
     Effect.flatMap(postgres, answer),
-    // The server's default allows 100 connections.
     PgClient.layer({ url: Redacted.make(setup.postgres), maxConnections: 90 })
-  ))
+  )
   : "endpoints" in setup
-  ? Effect.runPromise(Effect.provide(Effect.flatMap(titan, answer), RaftClientHttp.layer(setup)))
-  : Effect.runPromise(
-    Effect.provide(Effect.flatMap(titan, answer), Server.layer({ ...setup, databases: { bench: {} } }))
-  ))
+  ? Effect.provide(Effect.flatMap(titan, answer), RaftClientHttp.layer(setup))
+  : Effect.provide(Effect.flatMap(titan, answer), Server.layer({ ...setup, databases: { bench: {} } }))
+
+await Effect.runPromise(Effect.provideService(program, References.MinimumLogLevel, "Error"))

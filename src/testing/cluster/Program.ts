@@ -7,13 +7,13 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import type { NodeId } from "../../domain/NodeId.ts"
+import * as Random from "../../domain/Random.ts"
 import * as Store from "../../layers/kv/Store.ts"
 import type { Client } from "../../layers/sql/client/Access.ts"
 import { machinePrefix, nameProblem } from "../../layers/sql/model/Limits.ts"
 import type { Databases } from "../../layers/sql/model/Options.ts"
 import { SettingsError } from "../../services/RaftErrors.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
-import { Draws } from "../simulation/Draws.ts"
 import type { Options } from "./ClusterOptions.ts"
 import { StartingNode } from "./Nodes.ts"
 
@@ -66,8 +66,9 @@ const withDatabases = Effect.fnUntraced(function*(databases: Databases, { machin
         Machine.layer({ ...options, path: databaseFile(id, name), isInThread: true })
       ])
     )
-  const draws = new Draws(seed)
-  const seeds = (length: number): Uint8Array => Uint8Array.from({ length }, () => draws.below(256))
+  let draw = { value: 0, state: seed >>> 0 }
+  const seeds = (length: number): Uint8Array =>
+    Uint8Array.from({ length }, () => (draw = Random.nextInt(draw.state, { min: 0, max: 256 })).value)
   const program: Program = {
     stateMachine: Layer.unwrap(
       Effect.map(StartingNode, (id) => Store.layerWithMachines({ ...machines, ...machinesOf(id) }))

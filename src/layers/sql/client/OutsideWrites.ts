@@ -30,7 +30,7 @@ const refusal = (database: string, attempts: number): unknown =>
       + "Those writes are no part of it, and were applied each time. Use only tx in the function"
   ))
 
-/** Wraps the function of one transaction. The first attempt is not observed, so it costs nothing. */
+/** Wraps the function of one transaction. It leaves the first attempt unobserved, for speed. */
 export const guard = <T, A>(database: string, body: (tx: T) => Promise<A> | A): (tx: T) => Promise<A> | A => {
   let [attempts, repeats] = [0, 0]
   const again = async (tx: T): Promise<A> => {

@@ -49,7 +49,7 @@ export class Replacements {
 
   constructor(connection: Connection) {
     this.#connection = connection
-    // Otherwise earlier statements would decide which triggers are compiled, and which errors occur.
+    // Otherwise earlier statements would decide which triggers compile, and which errors occur.
     connection.beforeCompile = () => {
       if (this.#isOn && this.#definitions().some(({ type }) => type === "trigger")) this.turn(false)
     }

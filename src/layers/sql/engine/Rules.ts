@@ -41,7 +41,7 @@ export const writesVirtualTable = (connection: Connection, { written }: Prepared
   written.some((name) => tableOf(connection, name).isVirtual)
 
 /**
- * Returns true if a statement may set an option of fts5, which takes its value in the column `rank`.
+ * Returns true if a statement may set an option of fts5, whose value is in the column `rank`.
  * fts5 keeps some options in memory after a rollback, until the schema is loaded again.
  */
 export const configuresIndex = (connection: Connection, prepared: Prepared): boolean =>

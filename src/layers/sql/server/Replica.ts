@@ -96,7 +96,8 @@ export class Replica {
       if (error._tag === "HostError" && error.isFatal) {
         return Effect.die(new StorageError({ reason: "Corrupt", path, message: `${path}: ${error.message}` }))
       }
-      const text = "cannot write a database, and tries again until it can: free some disk space, or check the disk"
+      const text =
+        "cannot write a database, and tries again until it can: check the free space, the disk, and the rights to the file"
       const line = Effect.annotateLogs(Effect.logError(text), { path, problem: error.message })
       this.problems.set(operation, error.message)
       return (attempt % attemptsPerLine === 0 ? line : Effect.void).pipe(
