@@ -62,6 +62,13 @@ export const countersTable = `${ownPrefix}_reset`
 
 const reserved = new RegExp(recorderName, "i")
 
+/**
+ * Only a full garbage collection frees a statement, and V8 doesn't see SQLite's memory. An unused
+ * buffer of about the same size makes it collect in time if a program has ever new texts.
+ */
+const weigh = (compiled: StatementSync, sql: string): void =>
+  void Object.assign(compiled, { weight: Buffer.allocUnsafeSlow(4096 + 16 * sql.length) })
+
 export class Connection {
   readonly database: DatabaseSync
   readonly guard: Guard
@@ -180,6 +187,7 @@ export class Connection {
     compiled.setAllowBareNamedParameters(false)
     const columns = compiled.columns().map(({ name }) => name)
     const source = compiled.sourceSQL
+    weigh(compiled, source)
     const prepared = {
       compiled,
       columns,
