@@ -24,6 +24,8 @@ const reasonsByCode: Readonly<Record<number, Failure["reason"]>> = {
 
 /** A statement can leave the index of a full-text table inconsistent on every server. */
 const corruptVirtualTable = 267
+const inconsistent =
+  "the index of a virtual table doesn't match its rows; for fts5, run insert into NAME (NAME) values ('rebuild')"
 
 /** SQLite has this code for a full disk, but also for a table without a further rowid. */
 export const fullCode = 13
@@ -43,5 +45,6 @@ export const toFailure = (error: unknown, position: number): Failure => {
   const isOfNode = Reflect.get(error, "code") === "ERR_INVALID_STATE" && /named parameter/.test(error.message)
   const reason = isOfNode || code === corruptVirtualTable ? "Statement" : reasonsByCode[code & 0xff]
   if (reason === undefined) throw error
-  return { reason, code, message: error.message, position }
+  const message = code === corruptVirtualTable ? `${inconsistent} (${error.message})` : error.message
+  return { reason, code, message, position }
 }

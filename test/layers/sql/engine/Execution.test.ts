@@ -134,7 +134,7 @@ describe("statements", () => {
   it("that contradict a full-text index don't stop the server", () => {
     const copy = opened("create virtual table f using fts5 (a, content = ''); insert into f (rowid, a) values (1, 'x')")
     const remove = "insert into f (f, rowid, a) values ('delete', 5, 'y z')"
-    expect(copy.write(remove, remove)).toMatch(/^Statement: .*(?:malformed|corrupt)/)
+    expect(copy.write(remove, remove)).toMatch(/^Statement: the index of a virtual table .*rebuild/)
     expect(copy.write("select rowid from f ('x')")).toEqual([[1]])
   })
 
