@@ -2,16 +2,27 @@
  * Sends statements that write. No server can interrupt or skip a command of the log, so the leader
  * first rehearses statements under a time limit. Statements without a loop need that only once.
  */
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Proof, Statement, Work } from "../model/Messages.ts"
 import { TextCache } from "../model/TextCache.ts"
 import { type Access, unexpected } from "./Access.ts"
-import { conflict, fromFailure, type SqlFailure } from "./DatabaseError.ts"
+import { conflict, DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
 import type { Result } from "./Service.ts"
 import { toResult } from "./Statements.ts"
 
 /** The attempts of a write whose proof is out of date each time. */
 const attemptsMax = 100
+
+/** Each rehearsal holds up other writes, so a recursive write gives up after both of these. */
+const [slowAttemptsMax, slowMsMax] = [3, 10_000]
+
+const overtaken = (attempts: number): DatabaseError =>
+  new DatabaseError({
+    reason: "Limit",
+    message:
+      `not applied: a recursive statement needs a pause of all other writes to its database, and had none in ${attempts} attempts; stop them meanwhile, or do without recursion`
+  })
 
 export type Write = (
   statements: ReadonlyArray<Statement>,
@@ -33,7 +44,12 @@ export const make = (access: Access): Write => {
       if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome, work.statements.length > 1))
       if (outcome._tag !== "Conflict") return unexpected(outcome)
       if (proof === known) brief.clear()
-      return attempt < attemptsMax ? rehearse(work, attempt + 1) : Effect.fail(conflict(attempt))
+      if (attempt >= attemptsMax) return Effect.fail(conflict(attempt))
+      if (proof.revision === undefined || attempt < slowAttemptsMax) return rehearse(work, attempt + 1)
+      return Effect.flatMap(
+        Clock.currentTimeMillis,
+        (nowMs) => nowMs - work.timeMs > slowMsMax ? Effect.fail(overtaken(attempt)) : rehearse(work, attempt + 1)
+      )
     })
   const rehearse = (work: Work, attempt: number): ReturnType<Write> =>
     Effect.flatMap(access.ask({ _tag: "Rehearse", work }), (outcome) => {
