@@ -79,8 +79,9 @@ const fromList = Effect.fnUntraced(function*(texts: ReadonlyArray<string>) {
   const databases = new Map<string, DatabaseOptions>()
   for (const text of texts) {
     const [name, migrations] = split(text)
-    const wrong = nameProblem(name)
-      ?? (migrations === "" ? "expected NAME or NAME=DIR, such as shop=migrations" : undefined)
+    const isMisshapen = migrations === "" || (migrations === undefined && name.includes("/"))
+    const wrong = (isMisshapen ? "expected NAME or NAME=DIR, such as shop=migrations" : undefined)
+      ?? nameProblem(name)
       ?? (databases.has(name) ? `${name} is given twice` : undefined)
     if (wrong !== undefined) return yield* invalid(`${setting} ${text}: ${wrong}`)
     databases.set(name, { migrations })
@@ -118,17 +119,15 @@ const processProblem = (): string | undefined => {
     : undefined
 }
 
+const isDirectory = (given: unknown): given is string | URL => typeof given === "string" || given instanceof URL
+
 const readMigrations = Effect.fnUntraced(function*(given: DatabaseOptions["migrations"], setting: string) {
   if (given === undefined) return []
   const { read } = yield* Effect.promise(() => import("../sql/server/MigrationFiles.ts"))
-  const all = yield* Effect.try({
+  return yield* Effect.try({
     try: () => read(given),
     catch: (error) => invalid(`${setting}: ${error instanceof Error ? error.message : String(error)}`)
   })
-  if (all.length === 0 && (typeof given === "string" || given instanceof URL)) {
-    yield* Effect.logWarning(`${setting}: ${String(given)} has no migrations; their names must end with .sql`)
-  }
-  return all
 })
 
 /** Returns the databases with their limits and migrations. `given` has passed `problem`. */
@@ -147,6 +146,7 @@ export const check = Effect.fnUntraced(function*(
       (migrations) => ({
         name,
         migrations,
+        ...(migrations.length === 0 && isDirectory(options.migrations) && { emptyDirectory: `${options.migrations}` }),
         bytesMax: options.bytesMax ?? databaseBytesMax,
         statementMsMax: options.statementMsMax ?? statementMsMax
       })

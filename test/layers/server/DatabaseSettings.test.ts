@@ -74,6 +74,7 @@ describe("the databases of a server", () => {
   it.live("are checked by titan serve and titan dev", () =>
     Effect.gen(function*() {
       const mistakes = [
+        [["--database", "migrations/"], /expected NAME or NAME=DIR/],
         [["--database", "Shop"], /--database Shop: "Shop" is no name of a database/],
         [["--database", "shop="], /--database shop=: expected NAME or NAME=DIR/],
         [["--database", "shop", "--database", "shop"], /shop is given twice/],

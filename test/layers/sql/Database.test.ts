@@ -39,6 +39,7 @@ describe("a database", () => {
         ["(?)", [undefined], "the value at position 1 is undefined"],
         ["(?)", [Promise.resolve(1)], "an await is missing"],
         ["(?)", [[1, 2]], "json_each"],
+        ["(\u2018tea\u2019)", [], "replace the character U+2018"],
         ["(?)", [new Date()], "toISOString"],
         ["(?)", [2n ** 63n], "more than 64 bits"],
         ["(?)", 7, "must be a list"],

@@ -49,14 +49,26 @@ ErrorIdentity.share({ DatabaseError })
  */
 export type SqlFailure = DatabaseError | ProposeError | ReadError | Malformed | StoreError
 
+/** Web pages and word processors insert these. SQLite takes them as letters of a name. */
+const lookalike = /[\u00a0\u200b\u202f\u2018\u2019\u201c\u201d]/
+
+const withHint = ({ message, reason }: Failure): string => {
+  const found = reason === "Statement" ? lookalike.exec(message)?.[0] : undefined
+  if (found === undefined) return message
+  const code = found.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")
+  return `${message}; replace the character U+${code} with a plain space or quote`
+}
+
 /** Returns the error for the failure of a statement. `isInBatch` adds its position. */
-export const fromFailure = ({ code, message, position, reason }: Failure, isInBatch = false): DatabaseError =>
-  new DatabaseError({
+export const fromFailure = (failure: Failure, isInBatch = false): DatabaseError => {
+  const { code, position, reason } = failure
+  return new DatabaseError({
     reason,
-    message: `not applied: ${isInBatch ? `statement ${position + 1}: ` : ""}${message}`,
+    message: `not applied: ${isInBatch ? `statement ${position + 1}: ` : ""}${withHint(failure)}`,
     ...(code === 0 ? {} : { code }),
     ...(isInBatch ? { position } : {})
   })
+}
 
 export const full = (name: string): DatabaseError =>
   new DatabaseError({

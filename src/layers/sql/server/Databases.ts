@@ -16,6 +16,8 @@ import * as Migrations from "./Migrations.ts"
 export interface Described extends Omit<DatabaseOptions, "migrations"> {
   readonly name: string
   readonly migrations: ReadonlyArray<Migration>
+  /** The directory of the migrations, if it has none. */
+  readonly emptyDirectory?: string
 }
 
 export interface Databases {
@@ -44,6 +46,12 @@ const migrate = ({ migrations, name }: Described, gate: MigrationGate, cluster: 
     Effect.annotateLogs({ database: name })
   )
 
+const warnIfEmpty = ({ emptyDirectory: directory, name }: Described): Effect.Effect<void> =>
+  directory === undefined ? Effect.void : Effect.annotateLogs(
+    Effect.logWarning("found no migrations; the names of their files must end with .sql"),
+    { database: name, directory }
+  )
+
 export const make = (described: ReadonlyArray<Described>, directory: string): Databases => {
   const all = described.map((one) => [one, new MigrationGate(one.name, one.migrations.length > 0)] as const)
   const localReads = new Map<string, LocalReads.Read>()
@@ -59,7 +67,7 @@ export const make = (described: ReadonlyArray<Described>, directory: string): Da
       })
     ])),
     migrate: (cluster, local) =>
-      Effect.forEach(all, ([one, gate]) => gate.isOpen ? Effect.void : migrate(one, gate, cluster, local), {
+      Effect.forEach(all, ([one, gate]) => gate.isOpen ? warnIfEmpty(one) : migrate(one, gate, cluster, local), {
         concurrency: "unbounded",
         discard: true
       }),

@@ -36,7 +36,8 @@ export const isBefore = (first: string, second: string): boolean => sortKey(firs
 const readText = (path: string): string => {
   const text = TextFile.decodeStrictly(readFileSync(path))
   if (text === undefined || text.includes("\0")) throw new Error(`${path} is no text in UTF-8; save it as UTF-8`)
-  return text
+  // SQLite ends a comment only at a line feed, so it would ignore the rest of such a file.
+  return text.includes("\n") ? text : text.replaceAll("\r", "\n")
 }
 
 /** Returns the file of an entry of the directory, if the entry is a migration. */

@@ -18,6 +18,12 @@ const withFiles = (files: Readonly<Record<string, string | Uint8Array>>) =>
   })
 
 describe("the migrations of a directory", () => {
+  it.live("end a comment at a carriage return if they have no other line breaks", () =>
+    Effect.gen(function*() {
+      const root = yield* withFiles({ "1.sql": "a;\r-- b\rc;", "2.sql": "select '\r';\n" })
+      assert.deepStrictEqual(read(root).map(({ script }) => script), ["a;\n-- b\nc;", "select '\r';\n"])
+    }))
+
   it.live("are its files and folders in the order of their numbers, without the ways back", () =>
     Effect.gen(function*() {
       const root = yield* withFiles({
