@@ -40,9 +40,11 @@ export const isNamed = (bytes: Uint8Array): boolean => bytes[0] === requestKind 
 
 export const isOpening = (bytes: Uint8Array): boolean => bytes[0] === openingKind
 
+const encoder = new TextEncoder()
+
 /** Addresses a request to the machine `name`. */
 export const encode = (name: string, request: Uint8Array): Uint8Array => {
-  const encoded = new TextEncoder().encode(name)
+  const encoded = encoder.encode(name)
   const bytes = new Uint8Array(2 + encoded.length + request.length)
   bytes.set([requestKind, encoded.length])
   bytes.set(encoded, 2)

@@ -14,7 +14,7 @@ import type { LeaseClock } from "../store/Replica.ts"
 import { isRecent } from "../store/Timeline.ts"
 import * as Protocol from "../v1/Protocol.ts"
 import * as Wire from "../v1/Wire.ts"
-import { codecs, decoded, isNew, levelMax, neededLevel, replyTo, type StoreQuery } from "../v2/Messages.ts"
+import { codecs, decoded, isNew, laterKind, levelMax, neededLevel, replyTo, type StoreQuery } from "../v2/Messages.ts"
 import { extend } from "./Extensions.ts"
 import * as Inspection from "./Inspection.ts"
 import { renumber } from "./Renumbered.ts"
@@ -205,8 +205,7 @@ export const make = (
         return timeline?.clusterId === clusterId ? timeline.revision : 0
       },
       begin: (timeline) => codecs.command.encode({ _tag: "BeginTimeline", ...timeline }),
-      isBeginning: (command) =>
-        neededLevel(command) === 2 && decoded(codecs.command, command)?._tag === "BeginTimeline",
+      isBeginning: (command) => command[0] === laterKind && decoded(codecs.command, command)?._tag === "BeginTimeline",
       isUpgraded: (index) => {
         const { grants, revision, timeline } = store.state
         // A state with leases and without keys is too rare to look at all of them.

@@ -38,6 +38,7 @@ export const perform = (target: () => object, { method, values }: Call): Answer 
     return { value: Reflect.apply(Reflect.get(object, method), object, values) }
   } catch (error) {
     const { errcode = 0, message = String(error), name } = Object(error)
+    if (name === "Busy") return passedOver
     if (!damaged.has(errcode & 0xff)) return { trouble: { message, isFatal: name === "Fatal" } }
     const advice = "Delete the file and start the server again, which rebuilds it"
     return { trouble: { message: `${message}. ${advice}`, isFatal: true, isDamaged: true } }

@@ -21,6 +21,8 @@ export interface Cost {
   readonly isBrief: boolean
   /** The statement may never end. */
   readonly isRecursive: boolean
+  /** The statement returns at most one row. */
+  readonly isSingle?: boolean
 }
 
 /** These jump back to the beginning of a loop over a cursor. */
@@ -118,5 +120,8 @@ const isBrief = (whole: Program, isWrite: boolean, sequenceRoot: number): boolea
 /** `sequenceRoot` is the first page of the table for `autoincrement`, which has a row per table. */
 export const costOf = (program: Program, isRecursive: boolean, sequenceRoot: number): Cost => {
   const isWrite = program.some(({ opcode, p2 }) => opcode === "Transaction" && p2 !== 0)
-  return { isWrite, isBrief: !isRecursive && isBrief(program, isWrite, sequenceRoot), isRecursive }
+  const brief = !isRecursive && isBrief(program, isWrite, sequenceRoot)
+  const repeats = program.some(({ opcode }) => loopEnds.has(opcode) || /^(?:Yield|Gosub|RowSetRead)$/.test(opcode))
+  const isSingle = brief && !repeats && program.filter(({ opcode }) => opcode === "ResultRow").length === 1
+  return { isWrite, isBrief: brief, isRecursive, isSingle }
 }

@@ -31,9 +31,11 @@ export class Reader {
       if (schema !== this.#schema) connection.reload()
       this.#schema = schema
       const prepared = connection.prepare(statement.sql)
-      const { isBrief, isWrite } = connection.costOf(prepared)
+      const { isBrief, isSingle, isWrite } = connection.costOf(prepared)
       if (isWrite) return [{ _tag: "IsWrite" }, false]
-      const rows = connection.rows(prepared, statement, { bytes: answerBytesMax })
+      // Node needs less than half the time without an iterator.
+      const asked = isSingle === true && isCurrent ? { ...statement, isFirst: true } : statement
+      const rows = connection.rows(prepared, asked, { bytes: answerBytesMax })
       // A later command may have changed the schema, and SQLite has then compiled the text again.
       const columns = isCurrent ? [...prepared.columns] : prepared.compiled.columns().map(({ name }) => name)
       const result = { columns, rows, changes: 0, lastInsertRowid: 0, ...wholeRealsOf(rows) }
@@ -44,6 +46,19 @@ export class Reader {
     } catch (error) {
       return [{ _tag: "Failed", ...toFailure(error, 0) }, false]
     }
+  }
+
+  /**
+   * Lets the reads of this tick share a transaction, whose locks take longer than a brief read.
+   * Only for a file that another process writes: no news of a commit arrives within a tick.
+   */
+  holdForTick(): void {
+    const connection = this.#connection
+    if (connection.database.isTransaction) return
+    connection.own("begin").run()
+    process.nextTick(() => {
+      if (connection.database.isOpen && connection.database.isTransaction) connection.own("rollback").run()
+    })
   }
 
   read(statement: Statement, revision: number, schema: number): Answered {

@@ -43,6 +43,11 @@ export class Fatal extends Error {
   override readonly name = "Fatal"
 }
 
+/** The caller should send its call again. */
+class Busy extends Error {
+  override readonly name = "Busy"
+}
+
 type Applying<A> = Generator<number, A, StoreReply>
 
 const unreadable = Uint8Array.of(1)
@@ -216,6 +221,8 @@ export class Writer {
   }
 
   rehearse(work: Work, bytesMax = Infinity): Uint8Array {
+    // The end of a rehearsal would take back the commands that are waiting for the store.
+    if (this.#connection.database.isTransaction) throw new Busy("commands are being applied")
     try {
       return this.#rehearse(work, bytesMax)
     } catch (error) {

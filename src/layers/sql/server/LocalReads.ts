@@ -16,20 +16,13 @@ export const make = (
   usage: Usage,
   answer: (statement: Statement) => Effect.Effect<Uint8Array>
 ): Read => {
-  let slice: { readonly endMs: number; readonly waiting: Array<(next: Effect.Effect<void>) => void> } | undefined
-  const beginSlice = (): NonNullable<typeof slice> => {
-    const begun = slice = { endMs: performance.now() + sliceMs, waiting: [] } as NonNullable<typeof slice>
-    setImmediate(() => {
-      slice = undefined
-      for (const resume of begun.waiting) resume(Effect.void)
-    })
-    return begun
-  }
+  let endMs: number | undefined
+  const nextSlice = Effect.callback<void>((resume) => void setImmediate(resume, Effect.void))
   const read = (statement: Statement): Effect.Effect<Outcome | Uint8Array> => {
-    const { endMs, waiting } = slice ?? beginSlice()
-    if (performance.now() > endMs) {
-      return Effect.andThen(Effect.callback<void>((resume) => void waiting.push(resume)), () => read(statement))
-    }
+    if (endMs === undefined) {
+      endMs = performance.now() + sliceMs
+      setImmediate(() => endMs = undefined)
+    } else if (performance.now() > endMs) return Effect.andThen(nextSlice, () => read(statement))
     const outcome = replica.readers.readAtOnce(statement, replica.state, replica.isIdle)
     if (outcome?._tag !== "Done") return answer(statement)
     usage.counts.reads++

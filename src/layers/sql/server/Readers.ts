@@ -9,7 +9,7 @@ import { Reader } from "../engine/Reader.ts"
 import type { Outcome, Statement } from "../model/Messages.ts"
 import { TextCache } from "../model/TextCache.ts"
 import type { Checkpoints } from "./Checkpoints.ts"
-import { closed, type Host, HostError, type MakeHost } from "./Host.ts"
+import { closed, type Host, HostError, inThread, type MakeHost } from "./Host.ts"
 import { Scheduler } from "./Scheduler.ts"
 
 /** The most slow reads that run at the same time. Each process starts when it is needed. */
@@ -17,6 +17,7 @@ const slowReadsMax = 3
 
 export class Readers {
   readonly #path: string
+  readonly #isInThread: boolean
   /** Closed while there is no file to read. */
   readonly #present: Latch.Latch
   readonly #hosts: ReadonlyArray<Host<"Reader">>
@@ -30,6 +31,7 @@ export class Readers {
     this.#checkpoints = checkpoints
     this.#present = present
     this.#path = path
+    this.#isInThread = makeHost === inThread
     const open = (): Host<"Reader"> => makeHost(() => ({ role: "Reader", options: { path } }))
     this.#hosts = Array.from({ length: slowReadsMax }, open)
     const shared = open()
@@ -42,7 +44,9 @@ export class Readers {
     if (head.schema !== this.#schema) this.#brief.clear()
     this.#schema = head.schema
     if (this.#brief.get(statement.sql) === undefined) return undefined
-    return (this.#own ??= new Reader({ path: this.#path })).run(statement, head, isCurrent)[0]
+    const reader = this.#own ??= new Reader({ path: this.#path })
+    if (!this.#isInThread) reader.holdForTick()
+    return reader.run(statement, head, isCurrent)[0]
   }
 
   read(statement: Statement, { revision, schema }: Head, limitMs: number): Effect.Effect<Uint8Array, HostError> {

@@ -1,13 +1,26 @@
 /** Stale reads in the process of a server. */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { join } from "node:path"
+import * as LocalReads from "../../../../src/layers/sql/server/LocalReads.ts"
 import { serve } from "../../../../src/promise.ts"
 import { directory } from "../../../cli/titan.ts"
 import { freePorts } from "../../../processes/LocalCluster.ts"
 
 const stale = { consistency: "stale" } as const
 const sql = "select * from t where id = 1"
+
+it("a local read that was put off ends even if its fiber runs much later", async () => {
+  const done = { _tag: "Done" }
+  const readers = { readAtOnce: () => done }
+  const replica = { isOpen: true, present: { isOpen: () => true }, state: { revision: 0 }, readers }
+  const read = LocalReads.make(replica as never, { counts: { reads: 0 } } as never, () => Effect.never)
+  const now = vi.spyOn(performance, "now").mockReturnValueOnce(0).mockReturnValueOnce(100)
+  const [, late] = [read({ sql, values: [] }, 0), read({ sql, values: [] }, 0)]
+  now.mockRestore()
+  await new Promise(setImmediate)
+  assert.strictEqual<unknown>(await Effect.runPromise(late ?? Effect.void), done)
+})
 
 describe("a stale read in a server's program", { tags: "slow" }, () => {
   it.live("sees its own file, and lets the event loop run", () =>
