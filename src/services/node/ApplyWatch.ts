@@ -20,10 +20,9 @@ export class ApplyWatch {
   #longestMs = 0
   #isExcluded = false
   readonly #now: () => number
-
   readonly #patienceMs: (() => number) | undefined
 
-  /** `now` returns monotonic milliseconds. `patienceMs` is that of the state machine. */
+  /** `now` returns monotonic milliseconds. See `StateMachine.patienceMs`. */
   constructor(now: () => number, patienceMs?: () => number) {
     this.#patienceMs = patienceMs
     this.#now = now

@@ -131,7 +131,7 @@ export class History {
     this.flush(revision)
   }
 
-  /** Writes the changes so far. `revision` is that of the last command. */
+  /** Writes the changes so far. `revision` is the last command's. */
   flush(revision: number): void {
     if (this.#sections.length > 0) this.#write(keyOf(revision), this.#take())
   }

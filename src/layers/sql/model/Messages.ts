@@ -114,7 +114,7 @@ const fixedText: Format<string> = {
   read: (input) => text.read(input).trimEnd()
 }
 
-/** `position` is that of the statement. `code` is SQLite's extended result code, or 0. */
+/** `position` counts the statements. `code` is SQLite's extended result code, or 0. */
 const failure = struct({ reason: literals(...reasons), code: count, message: fixedText, position: count })
 export type Failure = TypeOf<typeof failure>
 

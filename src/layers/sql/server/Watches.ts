@@ -158,7 +158,7 @@ export class Watches {
     })
   }
 
-  /** `revision` returns that of the file. */
+  /** `revision` returns the file's revision. */
   watch(request: Watch, clusterId: string, revision: () => number): Stream.Stream<Uint8Array, SubscriptionFailed> {
     return Stream.unwrap(this.#present.whenOpen(Effect.sync(() => {
       if ((request.clusterId ?? clusterId) !== clusterId) {
