@@ -106,7 +106,7 @@ const databasesMax = 1000
  * import { TestCluster } from "titan-raft/testing"
  *
  * const program = Effect.gen(function*() {
- *   const cluster = yield* TestCluster.make({ size: 1, databases: { shop: {} } })
+ *   const cluster = yield* TestCluster.make({ size: 1, seed: 1, databases: { shop: {} } })
  *   return yield* Database.make(cluster.client, "shop").get("select 1 + 1 as sum")
  * }).pipe(Effect.scoped)
  *

@@ -453,7 +453,7 @@ export interface NamedMachines {
   /** True if a machine could misread commands from before the present state. */
   readonly mayMisread: () => boolean
   /** Returns the status of each machine that reports one. */
-  readonly statuses: () => ReadonlyArray<MachineStatus>
+  readonly statuses?: () => ReadonlyArray<MachineStatus>
 }
 
 /**
