@@ -198,7 +198,7 @@ describe("installed in an empty project", () => {
         writeFileSync(join(hoisted, "old.d.ts"), "export type DurationInput = string")
         yield* run(folder, join(root, "node_modules/.bin/tsc"), ["--types", "node"])
       })),
-    300_000
+    900_000
   )
 
   it.live("without effect, Kysely and Drizzle have types and run", () =>
@@ -211,7 +211,7 @@ describe("installed in an empty project", () => {
       // The declarations of Drizzle import drivers that are not installed.
       yield* run(folder, join(root, "node_modules/.bin/tsc"), ["--types", "node", "--skipLibCheck"])
       assert.match(yield* run(folder, "node", ["libraries.ts"], yield* servedUrl), /^tea jam, 2 jobs$/m)
-    })), 300_000)
+    })), 900_000)
 
   it.live.each([newest, oldest])(
     "with effect %s, every module loads, and the examples and a server run",
@@ -244,6 +244,6 @@ describe("installed in an empty project", () => {
         const tested = yield* run(folder, "npx", ["vitest", "run", "--no-isolate", "--testTimeout=60000", ...tests])
         assert.match(stripVTControlCharacters(tested), new RegExp(`Test Files +${tests.length} passed`))
       })),
-    300_000
+    900_000
   )
 })

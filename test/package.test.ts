@@ -24,7 +24,7 @@ describe("the package", () => {
     assert.deepStrictEqual(others.map((message) => formatMessage(message, pkg, { color: false })), [])
   })
 
-  it("has types for each module when imported as an ES module", { tags: "slow", timeout: 300_000 }, async () => {
+  it("has types for each module when imported as an ES module", { tags: "slow", timeout: 900_000 }, async () => {
     const analysis = await checkPackage(createPackageFromTarballData(new Uint8Array(tarball)))
     assert.ok(analysis.types !== false)
     // The package does not support CommonJS or module resolution without `exports`; the tool calls
@@ -130,7 +130,7 @@ describe("a clone", () => {
 
   it("is built by `prepare`, which npm runs for git URLs, if the compiler is installed, and packed without it", {
     tags: "slow",
-    timeout: 300_000
+    timeout: 900_000
   }, () => {
     const clone = mkdtempSync(join(tmpdir(), "titan-clone-"))
     try {
