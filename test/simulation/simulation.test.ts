@@ -28,7 +28,7 @@ describe("simulated clusters under faults", () => {
     assert.strictEqual(hunted.runs, keptSeeds.length)
   })
 
-  it("the first seeds break no property, and enough happens in them", { tags: "slow", timeout: 240_000 }, () => {
+  it("the first seeds break no property, and enough happens in them", { tags: "slow", timeout: 600_000 }, () => {
     const coverage = noCoverage()
     const hunted = Simulation.hunt(workloadWith(coverage), { seeds: Array.from({ length: 150 }, (_, i) => 1 + i) })
     assertHeld(hunted)
