@@ -10,12 +10,13 @@ import { fromFailure } from "../../layers/sql/client/DatabaseError.ts"
 import * as Writes from "../../layers/sql/client/Writes.ts"
 import * as Database from "../../layers/sql/Database.ts"
 import type { Proof, Statement } from "../../layers/sql/model/Messages.ts"
+import { quoted } from "../../layers/sql/model/SqlText.ts"
 import { counted } from "../../services/text/Wording.ts"
 import type * as Client from "../Client.ts"
 import { CommandFailed, notMet, usageError } from "../Outcome.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as Results from "./Results.ts"
-import { type Definition, plain, quoted, SourceFile } from "./SourceFile.ts"
+import { type Definition, plain, SourceFile } from "./SourceFile.ts"
 
 const reading = <A>(file: string, read: () => A): Effect.Effect<A, CommandFailed> =>
   Effect.try({

@@ -2,6 +2,7 @@
 import type { SQLOutputValue } from "node:sqlite"
 import { DatabaseSync } from "../../layers/sql/engine/Sqlite.ts"
 import type { Statement } from "../../layers/sql/model/Messages.ts"
+import { quoted } from "../../layers/sql/model/SqlText.ts"
 import type { Value } from "../../layers/sql/model/Values.ts"
 
 export interface Definition {
@@ -9,8 +10,6 @@ export interface Definition {
   readonly name: string
   readonly sql: string
 }
-
-export const quoted = (name: string): string => `"${name.replaceAll("\"", "\"\"")}"`
 
 export const plain = (sql: string, ...values: ReadonlyArray<Value>): Statement => ({ sql, values })
 

@@ -1,7 +1,7 @@
 /** Names the state machines beside the store in messages. Users know some of them as databases. */
 
 /** The names of the state machines of SQL databases begin with this. */
-export const databasePrefix = "sql."
+const databasePrefix = "sql."
 
 /** Returns the name of the database that a state machine is, if it is one. */
 export const databaseOf = (machine: string): string | undefined =>

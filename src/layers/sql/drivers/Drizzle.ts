@@ -22,6 +22,7 @@ import { SQLiteRemoteSession } from "drizzle-orm/sqlite-proxy"
 import type { Changed, Result } from "../client/Service.ts"
 import type { Database, Transaction } from "../DatabasePromises.ts"
 import { toRow } from "../model/Rows.ts"
+import { quoted } from "../model/SqlText.ts"
 import { checkDatabase } from "./Checks.ts"
 
 type Schema = Record<string, unknown>
@@ -238,7 +239,7 @@ export const migrate = async (db: { readonly $client: Database }, config: Migrat
   const database = db?.$client
   checkDatabase(database, "migrate(drizzle(titan.database(\"shop\")), { migrationsFolder })")
   const migrations = readMigrationFiles(config)
-  const table = `"${(config.migrationsTable ?? "__drizzle_migrations").replaceAll("\"", "\"\"")}"`
+  const table = quoted(config.migrationsTable ?? "__drizzle_migrations")
   // Drizzle's own drivers have the same table, so a database keeps its history when it is moved.
   await database.run(
     `create table if not exists ${table} (id serial primary key, hash text not null, created_at numeric)`

@@ -2,9 +2,9 @@
 import { createHash, type Hash } from "node:crypto"
 import { Output } from "../../kv/v2/MessageBytes.ts"
 import type { TableHash } from "../model/Comparison.ts"
+import { quoted } from "../model/SqlText.ts"
 import { type Value, value } from "../model/Values.ts"
 import { ownPrefix } from "./Guard.ts"
-import { quoted } from "./Recorder.ts"
 import { DatabaseSync } from "./Sqlite.ts"
 
 const pieceBytes = 32 << 10

@@ -11,6 +11,7 @@ import { Output } from "../../kv/v2/MessageBytes.ts"
 import { commandBytesMax, kinds } from "../model/Changes.ts"
 import { answerBytesMax } from "../model/Limits.ts"
 import type { Statement } from "../model/Messages.ts"
+import { quoted } from "../model/SqlText.ts"
 import { type Value, value } from "../model/Values.ts"
 import type { Connection, Prepared } from "./Connection.ts"
 import { Refusal } from "./Failures.ts"
@@ -39,8 +40,6 @@ const argumentsMax = 2_000_000
 
 /** A function takes at most 1,000 arguments, so wide rows need further calls of this kind. */
 const [valuesMax, continued] = [900, kinds.length]
-
-export const quoted = (name: string): string => `"${name.replaceAll("\"", "\"\"")}"`
 
 /** Tables may share a bit, and then get a gap together. */
 const bitOf = (id: number): bigint => 1n << BigInt(id % 50)
@@ -71,7 +70,7 @@ export class Recorder {
   #out: Output | undefined
   /** The length in the table at the beginning of the record. Not resetting it saves a statement. */
   #base = 0
-  /** False if the length in the table is known to be that of `#out`. */
+  /** True if a rollback may have made the table's length differ from `#out`. */
   #mustAsk = false
   #spans: Array<Span> = []
   #arguments = 0

@@ -1,11 +1,10 @@
 /** The rules for writes that the guard can't check while SQLite compiles a statement. */
 import type { StatementSync } from "node:sqlite"
-import { codeOf } from "../model/SqlText.ts"
+import { codeOf, quoted } from "../model/SqlText.ts"
 import type { Connection, Prepared } from "./Connection.ts"
 import { calledBy } from "./Cost.ts"
 import { Refusal, toFailure } from "./Failures.ts"
 import { mentionsOwn, ownNames, ownPrefix, pragmaNames } from "./Guard.ts"
-import { quoted } from "./Recorder.ts"
 
 /** After this rowid, SQLite chooses new ones with random numbers that no seed controls. */
 const rowidMax = 2n ** 63n - 1n

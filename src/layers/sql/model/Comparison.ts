@@ -1,6 +1,6 @@
 /**
  * The commands with which a leader lets the servers compare their copies of a database. They
- * change no rows: the writer passes over them, because their first byte is not that of a write.
+ * change no rows: the writer skips them, because writes have another first byte.
  */
 import { count, list, struct, text, type TypeOf, union } from "../../kv/v2/Encoding.ts"
 import { codecOf, orUndefined } from "./Messages.ts"

@@ -2,9 +2,9 @@
 
 const comment = String.raw`--[^\n]*|/\*[^]*?(?:\*/|$)`
 const padding = new RegExp(String.raw`[\s;]+|${comment}`, "y")
-const quoted = String.raw`'[^']*'?|"[^"]*"?|\x60[^\x60]*\x60?|\[[^\]]*\]?`
-const quotedOrComment = new RegExp(`${quoted}|${comment}`, "g")
-const semicolon = new RegExp(`;|${quoted}|${comment}`, "g")
+const inQuotes = String.raw`'[^']*'?|"[^"]*"?|\x60[^\x60]*\x60?|\[[^\]]*\]?`
+const quotedOrComment = new RegExp(`${inQuotes}|${comment}`, "g")
+const semicolon = new RegExp(`;|${inQuotes}|${comment}`, "g")
 
 /** Removes spaces, comments and semicolons before the next statement. */
 export const fromStatement = (sql: string): string => {
@@ -48,3 +48,6 @@ export const placeholdersOf = (sql: string): Placeholders => {
   }
   return { count, names: [...names] }
 }
+
+/** Returns a name as SQL writes it. */
+export const quoted = (name: string): string => `"${name.replaceAll("\"", "\"\"")}"`

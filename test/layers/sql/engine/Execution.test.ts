@@ -78,7 +78,7 @@ describe("statements", () => {
     expect(copy.read("select count(*) from children")).toEqual([[3]])
   })
 
-  it("that return rows don't repeat their last error", () => {
+  it("don't repeat their last error if they return rows", () => {
     const copy = opened(family)
     const insert = (id: number) => copy.write({ sql: "insert into children values (?, 1) returning id", values: [id] })
     expect([insert(1), insert(2)]).toEqual([expect.stringMatching(/UNIQUE/), [[2]]])
@@ -131,14 +131,14 @@ describe("statements", () => {
     expect(copy.read("select count(*) from parents")).toEqual([[1]])
   })
 
-  it("that contradict a full-text index don't stop the server", () => {
+  it("don't stop the server if they contradict a full-text index", () => {
     const copy = opened("create virtual table f using fts5 (a, content = ''); insert into f (rowid, a) values (1, 'x')")
     const remove = "insert into f (f, rowid, a) values ('delete', 5, 'y z')"
     expect(copy.write(remove, remove)).toMatch(/^Statement: the index of a virtual table .*rebuild/)
     expect(copy.write("select rowid from f ('x')")).toEqual([[1]])
   })
 
-  it("of a transaction conflict unless they have the results that the program saw", () => {
+  it("conflict in a transaction unless they have the results that the program saw", () => {
     const copy = opened(family)
     const sql = "select name from parents"
     const rehearsed = copy.rehearse(sql)

@@ -121,5 +121,8 @@ describe("the hash of a database", () => {
     ["drop view v; create view v as select 2", ["v"]],
     ["update f set a = 'coffee'", ["f_content"]],
     ["analyze; insert into f (f) values ('rebuild'); create table _titan_own (a); vacuum", []]
-  ])("is of the state before %s, which changes that of %j", (sql, tables) => assert.deepEqual(changedBy(sql), tables))
+  ])(
+    "describes the state before %s, which changes the hashes of %j",
+    (sql, tables) => assert.deepEqual(changedBy(sql), tables)
+  )
 })

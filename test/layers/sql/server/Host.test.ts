@@ -71,7 +71,7 @@ describe("a statement that never ends", { tags: ["slow"] }, () => {
 })
 
 describe("a process", () => {
-  it.live("that can't be started fails its calls", () =>
+  it.live("fails its calls if it can't be started", () =>
     Effect.gen(function*() {
       const path = join(yield* temporaryDirectory, "shop.db")
       const host = inProcess(() => ({ role: "Writer", options: { path, isFrozen: false } }))

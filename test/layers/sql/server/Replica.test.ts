@@ -208,7 +208,7 @@ describe("a snapshot", () => {
       assert.isTrue(yield* grows(6))
     }))
 
-  it.effect("that has failed before its stream holds back no checkpoints", () =>
+  it.effect("holds back no checkpoints if it has failed before its stream", () =>
     Effect.gen(function*() {
       const { grows, replica } = yield* running
       yield* Effect.asVoid(replica.snapshot)
@@ -245,7 +245,7 @@ describe("a snapshot", () => {
       assert.isTrue(yield* grows(8))
     }))
 
-  it.effect("that arrives only in part leaves nothing that the next start could use", () =>
+  it.effect("leaves nothing for the next start if it arrives only in part", () =>
     Effect.gen(function*() {
       const [{ snapshot }, path] = [yield* stopped, yield* newPath]
       const replica = yield* start(path)
