@@ -72,7 +72,8 @@ const settingsTable = (settings: ReadonlyArray<Setting.Setting>): string =>
 export const settingsPage = (): string => {
   const [ofServers, ofDev] = [flagsOf("serve"), flagsOf("dev")]
   const everywhere = (setting: Setting.Setting) => setting.key === undefined
-  const all = Setting.all()
+  // The order of the declarations depends on the order in which the process has loaded them.
+  const all = Setting.all().toSorted((a, b) => a.name < b.name ? -1 : 1)
   const ofServer = ofServers.flatMap((name) => Setting.named(name) ?? []).filter((one) => !everywhere(one))
   const alsoOfDev = ofServer.filter(({ name }) => ofDev.includes(name) && name !== "data-dir").map(({ name }) =>
     code(`--${name}`)

@@ -30,7 +30,9 @@ const contentOf = (path: string) => {
   ].map((sql) => database.prepare(sql).all())
 }
 
-const shopSql = readFileSync(join(import.meta.dirname, "shop.sql"), "utf8")
+/** The times in `log` are fixed, because the script runs twice, perhaps in different seconds. */
+const shopSql = `${readFileSync(join(import.meta.dirname, "shop.sql"), "utf8")}
+update log set at = '2020-01-01 00:00:00';`
 
 describe("titan sql --import and --export", { tags: "slow" }, () => {
   it.live.each(["UTF-8", "UTF-16le"])(
