@@ -1,4 +1,6 @@
 import { defineConfig } from "vitest/config"
+import { compileCache } from "./test/compileCache.ts"
+import { LongestFirst } from "./test/LongestFirst.ts"
 
 /** With `import`, `require` would load ES modules too, which some packages don't expect. */
 const conditions = ["titan-source", "node", "default"]
@@ -8,59 +10,43 @@ export const options = defineConfig({
   resolve: { conditions },
   ssr: { resolve: { conditions } },
   test: {
-    testTimeout: 180_000,
+    testTimeout: 60_000,
     hookTimeout: 60_000,
-    tags: [{
-      name: "slow",
-      description: "Takes more than a second or two. `npm test` leaves it out, `npm run test:slow` runs it."
-    }]
+    // Files share their loaded modules, because loading takes longer than most of them run.
+    isolate: false,
+    tags: [
+      { name: "slow", description: "Takes more than a second or two. `npm test` leaves it out." },
+      ...["etcd", "upgrades", "package", "faults", "seeds"].map((part) => ({
+        name: `long/${part}`,
+        description: `Only \`npm run test:long -- ${part}\` runs it.`
+      }))
+    ]
   }
 })
 
+/** Node loads the modules itself. Tests take longer with Vite, whose imports are getters. */
+export const withoutVite = { viteModuleRunner: false, nodeLoader: false }
+
 export const everyTest = ["{test,examples}/**/*.test.ts"]
 
-/**
- * Tests that start server processes. They run alone, because the load of other tests would cause
- * elections.
- */
-const ofProcesses = [
-  "test/{browser,chaos,cli,etcd,processes}/**/*.test.ts",
-  "test/docs/pages.test.ts",
-  "test/fuzz/processes.test.ts",
-  "test/readme.test.ts"
-]
+/** These tests import JSX, which Node can't load. */
+const withJsx = ["test/ui/**/*.test.ts"]
 
-/** These tests share their loaded modules, because loading takes most of their time. */
-const pure = ["test/{domain,model,testing,services,layers}/**/*.test.ts"]
-
-const setupFiles = ["test/seedRandom.ts"]
+/** One more than two cores, because tests with servers wait for a third of their time. */
+const workers = 3
 
 export default defineConfig({
   ...options,
   test: {
     ...options.test,
+    maxWorkers: workers,
+    env: { ...compileCache, TEST_WORKERS: String(workers) },
+    setupFiles: ["test/seedRandom.ts"],
+    globalSetup: ["test/packed.ts"],
+    sequence: { sequencer: LongestFirst },
     projects: [
-      {
-        extends: true,
-        test: { name: "pure", include: pure, setupFiles, maxWorkers: 2, isolate: false, sequence: { groupOrder: 0 } }
-      },
-      {
-        extends: true,
-        test: {
-          name: "modules",
-          include: everyTest,
-          exclude: [...ofProcesses, ...pure],
-          setupFiles,
-          maxWorkers: 2,
-          sequence: { groupOrder: 0 }
-        }
-      },
-      {
-        extends: true,
-        // The files share their loaded modules, because loading takes longer than half of these
-        // files take to run.
-        test: { name: "processes", include: ofProcesses, maxWorkers: 1, isolate: false, sequence: { groupOrder: 1 } }
-      }
+      { extends: true, test: { name: "node", include: everyTest, exclude: withJsx, experimental: withoutVite } },
+      { extends: true, test: { name: "ui", include: withJsx } }
     ]
   }
 })

@@ -198,7 +198,7 @@ describe("installed in an empty project", () => {
         writeFileSync(join(hoisted, "old.d.ts"), "export type DurationInput = string")
         yield* run(folder, join(root, "node_modules/.bin/tsc"), ["--types", "node"])
       })),
-    900_000
+    300_000
   )
 
   it.live("without effect, Kysely and Drizzle have types and run", () =>
@@ -211,39 +211,41 @@ describe("installed in an empty project", () => {
       // The declarations of Drizzle import drivers that are not installed.
       yield* run(folder, join(root, "node_modules/.bin/tsc"), ["--types", "node", "--skipLibCheck"])
       assert.match(yield* run(folder, "node", ["libraries.ts"], yield* servedUrl), /^tea jam, 2 jobs$/m)
-    })), 900_000)
+    })), 300_000)
 
-  it.live.each([newest, oldest])(
-    "with effect %s, every module loads, and the examples and a server run",
-    (effect) =>
-      Effect.scoped(Effect.gen(function*() {
-        const folder = yield* project
-        yield* run(folder, "npm", [...npmInstall, pack().path, ...besideTitan(effect)])
-        // Fails if the installed packages do not fit together.
-        yield* run(folder, "npm", ["ls", "--all"])
-        assert.include(yield* run(folder, "npm", ["ls", "effect"]), ` effect@${effect}\n`)
+  for (const effect of [newest, oldest]) {
+    it.live(
+      `with effect ${effect}, every module loads, and the examples and a server run`,
+      () =>
+        Effect.scoped(Effect.gen(function*() {
+          const folder = yield* project
+          yield* run(folder, "npm", [...npmInstall, pack().path, ...besideTitan(effect)])
+          // Fails if the installed packages do not fit together.
+          yield* run(folder, "npm", ["ls", "--all"])
+          assert.include(yield* run(folder, "npm", ["ls", "effect"]), ` effect@${effect}\n`)
 
-        // Some examples import this package themselves, as their tutorials say.
-        yield* run(folder, "npm", [...npmInstall, `@effect/platform-node@${oldest}`])
+          // Some examples import this package themselves, as their tutorials say.
+          yield* run(folder, "npm", [...npmInstall, `@effect/platform-node@${oldest}`])
 
-        const url = `http://127.0.0.1:${yield* LocalCluster.freePorts(1)}`
-        TypeScriptExamples.write(shown, folder, url)
-        cpSync(join(root, "examples"), folder, { recursive: true })
-        writeFileSync(join(folder, "everything.ts"), everything())
-        cpSync(join(root, "test/fixtures/together.ts"), join(folder, "together.ts"))
-        yield* run(folder, "npx", ["tsc"])
-        assert.strictEqual(yield* run(folder, "node", ["together.ts"], yield* servedUrl), "together: hello 5\n")
+          const url = `http://127.0.0.1:${yield* LocalCluster.freePorts(1)}`
+          TypeScriptExamples.write(shown, folder, url)
+          cpSync(join(root, "examples"), folder, { recursive: true })
+          writeFileSync(join(folder, "everything.ts"), everything())
+          cpSync(join(root, "test/fixtures/together.ts"), join(folder, "together.ts"))
+          yield* run(folder, "npx", ["tsc"])
+          assert.strictEqual(yield* run(folder, "node", ["together.ts"], yield* servedUrl), "together: hello 5\n")
 
-        yield* serve(folder, url)
-        const said = yield* run(folder, "node", ["everything.ts"], { TITAN_ENDPOINTS: url })
-        for (const expected of printed) assert.match(said, expected)
-        assert.match(yield* run(folder, "node", ["counter.ts"]), /^\{ total: 2, read: 2 \}$/m)
+          yield* serve(folder, url)
+          const said = yield* run(folder, "node", ["everything.ts"], { TITAN_ENDPOINTS: url })
+          for (const expected of printed) assert.match(said, expected)
+          assert.match(yield* run(folder, "node", ["counter.ts"]), /^\{ total: 2, read: 2 \}$/m)
 
-        // The test that the README copies from `examples/`; the others run in the project itself.
-        const tests = ["counter.test.ts", ...shown.flatMap(({ path }) => path.endsWith(".test.ts") ? [path] : [])]
-        const tested = yield* run(folder, "npx", ["vitest", "run", "--no-isolate", "--testTimeout=60000", ...tests])
-        assert.match(stripVTControlCharacters(tested), new RegExp(`Test Files +${tests.length} passed`))
-      })),
-    900_000
-  )
+          // The test that the README copies from `examples/`; the others run in the project itself.
+          const tests = ["counter.test.ts", ...shown.flatMap(({ path }) => path.endsWith(".test.ts") ? [path] : [])]
+          const tested = yield* run(folder, "npx", ["vitest", "run", "--no-isolate", "--testTimeout=60000", ...tests])
+          assert.match(stripVTControlCharacters(tested), new RegExp(`Test Files +${tests.length} passed`))
+        })),
+      { tags: effect === newest ? "slow" : "long/package", timeout: 300_000 }
+    )
+  }
 })

@@ -4,11 +4,11 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Yaml from "effect/encoding/Yaml"
 import * as Result from "effect/Result"
-import { execFile } from "node:child_process"
+import { spawnSync } from "node:child_process"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
-import { promisify } from "node:util"
 import { catalogue } from "../src/layers/metrics/Catalogue.ts"
+import { describeWith } from "./tools/describeWith.ts"
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, "..", path), "utf8")
 
@@ -75,14 +75,13 @@ describe("ops/prometheus/alerts.yaml", () => {
   })
 })
 
-it("the alert rules fire when they should, according to promtool, if that is installed", async ({ skip }) => {
-  const files = ["alerts.yaml", "alertsOverTime.yaml"].map((name) => join(import.meta.dirname, "ops", name))
-  const run = promisify(execFile)("promtool", ["test", "rules", ...files])
-  const { stdout } = await run.catch((error: { readonly code: unknown; readonly stderr: string }) => {
-    if (error.code === "ENOENT") skip("promtool is not installed")
-    throw new Error(error.stderr)
+describeWith(["promtool"], "according to promtool", () => {
+  it("the alert rules fire when they should", { tags: "slow" }, () => {
+    const files = ["alerts.yaml", "alertsOverTime.yaml"].map((name) => join(import.meta.dirname, "ops", name))
+    const { stderr, stdout } = spawnSync("promtool", ["test", "rules", ...files], { encoding: "utf8" })
+    assert.notInclude(stdout + stderr, "FAILED")
+    assert.include(stdout, "SUCCESS", stderr)
   })
-  assert.include(stdout, "SUCCESS")
 })
 
 it("a query with an unknown metric or label is reported", () => {

@@ -1,8 +1,10 @@
 /**
  * Checks the package that `npm pack` creates from the build.
+ *
+ * @module-tag slow
  */
 import { checkPackage, createPackageFromTarballData } from "@arethetypeswrong/core"
-import { assert, describe, it } from "@effect/vitest"
+import { assert, beforeAll, describe, it } from "@effect/vitest"
 import { execFileSync } from "node:child_process"
 import { cpSync, existsSync, globSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
 import { isBuiltin } from "node:module"
@@ -10,10 +12,15 @@ import { tmpdir } from "node:os"
 import { dirname, join, resolve } from "node:path"
 import { publint } from "publint"
 import { formatMessage } from "publint/utils"
-import { pack } from "./packed.ts"
+import { pack, type Packed } from "./packed.ts"
 
-const packed = pack()
-const tarball = readFileSync(packed.path)
+let packed: Packed
+let tarball: Buffer
+
+beforeAll(() => {
+  packed = pack()
+  tarball = readFileSync(packed.path)
+})
 
 describe("the package", () => {
   it("passes `publint`", async () => {
@@ -24,7 +31,7 @@ describe("the package", () => {
     assert.deepStrictEqual(others.map((message) => formatMessage(message, pkg, { color: false })), [])
   })
 
-  it("has types for each module when imported as an ES module", { tags: "slow", timeout: 900_000 }, async () => {
+  it("has types for each module when imported as an ES module", { timeout: 300_000 }, async () => {
     const analysis = await checkPackage(createPackageFromTarballData(new Uint8Array(tarball)))
     assert.ok(analysis.types !== false)
     // The package does not support CommonJS or module resolution without `exports`; the tool calls
@@ -129,8 +136,8 @@ describe("a clone", () => {
   ]
 
   it("is built by `prepare`, which npm runs for git URLs, if the compiler is installed, and packed without it", {
-    tags: "slow",
-    timeout: 900_000
+    tags: "long/package",
+    timeout: 300_000
   }, () => {
     const clone = mkdtempSync(join(tmpdir(), "titan-clone-"))
     try {

@@ -1,8 +1,8 @@
 /**
- * Packs the build, as `npm publish` would, into a directory that is removed when the process exits.
+ * Packs the build, as `npm publish` would. All files of a run of Vitest share one package.
  */
 import { execFileSync } from "node:child_process"
-import { mkdtempSync, readFileSync, rmSync } from "node:fs"
+import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
 
@@ -16,18 +16,30 @@ export interface Packed {
   readonly read: (file: string) => string
 }
 
+/** Vitest calls this before it starts the workers, and the returned function at the end. */
+export const setup = (): () => void => {
+  const folder = process.env["TEST_PACKAGES"] = mkdtempSync(join(tmpdir(), "titan-packed-"))
+  return () => rmSync(folder, { recursive: true, force: true })
+}
+
 /**
  * Packs without running the package's scripts, because they would rebuild `dist` while other tests
- * use it.
+ * use it. The folder gets its name at the end, because another worker may look for it meanwhile.
  */
+const packInto = (folder: string): void => {
+  const unfinished = mkdtempSync(`${folder}-`)
+  const args = ["pack", "--json", "--ignore-scripts", "--pack-destination", unfinished]
+  const printed = execFileSync("npm", args, { cwd: root, stdio: ["ignore", "pipe", "ignore"] })
+  writeFileSync(join(unfinished, "printed.json"), printed)
+  if (!existsSync(folder)) renameSync(unfinished, folder)
+}
+
 export const pack = (): Packed => {
-  const folder = mkdtempSync(join(tmpdir(), "titan-packed-"))
-  process.once("exit", () => rmSync(folder, { recursive: true, force: true }))
-  const printed = execFileSync("npm", ["pack", "--json", "--ignore-scripts", "--pack-destination", folder], {
-    cwd: root,
-    encoding: "utf8",
-    stdio: ["ignore", "pipe", "ignore"]
-  })
+  const { TEST_PACKAGES } = process.env
+  if (TEST_PACKAGES === undefined) throw new Error("test/packed.ts must be in Vitest's option globalSetup")
+  const folder = join(TEST_PACKAGES, "package")
+  if (!existsSync(folder)) packInto(folder)
+  const printed = readFileSync(join(folder, "printed.json"), "utf8")
   const [manifest]: ReadonlyArray<{
     readonly filename: string
     readonly files: ReadonlyArray<{ readonly path: string }>

@@ -96,6 +96,6 @@ describe("the README", () => {
           assert.strictEqual((yield* Effect.flip(LocalCluster.status(url)))._tag, "NotReady")
         }
       })),
-    60_000
+    { tags: "slow" }
   )
 })

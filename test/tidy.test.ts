@@ -135,6 +135,12 @@ describe("the tree is tidy", () => {
     assertNone(linesWhere([...others, "package-lock.json"], (line) => /\/work\/|registry\.[a-z]+\.[a-z]+/.test(line)))
   })
 
+  it("a test skips itself only on other platforms, or if `CI` is not set", () => {
+    const tests = code.filter((file) => file.endsWith(".test.ts") && file !== "test/tidy.test.ts")
+    const skips = /\b(?:skipIf|runIf)\((?![pP]rocess\.platform |isCi \|\| )|\bskip(?:\(|: )/
+    assertNone(linesWhere(tests, (line) => skips.test(line)))
+  })
+
   it("no file has an unresolved merge conflict", () => {
     const texts = files.filter((file) => /\.(?:[cm]?[jt]s|md|json|ya?ml|sh|toml)$/.test(file))
     assertNone(linesWhere(texts, (line) => /^(?:<{7}|={7}|>{7})(?: |$)/.test(line)))

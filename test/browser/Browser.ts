@@ -1,25 +1,10 @@
 /** A real browser for tests of pages: Debian's Chromium, or the one that `CHROMIUM` names. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { existsSync } from "node:fs"
-import { delimiter, join } from "node:path"
 import { type Browser, chromium, type Page } from "playwright-core"
 import type { LocalCluster } from "../processes/LocalCluster.ts"
 import * as Processes from "../processes/withCluster.ts"
-
-const candidates = [
-  process.env["CHROMIUM"],
-  ...["chromium", "chromium-browser", "google-chrome"].flatMap((name) =>
-    (process.env["PATH"] ?? "").split(delimiter).map((folder) => join(folder, name))
-  )
-]
-
-const executablePath = candidates.find((path) => path !== undefined && path !== "" && existsSync(path))
-
-export const isMissing = executablePath === undefined
-
-/** Text for the title of a test. */
-export const skipped = isMissing ? " (skipped: apt-get install chromium)" : ""
+import * as Tools from "../tools/Tools.ts"
 
 /** Chromium looks for updates and other hosts unless it is told not to. */
 const args = [
@@ -32,7 +17,7 @@ const args = [
 ]
 
 export const open: Effect.Effect<Browser, never, Scope.Scope> = Effect.acquireRelease(
-  Effect.promise(() => chromium.launch({ ...(executablePath === undefined ? {} : { executablePath }), args })),
+  Effect.promise(() => chromium.launch({ executablePath: Tools.pathOf("Chromium"), args })),
   (browser) => Effect.promise(() => browser.close())
 )
 

@@ -3,7 +3,7 @@
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
@@ -13,6 +13,7 @@ import { freePorts } from "../processes/LocalCluster.ts"
 import { strain } from "../processes/Strain.ts"
 import { temporaryDirectory } from "../processes/withCluster.ts"
 import * as Browser from "./Browser.ts"
+import { browser, describeInBrowser } from "./sharedBrowser.ts"
 
 /** The page's header shows a warning about a busy machine only if all servers answer. */
 const allWork = new RegExp(`All 3 servers work|${strain}`, "i")
@@ -23,12 +24,12 @@ const put = (url: string, key: string, value: string) =>
     assert.strictEqual(response.status, 200)
   })
 
-describe.skipIf(Browser.isMissing)(`the dashboard${Browser.skipped}`, () => {
+describeInBrowser("the dashboard", () => {
   it.live("shows a key that another program changes", () =>
     Browser.withCluster((cluster) =>
       Effect.gen(function*() {
         const { url } = yield* cluster.leader
-        const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+        const { page, problems } = yield* Browser.pageOf(browser())
         yield* put(url, "greeting", "hello")
         yield* Effect.promise(async () => {
           await Browser.visit(page, `${url}/ui#/keys/greeting`)
@@ -50,7 +51,7 @@ describe.skipIf(Browser.isMissing)(`the dashboard${Browser.skipped}`, () => {
       Browser.withCluster((cluster) =>
         Effect.gen(function*() {
           const { url } = yield* cluster.leader
-          const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+          const { page, problems } = yield* Browser.pageOf(browser())
           // Without a slash, which would make it a prefix and a name.
           const script = "<img src=x onerror=\"document.title='bad'\"><script>document.title='bad'"
           yield* put(url, script, script)
@@ -74,7 +75,7 @@ describe.skipIf(Browser.isMissing)(`the dashboard${Browser.skipped}`, () => {
         Effect.gen(function*() {
           const leader = yield* cluster.leader
           const other = cluster.nodes.find(({ id }) => id !== leader.id)
-          const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+          const { page, problems } = yield* Browser.pageOf(browser())
           yield* Effect.promise(async () => {
             await Browser.visit(page, `${other?.url}/ui`)
             await page.locator(".sentence strong").getByText(allWork).waitFor()
@@ -106,7 +107,7 @@ describe.skipIf(Browser.isMissing)(`the dashboard${Browser.skipped}`, () => {
         { cwd: directory }
       )
       yield* server.printed(/is ready for clients|leads/)
-      const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+      const { page, problems } = yield* Browser.pageOf(browser())
       yield* Effect.promise(async () => {
         await page.goto(`${url}/ui`)
         await page.getByLabel("Token").fill("titan_guessed")

@@ -3,12 +3,13 @@
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Page } from "playwright-core"
 import { serve } from "../../src/promise.ts"
 import * as Titan from "../cli/titan.ts"
 import * as Browser from "./Browser.ts"
+import { browser, describeInBrowser } from "./sharedBrowser.ts"
 
 const markup = "<img src=x onerror=alert(1)>"
 const table = `a "b" ${markup}`
@@ -43,11 +44,11 @@ const run = async (page: Page, sql: string): Promise<void> => {
   await page.getByRole("button", { name: "Run", exact: true }).click()
 }
 
-describe.skipIf(Browser.isMissing)(`the page Databases${Browser.skipped}`, () => {
+describeInBrowser("the page Databases", () => {
   it.live("shows tables and values as text, and writes only after a confirmation", () =>
     Effect.gen(function*() {
       const { shop, url } = yield* start
-      const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+      const { page, problems } = yield* Browser.pageOf(browser())
       const cell = (name: string) => page.getByRole("cell", { name, exact: true }).waitFor()
       const button = (name: string) => page.getByRole("button", { name, exact: true })
       yield* Effect.promise(async () => {

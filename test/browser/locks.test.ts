@@ -3,21 +3,22 @@
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Titan from "../cli/titan.ts"
 import * as Browser from "./Browser.ts"
+import { browser, describeInBrowser } from "./sharedBrowser.ts"
 
 const name = "<img src=x onerror=alert(1)>"
 
-describe.skipIf(Browser.isMissing)(`the page Locks${Browser.skipped}`, () => {
+describeInBrowser("the page Locks", () => {
   it.live(
     "shows who holds a lock and who waits, and ends the lease of the holder",
     () =>
       Browser.withCluster((cluster) =>
         Effect.gen(function*() {
           const { url } = yield* cluster.leader
-          const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+          const { page, problems } = yield* Browser.pageOf(browser())
           const single: Array<string> = []
           page.on("request", (request) => void (/\/leases\/\d+$/.test(request.url()) && single.push(request.url())))
           yield* Effect.promise(async () => {

@@ -3,16 +3,17 @@
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Page } from "playwright-core"
 import * as Titan from "../cli/titan.ts"
 import { freePorts } from "../processes/LocalCluster.ts"
 import { temporaryDirectory } from "../processes/withCluster.ts"
 import * as Browser from "./Browser.ts"
+import { browser, describeInBrowser } from "./sharedBrowser.ts"
 
 const openMembers = Effect.fnUntraced(function*(url: string) {
-  const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+  const { page, problems } = yield* Browser.pageOf(browser())
   yield* Effect.promise(async () => {
     await Browser.visit(page, `${url}/ui#/members`)
     await page.getByText("2 of 3 voters must run").waitFor()
@@ -49,7 +50,7 @@ const tabTo = async (page: Page, role: "button" | "checkbox" | "textbox", name: 
   assert.fail(`no key leads to ${name}`)
 }
 
-describe.skipIf(Browser.isMissing)(`the page Members${Browser.skipped}`, () => {
+describeInBrowser("the page Members", () => {
   it.live("adds and removes a server with the mouse", () =>
     Browser.withCluster((cluster) =>
       Effect.gen(function*() {

@@ -3,7 +3,7 @@
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"
 import { hostname } from "node:os"
@@ -13,6 +13,7 @@ import { connect } from "../../src/promise.ts"
 import { serve } from "../cli/singleServer.ts"
 import * as Titan from "../cli/titan.ts"
 import * as Browser from "./Browser.ts"
+import { browser, describeInBrowser } from "./sharedBrowser.ts"
 
 const name = "<script>alert(1)</script>"
 const payload = "<img src=x onerror=alert(2)>"
@@ -34,13 +35,13 @@ const openFailed = async (page: Page) => {
   await page.getByText("no paper").first().waitFor()
 }
 
-describe.skipIf(Browser.isMissing)(`the page Queues${Browser.skipped}`, () => {
+describeInBrowser("the page Queues", () => {
   it.live("shows why a job has failed, runs it again, and pauses its queue", () =>
     Effect.gen(function*() {
       const { titan, url } = yield* serve([])
       const { addPaper } = yield* startPrinter(url)
       yield* titan("queue", "add", name, payload, "--id", "letter")
-      const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+      const { page, problems } = yield* Browser.pageOf(browser())
       yield* Effect.promise(async () => {
         await Browser.visit(page, `${url}/ui#/queues`)
         await openFailed(page)
@@ -75,7 +76,7 @@ describe.skipIf(Browser.isMissing)(`the page Queues${Browser.skipped}`, () => {
     () =>
       Effect.gen(function*() {
         const { titan, url } = yield* serve([])
-        const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+        const { page, problems } = yield* Browser.pageOf(browser())
         const add = () => page.getByRole("button", { name: "Add the job" }).click()
         const field = (label: string) => page.getByRole("dialog").getByLabel(label, { exact: true })
         // Lists leave out a payload of this length.
@@ -135,7 +136,7 @@ describe.skipIf(Browser.isMissing)(`the page Queues${Browser.skipped}`, () => {
         const { url } = yield* serve([])
         const titan = connect({ endpoints: [url], deadlineMs: 60_000 })
         yield* Effect.addFinalizer(() => Effect.promise(() => titan.close()))
-        const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+        const { page, problems } = yield* Browser.pageOf(browser())
         const click = (button: string) => page.getByRole("button", { name: button, exact: true }).click()
         yield* Effect.promise(async () => {
           const children = ["a/1", "a/2"].map((id) => ({ payload: id, id, queue: name, attempts: 1 }))
@@ -177,9 +178,8 @@ describe.skipIf(Browser.isMissing)(`the page Queues${Browser.skipped}`, () => {
       const env = { TITAN_TOKEN: writer }
       yield* startPrinter(url, env)
       yield* Titan.runHere(["queue", "add", name, payload, "--id", "letter", "--endpoint", url], env)
-      const browser = yield* Browser.open
       const openAs = Effect.fnUntraced(function*(token: string) {
-        const { page } = yield* Browser.pageOf(browser)
+        const { page } = yield* Browser.pageOf(browser())
         yield* Effect.promise(async () => {
           await page.goto(`${url}/ui#/queues`)
           await page.getByLabel("Token").fill(token)

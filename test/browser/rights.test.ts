@@ -3,7 +3,7 @@
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { once } from "node:events"
 import { renameSync, writeFileSync } from "node:fs"
@@ -13,6 +13,7 @@ import * as Tokens from "../../src/layers/http/Tokens.ts"
 import { serve } from "../../src/promise.ts"
 import * as Titan from "../cli/titan.ts"
 import * as Browser from "./Browser.ts"
+import { browser, describeInBrowser } from "./sharedBrowser.ts"
 
 const markup = "<img/src=x/onerror=alert(1)>"
 const rights = `write:shop/ read:config/shop/ write:queue:emails read:queue:audit read:cron:report write:lock:till ` +
@@ -97,11 +98,11 @@ const browseNamed = async (page: Page, url: string): Promise<void> => {
   await button(page, "Resume the queue").waitFor()
 }
 
-describe.skipIf(Browser.isMissing)(`the dashboard with a limited token${Browser.skipped}`, () => {
+describeInBrowser("the dashboard with a limited token", () => {
   it.live("shows and changes only its parts, and follows a change of its rights", () =>
     Effect.gen(function*() {
       const { limitTo, token, url } = yield* start
-      const { page, problems } = yield* Browser.pageOf(yield* Browser.open)
+      const { page, problems } = yield* Browser.pageOf(browser())
       const refused: Array<string> = []
       page.on("response", (response) => void (response.status() === 403 && refused.push(response.url())))
       yield* Effect.promise(async () => {

@@ -3,10 +3,11 @@
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Page } from "playwright-core"
 import * as Browser from "./Browser.ts"
+import { browser, describeInBrowser } from "./sharedBrowser.ts"
 
 /** Headless browsers show all tabs at once, so the test says which ones are hidden. */
 const setHidden = (page: Page, isHidden: boolean) =>
@@ -15,14 +16,14 @@ const setHidden = (page: Page, isHidden: boolean) =>
     document.dispatchEvent(new Event("visibilitychange"))
   `)
 
-describe.skipIf(Browser.isMissing)(`ten tabs of the dashboard${Browser.skipped}`, () => {
+describeInBrowser("ten tabs of the dashboard", () => {
   it.live(
     "leave connections for the one that is shown, and follow the cluster when they are",
     () =>
       Browser.withCluster((cluster) =>
         Effect.gen(function*() {
           const { url } = yield* cluster.leader
-          const { page: first } = yield* Browser.pageOf(yield* Browser.open)
+          const { page: first } = yield* Browser.pageOf(browser())
           yield* Effect.promise(async () => {
             let last = first
             for (let i = 0; i < 10; i++) {
@@ -47,7 +48,7 @@ describe.skipIf(Browser.isMissing)(`ten tabs of the dashboard${Browser.skipped}`
       Browser.withCluster((cluster) =>
         Effect.gen(function*() {
           const { url } = yield* cluster.leader
-          const { page: first } = yield* Browser.pageOf(yield* Browser.open)
+          const { page: first } = yield* Browser.pageOf(browser())
           yield* Effect.promise(async () => {
             for (let i = 0; i < 7; i++) {
               const page = i === 0 ? first : await first.context().newPage()

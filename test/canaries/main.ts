@@ -7,6 +7,7 @@ import { spawn } from "node:child_process"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import { parseArgs } from "node:util"
+import { compileCache } from "../compileCache.ts"
 import { canaries, type Canary, type Check, innocent, seedsMax } from "./canaries.ts"
 import { occurrences, root } from "./substitute.ts"
 import { type Outcome, problemOf, type Verdict, verdict } from "./verdict.ts"
@@ -66,7 +67,12 @@ const hunt = (names: ReadonlyArray<string>, canary?: Canary): Promise<Outcome> =
       ["--import", join(root, "test/canaries/substitute.ts"), join(root, "test/canaries/hunt.ts"), ...names],
       {
         cwd: root,
-        env: { ...process.env, NO_COLOR: "1", ...(canary === undefined ? {} : { TITAN_CANARY: canary.id }) },
+        env: {
+          ...process.env,
+          ...compileCache,
+          NO_COLOR: "1",
+          ...(canary === undefined ? {} : { TITAN_CANARY: canary.id })
+        },
         stdio: ["ignore", "pipe", "pipe"],
         timeout: childMsMax,
         killSignal: "SIGKILL"

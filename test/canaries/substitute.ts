@@ -5,12 +5,11 @@
  * ```sh
  * TITAN_CANARY=V3a node --import ./test/canaries/substitute.ts program.ts
  * ```
- *
- * Vitest loads modules itself, so the plugin in `vitest.config.ts` does the same for it.
  */
 import { registerHooks } from "node:module"
 import { join, resolve } from "node:path"
 import { fileURLToPath } from "node:url"
+import { getEnvironmentData, isMainThread, setEnvironmentData } from "node:worker_threads"
 import { byId, type Canary } from "./canaries.ts"
 
 export const root = resolve(import.meta.dirname, "../..")
@@ -32,21 +31,19 @@ const named = process.env["TITAN_CANARY"]
 const chosen = named === undefined ? undefined : byId(named)
 if (named !== undefined && chosen === undefined) throw new Error(`unknown canary ${named}`)
 
-/**
- * Vitest loads the imports of its configuration a second time, so the copies of this module share
- * the flag through the process.
- */
-const isLoaded = Symbol.for("titan/canary is loaded")
-const shared: typeof globalThis & { [isLoaded]?: boolean } = globalThis
+/** Vitest runs the tests in another thread, so the threads share the memory of this flag. */
+const flagName = "titan/canary is loaded"
+if (isMainThread) setEnvironmentData(flagName, new Uint8Array(new SharedArrayBuffer(1)))
+const isLoaded = getEnvironmentData(flagName) as Uint8Array
 
 /** Returns whether the bug was loaded. A canary whose module is never loaded proves nothing. */
-export const wasLoaded = (): boolean => shared[isLoaded] === true
+export const wasLoaded = (): boolean => isLoaded[0] === 1
 
 /** Returns the source of `path` with the bug, or `undefined` if the bug is in another file. */
-export const sourceFor = (path: string, source: string): string | undefined => {
+const sourceFor = (path: string, source: string): string | undefined => {
   if (chosen === undefined || path !== join(root, chosen.file)) return undefined
   const changed = substituted(chosen, source)
-  shared[isLoaded] = true
+  isLoaded[0] = 1
   return changed
 }
 

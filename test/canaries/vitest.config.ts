@@ -2,25 +2,22 @@
  * Runs the project's tests with the bug of the canary that `TITAN_CANARY` names. Test files run one
  * after the other, because several canaries run in parallel.
  */
+import { join } from "node:path"
 import { defineConfig, mergeConfig } from "vitest/config"
-import { everyTest, options } from "../../vitest.config.ts"
-import { root, sourceFor } from "./substitute.ts"
+import { everyTest, options, withoutVite } from "../../vitest.config.ts"
+
+const root = join(import.meta.dirname, "../..")
 
 export default mergeConfig(
   options,
   defineConfig({
     root,
-    plugins: [{
-      name: "titan-canary",
-      enforce: "pre",
-      transform: (source, id) => sourceFor(id.split("?")[0] ?? id, source)
-    }],
     test: {
       include: everyTest,
-      // Cached modules would contain the bug of another run, or none.
-      fsModuleCache: false,
+      setupFiles: ["test/seedRandom.ts"],
+      experimental: withoutVite,
+      execArgv: ["--import", join(root, "test/canaries/substitute.ts")],
       fileParallelism: false,
-      isolate: false,
       pool: "threads"
     }
   })

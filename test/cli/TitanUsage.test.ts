@@ -1,10 +1,11 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { execFileSync } from "node:child_process"
-import { existsSync, readFileSync, writeFileSync } from "node:fs"
+import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { deriveClusterId } from "../../src/layers/server/Cluster.ts"
 import { version } from "../../src/services/status/ServerStatus.ts"
+import { describeWith } from "../tools/describeWith.ts"
+import * as Tools from "../tools/Tools.ts"
 import * as Titan from "./titan.ts"
 
 const peer = "n1=http://127.0.0.1:7101"
@@ -278,24 +279,16 @@ describe("titan", () => {
       }
     }))
 
-  const isOld = (path: string): boolean => {
-    if (!existsSync(path)) return false
-    const [major = 0] = execFileSync(path, ["--version"]).toString().slice(1).split(".").map(Number)
-    return major < 22
-  }
-  const old = ["/usr/bin/node", "/usr/local/bin/node"].find(isOld)
-
-  it.live.skipIf(old === undefined)(
-    "exits with 2 on an old version of Node, with one line that names the required one",
-    () =>
+  describeWith(["Node 20"], "on an old version of Node", () => {
+    it.live("exits with 2, with one line that names the required one", () =>
       Effect.gen(function*() {
-        const { code, stderr } = yield* Titan.run([], old === undefined ? {} : { node: old })
+        const { code, stderr } = yield* Titan.run([], { node: Tools.pathOf("Node 20") })
         assert.strictEqual(code, 2)
         assert.strictEqual(stderr.trim().split("\n").length, 1)
         assert.include(stderr, "22.19")
         assert.include(stderr, "npx node dist/main.js")
-      })
-  )
+      }))
+  })
 
   // `/proc` refuses new directories with ENOENT.
   it.live.skipIf(process.platform !== "linux")(

@@ -37,7 +37,10 @@ export interface Running {
   readonly ended: Effect.Effect<Ended>
 }
 
-const plainEnv = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("TITAN_")))
+/** With `NODE_COMPILE_CACHE`, `titan` would not choose its own directory for compiled code. */
+const plainEnv = Object.fromEntries(
+  Object.entries(process.env).filter(([name]) => !/^(?:TITAN_|NODE_COMPILE_CACHE$)/.test(name))
+)
 
 /** Starts `titan` with `args`, and kills it when the scope closes. */
 export const start = (

@@ -1,12 +1,15 @@
 /**
  * Tests the pages that `npm run docs:api` writes from the output of `npm run build`.
+ *
+ * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, beforeAll, describe, it } from "@effect/vitest"
 import * as ApiReference from "./ApiReference.ts"
 
-const pages = ApiReference.pages()
-
 describe("the API reference", () => {
+  let pages: ReadonlyMap<string, string>
+  beforeAll(() => void (pages = ApiReference.pages()))
+
   it("has a page for each module, and an index that names them", () => {
     const linked = [...(pages.get("index.md") ?? "").matchAll(/\]\(([^)]+)\)/g)].map((match) => match[1] ?? "")
     assert.isAbove(linked.length, 30)

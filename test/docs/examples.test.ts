@@ -36,7 +36,7 @@ describe("examples in pages and docstrings", () => {
     assert.deepStrictEqual(TypeScriptExamples.outdatedCopies(blocks), [])
   })
 
-  it("compile under strict settings", { tags: "slow", timeout: 300_000 }, () => {
+  it("compile under strict settings", { tags: "slow", timeout: 120_000 }, () => {
     assert.deepStrictEqual(TypeScriptExamples.typeErrors(), [])
   })
 

@@ -4,10 +4,10 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
-import { spawnSync } from "node:child_process"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import * as Tools from "../tools/Tools.ts"
 import * as EtcdCluster from "./EtcdCluster.ts"
 import * as TitanCluster from "./TitanCluster.ts"
 
@@ -38,12 +38,5 @@ export const layer: Layer.Layer<Clusters> = Layer.effect(
   })
 )
 
-/** Debian's packages with the programs that tests use. */
-const packages = { "etcd": "etcd-server", "etcdctl": "etcd-client", "curl": "curl" }
-
-/** Returns the packages of those programs that this machine lacks. */
-export const missing = (...programs: ReadonlyArray<keyof typeof packages>): ReadonlyArray<string> =>
-  programs.filter((name) => spawnSync(name, ["--version"]).error !== undefined).map((name) => packages[name])
-
 /** The clusters that can run here. Tests with etcd show that the tests themselves are right. */
-export const present: ReadonlyArray<"titan" | "etcd"> = missing("etcd").length > 0 ? ["titan"] : ["titan", "etcd"]
+export const present: ReadonlyArray<"titan" | "etcd"> = Tools.isMissing("etcd") ? ["titan"] : ["titan", "etcd"]

@@ -4,13 +4,13 @@
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { directory } from "../cli/titan.ts"
 import { start } from "../layers/etcd/etcdServer.ts"
 import { text } from "../layers/etcd/jsonCalls.ts"
 import * as Sockets from "../layers/etcd/webSockets.ts"
-import { missing } from "./Clusters.ts"
+import { describeWith } from "../tools/describeWith.ts"
 import * as EtcdCluster from "./EtcdCluster.ts"
 import { RandomRequests, type Request, Revision, type WatchRequest } from "./RandomRequests.ts"
 
@@ -188,10 +188,7 @@ const compare = Effect.fnUntraced(function*(seed: number) {
   assert.isAbove(history.compacted, 0)
 })
 
-const absent = missing("etcd")
-const name = absent.length === 0 ? "Titan and etcd" : `Titan and etcd (skipped: apt-get install ${absent.join(" ")})`
-
-describe.skipIf(absent.length > 0)(name, () => {
+describeWith(["etcd"], "Titan and etcd", () => {
   for (let seed = 1; seed <= Number(process.env["ETCD_SEEDS"] ?? 4); seed++) {
     it.live(`answer random requests alike: seed ${seed}`, () => compare(seed), { timeout: 180_000 })
   }

@@ -3,11 +3,12 @@
  *
  * @module-tag slow
  */
-import { assert, describe, layer } from "@effect/vitest"
+import { assert, layer } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
-import { Clusters, layer as clusters, missing } from "./Clusters.ts"
+import { describeWith } from "../tools/describeWith.ts"
+import { Clusters, layer as clusters } from "./Clusters.ts"
 import { differences } from "./Differences.ts"
 import * as Transcript from "./Transcript.ts"
 
@@ -16,16 +17,13 @@ const folder = join(import.meta.dirname, "transcripts")
 /** `membership` comes last, because it removes a member. */
 const names = readdirSync(folder).toSorted((a, b) => Number(a === "membership.sh") - Number(b === "membership.sh"))
 
-const absent = missing("etcd", "etcdctl", "curl")
-const name = absent.length === 0 ? "etcdctl" : `etcdctl (skipped: apt-get install ${absent.join(" ")})`
-
 const run = Effect.fnUntraced(function*(name: "etcd" | "titan", script: string) {
   const { [name]: cluster, directory } = yield* Clusters
   const env = { ETCDCTL_API: "3", ETCDCTL_ENDPOINTS: (yield* cluster).map(({ endpoint }) => endpoint).join(",") }
   return Transcript.comparable(yield* Transcript.run(script, { cwd: yield* directory, env }))
 })
 
-describe.skipIf(absent.length > 0)(name, () => {
+describeWith(["etcd", "etcdctl", "curl"], "etcdctl", () => {
   layer(clusters, { timeout: "1 minute", excludeTestServices: true })((it) => {
     for (const file of names) {
       const script = readFileSync(join(folder, file), "utf8")
@@ -43,17 +41,5 @@ describe.skipIf(absent.length > 0)(name, () => {
           }
         }), { timeout: 180_000 })
     }
-
-    it.effect("checks the performance", () =>
-      Effect.gen(function*() {
-        // How fast the servers are depends on the other tests.
-        const [checked, left] = yield* run(
-          "titan",
-          `command timeout 120 etcdctl check perf | tr '\\r' '\\n' | grep -o 'writes/s\\|too many errors'
-etcdctl get /etcdctl-check-perf/ --prefix --keys-only`
-        )
-        assert.strictEqual(checked?.output, "writes/s")
-        assert.strictEqual(left?.output, "")
-      }), { timeout: 180_000 })
   })
 })

@@ -3,11 +3,11 @@
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { directory } from "../cli/titan.ts"
 import * as Teams from "../layers/etcd/teams.ts"
-import { missing } from "./Clusters.ts"
+import { describeWith } from "../tools/describeWith.ts"
 import * as EtcdCluster from "./EtcdCluster.ts"
 import * as Transcript from "./Transcript.ts"
 
@@ -68,10 +68,7 @@ etcdctl --user "$ROOT" role list | grep token:
 etcdctl --user "$ROOT" role get token:viewer
 `
 
-const absent = missing("etcd", "etcdctl")
-const name = absent.length === 0 ? "limited tokens" : `limited tokens (skipped: apt-get install ${absent.join(" ")})`
-
-describe.skipIf(absent.length > 0)(name, () => {
+describeWith(["etcd", "etcdctl"], "limited tokens", () => {
   it.live(
     "get the answers and refusals of etcd's users, apart from the known differences",
     () =>

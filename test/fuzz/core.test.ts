@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { core } from "./core.ts"
 import { fuzzTest } from "./tried.ts"
 

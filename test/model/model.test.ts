@@ -19,7 +19,7 @@ const reached = (result: Result): ReadonlyArray<string> => sometimes.filter((nam
 
 describe("every state within the bound", () => {
   for (const bounds of named.filter((bounds) => bounds.inTests)) {
-    it(`${bounds.name}: ${bounds.about}`, { tags: "slow", timeout: 300_000 }, () => {
+    it(`${bounds.name}: ${bounds.about}`, { tags: "slow", timeout: 120_000 }, () => {
       const result = explore(bounds)
       assert.strictEqual(result.violation, undefined, result.violation?.trace.join("\n"))
       assert.deepStrictEqual(result.missing, [])

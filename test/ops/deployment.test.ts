@@ -6,7 +6,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Yaml from "effect/encoding/Yaml"
 import * as Result from "effect/Result"
-import { execFile } from "node:child_process"
+import { execFile, spawnSync } from "node:child_process"
 import { once } from "node:events"
 import { globSync, readFileSync } from "node:fs"
 import { createServer } from "node:http"
@@ -15,6 +15,7 @@ import { join, resolve } from "node:path"
 import { promisify } from "node:util"
 import { runHere } from "../cli/titan.ts"
 import { pageOf, valueOf } from "../docs/Pages.ts"
+import { describeWith } from "../tools/describeWith.ts"
 
 const root = resolve(import.meta.dirname, "../..")
 const read = (path: string): string => readFileSync(join(root, path), "utf8")
@@ -208,15 +209,16 @@ describe("ops/systemd/titan.service", () => {
     assert.include(settings, `data-dir = "/var/lib/${/^StateDirectory=(.*)$/m.exec(unit)?.[1]}"`)
   })
 
-  it("is valid according to systemd, if that is installed", async ({ skip }) => {
-    // The check also looks for the programs of the unit, whose errors are ignored here.
-    const verify = promisify(execFile)("systemd-analyze", ["verify", join(root, "ops/systemd/titan.service")])
-    const { stderr } = await verify.catch((error: { readonly code: unknown; readonly stderr: string }) =>
-      error.code === "ENOENT" ? skip("systemd-analyze is not installed") : error
-    )
-    assert.deepStrictEqual(
-      stderr.split("\n").filter((line) => line.includes("titan") && !line.includes("/usr/bin/node")),
-      []
-    )
+  describeWith(["systemd-analyze"], "according to systemd", () => {
+    it("is valid", () => {
+      // The check also looks for the programs of the unit, whose errors are ignored here.
+      const { stderr } = spawnSync("systemd-analyze", ["verify", join(root, "ops/systemd/titan.service")], {
+        encoding: "utf8"
+      })
+      assert.deepStrictEqual(
+        stderr.split("\n").filter((line) => line.includes("titan") && !line.includes("/usr/bin/node")),
+        []
+      )
+    })
   })
 })

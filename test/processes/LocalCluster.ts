@@ -77,8 +77,19 @@ const isFree = (port: number): Effect.Effect<boolean> =>
     server.listen(port, "127.0.0.1", () => server.close(() => resume(Effect.succeed(true))))
   })
 
-/** The ports for servers, which the variable `TEST_PORTS` replaces. */
-const [firstPort = 0, lastPort = 0] = (process.env["TEST_PORTS"] ?? "20000-29999").split("-").map(Number)
+/**
+ * Returns this worker's share of the ports for servers, which the variable `TEST_PORTS` replaces.
+ * Workers must not share ports, because the port of a server that is down looks free.
+ */
+const ownPorts = (): readonly [first: number, last: number] => {
+  const { TEST_PORTS = "20000-29999", TEST_WORKERS = "1", VITEST_POOL_ID = "1" } = process.env
+  const [first = 0, last = 0] = TEST_PORTS.split("-").map(Number)
+  const count = Math.floor((last - first + 1) / Number(TEST_WORKERS))
+  const own = first + count * ((Number(VITEST_POOL_ID) - 1) % Number(TEST_WORKERS))
+  return [own, own + count - 1]
+}
+
+const [firstPort, lastPort] = ownPorts()
 
 /** The latest ports that `freePorts` has returned. Their servers may not listen yet, or be down. */
 let given: ReadonlyArray<number> = []

@@ -1,6 +1,8 @@
 /**
  * Kills the leader of three real processes during writes, and checks that no acknowledged write is
  * lost.
+ *
+ * @module-tag slow
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -1,26 +1,25 @@
 /**
- * Runs Titan on other runtimes than Node, if they are installed.
+ * Runs Titan on other runtimes than Node.
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { spawnSync } from "node:child_process"
 import { join } from "node:path"
 import * as Titan from "../cli/titan.ts"
+import { describeWith } from "../tools/describeWith.ts"
+import * as Tools from "../tools/Tools.ts"
 
 const { directory, freePorts, mainPath } = Titan
 
 /** Options of `run` before the program's path. */
-const runtimes = { deno: ["--allow-all"], bun: [] }
+const runtimes = [["Deno", ["--allow-all"]], ["Bun", []]] as const
 
-const isInstalled = (name: string): boolean => spawnSync(name, ["--version"]).status === 0
-
-for (const [node, flags] of Object.entries(runtimes)) {
+for (const [name, flags] of runtimes) {
   const start = (path: string, args: ReadonlyArray<string>, cwd: string) =>
-    Titan.start([...flags, path, ...args], { node, program: "run", cwd })
+    Titan.start([...flags, path, ...args], { node: Tools.pathOf(name), program: "run", cwd })
 
-  describe.skipIf(!isInstalled(node))(`on ${node}`, () => {
+  describeWith([name], `on ${name}`, () => {
     it.live("a program without Effect is a server and a client", () =>
       Effect.gen(function*() {
         const url = `http://127.0.0.1:${yield* freePorts(1)}`

@@ -1,6 +1,6 @@
 /**
- * Gives the same random commands to a plain state machine of the latest release and of this
- * version. Below feature level 3, any difference would let a mixed cluster diverge.
+ * Gives the same random commands to a plain state machine of the release with feature level 2 and
+ * of this version. Below level 3, any difference would let a mixed cluster diverge.
  *
  * @module-tag slow
  */
@@ -15,7 +15,8 @@ import { codec } from "../../src/services/machine/ValueCodec.ts"
 import * as PlainMachine from "../../src/services/machines/PlainMachine.ts"
 import { StateMachine } from "../../src/services/StateMachine.ts"
 import { Draws } from "../../src/testing/simulation/Draws.ts"
-import { build, isHistoryMissing, releases, skipped } from "./releases.ts"
+import { describeWith } from "../tools/describeWith.ts"
+import { build, releases } from "./releases.ts"
 
 const names = ["a", "b", "0", "length", "length", "__proto__", "constructor", "toJSON"]
 
@@ -74,9 +75,8 @@ const outputsOf = Effect.fnUntraced(function*({ make }: typeof PlainMachine, see
   return outputs
 }, Effect.provideService(References.MinimumLogLevel, "None"))
 
-it.live.skipIf(isHistoryMissing)(
-  `a plain state machine has the replies and snapshots of feature level 2${skipped}`,
-  () =>
+describeWith(["the git history"], "a plain state machine", () => {
+  it.live("has the replies and snapshots of feature level 2", () =>
     Effect.gen(function*() {
       const release = releases.find(({ level }) => level === 2) ?? assert.fail("no release has level 2")
       yield* build(release)
@@ -85,6 +85,5 @@ it.live.skipIf(isHistoryMissing)(
       for (let seed = 1; seed <= 500; seed++) {
         assert.deepStrictEqual(yield* outputsOf(PlainMachine, seed), yield* outputsOf(released, seed), `seed ${seed}`)
       }
-    }),
-  300_000
-)
+    }))
+})

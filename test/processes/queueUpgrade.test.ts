@@ -1,21 +1,21 @@
 /**
  * Programs of the releases and of this version share job queues while the servers are upgraded.
- *
- * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { once } from "node:events"
 import { join } from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import { type TitanClient, Txn } from "../../src/promise.ts"
 import * as Titan from "../cli/titan.ts"
+import { describeWith } from "../tools/describeWith.ts"
 import { connect, patienceMs, type QueueClient, queueClient } from "./queueClients.ts"
-import { build, current, isHistoryMissing, releases, skipped, type Version } from "./releases.ts"
+import { build, current, releases, tagOf, type Version } from "./releases.ts"
 import * as VersionedCluster from "./VersionedCluster.ts"
 
 const withQueues = releases.filter(({ level }) => level > 0)
-const latest = withQueues.at(-1) ?? assert.fail("no release")
+/** These releases have `JobQueue`, and can be servers inside of a program. */
+const withJobQueue = releases.filter(({ level }) => level > 1)
 
 const until = async (what: string, isTrue: () => boolean | Promise<boolean>): Promise<void> => {
   for (let waitedMs = 0; !await isTrue(); waitedMs += 10) {
@@ -37,20 +37,20 @@ const share = (clients: ReadonlyArray<QueueClient>) => {
     await client.add("shared", job)
     added.push(job)
   }
-  const adding = Promise.all(clients.map(async (client) => {
+  const adding = Promise.all(clients.map(async (client, number) => {
     client.work("shared", async (job) => {
       ran.push(job)
       if (!job.startsWith("meet")) return
       const all = Math.ceil(++arrived / clients.length) * clients.length
       await until("all workers meet", () => arrived >= all)
     })
-    for (let i = 0; !stopping.signal.aborted; i++) await add(client, `${client.level}-${i}`).then(() => sleep(50))
+    for (let i = 0; !stopping.signal.aborted; i++) await add(client, `${number}-${i}`).then(() => sleep(50))
   }))
   return {
     /** Adds jobs that end only when each worker has one. */
     meet: async () => {
       const all = arrived + clients.length
-      await Promise.all(clients.map((client) => add(client, `meet-${all}-${client.level}`)))
+      await Promise.all(clients.map((client, number) => add(client, `meet-${all}-${number}`)))
       await until("each worker has a job", () => arrived === all)
     },
     close: () => (stopping.abort(), adding),
@@ -137,86 +137,91 @@ const storeJobs = async (old: TitanClient, titan: TitanClient) => {
   }
 }
 
-describe.skipIf(isHistoryMissing)(`job queues in a rolling upgrade${skipped}`, () => {
-  it.live.each(withQueues)(
-    "from $name keep their jobs, run each once, and wake the workers of all versions",
-    (release) =>
+describeWith(["the git history"], "job queues in a rolling upgrade", () => {
+  for (const release of withQueues) {
+    it.live(
+      `from ${release.name} keep their jobs, run each once, and wake the workers of all versions`,
+      () =>
+        Effect.gen(function*() {
+          yield* Effect.forEach(withQueues, build)
+          const cluster = yield* VersionedCluster.make([release, release, release])
+          const { urls } = cluster
+          yield* VersionedCluster.reachLevel(urls, release.level)
+          const clients = yield* Effect.forEach([...withQueues, current], (one) => opened(() => queueClient(one, urls)))
+          const storing = withJobQueue.find(({ level }) => level >= release.level) ?? assert.fail("no release")
+          const old = yield* opened(() => connect(storing, urls))
+          const titan = yield* opened(() => connect(current, urls))
+          const checkStored = yield* Effect.promise(() => storeJobs(old, titan))
+          const shared = yield* opened(async () => share(clients))
+          const checks = clients.slice(0, -1).map((worker) => wakes(worker, titan))
+          const check = (level: number) =>
+            Effect.promise(() => Promise.all([shared.meet(), ...checks.map((one) => one(level))]))
+
+          yield* check(release.level)
+          yield* cluster.restart(0, current)
+          yield* cluster.lead(0)
+          yield* check(release.level)
+          yield* cluster.restart(1, current, "SIGKILL")
+          yield* cluster.lead(2)
+          yield* check(release.level)
+          yield* cluster.restart(2, current)
+          yield* VersionedCluster.reachLevel(urls, current.level)
+          yield* check(current.level)
+          yield* cluster.restart(yield* cluster.leader, current, "SIGKILL")
+          yield* check(current.level)
+
+          yield* Effect.promise(() => shared.close().then(shared.verify).then(checkStored))
+          yield* Effect.promise(() => Promise.all([...clients, old, titan].map((client) => client.close())))
+          yield* cluster.assertSameState
+        }).pipe(Effect.scoped),
+      { tags: tagOf(release), timeout: 300_000 }
+    )
+  }
+
+  for (const release of withJobQueue) {
+    it.live(`from ${release.name} lose no job in programs that are the servers`, () =>
       Effect.gen(function*() {
-        yield* Effect.forEach(withQueues, build)
-        const cluster = yield* VersionedCluster.make([release, release, release])
-        const { urls } = cluster
-        yield* VersionedCluster.reachLevel(urls, release.level)
-        const clients = yield* Effect.forEach([...withQueues, current], (one) => opened(() => queueClient(one, urls)))
-        const old = yield* opened(() => connect(latest, urls))
-        const titan = yield* opened(() => connect(current, urls))
-        const checkStored = yield* Effect.promise(() => storeJobs(old, titan))
-        const shared = yield* opened(async () => share(clients))
-        const checks = clients.slice(0, -1).map((worker) => wakes(worker, titan))
-        const check = (level: number) =>
-          Effect.promise(() => Promise.all([shared.meet(), ...checks.map((one) => one(level))]))
-
-        yield* check(release.level)
-        yield* cluster.restart(0, current)
-        yield* cluster.lead(0)
-        yield* check(release.level)
-        yield* cluster.restart(1, current, "SIGKILL")
-        yield* cluster.lead(2)
-        yield* check(release.level)
-        yield* cluster.restart(2, current)
+        yield* build(release)
+        const [root, port] = [yield* Titan.directory, yield* Titan.freePorts(3)]
+        const urls = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
+        const peers = Object.fromEntries(urls.map((url, i) => [`n${i}`, url]))
+        const program = join(import.meta.dirname, "embeddedQueueProgram.ts")
+        const start = (i: number, version: Version) => {
+          const options = JSON.stringify({ id: `n${i}`, peers, directory: join(root, `n${i}`) })
+          return Titan.start([version.directory, `n${i}.${version === current ? "new" : "old"}`, options], { program })
+        }
+        const isBusy = ({ printed }: Titan.Running) =>
+          Effect.andThen(printed(/(added [^]*){4}/), printed(/(ran [^]*){2}/))
+        const lines: Array<string> = []
+        const stop = Effect.fnUntraced(function*({ ended, process }: Titan.Running) {
+          process.kill("SIGTERM")
+          const { code, stderr, stdout } = yield* ended
+          assert.strictEqual(code, 0, stderr)
+          lines.push(...stdout.split("\n"))
+        })
+        const released = yield* Effect.forEach(urls, (_, i) => start(i, release))
+        yield* Effect.forEach(released, isBusy)
+        const upgraded = yield* Effect.forEach(
+          released,
+          (old, i) => stop(old).pipe(Effect.andThen(start(i, current)), Effect.tap(isBusy))
+        )
         yield* VersionedCluster.reachLevel(urls, current.level)
-        yield* check(current.level)
-        yield* cluster.restart(yield* cluster.leader, current, "SIGKILL")
-        yield* check(current.level)
 
-        yield* Effect.promise(() => shared.close().then(shared.verify).then(checkStored))
-        yield* Effect.promise(() => Promise.all([...clients, old, titan].map((client) => client.close())))
-        yield* cluster.assertSameState
-      }).pipe(Effect.scoped),
-    300_000
-  )
-
-  it.live("lose no job in programs that are the servers", () =>
-    Effect.gen(function*() {
-      yield* build(latest)
-      const [root, port] = [yield* Titan.directory, yield* Titan.freePorts(3)]
-      const urls = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
-      const peers = Object.fromEntries(urls.map((url, i) => [`n${i}`, url]))
-      const program = join(import.meta.dirname, "embeddedQueueProgram.ts")
-      const start = (i: number, { directory, level }: Version) => {
-        const options = JSON.stringify({ id: `n${i}`, peers, directory: join(root, `n${i}`) })
-        return Titan.start([directory, `n${i}.${level}`, options], { program })
-      }
-      const isBusy = ({ printed }: Titan.Running) =>
-        Effect.andThen(printed(/(added [^]*){4}/), printed(/(ran [^]*){2}/))
-      const lines: Array<string> = []
-      const stop = Effect.fnUntraced(function*({ ended, process }: Titan.Running) {
-        process.kill("SIGTERM")
-        const { code, stderr, stdout } = yield* ended
-        assert.strictEqual(code, 0, stderr)
-        lines.push(...stdout.split("\n"))
-      })
-      const released = yield* Effect.forEach(urls, (_, i) => start(i, latest))
-      yield* Effect.forEach(released, isBusy)
-      const upgraded = yield* Effect.forEach(
-        released,
-        (old, i) => stop(old).pipe(Effect.andThen(start(i, current)), Effect.tap(isBusy))
-      )
-      yield* VersionedCluster.reachLevel(urls, current.level)
-
-      // The servers must stay while the last jobs run, so the programs only stop adding.
-      const titan = yield* opened(() => connect(current, urls))
-      for (const { process } of upgraded) process.kill("SIGHUP")
-      yield* Effect.forEach(upgraded, ({ printed }) => printed(/adds no more/))
-      yield* Effect.promise(() =>
-        until("the queue is empty", async () => (await titan.list("_titan/queues/shared/jobs/")).items.length === 0)
-      )
-      const ofReleased = lines.length
-      yield* Effect.forEach(upgraded, stop, { concurrency: "unbounded" })
-      const jobs = (verb: string, from = 0) =>
-        lines.slice(from).filter((line) => line.startsWith(verb)).map((line) => line.split(" ")[1])
-      assert.includeMembers(jobs("ran"), jobs("added"))
-      // A released program may not store the end of its last job when it closes.
-      assert.sameMembers(jobs("ran", ofReleased), [...new Set(jobs("ran", ofReleased))])
-      assert.isAtMost(jobs("ran").length - new Set(jobs("ran")).size, released.length)
-    }).pipe(Effect.scoped), 300_000)
+        // The servers must stay while the last jobs run, so the programs only stop adding.
+        const titan = yield* opened(() => connect(current, urls))
+        for (const { process } of upgraded) process.kill("SIGHUP")
+        yield* Effect.forEach(upgraded, ({ printed }) => printed(/adds no more/))
+        yield* Effect.promise(() =>
+          until("the queue is empty", async () => (await titan.list("_titan/queues/shared/jobs/")).items.length === 0)
+        )
+        const ofReleased = lines.length
+        yield* Effect.forEach(upgraded, stop, { concurrency: "unbounded" })
+        const jobs = (verb: string, from = 0) =>
+          lines.slice(from).filter((line) => line.startsWith(verb)).map((line) => line.split(" ")[1])
+        assert.includeMembers(jobs("ran"), jobs("added"))
+        // A released program may not store the end of its last job when it closes.
+        assert.sameMembers(jobs("ran", ofReleased), [...new Set(jobs("ran", ofReleased))])
+        assert.isAtMost(jobs("ran").length - new Set(jobs("ran")).size, released.length)
+      }).pipe(Effect.scoped), { tags: tagOf(release), timeout: 300_000 })
+  }
 })

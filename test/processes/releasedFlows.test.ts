@@ -3,23 +3,23 @@
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { whileTimePasses as run } from "../../src/testing/TestCluster.ts"
 import { inBackground, startQueues } from "../layers/effect/QueueProcesses.ts"
-import { load } from "../simulation/programs/features/queues/releasedVersions.ts"
+import { loadOne, withOtherQueues } from "../simulation/programs/features/queues/releasedVersions.ts"
 import { type Client, jobQueue, persistedQueue, queueName } from "../simulation/programs/features/queues/Version.ts"
 import type { Program } from "../simulation/programs/Program.ts"
+import { describeWith } from "../tools/describeWith.ts"
 
-const versions = await load()
-
-describe("a flow", () => {
-  for (const version of versions) {
-    it.effect(`goes on when a worker of feature level ${version.level} fails and completes its children`, () =>
+describeWith(["the git history"], "a flow", () => {
+  for (const release of withOtherQueues) {
+    it.effect(`goes on when a worker of feature level ${release.level} fails and completes its children`, () =>
       Effect.gen(function*() {
+        const version = yield* Effect.promise(() => loadOne(release))
         const { cluster, queue, store } = yield* startQueues
         const [parents, parts] = [yield* queue(), yield* queue({ name: queueName })]
         const program = { client: cluster.client, draws: { pick: () => 0 } } as unknown as Program

@@ -2,8 +2,9 @@
  * Builds the released versions of Titan from the git history, for tests in which versions meet.
  */
 import * as Effect from "effect/Effect"
-import { execFile, spawnSync } from "node:child_process"
-import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs"
+import { execFile } from "node:child_process"
+import { createHash } from "node:crypto"
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
 import { promisify } from "node:util"
@@ -23,8 +24,10 @@ export interface Release extends Version {
 
 const root = resolve(import.meta.dirname, "../..")
 
-/** Releases find their dependencies from here, and `npm ci` deletes them with the dependencies. */
-const cache = join(root, "node_modules/.cache/releases")
+const dependencies = createHash("sha256").update(readFileSync(join(root, "package-lock.json"))).digest("hex")
+
+/** The builds outlast `npm ci`. They bundle the dependencies, so other versions get new ones. */
+const cache = join(root, ".cache/releases", dependencies.slice(0, 12))
 
 const releaseAt = (name: string, level: number, commit: string): Release => ({
   name,
@@ -35,30 +38,27 @@ const releaseAt = (name: string, level: number, commit: string): Release => ({
 
 export const withoutLevels: Release = releaseAt("0.1.0", 0, "711bddcb0ffb88b77c790e85d8308a3b56133cc3")
 
+export const latest: Release = releaseAt("0.2.0 with databases", 3, "c7ea155259bc60918a4e65235259535e00b756b2")
+
 /** All releases, oldest first. */
 export const releases: ReadonlyArray<Release> = [
   withoutLevels,
   releaseAt("0.1.0 with transactions", 1, "0a12b3614588ede66401a5269e3fc80537e2dcbf"),
-  releaseAt("0.2.0", 2, "9108b42b9cb721176c05506a212445747cde328f")
+  releaseAt("0.2.0", 2, "9108b42b9cb721176c05506a212445747cde328f"),
+  latest
 ]
+
+/** Returns the tag of a test that upgrades from this release. */
+export const tagOf = (release: Release): string => release === latest ? "slow" : "long/upgrades"
 
 export const current: Version = { name: "this version", level: levelMax, directory: root }
 
 export const programOf = ({ directory }: Version): string => join(directory, "dist/main.js")
 
-/** True in a shallow clone, and in a copy of the files without their repository. */
-export const isHistoryMissing: boolean = releases.some(({ commit }) =>
-  spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`], { cwd: root }).status !== 0
-)
-
-/** The end of the title of tests that need the history. */
-export const skipped: string = isHistoryMissing ? " (skipped: git fetch --unshallow)" : ""
-
 const run = promisify(execFile)
 
 const compile = async ({ commit, directory }: Release): Promise<void> => {
   mkdirSync(cache, { recursive: true })
-  // Node runs no TypeScript below `node_modules`.
   const cwd = mkdtempSync(join(tmpdir(), "titan-release-"))
   const built = mkdtempSync(join(cache, "unfinished-"))
   try {

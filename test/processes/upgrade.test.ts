@@ -4,7 +4,7 @@
  *
  * @module-tag slow
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -16,7 +16,8 @@ import { join } from "node:path"
 import * as RaftClientHttp from "../../src/layers/client-protocol/RaftClientHttp.ts"
 import * as KeyValueClient from "../../src/layers/kv/Client.ts"
 import * as Titan from "../cli/titan.ts"
-import { build, current, isHistoryMissing, programOf, skipped, withoutLevels } from "./releases.ts"
+import { describeWith } from "../tools/describeWith.ts"
+import { build, current, programOf, withoutLevels } from "./releases.ts"
 import * as VersionedCluster from "./VersionedCluster.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
@@ -105,7 +106,7 @@ const assertComplete = Effect.fnUntraced(function*(
   assert.isAbove(delivered.length, 10)
 })
 
-describe.skipIf(isHistoryMissing)(`three servers that are upgraded one by one${skipped}`, () => {
+describeWith(["the git history"], "three servers that are upgraded one by one", () => {
   it.live(
     "keep every write, and then serve the watches that were opened meanwhile",
     () =>
@@ -154,7 +155,7 @@ describe.skipIf(isHistoryMissing)(`three servers that are upgraded one by one${s
         const [changed] = (yield* store.range({ key: "old" })).items
         assert.deepInclude(changed, { createRevision: revision, version: 3 })
       }).pipe(Effect.scoped),
-    180_000
+    { tags: "long/upgrades", timeout: 180_000 }
   )
 })
 
@@ -173,7 +174,7 @@ const openSession = (url: string) =>
     return String((JSON.parse(await response.text()) as { readonly session: unknown }).session)
   })
 
-describe.skipIf(isHistoryMissing)(`the data directory and the backup of the first release${skipped}`, () => {
+describeWith(["the git history"], "the data directory and the backup of the first release", () => {
   it.live("keep all keys and sessions, and then belong to this version", () =>
     Effect.gen(function*() {
       const root = yield* temporaryDirectory

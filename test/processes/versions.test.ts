@@ -10,7 +10,8 @@ import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
 import { dirname, join, resolve } from "node:path"
 import * as PeerRpc from "../../src/layers/peer/connections/PeerRpc.ts"
 import * as Titan from "../cli/titan.ts"
-import { build, current as thisVersion, isHistoryMissing, skipped, withoutLevels } from "./releases.ts"
+import { describeWith } from "../tools/describeWith.ts"
+import { build, current as thisVersion, withoutLevels } from "./releases.ts"
 import * as VersionedCluster from "./VersionedCluster.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
@@ -54,7 +55,7 @@ describe("servers with two versions of the peer protocol", () => {
     })), 60_000)
 })
 
-describe.skipIf(isHistoryMissing)(`servers that number a new cluster from the clock and from 1${skipped}`, () => {
+describeWith(["the git history"], "servers that number a new cluster from the clock and from 1", () => {
   it.live(
     "form one cluster, and lose nothing when its first leader is killed",
     () =>
@@ -77,6 +78,6 @@ describe.skipIf(isHistoryMissing)(`servers that number a new cluster from the cl
           assert.deepInclude(yield* Titan.run(["get", key, ...endpoints]), { code: 0, stdout: key })
         }
       })),
-    120_000
+    { tags: "long/upgrades", timeout: 120_000 }
   )
 })

@@ -15,9 +15,9 @@ const errorsOf = (module: object): ReadonlyArray<readonly [string, typeof Error]
 
 describe("a public error", () => {
   it("is an instance of its class in another copy of Titan, and of no other class", { tags: "slow" }, () => {
-    // Tests import `src`, and Node's own loader takes `dist`.
+    // In tests, the name of the package leads to `src`.
     const load = createRequire(import.meta.url)
-    const built = [load("titan-raft"), load("titan-raft/promise")].flatMap(errorsOf)
+    const built = [load("../../dist/index.js"), load("../../dist/promise.js")].flatMap(errorsOf)
     // Only tests of the algorithm throw `BrokenPromise`.
     const classes = new Map([Titan, Promises].flatMap(errorsOf).filter(([name]) => name !== "BrokenPromise"))
     assert.isAbove(classes.size, 40)

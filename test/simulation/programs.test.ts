@@ -2,7 +2,7 @@
  * Runs programs that use locks, jobs and other features on simulated clusters.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { isHistoryMissing, skipped } from "../processes/releases.ts"
+import { describeWith } from "../tools/describeWith.ts"
 import * as Programs from "./programs/campaign.ts"
 
 const seedsFrom = (first: number, count: number) => Array.from({ length: count }, (_, i) => first + i)
@@ -16,22 +16,20 @@ describe("programs on a simulated cluster", () => {
     assertHeld(Programs.hunt(seedsFrom(1, 12), { shrink: false }))
   })
 
-  it.skipIf(isHistoryMissing)(
-    `share a queue with releases${skipped}`,
-    { tags: ["slow"], timeout: 120_000 },
-    async () => {
-      const options = await Programs.withReleasedQueues()
-      assertHeld(Programs.hunt(seedsFrom(1, 40), { ...options, shrink: false }))
-      // The places of jobs have a number that counts in the whole process.
-      const traceOf = (seed: number) =>
-        Programs.runSeed(seed, options, true).trace.join("\n").replaceAll(/-\d{6}\//g, "/")
-      for (const seed of [1, 2, 3]) assert.strictEqual(traceOf(seed), traceOf(seed))
-    }
-  )
-
   it("do exactly the same for the same seed", () => {
     const [one, other] = [Programs.runSeed(3, {}, true), Programs.runSeed(3, {}, true)]
     assert.isAbove(one.trace.length, 20)
     assert.deepStrictEqual(one, other)
+  })
+})
+
+describeWith(["the git history"], "programs of releases and of this version", () => {
+  it("share a queue", { tags: "slow", timeout: 120_000 }, async () => {
+    const options = await Programs.withReleasedQueues()
+    assertHeld(Programs.hunt(seedsFrom(1, 40), { ...options, shrink: false }))
+    // The places of jobs have a number that counts in the whole process.
+    const traceOf = (seed: number) =>
+      Programs.runSeed(seed, options, true).trace.join("\n").replaceAll(/-\d{6}\//g, "/")
+    for (const seed of [1, 2, 3]) assert.strictEqual(traceOf(seed), traceOf(seed))
   })
 })

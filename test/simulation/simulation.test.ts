@@ -28,23 +28,31 @@ describe("simulated clusters under faults", () => {
     assert.strictEqual(hunted.runs, keptSeeds.length)
   })
 
-  it("the first seeds break no property, and enough happens in them", { tags: "slow", timeout: 600_000 }, () => {
-    const coverage = noCoverage()
-    const hunted = Simulation.hunt(workloadWith(coverage), { seeds: Array.from({ length: 150 }, (_, i) => 1 + i) })
-    assertHeld(hunted)
-    const { faults, totals } = hunted
-    // Runs in which nothing happens prove nothing.
-    assert.isAbove(totals.leaders, 300)
-    assert.isAbove(totals.committed, 5000)
-    assert.isAbove(totals.done, 5000)
-    assert.isAbove(totals.unknown, 100)
-    assert.isAbove(totals.notApplied, 1000)
-    assert.deepEqual(Swarm.kinds.filter((kind) => faults[kind] === undefined), [])
-    assert.isAbove(coverage.transactions, 200)
-    assert.isAbove(coverage.renewedLeases, 30)
-    assert.isAbove(coverage.expiredLeases, 30)
-    assert.isAbove(coverage.resumedWatches, 30)
+  it("the first 20 seeds break no property", { tags: "slow" }, () => {
+    assertHeld(Simulation.hunt(workload, { seeds: Array.from({ length: 20 }, (_, i) => 1 + i) }))
   })
+
+  it(
+    "the first 150 seeds break no property, and enough happens in them",
+    { tags: "long/seeds", timeout: 240_000 },
+    () => {
+      const coverage = noCoverage()
+      const hunted = Simulation.hunt(workloadWith(coverage), { seeds: Array.from({ length: 150 }, (_, i) => 1 + i) })
+      assertHeld(hunted)
+      const { faults, totals } = hunted
+      // Runs in which nothing happens prove nothing.
+      assert.isAbove(totals.leaders, 300)
+      assert.isAbove(totals.committed, 5000)
+      assert.isAbove(totals.done, 5000)
+      assert.isAbove(totals.unknown, 100)
+      assert.isAbove(totals.notApplied, 1000)
+      assert.deepEqual(Swarm.kinds.filter((kind) => faults[kind] === undefined), [])
+      assert.isAbove(coverage.transactions, 200)
+      assert.isAbove(coverage.renewedLeases, 30)
+      assert.isAbove(coverage.expiredLeases, 30)
+      assert.isAbove(coverage.resumedWatches, 30)
+    }
+  )
 })
 
 describe("a run", () => {

@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { spawnSync } from "node:child_process"
 import { join } from "node:path"
+import { isCi } from "../../tools/describeWith.ts"
 
 const source = join(import.meta.dirname, "../../../src/cli/server/Collector.ts")
 
@@ -25,7 +26,7 @@ const countCollections = (before: string): number => {
 }
 
 describe("a server that receives large values", () => {
-  it.skipIf(!process.versions.v8.startsWith("13.6."))("seldom looks through its whole heap", () => {
+  it.runIf(isCi || process.versions.v8.startsWith("13.6."))("seldom looks through its whole heap", () => {
     const without = countCollections("")
     assert.isAtLeast(without, 20)
     assert.isAtMost(2 * countCollections("configureCollector()"), without)

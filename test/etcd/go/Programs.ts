@@ -4,8 +4,8 @@
  */
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import { execFile, spawnSync } from "node:child_process"
-import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
+import { execFile } from "node:child_process"
+import { readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as Corrections from "./Corrections.ts"
 
@@ -25,14 +25,6 @@ export const packages = [
 ] as const
 
 export type Package = typeof packages[number]
-
-/** Returns what is missing on this machine, if anything is. */
-export const missing = (): string | undefined =>
-  spawnSync("go", ["version"]).status !== 0
-    ? "Go is missing: apt-get install golang-go"
-    : existsSync(join(etcd, "clientv3/integration"))
-    ? undefined
-    : "etcd's Go client is missing: apt-get install golang-etcd-server-dev"
 
 /** These files test the inside of a server. They don't compile without it. */
 const aboutServers = /^(?:cluster|embed|member|metrics|network_partition|v2_http_kv)_test\.go$/

@@ -2,7 +2,7 @@
  * etcd's own tests of its Go client, and tests of its package `concurrency`, against Titan. With
  * `ETCD_GO_TESTS=etcd` they run against etcd instead, which shows that the tests are right.
  *
- * @module-tag slow
+ * @module-tag long/etcd
  */
 import { assert, describe, it, layer } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -11,6 +11,7 @@ import * as Layer from "effect/Layer"
 import { mkdtempSync } from "node:fs"
 import { join } from "node:path"
 import { temporaryDirectory } from "../../processes/withCluster.ts"
+import { describeWith } from "../../tools/describeWith.ts"
 import * as Corrections from "./Corrections.ts"
 import * as Exceptions from "./Exceptions.ts"
 import * as Programs from "./Programs.ts"
@@ -61,11 +62,9 @@ const run = Effect.fnUntraced(function*(name: Programs.Package, test: string, ki
   assert.strictEqual(result, "passed", output)
 })
 
-const missing = Programs.missing()
-
-describe.skipIf(missing !== undefined)(missing ?? `etcd's tests pass with ${system}`, () => {
+describeWith(["Go", "etcd's sources"], `etcd's tests pass with ${system}`, () => {
   layer(Shared.layer, { excludeTestServices: true, timeout: "1 minute" })((it) => {
-    for (const name of missing === undefined ? Programs.packages : []) {
+    for (const name of Programs.packages) {
       describe(name, () => {
         const stopping = Programs.stoppingMembers(name)
         for (const test of Programs.testsOf(name).filter((one) => !exceptions.has(one))) {

@@ -79,9 +79,9 @@ describe("the JSON gateway", () => {
         kvs: [{ key: "Zm9v", create_revision: "7", version: "2", value: "//79" }],
         count: "1"
       }
-      for (const  of of[path, "/v3beta/kv/range"]) {
+      for (const prefixed of [path, "/v3beta/kv/range"]) {
         for (const name of ["sort_order", "sortOrder"]) {
-          const got = yield* post(url + of, `{"key":"Zm9v","limit":"7","${name}":"DESCEND","later_field":[]}`)
+          const got = yield* post(url + prefixed, `{"key":"Zm9v","limit":"7","${name}":"DESCEND","later_field":[]}`)
           assert.deepStrictEqual([got.status, got.headers["content-type"], json(got)], [
             200,
             "application/json",

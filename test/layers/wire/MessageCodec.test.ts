@@ -62,8 +62,8 @@ describe("messages", () => {
           entry.payload._tag
         )
       )
-    for (const  of of[messages, everyMessage]) {
-      assert.hasAllKeys(carried(of), ["Noop", "Command", "Configuration", "OpenSession", "SessionCommand", "Level"])
+    for (const sample of [messages, everyMessage]) {
+      assert.hasAllKeys(carried(sample), ["Noop", "Command", "Configuration", "OpenSession", "SessionCommand", "Level"])
     }
   })
 

@@ -77,7 +77,7 @@ describe("a command at which apply throws", () => {
       const logger = Logger.make((line) => places.push(Logger.formatStructured.log(line).annotations["at"]))
       const machine = yield* started(Fragile)
       const error = yield* Effect.provide(Effect.flip(machine.propose("throw")), Logger.layer([logger]))
-      assert.match(places.join(), /TypedMachine\.test\.ts:\d+:\d+/)
+      assert.match(places.join(), /TypedMachine\.test\.ts(?:\?\S+)?:\d+:\d+/)
       assert.notInclude(error.message, "TypedMachine.test.ts")
     }))
 

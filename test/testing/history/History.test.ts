@@ -311,7 +311,7 @@ const isPossible = (left: ReadonlyArray<Recorded>, positionMax: number, steps: R
   })
 
 describe("the model", () => {
-  it("agrees with a brute-force search on 5,000 small histories, most of them damaged", () => {
+  it("agrees with a brute-force search on 5,000 small histories, most of them damaged", { tags: "slow" }, () => {
     const counts = { good: 0, bad: 0 }
     for (let seed = 0; seed < 5000; seed++) {
       const draw = drawing(seed)

@@ -101,17 +101,27 @@ describe("an invariant", () => {
       assert.include(failed.message, "result: -1\nstate before: {\"count\":0}\nstate after: {\"count\":-1}")
     }))
 
-  it.effect("names the error of an apply or a query that always throws, and passes a query that sometimes does", () =>
-    Effect.gen(function*() {
-      const options = { ...short, size: 1, picture: yield* pictureFile }
-      const [initial, broken] = [{}, (): number => assert.fail("a typo")]
-      for (const machine of [{ initial, apply: broken, query: () => 1 }, { initial, apply: () => 1, query: broken }]) {
-        const { message } = yield* Effect.flip(Simulation.check(machine, requests, options))
-        assert.include(message.split("\n")[1], "AssertionError: a typo")
-      }
-      const choosy = { initial, apply: () => 1, query: (_: object, key: number) => key === 1 ? 1 : broken() }
-      yield* Simulation.check(choosy, { ...requests, query: (draws) => draws.between(1, 2) }, options)
-    }))
+  it.effect(
+    "names the error of an apply or a query that always throws, and passes a query that sometimes does",
+    () =>
+      Effect.gen(function*() {
+        const options = { ...short, size: 1, picture: yield* pictureFile }
+        const [initial, broken] = [{}, (): number => assert.fail("a typo")]
+        for (
+          const machine of [{ initial, apply: broken, query: () => 1 }, {
+            initial,
+            apply: () => 1,
+            query: broken
+          }]
+        ) {
+          const { message } = yield* Effect.flip(Simulation.check(machine, requests, options))
+          assert.include(message.split("\n")[1], "AssertionError: a typo")
+        }
+        const choosy = { initial, apply: () => 1, query: (_: object, key: number) => key === 1 ? 1 : broken() }
+        yield* Simulation.check(choosy, { ...requests, query: (draws) => draws.between(1, 2) }, options)
+      }),
+    { tags: "slow" }
+  )
 
   it("needs a state machine and both kinds of requests, and says so", () => {
     assert.throws(() => workloadOf(Right.layer as never, requests), "not its layer")

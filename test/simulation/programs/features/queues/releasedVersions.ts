@@ -1,5 +1,6 @@
 /**
- * Loads the releases that have job queues, as they are built from the git history.
+ * Loads the releases whose job queues have another feature level than this version, as they are
+ * built from the git history.
  */
 import * as Effect from "effect/Effect"
 import { join } from "node:path"
@@ -7,7 +8,7 @@ import { pathToFileURL } from "node:url"
 import { build, type Release, releases } from "../../../../processes/releases.ts"
 import type { Version } from "./Version.ts"
 
-const loadOne = async (release: Release): Promise<Version> => {
+export const loadOne = async (release: Release): Promise<Version> => {
   await Effect.runPromise(build(release))
   const moduleAt = (path: string) => import(pathToFileURL(join(release.directory, "dist", path)).href)
   const version: Version = { ...await moduleAt("index.js"), level: release.level }
@@ -20,5 +21,6 @@ const loadOne = async (release: Release): Promise<Version> => {
   return { ...version, reset }
 }
 
-export const load = (): Promise<ReadonlyArray<Version>> =>
-  Promise.all(releases.filter(({ level }) => level > 0).map(loadOne))
+export const withOtherQueues: ReadonlyArray<Release> = releases.filter(({ level }) => level === 1 || level === 2)
+
+export const load = (): Promise<ReadonlyArray<Version>> => Promise.all(withOtherQueues.map(loadOne))

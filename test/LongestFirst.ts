@@ -1,0 +1,22 @@
+import { BaseSequencer, type TestSpecification } from "vitest/node"
+
+/** These files take a minute or more. */
+const longest = [
+  "test/installed.test.ts",
+  "test/docs/pages.test.ts",
+  "test/model/model.test.ts",
+  "test/package.test.ts",
+  "test/chaos/chaos.test.ts",
+  "test/simulation/simulation.test.ts"
+]
+
+/**
+ * Starts the longest files first, so that no core is idle at the end, and then the others by their
+ * paths. Vitest's own order needs the times of an earlier run, which a fresh clone lacks.
+ */
+export class LongestFirst extends BaseSequencer {
+  override async sort(files: Array<TestSpecification>): Promise<Array<TestSpecification>> {
+    const isLong = ({ moduleId }: TestSpecification) => Number(longest.some((path) => moduleId.endsWith(path)))
+    return files.toSorted((a, b) => isLong(b) - isLong(a) || a.moduleId.localeCompare(b.moduleId, "en"))
+  }
+}

@@ -1,0 +1,37 @@
+/** The parts of `npm run test:long`. `CONTRIBUTING.md` says which change needs which. */
+import { named } from "../model/bounds.ts"
+
+export interface Part {
+  readonly name: string
+  readonly about: string
+  /** The arguments of `node` for each command. Two commands run at a time. */
+  readonly commands: ReadonlyArray<ReadonlyArray<string>>
+}
+
+const tagged = (tag: string) => [["node_modules/vitest/vitest.mjs", "run", "--tags-filter", tag]]
+
+const simulate = (...flags: ReadonlyArray<string>) => ["test/simulation/main.ts", ...flags]
+
+export const parts: ReadonlyArray<Part> = [
+  {
+    name: "model",
+    about: "the large bounds of the model",
+    commands: named.filter(({ inTests }) => !inTests).map(({ name }) => ["test/model/main.ts", "--bound", name])
+  },
+  {
+    name: "seeds",
+    about: "many seeds of each simulation",
+    commands: [
+      ...tagged("long/seeds"),
+      simulate("--first", "151", "--seeds", "350"),
+      simulate("--programs", "--seeds", "300"),
+      simulate("--queues", "--seeds", "300"),
+      simulate("--databases", "--seeds", "20")
+    ]
+  },
+  { name: "canaries", about: "all canaries", commands: [["test/canaries/main.ts"]] },
+  { name: "etcd", about: "etcd's own tests", commands: tagged("long/etcd") },
+  { name: "upgrades", about: "upgrades from the releases before the latest", commands: tagged("long/upgrades") },
+  { name: "faults", about: "long runs with faults and load", commands: tagged("long/faults") },
+  { name: "package", about: "the package with the oldest Effect, and its build", commands: tagged("long/package") }
+]

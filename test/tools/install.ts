@@ -1,0 +1,44 @@
+/**
+ * `npm run test:tools [-- --long]` installs the tools that this machine lacks. It needs Debian, and
+ * root or `sudo`. With `--long`, it also installs those of `npm run test:long`.
+ */
+import { spawnSync } from "node:child_process"
+import * as Tools from "./Tools.ts"
+
+const fail = (message: string, code = 1): never => {
+  process.stderr.write(`${message}\n`)
+  process.exit(code)
+}
+
+const run = (command: string, ...args: ReadonlyArray<string>): void => {
+  const { error, status } = spawnSync(command, args, { cwd: Tools.root, stdio: "inherit" })
+  if (status !== 0) fail(`${[command, ...args].join(" ")} failed: ${error?.message ?? `exit code ${status}`}`)
+}
+
+const apt = (...args: ReadonlyArray<string>): void => {
+  const command = ["DEBIAN_FRONTEND=noninteractive", "apt-get", "-q", ...args]
+  if (process.getuid?.() === 0) run("env", ...command)
+  else run("sudo", "env", ...command)
+}
+
+const flags = process.argv.slice(2)
+if (flags.some((flag) => flag !== "--long")) fail("Usage: npm run test:tools [-- --long]", 2)
+
+const tools: ReadonlyArray<readonly [string, Tools.Tool]> = Object.entries(Tools.all)
+const missing = () => tools.filter(([, { find, isLong }]) => (flags.includes("--long") || !isLong) && !find())
+const sources = missing().map(([, { source }]) => source)
+
+const ofDebian = sources.flatMap((source) => source.from === "Debian" ? [source.name] : [])
+if (ofDebian.length > 0) {
+  apt("update")
+  apt("install", "-y", "--no-install-recommends", ...ofDebian)
+}
+const ofNpm = sources.flatMap((source) => source.from === "npm" ? [`${source.name}@${source.version}`] : [])
+if (ofNpm.length > 0) {
+  run("npm", "install", "--prefix", Tools.npmFolder, "--ignore-scripts", "--no-audit", "--no-fund", ...ofNpm)
+}
+if (sources.some(({ from }) => from === "git")) run("git", "fetch", "--unshallow")
+
+const left = missing().map(([name]) => name)
+if (left.length > 0) fail(`These tools are still missing: ${left.join(", ")}. Install them by hand.`)
+process.stdout.write("All tools are installed.\n")
