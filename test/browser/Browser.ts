@@ -61,3 +61,7 @@ export const visit = async (page: Page, url: string): Promise<void> => {
  */
 export const withCluster = <A, E>(use: (cluster: LocalCluster) => Effect.Effect<A, E>) =>
   Processes.withCluster(use, ["--election-timeout-ms", "1000-2000"])
+
+/** Runs a test with a cluster of one server. */
+export const withServer = <A, E>(use: (cluster: LocalCluster) => Effect.Effect<A, E>) =>
+  Processes.withCluster(use, [], undefined, 1)

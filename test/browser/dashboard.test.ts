@@ -26,7 +26,7 @@ const put = (url: string, key: string, value: string) =>
 
 describeInBrowser("the dashboard", () => {
   it.live("shows a key that another program changes", () =>
-    Browser.withCluster((cluster) =>
+    Browser.withServer((cluster) =>
       Effect.gen(function*() {
         const { url } = yield* cluster.leader
         const { page, problems } = yield* Browser.pageOf(browser())
@@ -48,7 +48,7 @@ describeInBrowser("the dashboard", () => {
   it.live(
     "shows a script in a key and in a value as text",
     () =>
-      Browser.withCluster((cluster) =>
+      Browser.withServer((cluster) =>
         Effect.gen(function*() {
           const { url } = yield* cluster.leader
           const { page, problems } = yield* Browser.pageOf(browser())

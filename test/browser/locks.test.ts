@@ -15,7 +15,7 @@ describeInBrowser("the page Locks", () => {
   it.live(
     "shows who holds a lock and who waits, and ends the lease of the holder",
     () =>
-      Browser.withCluster((cluster) =>
+      Browser.withServer((cluster) =>
         Effect.gen(function*() {
           const { url } = yield* cluster.leader
           const { page, problems } = yield* Browser.pageOf(browser())

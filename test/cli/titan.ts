@@ -37,10 +37,14 @@ export interface Running {
   readonly ended: Effect.Effect<Ended>
 }
 
+const plainEnv = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("TITAN_")))
+
 /** With `NODE_COMPILE_CACHE`, `titan` would not choose its own directory for compiled code. */
-const plainEnv = Object.fromEntries(
-  Object.entries(process.env).filter(([name]) => !/^(?:TITAN_|NODE_COMPILE_CACHE$)/.test(name))
-)
+const envOf = ({ env, program }: Options): NodeJS.ProcessEnv => ({
+  ...plainEnv,
+  ...(program?.endsWith(".ts") ? {} : { NODE_COMPILE_CACHE: undefined }),
+  ...env
+})
 
 /** Starts `titan` with `args`, and kills it when the scope closes. */
 export const start = (
@@ -51,7 +55,7 @@ export const start = (
     Effect.sync(() => {
       const child = spawn(options.node ?? node, [options.program ?? mainPath, ...args], {
         cwd: options.cwd ?? tmpdir(),
-        env: { ...plainEnv, ...options.env },
+        env: envOf(options),
         stdio: "pipe"
       })
       const out = { stdout: "", stderr: "" }

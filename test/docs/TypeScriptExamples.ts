@@ -197,8 +197,15 @@ export const prepare = (examples: ReadonlyArray<Example>): void => {
   write(examples, folder)
   const settings = {
     extends: "../tsconfig.json",
-    compilerOptions: { rootDir: "..", noUnusedLocals: false, noUnusedParameters: false },
-    include: ["**/*.ts", "../examples/*.ts"]
+    compilerOptions: {
+      rootDir: "..",
+      noUnusedLocals: false,
+      noUnusedParameters: false,
+      // Like programs of users, the examples get the types of the build.
+      customConditions: [],
+      tsBuildInfoFile: "examples.tsbuildinfo"
+    },
+    include: ["**/*.ts"]
   }
   writeFileSync(join(folder, "tsconfig.json"), JSON.stringify(settings))
 }

@@ -12,6 +12,7 @@ import { once } from "node:events"
 import { mkdirSync, mkdtempSync, openSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
+import { compileCache } from "../compileCache.ts"
 import { freePorts } from "../processes/LocalCluster.ts"
 import { root } from "./Pages.ts"
 
@@ -55,7 +56,7 @@ const environmentOf = (folder: string): NodeJS.ProcessEnv => ({
   ),
   HOME: folder,
   NO_COLOR: "1",
-  NODE_COMPILE_CACHE: join(folder, "compiled"),
+  ...compileCache,
   PATH: [join(folder, "bin"), dirname(process.execPath), process.env["PATH"]].join(":"),
   // Longer election timeouts, because tests that share the processors cause pauses, and each pause
   // would cause an election.

@@ -190,6 +190,9 @@ const compare = Effect.fnUntraced(function*(seed: number) {
 
 describeWith(["etcd"], "Titan and etcd", () => {
   for (let seed = 1; seed <= Number(process.env["ETCD_SEEDS"] ?? 4); seed++) {
-    it.live(`answer random requests alike: seed ${seed}`, () => compare(seed), { timeout: 180_000 })
+    it.live(`answer random requests alike: seed ${seed}`, () => compare(seed), {
+      tags: seed === 1 ? "slow" : "long/etcd",
+      timeout: 180_000
+    })
   }
 })

@@ -1,7 +1,7 @@
 /**
  * Runs the example of Effect Cluster on three machines, and kills one of them.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -1,7 +1,7 @@
 /**
  * Thousands of watches over one connection, which breaks while they are being opened.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, it } from "@effect/vitest"
 import * as Context from "effect/Context"

@@ -167,7 +167,7 @@ describe("processes under load", () => {
     () =>
       withNodes({ size: 3, sizeMax: 4 }, (cluster) =>
         Effect.gen(function*() {
-          const load = yield* Writers.start(running(cluster), 4)
+          const load = yield* Writers.start(running(cluster), 4, 20)
           yield* load.progress(100)
           const leader = yield* cluster.leader
           const killed = cluster.nodes.find((node) => node !== leader)

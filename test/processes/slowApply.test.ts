@@ -29,7 +29,7 @@ describe("a leader whose event loop is blocked for two seconds", () => {
         const cluster = yield* LocalCluster.make({ size: 3, root: yield* temporaryDirectory, program })
         // The programs are not built, so Node first compiles them, which takes a while.
         yield* Effect.retry(cluster.leader, { times: 4 })
-        const load = yield* Writers.start(() => cluster.urls, 8)
+        const load = yield* Writers.start(() => cluster.urls, 8, 20)
         yield* load.progress(50)
         const blocked = yield* cluster.leader
         const { term } = yield* LocalCluster.status(blocked.url)

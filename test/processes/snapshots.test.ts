@@ -15,7 +15,7 @@ import { bytes, caughtUp, withCluster } from "./withCluster.ts"
 /** A rate at which a snapshot of a few hundred kilobytes takes a while. */
 const args = [
   "--snapshot-entries",
-  "10000",
+  "2000",
   "--log-tail-entries",
   "100",
   // Keeps the snapshot small, which takes its time at this rate.
@@ -28,7 +28,7 @@ const args = [
   ...LocalCluster.patient
 ]
 
-const entries = 50_000
+const entries = 10_000
 const keys = 2000
 
 /** Returns all data of one node, read from that node alone. */

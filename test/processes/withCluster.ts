@@ -34,16 +34,17 @@ export const caughtUp = (cluster: LocalCluster.LocalCluster) =>
   )
 
 /**
- * Runs a test with three nodes and a client, and logs the output of the nodes if the test fails.
+ * Runs a test with a cluster and a client, and logs the output of the nodes if the test fails.
  */
 export const withCluster = <A, E>(
   use: (cluster: LocalCluster.LocalCluster) => Effect.Effect<A, E, RaftClient>,
   args: ReadonlyArray<string> = [],
-  disks: (root: string) => Pick<Parameters<typeof LocalCluster.make>[0], "nodeOptions" | "envOf"> = () => ({})
+  disks: (root: string) => Pick<Parameters<typeof LocalCluster.make>[0], "nodeOptions" | "envOf"> = () => ({}),
+  size = 3
 ) =>
   Effect.scoped(Effect.gen(function*() {
     const root = yield* temporaryDirectory
-    const cluster = yield* LocalCluster.make({ size: 3, root, args, ...disks(root) })
+    const cluster = yield* LocalCluster.make({ size, root, args, ...disks(root) })
     const client = RaftClientHttp.layer({ endpoints: cluster.urls, deadlineMs: 10_000 })
     return yield* use(cluster).pipe(
       Effect.provide(client),

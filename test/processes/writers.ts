@@ -1,6 +1,6 @@
 /**
- * Clients that write over plain HTTP without pause, each in a session, as a client should if it
- * needs every write exactly once. They count the acknowledged writes.
+ * Clients that write over plain HTTP, each in a session, as a client should if it needs
+ * every write exactly once. They count the acknowledged writes.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -53,10 +53,14 @@ const send = (url: string, method: string, headers: Record<string, string>, body
 
 const retryable = new Set([0, 307, 503, 504])
 
-/** Starts `writers` clients of the servers at `urls`, which may change meanwhile. */
+/**
+ * Starts `writers` clients of the servers at `urls`, which may change meanwhile. Without a pause
+ * after each write, they take all the processor time that they can get.
+ */
 export const start = Effect.fnUntraced(function*(
   urls: () => ReadonlyArray<string>,
-  writers: number
+  writers: number,
+  pauseMs = 0
 ): Effect.fn.Return<Load, never, Scope.Scope> {
   const counts = new Map<string, number>()
   const retried = new Map<string, number>()
@@ -112,6 +116,7 @@ export const start = Effect.fnUntraced(function*(
       if ((yield* request(`/v1/kv/${name}`, "PUT", headers, `${sequence}`)) === undefined) return
       counts.set(name, sequence)
       acknowledge()
+      if (pauseMs > 0) yield* Effect.sleep(pauseMs)
     }
   })
 

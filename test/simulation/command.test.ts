@@ -15,6 +15,7 @@ import * as KeyValueModel from "../../src/testing/history/KeyValueModel.ts"
 import * as Run from "../../src/testing/simulation/Run.ts"
 import * as Swarm from "../../src/testing/simulation/Swarm.ts"
 import { readPicture } from "../testing/picture/readPicture.ts"
+import { readFlags } from "./flags.ts"
 import { workload } from "./workload.ts"
 
 const main = join(import.meta.dirname, "main.ts")
@@ -77,16 +78,25 @@ describe("a usage error", () => {
     [["7"], /7/]
   ]
 
+  it("names the option and its problem", () => {
+    for (const [args, message] of wrong) assert.throws(() => readFlags(args), message)
+  })
+
+  // Our own checks refuse the first, and Node's parser the last.
   it.live(
     "exits with 2, explains the problem and the usage, and runs nothing",
     () =>
-      Effect.forEach(wrong, ([args, message]) =>
-        Effect.map(simulate(...args), ({ code, stderr, stdout }) => {
-          assert.strictEqual(code, 2, args.join(" "))
-          assert.match(stderr, message)
-          assert.match(lastLineOf(stderr), /^usage: npm run simulate -- \[--seed N/)
-          assert.strictEqual(stdout, "")
-        }), { concurrency: 2, discard: true }),
+      Effect.forEach(
+        [...wrong.slice(0, 1), ...wrong.slice(-1)],
+        ([args, message]) =>
+          Effect.map(simulate(...args), ({ code, stderr, stdout }) => {
+            assert.strictEqual(code, 2, args.join(" "))
+            assert.match(stderr, message)
+            assert.match(lastLineOf(stderr), /^usage: npm run simulate -- \[--seed N/)
+            assert.strictEqual(stdout, "")
+          }),
+        { concurrency: 2, discard: true }
+      ),
     60_000
   )
 })
@@ -163,21 +173,12 @@ describe("--seed", () => {
 })
 
 describe("--seeds", () => {
-  it.live("runs this many seeds from --first, reports that every property held, and exits with 0", () =>
+  it.live("runs this many seeds from --first, reports that every property held, and prints the figures with --json", () =>
     Effect.gen(function*() {
-      const { code, stderr, stdout } = yield* simulate("--seeds", "3", "--first", "2")
+      const { code, stderr, stdout } = yield* simulate("--seeds", "2", "--first", "2", "--json")
       assert.strictEqual(code, 0)
-      assert.match(
-        stdout,
-        /^3 seeds from 2: every property held; the slowest recovery took \d+ % of its bound\n$/
-      )
-      assert.match(lastLineOf(stderr), /^3 seeds, \d+ s simulated in \d+ s \(\d+x\), [\d,]+ steps, \d+ leaders, /)
-    }))
-
-  it.live("--json prints one document last: the figures of all runs", () =>
-    Effect.gen(function*() {
-      const { code, stdout } = yield* simulate("--seeds", "2", "--first", "2", "--json")
-      assert.strictEqual(code, 0)
+      assert.match(stdout, /^2 seeds from 2: every property held; the slowest recovery took \d+ % of its bound\n/)
+      assert.match(lastLineOf(stderr), /^2 seeds, \d+ s simulated in \d+ s \(\d+x\), [\d,]+ steps, \d+ leaders, /)
       const figures: Record<string, unknown> = JSON.parse(lastLineOf(stdout))
       const counts = [2, 3].map((seed) => Run.run(Swarm.plan(seed), workload).counts)
       const sum = (name: keyof Run.Counts) => counts.reduce((total, each) => total + each[name], 0)
@@ -196,7 +197,7 @@ describe("--seeds", () => {
     Effect.gen(function*() {
       const { code, stdout } = yield* simulate("--minutes", "0.0001")
       assert.strictEqual(code, 0)
-      assert.match(stdout, /^\d+ seeds from 1: every property held/)
+      assert.match(stdout, /^\d+ seeds from 1: every property held; .* of its bound\n$/)
     }))
 })
 

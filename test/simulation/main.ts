@@ -17,7 +17,6 @@
  *   figures as one JSON document at the end
  */
 import { writeFileSync } from "node:fs"
-import { parseArgs } from "node:util"
 import { healthy } from "../../src/layers/peer/TransportMemory.ts"
 import * as Simulation from "../../src/testing/Simulation.ts"
 import { actKinds } from "../../src/testing/simulation/Operator.ts"
@@ -25,76 +24,9 @@ import * as Run from "../../src/testing/simulation/Run.ts"
 import * as Swarm from "../../src/testing/simulation/Swarm.ts"
 import type { Workload } from "../../src/testing/simulation/Workload.ts"
 import { noCoverage } from "./coordination.ts"
+import { type Flags, readFlags, usage, UsageError } from "./flags.ts"
 import * as Programs from "./programs/campaign.ts"
 import { workload, workloadWith } from "./workload.ts"
-
-const usage =
-  "usage: npm run simulate -- [--seed N [--keep 1,2] [--history FILE] | --seeds N | --minutes M | --rate] " +
-  "[--programs | --queues | --databases] [--first N] [--lines N] [--picture FILE] [--json]"
-
-class UsageError extends Error {}
-
-const wholeNumber = (name: string, text: string): number => {
-  const number = Number(text)
-  if (text.trim() === "" || !Number.isSafeInteger(number) || number < 0) {
-    throw new UsageError(`--${name} must be a whole number, but is ${JSON.stringify(text)}`)
-  }
-  return number
-}
-
-const readFlags = () => {
-  const { values } = parseArgs({
-    options: {
-      seed: { type: "string" },
-      seeds: { type: "string" },
-      minutes: { type: "string" },
-      first: { type: "string", default: "1" },
-      keep: { type: "string" },
-      history: { type: "string" },
-      lines: { type: "string" },
-      picture: { type: "string" },
-      rate: { type: "boolean", default: false },
-      programs: { type: "boolean", default: false },
-      queues: { type: "boolean", default: false },
-      databases: { type: "boolean", default: false },
-      json: { type: "boolean", default: false }
-    }
-  })
-  if (values.seed === undefined && (values.keep !== undefined || values.history !== undefined)) {
-    throw new UsageError("--keep and --history need --seed")
-  }
-  const other = values.queues ? "--queues" : values.programs ? "--programs" : undefined
-  if (other !== undefined && (values.rate || values.history !== undefined || values.picture !== undefined)) {
-    throw new UsageError(`${other} can't be combined with --rate, --history or --picture`)
-  }
-  if (values.databases && (other !== undefined || values.rate)) {
-    throw new UsageError(`--databases can't be combined with ${other ?? "--rate"}`)
-  }
-  if (values.rate && values.picture !== undefined) throw new UsageError("--rate can't be combined with --picture")
-  const minutes = values.minutes === undefined ? undefined : Number(values.minutes)
-  if (minutes !== undefined && !(minutes > 0)) throw new UsageError("--minutes must be a number above 0")
-  const optional = (name: "seed" | "lines") => {
-    const text = values[name]
-    return text === undefined ? undefined : wholeNumber(name, text)
-  }
-  return {
-    seed: optional("seed"),
-    seeds: values.seeds === undefined ? (minutes === undefined ? 100 : Infinity) : wholeNumber("seeds", values.seeds),
-    minutes: minutes ?? Infinity,
-    first: wholeNumber("first", values.first),
-    keep: values.keep?.split(",").filter((text) => text !== "").map((text) => wholeNumber("keep", text)),
-    history: values.history,
-    lines: optional("lines"),
-    picture: values.picture,
-    rate: values.rate,
-    programs: values.programs,
-    queues: values.queues,
-    databases: values.databases,
-    json: values.json
-  }
-}
-
-type Flags = ReturnType<typeof readFlags>
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`)
 
@@ -291,7 +223,7 @@ const simulate = async (flags: Flags): Promise<number> => {
 }
 
 try {
-  const flags = readFlags()
+  const flags = readFlags(process.argv.slice(2))
   process.exitCode = flags.programs || flags.queues
     ? Programs.main(flags, print, flags.queues ? await Programs.withReleasedQueues() : {})
     : flags.rate

@@ -83,8 +83,8 @@ describe("a run", () => {
   })
 
   it("is the same with and without a trace", () => {
-    const { counts, history } = Run.run(Swarm.plan(3), workload)
-    assert.deepEqual({ counts, history }, { counts: traced(3).counts, history: traced(3).history })
+    const [plain, other] = [Run.run(Swarm.plan(3), workload), traced(3)]
+    assert.deepEqual([plain.counts, plain.history], [other.counts, other.history])
   })
 })
 
@@ -130,11 +130,11 @@ describe("Simulation.check", () => {
         // others are.
         let count = 0
         const machine = listMachine((text) => `${text} ${++count}`)
-        const failed = yield* Effect.flip(Simulation.check(machine, texts, { seeds: 20, size: 3 }))
+        const failed = yield* Effect.flip(Simulation.check(machine, texts, { seeds: 20, size: 3, faultyMs: 1000 }))
         assert.include(["Liveness", "Linearizability"], failed.property)
         assert.match(
           failed.message,
-          /again: Simulation\.check\(machine, workload, \{"size":3,"firstSeed":\d+,"seeds":1,"keep":\[/
+          /again: Simulation\.check\(machine, workload, \{"size":3,"faultyMs":1000,"firstSeed":\d+,"seeds":1,"keep":\[/
         )
       }),
     { tags: "slow" }

@@ -20,10 +20,10 @@ import {
   type Change,
   type Image,
   imageOf,
+  memoryDirectory,
   quietly,
   recoverOnly,
   restore,
-  temporaryDirectory,
   watchChanges
 } from "../storageDirectory.ts"
 
@@ -137,7 +137,7 @@ interface Crash extends PowerLoss {
 
 /** Runs the script in a new directory, and returns every possible crash. */
 const crashes = Effect.scoped(Effect.gen(function*() {
-  const directory = yield* temporaryDirectory
+  const directory = yield* memoryDirectory
   const changes = yield* watchChanges
   const run: Array<Change> = []
   const calls: Array<number> = []
@@ -190,7 +190,7 @@ describe("StorageFile, after a power loss", () => {
     "at any point of saving, receiving, installing and compacting, has all acknowledged data",
     () =>
       Effect.gen(function*() {
-        const directory = yield* temporaryDirectory
+        const directory = yield* memoryDirectory
         const all = yield* crashes
         const found = new Set<string>()
         for (const crash of all) {
@@ -212,7 +212,7 @@ describe("StorageFile, after a power loss", () => {
 
   it.live("starts, continues, and leaves no unnecessary file", () =>
     Effect.gen(function*() {
-      const directory = yield* temporaryDirectory
+      const directory = yield* memoryDirectory
       const all = yield* crashes
       for (const [i, crash] of all.entries()) {
         if (!hasLog(crash.image) || (i % 23 !== 0 && !crash.what.includes("Rename"))) continue
@@ -241,8 +241,8 @@ describe("StorageFile, after a power loss", () => {
 
   it.live("and a second one during the repair, finds the same state", () =>
     Effect.gen(function*() {
-      const directory = yield* temporaryDirectory
-      const inner = yield* temporaryDirectory
+      const directory = yield* memoryDirectory
+      const inner = yield* memoryDirectory
       const all = yield* crashes
       let resets = 0
       for (const [i, crash] of all.entries()) {
