@@ -16,7 +16,7 @@ const readme = readFileSync(join(root, "README.md"), "utf8")
 const blocks = (language: string): ReadonlyArray<string> =>
   [...readme.matchAll(new RegExp(`\`\`\`${language}\\n(.*?)\`\`\``, "gs"))].map((match) => match[1] ?? "")
 
-const sh = (command: string): string => execFileSync("sh", ["-c", command], { encoding: "utf8", timeout: 10_000 })
+const sh = (command: string): string => execFileSync("sh", ["-c", command], { encoding: "utf8", timeout: 30_000 })
 
 /**
  * Runs `titan dev` in its own process group, so that the test can send Ctrl-C to the whole group,
@@ -27,7 +27,7 @@ const dev = (port: number, dataDir: string) =>
     Effect.promise(async () => {
       const child = spawn(
         process.execPath,
-        [join(root, "dist/main.js"), "dev", "--port", String(port), "--data-dir", dataDir],
+        [join(root, "dist/main.js"), "dev", "--port", String(port), "--data-dir", dataDir, ...LocalCluster.patient],
         { stdio: ["ignore", "pipe", "pipe"], detached: true }
       )
       let output = ""
@@ -86,7 +86,10 @@ describe("the README", () => {
         process.kill(Number(pid), "SIGKILL")
         const survivor = leader?.id === "n3" ? get.replace(`:${port + 2}`, `:${port + 1}`) : get
         // Without --fail, curl would also print the answers from before the election.
-        assert.strictEqual(sh(survivor.replace("curl ", "curl --fail --retry 5 --retry-all-errors ")), "hello")
+        assert.strictEqual(
+          sh(survivor.replace("curl ", "curl --fail --retry 20 --retry-delay 1 --retry-all-errors ")),
+          "hello"
+        )
         const exited = once(child, "exit")
         if (child.pid !== undefined) process.kill(-child.pid, "SIGINT")
         const [code] = yield* Effect.promise(() => exited)

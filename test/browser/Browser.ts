@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { type Browser, chromium, type Page } from "playwright-core"
-import type { LocalCluster } from "../processes/LocalCluster.ts"
+import { type LocalCluster, patient } from "../processes/LocalCluster.ts"
 import * as Processes from "../processes/withCluster.ts"
 import * as Tools from "../tools/Tools.ts"
 
@@ -60,7 +60,7 @@ export const visit = async (page: Page, url: string): Promise<void> => {
  * cause an election.
  */
 export const withCluster = <A, E>(use: (cluster: LocalCluster) => Effect.Effect<A, E>) =>
-  Processes.withCluster(use, ["--election-timeout-ms", "1000-2000"])
+  Processes.withCluster(use, patient)
 
 /** Runs a test with a cluster of one server. */
 export const withServer = <A, E>(use: (cluster: LocalCluster) => Effect.Effect<A, E>) =>

@@ -103,7 +103,7 @@ export const run = (args: ReadonlyArray<string>, options: Options = {}): Effect.
  * Restores the listeners of signals after a command. Test files share their process, so a later
  * test that emits SIGHUP would otherwise make a listener of the command end it.
  */
-const keepingSignals = <A, E, R>(command: Effect.Effect<A, E, R>) =>
+export const keepingSignals = <A, E, R>(command: Effect.Effect<A, E, R>) =>
   Effect.acquireUseRelease(
     Effect.sync(() =>
       (["SIGHUP", "SIGINT", "SIGTERM"] as const).map((name) => ({ name, all: process.listeners(name) }))
@@ -137,7 +137,4 @@ export const directory: Effect.Effect<string, never, Scope.Scope> = Effect.acqui
   (path) => Effect.sync(() => rmSync(path, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }))
 )
 
-/** Flags for clusters whose leader must not change when a process pauses. */
-export const steady = ["--election-timeout-ms", "1000-2000"]
-
-export { freePorts } from "../processes/LocalCluster.ts"
+export { freePorts, patient } from "../processes/LocalCluster.ts"

@@ -13,7 +13,7 @@ import { mkdirSync, mkdtempSync, openSync, rmSync, symlinkSync, writeFileSync } 
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import { compileCache } from "../compileCache.ts"
-import { freePorts } from "../processes/LocalCluster.ts"
+import { freePorts, patientTimeoutMs } from "../processes/LocalCluster.ts"
 import { root } from "./Pages.ts"
 
 export interface Cluster {
@@ -60,7 +60,7 @@ const environmentOf = (folder: string): NodeJS.ProcessEnv => ({
   PATH: [join(folder, "bin"), dirname(process.execPath), process.env["PATH"]].join(":"),
   // Longer election timeouts, because tests that share the processors cause pauses, and each pause
   // would cause an election.
-  TITAN_ELECTION_TIMEOUT_MS: "500-1000"
+  TITAN_ELECTION_TIMEOUT_MS: patientTimeoutMs
 })
 
 export const layer: Layer.Layer<Workshop> = Layer.effect(

@@ -51,6 +51,8 @@ export const make = Effect.fnUntraced(function*(
       "advertise-client-urls": `http://${endpoint}`,
       "listen-peer-urls": peer,
       "initial-advertise-peer-urls": peer,
+      // Outlasts a pause of a second. A longer timeout would raise etcd's shortest lease above 2 s.
+      "election-timeout": "1300",
       "initial-cluster": places.map((one) => `${one.name}=${one.peer}`).join(",")
     }
     let child: ChildProcess | undefined

@@ -16,7 +16,6 @@ export const make = Effect.fnUntraced(function*(
     // The other three ports are for clients of etcd.
     sizeMax: 6,
     root: directory,
-    // These are etcd's default timeouts.
     args: LocalCluster.patient,
     envOf: (id, port) => {
       const endpoint = `127.0.0.1:${port + 3}`

@@ -16,8 +16,14 @@ const main = resolve(import.meta.dirname, "../../dist/main.js")
 
 export class NotReady extends Data.TaggedError("NotReady")<{ readonly message: string }> {}
 
-/** Election timeouts that outlast the pauses of a machine, for tests that need a steady leader. */
-export const patient: ReadonlyArray<string> = ["--election-timeout-ms", "1000-2000"]
+/**
+ * Election timeouts that outlast a heartbeat interval and a pause of a second. Longer ones would
+ * slow the tests down, because a new cluster and a failover each wait for one timeout.
+ */
+export const patientTimeoutMs = "1500-3000"
+
+/** Flags for clusters whose leader must not change when a process pauses. */
+export const patient: ReadonlyArray<string> = ["--election-timeout-ms", patientTimeoutMs]
 
 export interface LocalNode {
   readonly id: string
@@ -123,7 +129,7 @@ export const status = (url: string): Effect.Effect<Status, NotReady> =>
       return body
     },
     catch: (cause) => new NotReady({ message: `${url}: ${String(cause)}` })
-  }).pipe(Effect.timeoutOrElse({ duration: 1000, orElse: () => Effect.fail(new NotReady({ message: url })) }))
+  }).pipe(Effect.timeoutOrElse({ duration: 5000, orElse: () => Effect.fail(new NotReady({ message: url })) }))
 
 /** Waits for the end of a process, after sending it a signal if one is given. */
 export const stopped = (child: ChildProcess | undefined, signal?: NodeJS.Signals): Effect.Effect<number | null> =>

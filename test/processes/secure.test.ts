@@ -91,7 +91,7 @@ const secured = Effect.gen(function*() {
     size: 3,
     sizeMax: 5,
     root: path("data"),
-    args: ["--election-timeout-ms", "1000-2000"],
+    args: LocalCluster.patient,
     secured: { argsOf, status: statusOf }
   })
   return { cluster, path, write, certify }

@@ -74,7 +74,10 @@ layer(Workshop.layer, { excludeTestServices: true })("a service that is its own 
 
         const first = addresses("killed", 30)
         yield* signUp(0, first)
-        const { leader } = yield* status(urlOf("7101"))
+        const { leader } = yield* Effect.repeat(status(urlOf("7101")), {
+          schedule: Schedule.spaced(25),
+          until: (one) => one.leader !== null
+        })
         const led = Number(leader?.id.slice(-1)) - 1
         const victim = services[led] ?? (yield* Effect.die("no server leads"))
         yield* victim.printed(/sends an email/)

@@ -18,11 +18,11 @@ const args = [
   "2000",
   "--log-tail-entries",
   "100",
-  // Keeps the snapshot small, which takes its time at this rate.
+  // Keeps the snapshot small. At this rate, its transfer outlasts a pause of the test.
   "--history-bytes-max",
   "100000",
   "--snapshot-bytes-per-second",
-  "400000",
+  "200000",
   "--snapshot-chunk-bytes",
   "16384",
   ...LocalCluster.patient

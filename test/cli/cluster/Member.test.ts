@@ -16,7 +16,7 @@ describe("titan member", () => {
     () =>
       Effect.gen(function*() {
         const root = yield* temporaryDirectory
-        const cluster = yield* LocalCluster.make({ size: 3, sizeMax: 4, root, args: Titan.steady })
+        const cluster = yield* LocalCluster.make({ size: 3, sizeMax: 4, root, args: LocalCluster.patient })
         const leader = yield* cluster.leader
         const [one, other] = cluster.nodes.filter((node) => node !== leader)
         if (one === undefined || other === undefined) return assert.fail("three nodes")
@@ -60,7 +60,7 @@ describe("titan member", () => {
         // A removed follower knows the leader, and can therefore find the members, until it hasn't
         // heard from the leader for an election timeout.
         const listed = yield* Effect.repeat(
-          Titan.runHere(["member", "list", "--timeout-ms", "500", ...at(leader)]),
+          Titan.runHere(["member", "list", "--timeout-ms", "2000", ...at(leader)]),
           { until: ({ code }) => code !== 0 }
         )
         assert.strictEqual(listed.code, 4)

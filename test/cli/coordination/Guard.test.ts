@@ -17,9 +17,11 @@ describe("a command under a lock", () => {
     Effect.gen(function*() {
       const { url } = yield* serve([])
       const env = { NODE_OPTIONS: `--import data:text/javascript;base64,${Buffer.from(step).toString("base64")}` }
-      const flags = ["--ttl", "3s", "--endpoint", url, "--", "sh", "-c", "sleep 6; echo done"]
-      for (const called of ["lock", "elect"]) {
-        assert.deepInclude(yield* Titan.run([called, "a", ...flags], { env }), { code: 0, stdout: "done\n" })
+      // The renewal of a lease may be late by a third of its time, which must outlast a pause.
+      const flags = ["--ttl", "4s", "--endpoint", url, "--", "sh", "-c", "sleep 6; echo done"]
+      const run = (called: string) => Titan.run([called, called, ...flags], { env })
+      for (const ended of yield* Effect.forEach(["lock", "elect"], run, { concurrency: 2 })) {
+        assert.deepInclude(ended, { code: 0, stdout: "done\n" })
       }
     }).pipe(Effect.scoped), 60_000)
 })

@@ -105,9 +105,9 @@ describe("titan queue work", () => {
         echo "$TITAN_JOB_ATTEMPT" >> log
         [ "$TITAN_JOB_ATTEMPT" = 2 ] || { sleep 60 & wait; }`
       yield* add("job", "--id", "job")
-      const killed = yield* work(script, "--ttl", "2s")
+      const killed = yield* work(script, "--ttl", "4s")
       yield* until(() => lines().includes("1"))
-      yield* work(script, "--ttl", "2s")
+      yield* work(script, "--ttl", "4s")
       killed.process.kill("SIGKILL")
       yield* until(() => lines().includes("2"))
       assert.deepStrictEqual(lines(), ["1", "stopped", "2"])

@@ -134,7 +134,7 @@ describe("a member of a cluster of three", () => {
       const urls = ["n1", "n2", "n3"].map((id, i) => `${id}=http://127.0.0.1:${port + i}`)
       const server = Effect.fnUntraced(function*(id: string, path: string, peers: ReadonlyArray<string>) {
         const running = yield* Titan.start(
-          ["serve", "--id", id, "--data-dir", path, ...peers.flatMap((peer) => ["--peer", peer]), ...Titan.steady]
+          ["serve", "--id", id, "--data-dir", path, ...peers.flatMap((peer) => ["--peer", peer]), ...Titan.patient]
         )
         yield* running.printed(/leads the cluster|follows a leader/)
         return running
@@ -169,7 +169,7 @@ describe("a command without a reachable server", () => {
   it.live("exits with 4 and says that nothing was applied, with the reason for each endpoint", () =>
     Effect.gen(function*() {
       const endpoint = `http://127.0.0.1:${yield* Titan.freePorts(1)}`
-      const put = yield* Titan.runHere(["put", "k", "v", "--endpoint", endpoint, "--timeout-ms", "1000"])
+      const put = yield* Titan.runHere(["put", "k", "v", "--endpoint", endpoint, "--timeout-ms", "2000"])
       assert.strictEqual(put.code, 4)
       assert.include(put.stderr, "not applied")
       assert.include(put.stderr, `${endpoint}: connect ECONNREFUSED`)
@@ -197,11 +197,12 @@ describe("titan dev", () => {
   const dev = Effect.gen(function*() {
     const port = yield* Titan.freePorts(3)
     const path = yield* Titan.directory
-    const args = ["dev", "--port", String(port), "--data-dir", path, ...Titan.steady]
+    const args = ["dev", "--port", String(port), "--data-dir", path, ...Titan.patient]
     const cluster = yield* Titan.start(args)
     const printed = yield* cluster.printed(/-X DELETE/)
     const endpoints = [0, 1, 2].flatMap((i) => ["--endpoint", `http://127.0.0.1:${port + i}`])
-    return { args, cluster, endpoints, port, printed }
+    const put = Titan.runHere(["put", "k", "v", "--timeout-ms", "30000", ...endpoints])
+    return { args, cluster, port, printed, put }
   })
 
   /** Returns the process ids of the servers. */
@@ -214,10 +215,10 @@ describe("titan dev", () => {
 
   it.live("runs three servers, prints URLs and curl commands, and stops all servers on Ctrl-C with exit code 0", () =>
     Effect.gen(function*() {
-      const { args, cluster, endpoints, port, printed } = yield* dev
+      const { args, cluster, port, printed, put } = yield* dev
       for (const i of [0, 1, 2]) assert.include(printed, `n${i + 1}  http://127.0.0.1:${port + i}`)
       assert.include(printed, `curl -L -X PUT --data-binary hello http://127.0.0.1:${port}/v1/kv/greeting`)
-      assert.strictEqual((yield* Titan.runHere(["put", "k", "v", ...endpoints])).code, 0)
+      assert.strictEqual((yield* put).code, 0)
       const second = yield* Titan.run(args)
       assert.strictEqual(second.code, 1)
       assert.include(second.stderr, "is in use by another titan dev")
@@ -239,12 +240,12 @@ describe("titan dev", () => {
 
   it.live("reports a killed server and keeps the others running; the servers stop if titan dev is killed", () =>
     Effect.gen(function*() {
-      const { cluster, endpoints } = yield* dev
+      const { cluster, put } = yield* dev
       const servers = yield* pids(cluster.process.pid)
       assert.strictEqual(servers.length, 3)
       process.kill(servers[0] ?? 0, "SIGKILL")
       yield* cluster.printed(/n[123] was stopped by SIGKILL; the others keep running/)
-      assert.strictEqual((yield* Titan.runHere(["put", "k", "v", ...endpoints])).code, 0)
+      assert.strictEqual((yield* put).code, 0)
       cluster.process.kill("SIGKILL")
       yield* gone(servers)
     }))

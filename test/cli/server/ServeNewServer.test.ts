@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import { existsSync, rmSync } from "node:fs"
 import * as Titan from "../titan.ts"
 
-const timing = ["--election-timeout-ms", "1000-2000", "--heartbeat-ms", "200"]
+const timing = [...Titan.patient, "--heartbeat-ms", "200"]
 
 describe("titan serve", () => {
   it.live("waits if a peer belongs to an existing cluster, and joins once it is added", () =>

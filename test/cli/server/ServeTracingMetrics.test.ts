@@ -62,7 +62,7 @@ it.live(
       const telling = ["--log-format", "json", "--log-level", "debug", "--otlp-endpoint", endpoint]
       const servers = yield* Effect.forEach(["n1", "n2"], (id) =>
         Effect.flatMap(Titan.directory, (path) =>
-          Titan.start(["serve", "--id", id, ...peers, "--data-dir", path, ...Titan.steady, ...telling], { env })))
+          Titan.start(["serve", "--id", id, ...peers, "--data-dir", path, ...Titan.patient, ...telling], { env })))
       const roles = Effect.forEach(urls, (url) =>
         Effect.map(send(`${url}/metrics`), ({ body }) =>
           body.toString()))

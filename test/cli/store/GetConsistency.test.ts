@@ -55,7 +55,7 @@ describe("titan get and list with --consistency", () => {
     Effect.gen(function*() {
       const port = yield* Titan.freePorts(3)
       const path = yield* Titan.directory
-      const cluster = yield* Titan.start(["dev", "--port", String(port), "--data-dir", path, ...Titan.steady])
+      const cluster = yield* Titan.start(["dev", "--port", String(port), "--data-dir", path, ...Titan.patient])
       yield* cluster.printed(/Ctrl-C stops all/)
       const urls = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
       const written = yield* Titan.runHere(["put", "k", "v", "--json", ...urls.flatMap((url) => ["--endpoint", url])])
@@ -75,7 +75,7 @@ describe("titan get and list with --consistency", () => {
     Effect.gen(function*() {
       const { titan } = yield* serve([])
       const index = "140000000000000"
-      const args = ["get", "k", "--consistency", "stale", "--min-index", index, "--timeout-ms", "500"]
+      const args = ["get", "k", "--consistency", "stale", "--min-index", index, "--timeout-ms", "2000"]
       const { code, stderr } = yield* titan(...args)
       assert.strictEqual(code, 4)
       assert.match(stderr, new RegExp(`not answered.*no sign that index ${index} is applied there within \\d+ ms`))
