@@ -12,11 +12,14 @@ import { connect, type TitanClient } from "../../../src/promise.ts"
 import * as RaftNode from "../../../src/services/RaftNode.ts"
 import * as FakeNode from "../fakeNode.ts"
 
-const Node = RaftNode.layer({ configuration: Configuration.ofVoters(["n1"]) }).pipe(Layer.provide([
-  StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "c", nodeId: "n1" }) }),
-  TransportMemory.layer({ network: TransportMemory.makeNetwork({ seed: 1 }), id: "n1" }),
-  KeyValueStore.layer
-]))
+/** Has a new disk each time, because the files of a worker share this module. */
+const Node = Layer.suspend(() =>
+  RaftNode.layer({ configuration: Configuration.ofVoters(["n1"]) }).pipe(Layer.provide([
+    StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "c", nodeId: "n1" }) }),
+    TransportMemory.layer({ network: TransportMemory.makeNetwork({ seed: 1 }), id: "n1" }),
+    KeyValueStore.layer
+  ]))
+)
 
 /**
  * Runs `use` with two clients of a real node, and with a function that counts its open

@@ -17,11 +17,14 @@ import * as FakeNode from "../../fakeNode.ts"
 
 const text = (value: Uint8Array | undefined): string => new TextDecoder().decode(value)
 
-const Node = RaftNode.layer({ configuration: Configuration.ofVoters(["n1"]) }).pipe(Layer.provide([
-  StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "c", nodeId: "n1" }) }),
-  TransportMemory.layer({ network: TransportMemory.makeNetwork({ seed: 1 }), id: "n1" }),
-  KeyValueStore.layer
-]))
+/** Has a new disk each time, so that no test finds the keys or leases of another one. */
+const Node = Layer.suspend(() =>
+  RaftNode.layer({ configuration: Configuration.ofVoters(["n1"]) }).pipe(Layer.provide([
+    StorageMemory.layer({ disk: StorageMemory.makeDisk({ clusterId: "c", nodeId: "n1" }) }),
+    TransportMemory.layer({ network: TransportMemory.makeNetwork({ seed: 1 }), id: "n1" }),
+    KeyValueStore.layer
+  ]))
+)
 
 /** Runs `use` with a client of a real node. */
 const withClient = (use: (titan: ReturnType<typeof connect>, url: string) => Promise<void>) =>
