@@ -128,6 +128,22 @@ export const delaying = (name: "unlink", delayMs: number) =>
     (original) => Effect.sync(() => replaceCall(name, original))
   )
 
+/** Holds back the calls of a function of node:fs until the scope closes, and then makes them. */
+export const holding = (name: "unlink") =>
+  Effect.acquireRelease(
+    Effect.sync(() => {
+      const original = Fs[name] as unknown as Call
+      const held: Array<ReadonlyArray<unknown>> = []
+      replaceCall(name, (...args) => void held.push(args))
+      return { original, held }
+    }),
+    ({ held, original }) =>
+      Effect.sync(() => {
+        replaceCall(name, original)
+        for (const args of held) original(...args)
+      })
+  )
+
 /** Returns true if `fs.open` creates a file with these flags. */
 export const isCreating = (flags: unknown): boolean =>
   typeof flags === "number" ? (flags & Fs.constants.O_CREAT) !== 0 : flags === "wx" || flags === "w"

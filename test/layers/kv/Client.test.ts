@@ -144,7 +144,7 @@ describe("KeyValueClient", () => {
 })
 
 describe("the promise façade", () => {
-  const served = Effect.fnUntraced(function*(options: Partial<typeof oneRound> = {}) {
+  const served = Effect.fnUntraced(function*(options: Partial<typeof oneRound & { attemptMs: number }> = {}) {
     const node = FakeNode.make()
     const url = yield* FakeNode.serve(node, ClientHttp.layer({ urlOf: () => undefined }))
     return { node, titan: connect({ endpoints: [url], ...options }) }
@@ -166,7 +166,7 @@ describe("the promise façade", () => {
 
   it.live("rejects with the typed error, which gives the outcome of the write", () =>
     Effect.gen(function*() {
-      const { node, titan } = yield* served(oneRound)
+      const { node, titan } = yield* served({ ...oneRound, deadlineMs: 2000, attemptMs: 2000 })
       const rejected = (promise: Promise<unknown>) =>
         Effect.promise(() =>
           promise.then(() => undefined, (error: { _tag: string; outcome: string; message: string }) => error)
@@ -178,7 +178,7 @@ describe("the promise façade", () => {
       node.onSequenced = Effect.fail(new NotLeader({}))
       const error = yield* rejected(titan.put("k", "x"))
       assert.deepInclude(error, { _tag: "NoLeader", outcome: "not-applied" })
-      assert.match(error?.message ?? "", /not applied: no server that leads was found within 1000 ms/)
+      assert.match(error?.message ?? "", /not applied: no server that leads was found within 2000 ms/)
       yield* Effect.promise(() => titan.close())
     }))
 

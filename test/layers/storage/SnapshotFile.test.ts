@@ -10,7 +10,7 @@ import * as StorageFile from "../../../src/layers/storage/StorageFile.ts"
 import type { Storage } from "../../../src/services/Storage.ts"
 import { idOf, readLatest, receive, save, sent, streamOf } from "../../contracts/sentSnapshots.ts"
 import { entriesOf, entryAt, initial, plain, reopen, session, writeOf } from "../../contracts/storage.ts"
-import { delaying, failing, temporaryDirectory, watchChanges } from "../storageDirectory.ts"
+import { failing, holding, temporaryDirectory, watchChanges } from "../storageDirectory.ts"
 
 const layerOf = (directory: string, segmentBytes = 5120) =>
   StorageFile.layer({ directory, clusterId: "c1", nodeId: "n1", segmentBytes })
@@ -209,15 +209,17 @@ describe("StorageFile, compacting", () => {
         Effect.gen(function*() {
           for (let i = 1; i <= 10; i++) yield* storage.persist(writeOf([entryAt(1, i, 700)]))
           yield* save(storage, idOf(1, 9), "nine")
-          yield* Effect.scoped(Effect.gen(function*() {
-            yield* delaying("unlink", 20)
+          const deleting = yield* Effect.scoped(Effect.gen(function*() {
+            const { held } = yield* holding("unlink")
             const compacting = yield* Effect.forkChild(storage.compact({ prev: idOf(1, 9), configuration: initial }))
+            while (held.length === 0) yield* Effect.sleep(1)
             for (let i = 11; i <= 16; i++) {
               yield* storage.persist(writeOf([entryAt(1, i, 50)]))
               assert.isUndefined(compacting.pollUnsafe(), `write ${i} waited for the deletions`)
             }
-            yield* Fiber.join(compacting)
+            return compacting
           }))
+          yield* Fiber.join(deleting)
         }))
       assert.strictEqual((yield* reopen(layerOf(directory))).entries.length, 7)
     }))

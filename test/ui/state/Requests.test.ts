@@ -42,15 +42,18 @@ const fetchFake = (_: string, { headers, signal }: { headers: Record<string, str
   return Promise.resolve(new Response(body))
 }
 
+/** A pause of the process can use up the default limit of one second. */
+const until = <A>(check: () => A): Promise<A> => vi.waitFor(check, { timeout: 30_000, interval: 5 })
+
 const connection = (number: number): Promise<Connection> =>
-  vi.waitFor(() => connections[number - 1] ?? assert.fail(`there are ${connections.length} connections`))
+  until(() => connections[number - 1] ?? assert.fail(`there are ${connections.length} connections`))
 
 /** Subscribes, and returns what happens. */
 const start = (path: string) => {
   const stop = new AbortController()
   const events: Array<ServerSentEvent> = []
   const end = subscribe(path, (event) => events.push(event), stop.signal).then(() => "ended", (error: unknown) => error)
-  return { stop, events, end, got: (count: number) => vi.waitFor(() => assert.lengthOf(events, count)) }
+  return { stop, events, end, got: (count: number) => until(() => assert.lengthOf(events, count)) }
 }
 
 beforeEach(() => {

@@ -7,24 +7,24 @@ import { assert, describe, it } from "@effect/vitest"
 import { once } from "node:events"
 import { setTimeout as sleep } from "node:timers/promises"
 import type { ScheduledRun } from "../../../../src/promise.ts"
-import { withClients } from "../promiseClients.ts"
+import { latch, withClients } from "../promiseClients.ts"
 
 describe("the scheduled jobs of titan-raft/promise", () => {
   it.live("run once for each time, until the signal aborts them", () =>
     withClients(async (one, other) => {
       const times: Array<number> = []
+      const controller = new AbortController()
       const work = async ({ at, signal, store }: ScheduledRun) => {
         times.push(at.getTime())
         await store.put("last", at.toISOString())
         assert.isFalse(signal.aborted)
+        // A later abort could meet a run that is recorded, but whose work has not begun.
+        if (times.length >= 3) controller.abort("enough")
       }
-      const controller = new AbortController()
       const ends = [one, other].map((titan) =>
         titan.cron.run("tick", "* * * * * *", work, { signal: controller.signal, label: "test" })
           .catch((error: unknown) => error)
       )
-      while (times.length < 3) await sleep(20)
-      controller.abort("enough")
       assert.deepStrictEqual(await Promise.all(ends), ["enough", "enough"])
       assert.strictEqual(new Set(times).size, times.length)
       const [last] = await one.cron.runs("tick")
@@ -85,11 +85,13 @@ describe("the scheduled jobs of titan-raft/promise", () => {
   it.live("end without an error when the client is closed", () =>
     withClients(async (one, other) => {
       const times: Array<Date> = []
+      const begun = latch()
       const job = one.cron.run("tick", "* * * * * *", async ({ at }) => {
         times.push(at)
+        begun.resolve()
         await sleep(300)
       })
-      while (times.length === 0) await sleep(20)
+      await begun.promise
       await one.close()
       assert.isUndefined(await job)
       assert.deepStrictEqual((await other.cron.runs("tick")).map(({ status }) => status), times.map(() => "finished"))
