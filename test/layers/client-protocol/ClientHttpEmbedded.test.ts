@@ -14,6 +14,7 @@ import { RaftClient, Unreachable } from "../../../src/services/RaftClient.ts"
 import { ChangeRefused, NotLeader, OutcomeUnknown, RaftNode } from "../../../src/services/RaftNode.ts"
 import { report } from "../../../src/services/status/ServerStatus.ts"
 import * as FakeNode from "../fakeNode.ts"
+import { patientAttempts, withoutPauses } from "../http/withoutPauses.ts"
 import { oneRound } from "../oneRound.ts"
 import { connected, each } from "../scriptedServers.ts"
 
@@ -23,7 +24,8 @@ const put = (client: RaftClient["Service"]) =>
 const built = <E>(layer: Layer.Layer<RaftClient, E>) =>
   Effect.map(Layer.build(layer), (context) => Context.get(context, RaftClient))
 
-const clientOf = (...endpoints: ReadonlyArray<string>) => built(RaftClientHttp.layer({ endpoints, sessions: false }))
+const clientOf = (...endpoints: ReadonlyArray<string>) =>
+  built(RaftClientHttp.layer({ endpoints, sessions: false, ...patientAttempts }))
 
 describe("a client in the process of a node", () => {
   const nowhere = "http://127.0.0.1:1"
@@ -48,9 +50,10 @@ describe("a client in the process of a node", () => {
       const node = FakeNode.make("n1")
       node.onPropose = Effect.fail(new NotLeader({ leader: "n2" }))
       const client = yield* built(
-        RaftClientHttp.layerEmbedded({ url: nowhere, urlOf: () => leaderUrl, sessions: false }).pipe(
-          Layer.provide(Layer.succeed(RaftNode, node.service))
-        )
+        RaftClientHttp.layerEmbedded({ url: nowhere, urlOf: () => leaderUrl, sessions: false, ...patientAttempts })
+          .pipe(
+            Layer.provide(Layer.succeed(RaftNode, node.service))
+          )
       )
       yield* put(client)
       assert.deepStrictEqual([node.proposed, leader.proposed], [1, 1])
@@ -152,11 +155,13 @@ describe("a server that refuses this client", () => {
       assert.strictEqual((yield* Effect.flip(client.readStale(new Uint8Array())))._tag, "Unauthorized")
       // A server that is down might come back and accept the client, so the client reports the
       // error at the deadline.
-      const patient = yield* built(RaftClientHttp.layer({ endpoints: [closed, "http://127.0.0.1:9"], ...oneRound }))
+      const patient = yield* built(
+        RaftClientHttp.layer({ endpoints: [closed, "http://127.0.0.1:9"], ...oneRound, ...patientAttempts })
+      )
       assert.strictEqual((yield* Effect.flip(put(patient)))._tag, "Unauthorized")
       const open = yield* FakeNode.serve(FakeNode.make(), ClientHttp.layer({ urlOf: () => undefined }))
       assert.strictEqual((yield* put(yield* clientOf(closed, open)))._tag, "Written")
-    }))
+    }).pipe(withoutPauses))
 })
 
 describe("the membership", () => {

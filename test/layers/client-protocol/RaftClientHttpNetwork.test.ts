@@ -20,6 +20,7 @@ import {
   TooLarge
 } from "../../../src/services/RaftNode.ts"
 import * as FakeNode from "../fakeNode.ts"
+import { patientAttempts, withoutPauses } from "../http/withoutPauses.ts"
 import { oneRound } from "../oneRound.ts"
 
 const command = Uint8Array.of(7)
@@ -28,7 +29,7 @@ const routes = (urlOf: (id: string) => string | undefined = () => undefined) => 
 
 const clientOf = (endpoints: ReadonlyArray<string>, options: Partial<Options> = {}) =>
   Effect.map(
-    Layer.build(RaftClientHttp.layer({ endpoints, sessions: false, ...options })),
+    Layer.build(RaftClientHttp.layer({ endpoints, sessions: false, ...patientAttempts, ...options })),
     (context) => Context.get(context, RaftClient)
   )
 
@@ -166,7 +167,7 @@ describe("over the network", () => {
       node.onRead = Effect.fail(new ReadUnconfirmed())
       const unread = yield* Effect.flip((yield* hasty).read(command))
       assert.include(unread.message, "no majority confirmed")
-    }))
+    }).pipe(withoutPauses))
 
   it.live("a command larger than a frame is refused here, and the connection stays good", () =>
     Effect.gen(function*() {

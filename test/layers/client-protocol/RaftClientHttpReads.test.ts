@@ -17,6 +17,7 @@ import {
 } from "../../../src/services/RaftClient.ts"
 import { Behind, type Consistency, NotLeader, Overloaded, Stopped } from "../../../src/services/RaftNode.ts"
 import * as FakeNode from "../fakeNode.ts"
+import { patientAttempts } from "../http/withoutPauses.ts"
 import { connected, each } from "../scriptedServers.ts"
 
 const query = Uint8Array.of(7)
@@ -135,7 +136,7 @@ describe("snapshots on demand", () => {
 
 const clientOf = (endpoints: ReadonlyArray<string>, options: Partial<Options> = {}) =>
   Effect.map(
-    Layer.build(RaftClientHttp.layer({ endpoints, ...options })),
+    Layer.build(RaftClientHttp.layer({ endpoints, ...patientAttempts, ...options })),
     (context) => Context.get(context, RaftClient)
   )
 

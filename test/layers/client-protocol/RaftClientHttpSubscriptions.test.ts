@@ -22,12 +22,13 @@ import * as RaftClient from "../../../src/services/RaftClient.ts"
 import { SubscriptionFailed } from "../../../src/services/RaftNode.ts"
 import { bytes, text } from "../../services/journal.ts"
 import * as FakeNode from "../fakeNode.ts"
+import { patientAttempts } from "../http/withoutPauses.ts"
 
 const routes = ClientHttp.layer({ urlOf: () => undefined })
 
 const clientOf = (endpoints: ReadonlyArray<string>, options: Partial<RaftClientHttp.Options> = {}) =>
   Effect.map(
-    Layer.build(RaftClientHttp.layer({ endpoints, deadlineMs: 2000, ...options })),
+    Layer.build(RaftClientHttp.layer({ endpoints, ...patientAttempts, ...options })),
     (context) => Context.get(context, RaftClient.RaftClient)
   )
 

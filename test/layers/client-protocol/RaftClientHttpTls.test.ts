@@ -20,6 +20,7 @@ import { connect } from "../../../src/promise.ts"
 import { NotLeader, RaftNode } from "../../../src/services/RaftNode.ts"
 import { authority, pairOf } from "../certificates.ts"
 import * as FakeNode from "../fakeNode.ts"
+import { patientAttempts, withoutPauses } from "../http/withoutPauses.ts"
 import { oneRound } from "../oneRound.ts"
 
 const client = Tokens.create("client", "admin")
@@ -112,7 +113,7 @@ describe("a client over TLS", () => {
       const { url } = yield* serve({ node, pair: pairOf("n1"), urlOf: () => leader.url })
       const context = yield* Layer.build(
         KeyValueClient.KeyValueClient.layer.pipe(
-          Layer.provide(RaftClientHttp.layer({ endpoints: [url], ...oneRound, ...trusting() }))
+          Layer.provide(RaftClientHttp.layer({ endpoints: [url], ...oneRound, ...patientAttempts, ...trusting() }))
         )
       )
       const error = yield* Effect.flip(Context.get(context, KeyValueClient.KeyValueClient).put("k", "v"))
@@ -121,7 +122,7 @@ describe("a client over TLS", () => {
       assert.strictEqual(plain.proposed + plain.sequenced.length, 0)
       // A client with a configured endpoint without TLS connects there.
       yield* (yield* storeOf(leader.url, trusting())).put("k", "v")
-    }))
+    }).pipe(withoutPauses))
 
   it.live("reports the problem if only one side speaks TLS", () =>
     Effect.gen(function*() {
@@ -129,7 +130,7 @@ describe("a client over TLS", () => {
       const plain = yield* serve({})
       const messageOf = (url: string) =>
         Effect.gen(function*() {
-          const layer = RaftClientHttp.layer({ endpoints: [url], ...oneRound, ...trusting() })
+          const layer = RaftClientHttp.layer({ endpoints: [url], ...oneRound, ...patientAttempts, ...trusting() })
           const context = yield* Layer.build(KeyValueClient.KeyValueClient.layer.pipe(Layer.provide(layer)))
           return (yield* Effect.flip(Context.get(context, KeyValueClient.KeyValueClient).get("k"))).message
         })
@@ -141,5 +142,5 @@ describe("a client over TLS", () => {
         yield* messageOf(`https://127.0.0.1:${plain.port}`),
         "it does not speak TLS: use http:// for it"
       )
-    }))
+    }).pipe(withoutPauses))
 })

@@ -15,6 +15,7 @@ import * as Protocol from "../../../src/layers/kv/v1/Protocol.ts"
 import { questionsMax } from "../../../src/services/client/Connection.ts"
 import { Overloaded } from "../../../src/services/RaftNode.ts"
 import * as FakeNode from "../fakeNode.ts"
+import { withoutPauses } from "../http/withoutPauses.ts"
 import { connect, settled } from "../pausableClient.ts"
 
 const valueBytes = 64 << 10
@@ -138,7 +139,7 @@ describe("a client that reads no answers", () => {
         assert.strictEqual(yield* settled(() => node.reads), calls)
         stop()
         yield* Deferred.succeed(isConfirmed, undefined)
-        yield* Effect.sleep(300)
+        yield* withoutPauses(Effect.sleep(300))
         go()
         const answers = (yield* Fiber.join(asked)).flat()
         const found = answers.filter((one) => Exit.isSuccess(one) && one.value.length > largeBytes)

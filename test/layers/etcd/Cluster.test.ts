@@ -8,6 +8,7 @@ import * as Messages from "../../../src/layers/etcd/Messages.ts"
 import type { TypeOf } from "../../../src/layers/etcd/Protobuf.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
 import { type EtcdServer, Refused, settings, start } from "./etcdServer.ts"
+import { untilUpgraded } from "./teams.ts"
 
 const callsOf = ({ call }: EtcdServer) => ({
   list: call("Cluster/MemberList", Messages.MemberListRequest, Messages.MemberListResponse),
@@ -28,10 +29,12 @@ describe("the members that etcd clients see", () => {
       const first = yield* freePorts(6)
       const ids = ["n1", "n2", "n3"]
       const peers = Object.fromEntries(ids.map((id, i) => [id, `http://127.0.0.1:${first + i}`]))
-      const serve = (id: string, port: number) =>
-        Effect.map(start({ id, peers, settings, etcdListen: `127.0.0.1:${port}` }), callsOf)
-      const one = yield* serve("n1", first + 3)
-      const servers = [one, yield* serve("n2", first + 4), yield* serve("n3", first + 5)]
+      const serve = (id: string, port: number) => start({ id, peers, settings, etcdListen: `127.0.0.1:${port}` })
+      const n1 = yield* serve("n1", first + 3)
+      const started = [n1, yield* serve("n2", first + 4), yield* serve("n3", first + 5)]
+      // A server refuses calls between the first election and the rise of the feature level.
+      yield* Effect.forEach(started, untilUpgraded)
+      const [one, servers] = [callsOf(n1), started.map(callsOf)]
       const members = ids.map((id, i) => ({
         ID: memberId(id),
         name: id,

@@ -1,6 +1,7 @@
 /** A server of one node in this process, and a gRPC client that calls its etcd port. */
 import * as Grpc from "@grpc/grpc-js"
 import * as Cause from "effect/Cause"
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -14,6 +15,7 @@ import * as Server from "../../../src/layers/server/Server.ts"
 import { RaftNode } from "../../../src/services/RaftNode.ts"
 import { directory } from "../../cli/titan.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
+import { pauselessClock } from "../http/withoutPauses.ts"
 
 /** The status of a call that has failed, or of a stream that has ended. */
 export class Refused extends Data.TaggedError("Refused")<{ readonly code: number; readonly details: string }> {}
@@ -37,13 +39,15 @@ export const start = Effect.fnUntraced(
   function*(options: Partial<Server.Options> & Server.StoreLimits & Server.WithMachines = {}) {
     const port = yield* freePorts(2)
     const { etcdListen = `127.0.0.1:${port + 1}` } = options
+    // The server gives up on some reads and attempts after a second, and no option changes that.
+    const clock = yield* pauselessClock
     const services = yield* Layer.build(Server.layer({
       id: "n1",
       peers: { n1: `http://127.0.0.1:${port}` },
       directory: join(yield* directory, "n1"),
       etcdListen,
       ...options
-    }))
+    })).pipe(Effect.provideService(Clock.Clock, clock))
     const client = yield* clientOf(etcdListen)
 
     const call = <I, O>(path: string, request: Message<I>, response: Message<O>) => (value: Given<I>, token?: string) =>

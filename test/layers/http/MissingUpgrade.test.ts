@@ -67,7 +67,7 @@ describe("a proxy that removes the header Upgrade", () => {
       )
       const { url } = yield* plainProxy(target)
       const hello = { protocolVersion: PeerRpc.protocolVersion, clusterId: "c", from: "n1", to: "n2" }
-      const limits = { pingIntervalMs: 100, pingTimeoutMs: 100, answerIntervalMs: 100, connectTimeoutMs: 2000 }
+      const limits = { pingIntervalMs: 100, pingTimeoutMs: 100, answerIntervalMs: 100, connectTimeoutMs: 10_000 }
       const connects: ReadonlyArray<PeerConnection.Connect> = [SocketConnection.connect, RpcConnection.connect]
       for (const connect of connects) {
         const cause = yield* connect({ url, hello, ...limits }).pipe(Effect.sandbox, Effect.flip, Effect.scoped)

@@ -16,6 +16,7 @@ import { RaftClient } from "../../../src/services/RaftClient.ts"
 import { type Role, roles } from "../../../src/services/RaftNode.ts"
 import * as FakeNode from "../fakeNode.ts"
 import { bytes, json, send, start } from "../httpRequests.ts"
+import { patientAttempts } from "./withoutPauses.ts"
 
 const refusalOf = <A, E>(asked: Effect.Effect<A, E>): Effect.Effect<E> =>
   Effect.matchEffect(asked, { onFailure: Effect.succeed, onSuccess: () => Effect.die(new Error("it was done")) })
@@ -250,7 +251,12 @@ const clientOf = (url: string, token: string | undefined) =>
     Layer.build(
       KeyValueClient.KeyValueClient.layer.pipe(
         Layer.provideMerge(
-          RaftClientHttp.layer({ endpoints: [url], deadlineMs: 20_000, token: token && Redacted.make(token) })
+          RaftClientHttp.layer({
+            endpoints: [url],
+            deadlineMs: 20_000,
+            ...patientAttempts,
+            token: token && Redacted.make(token)
+          })
         )
       )
     ),

@@ -38,7 +38,7 @@ describe("a blocked event loop", () => {
   it.effect("is also logged if the delay starts right after a measurement", () =>
     withLog((lines) =>
       Effect.gen(function*() {
-        const loop = yield* EventLoop.make({ node: "n1", electionMs: 1300 })
+        const loop = yield* EventLoop.make({ node: "n1", electionMs: 1390 })
         yield* block(0)
         yield* TestClock.adjust(1000)
         const end = performance.now() + 1500

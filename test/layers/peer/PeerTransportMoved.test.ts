@@ -62,12 +62,12 @@ for (const [kind, layer] of layers) {
             disk: StorageMemory.makeDisk({ clusterId: "c1", nodeId: "n4" })
           })
           const joining = yield* n4.run(Configuration.unknown, settings)
-          const { leaderId } = yield* statusWhen(again, (status) => status.leaderId !== undefined)
-          const leader = [...nodes, again][ids.indexOf(leaderId ?? "")]
-          // Retries, because the change of the address may not be committed yet.
-          yield* leader?.reconfigure([{ _tag: "Add", id: "n4", address: n4.url, becomes: "Learner" }]).pipe(
-            Effect.retry(Schedule.spaced(50))
-          ) ?? Effect.void
+          // Retries, because the leader may change, or not have committed the new address yet.
+          yield* Effect.gen(function*() {
+            const { leaderId } = yield* statusWhen(again, (status) => status.leaderId !== undefined)
+            const leader = [...nodes, again][ids.indexOf(leaderId ?? "")] ?? assert.fail("nobody leads")
+            yield* leader.reconfigure([{ _tag: "Add", id: "n4", address: n4.url, becomes: "Learner" }])
+          }).pipe(Effect.retry(Schedule.spaced(50)))
           const joined = yield* statusWhen(joining, (status) => status.configuration.addresses.size === 4)
           assert.strictEqual(joined.configuration.addresses.get("n3"), moved.url)
         }),

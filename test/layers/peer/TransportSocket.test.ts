@@ -26,6 +26,7 @@ import * as TransportHttp from "../../../src/layers/peer/TransportHttp.ts"
 import * as TransportSocket from "../../../src/layers/peer/TransportSocket.ts"
 import * as MessageFrame from "../../../src/layers/wire/MessageFrame.ts"
 import { heartbeat, listen, sendUntilReceived } from "../../contracts/transport.ts"
+import { withoutPauses } from "../http/withoutPauses.ts"
 import { cluster, hello, patient, startNode, takeLine, withLog } from "../peerNode.ts"
 
 /** Short time limits for a caller. */
@@ -171,7 +172,7 @@ describe("a bare connection", () => {
       const soon = Effect.timeoutOption(Queue.takeN(asked, 5), 5000)
       assert.deepStrictEqual(yield* soon, Option.some(Array.from({ length: 5 }, () => PeerFrames.kinds.asking)))
       assert.isFalse(Deferred.isDoneUnsafe(broken))
-    }))
+    }).pipe(withoutPauses))
 
   it.live("closes when the server stops answering, and pending calls fail", () =>
     Effect.gen(function*() {

@@ -11,6 +11,7 @@ import * as MessageCodec from "../../../../src/layers/wire/MessageCodec.ts"
 import * as MessageFrame from "../../../../src/layers/wire/MessageFrame.ts"
 import { heartbeat, listen } from "../../../contracts/transport.ts"
 import { connect, type End, until, upgrade } from "../../connectionEnds.ts"
+import { withoutPauses } from "../../http/withoutPauses.ts"
 import { cluster, hello, type Line, rawClient, withLog } from "../../peerNode.ts"
 
 const { kinds, protocol } = PeerFrames
@@ -38,7 +39,7 @@ const send = (end: End, kind: number, body = "") => void end.stream.write(frame(
 const frame = (kind: number, body: string): Buffer => Buffer.concat(PeerFrames.encode(kind, Buffer.from(body)))
 
 /** Waits for a moment of real time, in which bytes between two sockets arrive. */
-const aMoment = TestClock.withLive(Effect.sleep(50))
+const aMoment = TestClock.withLive(withoutPauses(Effect.sleep(50)))
 
 const strange = (lines: ReadonlyArray<Line>) =>
   lines.filter(({ text }) => text === "closed a connection that did not start as a server's does")
