@@ -1,7 +1,4 @@
-/**
- * Three members of etcd on loopback with default settings. Tests compare Titan with them, and
- * benchmarks put load on them.
- */
+/** Three members of etcd on loopback, with which tests compare Titan. */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"

@@ -1,6 +1,6 @@
 /**
  * The named bounds. Those of `npm run test:slow` come first and take seconds each. The others take
- * from minutes to a night.
+ * up to some minutes.
  */
 import { type Bounds, custom } from "./bound.ts"
 import { membershipBounds } from "./membershipBounds.ts"

@@ -56,9 +56,13 @@ const run = Effect.fnUntraced(function*(name: Programs.Package, test: string, ki
   const { output, result } = yield* run(test, {
     ...environment,
     TEST_NUMBERING: Exceptions.expectSmallRevisions.has(test) ? "new cluster" : ""
-  })
-  // Some tests skip themselves if they could not create their situation in time.
-  if (result === "skipped" && output.includes("not fast enough")) return
+  }).pipe(
+    // A test skips itself if it could not create its situation in time.
+    Effect.repeat({
+      while: ({ output, result }) => result === "skipped" && output.includes("not fast enough"),
+      times: 20
+    })
+  )
   assert.strictEqual(result, "passed", output)
 })
 
