@@ -123,6 +123,12 @@ describe("npm run canaries", () => {
     assert.deepStrictEqual(hunt("innocent", "simulation", "1"), { runs: 1, findings: [], isLoaded: true })
   })
 
+  it("tries further seeds if another check finds the bug first", { tags: "slow" }, () => {
+    const { findings } = hunt("V7f", "simulation", "20")
+    assert.match(findings[0]?.property ?? "", /^a read is confirmed by a majority/)
+    assert.match(findings.at(-1)?.property ?? "", /is won with the (?:grants|votes) of a majority/)
+  })
+
   it("reports wrong arguments", { tags: "slow" }, () => {
     for (const flags of [["--only", "V99"], ["--jobs", "none"], ["--seeds", "3"]]) {
       const { status, stderr } = run(...flags)

@@ -100,10 +100,8 @@ export const canaries: ReadonlyArray<Canary> = [
     file: "src/domain/NodeState.ts",
     find: "    commitIndex: Math.max(snapshot.last.index, prev.index),\n    lastApplied: snapshot.last.index,",
     replace: "    commitIndex: log.lastIndex,\n    lastApplied: log.lastIndex,",
-    // In the simulation, the seed decides which of several checks finds it first.
-    caughtBy: "model",
-    bound: "crashes",
-    property: /^State Machine Safety/
+    caughtBy: "simulation",
+    property: /^(?:State Machine Safety|Leader Completeness|the log's time continues)/
   },
   {
     id: "L7a",

@@ -8,7 +8,8 @@
  */
 import { join } from "node:path"
 import type { TestModule } from "vitest/node"
-import { root, wasLoaded } from "./substitute.ts"
+import type { Hunted } from "../simulation/hunt.ts"
+import { chosen, root, wasLoaded } from "./substitute.ts"
 
 export interface Finding {
   /** The violated property, or the title of the failed test. */
@@ -17,7 +18,7 @@ export interface Finding {
 }
 
 export interface Report {
-  /** Number of seeds or states up to the first finding, or of all tests. */
+  /** Number of seeds or states up to the last finding, or of all tests. */
   readonly runs: number
   readonly findings: ReadonlyArray<Finding>
   /** True if the bug was loaded; meaningless in a run without one. */
@@ -60,26 +61,45 @@ const tests = async (files: ReadonlyArray<string>): Promise<Found> => {
 /** The most seeds with programs. Each takes longer than one of the core. */
 const programSeedsMax = 150
 
+/** A run with SQLite takes seconds. */
+const databaseSeedsMax = 12
+
+/**
+ * Runs seeds until one breaks the canary's property. A run ends at its first violation, so a bug
+ * that breaks several properties may need another seed. `from` runs the seeds from the given one.
+ */
+const search = (seeds: number, from: (firstSeed: number) => Hunted): Found => {
+  const findings: Array<Finding> = []
+  let runs = 0
+  while (runs < seeds) {
+    const { found, runs: more } = from(runs + 1)
+    runs += more
+    if (found === undefined) break
+    findings.push({ property: found.property, detail: `seed ${found.seed}: ${found.detail}` })
+    if (chosen === undefined || chosen.property.test(found.property)) break
+  }
+  return { runs, findings }
+}
+
 const programs = async (feature: string, fault: string | undefined): Promise<Found> => {
   const { hunt } = await import("../simulation/programs/campaign.ts")
   const { kinds } = await import("../simulation/programs/plan.ts")
   const seeds = Array.from({ length: programSeedsMax }, (_, i) => i + 1)
-  const { failure, runs } = hunt(seeds, {
-    features: [feature],
-    kinds: kinds.filter((kind) => fault === undefined || kind === fault),
-    shrink: false
+  const options = { features: [feature], kinds: kinds.filter((kind) => fault === undefined || kind === fault) }
+  return search(programSeedsMax, (firstSeed) => {
+    const { failure, runs } = hunt(seeds.slice(firstSeed - 1), { ...options, shrink: false })
+    return failure?.violation === undefined
+      ? { runs }
+      : { runs, found: { ...failure.violation, seed: failure.plan.seed } }
   })
-  if (failure?.violation === undefined) return { runs, findings: [] }
-  const { detail, property } = failure.violation
-  return { runs, findings: [{ property, detail: `seed ${failure.plan.seed}: ${detail}` }] }
 }
 
-const simulation = async (seeds: string | undefined, clients: string | undefined): Promise<Found> => {
+const simulation = async (count: string | undefined, clients: string | undefined): Promise<Found> => {
   const [kind, feature, fault] = clients?.split("/") ?? []
   if (kind === "programs" && feature !== undefined) return await programs(feature, fault)
   const { hunt } = await import("../simulation/hunt.ts")
-  const { found, runs } = hunt({ firstSeed: 1, seeds: Number(seeds), clients })
-  return { runs, findings: found === undefined ? [] : [{ ...found, detail: `seed ${found.seed}: ${found.detail}` }] }
+  const seeds = Math.min(Number(count), clients === "databases" ? databaseSeedsMax : Infinity)
+  return search(seeds, (firstSeed) => hunt({ firstSeed, seeds: seeds - firstSeed + 1, clients }))
 }
 
 const model = async (bound: string | undefined): Promise<Found> => {

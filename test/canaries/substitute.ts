@@ -28,7 +28,7 @@ export const substituted = (canary: Canary, source: string): string => {
 
 const named = process.env["TITAN_CANARY"]
 
-const chosen = named === undefined ? undefined : byId(named)
+export const chosen = named === undefined ? undefined : byId(named)
 if (named !== undefined && chosen === undefined) throw new Error(`unknown canary ${named}`)
 
 /** Vitest runs the tests in another thread, so the threads share the memory of this flag. */

@@ -13,13 +13,15 @@ export interface Found {
   readonly detail: string
 }
 
-/** A run with SQLite takes seconds. */
-const databaseSeedsMax = 12
+export interface Hunted {
+  readonly runs: number
+  readonly found?: Found
+}
 
 /** Runs seeds until one breaks a property. */
 export const hunt = (
   options: { readonly firstSeed: number; readonly seeds: number; readonly clients: string | undefined }
-): { readonly runs: number; readonly found?: Found } => {
+): Hunted => {
   const seeds = Array.from({ length: options.seeds }, (_, i) => options.firstSeed + i)
   const workload = options.clients === "coordination"
     ? coordination()
@@ -27,9 +29,7 @@ export const hunt = (
     ? machines
     : singleKeys
   const { failure, runs } = options.clients === "databases"
-    ? withDatabases((clients) =>
-      Simulation.hunt(clients, { seeds: seeds.slice(0, databaseSeedsMax), overrides, shrink: false })
-    )
+    ? withDatabases((clients) => Simulation.hunt(clients, { seeds, overrides, shrink: false }))
     : Simulation.hunt(workload, { seeds, shrink: false })
   if (failure === undefined) return { runs }
   const { detail, property, seed } = failure
