@@ -15,7 +15,7 @@ export const options = defineConfig({
     // Files share their loaded modules, because loading takes longer than most of them run.
     isolate: false,
     tags: [
-      { name: "slow", description: "Takes more than a second or two. `npm test` leaves it out." },
+      { name: "slow", description: "Takes about a second or more. `npm test` leaves it out." },
       ...["etcd", "upgrades", "package", "faults", "seeds"].map((part) => ({
         name: `long/${part}`,
         description: `Only \`npm run test:long -- ${part}\` runs it.`
@@ -29,8 +29,8 @@ export const withoutVite = { viteModuleRunner: false, nodeLoader: false }
 
 export const everyTest = ["{test,examples}/**/*.test.ts"]
 
-/** These tests import JSX, which Node can't load. */
-const withJsx = ["test/ui/**/*.test.ts"]
+/** Node can't load the JSX of the dashboard, nor the sources of `@arethetypeswrong/core`. */
+const withVite = ["test/ui/**/*.test.ts", "test/package.test.ts"]
 
 /** One more than two cores, because tests with servers wait for a third of their time. */
 const workers = 3
@@ -45,8 +45,8 @@ export default defineConfig({
     globalSetup: ["test/packed.ts"],
     sequence: { sequencer: LongestFirst },
     projects: [
-      { extends: true, test: { name: "node", include: everyTest, exclude: withJsx, experimental: withoutVite } },
-      { extends: true, test: { name: "ui", include: withJsx } }
+      { extends: true, test: { name: "node", include: everyTest, exclude: withVite, experimental: withoutVite } },
+      { extends: true, test: { name: "vite", include: withVite } }
     ]
   }
 })

@@ -25,22 +25,26 @@ const codes: ReadonlyArray<readonly [code: number, command: string]> = [
 ]
 
 describe("a command whose token no server accepts", () => {
-  it.live("has the documented exit code, and says that the token is the reason", () =>
-    Effect.scoped(Effect.gen(function*() {
-      const tokens = join(yield* Titan.directory, "tokens")
-      yield* Titan.runHere(["token", "new", "--name", "a", "--role", "admin", "--tokens", tokens])
-      const { titan } = yield* serve(["--tokens", tokens])
-      // Several commands wait for their whole time limit, so they run together. More than
-      // ten would make Node warn about the listeners of stdin.
-      const all = yield* Titan.keepingSignals(Effect.forEach(
-        codes,
-        ([code, command]) =>
-          Effect.map(titan(...command.split(" "), "--timeout-ms", "3000"), (ended) => ({ code, command, ended })),
-        { concurrency: 8 }
-      ))
-      for (const { code, command, ended } of all) {
-        assert.strictEqual(ended.code, code, `${command}: ${ended.stderr}`)
-        if (command !== "doctor") assert.match(ended.stderr, /valid token|accepts this client/, command)
-      }
-    })))
+  it.live(
+    "has the documented exit code, and says that the token is the reason",
+    () =>
+      Effect.scoped(Effect.gen(function*() {
+        const tokens = join(yield* Titan.directory, "tokens")
+        yield* Titan.runHere(["token", "new", "--name", "a", "--role", "admin", "--tokens", tokens])
+        const { titan } = yield* serve(["--tokens", tokens])
+        // Several commands wait for their whole time limit, so they run together. More than
+        // ten would make Node warn about the listeners of stdin.
+        const all = yield* Titan.keepingSignals(Effect.forEach(
+          codes,
+          ([code, command]) =>
+            Effect.map(titan(...command.split(" "), "--timeout-ms", "3000"), (ended) => ({ code, command, ended })),
+          { concurrency: 8 }
+        ))
+        for (const { code, command, ended } of all) {
+          assert.strictEqual(ended.code, code, `${command}: ${ended.stderr}`)
+          if (command !== "doctor") assert.match(ended.stderr, /valid token|accepts this client/, command)
+        }
+      })),
+    { tags: "slow" }
+  )
 })

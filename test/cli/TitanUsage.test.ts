@@ -277,7 +277,7 @@ describe("titan", () => {
       ) {
         assert.match(stdout, new RegExp(`^ {2}${name} `, "m"))
       }
-    }))
+    }), { tags: "slow" })
 
   describeWith(["Node 20"], "on an old version of Node", () => {
     it.live("exits with 2, with one line that names the required one", () =>

@@ -45,6 +45,7 @@ describe("examples in pages and docstrings", () => {
     if (path.endsWith(".test.ts")) {
       describe(
         title,
+        { tags: "slow" },
         () => run(path).then(() => undefined, (error: unknown) => it("loads", () => Promise.reject(error)))
       )
     } else it(`${title} runs`, () => run(path))

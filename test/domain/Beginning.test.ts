@@ -154,24 +154,28 @@ describe("a new cluster whose numbers come from the clock", () => {
     })
   })
 
-  it("keeps every property of Figure 3 while its log moves, and agrees in the end", { timeout: 60_000 }, () => {
-    const done = { twice: 0 }
-    for (let seed = 0; seed < 1800; seed++) {
-      const indicesPerTerm = 3 + seed % 50
-      try {
-        const cluster = walk(seed, 50 + seed % 300, () => ({ ...counted, indicesPerTerm }))
-        cluster.converge()
-        // A leader that hands over moves its log only afterwards.
-        if (cluster.leaders().some((id) => cluster.state(id).log.prev.index === 0)) cluster.run(1000)
-        const beginnings = cluster.records.flatMap(({ command }) =>
-          command._tag === "TakeSnapshot" && command.standsFor !== undefined ? [command.standsFor.index] : []
-        )
-        assert.strictEqual(new Set(beginnings).size, 1)
-        if (beginnings.length > 1) done.twice++
-      } catch (error) {
-        throw new Error(`seed ${seed}: ${String(error)}`, { cause: error })
+  it(
+    "keeps every property of Figure 3 while its log moves, and agrees in the end",
+    { tags: "slow", timeout: 60_000 },
+    () => {
+      const done = { twice: 0 }
+      for (let seed = 0; seed < 1800; seed++) {
+        const indicesPerTerm = 3 + seed % 50
+        try {
+          const cluster = walk(seed, 50 + seed % 300, () => ({ ...counted, indicesPerTerm }))
+          cluster.converge()
+          // A leader that hands over moves its log only afterwards.
+          if (cluster.leaders().some((id) => cluster.state(id).log.prev.index === 0)) cluster.run(1000)
+          const beginnings = cluster.records.flatMap(({ command }) =>
+            command._tag === "TakeSnapshot" && command.standsFor !== undefined ? [command.standsFor.index] : []
+          )
+          assert.strictEqual(new Set(beginnings).size, 1)
+          if (beginnings.length > 1) done.twice++
+        } catch (error) {
+          throw new Error(`seed ${seed}: ${String(error)}`, { cause: error })
+        }
       }
+      assert.isAbove(done.twice, 20)
     }
-    assert.isAbove(done.twice, 20)
-  })
+  )
 })

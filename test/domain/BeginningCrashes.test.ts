@@ -133,7 +133,9 @@ describe("a new cluster whose leaders crash while its log begins", () => {
     cluster.converge()
   })
 
-  it("elects a leader and keeps every property, whichever servers crash when, and whichever majority is left", () => {
+  it("elects a leader and keeps every property, whichever servers crash when, and whichever majority is left", {
+    tags: "slow"
+  }, () => {
     const done = { begun: 0, led: 0 }
     for (let seed = 1; seed <= 250; seed++) {
       try {

@@ -54,7 +54,7 @@ for (const [what, settings] of [["", {}], [", with snapshots taken and installed
       assert.strictEqual(installs.length > 0, settings === compacting)
     })
 
-    it("each boundary in turn: no property breaks, and the cluster agrees afterwards", () => {
+    it("each boundary in turn: no property breaks, and the cluster agrees afterwards", { tags: "slow" }, () => {
       for (let crashAt = 0; crashAt < boundaries; crashAt++) {
         const cluster = script(crashAt, settings)
         assert.isAbove(cluster.boundaries, crashAt, "the crash happened")

@@ -13,7 +13,7 @@ const isNeed = (message: Message): boolean =>
 describe("random walks", () => {
   it(
     "300 seeds of faults break no property of Figure 3, and the cluster agrees when they end",
-    { timeout: 60_000 },
+    { tags: "slow", timeout: 60_000 },
     () => {
       const done = {
         committed: 0,

@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { codecs } from "./codecs.ts"
 import { fuzzTest } from "./tried.ts"
 

@@ -1,3 +1,4 @@
+/** @module-tag slow */
 import { grpc } from "./grpc.ts"
 import { fuzzTest } from "./tried.ts"
 

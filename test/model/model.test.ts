@@ -210,7 +210,7 @@ describe("the search", () => {
     assert.deepStrictEqual(numbers(explore(tiny)), numbers(explore(tiny)))
   })
 
-  it("reaches the same with and without symmetry", () => {
+  it("reaches the same with and without symmetry", { tags: "slow" }, () => {
     const two = custom({ nodes: 2, crashes: 1, messages: 3, reads: 1 })
     const lost = custom({
       nodes: 2,

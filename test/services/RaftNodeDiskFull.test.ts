@@ -43,38 +43,42 @@ describe("a node whose disk is full", () => {
       assert.deepStrictEqual(yield* during(on(cluster, next).read(), 500), Result.succeed(["before", "after"]))
     }))
 
-  it.effect("asks the others in turn to lead if all disks are full, with pauses; reads continue, and writes when there is room", () =>
-    Effect.gen(function*() {
-      const cluster = yield* settled()
-      const leader = yield* leaderOf(cluster)
-      yield* setRoom(cluster, [...cluster.disks.keys()], false)
-      yield* refused(cluster, leader)
-      yield* TestClock.adjust(1000)
-      const second = yield* leaderOf(cluster)
-      yield* refused(cluster, second)
-      yield* TestClock.adjust(1000)
-      const third = yield* leaderOf(cluster)
-      assert.deepStrictEqual(new Set([leader, second]).size, 2)
-      assert.deepStrictEqual(yield* during(on(cluster, third).read(), 500), Result.succeed([]))
-      yield* refused(cluster, third)
-      yield* TestClock.adjust(1000)
-      const last = yield* leaderOf(cluster)
-      yield* refused(cluster, last)
-      yield* TestClock.adjust(1000)
-      assert.strictEqual(yield* leaderOf(cluster), last, "each server has asked another one to lead a moment ago")
-      const { term } = yield* cluster.node(last).status
-      for (let seconds = 0; seconds < 120; seconds += 5) {
-        yield* TestClock.adjust(5000)
-        for (const id of cluster.disks.keys()) yield* Effect.exit(on(cluster, id).propose("refused"))
-      }
-      yield* TestClock.adjust(1000)
-      const { term: later } = yield* cluster.node(last).status
-      assert.isAbove(later, term, "another server is asked from time to time")
-      assert.isBelow(later - term, 15, "elections use some of the remaining space")
-      yield* setRoom(cluster, [last], true)
-      yield* during(on(cluster, last).propose("after"), 500)
-      assert.strictEqual((yield* cluster.node(last).status).disk, "ok")
-    }))
+  it.effect(
+    "asks the others in turn to lead if all disks are full, with pauses; reads continue, and writes when there is room",
+    () =>
+      Effect.gen(function*() {
+        const cluster = yield* settled()
+        const leader = yield* leaderOf(cluster)
+        yield* setRoom(cluster, [...cluster.disks.keys()], false)
+        yield* refused(cluster, leader)
+        yield* TestClock.adjust(1000)
+        const second = yield* leaderOf(cluster)
+        yield* refused(cluster, second)
+        yield* TestClock.adjust(1000)
+        const third = yield* leaderOf(cluster)
+        assert.deepStrictEqual(new Set([leader, second]).size, 2)
+        assert.deepStrictEqual(yield* during(on(cluster, third).read(), 500), Result.succeed([]))
+        yield* refused(cluster, third)
+        yield* TestClock.adjust(1000)
+        const last = yield* leaderOf(cluster)
+        yield* refused(cluster, last)
+        yield* TestClock.adjust(1000)
+        assert.strictEqual(yield* leaderOf(cluster), last, "each server has asked another one to lead a moment ago")
+        const { term } = yield* cluster.node(last).status
+        for (let seconds = 0; seconds < 120; seconds += 5) {
+          yield* TestClock.adjust(5000)
+          for (const id of cluster.disks.keys()) yield* Effect.exit(on(cluster, id).propose("refused"))
+        }
+        yield* TestClock.adjust(1000)
+        const { term: later } = yield* cluster.node(last).status
+        assert.isAbove(later, term, "another server is asked from time to time")
+        assert.isBelow(later - term, 15, "elections use some of the remaining space")
+        yield* setRoom(cluster, [last], true)
+        yield* during(on(cluster, last).propose("after"), 500)
+        assert.strictEqual((yield* cluster.node(last).status).disk, "ok")
+      }),
+    { tags: "slow" }
+  )
 
   it.effect("still changes the membership and transfers leadership", () =>
     Effect.gen(function*() {

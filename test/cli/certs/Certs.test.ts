@@ -149,7 +149,7 @@ describe("titan certs dev", () => {
         assert.include(stderr, says)
       }
       assert.deepStrictEqual(readdirSync(cwd), [])
-    }), 60_000)
+    }), { tags: "slow", timeout: 60_000 })
 })
 
 describe("titan token new", () => {

@@ -43,27 +43,31 @@ describe("titan lock --once-per", () => {
       assert.deepStrictEqual(runs, ["first"])
     }))
 
-  it.effect("records a command that has ended, although the lock is lost before a server answers", () =>
-    Effect.gen(function*() {
-      const { cluster, program } = yield* started
-      const { network, store } = cuttable(cluster.client)
-      const other = program()
-      const laterCall = callAt("2026-12-20T05:00Z", hourMs)
-      const command = Effect.sync(() => {
-        network.isCut = true
-        return 7
-      })
-      for (const laterRuns of [false, true]) {
-        const first = yield* Effect.forkChild(as(store)(runOnce(call, command)))
-        yield* TestClock.adjust("40 seconds")
-        if (laterRuns) yield* whileTimePasses(as(other)(runOnce(laterCall, Effect.succeed(0))))
-        network.isCut = false
-        assert.strictEqual(yield* whileTimePasses(Fiber.join(first)), 7)
-        const record = Option.getOrThrow(yield* whileTimePasses(other.get(prefixOf("runs", "a"))))
-        assert.strictEqual(new TextDecoder().decode(record.value), formatRecord(laterRuns ? laterCall : call))
-        yield* whileTimePasses(other.delete(prefixOf("runs", "a")))
-      }
-    }))
+  it.effect(
+    "records a command that has ended, although the lock is lost before a server answers",
+    () =>
+      Effect.gen(function*() {
+        const { cluster, program } = yield* started
+        const { network, store } = cuttable(cluster.client)
+        const other = program()
+        const laterCall = callAt("2026-12-20T05:00Z", hourMs)
+        const command = Effect.sync(() => {
+          network.isCut = true
+          return 7
+        })
+        for (const laterRuns of [false, true]) {
+          const first = yield* Effect.forkChild(as(store)(runOnce(call, command)))
+          yield* TestClock.adjust("40 seconds")
+          if (laterRuns) yield* whileTimePasses(as(other)(runOnce(laterCall, Effect.succeed(0))))
+          network.isCut = false
+          assert.strictEqual(yield* whileTimePasses(Fiber.join(first)), 7)
+          const record = Option.getOrThrow(yield* whileTimePasses(other.get(prefixOf("runs", "a"))))
+          assert.strictEqual(new TextDecoder().decode(record.value), formatRecord(laterRuns ? laterCall : call))
+          yield* whileTimePasses(other.delete(prefixOf("runs", "a")))
+        }
+      }),
+    { tags: "slow" }
+  )
 
   it.effect("runs a command once, although the store is full when the command ends", () =>
     Effect.gen(function*() {

@@ -94,7 +94,7 @@ describe("titan snapshot restore --restored-at", () => {
       const time = /fencing tokens, revisions and sessions can repeat.* --restored-at (\S+)$/.exec(without.stderr)?.[1]
       assert.deepInclude(yield* restore("b", ...peers, "--restored-at", time ?? ""), { code: 0, stderr: "" })
       assert.deepInclude(yield* restore("c", ...peers.slice(0, 2)), { code: 0, stderr: "" })
-    })))
+    })), { tags: "slow" })
 })
 
 describe("titan snapshot save -", () => {
@@ -139,14 +139,18 @@ describe("a file that is not a backup", () => {
       }))
   }
 
-  it("is also recognized on standard input, from which a valid backup is still read completely", () => {
-    const status = (input: Uint8Array) =>
-      spawnSync(process.execPath, [Titan.mainPath, "snapshot", "status", "-"], { input, encoding: "utf8" })
-    assert.match(status(bytes).stdout, /^checksum +ok$/m)
-    assert.include(status(gzipSync(bytes)).stderr, "standard input is not a backup: it is compressed with gzip")
-    assert.include(status(Buffer.alloc(0)).stderr, "standard input is not a backup: it is empty")
-    assert.include(status(bytes.subarray(0, -1)).stderr, "standard input is damaged at byte")
-  })
+  it(
+    "is also recognized on standard input, from which a valid backup is still read completely",
+    { tags: "slow" },
+    () => {
+      const status = (input: Uint8Array) =>
+        spawnSync(process.execPath, [Titan.mainPath, "snapshot", "status", "-"], { input, encoding: "utf8" })
+      assert.match(status(bytes).stdout, /^checksum +ok$/m)
+      assert.include(status(gzipSync(bytes)).stderr, "standard input is not a backup: it is compressed with gzip")
+      assert.include(status(Buffer.alloc(0)).stderr, "standard input is not a backup: it is empty")
+      assert.include(status(bytes.subarray(0, -1)).stderr, "standard input is damaged at byte")
+    }
+  )
 })
 
 describe("titan inspect", () => {

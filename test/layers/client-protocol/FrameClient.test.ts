@@ -24,7 +24,7 @@ import { settled } from "../pausableClient.ts"
 
 const routes = ClientHttp.layer({ urlOf: () => undefined })
 
-/** Asks a second time after a silence, because a pause of the process looks like a silent server. */
+/** Asks again after a silence, because a pause of the process looks like a silent server. */
 const openAnswering = (options: Parameters<typeof FrameClient.open>[0]) =>
   Effect.repeat(FrameClient.open(options), { while: (outcome) => outcome === "Silent", times: 1 })
 

@@ -73,27 +73,31 @@ describe("the subscriptions of a connection", () => {
       assert.isNumber(yield* client.OpenSession())
     }))
 
-  it.live("end a few at a time when the client leaves, so that the server can do other work", () =>
-    Effect.gen(function*() {
-      const node = FakeNode.make()
-      const subscriptions = { open: 0 }
-      const count = (by: number) => Effect.sync(() => void (subscriptions.open += by))
-      node.onSubscribe = () => Stream.fromEffect(Effect.ensuring(Effect.andThen(count(1), Effect.never), count(-1)))
-      const url = yield* FakeNode.serve(node, ClientHttp.layer({ urlOf: () => undefined }))
-      const { client, cut } = yield* connect(url)
-      for (let i = 0; i < 3000; i++) {
-        yield* Effect.forkChild(Effect.exit(Stream.runDrain(client.Subscribe({ request: new Uint8Array() }))))
-      }
-      assert.strictEqual(yield* settled(() => subscriptions.open), 3000)
-      cut()
-      let most = 0
-      while (subscriptions.open > 0) {
-        const before = subscriptions.open
-        yield* Effect.callback<void>((resume) => void setImmediate(() => resume(Effect.void)))
-        most = Math.max(most, before - subscriptions.open)
-      }
-      assert.isBelow(most, 1000)
-    }))
+  it.live(
+    "end a few at a time when the client leaves, so that the server can do other work",
+    () =>
+      Effect.gen(function*() {
+        const node = FakeNode.make()
+        const subscriptions = { open: 0 }
+        const count = (by: number) => Effect.sync(() => void (subscriptions.open += by))
+        node.onSubscribe = () => Stream.fromEffect(Effect.ensuring(Effect.andThen(count(1), Effect.never), count(-1)))
+        const url = yield* FakeNode.serve(node, ClientHttp.layer({ urlOf: () => undefined }))
+        const { client, cut } = yield* connect(url)
+        for (let i = 0; i < 3000; i++) {
+          yield* Effect.forkChild(Effect.exit(Stream.runDrain(client.Subscribe({ request: new Uint8Array() }))))
+        }
+        assert.strictEqual(yield* settled(() => subscriptions.open), 3000)
+        cut()
+        let most = 0
+        while (subscriptions.open > 0) {
+          const before = subscriptions.open
+          yield* Effect.callback<void>((resume) => void setImmediate(() => resume(Effect.void)))
+          most = Math.max(most, before - subscriptions.open)
+        }
+        assert.isBelow(most, 1000)
+      }),
+    { tags: "slow" }
+  )
 
   it.live("are read at their own pace: a slow one stops its source and delays no other", () =>
     Effect.gen(function*() {
@@ -159,5 +163,5 @@ describe("the subscriptions of a connection", () => {
       go()
       const counts = yield* Effect.forEach(reading, Fiber.join)
       assert.deepStrictEqual(new Set(counts), new Set([2]))
-    }))
+    }), { tags: "slow" })
 })

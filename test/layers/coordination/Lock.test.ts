@@ -93,7 +93,7 @@ describe("a lock", () => {
         yield* TestClock.adjust(pauseMs)
         yield* whileTimePasses(hold(15))
       }
-    }))
+    }), { tags: "slow" })
 })
 
 describe("an interrupted program with a time to finish", () => {

@@ -57,7 +57,7 @@ for (const way of ["recovered", "restored"] as const) {
         assert.strictEqual(ended.at(-1), "new")
         const counts = Effect.provideService(Queue.countJobs("jobs"), KeyValueClient.KeyValueClient, store)
         assert.deepStrictEqual(yield* whileTimePasses(counts), { waiting: 0, running: 0, delayed: 0, failed: 0 })
-      }))
+      }), { tags: "slow" })
 
     it.effect("a circuit closes after the probe that was under way", () =>
       Effect.gen(function*() {

@@ -46,7 +46,7 @@ describe("a limited token at the etcd port", () => {
           (await fetch(`${url}/metrics`, { headers: { authorization: Teams.tokenOf(user) } })).status
         )
       assert.deepStrictEqual([yield* metrics("shop"), yield* metrics("root")], [403, 200])
-    }))
+    }), { tags: "slow" })
 
   it.live("gets the same outcomes at a follower", () =>
     Effect.gen(function*() {
@@ -75,7 +75,7 @@ describe("a limited token at the etcd port", () => {
         const found = kvs.map(({ key }) => new TextDecoder().decode(key))
         assert.deepStrictEqual([found, more], [sortOrder === 2 ? own.toReversed() : own, false])
       }
-    }))
+    }), { tags: "slow" })
 
   it.live("keeps its other watches when one is refused, and gets their progress", () =>
     Effect.gen(function*() {

@@ -54,7 +54,7 @@ describe("the members that etcd clients see", () => {
         yield* Effect.flip(one.remove({ ID: memberId("n3") })),
         refused(codes.notFound, "member not found")
       )
-    }))
+    }), { tags: "slow" })
 
   it.live("can't be added or moved by a client, which learns how Titan does it", () =>
     Effect.gen(function*() {

@@ -206,7 +206,7 @@ describe("the JSON gateway", () => {
       const third = yield* post(url + path, "{\"limit\":1}", {}, agent)
       assert.deepStrictEqual([first.status, second.status, third.status], [404, 429, 200])
       assert.deepStrictEqual([second.clientPort, third.clientPort], [first.clientPort, first.clientPort])
-    }))
+    }), { tags: "slow" })
 
   it.live("ignores an upgrade to h2c, also on a Node without shouldUpgradeCallback", () =>
     Effect.gen(function*() {
@@ -305,7 +305,7 @@ describe("streams of the JSON gateway", () => {
       })
       assert.strictEqual(made, lines)
       assert.isBelow(mostAhead, lines / 2)
-    }))
+    }), { tags: "slow" })
 })
 
 for (const route of ["/v3/once", "/v3/stream"]) {

@@ -85,7 +85,7 @@ describe("KV", () => {
       const revisions = (yield* range({ ...all, keysOnly: true })).kvs.map(({ modRevision }) => modRevision)
       const expected = revisions.toSorted((a, b) => Number(b - a)).slice(0, 18)
       assert.deepStrictEqual(newest.map(({ modRevision }) => modRevision), expected)
-    }))
+    }), { tags: "slow" })
 
   it.live("refuses invalid requests with etcd's errors", () =>
     Effect.gen(function*() {

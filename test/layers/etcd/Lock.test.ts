@@ -98,7 +98,7 @@ describe("locks of etcd clients", () => {
       yield* waiting("a/", 2)
       yield* Scope.close(stopping, Exit.void)
       assert.deepStrictEqual((yield* keys("a/")).kvs.map(({ key }) => key), [held.key])
-    }))
+    }), { tags: "slow" })
 
   it.live("fail for a client whose lease has ended", () =>
     Effect.gen(function*() {

@@ -80,7 +80,7 @@ describe("the maintenance of etcd clients", () => {
         yield* Effect.flip(hashKv({ revision: first })),
         refused(codes.outOfRange, "mvcc: required revision has been compacted")
       )
-    }))
+    }), { tags: "slow" })
 
   it.live("sends a backup that Titan restores", () =>
     Effect.gen(function*() {
@@ -127,5 +127,5 @@ describe("the maintenance of etcd clients", () => {
         until: (answer) => answer.leader === target,
         schedule: Schedule.spaced("20 millis")
       }))
-    }))
+    }), { tags: "slow" })
 })

@@ -40,36 +40,40 @@ it.live("a client finds its own writes at the same server, and watches only late
       const future = yield* Effect.flip(range({ key, serializable: true, revision: 2n ** 52n }))
       assert.include(future.details, "future revision")
     }
-  }))
+  }), { tags: "slow" })
 
-it.live("a server that has restarted without a leader serves its status, but not its old state", () =>
-  Effect.gen(function*() {
-    const first = yield* freePorts(4)
-    const root = yield* directory
-    const ids = ["n1", "n2"]
-    const peers = Object.fromEntries(ids.map((id, i) => [id, `http://127.0.0.1:${first + i}`]))
-    const serve = (id: string) =>
-      start({ id, peers, etcdListen: `127.0.0.1:${first + 2 + ids.indexOf(id)}`, directory: join(root, id) })
-    const all = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), serializable: true }
-    yield* Effect.scoped(Effect.gen(function*() {
-      const [{ call }] = yield* Effect.all([serve("n1"), serve("n2")])
-      yield* call("KV/Put", Messages.PutRequest, Messages.PutResponse)({ key: all.key })
-    }))
-    const { call, open } = yield* serve("n1")
-    const range = call("KV/Range", Messages.RangeRequest, Messages.RangeResponse)
-    const noLeader = new Refused({ code: codes.unavailable, details: "etcdserver: no leader" })
-    assert.deepStrictEqual(yield* Effect.flip(range(all)), noLeader)
-    const hash = call("Maintenance/HashKV", Messages.HashKVRequest, Messages.HashKVResponse)
-    assert.deepStrictEqual(yield* Effect.flip(hash({})), noLeader)
-    const { send, take } = yield* open("Watch/Watch", Messages.WatchRequest, Messages.WatchResponse)
-    send({ requestUnion: { case: "createRequest", value: all } })
-    const ended = yield* Effect.flip(take)
-    // After the other error, Go's client would not open the watch again.
-    assert.deepStrictEqual([ended.code, ended.details === noLeader.details], [codes.unavailable, false])
-    const status = yield* call("Maintenance/Status", Messages.StatusRequest, Messages.StatusResponse)({})
-    assert.deepStrictEqual([status.leader, status.errors], [0n, [noLeader.details]])
-    const list = call("Cluster/MemberList", Messages.MemberListRequest, Messages.MemberListResponse)
-    assert.strictEqual((yield* list({})).members.length, 2)
-    yield* serve("n2")
-    assert.strictEqual((yield* range(all)).kvs.length, 1)
-  }))
+it.live(
+  "a server that has restarted without a leader serves its status, but not its old state",
+  () =>
+    Effect.gen(function*() {
+      const first = yield* freePorts(4)
+      const root = yield* directory
+      const ids = ["n1", "n2"]
+      const peers = Object.fromEntries(ids.map((id, i) => [id, `http://127.0.0.1:${first + i}`]))
+      const serve = (id: string) =>
+        start({ id, peers, etcdListen: `127.0.0.1:${first + 2 + ids.indexOf(id)}`, directory: join(root, id) })
+      const all = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), serializable: true }
+      yield* Effect.scoped(Effect.gen(function*() {
+        const [{ call }] = yield* Effect.all([serve("n1"), serve("n2")])
+        yield* call("KV/Put", Messages.PutRequest, Messages.PutResponse)({ key: all.key })
+      }))
+      const { call, open } = yield* serve("n1")
+      const range = call("KV/Range", Messages.RangeRequest, Messages.RangeResponse)
+      const noLeader = new Refused({ code: codes.unavailable, details: "etcdserver: no leader" })
+      assert.deepStrictEqual(yield* Effect.flip(range(all)), noLeader)
+      const hash = call("Maintenance/HashKV", Messages.HashKVRequest, Messages.HashKVResponse)
+      assert.deepStrictEqual(yield* Effect.flip(hash({})), noLeader)
+      const { send, take } = yield* open("Watch/Watch", Messages.WatchRequest, Messages.WatchResponse)
+      send({ requestUnion: { case: "createRequest", value: all } })
+      const ended = yield* Effect.flip(take)
+      // After the other error, Go's client would not open the watch again.
+      assert.deepStrictEqual([ended.code, ended.details === noLeader.details], [codes.unavailable, false])
+      const status = yield* call("Maintenance/Status", Messages.StatusRequest, Messages.StatusResponse)({})
+      assert.deepStrictEqual([status.leader, status.errors], [0n, [noLeader.details]])
+      const list = call("Cluster/MemberList", Messages.MemberListRequest, Messages.MemberListResponse)
+      assert.strictEqual((yield* list({})).members.length, 2)
+      yield* serve("n2")
+      assert.strictEqual((yield* range(all)).kvs.length, 1)
+    }),
+  { tags: "slow" }
+)

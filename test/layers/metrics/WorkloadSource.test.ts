@@ -153,41 +153,45 @@ describe("metrics of queues", () => {
 })
 
 describe("a slow reading", () => {
-  it.effect("delays a scrape by a second at most, is shared by all scrapes, and is followed by a pause", () =>
-    Effect.gen(function*() {
-      const { cluster, run } = yield* start
-      const node = cluster.node((yield* cluster.leader) ?? "")
-      const [isOpen, isAsked] = [Latch.makeUnsafe(), Latch.makeUnsafe()]
-      let reads = 0
-      const { workload } = yield* WorkloadSource.make({
-        ...node,
-        readStale: (query, options) => {
-          reads++
-          isAsked.openUnsafe()
-          return Effect.andThen(isOpen.await, node.readStale(query, options))
-        }
-      })
-      const first = yield* Effect.forkChild(workload)
-      yield* isAsked.await
-      assert.deepStrictEqual([yield* run(workload), yield* Fiber.join(first), reads], [undefined, undefined, 1])
-      isOpen.openUnsafe()
-      assert.deepStrictEqual(yield* run(workload), { queues: [], cron: [], locks: [], durations: [] })
-      yield* run(Effect.flatMap(JobQueue.make({ name: "new" }), (queue) => queue.add("job")))
-      yield* TestClock.adjust("10 seconds")
-      assert.lengthOf((yield* run(workload))?.queues ?? [], 0)
-      yield* TestClock.adjust("15 seconds")
-      assert.lengthOf((yield* run(workload))?.queues ?? [], 1)
-      // After a reading of 20 seconds, the pause has its greatest length.
-      isOpen.closeUnsafe()
-      yield* TestClock.adjust("10 seconds")
-      yield* run(workload)
-      yield* TestClock.adjust("20 seconds")
-      isOpen.openUnsafe()
-      yield* run(workload)
-      yield* run(Effect.flatMap(JobQueue.make({ name: "newer" }), (queue) => queue.add("job")))
-      yield* TestClock.adjust("2 minutes")
-      assert.lengthOf((yield* run(workload))?.queues ?? [], 2)
-    }))
+  it.effect(
+    "delays a scrape by a second at most, is shared by all scrapes, and is followed by a pause",
+    () =>
+      Effect.gen(function*() {
+        const { cluster, run } = yield* start
+        const node = cluster.node((yield* cluster.leader) ?? "")
+        const [isOpen, isAsked] = [Latch.makeUnsafe(), Latch.makeUnsafe()]
+        let reads = 0
+        const { workload } = yield* WorkloadSource.make({
+          ...node,
+          readStale: (query, options) => {
+            reads++
+            isAsked.openUnsafe()
+            return Effect.andThen(isOpen.await, node.readStale(query, options))
+          }
+        })
+        const first = yield* Effect.forkChild(workload)
+        yield* isAsked.await
+        assert.deepStrictEqual([yield* run(workload), yield* Fiber.join(first), reads], [undefined, undefined, 1])
+        isOpen.openUnsafe()
+        assert.deepStrictEqual(yield* run(workload), { queues: [], cron: [], locks: [], durations: [] })
+        yield* run(Effect.flatMap(JobQueue.make({ name: "new" }), (queue) => queue.add("job")))
+        yield* TestClock.adjust("10 seconds")
+        assert.lengthOf((yield* run(workload))?.queues ?? [], 0)
+        yield* TestClock.adjust("15 seconds")
+        assert.lengthOf((yield* run(workload))?.queues ?? [], 1)
+        // After a reading of 20 seconds, the pause has its greatest length.
+        isOpen.closeUnsafe()
+        yield* TestClock.adjust("10 seconds")
+        yield* run(workload)
+        yield* TestClock.adjust("20 seconds")
+        isOpen.openUnsafe()
+        yield* run(workload)
+        yield* run(Effect.flatMap(JobQueue.make({ name: "newer" }), (queue) => queue.add("job")))
+        yield* TestClock.adjust("2 minutes")
+        assert.lengthOf((yield* run(workload))?.queues ?? [], 2)
+      }),
+    { tags: "slow" }
+  )
 })
 
 describe("a whole server", () => {

@@ -164,7 +164,7 @@ describe("a server with a directory for backups", () => {
       const found = yield* Effect.provide(reading, Server.layer({ ...options, directory: restored }))
       assert.strictEqual(new TextDecoder().decode(Option.getOrThrow(found).value), "hello")
       assert.include(saved(), name)
-    }).pipe(quietly))
+    }).pipe(quietly), { tags: "slow" })
 
   it.live("refuses settings that would lose backups or save none", () =>
     Effect.gen(function*() {

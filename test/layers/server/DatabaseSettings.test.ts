@@ -121,5 +121,5 @@ describe("the databases of a server", () => {
       )
       const error = yield* Effect.flip(Effect.provide(Server.running, Server.layer(options)))
       assert.match(error.message, /has the database shop since entry \d+, .* --database shop, or shop in the option/)
-    }).pipe(quietly))
+    }).pipe(quietly), { tags: "slow" })
 })

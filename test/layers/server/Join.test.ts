@@ -121,23 +121,27 @@ describe("a server that joins with TLS or a token", () => {
 })
 
 describe("titan serve --join", () => {
-  it.live("exits with 1 and the cluster's message if the id is taken, and creates no directory", () =>
-    Effect.gen(function*() {
-      const port = yield* Titan.freePorts(2)
-      const path = yield* Titan.directory
-      const url = `http://127.0.0.1:${port}`
-      const one = yield* Titan.start(["serve", "--id", "n1", "--peer", `n1=${url}`, "--data-dir", `${path}/n1`])
-      yield* one.printed(/leads the cluster/)
-      const args = ["serve", "--listen", `127.0.0.1:${port + 1}`, "--join", url, "--data-dir", `${path}/new`]
-      const taken = yield* Titan.run([...args, "--id", "n1"])
-      assert.strictEqual(taken.code, 1)
-      assert.include(taken.stderr, `n1 is a member already, at ${url}: an id is never given to a second server`)
-      assert.isFalse(existsSync(`${path}/new`))
-      const joined = yield* Titan.start([...args, "--id", "n2", "--learner"])
-      yield* joined.printed(/listening/)
-      const members = yield* Effect.promise(async () => (await fetch(`${url}/v1/members`)).text())
-      assert.include(members, `{"id":"n2","url":"http://127.0.0.1:${port + 1}","role":"learner"}`)
-    }))
+  it.live(
+    "exits with 1 and the cluster's message if the id is taken, and creates no directory",
+    () =>
+      Effect.gen(function*() {
+        const port = yield* Titan.freePorts(2)
+        const path = yield* Titan.directory
+        const url = `http://127.0.0.1:${port}`
+        const one = yield* Titan.start(["serve", "--id", "n1", "--peer", `n1=${url}`, "--data-dir", `${path}/n1`])
+        yield* one.printed(/leads the cluster/)
+        const args = ["serve", "--listen", `127.0.0.1:${port + 1}`, "--join", url, "--data-dir", `${path}/new`]
+        const taken = yield* Titan.run([...args, "--id", "n1"])
+        assert.strictEqual(taken.code, 1)
+        assert.include(taken.stderr, `n1 is a member already, at ${url}: an id is never given to a second server`)
+        assert.isFalse(existsSync(`${path}/new`))
+        const joined = yield* Titan.start([...args, "--id", "n2", "--learner"])
+        yield* joined.printed(/listening/)
+        const members = yield* Effect.promise(async () => (await fetch(`${url}/v1/members`)).text())
+        assert.include(members, `{"id":"n2","url":"http://127.0.0.1:${port + 1}","role":"learner"}`)
+      }),
+    { tags: "slow" }
+  )
 
   it.live("survives SIGHUP, which reloads certificates, while it waits to be added", () =>
     Effect.gen(function*() {

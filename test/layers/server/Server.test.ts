@@ -131,7 +131,7 @@ describe("a server in a program", () => {
           voters.length === 2,
         schedule: Schedule.spaced(20)
       })
-    }))
+    }), { tags: "slow" })
 
   it.live("fails to start, and says why, if its port is in use", () =>
     Effect.gen(function*() {

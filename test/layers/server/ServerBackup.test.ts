@@ -51,5 +51,5 @@ describe("a server with its own state machine", () => {
       assert.include(done.stdout, "Start your program")
       const reading = Effect.flatMap(RaftClient, (client) => Total.on(client).read("total"))
       assert.strictEqual(yield* Effect.provide(reading, Server.layer({ ...options, directory: restored })), 42)
-    }).pipe(quietly))
+    }).pipe(quietly), { tags: "slow" })
 })

@@ -58,5 +58,5 @@ describe("a server with the store and other state machines", () => {
         yield* Effect.provide(reading, Server.layer({ ...options, directory: restored })),
         ["value", 42]
       )
-    }).pipe(quietly))
+    }).pipe(quietly), { tags: "slow" })
 })

@@ -69,7 +69,7 @@ describe("a server with a full quota", () => {
         assert.deepEqual(yield* shop.all("select item from orders"), [{ item: "tea" }])
         yield* (yield* KeyValueClient).delete("shop/latest")
       }).pipe(Effect.provide(Server.layer(options)))
-    }).pipe(quietly))
+    }).pipe(quietly), { tags: "slow" })
 })
 
 it.live("a server with an invalid quota doesn't start", () =>

@@ -47,29 +47,33 @@ const started = (directory: string, nodeId = "n1") =>
   )
 
 describe("a backup", () => {
-  it.live("is refused with the offset if it is damaged, truncated or not a backup, and creates no directory", () =>
-    Effect.gen(function*() {
-      const root = yield* temporaryDirectory
-      const path = yield* saved(root)
-      const whole = Fs.readFileSync(path)
-      const directory = Path.join(root, "n1")
-      const refusal = Effect.fnUntraced(function*(bytes: Buffer) {
-        Fs.writeFileSync(path, bytes)
-        const { message, reason } = yield* Effect.flip(restore(path, directory))
-        assert.strictEqual(reason, "Corrupt")
-        assert.isFalse(Fs.existsSync(directory))
-        return message
-      })
-      for (let at = 0; at < whole.length; at += 3) {
-        const bytes = Buffer.from(whole)
-        bytes[at] = (bytes[at] ?? 0) ^ 4
-        assert.match(yield* refusal(bytes), /is damaged at byte \d+/, `byte ${at}`)
-      }
-      for (const length of [0, 10, whole.length - 100, whole.length - 1]) {
-        assert.include(yield* refusal(whole.subarray(0, length)), "is damaged at byte", `${length} bytes`)
-      }
-      assert.include(yield* refusal(Buffer.from("key,value\n".repeat(20))), "at byte 0, or not a backup")
-    }))
+  it.live(
+    "is refused with the offset if it is damaged, truncated or not a backup, and creates no directory",
+    () =>
+      Effect.gen(function*() {
+        const root = yield* temporaryDirectory
+        const path = yield* saved(root)
+        const whole = Fs.readFileSync(path)
+        const directory = Path.join(root, "n1")
+        const refusal = Effect.fnUntraced(function*(bytes: Buffer) {
+          Fs.writeFileSync(path, bytes)
+          const { message, reason } = yield* Effect.flip(restore(path, directory))
+          assert.strictEqual(reason, "Corrupt")
+          assert.isFalse(Fs.existsSync(directory))
+          return message
+        })
+        for (let at = 0; at < whole.length; at += 3) {
+          const bytes = Buffer.from(whole)
+          bytes[at] = (bytes[at] ?? 0) ^ 4
+          assert.match(yield* refusal(bytes), /is damaged at byte \d+/, `byte ${at}`)
+        }
+        for (const length of [0, 10, whole.length - 100, whole.length - 1]) {
+          assert.include(yield* refusal(whole.subarray(0, length)), "is damaged at byte", `${length} bytes`)
+        }
+        assert.include(yield* refusal(Buffer.from("key,value\n".repeat(20))), "at byte 0, or not a backup")
+      }),
+    { tags: "slow" }
+  )
 
   it.live("replaces an existing one only when it is complete", () =>
     Effect.gen(function*() {
@@ -92,26 +96,30 @@ describe("a backup", () => {
 })
 
 describe("restored servers", () => {
-  it.live("belong to one cluster and agree on the beginning of its log only if they come from the same backup", () =>
-    Effect.gen(function*() {
-      const root = yield* temporaryDirectory
-      const path = yield* saved(root)
-      for (const nodeId of urls.keys()) yield* restore(path, Path.join(root, nodeId), { nodeId })
-      const [one, ...others] = yield* Effect.forEach(urls.keys(), (id) => started(Path.join(root, id), id))
-      if (one === undefined) return assert.fail("no server")
-      const expected = { prev: { term: 3, index: 1040 }, entries: [], damage: undefined }
-      assert.deepInclude(one, { ...expected, summary: { keys: 3, revision: 3, sessions: 1 } })
-      assert.deepStrictEqual(one.configuration, Configuration.ofVoters([...urls.keys()], urls))
-      assert.isAbove(one.hardState.term, termAt(Date.UTC(2026, 5, 1)), "a term of the lost cluster is reused")
-      for (const other of others) {
-        assert.deepInclude(other, { ...expected, clusterId: one.clusterId, configuration: one.configuration })
-      }
-      const later = yield* saved(root, { ...Backups.some, last: { term: 3, index: 41 } })
-      yield* restore(later, Path.join(root, "later"))
-      yield* restore(path, Path.join(root, "again"), { skippedIndices: 2000 })
-      const ids = yield* Effect.forEach(["later", "again"], (name) => started(Path.join(root, name)))
-      assert.strictEqual(new Set([one, ...ids].map(({ clusterId }) => clusterId)).size, 3)
-    }))
+  it.live(
+    "belong to one cluster and agree on the beginning of its log only if they come from the same backup",
+    () =>
+      Effect.gen(function*() {
+        const root = yield* temporaryDirectory
+        const path = yield* saved(root)
+        for (const nodeId of urls.keys()) yield* restore(path, Path.join(root, nodeId), { nodeId })
+        const [one, ...others] = yield* Effect.forEach(urls.keys(), (id) => started(Path.join(root, id), id))
+        if (one === undefined) return assert.fail("no server")
+        const expected = { prev: { term: 3, index: 1040 }, entries: [], damage: undefined }
+        assert.deepInclude(one, { ...expected, summary: { keys: 3, revision: 3, sessions: 1 } })
+        assert.deepStrictEqual(one.configuration, Configuration.ofVoters([...urls.keys()], urls))
+        assert.isAbove(one.hardState.term, termAt(Date.UTC(2026, 5, 1)), "a term of the lost cluster is reused")
+        for (const other of others) {
+          assert.deepInclude(other, { ...expected, clusterId: one.clusterId, configuration: one.configuration })
+        }
+        const later = yield* saved(root, { ...Backups.some, last: { term: 3, index: 41 } })
+        yield* restore(later, Path.join(root, "later"))
+        yield* restore(path, Path.join(root, "again"), { skippedIndices: 2000 })
+        const ids = yield* Effect.forEach(["later", "again"], (name) => started(Path.join(root, name)))
+        assert.strictEqual(new Set([one, ...ids].map(({ clusterId }) => clusterId)).size, 3)
+      }),
+    { tags: "slow" }
+  )
 
   it.live("have higher numbers than all clusters that were restored before, if they know the time", () =>
     Effect.gen(function*() {
@@ -135,51 +143,55 @@ describe("restored servers", () => {
       assert.strictEqual(skipped.prev.index, 1e13 + 40)
     }))
 
-  it.live("do not start after an interrupted restore, which a second one completes without touching foreign files", () =>
-    Effect.gen(function*() {
-      const root = yield* temporaryDirectory
-      const path = yield* saved(root)
-      const directory = Path.join(root, "n1")
-      const staging = Path.join(directory, "restoring")
-      yield* restore(path, directory)
-      const [snapshot = "", segment = ""] = Fs.readdirSync(directory).toSorted().toReversed()
-      // Undo the steps in the header of `Restore.ts`, from the last to the first.
-      for (const steps of [[segment], [segment, snapshot]]) {
-        Fs.mkdirSync(staging)
-        for (const name of steps) Fs.renameSync(Path.join(directory, name), Path.join(staging, name))
-        const found = Fs.readdirSync(directory)
-        assert.include(
-          (yield* Effect.flip(started(directory))).message,
-          "was interrupted: run titan snapshot restore again"
-        )
-        assert.deepStrictEqual(Fs.readdirSync(directory), found)
+  it.live(
+    "do not start after an interrupted restore, which a second one completes without touching foreign files",
+    () =>
+      Effect.gen(function*() {
+        const root = yield* temporaryDirectory
+        const path = yield* saved(root)
+        const directory = Path.join(root, "n1")
+        const staging = Path.join(directory, "restoring")
         yield* restore(path, directory)
-        assert.deepStrictEqual(Fs.readdirSync(directory).toSorted(), [segment, snapshot].toSorted())
-        assert.deepInclude((yield* started(directory)).summary, { keys: 3 })
-      }
-      assert.include((yield* Effect.flip(restore(path, directory))).message, "is not empty")
-      // The backup itself may be in the directory, for example because no other disk has room.
-      Fs.mkdirSync(staging)
-      for (const name of [segment, snapshot]) Fs.rmSync(Path.join(directory, name))
-      for (const name of ["titan.snapshot", Path.basename(snapshot)]) {
-        const inside = Path.join(directory, name)
-        Fs.copyFileSync(path, inside)
-        assert.include((yield* Effect.flip(restore(inside, directory))).message, `is not empty: it contains ${name}`)
-        assert.deepStrictEqual(Fs.readFileSync(inside), Fs.readFileSync(path))
-        Fs.rmSync(inside)
-      }
-      const home = Path.join(root, "home")
-      Fs.mkdirSync(Path.join(home, ".cache"), { recursive: true })
-      yield* restore(path, home)
-      assert.deepInclude((yield* started(home)).summary, { keys: 3 })
-      assert.include(Fs.readdirSync(home), ".cache")
-      const other = Path.join(root, "other")
-      Fs.mkdirSync(other)
-      Fs.writeFileSync(Path.join(other, "notes"), "mine")
-      assert.include(
-        (yield* Effect.flip(restore(path, other))).message,
-        "is not empty: it contains notes. Nothing was changed"
-      )
-      assert.deepStrictEqual(Fs.readdirSync(other), ["notes"])
-    }))
+        const [snapshot = "", segment = ""] = Fs.readdirSync(directory).toSorted().toReversed()
+        // Undo the steps in the header of `Restore.ts`, from the last to the first.
+        for (const steps of [[segment], [segment, snapshot]]) {
+          Fs.mkdirSync(staging)
+          for (const name of steps) Fs.renameSync(Path.join(directory, name), Path.join(staging, name))
+          const found = Fs.readdirSync(directory)
+          assert.include(
+            (yield* Effect.flip(started(directory))).message,
+            "was interrupted: run titan snapshot restore again"
+          )
+          assert.deepStrictEqual(Fs.readdirSync(directory), found)
+          yield* restore(path, directory)
+          assert.deepStrictEqual(Fs.readdirSync(directory).toSorted(), [segment, snapshot].toSorted())
+          assert.deepInclude((yield* started(directory)).summary, { keys: 3 })
+        }
+        assert.include((yield* Effect.flip(restore(path, directory))).message, "is not empty")
+        // The backup itself may be in the directory, for example because no other disk has room.
+        Fs.mkdirSync(staging)
+        for (const name of [segment, snapshot]) Fs.rmSync(Path.join(directory, name))
+        for (const name of ["titan.snapshot", Path.basename(snapshot)]) {
+          const inside = Path.join(directory, name)
+          Fs.copyFileSync(path, inside)
+          assert.include((yield* Effect.flip(restore(inside, directory))).message, `is not empty: it contains ${name}`)
+          assert.deepStrictEqual(Fs.readFileSync(inside), Fs.readFileSync(path))
+          Fs.rmSync(inside)
+        }
+        const home = Path.join(root, "home")
+        Fs.mkdirSync(Path.join(home, ".cache"), { recursive: true })
+        yield* restore(path, home)
+        assert.deepInclude((yield* started(home)).summary, { keys: 3 })
+        assert.include(Fs.readdirSync(home), ".cache")
+        const other = Path.join(root, "other")
+        Fs.mkdirSync(other)
+        Fs.writeFileSync(Path.join(other, "notes"), "mine")
+        assert.include(
+          (yield* Effect.flip(restore(path, other))).message,
+          "is not empty: it contains notes. Nothing was changed"
+        )
+        assert.deepStrictEqual(Fs.readdirSync(other), ["notes"])
+      }),
+    { tags: "slow" }
+  )
 })

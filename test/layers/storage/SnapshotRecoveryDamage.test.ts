@@ -83,7 +83,7 @@ describe("StorageFile, with a damaged snapshot", () => {
         assert.deepStrictEqual(hardState, { term: 2, votedFor: "n2" })
         assert.deepStrictEqual(plain(entries), plain(entriesOf(1, 6, 9)))
       }
-    }).pipe(quietly))
+    }).pipe(quietly), { tags: "slow" })
 
   it.live("that the log needs, starts, keeps the damaged file, and recovers with a snapshot from the leader", () =>
     Effect.gen(function*() {

@@ -178,17 +178,21 @@ describe("Codec", () => {
     assert.throws(() => hexOf({ ...opening, owner: "ñ" }), /invalid name/)
   })
 
-  it("decodes payloads of every kind unchanged, and never needs more than sizeBytes for an entry", () => {
-    const seen = new Map<string, number>()
-    for (let seed = 0; seed < 2000; seed++) {
-      const entries = new Draw(seed).entries(3, seed, 1 + seed % 4)
-      const block = encodeEntries(entries)
-      assert.deepStrictEqual(decodeCopy(block), entries, `seed ${seed}`)
-      assert.isAtMost(block.length, 10 + entries.reduce((sum, entry) => sum + sizeBytes(entry), 0), `seed ${seed}`)
-      for (const { payload } of entries) seen.set(payload._tag, (seen.get(payload._tag) ?? 0) + 1)
+  it(
+    "decodes payloads of every kind unchanged, and never needs more than sizeBytes for an entry",
+    { tags: "slow" },
+    () => {
+      const seen = new Map<string, number>()
+      for (let seed = 0; seed < 2000; seed++) {
+        const entries = new Draw(seed).entries(3, seed, 1 + seed % 4)
+        const block = encodeEntries(entries)
+        assert.deepStrictEqual(decodeCopy(block), entries, `seed ${seed}`)
+        assert.isAtMost(block.length, 10 + entries.reduce((sum, entry) => sum + sizeBytes(entry), 0), `seed ${seed}`)
+        for (const { payload } of entries) seen.set(payload._tag, (seen.get(payload._tag) ?? 0) + 1)
+      }
+      assert.deepStrictEqual([...seen.values()].map((count) => count > 500), [true, true, true, true, true, true])
     }
-    assert.deepStrictEqual([...seen.values()].map((count) => count > 500), [true, true, true, true, true, true])
-  })
+  )
 
   it("never needs more than sizeBytes for a configuration of the maximum size", () => {
     const entries = oneOf({ _tag: "Configuration", configuration: widest })

@@ -99,7 +99,7 @@ describe("an invariant", () => {
         invariant: (state, { result }) => state.count >= 0 && result >= 0
       }, { ...short, picture }))
       assert.include(failed.message, "result: -1\nstate before: {\"count\":0}\nstate after: {\"count\":-1}")
-    }))
+    }), { tags: "slow" })
 
   it.effect(
     "names the error of an apply or a query that always throws, and passes a query that sometimes does",

@@ -34,7 +34,7 @@ const forgetful: Workload = {
 }
 
 describe("simulated clusters with several state machines", () => {
-  it("break no property under faults", () => {
+  it("break no property under faults", { tags: "slow" }, () => {
     const workload = MachinesWorkload.workloadOf({ orders: totals, ledger: totals })
     const { failure, totals: counts } = Simulation.hunt(workload, {
       seeds: Array.from({ length: 5 }, (_, i) => i + 1)

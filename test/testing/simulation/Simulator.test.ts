@@ -182,7 +182,7 @@ describe("the end of a run", () => {
     assert.instanceOf(thrownBy(() => new Simulator({ seed: 1 }).run(Effect.sleep(Infinity))), Deadlock)
   })
 
-  it("is a Livelock if fibers wake each other while no time passes", () => {
+  it("is a Livelock if fibers wake each other while no time passes", { tags: "slow" }, () => {
     const simulator = new Simulator({ seed: 1 })
     const calling = Effect.gen(function*() {
       yield* Effect.sleep(7)

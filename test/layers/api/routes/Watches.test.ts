@@ -119,26 +119,30 @@ describe("a watch whose changes are compacted", () => {
       assert.deepStrictEqual([status, error], [410, event.data])
     }))
 
-  it.live("is what a client gets that reads too slowly, and the server holds only a few of its changes", () =>
-    Effect.gen(function*() {
-      const { ask, url } = yield* start({ historyBytesMax: 4 << 20 })
-      const slow = yield* listen(`${url}/v1/watch?key=a`)
-      yield* slow.next
-      slow.response.pause()
-      const values = 100
-      for (let i = 0; i < values; i++) yield* ask("PUT", "/v1/kv/a", "x".repeat(1 << 18))
-      yield* ask("POST", "/v1/compaction")
-      slow.response.resume()
-      let delivered = 0
-      for (;; delivered++) {
-        const event = yield* slow.next
-        if (typeof event === "string") return assert.fail(`${event} after ${delivered} changes`)
-        if (event.type === "compacted") break
-        assert.strictEqual((event.data as { revision: number }).revision, delivered + 1)
-      }
-      assert.isBelow(delivered, values)
-      assert.strictEqual(yield* slow.next, "end")
-    }))
+  it.live(
+    "is what a client gets that reads too slowly, and the server holds only a few of its changes",
+    () =>
+      Effect.gen(function*() {
+        const { ask, url } = yield* start({ historyBytesMax: 4 << 20 })
+        const slow = yield* listen(`${url}/v1/watch?key=a`)
+        yield* slow.next
+        slow.response.pause()
+        const values = 100
+        for (let i = 0; i < values; i++) yield* ask("PUT", "/v1/kv/a", "x".repeat(1 << 18))
+        yield* ask("POST", "/v1/compaction")
+        slow.response.resume()
+        let delivered = 0
+        for (;; delivered++) {
+          const event = yield* slow.next
+          if (typeof event === "string") return assert.fail(`${event} after ${delivered} changes`)
+          if (event.type === "compacted") break
+          assert.strictEqual((event.data as { revision: number }).revision, delivered + 1)
+        }
+        assert.isBelow(delivered, values)
+        assert.strictEqual(yield* slow.next, "end")
+      }),
+    { tags: "slow" }
+  )
 })
 
 describe("the connection of a watch", () => {

@@ -127,7 +127,7 @@ describe("a run that outlasts a hundred later ones", () => {
       assert.isAbove(count, before)
       const runs = yield* ask(CronJob.runs("tick"))
       assert.deepStrictEqual([runs.length, new Set(runs.map(({ status }) => status))], [100, new Set(["finished"])])
-    }))
+    }), { tags: "slow" })
 })
 
 describe("a job that no program has any more", () => {

@@ -91,7 +91,7 @@ describe("a run that ends during an outage that outlasts its lease", () => {
       yield* TestClock.adjust("1 minute")
       assert.deepStrictEqual(yield* runs, [["finished", 2, "07"]])
       assert.deepStrictEqual(starts, ["05:00, start 1"])
-    }))
+    }), { tags: "slow" })
 
   it.effect("does not keep a program that is asked to stop", () =>
     Effect.gen(function*() {
@@ -99,7 +99,7 @@ describe("a run that ends during an outage that outlasts its lease", () => {
       assert.isUndefined(running.pollUnsafe())
       yield* TestClock.adjust("2 minutes")
       assert.strictEqual(running.pollUnsafe()?._tag, "Success")
-    }))
+    }), { tags: "slow" })
 
   it.effect("is recorded after the outage by a program that was asked to stop", () =>
     Effect.gen(function*() {

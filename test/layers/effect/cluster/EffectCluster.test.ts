@@ -79,40 +79,44 @@ describe("Effect Cluster on Titan", () => {
       assert.include(String(exit), "name")
     }))
 
-  it.effect("continues a workflow on another machine, without repeating what it has done", () =>
-    Effect.gen(function*() {
-      const cluster = yield* started
-      const done: Array<string> = []
-      const begun = yield* Latch.make()
-      const step = (name: string, on: number) =>
-        Activity.make({
-          name,
-          execute: Effect.andThen(begun.open, Effect.sync(() => void done.push(`${name} on ${on}`)))
+  it.effect(
+    "continues a workflow on another machine, without repeating what it has done",
+    () =>
+      Effect.gen(function*() {
+        const cluster = yield* started
+        const done: Array<string> = []
+        const begun = yield* Latch.make()
+        const step = (name: string, on: number) =>
+          Activity.make({
+            name,
+            execute: Effect.andThen(begun.open, Effect.sync(() => void done.push(`${name} on ${on}`)))
+          })
+        const Order = Workflow.make("Order", {
+          payload: { id: Schema.String },
+          idempotencyKey: ({ id }) => id,
+          success: Schema.String
         })
-      const Order = Workflow.make("Order", {
-        payload: { id: Schema.String },
-        idempotencyKey: ({ id }) => id,
-        success: Schema.String
-      })
-      const on = (port: number) =>
-        Order.toLayer(Effect.fnUntraced(function*({ id }) {
-          yield* step("pay", port)
-          yield* DurableClock.sleep({ name: "pause", duration: "5 seconds", inMemoryThreshold: 0 })
-          yield* step("ship", port)
-          return `${id} is done`
-        })).pipe(Layer.provideMerge(ClusterWorkflowEngine.layer))
-      const config = { shardLockExpiration: "9 seconds", refreshAssignmentsInterval: 500 } as const
-      const first = yield* whileTimePasses(Runners.start(cluster, 1, on(1), config))
-      yield* TestClock.adjust("2 seconds")
-      const order = yield* first.run(Effect.forkChild(Order.execute({ id: "order 1" })))
-      // Effect's ids of workflows are real digests, which simulated time doesn't wait for.
-      yield* passTimeUntil(begun.await)
-      yield* TestClock.adjust("1 second")
-      assert.deepStrictEqual(done, ["pay on 1"])
-      first.kill()
-      const second = yield* whileTimePasses(Runners.start(cluster, 2, on(2), config))
-      assert.strictEqual(yield* passTimeUntil(second.run(Order.execute({ id: "order 1" }))), "order 1 is done")
-      assert.deepStrictEqual(done, ["pay on 1", "ship on 2"])
-      yield* Effect.forkDetach(Fiber.interrupt(order))
-    }))
+        const on = (port: number) =>
+          Order.toLayer(Effect.fnUntraced(function*({ id }) {
+            yield* step("pay", port)
+            yield* DurableClock.sleep({ name: "pause", duration: "5 seconds", inMemoryThreshold: 0 })
+            yield* step("ship", port)
+            return `${id} is done`
+          })).pipe(Layer.provideMerge(ClusterWorkflowEngine.layer))
+        const config = { shardLockExpiration: "9 seconds", refreshAssignmentsInterval: 500 } as const
+        const first = yield* whileTimePasses(Runners.start(cluster, 1, on(1), config))
+        yield* TestClock.adjust("2 seconds")
+        const order = yield* first.run(Effect.forkChild(Order.execute({ id: "order 1" })))
+        // Effect's ids of workflows are real digests, which simulated time doesn't wait for.
+        yield* passTimeUntil(begun.await)
+        yield* TestClock.adjust("1 second")
+        assert.deepStrictEqual(done, ["pay on 1"])
+        first.kill()
+        const second = yield* whileTimePasses(Runners.start(cluster, 2, on(2), config))
+        assert.strictEqual(yield* passTimeUntil(second.run(Order.execute({ id: "order 1" }))), "order 1 is done")
+        assert.deepStrictEqual(done, ["pay on 1", "ship on 2"])
+        yield* Effect.forkDetach(Fiber.interrupt(order))
+      }),
+    { tags: "slow" }
+  )
 })

@@ -78,29 +78,37 @@ describe("a caller that waits for a reply", () => {
     { tags: "slow", timeout: 60_000 }
   )
 
-  it.effect("gets the reply to a request that is stored with a transaction, later than it was sent", () =>
-    Effect.gen(function*() {
-      const { order, program } = yield* started
-      const caller = yield* whileTimePasses(
-        program.run(Effect.flatMap(MessageStorage, (storage) =>
-          storage.withTransaction(Effect.gen(function*() {
-            const sent = yield* Effect.forkDetach(order("lamp"))
-            yield* Effect.sleep("5 seconds")
-            return sent
-          }))))
-      )
-      assert.strictEqual(yield* whileTimePasses(Fiber.join(caller)), "lamp is sold")
-    }))
+  it.effect(
+    "gets the reply to a request that is stored with a transaction, later than it was sent",
+    () =>
+      Effect.gen(function*() {
+        const { order, program } = yield* started
+        const caller = yield* whileTimePasses(
+          program.run(Effect.flatMap(MessageStorage, (storage) =>
+            storage.withTransaction(Effect.gen(function*() {
+              const sent = yield* Effect.forkDetach(order("lamp"))
+              yield* Effect.sleep("5 seconds")
+              return sent
+            }))))
+        )
+        assert.strictEqual(yield* whileTimePasses(Fiber.join(caller)), "lamp is sold")
+      }),
+    { tags: "slow" }
+  )
 
-  it.effect("asks every five seconds whether its request is still stored, and more often for the reply", () =>
-    Effect.gen(function*() {
-      const { order } = yield* started
-      const looks = vi.spyOn(Mail.prototype, "isMissing")
-      const reads = vi.spyOn(Mail.prototype, "replies")
-      yield* whileTimePasses(order("lamp"))
-      assert.isAbove(reads.mock.calls.length, 50)
-      assert.closeTo(looks.mock.calls.length, 4, 1)
-    }).pipe(Effect.ensuring(Effect.sync(() => vi.restoreAllMocks()))))
+  it.effect(
+    "asks every five seconds whether its request is still stored, and more often for the reply",
+    () =>
+      Effect.gen(function*() {
+        const { order } = yield* started
+        const looks = vi.spyOn(Mail.prototype, "isMissing")
+        const reads = vi.spyOn(Mail.prototype, "replies")
+        yield* whileTimePasses(order("lamp"))
+        assert.isAbove(reads.mock.calls.length, 50)
+        assert.closeTo(looks.mock.calls.length, 4, 1)
+      }).pipe(Effect.ensuring(Effect.sync(() => vi.restoreAllMocks()))),
+    { tags: "slow" }
+  )
 
   it.effect("learns that the transaction which sent its request was not applied", () =>
     Effect.gen(function*() {

@@ -180,7 +180,7 @@ describe("the message storage", () => {
       assert.deepStrictEqual(yield* whileTimePasses(read), [])
       yield* TestClock.adjust("3 minutes")
       assert.deepStrictEqual(yield* whileTimePasses(read), [a, c])
-    }))
+    }), { tags: "slow" })
 
   it.effect("returns at most as many messages as requested, and only those of the requested addresses", () =>
     Effect.gen(function*() {

@@ -99,7 +99,7 @@ describe("the coordination store", () => {
       assert.isTrue(Option.isNone(yield* whileTimePasses(store.get("worker"))))
       const gone = yield* Effect.flip(whileTimePasses(store.leases.keepAlive(id)))
       assert.strictEqual(gone._tag, "LeaseNotFound")
-    }))
+    }), { tags: "slow" })
 
   it.effect("reads, writes and watches values of a Schema type", () =>
     Effect.gen(function*() {
@@ -135,7 +135,7 @@ describe("the coordination store", () => {
       assert.deepStrictEqual(yield* whileTimePasses(scanned), keys)
       const none = yield* whileTimePasses(store.range("large/", { countOnly: true }))
       assert.strictEqual(none.count, 0)
-    }))
+    }), { tags: "slow" })
 
   it.effect("compacts history, and then says so to reads and watches", () =>
     Effect.gen(function*() {

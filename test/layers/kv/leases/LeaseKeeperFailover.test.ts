@@ -88,10 +88,14 @@ const run = (seed: number) =>
     return { early, renewals, ended: ended.size }
   }).pipe(Effect.scoped)
 
-it.effect("no lease ends before its client's deadline, although leaders change and clocks differ", () =>
-  Effect.gen(function*() {
-    const { early, ended, renewals } = yield* run(1)
-    assert.deepStrictEqual(early, [])
-    assert.isAbove(ended, 10)
-    assert.isAbove(renewals, 50)
-  }))
+it.effect(
+  "no lease ends before its client's deadline, although leaders change and clocks differ",
+  () =>
+    Effect.gen(function*() {
+      const { early, ended, renewals } = yield* run(1)
+      assert.deepStrictEqual(early, [])
+      assert.isAbove(ended, 10)
+      assert.isAbove(renewals, 50)
+    }),
+  { tags: "slow" }
+)

@@ -125,29 +125,33 @@ describe("a large command", () => {
     return server
   })
 
-  it.live("lets the event loop run, and shows other parts of the server only its complete result", () =>
-    Effect.gen(function*() {
-      for (const command of [write(remove(all)), { _tag: "RevokeLease", lease: 5 }] satisfies Array<StoreCommand>) {
-        const server = yield* filled()
-        const { changes } = server.local
-        const before = changes.endPosition
-        const seen = new Set<number>()
-        let [turns, isRunning] = [0, true]
-        const turn = (): void => {
-          turns++
-          seen.add(changes.endPosition - before)
-          seen.add(changes.positionAfter(changes.revision + 1) - before)
-          if (isRunning) setImmediate(turn)
+  it.live(
+    "lets the event loop run, and shows other parts of the server only its complete result",
+    () =>
+      Effect.gen(function*() {
+        for (const command of [write(remove(all)), { _tag: "RevokeLease", lease: 5 }] satisfies Array<StoreCommand>) {
+          const server = yield* filled()
+          const { changes } = server.local
+          const before = changes.endPosition
+          const seen = new Set<number>()
+          let [turns, isRunning] = [0, true]
+          const turn = (): void => {
+            turns++
+            seen.add(changes.endPosition - before)
+            seen.add(changes.positionAfter(changes.revision + 1) - before)
+            if (isRunning) setImmediate(turn)
+          }
+          setImmediate(turn)
+          yield* server.execute(command)
+          isRunning = false
+          assert.isAbove(turns, 10)
+          assert.deepStrictEqual([...seen], [0])
+          assert.strictEqual(changes.endPosition - before, keys)
+          assert.strictEqual((yield* described(server)).keys, 0)
         }
-        setImmediate(turn)
-        yield* server.execute(command)
-        isRunning = false
-        assert.isAbove(turns, 10)
-        assert.deepStrictEqual([...seen], [0])
-        assert.strictEqual(changes.endPosition - before, keys)
-        assert.strictEqual((yield* described(server)).keys, 0)
-      }
-    }))
+      }),
+    { tags: "slow" }
+  )
 
   it.effect("leaves the store unchanged if its last part fails", () =>
     Effect.gen(function*() {

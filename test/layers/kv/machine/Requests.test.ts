@@ -187,8 +187,11 @@ const check = Effect.fnUntraced(function*(seed: number) {
 })
 
 describe("the coordination store", () => {
-  it.effect("gives the results of a simple model, and has the same state after a start from any snapshot", () =>
-    Effect.forEach(Array.from({ length: 80 }, (_, i) => i + 1), check, { discard: true }))
+  it.effect(
+    "gives the results of a simple model, and has the same state after a start from any snapshot",
+    () => Effect.forEach(Array.from({ length: 80 }, (_, i) => i + 1), check, { discard: true }),
+    { tags: "slow" }
+  )
 })
 
 /** Creates a store with the keys "a" and "b", and attaches "b" to lease 7. The next entry is 4. */

@@ -247,7 +247,7 @@ describe("a right for one name", () => {
         const { store } = yield* program(token, `cluster:${spelled}`)
         assert.strictEqual(yield* whileTimePasses(as(store)(said)), token)
       }
-    }))
+    }), { tags: "slow" })
 
   it.effect("is all that a state machine needs", () =>
     Effect.gen(function*() {

@@ -38,7 +38,7 @@ describe("the memory of values", () => {
     }
   })
 
-  it("frees pages in which few values are left, and keeps every value", () => {
+  it("frees pages in which few values are left, and keeps every value", { tags: "slow" }, () => {
     const state = new State()
     const cold = 3000
     const text = (n: number) => `${n} `.padEnd(1000, "x")
@@ -57,7 +57,7 @@ describe("the memory of values", () => {
     for (const [expected, stored] of kept) assert.strictEqual(textOf(stored), expected)
   })
 
-  it("frees pages while keys are deleted, although a few values are left in most of them", () => {
+  it("frees pages while keys are deleted, although a few values are left in most of them", { tags: "slow" }, () => {
     const state = new State()
     const keys = 40_000
     // Long values have no unused bytes, and don't permit any elsewhere.
@@ -69,7 +69,7 @@ describe("the memory of values", () => {
     assert.isBelow(state.values.heldBytes, 18 << 20)
   })
 
-  it("frees pages soon if the store once had many more keys", () => {
+  it("frees pages soon if the store once had many more keys", { tags: "slow" }, () => {
     const state = new State()
     const former = 400_000
     for (let n = 0; n < former; n++) put(state, `former-${n}`, "", n + 1)

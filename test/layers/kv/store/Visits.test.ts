@@ -187,7 +187,7 @@ describe("a long query", () => {
           })
       })
       assert.deepStrictEqual([copies.length, kept], [2, [false, false]])
-    }))
+    }), { tags: "slow" })
 
   it.effect("for a lease finds none that has ended before its keys are read", () =>
     Effect.gen(function*() {

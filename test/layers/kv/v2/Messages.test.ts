@@ -168,7 +168,7 @@ describe("the encoding of the coordination store", () => {
         assert.isTrue(Exit.hasDies(yield* Effect.exit(damaged)))
       }
       assert.isUndefined(codecs.answer.decodeLong?.(codecs.answer.encode({ _tag: "NotLeading" })))
-    }))
+    }), { tags: "slow" })
 
   it("stays as it is, because logs contain commands", () => {
     const put: StoreCommand = {

@@ -38,5 +38,5 @@ describe("100,000 changes of one revision", () => {
       }
       assert.deepStrictEqual(changes(), watches.map(() => 100_000))
       assert.isBelow(most, 10_000)
-    }))
+    }), { tags: "slow" })
 })

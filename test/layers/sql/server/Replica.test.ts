@@ -206,7 +206,7 @@ describe("a snapshot", () => {
       assert.isFalse(yield* grows(5))
       assert.strictEqual(yield* rowsOf(content), "23")
       assert.isTrue(yield* grows(6))
-    }))
+    }), { tags: "slow" })
 
   it.effect("holds back no checkpoints if it has failed before its stream", () =>
     Effect.gen(function*() {

@@ -84,5 +84,5 @@ describe("a node with a database", () => {
       yield* whileTimePasses(Effect.flip(cluster.node("n1").takeSnapshot))
       yield* whileTimePasses(shop.run(`insert into t values ${Array(17).fill("(zeroblob(1e6))").join()}`))
       assert.isAbove(size(), 17e6)
-    }))
+    }), { tags: "slow" })
 })

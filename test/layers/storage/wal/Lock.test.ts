@@ -198,7 +198,8 @@ describe("StorageFile's lock", () => {
         const opened = yield* Effect.forkChild(reopen(layerOf(directory)), { startImmediately: true })
         yield* ended(outside)
         yield* passTimeUntil(Fiber.join(opened))
-      })
+      }),
+    { tags: "slow" }
   )
 
   it.effect.skipIf(Process.platform !== "linux")(
@@ -219,7 +220,8 @@ describe("StorageFile's lock", () => {
         const isFree = () => spawnSync("flock", ["-n", file, "true"]).status === 0
         yield* session(layerOf(directory), () => Effect.sync(() => assert.isFalse(isFree())))
         assert.isTrue(isFree())
-      })
+      }),
+    { tags: "slow" }
   )
 })
 

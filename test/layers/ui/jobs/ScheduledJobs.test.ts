@@ -58,7 +58,7 @@ describe("scheduled jobs", () => {
       yield* post("/ui/jobs/resume", { name })
       yield* TestClock.adjust("2 seconds")
       assert.strictEqual((yield* get<ScheduledJobRuns>("/ui/jobs/runs", { name })).json.job?.dueMs, null)
-    }))
+    }), { tags: "slow" })
 
   it.effect("deletes a job, and says so if it is gone", () =>
     Effect.gen(function*() {
