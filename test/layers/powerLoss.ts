@@ -72,11 +72,18 @@ class Disk {
 const written = (bytes: Buffer, change: Change & { readonly _tag: "Write" }): Buffer =>
   applyChange(new Map([[change.name, bytes]]), change).get(change.name) ?? bytes
 
-/** Returns the first half of a write, for a power loss in the middle of it. */
-const halfOf = (change: Change & { readonly _tag: "Write" }): Change => ({
-  ...change,
-  bytes: change.bytes.subarray(0, change.bytes.length >> 1)
-})
+const sectorBytes = 512
+
+/**
+ * Returns the first half of a write, for a power loss in the middle of it. Zeros end with a sector,
+ * because they erase a torn record, and a sector has either its old or its new bytes.
+ */
+const halfOf = (change: Change & { readonly _tag: "Write" }): Change => {
+  const { bytes, position } = change
+  const half = bytes.length >> 1
+  const length = bytes.some((byte) => byte !== 0) ? half : Math.max(0, half - (position + half) % sectorBytes)
+  return { ...change, bytes: bytes.subarray(0, length) }
+}
 
 /**
  * The state of the disk after a crash that follows the first `changes` of a run. The last of them
