@@ -1,12 +1,12 @@
 import { BaseSequencer, type TestSpecification } from "vitest/node"
 
-/** These files take a minute or more. */
+/** These files take longest. */
 const longest = [
   "test/installed.test.ts",
   "test/docs/pages.test.ts",
-  "test/model/model.test.ts",
-  "test/package.test.ts",
   "test/chaos/chaos.test.ts",
+  "test/processes/queueUpgrade.test.ts",
+  "test/processes/rollingUpgrade.test.ts",
   "test/simulation/simulation.test.ts"
 ]
 

@@ -211,7 +211,7 @@ describe("installed in an empty project", () => {
       // The declarations of Drizzle import drivers that are not installed.
       yield* run(folder, join(root, "node_modules/.bin/tsc"), ["--types", "node", "--skipLibCheck"])
       assert.match(yield* run(folder, "node", ["libraries.ts"], yield* servedUrl), /^tea jam, 2 jobs$/m)
-    })), 300_000)
+    })), { tags: "long/package", timeout: 300_000 })
 
   for (const effect of [newest, oldest]) {
     it.live(

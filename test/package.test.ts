@@ -31,17 +31,21 @@ describe("the package", () => {
     assert.deepStrictEqual(others.map((message) => formatMessage(message, pkg, { color: false })), [])
   })
 
-  it("has types for each module when imported as an ES module", { timeout: 300_000 }, async () => {
-    const analysis = await checkPackage(createPackageFromTarballData(new Uint8Array(tarball)))
-    assert.ok(analysis.types !== false)
-    // The package does not support CommonJS or module resolution without `exports`; the tool calls
-    // that `esm-only`.
-    const unserved = new Set(["node10", "node16-cjs"])
-    const problems = analysis.problems.filter((problem) =>
-      !("resolutionKind" in problem && unserved.has(problem.resolutionKind))
-    )
-    assert.deepStrictEqual(problems, [])
-  })
+  it(
+    "has types for each module when imported as an ES module",
+    { tags: "long/package", timeout: 300_000 },
+    async () => {
+      const analysis = await checkPackage(createPackageFromTarballData(new Uint8Array(tarball)))
+      assert.ok(analysis.types !== false)
+      // The package does not support CommonJS or module resolution without `exports`; the tool calls
+      // that `esm-only`.
+      const unserved = new Set(["node10", "node16-cjs"])
+      const problems = analysis.problems.filter((problem) =>
+        !("resolutionKind" in problem && unserved.has(problem.resolutionKind))
+      )
+      assert.deepStrictEqual(problems, [])
+    }
+  )
 
   it("contains all sources that its source maps name", () => {
     const maps = packed.files.filter((file) => file.endsWith(".map"))

@@ -1,7 +1,7 @@
 /**
  * Tests the pages that `npm run docs:api` writes from the output of `npm run build`.
  *
- * @module-tag slow
+ * @module-tag long/package
  */
 import { assert, beforeAll, describe, it } from "@effect/vitest"
 import * as ApiReference from "./ApiReference.ts"

@@ -15,8 +15,11 @@ const simulate = (...flags: ReadonlyArray<string>) => ["test/simulation/main.ts"
 export const parts: ReadonlyArray<Part> = [
   {
     name: "model",
-    about: "the large bounds of the model",
-    commands: named.filter(({ inTests }) => !inTests).map(({ name }) => ["test/model/main.ts", "--bound", name])
+    about: "all bounds of the model",
+    commands: [
+      ...tagged("long/model"),
+      ...named.filter(({ inTests }) => !inTests).map(({ name }) => ["test/model/main.ts", "--bound", name])
+    ]
   },
   {
     name: "seeds",
@@ -33,5 +36,9 @@ export const parts: ReadonlyArray<Part> = [
   { name: "etcd", about: "etcd's own tests", commands: tagged("long/etcd") },
   { name: "upgrades", about: "upgrades from the releases before the latest", commands: tagged("long/upgrades") },
   { name: "faults", about: "long runs with faults and load", commands: tagged("long/faults") },
-  { name: "package", about: "the package with the oldest Effect, and its build", commands: tagged("long/package") }
+  {
+    name: "package",
+    about: "the types of the package, its build, and the oldest Effect",
+    commands: tagged("long/package")
+  }
 ]

@@ -77,7 +77,7 @@ export interface Bounds extends Readonly<Record<Budget | Limit, number>> {
   readonly begins: "new" | "new, by the clock" | "led"
   /** The sometimes-properties that the search must reach within the bound. */
   readonly sometimes: ReadonlyArray<Sometimes>
-  /** Includes the bound in `npm run test:slow`. `npm run test:long` searches the others. */
+  /** True for a small bound, which takes seconds. `model.test.ts` searches these. */
   readonly inTests: boolean
 }
 

@@ -1,6 +1,6 @@
 /**
- * The named bounds. Those of `npm run test:slow` come first and take seconds each. The others take
- * up to some minutes.
+ * The named bounds. The small ones come first and take seconds each. The others take up to some
+ * minutes.
  */
 import { type Bounds, custom } from "./bound.ts"
 import { membershipBounds } from "./membershipBounds.ts"

@@ -31,7 +31,7 @@ const usage = `Usage: node test/model/main.ts [options]
   --json               prints the result as one JSON document at the end
   --help
 
-Without a bound and without any of its parts it searches those that npm run test:slow does.
+Without a bound and without any of its parts it searches the small bounds.
 `
 
 class Misuse extends Error {}

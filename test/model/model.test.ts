@@ -17,9 +17,13 @@ const bound = (name: string): Bounds => {
 
 const reached = (result: Result): ReadonlyArray<string> => sometimes.filter((name) => result.sometimes[name] > 0)
 
+/** `npm run test:all` has these bounds, one or two for each subject. */
+const sample = ["elections", "crashes", "lost-snapshots", "reads", "removals-crashes"]
+
 describe("every state within the bound", () => {
   for (const bounds of named.filter((bounds) => bounds.inTests)) {
-    it(`${bounds.name}: ${bounds.about}`, { tags: "slow", timeout: 120_000 }, () => {
+    const tags = sample.includes(bounds.name) ? "slow" : "long/model"
+    it(`${bounds.name}: ${bounds.about}`, { tags, timeout: 120_000 }, () => {
       const result = explore(bounds)
       assert.strictEqual(result.violation, undefined, result.violation?.trace.join("\n"))
       assert.deepStrictEqual(result.missing, [])
@@ -31,6 +35,7 @@ describe("every state within the bound", () => {
 
   it("every named bound can be searched, and every sometimes-property belongs to one", () => {
     assert.deepStrictEqual(named.flatMap(problems), [])
+    assert.deepStrictEqual(sample.filter((name) => !bound(name).inTests), [])
     const asked = new Set(named.flatMap((bounds) => bounds.sometimes))
     assert.deepStrictEqual(sometimes.filter((name) => !asked.has(name)), [])
     assert.strictEqual(new Set(named.map((bounds) => bounds.name)).size, named.length)
@@ -175,7 +180,7 @@ describe("a core that is broken on purpose", () => {
   for (const [bug, name, invariants, property, states] of caught) {
     it(
       `${bug}: ${property}${invariants === true ? "" : ", seen from outside"}`,
-      { tags: "slow", timeout: 120_000 },
+      { tags: states <= 5000 ? "slow" : "long/model", timeout: 120_000 },
       () => {
         const result = explore(bound(name), { ...plantedBugs[bug], invariants: invariants === true })
         assert.strictEqual(result.violation?.property, property)
@@ -187,7 +192,7 @@ describe("a core that is broken on purpose", () => {
   }
 
   for (const [bug, name, situation] of missed) {
-    it(`${bug}: never, ${situation}`, { tags: "slow", timeout: 120_000 }, () => {
+    it(`${bug}: never, ${situation}`, { tags: "long/model", timeout: 120_000 }, () => {
       const result = explore(bound(name), plantedBugs[bug])
       assert.strictEqual(result.violation, undefined)
       assert.deepStrictEqual(result.missing, [situation])

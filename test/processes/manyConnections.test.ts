@@ -2,7 +2,7 @@
  * The test of `npm run connections`, with fewer connections and with timeouts that suit a busy
  * machine.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -2,7 +2,7 @@
  * Runs the service of `examples/signups.ts` as three processes. Kills their leader while jobs run,
  * and then replaces all processes one after the other, as a deployment does.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, layer } from "@effect/vitest"
 import * as Effect from "effect/Effect"

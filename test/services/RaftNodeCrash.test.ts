@@ -145,5 +145,5 @@ describe("a node that crashes at any write boundary violates nothing", () => {
             StorageFile.layer({ directory: join(root, nodeId), clusterId: "test", nodeId, segmentBytes: 64 << 10 })
         )
       }))
-    ).pipe(Effect.provideService(References.MinimumLogLevel, "Error")), { tags: "slow", timeout: 180_000 })
+    ).pipe(Effect.provideService(References.MinimumLogLevel, "Error")), { tags: "long/faults", timeout: 180_000 })
 })

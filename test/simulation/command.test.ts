@@ -1,7 +1,7 @@
 /**
  * Tests `npm run simulate` as a process: its output, the files that it writes, and its exit codes.
  *
- * @module-tag slow
+ * @module-tag long/seeds
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

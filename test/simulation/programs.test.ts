@@ -24,7 +24,7 @@ describe("programs on a simulated cluster", () => {
 })
 
 describeWith(["the git history"], "programs of releases and of this version", () => {
-  it("share a queue", { tags: "slow", timeout: 120_000 }, async () => {
+  it("share a queue", { tags: "long/seeds", timeout: 120_000 }, async () => {
     const options = await Programs.withReleasedQueues()
     assertHeld(Programs.hunt(seedsFrom(1, 40), { ...options, shrink: false }))
     // The places of jobs have a number that counts in the whole process.

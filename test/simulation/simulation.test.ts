@@ -28,10 +28,6 @@ describe("simulated clusters under faults", () => {
     assert.strictEqual(hunted.runs, keptSeeds.length)
   })
 
-  it("the first 20 seeds break no property", { tags: "slow" }, () => {
-    assertHeld(Simulation.hunt(workload, { seeds: Array.from({ length: 20 }, (_, i) => 1 + i) }))
-  })
-
   it(
     "the first 150 seeds break no property, and enough happens in them",
     { tags: "long/seeds", timeout: 240_000 },
