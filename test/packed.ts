@@ -2,9 +2,11 @@
  * Packs the build, as `npm publish` would. All files of a run of Vitest share one package.
  */
 import { execFileSync } from "node:child_process"
-import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs"
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
+import type { TestProject } from "vitest/node"
+import { renameOnce } from "./renameOnce.ts"
 
 const root = resolve(import.meta.dirname, "..")
 
@@ -17,8 +19,9 @@ export interface Packed {
 }
 
 /** Vitest calls this before it starts the workers, and the returned function at the end. */
-export const setup = (): () => void => {
+export const setup = (project: TestProject): () => void => {
   const folder = process.env["TEST_PACKAGES"] = mkdtempSync(join(tmpdir(), "titan-packed-"))
+  project.onTestsRerun(() => rmSync(join(folder, "package"), { recursive: true, force: true }))
   return () => rmSync(folder, { recursive: true, force: true })
 }
 
@@ -31,7 +34,7 @@ const packInto = (folder: string): void => {
   const args = ["pack", "--json", "--ignore-scripts", "--pack-destination", unfinished]
   const printed = execFileSync("npm", args, { cwd: root, stdio: ["ignore", "pipe", "ignore"] })
   writeFileSync(join(unfinished, "printed.json"), printed)
-  if (!existsSync(folder)) renameSync(unfinished, folder)
+  renameOnce(unfinished, folder)
 }
 
 export const pack = (): Packed => {

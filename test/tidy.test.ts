@@ -135,7 +135,7 @@ describe("the tree is tidy", () => {
     assertNone(linesWhere([...others, "package-lock.json"], (line) => /\/work\/|registry\.[a-z]+\.[a-z]+/.test(line)))
   })
 
-  it("a test skips itself only on other platforms, or if `CI` is not set", () => {
+  it("a test skips itself only on other platforms; use `describeWith` if it needs a tool", () => {
     const tests = code.filter((file) => file.endsWith(".test.ts") && file !== "test/tidy.test.ts")
     const skips = /\b(?:skipIf|runIf)\((?![pP]rocess\.platform |isCi \|\| )|\bskip(?:\(|: )/
     assertNone(linesWhere(tests, (line) => skips.test(line)))

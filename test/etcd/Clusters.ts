@@ -39,4 +39,6 @@ export const layer: Layer.Layer<Clusters> = Layer.effect(
 )
 
 /** The clusters that can run here. Tests with etcd show that the tests themselves are right. */
-export const present: ReadonlyArray<"titan" | "etcd"> = Tools.isMissing("etcd") ? ["titan"] : ["titan", "etcd"]
+export const present: ReadonlyArray<"titan" | "etcd"> = !Tools.isCi && Tools.isMissing("etcd")
+  ? ["titan"]
+  : ["titan", "etcd"]

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import { spawn } from "node:child_process"
 import { once } from "node:events"
-import { resolve } from "node:path"
+import * as Tools from "../tools/Tools.ts"
 import { type Part, parts } from "./parts.ts"
 
 const usage = `Usage: npm run test:long [-- PART…]
@@ -19,7 +19,7 @@ const timeSince = (startMs: number): string => `${((performance.now() - startMs)
 const run = async (args: ReadonlyArray<string>, isAlone: boolean): Promise<boolean> => {
   const startMs = performance.now()
   const child = spawn(process.execPath, args, {
-    cwd: resolve(import.meta.dirname, "../.."),
+    cwd: Tools.root,
     // A part must not pass because its tests have skipped themselves.
     env: { ...process.env, CI: "true" },
     stdio: isAlone ? "inherit" : "pipe"
@@ -40,16 +40,23 @@ const runPart = Effect.fnUntraced(function*({ about, commands, name }: Part) {
   return { name, isPassed: results.every(Boolean), time: timeSince(startMs) }
 })
 
-const names = process.argv.slice(2)
+// Without `--`, npm keeps a flag such as `--model` for itself, and all parts would run.
+const keptByNpm = parts.filter(({ name }) => `npm_config_${name}` in process.env).map(({ name }) => `--${name}`)
+const names = [...keptByNpm, ...process.argv.slice(2)]
 const unknown = names.filter((name) => !parts.some((part) => part.name === name))
+const chosen = parts.filter(({ name }) => names.length === 0 || names.includes(name))
+const missing = [...new Set(chosen.flatMap(({ needs = [] }) => needs))].filter(Tools.isMissing)
 
 if (names.includes("--help")) {
   process.stdout.write(usage)
 } else if (unknown.length > 0) {
   process.stderr.write(`There is no part ${unknown.join(", ")}.\n${usage}`)
   process.exitCode = 2
+} else if (missing.length > 0) {
+  process.stderr.write(`Nothing was run. This check ${Tools.advice(missing)}\n`)
+  process.exitCode = 1
 } else {
-  const chosen = parts.filter(({ name }) => names.length === 0 || names.includes(name))
+  print(`Runs ${chosen.map(({ name }) => name).join(", ")}.`)
   const results = await Effect.runPromise(Effect.forEach(chosen, runPart))
   print("")
   for (const { isPassed, name, time } of results) print(`${isPassed ? "passed" : "FAILED"}  ${name} [${time}]`)

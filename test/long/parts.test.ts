@@ -24,4 +24,17 @@ describe("npm run test:long", () => {
     assert.deepStrictEqual([status, stdout], [2, ""])
     assert.match(stderr, /^There is no part modle\.\n[^]*\n {2}model /)
   })
+
+  it("fails at once if a tool of a part is missing", { tags: "slow" }, () => {
+    const args = [join(import.meta.dirname, "main.ts"), "upgrades"]
+    const { status, stderr } = spawnSync(process.execPath, args, {
+      encoding: "utf8",
+      env: { PATH: "" },
+      timeout: 30_000
+    })
+    assert.deepStrictEqual([status, stderr], [
+      1,
+      "Nothing was run. This check needs the git history: run npm run test:tools\n"
+    ])
+  })
 })

@@ -1,9 +1,12 @@
 /** The parts of `npm run test:long`. `CONTRIBUTING.md` says which change needs which. */
 import { named } from "../model/bounds.ts"
+import type * as Tools from "../tools/Tools.ts"
 
 export interface Part {
   readonly name: string
   readonly about: string
+  /** Without these tools, the tests of the part would not be declared, and it would pass. */
+  readonly needs?: ReadonlyArray<Tools.Name>
   /** The arguments of `node` for each command. Two commands run at a time. */
   readonly commands: ReadonlyArray<ReadonlyArray<string>>
 }
@@ -15,7 +18,7 @@ const simulate = (...flags: ReadonlyArray<string>) => ["test/simulation/main.ts"
 export const parts: ReadonlyArray<Part> = [
   {
     name: "model",
-    about: "all bounds of the model",
+    about: "the bounds of the model that test:all leaves out",
     commands: [
       ...tagged("long/model"),
       ...named.filter(({ inTests }) => !inTests).map(({ name }) => ["test/model/main.ts", "--bound", name])
@@ -24,6 +27,7 @@ export const parts: ReadonlyArray<Part> = [
   {
     name: "seeds",
     about: "many seeds of each simulation",
+    needs: ["the git history"],
     commands: [
       ...tagged("long/seeds"),
       simulate("--first", "151", "--seeds", "350"),
@@ -33,8 +37,18 @@ export const parts: ReadonlyArray<Part> = [
     ]
   },
   { name: "canaries", about: "all canaries", commands: [["test/canaries/main.ts"]] },
-  { name: "etcd", about: "etcd's own tests", commands: tagged("long/etcd") },
-  { name: "upgrades", about: "upgrades from the releases before the latest", commands: tagged("long/upgrades") },
+  {
+    name: "etcd",
+    about: "etcd's own tests, and more comparisons with etcd",
+    needs: ["etcd", "Go", "etcd's sources"],
+    commands: tagged("long/etcd")
+  },
+  {
+    name: "upgrades",
+    about: "upgrades from the releases before the latest",
+    needs: ["the git history"],
+    commands: tagged("long/upgrades")
+  },
   { name: "faults", about: "long runs with faults and load", commands: tagged("long/faults") },
   {
     name: "package",

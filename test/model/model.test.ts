@@ -17,7 +17,7 @@ const bound = (name: string): Bounds => {
 
 const reached = (result: Result): ReadonlyArray<string> => sometimes.filter((name) => result.sometimes[name] > 0)
 
-/** `npm run test:all` has these bounds, one or two for each subject. */
+/** `npm run test:all` searches these bounds. */
 const sample = ["elections", "crashes", "lost-snapshots", "reads", "removals-crashes"]
 
 describe("every state within the bound", () => {

@@ -4,11 +4,12 @@
 import * as Effect from "effect/Effect"
 import { execFile } from "node:child_process"
 import { createHash } from "node:crypto"
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync } from "node:fs"
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
 import { promisify } from "node:util"
 import { levelMax } from "../../src/layers/kv/v2/Messages.ts"
+import { renameOnce } from "../renameOnce.ts"
 
 export interface Version {
   readonly name: string
@@ -24,7 +25,8 @@ export interface Release extends Version {
 
 const root = resolve(import.meta.dirname, "../..")
 
-const dependencies = createHash("sha256").update(readFileSync(join(root, "package-lock.json"))).digest("hex")
+const installed = readFileSync(join(root, "node_modules/.package-lock.json"))
+const dependencies = createHash("sha256").update(installed).digest("hex")
 
 /** The builds outlast `npm ci`. They bundle the dependencies, so other versions get new ones. */
 const cache = join(root, ".cache/releases", dependencies.slice(0, 12))
@@ -69,8 +71,7 @@ const compile = async ({ commit, directory }: Release): Promise<void> => {
     await run(join(root, "node_modules/.bin/tsc"), ["-p", "tsconfig.build.json", ...onlyCode], { cwd })
     if (existsSync(join(cwd, "bundle.ts"))) await run(process.execPath, ["bundle.ts"], { cwd })
     for (const name of ["package.json", "dist"]) cpSync(join(cwd, name), join(built, name), { recursive: true })
-    // Another test may have built the release meanwhile.
-    if (!existsSync(directory)) renameSync(built, directory)
+    renameOnce(built, directory)
   } finally {
     for (const path of [cwd, built]) rmSync(path, { recursive: true, force: true })
   }

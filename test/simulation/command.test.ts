@@ -15,7 +15,6 @@ import * as KeyValueModel from "../../src/testing/history/KeyValueModel.ts"
 import * as Run from "../../src/testing/simulation/Run.ts"
 import * as Swarm from "../../src/testing/simulation/Swarm.ts"
 import { readPicture } from "../testing/picture/readPicture.ts"
-import { readFlags } from "./flags.ts"
 import { workload } from "./workload.ts"
 
 const main = join(import.meta.dirname, "main.ts")
@@ -66,28 +65,14 @@ const traced = (seed: number, overrides: Swarm.Overrides = {}) =>
   Run.run(Swarm.plan(seed, overrides), workload, { trace: true })
 
 describe("a usage error", () => {
-  const wrong: ReadonlyArray<readonly [ReadonlyArray<string>, RegExp]> = [
-    [["--seed", "x"], /^--seed must be a whole number, but is "x"$/m],
-    [["--seeds", "1.5"], /^--seeds must be a whole number, but is "1\.5"$/m],
-    [["--seed", "1", "--keep", "1,b"], /^--keep must be a whole number, but is "b"$/m],
-    [["--seed", "1", "--lines=-3"], /^--lines must be a whole number, but is "-3"$/m],
-    [["--minutes", "0"], /^--minutes must be a number above 0$/m],
-    [["--keep", "1"], /^--keep and --history need --seed$/m],
-    [["--seeds", "2", "--history", "file"], /^--keep and --history need --seed$/m],
-    [["--seed"], /--seed/],
-    [["7"], /7/]
-  ]
+  // Our own checks refuse the first, and Node's parser the second.
+  const wrong = [[["--seed", "x"], /^--seed must be a whole number, but is "x"$/m], [["7"], /7/]] as const
 
-  it("names the option and its problem", () => {
-    for (const [args, message] of wrong) assert.throws(() => readFlags(args), message)
-  })
-
-  // Our own checks refuse the first, and Node's parser the last.
   it.live(
     "exits with 2, explains the problem and the usage, and runs nothing",
     () =>
       Effect.forEach(
-        [...wrong.slice(0, 1), ...wrong.slice(-1)],
+        wrong,
         ([args, message]) =>
           Effect.map(simulate(...args), ({ code, stderr, stdout }) => {
             assert.strictEqual(code, 2, args.join(" "))

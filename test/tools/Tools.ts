@@ -6,6 +6,9 @@ import { releases } from "../processes/releases.ts"
 
 export const root = resolve(import.meta.dirname, "../..")
 
+/** True if no test may skip itself. */
+export const isCi: boolean = !["", "false", "0"].includes(process.env["CI"] ?? "")
+
 /** The folder into which `install.ts` puts packages of npm. */
 export const npmFolder = join(root, ".cache/tools")
 

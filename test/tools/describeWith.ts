@@ -1,9 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Tools from "./Tools.ts"
 
-/** True if no test may skip itself. */
-export const isCi: boolean = !["", "false", "0"].includes(process.env["CI"] ?? "")
-
 /**
  * Declares tests that need tools. If one is missing, a single test takes their place. It fails with
  * the variable `CI`, and is skipped without it.
@@ -12,6 +9,6 @@ export const describeWith = (tools: ReadonlyArray<Tools.Name>, title: string, te
   const missing = tools.filter(Tools.isMissing)
   describe(title, () => {
     if (missing.length === 0) return tests()
-    it.runIf(isCi)(Tools.advice(missing), () => assert.fail(`This test ${Tools.advice(missing)}`))
+    it.runIf(Tools.isCi)(Tools.advice(missing), () => assert.fail(`This test ${Tools.advice(missing)}`))
   })
 }

@@ -18,11 +18,14 @@ const run = (command: string, ...args: ReadonlyArray<string>): void => {
 const apt = (...args: ReadonlyArray<string>): void => {
   const command = ["DEBIAN_FRONTEND=noninteractive", "apt-get", "-q", ...args]
   if (process.getuid?.() === 0) run("env", ...command)
-  else run("sudo", "env", ...command)
+  else run("sudo", ...Tools.isCi ? ["--non-interactive"] : [], "env", ...command)
 }
 
 const flags = process.argv.slice(2)
-if (flags.some((flag) => flag !== "--long")) fail("Usage: npm run test:tools [-- --long]", 2)
+// Without `--`, npm keeps the flag for itself.
+if (flags.some((flag) => flag !== "--long") || "npm_config_long" in process.env) {
+  fail("Usage: npm run test:tools [-- --long]", 2)
+}
 
 const tools: ReadonlyArray<readonly [string, Tools.Tool]> = Object.entries(Tools.all)
 const missing = () => tools.filter(([, { find, isLong }]) => (flags.includes("--long") || !isLong) && !find())

@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { spawnSync } from "node:child_process"
 import { join } from "node:path"
-import { isCi } from "../../tools/describeWith.ts"
+import { isCi } from "../../tools/Tools.ts"
 
 const source = join(import.meta.dirname, "../../../src/cli/server/Collector.ts")
 
