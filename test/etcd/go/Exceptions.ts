@@ -130,6 +130,10 @@ export const differ: ReadonlyArray<Exception> = [
     reason: "changes the URLs of a member, but a server of Titan announces its own",
     tests: ["TestMemberUpdate"]
   },
+  {
+    reason: "cuts a connection between the confirmation of a watch and its earlier changes, which Titan sends at once",
+    tests: ["TestWatchResumeInitRev"]
+  },
   { reason: "grants a lease with a negative id", tests: ["TestV3LeaseNegativeID"] },
   { reason: "raises an alarm, but only Titan's servers do that", tests: ["TestV3AlarmDeactivate"] }
 ]
