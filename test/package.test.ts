@@ -37,8 +37,8 @@ describe("the package", () => {
     async () => {
       const analysis = await checkPackage(createPackageFromTarballData(new Uint8Array(tarball)))
       assert.ok(analysis.types !== false)
-      // The package does not support CommonJS or module resolution without `exports`; the tool calls
-      // that `esm-only`.
+      // The package does not support CommonJS or module resolution without `exports`; the tool
+      // calls that `esm-only`.
       const unserved = new Set(["node10", "node16-cjs"])
       const problems = analysis.problems.filter((problem) =>
         !("resolutionKind" in problem && unserved.has(problem.resolutionKind))
