@@ -30,11 +30,11 @@ const within: ReadonlyArray<readonly [id: string, bound: string, property: RegEx
   ["L2a", "crashes", /^State Machine Safety/],
   ["L2b", "elections", /^commitIndex <= lastLogIndex/],
   ["L2d", "figure-8", /^State Machine Safety/],
-  ["L3a", "crashes", /^a commit is on the disks of a majority \(rule L6\)/],
+  ["L3a", "crashes", /^a committed entry stays on the disks of a majority/],
   ["L3c", "crashes", /^a changed log is written \(L6\)/],
   ["L3d", "elections", /^a commit is on the disks of a majority \(rule L6\)/],
   ["L3e", "figure-8", /^Log Matching/],
-  ["L4a", "crashes", /^a commit is on the disks of a majority \(rule L6\)/],
+  ["L4a", "reads", /^a commit is on the disks of a majority \(rule L6\)/],
   ["L4c", "crashes", /^a commit is on the disks of a majority \(rule L6\)/],
   ["L6a", "elections", /^AppendEntriesResponse waits for the disk \(L6, V1\)/],
   ["L6b", "elections", /^a commit is on the disks of a majority \(rule L6\)/],
@@ -65,7 +65,7 @@ const within: ReadonlyArray<readonly [id: string, bound: string, property: RegEx
   ["M7f", "transfers", /^nothing is proposed while leadership is handed over/],
   ["R2f", "crashes", /^a read sees everything committed before it \(rules R1, R2\)/],
   ["U1a", "beginnings", /^a snapshot covers only committed entries/],
-  ["U1b", "beginnings", /^a committed entry stays on the disks of a majority/],
+  ["U1b", "beginnings", /^a snapshot covers only committed entries/],
   ["U1f", "beginnings-terms", /^Leader Completeness/]
 ]
 
