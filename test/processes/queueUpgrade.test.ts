@@ -82,8 +82,8 @@ const wakes = (worker: QueueClient, titan: TitanClient) => {
     for (const [way, add] of Object.entries(ways)) {
       // Below level 3, only workers give turns, and those of level 1 know no groups.
       if (way === "group" && worker.level === 1 && level < 3) continue
-      // From level 3 on, the servers know idle workers without such a key.
-      const isWaiting = async () => Math.min(worker.level, level) >= 3 || await hasKeys("idle")
+      // Workers of level 3 write no such key.
+      const isWaiting = async () => worker.level >= 3 || await hasKeys("idle")
       await until(`${name} is idle`, async () => !await hasKeys("jobs") && await isWaiting())
       await add(way)
       await until(`${name} runs the job "${way}"`, () => ran.length > 0)
