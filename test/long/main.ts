@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import { spawn } from "node:child_process"
 import { once } from "node:events"
 import * as Tools from "../tools/Tools.ts"
-import { type Part, parts } from "./parts.ts"
+import { type Part, parts, vitest } from "./parts.ts"
 
 const usage = `Usage: npm run test:long [-- PART…]
 
@@ -34,9 +34,13 @@ const run = async (args: ReadonlyArray<string>, isAlone: boolean): Promise<boole
 const runPart = Effect.fnUntraced(function*({ about, commands, name }: Part) {
   const startMs = performance.now()
   print(`\n${name}: ${about}`)
-  const results = yield* Effect.forEach(commands, (args) => Effect.promise(() => run(args, commands.length === 1)), {
-    concurrency: 2
-  })
+  const runAll = (some: Part["commands"]) =>
+    Effect.forEach(some, (args) => Effect.promise(() => run(args, some.length === 1)), { concurrency: 2 })
+  // Vitest uses both cores by itself, and its tests have time limits.
+  const results = [
+    ...yield* runAll(commands.filter(([program]) => program === vitest)),
+    ...yield* runAll(commands.filter(([program]) => program !== vitest))
+  ]
   return { name, isPassed: results.every(Boolean), time: timeSince(startMs) }
 })
 

@@ -7,11 +7,13 @@ export interface Part {
   readonly about: string
   /** Without these tools, the tests of the part would not be declared, and it would pass. */
   readonly needs?: ReadonlyArray<Tools.Name>
-  /** The arguments of `node` for each command. Two commands run at a time. */
+  /** The arguments of `node` for each command. Vitest runs alone, and others two at a time. */
   readonly commands: ReadonlyArray<ReadonlyArray<string>>
 }
 
-const tagged = (tag: string) => [["node_modules/vitest/vitest.mjs", "run", "--tags-filter", tag]]
+export const vitest = "node_modules/vitest/vitest.mjs"
+
+const tagged = (tag: string) => [[vitest, "run", "--tags-filter", tag]]
 
 const simulate = (...flags: ReadonlyArray<string>) => ["test/simulation/main.ts", ...flags]
 
