@@ -38,6 +38,7 @@ export {
   type Job,
   type JobEvent,
   JobFailed,
+  JobLost,
   JobNotFound,
   JobRunning,
   type JobState,

@@ -19,6 +19,7 @@ export type Area =
   | "queues"
   | "runs"
   | "semaphores"
+  | "suspects"
   | "turns"
   | "values"
 

@@ -49,15 +49,20 @@ const overdueMs = Effect.fnUntraced(function*(store: Service, { delayed }: Queue
 
 const behindPart = (rest: string): string => `${rest.split("/")[0]}0`
 
+const behindPriority = (rest: string): string => {
+  const [, suspect = "", priority = ""] = /^(!?)([+~]\d{4}-?)?/.exec(rest) ?? []
+  return `${suspect}${priority}:`
+}
+
 const readQueue = Effect.fnUntraced(function*(store: Service, name: string, ageOf: AgeOf) {
   const { isPaused, ...counts } = yield* (yield* JobQueue.make({ name })).counts
   const keys = keysOf(name)
   const revision = counts.waiting === 0 ? Infinity : Math.min(
-    yield* oldestFirst(store, keys.waiting, (rest) => `${/^[+~]\d+-/.exec(rest)?.[0] ?? ""}:`),
+    yield* oldestFirst(store, keys.waiting, behindPriority),
     yield* oldestFirst(store, keys.waitingInGroups, behindPart)
   )
-  // The jobs of dead workers stay among the running ones until there is another worker.
-  const isAbandoned = counts.workers === 0 && counts.running > 0
+  // The jobs of dead workers keep their running keys until there is another worker.
+  const isAbandoned = counts.workers === 0 && counts.waiting > 0
   const abandoned = isAbandoned ? yield* oldestFirst(store, keys.running, behindPart) : Infinity
   const oldestMs = Math.max(
     ageOf(Math.min(revision, abandoned)),

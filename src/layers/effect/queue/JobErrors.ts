@@ -133,6 +133,21 @@ export class JobTimedOut extends Schema.TaggedError<JobTimedOut>()("JobTimedOut"
 }
 
 /**
+ * The reason of a job's `signal` if its worker has lost the job: another worker has taken it over,
+ * or an operator has deleted it.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class JobLost extends Schema.TaggedError<JobLost>()("JobLost", { queue: Schema.String, id: Schema.String }) {
+  override get message(): string {
+    return `this worker has lost ${
+      named(this)
+    }, because its ttl has passed or the job was deleted; stop the work, whose result would be ignored`
+  }
+}
+
+/**
  * Fail with this error, or throw it, if further attempts of a job would fail too, for example
  * because its address is invalid. The job is not tried again.
  *
@@ -180,6 +195,7 @@ export class RetryLater extends Error {
 
 ErrorIdentity.share({
   JobFailed,
+  JobLost,
   JobNotFound,
   JobRunning,
   JobTimedOut,

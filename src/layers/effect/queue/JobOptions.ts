@@ -148,8 +148,8 @@ export const table: ReadonlyArray<Row> = [{
 }, {
   name: "groupLimit",
   type: "integer",
-  takers: ["queue"],
-  text: "Number of jobs of the group that run at the same time; default 1",
+  takers: ["queue", "worker"],
+  text: "Number of jobs of one group that run at the same time; that of a worker replaces that of the jobs; default 1",
   hint: "1"
 }, {
   name: "attempts",

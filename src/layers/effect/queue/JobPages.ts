@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
-import type { QueueKeys } from "../../kv/jobs/QueueKeys.ts"
+import { idIn, type QueueKeys } from "../../kv/jobs/QueueKeys.ts"
 import { decodeOutcome } from "../../kv/jobs/QueueRecords.ts"
 import * as States from "./JobStates.ts"
 
@@ -22,18 +22,19 @@ const inOrder = Effect.fnUntraced(function*(
   after: string | undefined,
   limit: number
 ) {
-  const all = States.prefixes(keys, state)
+  const all = yield* States.prefixesAt(store, keys, state)
   const first = after === undefined ? 0 : all.findIndex((prefix) => after.startsWith(prefix))
-  if (first === -1) return yield* noPosition
+  // The first worker may have come since the last page, or the last one gone.
+  if (first === -1 && after?.startsWith(keys.running) !== true) return yield* noPosition
   const places: Array<States.Place> = []
-  for (const prefix of all.slice(first)) {
+  for (const prefix of all.slice(Math.max(0, first))) {
     for (let more = true, last = after?.startsWith(prefix) ? after : undefined; more && places.length < limit;) {
       // One revision, because a job that gets the turn of its group moves to the other prefix.
       const revision = places[0]?.at
       const position = { ...(last && { after: last }), ...(revision && { revision }) }
       const found = yield* store.range({ prefix }, { ...position, limit, descending: state === "failed" })
       const at = revision ?? found.revision
-      for (const entry of found.items) places.push({ at, state, id: States.idIn(keys, prefix, entry.key), entry })
+      for (const entry of found.items) places.push({ at, state, id: idIn(keys, prefix, entry.key), entry })
       more = found.more
       last = found.items.at(-1)?.key
     }

@@ -16,6 +16,7 @@ import { type Abortable, onlySignal, type Promises, timeLimitReached } from "../
 import { formatOf, type Given } from "../../kv/promise/PromiseTyped.ts"
 import { noticingEnd } from "../../kv/promise/Workload.ts"
 import * as PromiseServices from "../PromiseServices.ts"
+import { JobLost } from "./JobErrors.ts"
 import * as JobEvents from "./JobEvents.ts"
 import type * as JobQueue from "./JobQueue.ts"
 import * as Jobs from "./Jobs.ts"
@@ -59,10 +60,13 @@ export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
  * @category models
  * @since 0.2.0
  */
-export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log" | "finish"> {
+export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log" | "finish" | "isLost"> {
   /** The results of its children, in their order. A child that was removed has `undefined`. */
   readonly children: ReadonlyArray<Json>
-  /** Aborts when the attempt must end: after its time limit, or when the client closes. */
+  /**
+   * Aborts when the attempt must end: after its time limit, when the client closes, or with
+   * `JobLost` when the worker learns that it has lost the job.
+   */
   readonly signal: AbortSignal
   /** Shows others how far the job is, with any value that JSON has. */
   readonly progress: (value: unknown) => Promise<void>
@@ -195,7 +199,7 @@ export const make =
       work: (perform, options) =>
         workUntilClosed({ kind: "jobs of queue", name }, (store, others, signal) => {
           const invalid = typeof perform === "function" ? undefined : "the first argument must be the function to run"
-          const attempt = (payload: A, { finish = () => {}, ...job }: JobQueue.RunningJob) =>
+          const attempt = (payload: A, { finish = () => {}, isLost, ...job }: JobQueue.RunningJob) =>
             Effect.contextWith((context: Context.Context<never>) => {
               const controller = new AbortController()
               const running: RunningJob = {
@@ -204,8 +208,10 @@ export const make =
                 log: (...values) => report(context, job.log(format(...values))),
                 progress: (value) => report(context, job.progress(value))
               }
+              const ownReason = () =>
+                isLost?.() === true ? new JobLost({ queue: name, id: job.id }) : timeLimitReached()
               const ending = Effect.sync(() => ({
-                reason: signal.aborted ? signal.reason : timeLimitReached(),
+                reason: signal.aborted ? signal.reason : ownReason(),
                 isPatient: false
               }))
               const work = () => noticingEnd(running, (given) => perform(payload, given), finish)

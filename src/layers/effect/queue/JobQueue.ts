@@ -17,6 +17,7 @@ import { formatsOf, type JobQueue, makeWith, type Options } from "./Jobs.ts"
 
 export {
   JobFailed,
+  JobLost,
   JobNotFound,
   JobRunning,
   JobTimedOut,

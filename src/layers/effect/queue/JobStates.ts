@@ -8,12 +8,13 @@ import type * as KeyValueClient from "../../kv/Client.ts"
 import { encodeKey } from "../../kv/client/KeyRange.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import { decodeChild, flowKeysOf } from "../../kv/jobs/FlowRecords.ts"
-import { fits, keysOf, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
+import { fits, idIn, keysOf, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
 import {
   decodeEnd,
   decodeFailure,
   decodeOutcome,
   decodeTimed,
+  forRetry,
   keepMsOf,
   readDetail,
   textOf,
@@ -65,7 +66,7 @@ export interface Job<A, B> extends Relatives {
   readonly group: string | undefined
   /** When a delayed job is due, when a running one has begun, or when the job has ended. */
   readonly at: Date | undefined
-  /** The program that runs the job. `undefined` if it has died, or the job does not run. */
+  /** The program that runs the job, or `undefined` if the job does not run. */
   readonly worker: JobWorker | undefined
   /** The latest progress of the running attempt. */
   readonly progress: unknown
@@ -94,20 +95,33 @@ export interface Place {
   readonly entry: KeyValueClient.Entry
 }
 
-export const prefixes = (keys: QueueKeys, state: JobState): ReadonlyArray<string> =>
-  state === "waiting"
-    ? [keys.waiting, keys.waitingInGroups, keys.blocked]
-    : [keys[state === "completed" ? "ended" : state]]
-
-export const idIn = (keys: QueueKeys, prefix: string, key: string): string => {
-  if (prefix === keys.ended) return key.slice(prefix.length)
-  const { id, part } = splitKey(prefix, key)
-  return prefix === keys.waitingInGroups ? splitKey(`${prefix}${part}/`, key).id : id
+/**
+ * Returns the prefixes of the jobs in a state. The servers take jobs from a dead worker only once
+ * there is another one, because the first may return. Until then, they count as waiting.
+ */
+export const prefixes = (keys: QueueKeys, state: JobState, hasWorkers: boolean): ReadonlyArray<string> => {
+  const abandoned = hasWorkers ? [] : [keys.running]
+  if (state === "waiting") return [...abandoned, keys.waiting, keys.waitingInGroups, keys.blocked]
+  return state === "running" && !hasWorkers ? [] : [keys[state === "completed" ? "ended" : state]]
 }
+
+/** Returns true if the queue had a worker at a revision, or has one now. */
+export const hasWorkers = (store: KeyValueClient.Service, keys: QueueKeys, at: number = 0) =>
+  Effect.map(
+    store.range({ prefix: keys.workers }, { countOnly: true, ...(at > 0 && { revision: at }) }),
+    ({ count }) => count > 0
+  )
+
+/** Returns the prefixes of a state at a revision, or now. */
+export const prefixesAt = (store: KeyValueClient.Service, keys: QueueKeys, state: JobState, at: number = 0) =>
+  Effect.map(
+    state === "waiting" || state === "running" ? hasWorkers(store, keys, at) : Effect.succeed(true),
+    (isServed) => prefixes(keys, state, isServed)
+  )
 
 /** Returns the jobs of a queue that had this state at a revision. */
 export const places = (store: KeyValueClient.Service, keys: QueueKeys, state: JobState, at: number = 0) =>
-  Stream.fromIterable(prefixes(keys, state)).pipe(
+  Stream.fromIterableEffect(prefixesAt(store, keys, state, at)).pipe(
     Stream.flatMap((prefix) => {
       const entries = store.scan({ prefix }, at === 0 ? {} : { revision: at })
       return Stream.map(entries, (entry): Place => ({ at, state, id: idIn(keys, prefix, entry.key), entry }))
@@ -217,7 +231,10 @@ export const list = (store: KeyValueClient.Service, keys: QueueKeys, chosen: Rea
  */
 export const find = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
   const found = yield* findKey(store, { _tag: "FindJob", queue: keys.name, id })
-  const state = states.find((one) => prefixes(keys, one).some((prefix) => found?.entry.key.startsWith(prefix)))
+  const isServed = found?.entry.key.startsWith(keys.running) !== true || (yield* hasWorkers(store, keys))
+  const state = states.find((one) =>
+    prefixes(keys, one, isServed).some((prefix) => found?.entry.key.startsWith(prefix))
+  )
   if (found !== undefined && state !== undefined) return { ...found, state, id }
   const { results: [job, ended], revision: at } = yield* readAll(
     store,
@@ -304,19 +321,17 @@ export const changing = (keys: QueueKeys, place: Place, change: Change) => {
   const { at: endedAt = 0, element, ticket } = read(keys, place)
   const moved = ticket === undefined ? [] : operationsOf(keys, at, (moves) => {
     if (change === "remove") return moves.endTurn(id, ticket)
-    const terms = ticket.terms && { ...ticket.terms, declines: undefined }
-    moves.wait(id, { ...ticket, attempts: state === "delayed" ? ticket.attempts : 0, terms })
+    moves.wait(id, { ...forRetry(ticket), attempts: state === "delayed" ? ticket.attempts : 0 })
   })
   const others = [
     state === "failed" && Txn.delete(keys.endOf(id)),
     state === "completed" && ticket !== undefined && Txn.delete(keys.expiringAt(endedAt + keepMsOf(ticket), id)),
     change === "remove" ? Txn.delete(keys.job(id)) : element !== undefined && Txn.put(keys.job(id), element)
   ]
-  return Txn.if(Txn.revision(key).is(revision)).then(
-    Txn.delete(key),
-    ...others.filter((one) => one !== false),
-    ...moved
-  )
+  const changes = [Txn.delete(key), ...others.filter((one) => one !== false)]
+  // Listeners take a job for completed if its running key goes first.
+  const ordered = key.startsWith(keys.running) ? changes.toReversed() : changes
+  return Txn.if(Txn.revision(key).is(revision)).then(...ordered, ...moved)
 }
 
 /** Changes a job that does not run. With `only`, a job in another state counts as missing. */

@@ -15,7 +15,7 @@ import { byteKey } from "../../kv/client/StoreArguments.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import { Moves } from "../../kv/jobs/JobMoves.ts"
 import { keysOf, placeAfter, type QueueKeys } from "../../kv/jobs/QueueKeys.ts"
-import type { Action, Delivery } from "../../kv/v2/JobCommands.ts"
+import type { Action, Bulk, BulkResult, Delivery } from "../../kv/v2/JobCommands.ts"
 import { deliveries, deliveryRequest, type StoreQuery } from "../../kv/v2/Messages.ts"
 import type { LeaderClock } from "../LeaderClock.ts"
 import * as Fallback from "./QueueFallback.ts"
@@ -74,9 +74,11 @@ export const operationsOf = (keys: QueueKeys, revision: number, move: (moves: Mo
   return moves.waiting === 0 ? operations : [...operations, Txn.delete({ prefix: keys.idle })]
 }
 
-/** Returns whether the store has no room for a command. */
-export const isRefused = (error: RequestError): boolean =>
-  error._tag === "TooLarge" || (error._tag === "DiskFull" && error.isStoreFull === true)
+/** Returns true if the store or a quota is full. */
+export const isFull = (error: RequestError): boolean => error._tag === "DiskFull" && error.isStoreFull === true
+
+/** Returns true if the store has no room for a command. */
+export const isRefused = (error: RequestError): boolean => error._tag === "TooLarge" || isFull(error)
 
 const clientOf = (store: KeyValueClient.Service): RaftClient.RaftClient["Service"] | undefined =>
   Reflect.get(store, connection)
@@ -135,6 +137,16 @@ export class QueueAccess {
         return here()
       })
     })
+  }
+
+  /** Returns `undefined` below feature level 4. Earlier servers also refuse it to limited tokens. */
+  sendBulk(bulk: Bulk): Effect.Effect<BulkResult | undefined, RequestError> {
+    const command = { _tag: "Jobs", queue: this.keys.name, timeMs: 0, action: { _tag: "Bulk", ...bulk } } as const
+    return Effect.catchIf(
+      this.#commands?.(command, ["ChangedJobs"]) ?? Effect.undefined,
+      (error) => isTooNew(error) || error._tag === "Unauthorized",
+      () => Effect.undefined
+    )
   }
 
   /** Returns the messages for a worker. Servers below feature level 3 refuse it. */

@@ -24,6 +24,7 @@ type Page = Txn.Page & { readonly revision: number }
 /** One run of the rules. A key that was not read yet counts as missing, and the run is repeated. */
 class Trial implements Keys {
   readonly revision: number
+  readonly level = 2
   readonly #pages: ReadonlyMap<string, Page>
   /** Keys after "=", and prefixes after "<". */
   readonly unread = new Set<string>()
@@ -117,6 +118,7 @@ const split = (action: Action): ReadonlyArray<Action> => {
       return Array.chunksOf(action.jobs, jobsMax).map((jobs) => ({ _tag: "Add", jobs }))
     case "Log":
       return [action]
+    case "Bulk":
     case "Flow":
       // Flows need a leader that follows them. Without flags, the caller knows that.
       return []

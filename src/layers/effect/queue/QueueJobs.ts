@@ -84,16 +84,18 @@ ErrorIdentity.share({ FailedJobNotFound })
 export const countJobs = Effect.fnUntraced(function*(queue: string) {
   const store = yield* KeyValueClient.KeyValueClient
   const keys = yield* makeKeys(queue)
-  const { results: [waiting, running, delayed, failed] } = yield* run(
+  const { results: [waiting, running, delayed, failed, workers] } = yield* run(
     store,
     count(keys.waiting),
     count(keys.running),
     count(keys.delayed),
-    count(keys.failed)
+    count(keys.failed),
+    count(keys.workers)
   )
+  const abandoned = workers.count === 0 ? running.count : 0
   const counts: JobCounts = {
-    waiting: waiting.count,
-    running: running.count,
+    waiting: waiting.count + abandoned,
+    running: running.count - abandoned,
     delayed: delayed.count,
     failed: failed.count
   }

@@ -29,6 +29,7 @@ export interface MemberOptions {
   readonly ttl?: Durations.Input | undefined
   readonly label?: string | undefined
   readonly limit?: Limit | undefined
+  readonly groupLimit?: number | undefined
 }
 
 /** The part of a worker that holds its jobs. */
@@ -126,14 +127,16 @@ export class Membership {
     return this.#queue.clock.elapsedMs < this.#aliveUntilMs
   }
 
-  /** Returns the operations that put the limit of this worker in force. */
+  /** Returns the operations that put the limits of this worker in force. */
   #limiting(id: string): ReadonlyArray<Txn.Operation<unknown>> {
-    const [{ keys }, { limit }] = [this.#queue, this.#options]
-    if (limit === undefined) return []
+    const [{ keys }, { groupLimit, limit }, options] = [this.#queue, this.#options, { lease: this.#lease }]
+    const ofGroups = groupLimit === undefined ? [] : [Txn.put(keys.groupLimitOf(id, groupLimit), "", options)]
+    if (limit === undefined) return ofGroups
     const key = `${keys.limits}${limit.jobs}-${Math.ceil(toMs(limit.per))}`
     return [
       Txn.if(Txn.isMissing(key)).then(Txn.put(key, "")),
-      Txn.put(`${keys.limitedBy(key)}${id}`, "", { lease: this.#lease })
+      Txn.put(`${keys.limitedBy(key)}${id}`, "", options),
+      ...ofGroups
     ]
   }
 
@@ -146,7 +149,7 @@ export class Membership {
     this.#fallbacks = this.#queue.fallbacks
     const host = Txn.put(keys.hostOf(id), `${process.pid} ${hostname()}`, options)
     const join = run(store, Txn.put(keys.worker(id), label, options), host, ...this.#limiting(id))
-    // A full store refuses every put, and needs its workers to become emptier.
+    // The full store of an earlier version refuses every put, and needs its workers to get room.
     yield* Effect.catchIf(join, (error) => this.#hasJoined && isRefused(error), () => Effect.void)
     this.#hasJoined = true
     this.id = id

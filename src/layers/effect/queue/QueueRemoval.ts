@@ -1,5 +1,5 @@
 /**
- * Empties and deletes queues. Short transactions remove one whole job after the other, so that the
+ * Empties and deletes queues. Short commands remove one whole job after the other, so that the
  * servers stay quick, and a call that ends early leaves a queue that works.
  */
 import * as Effect from "effect/Effect"
@@ -9,10 +9,12 @@ import type * as KeyValueClient from "../../kv/Client.ts"
 import { refuseIf } from "../../kv/client/StoreAccess.ts"
 import { flags } from "../../kv/client/StoreArguments.ts"
 import * as Txn from "../../kv/client/Txn.ts"
-import { changeEach, type Changing, total } from "./FailedJobs.ts"
+import { idIn } from "../../kv/jobs/QueueKeys.ts"
+import { type Bulk, bulkStates } from "../../kv/v2/JobCommands.ts"
+import { change, changeEach, type Changing, total } from "./FailedJobs.ts"
 import { QueueBusy } from "./JobErrors.ts"
 import * as States from "./JobStates.ts"
-import { count, isRefused, type QueueAccess, revisionNow, run } from "./QueueAccess.ts"
+import { count, isRefused, type QueueAccess, type RequestError, revisionNow, run } from "./QueueAccess.ts"
 
 /**
  * Options for deleting a queue.
@@ -21,11 +23,11 @@ import { count, isRefused, type QueueAccess, revisionNow, run } from "./QueueAcc
  * @since 0.2.0
  */
 export interface DeleteOptions {
-  /** Also removes running jobs. Their work goes on, and its end is ignored. Default: false. */
+  /** Also removes running jobs, and aborts their work. Default: false. */
   readonly force?: boolean | undefined
 }
 
-type Queue = Pick<QueueAccess, "keys" | "store">
+type Queue = Pick<QueueAccess, "keys" | "store" | "sendBulk">
 
 /** The number of removals in one transaction, and the number of transactions under way. */
 const pace = { batch: 10, concurrency: 32 }
@@ -46,20 +48,50 @@ const removeEach = (
     total
   )
 
+/**
+ * Lets the servers change the jobs below a prefix, with one command at a time, so that other writes
+ * wait for at most one. Returns their number, or runs `otherwise` below feature level 4.
+ */
+const inBulk = Effect.fnUntraced(function*(
+  queue: Queue,
+  chosen: Pick<Bulk, "state" | "isRetry" | "addedUpTo">,
+  otherwise: Effect.Effect<number, RequestError>
+): Effect.fn.Return<number, RequestError> {
+  const placedUpTo = yield* revisionNow(queue.store, queue.keys)
+  for (let [changed, position] = [0, {}];;) {
+    const done = yield* queue.sendBulk({ ...chosen, placedUpTo, ...position })
+    if (done === undefined) return changed + (yield* otherwise)
+    changed += done.count
+    if (done.last === undefined) return changed
+    position = { after: done.last }
+  }
+})
+
+/** Retries or removes the jobs that have failed by now, and returns their number. */
+export const changeFailed = (queue: Queue, how: States.Change): Effect.Effect<number, RequestError> =>
+  inBulk(
+    queue,
+    { state: "failed", isRetry: how === "retry", addedUpTo: Number.MAX_SAFE_INTEGER },
+    Effect.flatMap(change(queue.store, queue.keys, how), total)
+  )
+
 /** Removes the jobs in a state that were added up to a revision. */
-const removeState = Effect.fnUntraced(function*({ keys, store }: Queue, state: States.JobState, upTo: number) {
+const removeState = Effect.fnUntraced(function*(queue: Queue, state: States.JobState, upTo: number) {
+  const { keys, store } = queue
   let removed = 0
   // Each removal from the first prefix would give a turn to a job from the others.
-  for (const prefix of States.prefixes(keys, state).toReversed()) {
-    removed += yield* removeEach(store, prefix, (entry, at) => {
-      const id = States.idIn(keys, prefix, entry.key)
+  for (const prefix of (yield* States.prefixesAt(store, keys, state)).toReversed()) {
+    const { items } = yield* store.range({ prefix }, { limit: 1, keysOnly: true })
+    if (items.length === 0) continue
+    const inTransactions = removeEach(store, prefix, (entry, at) => {
+      const id = idIn(keys, prefix, entry.key)
       const removing = States.changing(keys, { at, state, id, entry }, "remove")
-      // Listeners take a job for completed if its running key goes first.
-      const whole = state === "running"
-        ? Txn.if(Txn.revision(entry.key).is(entry.revision)).then(Txn.delete(keys.job(id)), removing)
-        : removing
-      return [when(Txn.createRevision(keys.job(id)).isBelow(upTo + 1), whole)]
+      return [when(Txn.createRevision(keys.job(id)).isBelow(upTo + 1), removing)]
     })
+    const name = bulkStates.find((one) => keys[one] === prefix)
+    removed += yield* name === undefined
+      ? inTransactions
+      : inBulk(queue, { state: name, isRetry: false, addedUpTo: upTo }, inTransactions)
   }
   return removed
 })
@@ -78,10 +110,11 @@ const removeJobs = Effect.fnUntraced(function*(queue: Queue, states: ReadonlyArr
 export const drain = (queue: Queue) =>
   Effect.flatMap(revisionNow(queue.store, queue.keys), (upTo) => removeJobs(queue, ["delayed", "waiting"], upTo))
 
-/** Pauses the queue unless jobs run, and returns the revision. A full store takes no pause. */
+/** Pauses the queue unless jobs run, and returns the revision. A full store may refuse. */
 const stop = Effect.fnUntraced(function*({ keys, store }: Queue, force: boolean) {
+  const needsNone = (yield* States.hasWorkers(store, keys)) ? keys.running : keys.workers
   const ifIdle = (...operations: ReadonlyArray<Txn.Operation<unknown>>) => {
-    const conditions = force ? [] : [Txn.createRevision({ prefix: keys.running }).is(0)]
+    const conditions = force ? [] : [Txn.createRevision({ prefix: needsNone }).is(0)]
     return store.txn(Txn.if(...conditions).then(...operations).else(count(keys.running)))
   }
   const stopped = yield* Effect.catchIf(ifIdle(Txn.put(keys.paused, "")), isRefused, () => ifIdle(count(keys.paused)))

@@ -28,11 +28,15 @@ export interface Taken extends Omit<Given, "ticket">, TimedTicket {
   /** When the job has arrived, and then when it has begun. */
   sinceMs: number
   isCompleted?: boolean
+  /** True once the worker knows that the attempt counts no more. It then calls `onLost`. */
+  isLost?: boolean
+  onLost?: (() => void) | undefined
 }
 
 interface Taker {
   readonly attempts: number
   readonly resume: (job: Effect.Effect<Taken>) => void
+  readonly onLost: (() => void) | undefined
   job?: Taken
 }
 
@@ -53,6 +57,14 @@ const unstartedMs = 50
 
 const retryMs = 500
 
+/** The worker goes on with other jobs while up to so many results wait for room. */
+const parkedMax = 64
+
+const warningMs = 60_000
+
+/** The end of an attempt that does not count. */
+export const released: Outcome = { _tag: "Released", isCounted: false }
+
 export class QueueWorker implements Holder {
   readonly queue: QueueAccess
   readonly #member: Membership
@@ -63,6 +75,13 @@ export class QueueWorker implements Holder {
   readonly #running = new Set<Taken>()
   #ready: Array<Taken> = []
   #ended: Array<Ended> = []
+  /** The jobs whose results have found no room, and their ends between two tries. */
+  readonly #withoutRoom = new Set<Taken>()
+  readonly #parked: Array<Ended> = []
+  readonly #hasParked = Latch.makeUnsafe()
+  /** When the worker has last logged each warning. */
+  readonly #warnedMs = new Map<string, number>()
+  #isClosing = false
   readonly #changed = Latch.makeUnsafe()
   readonly #isQuiet = Latch.makeUnsafe(true)
   /** The capacity that the servers know, or -1 if the worker must ask for jobs. */
@@ -88,20 +107,25 @@ export class QueueWorker implements Holder {
     const worker = new QueueWorker(queue, options, later)
     later(worker.#member.run)
     later(Effect.forever(worker.#tell()))
+    later(Effect.forever(worker.#hasParked.whenOpen(Effect.delay(Effect.sync(() => worker.#unpark(1)), retryMs))))
     yield* Effect.addFinalizer(() => worker.#stop())
     return worker
   })
 
   /** Waits for a job. Call it without interruption, and `end` afterwards. */
-  take(attempts: number, restore: (wait: Effect.Effect<Taken>) => Effect.Effect<Taken>): Effect.Effect<Taken> {
+  take(
+    attempts: number,
+    restore: (wait: Effect.Effect<Taken>) => Effect.Effect<Taken>,
+    onLost?: () => void
+  ): Effect.Effect<Taken> {
     return Effect.suspend(() => {
       if (this.isStopping) return Effect.interrupt
       this.#takes++
       this.#returnUnstarted()
       const job = this.#ready.shift()
-      if (job !== undefined) return Effect.succeed(this.#begin(job))
+      if (job !== undefined) return Effect.succeed(this.#begin(job, onLost))
       const got = Deferred.makeUnsafe<Taken>()
-      const taker: Taker = { attempts, resume: (given) => void Deferred.doneUnsafe(got, given) }
+      const taker: Taker = { attempts, onLost, resume: (given) => void Deferred.doneUnsafe(got, given) }
       this.#takers.add(taker)
       this.#change()
       return Effect.onError(restore(Deferred.await(got)), () =>
@@ -152,13 +176,21 @@ export class QueueWorker implements Holder {
       const job = this.#ready.shift()
       if (job === undefined) break
       this.#takers.delete(taker)
-      taker.job = this.#begin(job)
+      taker.job = this.#begin(job, taker.onLost)
       taker.resume(Effect.succeed(job))
     }
   }
 
   keepOnly(names: ReadonlySet<string>, revision: number): void {
-    for (const job of this.#running) if (job.revision <= revision && !names.has(nameOf(job))) this.#running.delete(job)
+    const isLost = (job: Taken): boolean => job.revision <= revision && !names.has(nameOf(job))
+    for (const job of this.#ready.filter(isLost)) this.end(job, { _tag: "Returned" })
+    this.#ready = this.#ready.filter((job) => !isLost(job))
+    this.#change()
+    for (const job of [...this.#running].filter(isLost)) {
+      this.#running.delete(job)
+      job.isLost = true
+      job.onLost?.()
+    }
   }
 
   ask(): void {
@@ -171,7 +203,8 @@ export class QueueWorker implements Holder {
     this.#changed.openUnsafe()
   }
 
-  #begin(job: Taken): Taken {
+  #begin(job: Taken, onLost: (() => void) | undefined): Taken {
+    job.onLost = onLost
     job.sinceMs = this.queue.clock.elapsedMs
     this.#running.add(job)
     return job
@@ -198,9 +231,7 @@ export class QueueWorker implements Holder {
       ({ job, outcome }) => jobsOf(this.queue.keys, job, outcome)
     )
     const ended = this.#ended.splice(0, part.some(({ isAlone }) => isAlone) ? 1 : part.length)
-    const capacity = this.isStopping
-      ? 0
-      : this.#takers.size + this.#running.size + this.#ended.length + ended.filter(({ takesNext }) => takesNext).length
+    const capacity = this.isStopping ? 0 : this.#capacityAfter(ended)
     // The worker returns a job for which it has no room any more, so a lower capacity can wait.
     const isKnown = this.isStopping ? this.#told === 0 : capacity <= this.#told
     const { canReceive, id: worker } = this.#member
@@ -217,11 +248,38 @@ export class QueueWorker implements Holder {
     if (Result.isFailure(sent)) return yield* this.#tryAgain(ended, sent.failure)
     for (const { isStored, job } of ended) {
       this.held.delete(nameOf(job))
+      if (this.#withoutRoom.delete(job)) this.#unpark(1)
       Deferred.doneUnsafe(isStored, Effect.void)
     }
     if (this.#ready.length === 0) this.#change()
     if (capacity > 0) yield* this.#member.answered(sent.success.at(-1) === true)
   })
+
+  /** Returns the number of jobs that the worker can hold once these ends are stored. */
+  #capacityAfter(ended: ReadonlyArray<Ended>): number {
+    const hasRoom = ({ job }: Ended): boolean => !this.#withoutRoom.has(job)
+    const parked = this.#withoutRoom.size - (ended.length - ended.filter(hasRoom).length)
+    return this.#takers.size + this.#running.size + this.#ended.filter(hasRoom).length + Math.min(parked, parkedMax)
+      + ended.filter(({ takesNext }) => takesNext).length
+  }
+
+  /** Sends ends again that have found no room. They take turns, because each is large. */
+  #unpark(count: number): void {
+    this.#ended.push(...this.#parked.splice(0, count))
+    if (this.#parked.length === 0) this.#hasParked.closeUnsafe()
+    this.#change()
+  }
+
+  /** Logs what a full store or quota means for this worker, at most once a minute. */
+  warnOfRoom(effect: string, error: RequestError): Effect.Effect<void> {
+    const { clock: { elapsedMs }, keys: { name } } = this.queue
+    if (elapsedMs < (this.#warnedMs.get(effect) ?? -Infinity) + warningMs) return Effect.void
+    this.#warnedMs.set(effect, elapsedMs)
+    const cause = "quota" in error
+      ? `the quota of ${error.quota} is full; remove jobs, or raise --quota`
+      : "the store is full; remove jobs or keys, or raise --store-bytes-max"
+    return Effect.logWarning(`in queue ${JSON.stringify(name)}, ${effect}, because ${cause}`)
+  }
 
   #tryAgain(ended: ReadonlyArray<Ended>, error: RequestError): Effect.Effect<void> {
     const again = (some: ReadonlyArray<Ended>) =>
@@ -241,16 +299,20 @@ export class QueueWorker implements Holder {
         `the work is done, but its result is too large; store it elsewhere, and return where: ${error.message}`
       return again([{ ...one, outcome: { _tag: "Failed", error: reason } }])
     }
-    this.#later(Effect.delay(again(ended), 4 * retryMs))
-    const full = "quota" in error ? "quota of its queue is full; remove jobs, or raise --quota" : "store is full"
-    const warning = `the end of job ${JSON.stringify(job.id)} can't be stored yet, because the ${full}; trying again`
-    return Effect.andThen(again([]), Effect.logWarning(warning))
+    // The result would be lost with the program, and the attempt would count as a crash.
+    if (this.#isClosing && textSize(outcome) > 0) return again([{ ...one, outcome: released }])
+    this.#hasParked.openUnsafe()
+    this.#withoutRoom.add(job)
+    this.#parked.push(one)
+    return Effect.andThen(again([]), this.warnOfRoom("results of finished jobs wait in this worker", error))
   }
 
   /** Without an answer, the end of the lease returns the jobs. Finished work is worth more time. */
   #stop(): Effect.Effect<void> {
     const limitMs = [...this.held.values()].some(({ isCompleted }) => isCompleted) ? 5000 : undefined
     const flush = Effect.suspend(() => {
+      this.#isClosing = true
+      this.#unpark(Infinity)
       this.refuseJobs()
       return this.#isQuiet.await
     })

@@ -11,9 +11,9 @@ import { allQueues, unescape } from "../Names.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import type { Followed, JobRef } from "../v2/JobCommands.ts"
-import { allFlows, decodeChild, flowKeysOf, flowLevelsMax, flowPartMax, ownerOf } from "./FlowRecords.ts"
+import { allFlows, decodeChild, flowKeysOf, flowLevelsMax, flowOpenMs, flowPartMax, ownerOf } from "./FlowRecords.ts"
 import { FlowRules } from "./FlowRules.ts"
-import { firstKeys, keysIn } from "./JobExecution.ts"
+import { findJob, firstKeys, keysIn } from "./JobExecution.ts"
 import { keysBelow, propose, retryMs, wouldChange } from "./JobKeeper.ts"
 
 /** The keeper lets other work go first after so many steps. */
@@ -29,6 +29,13 @@ class Keeper {
   position = -1
   /** The jobs to check, and those whose children need a check as well. */
   readonly suspects = new Map<string, { readonly job: JobRef; readonly isDeep: boolean }>()
+
+  /** How long each incomplete flow has waited for a part, in this round and in the last one. */
+  #silent = new Map<string, number>()
+  #silentBefore = new Map<string, number>()
+  #lastMs = 0
+  /** The time since the last round that counts as waiting. Outages and pauses don't. */
+  #passedMs = 0
 
   constructor(store: LocalStore) {
     this.#store = store
@@ -65,16 +72,26 @@ class Keeper {
     }
   }
 
+  #isAbandoned(part: string): boolean {
+    const waitedMs = (this.#silentBefore.get(part) ?? 0) + this.#passedMs
+    this.#silent.set(part, waitedMs)
+    return waitedMs > flowOpenMs
+  }
+
   /** Tries the rules on a job, and returns it if they change something. */
   #try(job: JobRef, timeMs: number): { readonly due: Followed | undefined; readonly isOpen: boolean } {
     const { state } = this.#store
     const found = new FlowRules(keysIn(state), timeMs).find(job)
-    const key = found && state.jobs.find(ByteKeys.ofText(found.keys.root), ByteKeys.ofText(job.id))
+    const open = found?.state === "present" ? found.member.open : undefined
+    if (open !== undefined && !this.#isAbandoned(`${flowKeysOf(job).member} ${open.token} ${open.atMs}`)) {
+      return { due: undefined, isOpen: true }
+    }
+    const key = found?.state === "present" ? findJob(state, job.queue, job.id) : undefined
     const place = key === undefined ? undefined : ByteKeys.toText(key)
     const followed = { queue: job.queue, id: job.id, ...(place !== undefined && { place }) }
     const step = { _tag: "Follow", jobs: [followed] } as const
     const isDue = wouldChange(this.#store, (keys) => new FlowRules(keys, timeMs).execute("", step))
-    return { due: isDue ? followed : undefined, isOpen: found?.state === "present" && found.member.open !== undefined }
+    return { due: isDue ? followed : undefined, isOpen: open !== undefined }
   }
 
   /** Checks a job, and its descendants on so many levels. */
@@ -93,6 +110,10 @@ class Keeper {
 
   /** Returns the jobs that need a command, with `undefined` for each other step. */
   *round(timeMs: number): Generator<Followed | undefined, void> {
+    this.#passedMs = Math.min(Math.max(0, timeMs - this.#lastMs), 2 * retryMs)
+    this.#lastMs = timeMs
+    this.#silentBefore = this.#silent
+    this.#silent = new Map()
     yield* this.#readChanges()
     const suspects = [...this.suspects.values()].toSorted((a, b) => Number(b.isDeep) - Number(a.isDeep))
     this.suspects.clear()

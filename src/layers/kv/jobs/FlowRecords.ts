@@ -8,7 +8,7 @@
  * | `pending/N` | the job waits for its child N | the child |
  * | `failed/N` | that child, or a job below it, has failed | the failed job |
  * | `done/N` | the child has completed or was removed | the child, and which of the two |
- * | `results/N` | the child has completed | a copy of its record |
+ * | `results/N` | the child has completed | its record, from level 4 on without the element |
  */
 import { prefixOf, unescape } from "../Names.ts"
 import type { JobRef } from "../v2/JobCommands.ts"
@@ -24,7 +24,7 @@ export const flowLevelsMax = 32
 /** The leader removes a flow that has waited so long for its next part. */
 export const flowOpenMs = 15_000
 
-/** A child keeps its record at least so long, because the leader copies the result from it. */
+/** A child has a record for at least this time, which ends when its parent has the result. */
 export const childKeepMs = 60_000
 
 export interface Member {

@@ -1,7 +1,8 @@
 /**
  * The rules of flows. Workers and clients of every version end, retry and remove the jobs of a flow
  * like any others. The leader then proposes `Follow`, which brings the flow up to date with their
- * keys. Every server runs these rules, so what they compute is fixed for each feature level.
+ * keys. From feature level 4 on, a command that completes a job follows it itself. Every server
+ * runs these rules, so what they compute is fixed for each feature level.
  */
 import { type FlowJob, type FlowPart, type FlowStep, type Followed, type JobRef, weightOf } from "../v2/JobCommands.ts"
 import {
@@ -15,8 +16,8 @@ import {
   type Member
 } from "./FlowRecords.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
-import { fits, keysOf, longestKey, placeAfter, type QueueKeys } from "./QueueKeys.ts"
-import { decodeOutcome, decodeTicket, textOf } from "./QueueRecords.ts"
+import { fits, keysOf, longestKey, placeAfter, type QueueKeys, splitKey } from "./QueueKeys.ts"
+import { decodeOutcome, decodeTicket, textOf, withoutElement } from "./QueueRecords.ts"
 
 /** A command follows no further job after so many changes. The leader proposes the rest again. */
 const changesMax = 192
@@ -88,7 +89,7 @@ export class FlowRules {
     if (step._tag === "Abort") {
       const root = this.find({ queue, id: step.id })
       if (root?.member.open?.token === step.token) this.#remove(root, undefined)
-    } else for (const job of step.jobs) if (this.#left > 0) this.#follow(job)
+    } else for (const job of step.jobs) if (this.#left > 0) this.follow(job)
     return []
   }
 
@@ -158,21 +159,20 @@ export class FlowRules {
     if (parent !== undefined) store.put(childKey(flowKeysOf(parent).pending, parent.index), encodeChild(job))
   }
 
-  #release({ id, queue }: JobRef, dueMs: number | undefined, ticket: Uint8Array): void {
+  #release({ id, queue }: JobRef, dueMs: number | undefined, ticket: Uint8Array, place?: string): void {
     const { keys, moves } = this.#queue(queue)
     if (dueMs !== undefined && dueMs > this.#timeMs) this.#store.put(keys.delayedUntil(dueMs, id), ticket)
-    else moves.wait(id, decodeTicket(ticket))
+    else moves.wait(id, decodeTicket(ticket), place)
   }
 
-  #follow({ place, ...ref }: Followed): void {
+  follow({ place, ...ref }: Followed): void {
     const job = this.find(ref)
     if (job === undefined) return
-    const [store, own, { open, parent, root }] = [this.#store, flowKeysOf(job), job.member]
+    const [store, own, { open, parent }] = [this.#store, flowKeysOf(job), job.member]
     const link = parent && store.get(childKey(flowKeysOf(parent).pending, parent.index))
     // After a removal, a later flow can have a parent with the same id.
     const waiter = parent && link && textOf(link.value) === encodeChild(ref) ? this.find(parent) : undefined
-    const isWaiting = store.first(own.pending, 1).length > 0
-    if (job.state !== "present") return isWaiting ? undefined : this.#end(job, waiter)
+    if (job.state !== "present") return this.#hasPending(job) ? undefined : this.#end(job, waiter)
     if (waiter?.state === "removed" || (open !== undefined && Math.abs(this.#timeMs - open.atMs) > flowOpenMs)) {
       return this.#remove(job, place)
     }
@@ -183,21 +183,34 @@ export class FlowRules {
       if (failed === "" && known !== "") store.delete(key)
       else if (failed !== known) store.put(key, failed)
     }
-    if (job.blocked === undefined || isWaiting || this.#member(root)?.open !== undefined) return
-    store.delete(job.blocked.key)
-    store.put(own.member, JSON.stringify({ ...job.member, blocked: undefined }))
-    this.#release(job, job.member.dueMs, job.blocked.value)
+    this.#unblock(job)
   }
 
-  /**
-   * Removes a job by the key that the leader names. A job without one runs, and leaves its flow.
-   */
+  #hasPending(job: JobRef): boolean {
+    return this.#store.first(flowKeysOf(job).pending, 1).length > 0
+  }
+
+  /** Lets a job begin if its flow is complete, and its children have ended. */
+  #unblock(job: Found): void {
+    const [store, { blocked, keys, member }] = [this.#store, job]
+    if (blocked === undefined || this.#hasPending(job) || this.#member(member.root)?.open !== undefined) return
+    store.delete(blocked.key)
+    store.put(flowKeysOf(job).member, JSON.stringify({ ...member, blocked: undefined }))
+    // Behind the children of later flows, a parent would keep its results for the whole backlog.
+    const place = store.level < 4 ? undefined : splitKey(keys.blocked, blocked.key).part
+    this.#release(job, member.dueMs, blocked.value, place)
+  }
+
+  /** Removes a job by the key that the leader names. A job that runs leaves its flow instead. */
   #remove(job: Found, place: string | undefined): void {
     const [store, { blocked, ended, id, keys }] = [this.#store, job]
     const key = blocked?.key ?? (ended ? keys.failedAt(decodeOutcome(ended.value).at, id) : place)
-    if (key === undefined || key.startsWith(keys.running)) return this.#unlink(job)
+    const isAbandoned = store.level >= 4 && store.count(keys.workers) === 0
+    if (key === undefined || (key.startsWith(keys.running) && !isAbandoned)) return this.#unlink(job)
     const stored = key.startsWith(keys.root) && key.endsWith(`/${id}`) ? store.get(key) : undefined
     if (stored === undefined) return
+    // Listeners take a job for completed if its running key goes first.
+    if (key.startsWith(keys.running)) store.delete(keys.job(id))
     store.delete(stored.key)
     store.delete(keys.job(id))
     if (ended !== undefined) store.delete(ended.key)
@@ -220,7 +233,10 @@ export class FlowRules {
     if (parent !== undefined && waiter?.state === "present") {
       const { done, results } = flowKeysOf(parent)
       store.put(childKey(done, parent.index), encodeChild({ ...job, state: ended ? "completed" : "removed" }))
-      if (ended !== undefined) store.put(childKey(results, parent.index), ended.value)
+      if (ended !== undefined) {
+        store.put(childKey(results, parent.index), store.level < 4 ? ended.value : withoutElement(ended.value))
+      }
+      if (store.level >= 4) this.#unblock(waiter)
     }
     if (ended !== undefined && isBrief === true) {
       store.delete(ended.key)

@@ -11,12 +11,15 @@ import { invalid } from "../store/Results.ts"
 import type { State } from "../store/State.ts"
 import * as StoredValue from "../store/StoredValue.ts"
 import { write } from "../store/Transactions.ts"
-import { type Action, type JobCommand, jobsMax } from "../v2/JobCommands.ts"
+import { type Action, type JobCommand, type JobRef, jobsMax } from "../v2/JobCommands.ts"
 import { shortTextMax, writeAscii } from "../v2/MessageBytes.ts"
 import type { StoreResult } from "../v2/Messages.ts"
+import * as Bulk from "./BulkRules.ts"
 import { FlowRules } from "./FlowRules.ts"
 import { type Keys, Rules, type Stored } from "./JobRules.ts"
-import { fits, keysOf, longestKey, type QueueKeys, workerPattern } from "./QueueKeys.ts"
+import { fits, keysOf, longestKey, type QueueKeys, splitKey, workerPattern } from "./QueueKeys.ts"
+
+type Queues = FlowRules["queues"]
 
 const scratch = new Uint8Array(shortTextMax)
 
@@ -60,11 +63,17 @@ export const firstKeys = (
 /** Returns the keys of a state, as the command of entry `revision` reads and changes them. */
 export const keysIn = (state: State, revision: number = state.revision): Keys => ({
   revision,
+  level: state.level,
   get: (key) => {
     const stored = state.keys.get(ByteKeys.ofText(key))
     return stored === undefined ? undefined : toStored(key, stored)
   },
-  first: (prefix, count) => firstKeys(state, prefix, count),
+  first: (prefix, count, from) => firstKeys(state, prefix, count, from),
+  placeOf: ({ root }, id) => {
+    const bytes = state.jobs.find(ByteKeys.ofText(root), ByteKeys.ofText(id)) ?? ""
+    const [key, stored] = [ByteKeys.toText(bytes), state.keys.get(bytes)]
+    return key === undefined || stored === undefined ? undefined : toStored(key, stored)
+  },
   count: (prefix) => state.keys.count(ByteKeys.ofText(prefix), ByteKeys.ofText(prefix) + ByteKeys.end),
   put: (text, value, lease) => {
     const key = ByteKeys.ofText(text)
@@ -109,6 +118,36 @@ const problemOf = (keys: QueueKeys, action: Action): string | undefined => {
     : undefined
 }
 
+/** Follows a job. A damaged record of its flow must not stop the queue. */
+const follow = (flows: FlowRules, job: JobRef): void => {
+  try {
+    flows.follow(job)
+  } catch (cause) {
+    if (isLocal(cause)) throw cause
+  }
+}
+
+/** Runs the rules, and returns the result with the moves in all queues. */
+const runRules = (state: State, given: Keys, keys: QueueKeys, command: JobCommand): readonly [StoreResult, Queues] => {
+  const { action, queue, timeMs } = command
+  let flows: FlowRules | undefined
+  const newFlows = (): FlowRules => new FlowRules(keysIn(state, given.revision), timeMs)
+  if (action._tag === "Flow") {
+    flows = newFlows()
+    return [{ _tag: "Jobs", flags: flows.execute(queue, action.step) }, flows.queues]
+  }
+  const followEnd = (id: string): void => {
+    if (flows === undefined) (flows = newFlows()).queues.set(queue, { keys, moves: rules.moves })
+    follow(flows, { queue, id })
+  }
+  const store = state.level < 4 ? given : { ...given, follow: followEnd }
+  const rules = new Rules(store, command)
+  const changed = action._tag === "Bulk" ? Bulk.execute(store, keys, rules.moves, action) : undefined
+  const flags = rules.execute(action)
+  const result: StoreResult = changed === undefined ? { _tag: "Jobs", flags } : { _tag: "ChangedJobs", ...changed }
+  return [result, flows?.queues ?? new Map([[queue, { keys, moves: rules.moves }]])]
+}
+
 /** Executes the command of entry `index`. After an exception, it has changed nothing. */
 export const execute = (state: State, command: JobCommand, index: number): StoreResult => {
   const [{ action }, keys] = [command, keysOf(command.queue)]
@@ -120,36 +159,42 @@ export const execute = (state: State, command: JobCommand, index: number): Store
     const damaged: Array<string> = []
     const store: Keys = {
       ...keysIn(state, index),
-      first: (prefix, count) => firstKeys(state, prefix, count, prefix, damaged),
+      first: (prefix, count, from) => firstKeys(state, prefix, count, from, damaged),
       deliver: (worker, jobs, room) => void served.push({ root: keys.root, worker, jobs, room })
     }
-    if (action._tag === "Flow") {
-      const flows = new FlowRules(keysIn(state, index), command.timeMs)
-      const flags = flows.execute(command.queue, action.step)
-      for (const { keys: { idle }, moves } of flows.queues.values()) {
-        if (moves.waiting > 0) wakeEarlier(store, idle, moves.waiting)
-      }
-      return { _tag: "Jobs", flags }
+    state.jobs.isWorking = action._tag === "Work"
+    const [result, queues] = runRules(state, store, keys, command)
+    for (const { keys: { idle }, moves } of queues.values()) {
+      if (moves.waiting > 0) wakeEarlier(store, idle, moves.waiting)
     }
-    const rules = new Rules(store, command)
-    const flags = rules.execute(action)
-    if (rules.moves.waiting > 0) wakeEarlier(store, keys.idle, rules.moves.waiting)
     // They would count as waiting jobs, for which servers wake workers again and again.
-    for (const key of damaged) remove(state, key, index)
-    return { _tag: "Jobs", flags }
+    if (action._tag !== "Flow") { for (const key of damaged) remove(state, key, index) }
+    return result
   } catch (cause) {
     // Other servers may have enough memory, so this one must not go on with another state.
     if (isLocal(cause)) throw cause
     finish(state.undoTo(position, revision))
     served.length = before
     return invalid(`the queue can't execute this command: ${describe(cause)}`)
+  } finally {
+    state.jobs.isWorking = false
   }
 }
 
+/** The number of workers among whose jobs `findJob` looks. */
+const workersMax = 1000
+
 /** Returns the key of a job that has not ended. Few jobs run, so the index leaves them out. */
 export const findJob = (state: State, queue: string, id: string): ByteKey | undefined => {
-  const { root, runningAt, workers } = keysOf(queue)
-  return state.jobs.find(ByteKeys.ofText(root), ByteKeys.ofText(id))
-    ?? firstKeys(state, workers, 1000).map(({ key }) => ByteKeys.ofText(runningAt(key.slice(workers.length), id)))
-      .find((key) => state.keys.has(key))
+  const { root, running, runningAt } = keysOf(queue)
+  const found = state.jobs.find(ByteKeys.ofText(root), ByteKeys.ofText(id))
+  for (let [from, left]: [string, number] = [running, workersMax]; found === undefined && left > 0; left--) {
+    const [next] = firstKeys(state, running, 1, from)
+    if (next === undefined) break
+    const { part: worker } = splitKey(running, next.key)
+    const key = ByteKeys.ofText(runningAt(worker, id))
+    if (state.keys.has(key)) return key
+    from = `${running}${worker}0`
+  }
+  return found
 }

@@ -3,10 +3,12 @@
  * the transactions of clients consist of them.
  */
 import type { Given } from "../v2/JobCommands.ts"
-import { fits, longestKey, placeAfter, type QueueKeys } from "./QueueKeys.ts"
+import { asSuspect, fits, longestKey, placeAfter, type QueueKeys } from "./QueueKeys.ts"
 import { encodeTicket, type Ticket } from "./QueueRecords.ts"
 
 export interface Writer {
+  /** The feature level whose rules apply. The transactions of clients have none. */
+  readonly level?: number
   readonly put: (key: string, value: string | Uint8Array, lease?: number) => void
   readonly delete: (key: string) => void
 }
@@ -23,9 +25,15 @@ export interface Stored {
 export interface Keys extends Writer {
   /** The revision of the command. */
   readonly revision: number
+  readonly level: number
   readonly get: (key: string) => Stored | undefined
-  readonly first: (prefix: string, count: number) => ReadonlyArray<Stored>
+  /** Only the rules of level 4 begin `from` a later key. */
+  readonly first: (prefix: string, count: number, from?: string) => ReadonlyArray<Stored>
   readonly count: (prefix: string) => number
+  /** Returns the key of a job that waits or is delayed. */
+  readonly placeOf?: (keys: QueueKeys, id: string) => Stored | undefined
+  /** Brings the flow of a job up to date with its end, from level 4 on. */
+  readonly follow?: (id: string) => void
   /** Tells a worker of its new jobs. `room` is the number of further ones that it can take. */
   readonly deliver?: (worker: string, jobs: ReadonlyArray<Given>, room: number) => void
 }
@@ -61,16 +69,20 @@ export class Moves {
 
   /** Lets a job wait for a worker. If it belongs to a group, it must have its turn. */
   offer(id: string, ticket: Ticket, revision: number = this.#revision): void {
-    const place = placeAfter(revision, this.next++, ticket.terms?.priority)
-    this.#writer.put(this.#keys.waitingAt(place, id), encodeTicket(ticket))
+    this.#offerAt(id, ticket, placeAfter(revision, this.next++, ticket.terms?.priority))
+  }
+
+  #offerAt(id: string, ticket: Ticket, place: string): void {
+    const isSuspect = ticket.terms?.crashes !== undefined && (this.#writer.level ?? 0) >= 4
+    this.#writer.put(this.#keys.waitingAt(isSuspect ? asSuspect(place) : place, id), encodeTicket(ticket))
     this.waiting++
   }
 
-  /** Lets a job wait for a worker, or first for its turn. */
-  wait(id: string, ticket: Ticket): void {
+  /** Lets a job wait for a worker, or first for its turn. Without a place, it goes to the end. */
+  wait(id: string, ticket: Ticket, given?: string): void {
     const group = this.#groupOf(id, ticket)
-    if (group === undefined) return this.offer(id, ticket)
-    const place = placeAfter(this.#revision, this.next++, ticket.terms?.priority)
+    const place = given ?? placeAfter(this.#revision, this.next++, ticket.terms?.priority)
+    if (group === undefined) return this.#offerAt(id, ticket, place)
     this.#writer.put(`${this.#keys.waitingIn(group)}${place}/${id}`, encodeTicket(ticket))
     this.groups.add(group)
   }

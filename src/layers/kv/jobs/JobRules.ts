@@ -15,11 +15,13 @@ import {
   type NewJob,
   weightOf
 } from "../v2/JobCommands.ts"
+import * as Groups from "./GroupRules.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import * as Limits from "./LimitRules.ts"
 import * as Logs from "./LogRules.ts"
 import { keysOf, type QueueKeys, splitKey, timeIn, timeMax, workerPattern } from "./QueueKeys.ts"
 import * as Records from "./QueueRecords.ts"
+import * as Suspects from "./SuspectRules.ts"
 
 export type { Keys, Stored }
 
@@ -58,7 +60,8 @@ export class Rules {
     }
     const areNew = action._tag === "Add" ? action.jobs.map((job) => this.#add(job)) : []
     this.#giveTurns()
-    if (this.moves.waiting > 0) this.#giveToReceiver()
+    // A `Bulk` command has no time for the start of a job, so the worker has to ask.
+    if (this.moves.waiting > 0 && action._tag !== "Bulk") this.#giveToReceiver()
     return areNew
   }
 
@@ -101,16 +104,30 @@ export class Rules {
     const running = this.#store.get(this.#keys.runningAt(worker, id))
     if (running?.createRevision !== revision) return
     this.#store.delete(running.key)
-    const ticket = Records.decodeTicket(running.value)
+    let ticket = Records.decodeTicket(running.value)
+    if (ticket.terms?.crashes !== undefined && this.#store.level >= 4) {
+      Suspects.unmark(this.#store, this.#keys, worker, id, revision)
+      // An attempt that a deployment has interrupted proves nothing.
+      if (outcome._tag === "Delayed" || (outcome._tag === "Released" && outcome.isCounted)) {
+        ticket = Suspects.cleared(ticket)
+      }
+    }
     if (outcome._tag === "Completed") return this.#complete(id, ticket, outcome.result)
     if (outcome._tag === "Failed") return this.moves.bury(id, ticket, outcome.error, this.#timeMs)
     const isCounted = outcome._tag !== "Returned" && outcome.isCounted
     const next = isCounted ? ticket : { ...ticket, attempts: Math.max(0, ticket.attempts - 1) }
-    if (outcome._tag !== "Delayed") return this.moves.offer(id, next, outcome._tag === "Returned" ? 0 : revision)
+    if (outcome._tag !== "Delayed") return this.#offerAgain(id, next, outcome._tag === "Returned" ? 0 : revision)
     const terms = outcome.isDeclined === true
       ? { ...next.terms, declines: (next.terms?.declines ?? 0) + 1 }
       : next.terms
     this.moves.delay(id, { ...next, terms }, outcome.dueMs, outcome.delayMs ?? outcome.dueMs, outcome.error)
+  }
+
+  /** Lets a job that has run wait for a worker. A more urgent one may get its turn then. */
+  #offerAgain(id: string, ticket: Records.Ticket, revision: number): void {
+    this.moves.offer(id, ticket, revision)
+    const group = ticket.terms?.group?.name
+    if (group !== undefined && this.#store.level >= 4) this.moves.groups.add(group)
   }
 
   #complete(id: string, ticket: Records.Ticket, result: Uint8Array | undefined): void {
@@ -130,6 +147,7 @@ export class Rules {
     Logs.sweep(store, keys, id, keepMs <= 0)
     store.delete(keys.job(id))
     this.moves.endTurn(id, ticket)
+    if (ticket.terms?.children !== undefined) store.follow?.(id)
   }
 
   #receiver(): string {
@@ -156,8 +174,9 @@ export class Rules {
     const wanted = limits.length === 0 ? room + ahead : Math.min(room, Limits.allowance(limits))
     const count = store.get(keys.paused) === undefined ? Math.min(wanted, this.#jobsMax) : 0
     const jobs: Array<Given> = []
+    const groupLimit = count > 0 ? Groups.limitOfWorkers(store, keys) : undefined
     let weight = 0
-    for (const { key, value } of store.first(keys.waiting, count)) {
+    for (const { key, value } of Suspects.nextJobs(store, keys, worker, count)) {
       if ((weight += weightOf(key, value)) > jobsMax) break
       const { id } = splitKey(keys.waiting, key)
       const before = Records.decodeTicket(value)
@@ -165,7 +184,9 @@ export class Rules {
       const isAhead = jobs.length >= room
       // A worker that dies uses up the attempt, so it gets the last one only to begin it at once.
       if (before.attempts + 1 >= maxAttempts && (isAhead || !hasAsked)) break
-      if (isAhead && before.elementBytes > aheadBytesMax) break
+      const isSuspect = store.level >= 4 && key.startsWith(keys.suspects)
+      if (isAhead && (isSuspect || before.elementBytes > aheadBytesMax)) break
+      if (groupLimit !== undefined && !this.#keepsTurn({ id, key, ticket: before }, groupLimit)) continue
       store.delete(key)
       const job = store.get(keys.job(id))
       if (job === undefined) this.moves.endTurn(id, before)
@@ -176,6 +197,7 @@ export class Rules {
         const begun = { ...before, attempts: before.attempts + 1, maxAttempts }
         const ticket = Buffer.from(Records.encodeTicket(begun, this.#timeMs))
         store.put(keys.runningAt(worker, id), ticket)
+        if (isSuspect) Suspects.mark(store, keys, worker, id, before)
         jobs.push({ id, revision: store.revision, ticket, element: job.value })
       }
     }
@@ -183,27 +205,51 @@ export class Rules {
     store.deliver?.(worker, jobs, room - jobs.length)
   }
 
-  /** Leaves the turns to a coordinator of an earlier version, which relies on being alone. */
+  /** Takes back the turns that a group has beyond `limit`. Returns true if this job may begin. */
+  #keepsTurn(job: Groups.Holder, limit: number): boolean {
+    const [store, keys, group] = [this.#store, this.#keys, job.ticket.terms?.group?.name]
+    if (group === undefined) return true
+    const excess = (): number => store.count(keys.turnsOf(group)) - limit
+    if (excess() > 0 && this.#left > 0) {
+      const last = Groups.holders(store, keys, group)
+      for (const holder of (last.length > 0 ? last : [job]).slice(0, excess())) this.#withdraw(holder)
+    }
+    return excess() <= 0 && store.get(job.key) !== undefined
+  }
+
+  #withdraw(holder: Groups.Holder): void {
+    this.#take(holder.key)
+    Groups.withdraw(this.#store, this.#keys, this.moves, holder)
+  }
+
   #giveTurns(): void {
     const [store, keys] = [this.#store, this.#keys]
-    if (this.moves.groups.size === 0) return
-    const coordinator = store.get(keys.coordinator)
-    if (coordinator !== undefined && Records.textOf(coordinator.value).endsWith(" groups")) return
+    if (this.moves.groups.size === 0 || Groups.hasCoordinator(store, keys)) return
+    const ofWorkers = Groups.limitOfWorkers(store, keys)
     for (const group of this.moves.groups) {
       const [waiting, turns] = [keys.waitingIn(group), keys.turnsOf(group)]
       const [next] = store.first(waiting, 1)
       if (next === undefined) continue
-      const free = (Records.decodeTicket(next.value).terms?.group?.limit ?? 1) - store.count(turns)
-      for (const { key, value } of store.first(waiting, Math.min(free, this.#left))) {
-        const { id } = splitKey(waiting, key)
+      const free = (ofWorkers ?? Records.decodeTicket(next.value).terms?.group?.limit ?? 1) - store.count(turns)
+      for (const job of store.first(waiting, Math.min(free, this.#left))) {
         if (this.#left <= 0) return
-        const ticket = Records.decodeTicket(value)
-        this.#take(key, value)
-        // The end of a job with a damaged ticket would not end its turn.
-        if (ticket.terms?.group?.name === group) store.put(`${turns}${id}`, "")
-        this.moves.offer(id, ticket)
+        this.#giveTurn(group, job)
+      }
+      for (const [job, holder] of Groups.overtaking(store, keys, group)) {
+        if (this.#left <= 0) return
+        this.#withdraw(holder)
+        this.#giveTurn(group, job)
       }
     }
+  }
+
+  #giveTurn(group: string, { key, value }: Stored): void {
+    const { id } = splitKey(this.#keys.waitingIn(group), key)
+    const ticket = Records.decodeTicket(value)
+    this.#take(key, value)
+    // The end of a job with a damaged ticket would not end its turn.
+    if (ticket.terms?.group?.name === group) this.#store.put(`${this.#keys.turnsOf(group)}${id}`, "")
+    this.moves.offer(id, ticket)
   }
 
   #take(key: string, ticket?: Uint8Array): void {
@@ -225,7 +271,10 @@ export class Rules {
       this.moves.wait(splitKey(keys.delayed, key).id, Records.decodeTicket(value))
     }
     for (const { createRevision, key } of this.#takeDue(keys.expiring)) {
-      const ended = store.get(keys.endOf(splitKey(keys.expiring, key).id))
+      const { id } = splitKey(keys.expiring, key)
+      // After a worker of an earlier version, the parent may still lack the result.
+      store.follow?.(id)
+      const ended = store.get(keys.endOf(id))
       // Otherwise, the record belongs to a later job with this id.
       if (ended?.createRevision === createRevision) store.delete(ended.key)
     }
@@ -259,7 +308,8 @@ export class Rules {
     if (this.#store.get(this.#keys.worker(part)) !== undefined || this.#store.count(this.#keys.hosts) === 0) return
     const ticket = Records.decodeTicket(value)
     this.#take(key, value)
-    if (ticket.attempts < ticket.maxAttempts) this.moves.offer(id, ticket, createRevision)
+    const next = this.#store.level < 4 ? ticket : Suspects.afterCrash(ticket)
+    if (ticket.attempts < ticket.maxAttempts) this.#offerAgain(id, next, createRevision)
     else this.moves.bury(id, ticket, "the worker stopped during the last attempt", this.#timeMs)
   }
 }

@@ -5,8 +5,8 @@
  * The command that gives out jobs only counts them, because it can be applied long after its
  * sender has read the clock. The leader then adds its time with `Keep`, and removes them later.
  */
-import type { Keys } from "./JobMoves.ts"
-import type { QueueKeys } from "./QueueKeys.ts"
+import type { Keys, Stored } from "./JobMoves.ts"
+import { type QueueKeys, splitKey } from "./QueueKeys.ts"
 import { textOf } from "./QueueRecords.ts"
 
 /** A revision or a time, and a number of jobs that have begun up to it. */
@@ -21,8 +21,11 @@ interface Limit {
   readonly timed: ReadonlyArray<Starts>
 }
 
-/** The number of different limits that a queue obeys. */
+/** The number of limits that the rules read, beside those in force. */
 const limitsMax = 16
+
+/** The number of different limits that a queue obeys, from feature level 4 on. */
+const inForceMax = 256
 
 /** Starts in the same part of the time share an entry, so that a value stays short. */
 const parts = 50
@@ -49,8 +52,23 @@ const extended = (list: ReadonlyArray<Starts>, [at, count]: Starts, joins: (last
     : [...list, [at, count] as const]
 }
 
+/** The limits of earlier deployments stay until their time ends, and must hide no present one. */
+const storedLimits = (store: Keys, keys: QueueKeys): ReadonlyArray<Stored> => {
+  const first = store.first(keys.limits, limitsMax)
+  const last = first[limitsMax - 1]
+  if (last === undefined || store.level < 4) return first
+  const all = [...first]
+  for (let [used] = store.first(keys.limited, 1), left = inForceMax; used !== undefined && left > 0; left--) {
+    const { part } = splitKey(keys.limited, used.key)
+    const limit = store.get(`${keys.limits}${part}`)
+    if (limit !== undefined && !all.some(({ key }) => key === limit.key)) all.push(limit)
+    used = store.first(keys.limited, 1, `${keys.limited}${part}0`)[0]
+  }
+  return all
+}
+
 const limitsOf = (store: Keys, keys: QueueKeys): ReadonlyArray<Limit> =>
-  store.first(keys.limits, limitsMax).map(({ key, value }) => {
+  storedLimits(store, keys).map(({ key, value }) => {
     const [jobs = 0, perMs = 0] = key.slice(keys.limits.length).split("-").map(Number)
     const [fresh, timed] = textOf(value.subarray(0, 4096)).split("\n", 2)
     return { key, jobs: jobs || 0, perMs: perMs || 0, fresh: startsIn(fresh), timed: startsIn(timed) }

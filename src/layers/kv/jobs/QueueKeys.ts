@@ -5,6 +5,7 @@
  * | --- | --- | --- |
  * | `jobs/ID` | the job is not completed | the element as JSON |
  * | `waiting/PLACE/ID` | a worker can get the job | its ticket |
+ * | `waiting/!PLACE/ID` | the same, after a crash (`SuspectRules.ts`) | its ticket |
  * | `groups/waiting/GROUP/PLACE/ID` | the job waits for its turn in its group | its ticket |
  * | `groups/turns/GROUP/ID` | the job has its turn: it waits for a worker, or runs | empty |
  * | `blocked/PLACE/ID` | the job waits for its children (`FlowRecords.ts`) | its ticket |
@@ -19,13 +20,14 @@
  * | `logs/ID`, `older-logs/ID` | the job or its record has a log | see `LogRules.ts` |
  * | `limits/JOBS-MS` | a worker has this limit, or jobs have begun in its time | see `LimitRules.ts` |
  * | `limited/JOBS-MS/WORKER` | the lease of a worker with this limit lasts | empty |
+ * | `group-limits/JOBS/WORKER` | the lease of a worker with a `groupLimit` lasts | empty |
  * | `paused` | no job may begin | empty |
  * | `idle/WORKER` | a worker of an earlier version sleeps | one line, or more if it has got a job |
  * | `coordinator` | such a worker moves jobs, too | the worker, and `groups` if it gives turns |
  */
 import { Buffer } from "node:buffer"
 import { keyBytesMax } from "../model/Limits.ts"
-import { escape, prefixOf } from "../Names.ts"
+import { allQueues, escape, prefixOf } from "../Names.ts"
 
 const digits = 16
 
@@ -56,6 +58,9 @@ const priorityOf = (priority: number): string => {
 export const placeAfter = (revision: number, next: number, priority: number = 0): string =>
   `${priorityOf(priority)}${padded(revision)}-${String(next % 1e6).padStart(6, "0")}`
 
+/** Returns the place of a suspect. It is as long as the usual one, so that its key fits. */
+export const asSuspect = (place: string): string => `!${place.replace("-", "")}`
+
 /** Returns the keys of a queue. */
 export const keysOf = (name: string) => {
   const root = prefixOf("queues", name)
@@ -64,6 +69,9 @@ export const keysOf = (name: string) => {
     root,
     jobs: `${root}jobs/`,
     waiting: `${root}waiting/`,
+    suspects: `${root}waiting/!`,
+    behindSuspects: `${root}waiting/"`,
+    waitingBelowZero: `${root}waiting/~`,
     groups: `${root}groups/`,
     waitingInGroups: `${root}groups/waiting/`,
     turns: `${root}groups/turns/`,
@@ -78,6 +86,8 @@ export const keysOf = (name: string) => {
     receiver: `${root}receiver`,
     logs: `${root}logs/`,
     limits: `${root}limits/`,
+    limited: `${root}limited/`,
+    groupLimits: `${root}group-limits/`,
     paused: `${root}paused`,
     idle: `${root}idle/`,
     coordinator: `${root}coordinator`,
@@ -93,6 +103,7 @@ export const keysOf = (name: string) => {
     log: (id: string): string => `${root}logs/${id}`,
     olderLog: (id: string): string => `${root}older-logs/${id}`,
     limitedBy: (limit: string): string => `${root}limited/${limit.slice(`${root}limits/`.length)}/`,
+    groupLimitOf: (worker: string, jobs: number): string => `${root}group-limits/${padded(jobs)}/${worker}`,
     worker: (worker: string): string => `${root}workers/${worker}`,
     hostOf: (worker: string): string => `${root}hosts/${worker}`
   } as const
@@ -100,10 +111,20 @@ export const keysOf = (name: string) => {
 
 export type QueueKeys = ReturnType<typeof keysOf>
 
+/** Returns the root of the queue to which a key belongs. */
+export const rootOf = (key: string): string => key.slice(0, key.indexOf("/", allQueues.length) + 1)
+
 /** Splits the rest of a key, behind a prefix such as `waiting`, into its first part and the id. */
 export const splitKey = (prefix: string, key: string): { readonly part: string; readonly id: string } => {
   const end = key.indexOf("/", prefix.length)
   return { part: key.slice(prefix.length, end), id: key.slice(end + 1) }
+}
+
+/** Returns the id in a key below a prefix that stands for a state. */
+export const idIn = (keys: QueueKeys, prefix: string, key: string): string => {
+  if (prefix === keys.ended) return key.slice(prefix.length)
+  const { id, part } = splitKey(prefix, key)
+  return prefix === keys.waitingInGroups ? splitKey(`${prefix}${part}/`, key).id : id
 }
 
 /** Returns the time in a key below a prefix such as `delayed`. A damaged key is due at once. */

@@ -35,6 +35,8 @@ export interface Terms {
   readonly declines?: number | undefined
   /** The number of children. Only the jobs of flows have it. */
   readonly children?: number | undefined
+  /** The number of attempts in a row during which its worker has died. */
+  readonly crashes?: number | undefined
 }
 
 /** The part of a job that changes, without its element. */
@@ -134,6 +136,15 @@ export interface Failure extends Ticket {
 
 export const decodeFailure = (value: Uint8Array): Failure => JSON.parse(textOf(value))
 
+/** Returns the ticket with which a job waits after an operator has retried it. */
+export const forRetry = ({ attempts, elementBytes, isCustomId, maxAttempts, terms }: Ticket): Ticket => ({
+  attempts,
+  elementBytes,
+  isCustomId,
+  maxAttempts,
+  terms: terms && { ...terms, declines: undefined, crashes: undefined }
+})
+
 /** The content of the record of a completed job. Earlier versions ignore it. */
 export interface Kept {
   /** The result of the job, as JSON. */
@@ -170,16 +181,19 @@ export const decodeOutcome = (value: Uint8Array): End => {
   return { type: type === "failed" ? "failed" : "completed", at: Number(at) }
 }
 
+const [backslash, quote, comma, openArray, closeArray, openObject, closeObject] = Buffer.from("\\\",[]{}")
+
 /** Returns the position of the comma behind the JSON at `from`. Parsing would lose digits. */
 const endOfJson = (value: Uint8Array, from: number): number => {
   let [at, depth, isText] = [from, 0, false]
   for (; at < value.length; at++) {
-    const character = String.fromCharCode(value[at] ?? 0)
-    if (character === "\\") at++
-    else if (character === "\"") isText = !isText
+    const byte = value[at]
+    if (byte === backslash) at++
+    else if (byte === quote) isText = !isText
     else if (isText) continue
-    else if (character === "," && depth === 0) break
-    else depth += Number("[{".includes(character)) - Number("]}".includes(character))
+    else if (byte === comma && depth === 0) break
+    else if (byte === openArray || byte === openObject) depth++
+    else if (byte === closeArray || byte === closeObject) depth--
   }
   return at
 }

@@ -8,13 +8,15 @@ import * as FiberSet from "effect/FiberSet"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
 import * as ByteKeys from "../store/ByteKeys.ts"
+import type { ByteKey } from "../store/ChangeLog.ts"
 import type { News } from "../store/JobIndex.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import { type Delivery, type Given, toCommands } from "../v2/JobCommands.ts"
 import { deliveries } from "../v2/Messages.ts"
 import { keysIn } from "./JobExecution.ts"
 import * as Limits from "./LimitRules.ts"
-import { keysOf, type QueueKeys } from "./QueueKeys.ts"
+import { keysOf, type QueueKeys, rootOf, splitKey } from "./QueueKeys.ts"
+import * as Suspects from "./SuspectRules.ts"
 
 /** The next worker is woken if one has not asked for jobs after this time. */
 const answerMs = 200
@@ -36,6 +38,8 @@ interface Workers {
 export class WorkerConnections {
   readonly #store: LocalStore
   readonly #queues = new Map<string, Workers>()
+  /** The queues whose suspects wait for the end of another one, which can be in any queue. */
+  readonly #withSuspects = new Set<ByteKey>()
   /** Exists while this server leads. Called with the keys of a queue when a worker disconnects. */
   onLeft: ((keys: QueueKeys) => void) | undefined
 
@@ -57,8 +61,17 @@ export class WorkerConnections {
     Queue.offerUnsafe(messages, { jobs, isWoken, isLeading: this.onLeft !== undefined })
   }
 
-  #publish({ offering, served }: News): void {
+  /** Lets the worker of a lost job connect again. It then reads which jobs it still has. */
+  #tellLoss(key: string): void {
+    const workers = this.#queues.get(rootOf(key))
+    const subscriber = workers?.all.get(splitKey(workers.keys.running, key).part)
+    if (subscriber !== undefined) Queue.endUnsafe(subscriber.messages)
+  }
+
+  #publish({ lost, offering, served }: News): void {
     if (this.#queues.size === 0) return
+    for (const root of this.#withSuspects) offering.add(root)
+    this.#withSuspects.clear()
     for (const { jobs, room, root, worker } of served) {
       const workers = this.#queues.get(root)
       const subscriber = workers?.all.get(worker)
@@ -70,6 +83,7 @@ export class WorkerConnections {
       if (room > 0) workers.idle.set(worker, room)
       offering.add(ByteKeys.ofText(root))
     }
+    for (const key of lost) this.#tellLoss(ByteKeys.toText(key) ?? "")
     for (const root of offering) this.#wake(this.#queues.get(ByteKeys.toText(root) ?? ""))
   }
 
@@ -77,13 +91,18 @@ export class WorkerConnections {
     if (workers === undefined || workers.idle.size === 0) return
     const { all, idle, keys, woken } = workers
     const store = keysIn(this.#store.state)
-    let jobs = store.get(keys.paused) === undefined ? store.count(keys.waiting) : 0
-    if (jobs > 0) jobs = Math.min(jobs, Limits.allowance(Limits.inForce(store, keys)))
-    for (const { room } of woken.values()) jobs -= room
+    const waiting = store.get(keys.paused) === undefined ? store.count(keys.waiting) : 0
+    if (waiting === 0) return
+    const jobs = Math.min(waiting, Limits.allowance(Limits.inForce(store, keys)))
+    const suspects = store.level < 4 ? 0 : store.count(keys.suspects)
+    if (suspects > 0) this.#withSuspects.add(ByteKeys.ofText(keys.root))
+    let asked = 0
+    for (const { room } of woken.values()) asked += room
     for (const [worker, room] of idle) {
       const [subscriber, wake] = [all.get(worker), { room }]
-      if (jobs <= 0 || subscriber === undefined) return
-      jobs -= room
+      if (jobs <= asked || subscriber === undefined) return
+      if (waiting - suspects <= asked && Suspects.allowed(store, keys, worker, 1).length === 0) continue
+      asked += room
       idle.delete(worker)
       woken.set(worker, wake)
       this.#send(subscriber, [], true)

@@ -1,14 +1,23 @@
 /** Estimates how a command changes the sizes of keys, before it is in the log. */
-import { flowKeysOf } from "../jobs/FlowRecords.ts"
+import * as Result from "effect/Result"
+import { childKey, decodeMember, encodeChild, flowKeysOf, type Member } from "../jobs/FlowRecords.ts"
+import { keysIn } from "../jobs/JobExecution.ts"
 import { keysOf, longestKey } from "../jobs/QueueKeys.ts"
-import { allMarks } from "../Names.ts"
+import { allMarks, allQueues, unescape } from "../Names.ts"
 import { unwrap } from "../rights/Scope.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { sizeOf, storedSize } from "../store/PartSizes.ts"
 import type { State } from "../store/State.ts"
 import * as Protocol from "../v1/Protocol.ts"
-import { type JobCommand, type NewJob, shortTextMax, textSize } from "../v2/JobCommands.ts"
+import {
+  type AttemptEnd,
+  type JobCommand,
+  type JobRef,
+  type NewJob,
+  shortTextMax,
+  textSize
+} from "../v2/JobCommands.ts"
 import { codecs, decoded, isNew, type StoreCommand } from "../v2/Messages.ts"
 import type { Operation } from "../v2/Operations.ts"
 
@@ -19,28 +28,45 @@ export interface Change {
   readonly after: number
 }
 
-/** The changes of a command in each case. A transaction has two, because either branch may run. */
-export type Cases = ReadonlyArray<ReadonlyArray<Change>>
-
-/** Counts the puts of both branches of a nested transaction, and no room that they may free. */
-const changesOf = ({ keys }: State, operations: ReadonlyArray<Operation>): ReadonlyArray<Change> => {
-  const changes: Array<Change> = []
-  const seen = new Set<ByteKey>()
-  const add = (bytes: Uint8Array, value: Uint8Array | undefined, isCertain: boolean): void => {
-    const key = ByteKeys.ofBytes(bytes)
-    const before = seen.has(key) ? 0 : storedSize(key, keys.get(key))
-    const after = value === undefined ? 0 : sizeOf(key, value.length)
-    changes.push({ key, before: isCertain ? before : Math.min(before, after), after })
-    seen.add(key)
-  }
-  const visit = (operation: Operation, isCertain: boolean): void => {
-    if (operation._tag === "Txn") { for (const each of [...operation.then, ...operation.else]) visit(each, false) }
-    if (operation._tag === "Put" && operation.value !== undefined) add(operation.key, operation.value, isCertain)
-    if (operation._tag === "Delete" && operation.keys.to === undefined) add(operation.keys.from, undefined, isCertain)
-  }
-  for (const operation of operations) visit(operation, true)
-  return changes
+/** The branches of a transaction, of which either may run. */
+interface Branches {
+  readonly branches: ReadonlyArray<Changes>
 }
+
+export type Changes = ReadonlyArray<Change | Branches>
+
+export const growthOf = ({ after, before }: Change): number => after - before
+
+export const flatten = (changes: Changes): ReadonlyArray<Change> =>
+  changes.flatMap((one) => "branches" in one ? one.branches.flatMap(flatten) : one)
+
+/** Returns the sum of `bytesOf` in the worst case, and at least 0. */
+export const most = (changes: Changes, bytesOf: (change: Change) => number): number => {
+  const ofOne = (one: Change | Branches): number =>
+    "branches" in one ? Math.max(...one.branches.map((branch) => most(branch, bytesOf))) : bytesOf(one)
+  return Math.max(0, changes.reduce((sum, one) => sum + ofOne(one), 0))
+}
+
+/** Counts the room of a key as free only at its first change, in whichever branch that is. */
+const changesOf = (state: State, operations: ReadonlyArray<Operation>, seen = new Set<ByteKey>()): Changes =>
+  operations.flatMap((operation): Changes => {
+    if (operation._tag === "Txn") {
+      return [{ branches: [operation.then, operation.else].map((branch) => changesOf(state, branch, seen)) }]
+    }
+    if (operation._tag === "Get" || (operation._tag === "Put" ? !operation.value : operation.keys.to)) return []
+    const [bytes, value] = operation._tag === "Put" ? [operation.key, operation.value] : [operation.keys.from]
+    const key = ByteKeys.ofBytes(bytes)
+    const before = seen.has(key) ? 0 : storedSize(key, state.keys.get(key))
+    seen.add(key)
+    const change = { key, before, after: value === undefined ? 0 : sizeOf(key, value.length) }
+    const [, queue, id = ""] = value === undefined ? [] : recordPattern.exec(key) ?? []
+    if (queue === undefined || value === undefined) return [change]
+    const job = { queue: unescape(ByteKeys.toText(queue) ?? ""), id: ByteKeys.toText(id) ?? "" }
+    return [change, ...copyForParent(memberOf(state, job), value.length)]
+  })
+
+/** Workers of earlier versions put the records of their jobs themselves. */
+const recordPattern = new RegExp(`^${allQueues}([^/]*)/ended/(.*)$`, "s")
 
 const added = (text: string, valueBytes: number): Change => {
   const key = ByteKeys.ofText(text)
@@ -52,25 +78,61 @@ const addedJob = (queue: string, { element, id, ticket }: NewJob): ReadonlyArray
   return [added(keys.job(id), element.length), added(longestKey(keys, id), ticket.length)]
 }
 
-/** The approximate size of the records that tie a job to its flow. */
-const flowRecordBytes = 400
+const removed = ({ keys }: State, text: string): Change => {
+  const key = ByteKeys.ofText(text)
+  return { key, before: storedSize(key, keys.get(key)), after: 0 }
+}
+
+/** The approximate sizes of a job's record in its flow, and of a record without its texts. */
+const memberBytes = 300
+const recordBytes = 200
+
+const memberOf = (state: State, job: JobRef): Member | undefined => {
+  const stored = keysIn(state).get(flowKeysOf(job).member)
+  return stored && Result.getOrUndefined(Result.try(() => decodeMember(stored.value)))
+}
+
+/** The queue of a parent holds the results of its children. */
+const copyForParent = (member: Member | undefined, bytes: number): ReadonlyArray<Change> =>
+  member?.parent === undefined ? [] : [added(childKey(flowKeysOf(member.parent).results, member.parent.index), bytes)]
+
+/** Returns the changes by an end with a long error or result. A late end changes nothing. */
+const changesOfEnd = (state: State, queue: string, worker: string, end: AttemptEnd): ReadonlyArray<Change> => {
+  const [{ id, outcome, revision }, keys, store] = [end, keysOf(queue), keysIn(state)]
+  const running = store.get(keys.runningAt(worker, id))
+  if (running?.createRevision !== revision) return [{ ...added(keys.endOf(id), 0), after: 0 }]
+  const bytes = textSize(outcome) + recordBytes
+  if (outcome._tag !== "Completed") return [removed(state, running.key), added(keys.endOf(id), bytes)]
+  const [member, element] = [memberOf(state, { queue, id }), removed(state, keys.job(id))]
+  const isBrief = member?.isBrief === true && state.level >= 4
+  const record = isBrief ? [] : [added(keys.endOf(id), element.before + running.value.length + bytes)]
+  return [removed(state, running.key), element, ...record, ...copyForParent(member, bytes)]
+}
 
 /** Moves of jobs and their short ends count as nothing, so that workers can empty a full queue. */
-const changesOfJobs = ({ action, queue }: JobCommand): ReadonlyArray<Change> => {
+const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArray<Change> => {
   switch (action._tag) {
     case "Add":
       return action.jobs.flatMap((job) => addedJob(queue, job))
     case "Flow":
-      return action.step._tag !== "Part" ? [] : action.step.jobs.flatMap((job) => [
+      return action.step._tag !== "Part" ? [] : action.step.jobs.flatMap(({ parent, ...job }) => [
         ...addedJob(job.queue, job),
-        added(flowKeysOf(job).member, flowRecordBytes)
+        added(flowKeysOf(job).member, memberBytes),
+        ...parent === undefined ? [] : [added(childKey(flowKeysOf(parent).pending, 0), encodeChild(job).length)]
       ])
     case "Log":
       return [added(keysOf(queue).log(action.id), action.lines.length)]
-    case "Work":
-      return action.ends.filter(({ outcome }) => textSize(outcome) > shortTextMax)
-        .map(({ id, outcome }) => added(keysOf(queue).endOf(id), textSize(outcome)))
+    case "Work": {
+      const long = action.ends.filter(({ outcome }) => textSize(outcome) > shortTextMax)
+      // A job that a command ends twice frees its room once.
+      return long.flatMap((end, i) =>
+        changesOfEnd(state, queue, action.worker, end).map((change) =>
+          long.findIndex(({ id }) => id === end.id) === i ? change : { ...change, before: 0 }
+        )
+      )
+    }
     case "Keep":
+    case "Bulk":
       return []
   }
 }
@@ -85,18 +147,21 @@ const oldPut = (bytes: Uint8Array): ReadonlyArray<Operation> => {
   }
 }
 
-const casesOf = (state: State, command: StoreCommand | undefined): Cases => {
-  if (command?._tag === "Jobs") return [changesOfJobs(command)]
+const changesOfCommand = (state: State, command: StoreCommand | undefined): Changes => {
+  if (command?._tag === "Jobs") return changesOfJobs(state, command)
   if (command?._tag !== "Write" && command?._tag !== "WriteAsEtcd") return []
   const { operation } = command
-  const branches = operation._tag === "Txn" ? [operation.then, operation.else] : [[operation]]
-  return branches.map((operations) => changesOf(state, operations))
+  // Only one branch runs, so each may count the room of the same key.
+  return operation._tag === "Txn"
+    ? [{ branches: [operation.then, operation.else].map((branch) => changesOf(state, branch)) }]
+    : changesOf(state, [operation])
 }
 
 const isNewMark = ({ after, before, key }: Change): boolean => after > before && key.startsWith(allMarks)
 
 export interface Growth {
-  readonly cases: Cases
+  readonly changes: Changes
+  readonly isLease?: boolean
   /** The name of the limited token, if the command grants it a lease. */
   readonly leaseOwner?: string | undefined
   /** The name of the limited token, if the command adds a mark to a lease. */
@@ -105,12 +170,11 @@ export interface Growth {
 
 /** Returns the growth by a command in the present state. It leaves out deletes of ranges. */
 export const estimate = (state: State, given: Uint8Array): Growth => {
-  if (!isNew(given)) return { cases: [changesOf(state, oldPut(given))] }
+  if (!isNew(given)) return { changes: changesOf(state, oldPut(given)) }
   const { bytes, scope } = unwrap(given)
   const outer = decoded(codecs.command, bytes)
   const command = outer?._tag === "InTimeline" ? outer.command : outer
-  const cases = casesOf(state, command)
-  if (scope === undefined) return { cases }
-  if (command?._tag === "GrantLease") return { cases, leaseOwner: scope.owner }
-  return { cases, markOwner: cases.some((changes) => changes.some(isNewMark)) ? scope.owner : undefined }
+  const changes = changesOfCommand(state, command)
+  if (command?._tag === "GrantLease") return { changes, isLease: true, leaseOwner: scope?.owner }
+  return { changes, markOwner: scope !== undefined && flatten(changes).some(isNewMark) ? scope.owner : undefined }
 }

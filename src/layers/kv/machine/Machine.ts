@@ -16,6 +16,7 @@ import type { LeaseClock } from "../store/Replica.ts"
 import { isRecent } from "../store/Timeline.ts"
 import * as Protocol from "../v1/Protocol.ts"
 import * as Wire from "../v1/Wire.ts"
+import { levelOf } from "../v2/JobCommands.ts"
 import { codecs, decoded, isNew, laterKind, levelMax, neededLevel, replyTo, type StoreQuery } from "../v2/Messages.ts"
 import { extend } from "./Extensions.ts"
 import * as Inspection from "./Inspection.ts"
@@ -72,8 +73,9 @@ function* applyNew(store: LocalStore, commands: ReadonlyArray<Committed>): Steps
     const { bytes, scope } = store.state.level < 3 ? { bytes: given, scope: undefined } : unwrap(given)
     const command = store.state.level === 0 ? undefined : decoded(codecs.command, bytes)
     const inner = command?._tag === "InTimeline" ? command.command : command
+    const needed = inner?._tag === "Jobs" ? levelOf(inner.action) : inner?._tag === "WriteAsEtcd" ? 3 : 0
     // Servers that support only a lower level can't decode this command, and all must answer alike.
-    if (command === undefined || ((inner?._tag === "WriteAsEtcd" || inner?._tag === "Jobs") && store.state.level < 3)) {
+    if (command === undefined || store.state.level < needed) {
       results.push(Reply.unreadable)
       continue
     }

@@ -7,20 +7,15 @@ import { formatPart } from "../../../services/machine/Rights.ts"
 import { DiskFull, Overloaded } from "../../../services/RaftErrors.ts"
 import { leasesQuota } from "../../../services/Refusal.ts"
 import { type Limit, quotaLimitName, quotaWarnFrom } from "../../../services/status/LimitAdvice.ts"
-import { allQueues } from "../Names.ts"
 import { KeySet } from "../rights/KeySet.ts"
 import { prefixesOf } from "../rights/Parts.ts"
 import type { Quota } from "../rights/Quota.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
+import { isWorkerKey } from "../store/JobIndex.ts"
 import type { CountedPart } from "../store/PartSizes.ts"
 import type { State } from "../store/State.ts"
-import { type Cases, type Change, estimate } from "./Growth.ts"
-
-/** The keys with which workers join a queue and operators pause it (`jobs/QueueKeys.ts`). */
-const workerKey = new RegExp(`^${allQueues}[^/]*/(?:(?:workers|hosts|limits|limited)/|paused$)`)
-
-/** A full part still has room for so many bytes of these keys, because workers empty it. */
-const workerBytesMax = 256 << 10
+import { type Changes, estimate, flatten, growthOf, most } from "./Growth.ts"
+import * as Reserves from "./Reserves.ts"
 
 /** The most leases and marks of a limited token. They belong to no part, but fill the store. */
 export const leasesMax = 50_000
@@ -38,13 +33,6 @@ class Account implements CountedPart {
     this.has = has
     this.bytesMax = bytesMax
   }
-
-  /** Returns the sum of `bytesOf` for these keys, in the worst case. */
-  most(cases: Cases, bytesOf: (change: Change) => number): number {
-    const sum = (changes: ReadonlyArray<Change>): number =>
-      changes.reduce((bytes, change) => this.has(change.key) ? bytes + bytesOf(change) : bytes, 0)
-    return Math.max(0, ...cases.map(sum))
-  }
 }
 
 interface Limited {
@@ -60,23 +48,20 @@ const toLimited = ({ bytesMax, part }: Quota): Limited => {
   return {
     name: formatPart(part),
     all: new Account((key) => keys.has(key), bytesMax),
-    workers: new Account((key) => workerKey.test(key) && keys.has(key), workerBytesMax),
+    workers: new Account((key) => isWorkerKey(key) && keys.has(key), Reserves.workerBytesMax),
     refusedAt: Infinity
   }
 }
 
-const growthOf = ({ after, before }: Change): number => after - before
-
 const usedBy = (state: State, account: Account): number => state.partSizes?.of(account) ?? 0
 
 /** Returns true if a command fits into a quota, beside the reserved bytes if `isCautious`. */
-const fits = (state: State, { all, workers }: Limited, cases: Cases, isCautious: boolean): boolean => {
-  const fitsInto = (account: Account): boolean => {
-    const growth = account.most(cases, growthOf)
-    return growth === 0 || usedBy(state, account) + (isCautious ? account.reserved : 0) + growth <= account.bytesMax
-  }
-  return fitsInto(all)
-    || (all.most(cases, (change) => workers.has(change.key) ? 0 : growthOf(change)) === 0 && fitsInto(workers))
+const fits = (state: State, { all, workers }: Limited, changes: Changes, isCautious: boolean): boolean => {
+  const roomOf = (account: Account): Reserves.Room => ({
+    used: usedBy(state, account) + (isCautious ? account.reserved : 0),
+    max: account.bytesMax
+  })
+  return Reserves.fits(changes, all.has, roomOf(all), roomOf(workers))
 }
 
 const add = (counts: Map<string, number>, name: string, more: number): void => {
@@ -101,20 +86,29 @@ export class Quotas {
 
   /** See `StateMachine.reserveQuota`. */
   reserve(state: State, command: Uint8Array): Reservation {
-    const { cases, leaseOwner, markOwner } = estimate(state, command)
+    const { changes, leaseOwner, markOwner } = estimate(state, command)
     if (leaseOwner !== undefined) return this.#reserveLease(state, leaseOwner)
     if (markOwner !== undefined && state.grants.countOf(markOwner) >= leasesMax) return tooManyLeases()
-    const changes = cases.flat()
-    const touched = this.#all.filter(({ all }) => changes.some(({ after, key }) => after > 0 && all.has(key)))
+    const each = flatten(changes)
+    const touched = this.#all.filter(({ all }) => each.some(({ after, key }) => after > 0 && all.has(key)))
     if (touched.length === 0) return undefined
-    const full = touched.find((quota) => !fits(state, quota, cases, false))
+    const full = touched.find((quota) => !fits(state, quota, changes, false))
     if (full !== undefined) {
       full.refusedAt = usedBy(state, full.all)
       return new DiskFull({ isStoreFull: true, quota: full.name })
     }
-    const cautious = cases.map((all) => all.map((one) => this.#spent.has(one.key) ? { ...one, before: 0 } : one))
+    const cautious = this.#withoutSpent(changes)
     // The waiting commands may fail or need less, so the client tries again.
-    return touched.every((quota) => fits(state, quota, cautious, true)) ? this.#hold(touched, cases) : new Overloaded()
+    return touched.every((quota) => fits(state, quota, cautious, true))
+      ? this.#hold(touched, changes)
+      : new Overloaded()
+  }
+
+  #withoutSpent(changes: Changes): Changes {
+    return changes.map((one) => {
+      if ("branches" in one) return { branches: one.branches.map((branch) => this.#withoutSpent(branch)) }
+      return this.#spent.has(one.key) ? { ...one, before: 0 } : one
+    })
   }
 
   #reserveLease({ grants }: State, owner: string): Reservation {
@@ -126,11 +120,11 @@ export class Quotas {
   }
 
   /** Reserves whole values, because an earlier command may delete those that they replace. */
-  #hold(touched: ReadonlyArray<Limited>, cases: Cases): () => void {
+  #hold(touched: ReadonlyArray<Limited>, changes: Changes): () => void {
     const held = touched.flatMap(({ all, workers }) => [all, workers])
-      .map((account) => ({ account, bytes: account.most(cases, ({ after }) => after) }))
-    const spent = cases.filter((changes) => changes.some((change) => growthOf(change) > 0)).flat()
-      .filter((change) => growthOf(change) < 0)
+      .map((account) => ({ account, bytes: most(changes, ({ after, key }) => account.has(key) ? after : 0) }))
+    const each = flatten(changes)
+    const spent = each.some((change) => growthOf(change) > 0) ? each.filter((change) => growthOf(change) < 0) : []
     const count = (sign: number): void => {
       for (const { account, bytes } of held) account.reserved += sign * bytes
       for (const { key } of spent) add(this.#spent, key, sign)

@@ -2,7 +2,19 @@
  * Tells operators how full the store of this server is, and the leader which commands to refuse.
  */
 import type { Limit } from "../../../services/status/LimitAdvice.ts"
+import { allFlows } from "../jobs/FlowRecords.ts"
+import { allQueues } from "../Names.ts"
+import * as ByteKeys from "../store/ByteKeys.ts"
+import { grantBytes } from "../store/Grants.ts"
 import { historyShareMin, type LocalStore } from "../store/LocalStore.ts"
+import { estimate, flatten } from "./Growth.ts"
+import * as Reserves from "./Reserves.ts"
+
+/** Any lease may be that of a worker, so it gets the room of such a key. */
+const asWorkerKey = { key: `${allQueues}/workers/`, before: 0, after: grantBytes }
+
+/** The share of a large store that the keys of workers may always use. */
+const workerShare = 1 / 64
 
 export class Usage {
   readonly #store: Pick<LocalStore, "historyBytesMax" | "state">
@@ -18,9 +30,24 @@ export class Usage {
   /** Returns true if the store has no room for `command`, which `grows` it or not. */
   isFullFor(command: Uint8Array, grows: (command: Uint8Array) => boolean): boolean {
     const { bytes } = this.#store.state
-    if (bytes + command.length <= this.#bytesMax || !grows(command)) return false
+    if (bytes + command.length <= this.#bytesMax || !grows(command) || this.#fitsReserves(command)) return false
     this.#refusedAt = bytes
     return true
+  }
+
+  /** Returns true if a command changes only queues, and fits into their reserves. */
+  #fitsReserves(command: Uint8Array): boolean {
+    const { state } = this.#store
+    if (state.keys.count(allQueues, allQueues + ByteKeys.end) === 0) return false
+    const { changes, isLease = false } = estimate(state, command)
+    const each = flatten(changes)
+    const isOfQueues = each.length > 0 && each.every(({ key }) => key.startsWith(allQueues) || key.startsWith(allFlows))
+    const all = { used: state.bytes, max: this.#bytesMax }
+    const workers = {
+      used: state.jobs.workerBytes + (isLease ? state.grants.size * grantBytes : 0),
+      max: Math.max(Reserves.workerBytesMax, workerShare * this.#bytesMax)
+    }
+    return (isLease || isOfQueues) && Reserves.fits(isLease ? [asWorkerKey] : changes, () => true, all, workers)
   }
 
   /**

@@ -155,6 +155,7 @@ const checkJobs = (check: Check, { action, queue }: JobCommand): void => {
     case "Work":
     case "Keep":
     case "Log":
+    case "Bulk":
       return
     case "Flow":
       // Only leaders follow flows.

@@ -1,5 +1,5 @@
 /**
- * The index that one server derives from the keys of queues. No command depends on it.
+ * The index that one server derives from the keys of queues. Commands depend only on `find`.
  */
 import { allQueues } from "../Names.ts"
 import type { Given } from "../v2/JobCommands.ts"
@@ -22,12 +22,19 @@ export interface News {
   readonly offering: Set<ByteKey>
   /** The keys that were put or deleted, and that can need a `Keep` command. */
   readonly changed: Array<ByteKey>
+  /** The keys of running jobs that their workers have not ended themselves. */
+  readonly lost: Array<ByteKey>
 }
 
-const noNews = (): News => ({ served: [], offering: new Set(), changed: [] })
+const noNews = (): News => ({ served: [], offering: new Set(), changed: [], lost: [] })
 
 /** The parts between the root and the id, in the keys of jobs that wait or are delayed. */
 const placePattern = /(?:waiting|delayed|blocked|groups\/waiting\/[^/]*)\/[^/]*\//y
+
+const workerPattern = new RegExp(`^${allQueues}[^/]*/(?:(?:workers|hosts|limits|limited|group-limits)/|paused$)`)
+
+/** Returns true for the keys with which workers join a queue, and operators pause it. */
+export const isWorkerKey = (key: ByteKey): boolean => workerPattern.test(key)
 
 /** A table of a fixed size never pauses the server to grow. */
 const buckets = 1 << 16
@@ -50,19 +57,26 @@ export class JobIndex {
   /** The number of logs, by the root of their queue. */
   readonly #logs = new Map<ByteKey, number>()
   news: News = noNews()
+  /** The size of the keys of all workers. */
+  workerBytes = 0
+  /** True while the command of a worker runs. */
+  isWorking = false
 
   takeNews(): News {
     const { news } = this
-    if (news.served.length + news.offering.size + news.changed.length > 0) this.news = noNews()
+    if (news.served.length + news.offering.size + news.changed.length + news.lost.length > 0) this.news = noNews()
     return news
   }
 
-  /** Notes that a key below `allQueues` was created (1), changed (0) or deleted (-1). */
-  note(key: ByteKey, change: number): void {
+  /** Notes a change of a key below `allQueues` by its sizes, which are 0 if it doesn't exist. */
+  note(key: ByteKey, before: number, after: number): void {
+    const change = Number(before === 0) - Number(after === 0)
     const at = key.indexOf("/", allQueues.length) + 1
     if (at === 0) return
     if (key.startsWith("logs/", at) || (change === -1 && this.#logs.size > 0)) this.#noteForLogs(key, at, change)
-    if (key.startsWith("jobs/", at) || key.startsWith("running/", at)) return
+    if (key.startsWith("jobs/", at)) return
+    if (key.startsWith("running/", at)) return void (change === -1 && !this.isWorking && this.news.lost.push(key))
+    if (isWorkerKey(key)) this.workerBytes += after - before
     if (key.startsWith("limit", at)) this.news.offering.add(key.slice(0, at))
     if (key.startsWith("waiting/", at)) {
       if (change === 1) this.news.offering.add(key.slice(0, at))
@@ -88,10 +102,10 @@ export class JobIndex {
     }
   }
 
-  /** Returns the key of a job that waits or is delayed. */
+  /** Returns the key of a job that waits or is delayed. Of several, all servers return the first. */
   find(root: ByteKey, id: ByteKey): ByteKey | undefined {
-    return this.#places?.[bucketOf(id, 0)]?.find((key) =>
-      key.startsWith(root) && key.slice(idAt(key, root.length)) === id
-    )
+    return this.#places?.[bucketOf(id, 0)]?.filter((key) =>
+      key.endsWith(id) && key.startsWith(root) && idAt(key, root.length) === key.length - id.length
+    ).toSorted()[0]
   }
 }

@@ -2,7 +2,7 @@
  * The messages of job queues, from feature level 3 on. `timeMs` is the time of the leader's clock,
  * as far as the sender knows it.
  */
-import { bytes, count, decimal, flag, list, shortList, struct, text, type TypeOf, union } from "./Encoding.ts"
+import { bytes, count, decimal, flag, list, literals, shortList, struct, text, type TypeOf, union } from "./Encoding.ts"
 
 /** The first byte of commands, subscriptions and their messages. */
 export const jobsKind = 8
@@ -105,6 +105,25 @@ const flowStep = union({
 })
 export type FlowStep = TypeOf<typeof flowStep>
 
+/** The names of prefixes in `QueueKeys`. */
+export const bulkStates = ["blocked", "waitingInGroups", "waiting", "delayed", "failed", "ended"] as const
+
+/**
+ * Removes the next jobs behind the key `after`, or retries failed ones. It leaves out jobs that
+ * were added, or have reached their state, after these revisions.
+ */
+const bulk = struct({
+  state: literals(...bulkStates),
+  isRetry: flag,
+  addedUpTo: count,
+  placedUpTo: count
+}, { after: text })
+export type Bulk = TypeOf<typeof bulk>
+
+/** `last` is absent if no job is left. */
+export const bulkResult = struct({ count }, { last: text })
+export type BulkResult = TypeOf<typeof bulkResult>
+
 const action = union({
   Add: struct({ jobs: shortList(() => newJob) }),
   /** Ends attempts, and gives the worker its next jobs. */
@@ -116,9 +135,13 @@ const action = union({
   }),
   /** Adds lines to the log of a job, if the attempt that began at `revision` still counts. */
   Log: struct({ worker: text, id: text, revision: count, lines: bytes }),
-  Flow: struct({ step: flowStep })
+  Flow: struct({ step: flowStep }),
+  Bulk: bulk
 })
 export type Action = TypeOf<typeof action>
+
+/** Returns the feature level from which servers know an action. */
+export const levelOf = ({ _tag }: Action): number => _tag === "Bulk" ? 4 : 3
 
 export const jobCommand = struct({ queue: text, timeMs: count, action })
 export type JobCommand = TypeOf<typeof jobCommand>
@@ -138,7 +161,7 @@ export type Given = TypeOf<typeof given>
 export const delivery = struct({ jobs: list(given), isWoken: flag, isLeading: flag })
 export type Delivery = TypeOf<typeof delivery>
 
-/** The longest error or result that a full store accepts, so that workers can empty it. */
+/** A full store accepts any end whose error or result is no longer, so that workers empty it. */
 export const shortTextMax = 256
 
 /** Returns true if a command needs room in the store. */
