@@ -105,8 +105,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "programs",
     bug: "servers execute commands of queues below feature level 3",
     file: "src/layers/kv/machine/Machine.ts",
-    find: " || inner?._tag === \"Jobs\")",
-    replace: ")",
+    find: "levelOf(inner.action)",
+    replace: "0",
     caughtBy: "tests",
     tests: ["test/layers/kv/jobs/JobExecution.test.ts"],
     property: /is unreadable at level/
