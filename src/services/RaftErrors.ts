@@ -37,7 +37,8 @@ export class NotLeader extends Schema.TaggedError<NotLeader>()("NotLeader", {
  *
  * `Options` limits the requests and bytes that wait at a node, `Settings.uncommittedBytesMax` the
  * uncommitted bytes of a leader, and the options of a `RaftClient` the requests that wait there. A
- * leader also refuses to open a session while `Settings.sessionsMax` others are active.
+ * leader also refuses to open a session while `Settings.sessionsMax` others are active. A
+ * limited token has only a share of these limits.
  *
  * @category errors
  * @since 0.1.0

@@ -9,6 +9,7 @@ import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
 import type { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
+import type { Team } from "../../services/Teams.ts"
 import * as Http2 from "../http2/Connection.ts"
 import { HeldData } from "../http2/HeldData.ts"
 import * as Hpack from "../http2/Hpack.ts"
@@ -230,6 +231,13 @@ export interface GrpcServer {
   readonly leave: () => void
 }
 
+/** Tells which team a connection belongs to. */
+export interface Teams {
+  /** Gets the headers of each call. Closes a connection beyond the share, and returns false. */
+  readonly claim: (socket: Socket, header: (name: string) => string | undefined) => boolean
+  readonly teamOf: (socket: Socket) => Team
+}
+
 const refuseType: Http2.Accept = (_, stream) => {
   stream.end(Hpack.encode({ ":status": "415" }))
   return nobody
@@ -243,7 +251,8 @@ export const make = (
   methods: ReadonlyArray<Method>,
   admit: Admit,
   context: Context.Context<never>,
-  other = refuseType
+  other = refuseType,
+  teams?: Teams
 ): GrpcServer => {
   const serving: Serving = { admit, run: Effect.runForkWith(context) }
   const byPath = new Map(methods.map((method) => [method.path, method]))
@@ -256,11 +265,13 @@ export const make = (
     return nobody
   }
   const connections = new Set<Http2.Connection>()
-  const held = new HeldData(heldBytesMax)
+  const held = new HeldData(heldBytesMax, teams?.teamOf)
   let isLeaving = false
   return {
     connect: (socket, cut) => {
-      const connection = new Http2.Connection(socket, take, held.count(socket, cut))
+      const claimed: Http2.Accept = (request, stream) =>
+        teams?.claim(socket, (name) => request.get(name)) === false ? nobody : take(request, stream)
+      const connection = new Http2.Connection(socket, claimed, held.count(socket, cut))
       if (isLeaving) connection.leave()
       connections.add(connection)
       socket.once("close", () => connections.delete(connection))

@@ -16,7 +16,7 @@ import { type Exchange, headerIn, type Serve } from "./Exchange.ts"
 import * as JsonRequests from "./JsonRequests.ts"
 
 /** Returns the head of the `POST` that a WebSocket stands for. */
-const headOf = (request: IncomingMessage): Pick<Exchange, "method" | "path" | "header"> => {
+export const headOf = (request: IncomingMessage): Pick<Exchange, "method" | "path" | "header"> => {
   const header = headerIn(request)
   // The standard client can't set headers, so it offers the protocols `Bearer` and the token.
   const token = /^Bearer, *(\S+)$/.exec(header("sec-websocket-protocol") ?? "")?.[1]

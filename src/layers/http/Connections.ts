@@ -15,7 +15,7 @@
  *
  * Data that a client does not read waits in this process's memory. A connection whose client reads
  * nothing for `stalledMs` is closed. If more than `unreadBytesMax` wait in total, the connections
- * with the most unread data are closed.
+ * with the most unread data are closed, beginning with the team that has the most.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -28,6 +28,7 @@ import type { Socket } from "node:net"
 import type { Duplex } from "node:stream"
 import { LinkedSet } from "../../domain/Linked.ts"
 import * as ErrorResponse from "../../services/ErrorResponse.ts"
+import { heaviestFirst, Shares, type Team } from "../../services/Teams.ts"
 import * as NodeHttpServerRequest from "./platform/NodeHttpServerRequest.ts"
 import { requestPath } from "./RequestUrl.ts"
 import * as RpcPaths from "./RpcPaths.ts"
@@ -173,10 +174,14 @@ export class Connections {
   readonly #byStream = new WeakMap<Socket, Entry>()
   readonly #surplus = new LinkedSet<Entry>()
   readonly #counts: Record<Kind, number> = { client: 0, surplus: 0, peer: 0 }
+  readonly #teamOfToken: (authorization: string) => Team
+  readonly #teams = new WeakMap<Socket, Team>()
+  readonly #shares = new Shares()
   #refused = 0
   #cut = 0
 
-  constructor(limits: Limits, now: () => number) {
+  constructor(limits: Limits, now: () => number, teamOfToken: (authorization: string) => Team = () => undefined) {
+    this.#teamOfToken = teamOfToken
     this.limits = limits
     this.#now = now
   }
@@ -225,6 +230,28 @@ export class Connections {
     }
     this.#counts.client++
     socket.once("close", () => this.#counts.client--)
+  }
+
+  /**
+   * Counts a client's connection for the team of the first token that arrives on it. Returns false
+   * if that team has its share of the connections; the caller then ends this one.
+   */
+  claim(stream: Socket, authorization: string | undefined): boolean {
+    if (authorization === undefined || this.#teams.has(stream) || stream.destroyed) return true
+    const team = this.#teamOfToken(authorization)
+    // This connection is among the clients already.
+    if (team !== undefined && !this.#shares.hasRoom(team, this.limits.clientsMax - this.#counts.client + 1)) {
+      this.#refused++
+      return false
+    }
+    this.#teams.set(stream, team)
+    this.#shares.add(team, 1)
+    if (team !== undefined) stream.once("close", () => this.#shares.add(team, -1))
+    return true
+  }
+
+  teamOf(stream: Socket): Team {
+    return this.#teams.get(stream)
   }
 
   #accept(socket: Socket): void {
@@ -306,7 +333,7 @@ export class Connections {
    * A request has arrived on `stream`. Returns the reason if it is refused. A request that HTTP
    * answers counts as in flight until `ended`.
    */
-  asked(stream: Socket, path: string): Refusal | "answered" | "probed" | "upgraded" {
+  asked(stream: Socket, path: string, authorization?: string): Refusal | "answered" | "probed" | "upgraded" {
     const entry = this.#byStream.get(stream)
     if (entry === undefined || entry.upgraded?.isCaller === true) return "upgraded"
     if (entry.kind === "surplus") {
@@ -319,6 +346,7 @@ export class Connections {
       }
       this.#become(entry, "client")
     }
+    if (!this.claim(stream, authorization)) return "TooManyConnections"
     if (entry.upgraded !== undefined) return "upgraded"
     if (entry.underWay >= this.limits.requestsMax) return "Overloaded"
     entry.underWay++
@@ -389,7 +417,7 @@ export class Connections {
   }
 
   #relieve(bytes: number, bytesMax: number, bytesOf: (entry: Entry) => number): void {
-    const most = [...this.#entries.values()].toSorted((a, b) => bytesOf(b) - bytesOf(a))
+    const most = heaviestFirst(this.#entries.values(), ({ stream }) => this.teamOf(stream), bytesOf)
     let left = bytes
     for (const entry of most) {
       if (left <= bytesMax) return
@@ -426,7 +454,8 @@ const reporting = (connections: Connections, node: string) => {
 }
 
 const messages: Readonly<Record<Refusal, string>> = {
-  TooManyConnections: "this server has too many connections of clients: ask another server, or try again later",
+  TooManyConnections:
+    "this server has too many connections of clients, or of this token: ask another server, or try again later",
   Overloaded: "too many requests are in flight on this connection: wait for answers first"
 }
 
@@ -453,7 +482,7 @@ export const layerGuard = (connections: Connections, drain: Drain): Layer.Layer<
       Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
         const message = NodeHttpServerRequest.toIncomingMessage(request)
         const { socket } = message
-        const verdict = connections.asked(socket, requestPath(message))
+        const verdict = connections.asked(socket, requestPath(message), message.headers.authorization)
         if (verdict === "probed") return Effect.map(routed, HttpServerResponse.setHeader("connection", "close"))
         if (verdict === "upgraded") {
           return Effect.ensuring(

@@ -1,10 +1,12 @@
 /**
  * Limits the memory for requests that are incomplete, and for responses that clients don't read.
- * Above the limit, the connection with the most data is closed.
+ * Above the limit, the connection with the most data is closed, of the team that has the most.
  */
 import type { Socket } from "node:net"
+import { heaviestFirst, type Team } from "../../services/Teams.ts"
 
 interface Held {
+  readonly socket: Socket
   readonly close: () => void
   bytes: number
 }
@@ -12,9 +14,11 @@ interface Held {
 export class HeldData {
   readonly #bytesMax: number
   readonly #connections = new Set<Held>()
+  readonly #teamOf: (socket: Socket) => Team
   #bytes = 0
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, teamOf: (socket: Socket) => Team = () => undefined) {
+    this.#teamOf = teamOf
     this.#bytesMax = bytesMax
   }
 
@@ -23,7 +27,7 @@ export class HeldData {
    * closes it.
    */
   count(socket: Socket, close: () => void = () => socket.destroy()): (change: number) => void {
-    const held = { close, bytes: 0 }
+    const held = { socket, close, bytes: 0 }
     this.#connections.add(held)
     socket.once("close", () => this.#forget(held))
     return (change) => {
@@ -36,8 +40,7 @@ export class HeldData {
   }
 
   #relieve(): void {
-    let most: Held | undefined
-    for (const held of this.#connections) if (held.bytes > (most?.bytes ?? 0)) most = held
+    const [most] = heaviestFirst(this.#connections, ({ socket }) => this.#teamOf(socket), ({ bytes }) => bytes)
     if (most === undefined) return
     this.#forget(most)
     most.close()

@@ -10,6 +10,7 @@ import { performance } from "node:perf_hooks"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { defaults, type Settings } from "../../domain/Settings.ts"
+import { teamOf } from "../../services/client/GuardedNode.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import * as RecentEvents from "../../services/RecentEvents.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
@@ -179,12 +180,13 @@ export const node = (options: Options) => {
 }
 
 const makeListener = (
-  { cluster: { listen }, limits, programServers, security: { tls } }: Options,
+  { cluster: { listen }, limits, programServers, security: { tls, tokens } }: Options,
   upgrades?: Upgrades
 ) => {
   const connections = new Connections.Connections(
     { ...Connections.defaults, clientsMax: limits.connectionsMax },
-    () => performance.now()
+    () => performance.now(),
+    (authorization) => teamOf(tokens?.grantOf(authorization))
   )
   const others: { report: OtherProtocols.OnFound } = { report: () => undefined }
   const make = () => {

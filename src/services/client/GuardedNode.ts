@@ -3,7 +3,8 @@
  * the dashboard send their requests through it, so that all of them get the same decision.
  *
  * The state machine names the role that a request needs (`roleFor`). If the token is limited to
- * parts of the data, the machine must also permit the request (`permit`).
+ * parts of the data, the machine must also permit the request (`permit`). The node then counts
+ * the request against the share of the token's team (`../Teams.ts`).
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -16,6 +17,7 @@ import type { OwnedRequests } from "../node/NodeRequests.ts"
 import type { Service } from "../NodeService.ts"
 import { Forbidden, type Role } from "../RaftErrors.ts"
 import { foreignLeasePart } from "../Refusal.ts"
+import { CurrentTeam, type Team } from "../Teams.ts"
 import { visibleStatus } from "./VisibleStatus.ts"
 
 type OrForbidden<T> = T extends Effect.Effect<infer A, infer E> ? Effect.Effect<A, E | Forbidden>
@@ -53,6 +55,9 @@ export interface Holder {
 }
 
 const isLimited = (holder: Holder): holder is Holder & Rights.Caller => holder.rights !== undefined
+
+export const teamOf = (holder: Holder | undefined): Team =>
+  holder !== undefined && isLimited(holder) ? holder.name : undefined
 
 /** Refusals of a limited token always have a part, by which clients tell them from a bad token. */
 export const lacksRole = (holder: Holder | undefined, needed: Role): Forbidden =>
@@ -150,6 +155,12 @@ const several = <E>(
 
 const same = (reply: Uint8Array): Uint8Array => reply
 
+const asTeamOf = (holder: () => Holder | undefined) => <A, E>(request: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+  Effect.suspend(() => {
+    const team = teamOf(holder())
+    return team === undefined ? request : Effect.provideService(request, CurrentTeam, team)
+  })
+
 /** `holder` returns the present permissions of the token, or `undefined` if it has none. */
 export const make = (node: Service, holder: () => Holder | undefined): GuardedNode => {
   const deciding = (kind: RequestKind): Decide => (request) => {
@@ -166,33 +177,46 @@ export const make = (node: Service, holder: () => Holder | undefined): GuardedNo
     const isOwner = now !== undefined && isLimited(now) && !Rights.coverEverything(now.rights, "write")
     return (isOwner ? node.ownedBy?.(now.name) : undefined) ?? node
   }
+  const inTeam = asTeamOf(holder)
   return {
-    propose: (bytes) => one(() => command(bytes), bytes, "write", node.propose, same),
+    propose: (bytes) => inTeam(one(() => command(bytes), bytes, "write", node.propose, same)),
     proposeInSession: (bytes, sequenced, timeline) =>
-      one(() => command(bytes), bytes, "write", (sent) => sessions().proposeInSession(sent, sequenced, timeline), same),
+      inTeam(
+        one(
+          () => command(bytes),
+          bytes,
+          "write",
+          (sent) => sessions().proposeInSession(sent, sequenced, timeline),
+          same
+        )
+      ),
     proposeAll: (asked, options) =>
-      several(command, asked.map((each) => each.command), "write", (permitted) =>
+      inTeam(several(command, asked.map((each) => each.command), "write", (permitted) =>
         sessions().proposeAll(
           permitted?.map(([sent, at]) => ({ command: sent, sequenced: asked[at]?.sequenced })) ?? asked,
           options
-        )),
+        ))),
     openSession: Effect.suspend((): GuardedNode["openSession"] =>
       hasSomewhere(holder(), "write") ? sessions().openSession : Effect.fail(lacksRole(holder(), "write"))
     ),
-    read: (bytes, options) => one(() => query(bytes), bytes, "read", (sent) => node.read(sent, options), same),
+    read: (bytes, options) => inTeam(one(() => query(bytes), bytes, "read", (sent) => node.read(sent, options), same)),
     readAll: (queries, options) =>
-      several(
-        query,
-        queries,
-        "read",
-        (permitted) => node.readAll(permitted?.map(([sent]) => sent) ?? queries, options)
+      inTeam(
+        several(
+          query,
+          queries,
+          "read",
+          (permitted) => node.readAll(permitted?.map(([sent]) => sent) ?? queries, options)
+        )
       ),
     readStale: (bytes, options) =>
-      one(() => query(bytes), bytes, "read", (sent) => node.readStale(sent, options), ({ answer }) => answer),
+      inTeam(one(() => query(bytes), bytes, "read", (sent) => node.readStale(sent, options), ({ answer }) => answer)),
     subscribe: (request) =>
       Stream.suspend((): ReturnType<GuardedNode["subscribe"]> => {
         const permitted = subscription(request)
-        return permitted instanceof Forbidden ? Stream.fail(permitted) : node.subscribe(permitted)
+        if (permitted instanceof Forbidden) return Stream.fail(permitted)
+        const [messages, team] = [node.subscribe(permitted), teamOf(holder())]
+        return team === undefined ? messages : Stream.provideService(messages, CurrentTeam, team)
       }),
     reconfigure: (changes) => asAdmin(node.reconfigure(changes)),
     previewReconfigure: (changes) => asAdmin(node.previewReconfigure(changes)),

@@ -3,11 +3,8 @@
  * exactly once, then answers their callers and the reads that are now due. Between batches of
  * entries it copies the state for a snapshot, or replaces the state with a received one.
  */
-import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
-import * as Fiber from "effect/Fiber"
 import * as Queue from "effect/Queue"
 import type * as Stream from "effect/Stream"
 import type { Entry, EntryId, LogIndex } from "../../domain/Entry.ts"
@@ -17,18 +14,16 @@ import * as Log from "../../domain/Log.ts"
 import type * as Numbering from "../../domain/Numbering.ts"
 import { type Admitted, type Answer, type Saved, Sessions, trimEvery } from "../../domain/Session.ts"
 import * as CommandLevels from "../machine/CommandLevels.ts"
-import { CurrentRead, type ReadContext } from "../machine/Machine.ts"
-import * as PromptQueries from "../machine/PromptQueries.ts"
 import { isFailure, unreadable } from "../machine/Reply.ts"
 import { refusing } from "../machine/StartupCheck.ts"
 import { inSlices } from "../Slices.ts"
-import type { Committed, StateMachine } from "../StateMachine.ts"
+import type { Committed } from "../StateMachine.ts"
 import type { Storage, StorageError } from "../Storage.ts"
-import type { ApplyWatch } from "./ApplyWatch.ts"
 import * as FeatureLevels from "./FeatureLevels.ts"
 import { LongQueries } from "./LongQueries.ts"
-import { noQuery } from "./NoQuery.ts"
 import type { Outcome, PendingRequests } from "./PendingRequests.ts"
+import { answerReads, type Parts as ReadParts } from "./ReadAnswers.ts"
+import { ReadTurns } from "./ReadTurns.ts"
 import * as Renumbering from "./Renumbering.ts"
 import * as SessionContent from "./SessionContent.ts"
 import { type Read, WaitingReads } from "./WaitingReads.ts"
@@ -53,7 +48,7 @@ type Task =
   | { readonly _tag: "Restore"; readonly last: EntryId }
   | { readonly _tag: "Capture"; readonly captured: Deferred.Deferred<Captured> }
   | { readonly _tag: "Renumber"; readonly renumbering: Numbering.Renumbering; readonly done: Deferred.Deferred<void> }
-  /** Starts the next long query. */
+  /** Starts the next long query, or the next round of the reads of teams. */
   | { readonly _tag: "Query" }
   | Read
 
@@ -86,9 +81,7 @@ export interface Applier {
   readonly run: Effect.Effect<never, StorageError>
 }
 
-interface Parts {
-  readonly stateMachine: StateMachine["Service"]
-  readonly requests: PendingRequests
+interface Parts extends ReadParts {
   readonly log: () => Log.Log
   readonly openSnapshot: Storage["Service"]["openSnapshot"]
   readonly sessions: () => Sessions
@@ -99,8 +92,6 @@ interface Parts {
   readonly onFailed: (index: LogIndex) => void
   /** Monotonic milliseconds. */
   readonly now: () => number
-  readonly watch: ApplyWatch
-  readonly long: LongQueries
 }
 
 /**
@@ -239,81 +230,6 @@ const applyBatch = Effect.fnUntraced(function*(
   }
 })
 
-/**
- * A query counts as so many bytes besides its answer. After 128 short ones, their answers leave,
- * and clients handle these while the others are answered.
- */
-const queryBytes = 8 << 10
-
-/** The interval at which the caller of a slow query is checked, in milliseconds. */
-const abandonedMs = 100
-
-/**
- * Waits for a query that didn't end at once, until it detaches from the state. Returns `undefined`
- * if its caller gives up first: the query changes nothing, and commands and other queries are
- * waiting for it.
- */
-const awaitQuery = (parts: Parts, id: RequestId, query: Fiber.Fiber<Uint8Array>, index: LogIndex) => {
-  const isAbandoned = Effect.sync(() => parts.requests.queryOf(id) === undefined)
-  const abandoned = Effect.repeat(Effect.delay(isAbandoned, abandonedMs), { until: (is) => is })
-  const ended = Effect.raceFirst(Fiber.await(query), parts.long.detached(query, index))
-  return Effect.onExit(
-    Effect.raceFirst(
-      parts.watch.during({ work: "Query", from: index, to: index }, ended),
-      Effect.as(abandoned, undefined)
-    ),
-    (exit) =>
-      Effect.sync(() => {
-        // Doesn't wait until the interruption is complete, because the query may never end.
-        if (exit._tag === "Failure" || exit.value !== "Detached") query.interruptUnsafe()
-      })
-  )
-}
-
-/** Returns `CurrentRead` for the queries of reads that were confirmed together. */
-const describeRead = ({ long, requests }: Parts, { isConfirmed, requestIds }: Read): ReadContext => {
-  const arrivedMs = requestIds.reduce((last, id) => Math.max(last, requests.arrivedMsOf(id) ?? 0), 0)
-  return { arrivedMs, isConfirmed, detach: long.detach, leave: long.leave }
-}
-
-/** Answers a query that has detached from the state when it ends. */
-const answerLater = ({ long, requests }: Parts, id: RequestId, query: Fiber.Fiber<Uint8Array>): void => {
-  long.observe(query, (answer, index) => requests.answer(id, answer, index))
-  requests.onEnd(id, () => query.interruptUnsafe())
-}
-
-const answerReads = Effect.fnUntraced(function*(parts: Parts, reads: ReadonlyArray<Read>, index: LogIndex) {
-  let bytes = 0
-  const outer = yield* Effect.context<never>()
-  const ask = PromptQueries.of(parts.stateMachine)
-  const asked = reads.flatMap((read) => {
-    const present = describeRead(parts, read)
-    return read.requestIds.map((id) => ({ id, present }))
-  })
-  for (const { id, present } of asked) {
-    const query = parts.requests.queryOf(id)
-    if (query === undefined) continue
-    const begun = query === noQuery ? nothing : PromptQueries.begin(ask, query, present)
-    let answer: Exit.Exit<Uint8Array> | "Detached" | undefined
-    if (PromptQueries.isComplete(begun)) answer = begun
-    else {
-      // Runs in a fiber of its own. A query changes nothing, so if it dies, only its caller gets an
-      // error. It is no child, because a fiber ends only after its children, and a query may never
-      // end.
-      const running = Effect.runForkWith(Context.add(outer, CurrentRead, present))(begun)
-      answer = running.pollUnsafe()
-        ?? (parts.long.hasLeft(running, index) ? "Detached" : yield* awaitQuery(parts, id, running, index))
-      if (answer === "Detached") answerLater(parts, id, running)
-    }
-    if (answer === undefined || answer === "Detached") continue
-    parts.requests.answer(id, answer, index)
-    bytes += queryBytes + (answer._tag === "Success" ? answer.value.length : 0)
-    if (bytes < batchBytesMax) continue
-    bytes = 0
-    yield* Effect.yieldNow
-  }
-})
-
 export interface Restored {
   readonly last: EntryId
   readonly sessions: Sessions
@@ -376,13 +292,14 @@ const asked = <A>(offer: (done: Deferred.Deferred<A>) => void): Effect.Effect<A>
     return Deferred.await(done)
   })
 
-type Given = Omit<Parts, "sessions" | "long"> & { readonly restored: Restored }
+type Given = Omit<Parts, "sessions" | "long" | "turns"> & { readonly restored: Restored }
 
-export const make = Effect.fnUntraced(function*(given: Given) {
+export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<Applier> {
   const tasks = yield* Queue.unbounded<Task>()
   let { last, level, sessions } = given.restored
   const long = new LongQueries(() => Queue.offerUnsafe(tasks, { _tag: "Query" }))
-  const parts: Parts = { ...given, long, sessions: () => sessions }
+  const turns = new ReadTurns(given.now)
+  const parts: Parts = { ...given, long, turns, sessions: () => sessions }
   const waiting = new WaitingReads((id) => parts.requests.queryOf(id) !== undefined)
   const renumber = Renumbering.make(parts)
 
@@ -430,11 +347,12 @@ export const make = Effect.fnUntraced(function*(given: Given) {
       else yield* perform(task)
     }
     const ready = waiting.takeReady(last.index)
-    if (ready.length > 0) yield* answerReads(parts, ready, last.index)
+    if (ready.length > 0 || !turns.isEmpty) yield* answerReads(parts, ready, last.index)
+    if (!turns.isEmpty) Queue.offerUnsafe(tasks, { _tag: "Query" })
     long.start(last.index)
   })
 
-  const applier: Applier = {
+  return {
     apply: (to) => Queue.offerUnsafe(tasks, { _tag: "Apply", to }),
     restore: (to) => Queue.offerUnsafe(tasks, { _tag: "Restore", last: to }),
     serve: (...read) => Queue.offerUnsafe(tasks, toRead(...read)),
@@ -445,8 +363,6 @@ export const make = Effect.fnUntraced(function*(given: Given) {
     renumber: (renumbering) => asked((done) => Queue.offerUnsafe(tasks, { _tag: "Renumber", renumbering, done })),
     run: refusing(Effect.forever(round(), { disableYield: true }))
   }
-  return applier
 })
 
 const noBytes = new Uint8Array(0)
-const nothing = Exit.succeed(noBytes)

@@ -20,6 +20,7 @@ import {
   TooLarge
 } from "../RaftErrors.ts"
 import * as Reads from "../Reads.ts"
+import { currentTeam, type Team } from "../Teams.ts"
 import * as EarlierAttempts from "./EarlierAttempts.ts"
 import { gathered } from "./Gathered.ts"
 import { isSettled } from "./Leadership.ts"
@@ -141,14 +142,14 @@ const accepted: Reception = { _tag: "Accept", ifUnreadable: undefined }
 const receptions = (parts: Parts, full: () => DiskFull | undefined) => {
   const { bytesMax, isStopped, levels, refusalOf, requests, turns: { state } } = parts
   const storeFull = refusalWhenStoreFull(parts)
-  const commandRefusal = (command: Uint8Array): Refusal | undefined => {
+  const commandRefusal = (command: Uint8Array, team: Team): Refusal | undefined => {
     if (isStopped()) return new Stopped()
     if (command.length > bytesMax) return new TooLarge({ sizeBytes: command.length, limitBytes: bytesMax })
-    return requests.isFull ? new Overloaded() : full()
+    return requests.isFullFor(team) ? new Overloaded() : full()
   }
-  return (asked: Asked): Reception => {
+  return (asked: Asked, team: Team): Reception => {
     const { command, sequenced } = asked
-    const problem = commandRefusal(command)
+    const problem = commandRefusal(command, team)
     if (problem !== undefined) return refuse(problem)
     const answer = NodeState.isLeader(state()) ? refusalOf(command) : undefined
     if (answer !== undefined) return { _tag: "Answer", answer }
@@ -225,6 +226,7 @@ const registering = (parts: Parts, full: () => DiskFull | undefined) => {
   const receptionOf = receptions(parts, full)
   return (
     asked: Asked,
+    team: Team,
     nowMs: number,
     resume: Resume<Uint8Array, ProposeError | SessionExpired>,
     at = 0
@@ -236,7 +238,7 @@ const registering = (parts: Parts, full: () => DiskFull | undefined) => {
     }
     let reception: Reception
     try {
-      reception = receptionOf(asked)
+      reception = receptionOf(asked, team)
     } catch (defect) {
       // The state machine threw at this command. Others may have arrived with it.
       resume(Exit.die(defect), at)
@@ -251,7 +253,8 @@ const registering = (parts: Parts, full: () => DiskFull | undefined) => {
           ? resume
           : (exit) => resume(Exit.map(exit, (answer) => isUnreadable(answer) ? ifUnreadable : answer), at),
         at,
-        release
+        release,
+        team
       )
       traces?.began(requestId, nowMs)
       return { requestId, bytes: command, sequenced }
@@ -272,24 +275,27 @@ export interface CommandRequests
 }
 
 export const make = (parts: Parts): CommandRequests => {
-  const { now, requests, turns: { offer } } = parts
+  const { now, requests, turns: { offer }, windows } = parts
   const full = refusalWhenFull(parts)
   const register = registering(parts, full)
   const open = openingSession(parts, full)
   const copy = Slab.make()
+  const submit = (proposals: ReadonlyArray<Proposal>, team: Team): void =>
+    team === undefined ? offer({ _tag: "Propose", proposals }) : windows.add(team, proposals)
   /**
    * Copies the commands: the log keeps them, and may send them again long after the caller has
    * reused its buffer.
    */
-  const offerCopies = (proposals: ReadonlyArray<Registered>): void => {
+  const offerCopies = (proposals: ReadonlyArray<Registered>, team: Team): void => {
     for (const proposal of proposals) proposal.bytes = copy(proposal.bytes)
-    offer({ _tag: "Propose", proposals })
+    submit(proposals, team)
   }
   const propose = (asked: Asked): Effect.Effect<Uint8Array, ProposeError | SessionExpired> =>
     Effect.callback((resume) => {
-      const proposal = register(asked, now(), (exit) => resume(ownAnswer(exit)))
+      const team = currentTeam()
+      const proposal = register(asked, team, now(), (exit) => resume(ownAnswer(exit)))
       if (proposal === undefined) return
-      offerCopies([proposal])
+      offerCopies([proposal], team)
       return Effect.sync(() => requests.cancel(proposal.requestId))
     })
   return {
@@ -303,18 +309,22 @@ export const make = (parts: Parts): CommandRequests => {
     proposeAll: (commands, options = {}) => {
       const { sharesMemory = false } = options
       const refused = KnownOptions.refused(options, { sharesMemory: true }, "proposeAll")
-      return refused ?? gathered<Uint8Array, ProposeError | SessionExpired>(requests, commands.length, (answer) => {
-        const resume: typeof answer = sharesMemory ? answer : (exit, at) => answer(ownAnswer(exit), at)
-        const nowMs = now()
-        const proposals: Array<Registered> = []
-        for (const [i, asked] of commands.entries()) {
-          const proposal = register(asked, nowMs, resume, i)
-          if (proposal !== undefined) proposals.push(proposal)
-        }
-        if (sharesMemory && fillTheirMemory(proposals)) offer({ _tag: "Propose", proposals })
-        else if (proposals.length > 0) offerCopies(proposals)
-        return proposals.map(({ requestId }) => requestId)
-      })
+      return refused ??
+        gathered<Uint8Array, ProposeError | SessionExpired>(requests, commands.length, (answer) => {
+          const team = currentTeam()
+          const resume: typeof answer = sharesMemory ? answer : (exit, at) => answer(ownAnswer(exit), at)
+          const nowMs = now()
+          const proposals: Array<Registered> = []
+          for (const [i, asked] of commands.entries()) {
+            const proposal = register(asked, team, nowMs, resume, i)
+            if (proposal !== undefined) proposals.push(proposal)
+          }
+          // A window may drop some commands of a batch, and the others would keep their memory.
+          const staysWhole = team === undefined || proposals.length === 1
+          if (sharesMemory && staysWhole && fillTheirMemory(proposals)) submit(proposals, team)
+          else if (proposals.length > 0) offerCopies(proposals, team)
+          return proposals.map(({ requestId }) => requestId)
+        })
     },
     openSession: open(),
     openSessionOf: open

@@ -12,6 +12,7 @@ import { isRefusal } from "../Refusal.ts"
 import type * as Applier from "./Applier.ts"
 import { isSettled } from "./Leadership.ts"
 import type * as TurnLoop from "./TurnLoop.ts"
+import type { WriteWindows } from "./WriteWindows.ts"
 
 /** The most entries that are searched for an earlier attempt. */
 const searchedMax = 1024
@@ -19,15 +20,17 @@ const searchedMax = 1024
 interface Parts {
   readonly applier: Pick<Applier.Applier, "lastApplied" | "sessions">
   readonly turns: Pick<TurnLoop.TurnLoop, "hasProposals" | "state">
+  readonly windows: Pick<WriteWindows, "hasWaiting">
 }
 
 /**
  * Returns whether an earlier attempt may have been applied, or still be. A leader that has applied
  * an entry of its own term knows every entry that can be committed.
  */
-const mayExist = ({ applier, turns }: Parts, sequenced: Sequenced): boolean => {
+const mayExist = ({ applier, turns, windows }: Parts, sequenced: Sequenced): boolean => {
   const state = turns.state()
   if (!isSettled(state) || turns.hasProposals() || !applier.sessions().isNew(sequenced)) return true
+  if (windows.hasWaiting) return true
   const from = applier.lastApplied() + 1
   if (state.log.lastIndex - from >= searchedMax) return true
   return Log.entriesFrom(state.log, from, { entriesMax: searchedMax, bytesMax: Infinity }).some(({ payload }) =>

@@ -2,13 +2,15 @@
  * Long queries, which go on beside the apply loop. Each has its own copy of the state, or of the
  * part that it reads. The copies share memory with the state until commands change it, so only a
  * few queries may have one at the same time. The others wait. Brief ones among them have places of
- * their own, so that they don't wait for those that take seconds.
+ * their own, so that they don't wait for those that take seconds. Teams share the places
+ * of each kind (`../Teams.ts`).
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { LinkedMap } from "../../domain/Linked.ts"
+import { CurrentTeam, Shares, type Team } from "../Teams.ts"
 
 /** The most queries of each kind, brief or not, that go on at the same time. */
 export const longQueriesMax = 4
@@ -16,6 +18,7 @@ export const longQueriesMax = 4
 type Query = Fiber.Fiber<Uint8Array>
 
 interface Waiting {
+  readonly team: Team
   readonly copy: () => void
   readonly resume: (go: Effect.Effect<void>) => void
 }
@@ -23,14 +26,23 @@ interface Waiting {
 /** The queries of one kind. */
 class Lane {
   readonly waiting = new LinkedMap<unknown, Waiting>()
-  readonly running = new Set<unknown>()
+  readonly running = new Map<unknown, Team>()
+  readonly #shares = new Shares()
+
+  /** Frees the place of a query. Returns false if it had none. */
+  end(query: unknown): boolean {
+    this.#shares.add(this.running.get(query), -1)
+    return this.running.delete(query)
+  }
 
   /** Gives waiting queries their copies, until `max` have one. */
   start(max: number, onStart: (query: unknown) => void): void {
-    for (const [query, { copy, resume }] of this.waiting) {
+    for (const [query, { copy, resume, team }] of this.waiting) {
       if (this.running.size >= max) return
+      if (!this.#shares.hasRoom(team, max - this.running.size)) continue
       this.waiting.delete(query)
-      this.running.add(query)
+      this.running.set(query, team)
+      this.#shares.add(team, 1)
       onStart(query)
       try {
         copy()
@@ -64,7 +76,7 @@ export class LongQueries {
     Effect.withFiber((fiber) =>
       Effect.callback((resume) => {
         const { waiting } = isBrief ? this.#brief : this.#others
-        waiting.set(fiber, { copy, resume })
+        waiting.set(fiber, { copy, resume, team: fiber.getRef(CurrentTeam) })
         this.#onDetached?.()
         // A query that was not brief asks for its second copy.
         this.#release(fiber)
@@ -97,7 +109,7 @@ export class LongQueries {
     })
 
   #release(query: unknown): void {
-    const hadPlace = this.#lanes.filter(({ running }) => running.delete(query)).length > 0
+    const hadPlace = this.#lanes.filter((lane) => lane.end(query)).length > 0
     if (hadPlace && this.#lanes.some(({ waiting }) => waiting.size > 0)) this.#onEnded()
   }
 

@@ -21,6 +21,7 @@ import type { CommandTraces } from "./CommandTraces.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 import type * as TurnLoop from "./TurnLoop.ts"
+import type { WriteWindows } from "./WriteWindows.ts"
 
 /**
  * One of several commands that are proposed together.
@@ -171,6 +172,7 @@ export type Entrance = NodeRequests
 export interface Parts {
   readonly requests: PendingRequests
   readonly turns: TurnLoop.TurnLoop
+  readonly windows: WriteWindows
   readonly applier: Applier.Applier
   readonly now: () => number
   readonly isStopped: () => boolean

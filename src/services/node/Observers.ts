@@ -13,8 +13,10 @@ import type { Transport } from "../Transport.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
 import { Leadership } from "./Leadership.ts"
 import { MachineOpenings } from "./MachineOpenings.ts"
+import type { PendingRequests } from "./PendingRequests.ts"
 import { Subscriptions } from "./Subscriptions.ts"
 import { newId, Timelines } from "./Timelines.ts"
+import { WriteWindows } from "./WriteWindows.ts"
 
 /**
  * Returns why a server learns about no new commands, or `undefined` if it does, or if its cluster
@@ -37,7 +39,8 @@ export const make = Effect.fnUntraced(function*(
   machine: StateMachine["Service"],
   levels: FeatureLevels,
   transport: Transport["Service"],
-  node: Pick<ConstructorParameters<typeof Timelines>[0], "now" | "state" | "offer">
+  node: Pick<ConstructorParameters<typeof Timelines>[0], "now" | "state" | "offer">,
+  requests: PendingRequests
 ) {
   const { clusterId } = served
   const run = Effect.runForkWith(yield* Effect.context<never>())
@@ -48,6 +51,7 @@ export const make = Effect.fnUntraced(function*(
   const subscriptions = new Subscriptions({ ...served, timeline: timelines.awaited, outage, run })
   const leadership = new Leadership()
   const openings = new MachineOpenings({ ...node, machine, levels, transport })
+  const windows = new WriteWindows({ ...node, requests })
   const onTurn = (latest: NodeState.NodeState): void => {
     transport.useGrace?.(latest.graceMs)
     leadership.observe(latest)
@@ -55,6 +59,7 @@ export const make = Effect.fnUntraced(function*(
     levels.observe(latest)
     timelines.observe(latest)
     openings.observe(latest)
+    windows.observe(latest)
   }
-  return { leadership, leaderless, levels, openings, subscriptions, timelines, onTurn }
+  return { leadership, leaderless, levels, openings, subscriptions, timelines, windows, onTurn }
 })

@@ -25,6 +25,7 @@ import {
   Stopped
 } from "../RaftErrors.ts"
 import type { Answered } from "../Reads.ts"
+import { Shares, type Team } from "../Teams.ts"
 
 /** Receives an answer, and the position of its question among those that the caller has asked. */
 export type Resume<A, E> = (answer: Exit.Exit<A, E>, at: number) => void
@@ -42,8 +43,11 @@ interface WaitingProposal extends Awaiting {
   readonly deadlineMs: number
   /** The size of the command. */
   readonly bytes: number
-  /** Releases the room that a quota has reserved for the command. */
-  readonly onEnd: (() => void) | undefined
+  readonly team: Team
+  /** Releases the room that a quota or a window has reserved for the command. */
+  onEnd: (() => void) | undefined
+  /** True if the command stays when its caller gives up. */
+  isKept: boolean
 }
 
 /** A session that is being opened. The index of its entry becomes the session's id. */
@@ -76,6 +80,7 @@ interface WaitingRead {
   readonly at: number
   readonly deadlineMs: number
   readonly query: Uint8Array
+  readonly team: Team
   /** Called when the wait ends, in whatever way. */
   onEnd?: () => void
 }
@@ -84,6 +89,9 @@ type Waiting = WaitingProposal | WaitingOpening | WaitingRead | WaitingChange
 
 const requestBytes = (waiting: Waiting): number =>
   waiting._tag === "Proposal" ? waiting.bytes : waiting._tag === "Read" ? waiting.query.length : 0
+
+const teamOf = (waiting: Waiting): Team =>
+  waiting._tag === "Proposal" || waiting._tag === "Read" ? waiting.team : undefined
 
 const awaitsEntry = (waiting: Waiting): waiting is WaitingProposal | WaitingOpening =>
   waiting._tag === "Proposal" || waiting._tag === "Opening"
@@ -130,6 +138,7 @@ export class PendingRequests {
   readonly #byIndex = new NumberedMap<RequestId>()
   readonly #limits: Limits
   readonly #handedOver = new Set<RequestId>()
+  readonly #shares = { requests: new Shares(), bytes: new Shares() }
   readonly counts: Counts
   #lastId = 0
   #bytes = 0
@@ -138,6 +147,10 @@ export class PendingRequests {
   constructor(limits: Limits, counts = new Counts()) {
     this.#limits = limits
     this.counts = counts
+  }
+
+  get timeoutMs(): number {
+    return this.#limits.timeoutMs
   }
 
   get size(): number {
@@ -158,20 +171,30 @@ export class PendingRequests {
     return this.#waiting.size >= this.#limits.waitingMax || this.#bytes >= this.#limits.waitingBytesMax
   }
 
+  /** Returns true if there is no room, or if `team` has used its share of it. */
+  isFullFor(team: Team): boolean {
+    if (team === undefined) return this.isFull
+    const { bytes, requests } = this.#shares
+    const { waitingBytesMax, waitingMax } = this.#limits
+    return !requests.hasRoom(team, waitingMax - this.size) || !bytes.hasRoom(team, waitingBytesMax - this.#bytes)
+  }
+
   /** Adds a command with its size. */
   proposal(
     nowMs: number,
     bytes: number,
     resume: Resume<Uint8Array, ProposeError | SessionExpired>,
     at = 0,
-    onEnd?: () => void
+    onEnd?: () => void,
+    team?: Team
   ): RequestId {
     const deadlineMs = nowMs + this.#limits.timeoutMs
-    return this.#add({ _tag: "Proposal", resume, at, deadlineMs, bytes, onEnd, term: 0, index: 0 })
+    const isKept = onEnd !== undefined
+    return this.#add({ _tag: "Proposal", resume, at, deadlineMs, bytes, team, onEnd, isKept, term: 0, index: 0 })
   }
 
-  read(nowMs: number, query: Uint8Array, resume: Resume<Answered, ReadError>, at = 0): RequestId {
-    return this.#add({ _tag: "Read", resume, at, deadlineMs: nowMs + this.#limits.timeoutMs, query })
+  read(nowMs: number, query: Uint8Array, resume: Resume<Answered, ReadError>, at = 0, team?: Team): RequestId {
+    return this.#add({ _tag: "Read", resume, at, deadlineMs: nowMs + this.#limits.timeoutMs, query, team })
   }
 
   opening(nowMs: number, resume: Resume<SessionId, OpenError>): RequestId {
@@ -189,9 +212,17 @@ export class PendingRequests {
   #add(waiting: Waiting): RequestId {
     const id = ++this.#lastId
     this.#waiting.set(id, waiting)
-    this.#bytes += requestBytes(waiting)
-    if (waiting._tag === "Opening") this.#openings++
+    this.#count(waiting, 1)
     return id
+  }
+
+  #count(waiting: Waiting, sign: 1 | -1): void {
+    const bytes = sign * requestBytes(waiting)
+    this.#bytes += bytes
+    if (waiting._tag === "Opening") this.#openings += sign
+    const team = teamOf(waiting)
+    this.#shares.requests.add(team, sign)
+    this.#shares.bytes.add(team, bytes)
   }
 
   /** Ends a wait. Returns the request, or `undefined` if nobody waits for it any more. */
@@ -199,8 +230,7 @@ export class PendingRequests {
     const waiting = this.#waiting.get(id)
     if (waiting === undefined) return undefined
     this.#waiting.delete(id)
-    this.#bytes -= requestBytes(waiting)
-    if (waiting._tag === "Opening") this.#openings--
+    this.#count(waiting, -1)
     if (waiting._tag === "Read" || waiting._tag === "Proposal") waiting.onEnd?.()
     if (awaitsEntry(waiting) && waiting.term > 0 && this.#byIndex.get(waiting.index) === id) {
       this.#byIndex.delete(waiting.index)
@@ -292,11 +322,26 @@ export class PendingRequests {
     return waiting?._tag === "Read" ? waiting.query : undefined
   }
 
-  /** Calls `onEnd` when a read no longer waits: it has its answer, or its caller has given up. */
+  teamOf(id: RequestId): Team {
+    const waiting = this.#waiting.get(id)
+    return waiting === undefined ? undefined : teamOf(waiting)
+  }
+
+  /** Calls `onEnd` when a read or a command no longer waits, for whatever reason. */
   onEnd(id: RequestId, onEnd: () => void): void {
     const waiting = this.#waiting.get(id)
-    if (waiting?._tag === "Read") waiting.onEnd = onEnd
-    else onEnd()
+    if (waiting?._tag !== "Read" && waiting?._tag !== "Proposal") return onEnd()
+    const earlier = waiting.onEnd
+    waiting.onEnd = earlier === undefined ? onEnd : () => {
+      earlier()
+      onEnd()
+    }
+  }
+
+  /** Sets whether a command stays when its caller gives up. See `cancel`. */
+  keep(id: RequestId, isKept: boolean): void {
+    const waiting = this.#waiting.get(id)
+    if (waiting?._tag === "Proposal") waiting.isKept = isKept
   }
 
   /** Returns when a request arrived, in monotonic milliseconds. */
@@ -331,7 +376,7 @@ export class PendingRequests {
   /** The caller no longer waits. Its command may still be applied, so its room stays reserved. */
   cancel(id: RequestId): void {
     const waiting = this.#waiting.get(id)
-    if (waiting?._tag !== "Proposal" || waiting.onEnd === undefined) this.#take(id)
+    if (waiting?._tag !== "Proposal" || !waiting.isKept) this.#take(id)
   }
 
   #expireOne(id: RequestId): void {

@@ -8,6 +8,7 @@ import * as KnownOptions from "../KnownOptions.ts"
 import { Behind, Cut, Overloaded, type ReadError, Stopped } from "../RaftErrors.ts"
 import * as Reads from "../Reads.ts"
 import type { Answered } from "../Reads.ts"
+import { currentTeam } from "../Teams.ts"
 import { gathered } from "./Gathered.ts"
 import type { NodeRequests, Parts } from "./NodeRequests.ts"
 import type { Resume } from "./PendingRequests.ts"
@@ -29,8 +30,9 @@ export const make = (
   const read = (query: Uint8Array, submit: (requestId: number) => void): Effect.Effect<Answered, ReadError> =>
     Effect.callback((resume) => {
       if (isStopped()) return resume(Effect.fail(new Stopped()))
-      if (requests.isFull) return resume(Effect.fail(requests.counts.refuse(new Overloaded())))
-      const requestId = requests.read(now(), query, resume)
+      const team = currentTeam()
+      if (requests.isFullFor(team)) return resume(Effect.fail(requests.counts.refuse(new Overloaded())))
+      const requestId = requests.read(now(), query, resume, 0, team)
       submit(requestId)
       return Effect.sync(() => requests.cancel(requestId))
     })
@@ -46,6 +48,7 @@ export const make = (
       const { bytesMax = Infinity, consistency = "linearizable", sharesMemory = false } = options
       const refused = Reads.refused(options, { bytesMax: true, consistency: true, sharesMemory: true }, "readAll")
       return refused ?? gathered<Uint8Array, ReadError | Cut>(requests, queries.length, (answer) => {
+        const team = currentTeam()
         const requestIds: Array<RequestId> = []
         let bytes = 0
         const kept = (exit: Exit.Exit<Answered, ReadError>): Exit.Exit<Uint8Array, ReadError | Cut> => {
@@ -59,8 +62,8 @@ export const make = (
         const nowMs = now()
         for (const [i, query] of queries.entries()) {
           if (isStopped()) answer(Exit.fail(new Stopped()), i)
-          else if (requests.isFull) answer(Exit.fail(requests.counts.refuse(new Overloaded())), i)
-          else requestIds.push(requests.read(nowMs, query, resume, i))
+          else if (requests.isFullFor(team)) answer(Exit.fail(requests.counts.refuse(new Overloaded())), i)
+          else requestIds.push(requests.read(nowMs, query, resume, i, team))
         }
         if (requestIds.length > 0) offer({ _tag: "Read", requestIds, by: readBy[consistency] })
         return requestIds

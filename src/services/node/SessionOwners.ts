@@ -25,7 +25,7 @@ import { isSettled } from "./Leadership.ts"
 import type { NodeRequests, OwnedRequests, Parts as RequestParts } from "./NodeRequests.ts"
 import type { Timelines } from "./Timelines.ts"
 
-interface Parts extends Pick<RequestParts, "applier" | "now" | "requests" | "turns"> {
+interface Parts extends Pick<RequestParts, "applier" | "now" | "requests" | "turns" | "windows"> {
   readonly all: NodeRequests
   readonly openSessionOf: CommandRequests["openSessionOf"]
   readonly levels: Pick<FeatureLevels, "announced">

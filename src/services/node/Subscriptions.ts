@@ -4,7 +4,7 @@
  */
 import * as Cause from "effect/Cause"
 import * as Channel from "effect/Channel"
-import type * as Context from "effect/Context"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as ErrorReporter from "effect/ErrorReporter"
 import * as Exit from "effect/Exit"
@@ -16,6 +16,7 @@ import type { StateMachine, SubscriptionContext } from "../machine/Machine.ts"
 import { describe } from "../machine/Reply.ts"
 import { SubscriptionFailed } from "../RaftErrors.ts"
 import { inSlices } from "../Slices.ts"
+import { CurrentTeam, Shares, type Team } from "../Teams.ts"
 
 export interface Parts extends Required<SubscriptionContext> {
   readonly subscribe: StateMachine["Service"]["subscribe"]
@@ -43,6 +44,7 @@ type Messages = readonly [Uint8Array, ...Array<Uint8Array>]
 export class Subscriptions {
   readonly #parts: Parts
   readonly #open = new Set<Subscription>()
+  readonly #shares = new Shares()
   #messages = 0
   #isClosed = false
   #isEnding = false
@@ -101,27 +103,37 @@ export class Subscriptions {
       const message = "the state machine of this server has no subscriptions"
       return Effect.fail(new SubscriptionFailed({ reason: "Unsupported", message }))
     }
-    const refusal = this.#refusal()
+    const refusal = this.#refusal(Context.get(context, CurrentTeam))
     if (refusal !== undefined) return Effect.fail(refusal)
     const answer = Channel.suspend(() => Stream.toChannel(subscribe(request, { clusterId, timeline })))
     return Effect.flatMap(Channel.toPullScoped(answer, scope), (pull) => this.#opened(pull, scope, context))
   }
 
-  #refusal(): SubscriptionFailed | undefined {
+  #refusal(team: Team): SubscriptionFailed | undefined {
     const outage = this.#isClosed ? "this server is stopping" : this.#parts.outage()
     if (outage !== undefined) {
       return new SubscriptionFailed({ reason: "Unavailable", message: `${outage}; ask another one` })
     }
     const { max } = this.#parts
-    if (this.#open.size < max) return undefined
-    const message = `this server already has ${max} subscriptions; ask another one, or end some`
+    const free = max - this.#open.size
+    if (this.#shares.hasRoom(team, free)) return undefined
+    const message = free > 0
+      ? `this token already has ${
+        this.#shares.of(team)
+      } subscriptions, which is its share of this server's ${max}; ask another server, or end some`
+      : `this server already has ${max} subscriptions; ask another one, or end some`
     return new SubscriptionFailed({ reason: "TooMany", message })
   }
 
   #opened(pull: Pull.Pull<Messages, SubscriptionFailed>, scope: Scope.Scope, context: Context.Context<never>) {
     const subscription: Subscription = { ended: undefined, waiting: undefined }
+    const team = Context.get(context, CurrentTeam)
     this.#open.add(subscription)
-    const ended = Effect.sync(() => void this.#open.delete(subscription))
+    this.#shares.add(team, 1)
+    const ended = Effect.sync(() => {
+      this.#open.delete(subscription)
+      this.#shares.add(team, -1)
+    })
     return Effect.as(Scope.addFinalizer(scope, ended), this.#pull(subscription, pull, context))
   }
 

@@ -1,0 +1,51 @@
+/**
+ * The reads of teams (`../Teams.ts`) that are ready to be answered. The apply loop answers a slice
+ * for each team in turn, and applies commands between two rounds. So the reads of one team delay
+ * others by one slice, however many they are.
+ */
+import type { RequestId } from "../../domain/Event.ts"
+import { LinkedSet } from "../../domain/Linked.ts"
+import type { ReadContext } from "../machine/Machine.ts"
+import type { Team } from "../Teams.ts"
+
+export interface ReadyRead {
+  readonly id: RequestId
+  readonly present: ReadContext
+  readonly team: Team
+}
+
+/** A slice ends after this time, in milliseconds, unless the apply loop ends it earlier. */
+const sliceMs = 5
+
+export class ReadTurns {
+  readonly #queues = new Map<Team, LinkedSet<ReadyRead>>()
+  readonly #now: () => number
+
+  constructor(now: () => number) {
+    this.#now = now
+  }
+
+  get isEmpty(): boolean {
+    return this.#queues.size === 0
+  }
+
+  add(read: ReadyRead): void {
+    const queue = this.#queues.get(read.team) ?? new LinkedSet<ReadyRead>()
+    this.#queues.set(read.team, queue.add(read))
+  }
+
+  /** Returns the next slice of each team. A read leaves its queue when a slice yields it. */
+  round(): ReadonlyArray<Iterable<ReadyRead>> {
+    return Array.from(this.#queues, ([team, queue]) => this.#slice(team, queue))
+  }
+
+  *#slice(team: Team, queue: LinkedSet<ReadyRead>): Iterable<ReadyRead> {
+    const endMs = this.#now() + sliceMs
+    for (let { first } = queue; first !== undefined; { first } = queue) {
+      queue.delete(first)
+      if (queue.size === 0) this.#queues.delete(team)
+      yield first
+      if (this.#now() >= endMs) return
+    }
+  }
+}
