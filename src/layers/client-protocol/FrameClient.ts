@@ -36,6 +36,12 @@ export interface Options {
 const answerMsMax = 1000
 
 /**
+ * That time passes in so many steps. A pause of this process, in which it neither sends its request
+ * nor reads the answer, then costs one step instead of the whole time.
+ */
+const answerSteps = 10
+
+/**
  * Returns how long Node tries one address of a host before it gives that up for the next. With
  * Node's own 250 ms, a client could not reach such a host over a longer round trip.
  */
@@ -83,10 +89,13 @@ const upgrade = (options: Options): Effect.Effect<Duplex | Refused, Socket.Socke
         request.destroy()
         end(Effect.succeed(how))
       }
+      const awaitAnswer = (stepMs: number, steps: number): void => {
+        timer = setTimeout(() => steps > 1 ? awaitAnswer(stepMs, steps - 1) : refused("Silent"), stepMs)
+      }
       request.on("socket", (socket) =>
         socket.once(isSecure ? "secureConnect" : "connect", () => {
           clearTimeout(timer)
-          timer = setTimeout(() => refused("Silent"), answerMsMax + 2 * (performance.now() - beganMs))
+          awaitAnswer((answerMsMax + 2 * (performance.now() - beganMs)) / answerSteps, answerSteps)
         }))
       request.on("upgrade", (_, stream, head) => {
         opened = stream

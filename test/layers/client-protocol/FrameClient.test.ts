@@ -24,13 +24,9 @@ import { settled } from "../pausableClient.ts"
 
 const routes = ClientHttp.layer({ urlOf: () => undefined })
 
-/** Asks again after a silence, because a pause of the process looks like a silent server. */
-const openAnswering = (options: Parameters<typeof FrameClient.open>[0]) =>
-  Effect.repeat(FrameClient.open(options), { while: (outcome) => outcome === "Silent", times: 1 })
-
 /** Opens a connection and reads from it. */
 const opened = Effect.fnUntraced(function*(url: string) {
-  const direct = yield* openAnswering({ url: `${url}${path}`, ca: undefined, headers: {}, timeoutMs: 5000 })
+  const direct = yield* FrameClient.open({ url: `${url}${path}`, ca: undefined, headers: {}, timeoutMs: 5000 })
   assert(typeof direct !== "string")
   const { pull } = yield* direct.socket.reader
   yield* Effect.forkScoped(Effect.forever(pull), { startImmediately: true })
@@ -77,11 +73,20 @@ describe("a connection with frames", () => {
       for (const answer of ["HTTP/1.1 404 Not Found\r\n\r\n", "", undefined]) {
         const server = createServer().on("upgrade", (_, stream) => answer === undefined || stream.end(answer))
         const url = yield* listening(server)
-        const open = answer ? openAnswering : FrameClient.open
-        outcomes.push(yield* open({ url, ca: undefined, headers: {}, timeoutMs: 5000 }))
+        outcomes.push(yield* FrameClient.open({ url, ca: undefined, headers: {}, timeoutMs: 5000 }))
       }
       assert.deepStrictEqual(outcomes, ["Refused", "Silent", "Silent"])
     }))
+
+  it.live("does not take a pause of its own process for a silent server", () =>
+    Effect.gen(function*() {
+      const server = createServer().on("upgrade", (_, stream) => {
+        stream.end("HTTP/1.1 404 Not Found\r\n\r\n")
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1200)
+      })
+      const url = yield* listening(server)
+      assert.strictEqual(yield* FrameClient.open({ url, ca: undefined, headers: {}, timeoutMs: 5000 }), "Refused")
+    }), { tags: "slow" })
 
   it.live("can wait longer than Node's timers", () =>
     Effect.gen(function*() {
@@ -93,7 +98,7 @@ describe("a connection with frames", () => {
         () => Effect.sync(() => process.off("warning", onWarning))
       )
       const options = { url: `${url}${path}`, ca: undefined, headers: {}, timeoutMs: 2 ** 32 }
-      assert.isObject(yield* openAnswering(options))
+      assert.isObject(yield* FrameClient.open(options))
       assert.notInclude(warnings, "TimeoutOverflowWarning")
     }))
 
