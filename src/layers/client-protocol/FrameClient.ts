@@ -36,7 +36,7 @@ export interface Options {
 const answerMsMax = 1000
 
 /**
- * That time passes in so many steps. A pause of this process, in which it neither sends its request
+ * The client waits in this many steps. A pause of its process, in which it neither sends a request
  * nor reads the answer, then costs one step instead of the whole time.
  */
 const answerSteps = 10

@@ -108,7 +108,7 @@ describe("the writes of a team", () => {
       assert.deepStrictEqual(tally(yield* whileTimePasses(Fiber.join(loud))), { ok: 30 })
     }))
 
-  it.effect("that wait are sent to the next leader at once", () =>
+  it.effect("are refused with NotLeader if they still wait when the leader steps down", () =>
     Effect.gen(function*() {
       const { as, cluster, leader } = yield* withTeams()
       yield* cluster.isolate(leader)
