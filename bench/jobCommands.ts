@@ -20,7 +20,7 @@ import {
   toCommands,
   weightOf
 } from "../src/layers/kv/v2/JobCommands.ts"
-import { codecs } from "../src/layers/kv/v2/Messages.ts"
+import { codecs, levelMax } from "../src/layers/kv/v2/Messages.ts"
 
 const many = 200_000
 const hourMs = 3_600_000
@@ -67,7 +67,7 @@ class Machine {
   #given: ReadonlyArray<Given> = []
 
   constructor() {
-    this.store.raiseLevel(3)
+    this.store.raiseLevel(levelMax)
     this.store.onJobs((news) => void (this.#given = news?.served[0]?.jobs ?? []))
   }
 
@@ -93,7 +93,7 @@ class Machine {
     const result = command._tag === "Jobs" ? execute(this.store.state, command, ++this.#index) : command
     this.store.publish()
     const ms = threadMs() - startMs
-    if (result._tag !== "Jobs") throw new Error(JSON.stringify(result))
+    if (result._tag !== "Jobs" && result._tag !== "ChangedJobs") throw new Error(JSON.stringify(result))
     const times = this.times.get(kind) ?? []
     if (collector.stop().statistics.length === 0) times.push(ms)
     this.times.set(kind, times)
@@ -200,6 +200,11 @@ const cases: Record<string, (machine: Machine, weigh: (state: string) => void) =
     for (const worker of workers) while (machine.ask(worker, [], completed, many / 1000).length > 0);
     for (const worker of workers) machine.keys.delete(keys.worker(worker))
     machine.keep(keys.running)
+  },
+  "drained": (machine) => {
+    machine.add({})
+    const upTo = { addedUpTo: Number.MAX_SAFE_INTEGER, placedUpTo: Number.MAX_SAFE_INTEGER }
+    while (machine.run("Bulk", { _tag: "Bulk", state: "waiting", isRetry: false, ...upTo }));
   },
   "records expire": (machine, weigh) => {
     machine.add({ terms: () => ({ keepMs: 1000 }) })

@@ -20,7 +20,7 @@ export const deleteQueue = Command.make(
   "delete",
   {
     name: Options.name,
-    force: PlainFlag.boolean("force", "Also remove running jobs. Their work goes on, and its end is ignored"),
+    force: PlainFlag.boolean("force", "Also remove running jobs. Their workers stop them"),
     ...Client.flags
   },
   (flags) =>

@@ -42,7 +42,7 @@ export const RemovalButtons = ({ actions, queue }: { readonly queue: QueueView; 
         change={remove("delete", { queue: name, force: running > 0 })}
       >
         All its jobs, results and logs are lost.
-        {running > 0 && " Running jobs are deleted, too: their work goes on, and its end is ignored."}
+        {running > 0 && " Running jobs are deleted, too, and their workers stop them."}
       </ConfirmedButton>
     </>
   )

@@ -4,7 +4,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import { RetryLater } from "../../../../src/layers/effect/queue/JobErrors.ts"
+import { JobLost, RetryLater } from "../../../../src/layers/effect/queue/JobErrors.ts"
 import * as JobPromises from "../../../../src/layers/effect/queue/JobPromises.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
 import { program, settled } from "../promisePrograms.ts"
@@ -67,6 +67,18 @@ describe("a job queue with promises", () => {
       yield* TestClock.adjust("6 seconds")
       assert.isTrue(isAborted)
       assert.deepInclude(yield* settled(() => jobs.counts()), { failed: 1 })
+    }))
+
+  it.effect("aborts the signal of a lost job with JobLost", () =>
+    Effect.gen(function*() {
+      const jobs = (yield* startProgram).queue("jobs")
+      const signals: Array<AbortSignal> = []
+      void jobs.work((_, { signal }) => new Promise(() => signals.push(signal)))
+      yield* settled(() => jobs.add("a", { id: "a" }))
+      yield* TestClock.adjust("1 second")
+      yield* settled(() => jobs.delete({ force: true }))
+      yield* TestClock.adjust("2 seconds")
+      assert.deepStrictEqual(signals.map(({ reason }) => reason), [new JobLost({ queue: "jobs", id: "a" })])
     }))
 
   it.effect("goes on after a time limit, or without its worker, although the work ignores its signal", () =>

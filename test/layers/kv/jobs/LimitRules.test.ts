@@ -36,6 +36,17 @@ const setUp = Effect.fnUntraced(function*(size: number = 1) {
 })
 
 describe("the limit of a worker", () => {
+  it.effect("holds after many deployments with other limits, whose time has not ended", () =>
+    Effect.gen(function*() {
+      const { add, starts, work } = yield* setUp()
+      for (let jobs = 100; jobs < 117; jobs++) {
+        const worker = yield* work({ jobs, per: "1 day" })
+        yield* Effect.all([add(1), TestClock.adjust(100), whileTimePasses(Fiber.interrupt(worker))])
+      }
+      yield* Effect.all([work({ jobs: 2, per: "2 seconds" }), add(10), TestClock.adjust("3 seconds")])
+      assert.strictEqual(starts.length, 17 + 4)
+    }))
+
   alsoAtLevels(2).effect("holds in any stretch of its time, for all workers together", () =>
     Effect.gen(function*() {
       const { add, most, source, starts, work } = yield* setUp()
