@@ -25,6 +25,7 @@ import {
   Stopped
 } from "../RaftErrors.ts"
 import type { Answered } from "../Reads.ts"
+import { LateReservations } from "./LateReservations.ts"
 
 /** Receives an answer, and the position of its question among those that the caller has asked. */
 export type Resume<A, E> = (answer: Exit.Exit<A, E>, at: number) => void
@@ -43,7 +44,7 @@ interface WaitingProposal extends Awaiting {
   /** The size of the command. */
   readonly bytes: number
   /** Releases the room that a quota has reserved for the command. */
-  readonly onEnd: (() => void) | undefined
+  onEnd: (() => void) | undefined
 }
 
 /** A session that is being opened. The index of its entry becomes the session's id. */
@@ -130,6 +131,7 @@ export class PendingRequests {
   readonly #byIndex = new NumberedMap<RequestId>()
   readonly #limits: Limits
   readonly #handedOver = new Set<RequestId>()
+  readonly #late = new LateReservations()
   readonly counts: Counts
   #lastId = 0
   #bytes = 0
@@ -267,6 +269,7 @@ export class PendingRequests {
    * that its command will never be applied (Log Matching).
    */
   applied(entry: EntryId, result: Outcome, nowMs: number): void {
+    this.#late.applied(entry)
     const id = this.#byIndex.get(entry.index)
     if (id === undefined) return
     const waiting = this.#take(id)
@@ -356,6 +359,10 @@ export class PendingRequests {
     let left = expiredMax
     for (const [id, waiting] of this.#waiting) {
       if (waiting.deadlineMs > nowMs || left-- === 0) return
+      if (waiting._tag === "Proposal" && waiting.term > 0 && waiting.onEnd !== undefined) {
+        this.#late.add(waiting, waiting.onEnd)
+        waiting.onEnd = undefined
+      }
       this.#expireOne(id)
     }
   }

@@ -34,6 +34,20 @@ describe("requests that wait", () => {
   })
 })
 
+it("a command without an answer gives up its room when it is applied, or when a later term has replaced it", () => {
+  const requests = new PendingRequests({ timeoutMs: 1000, waitingMax: 10, waitingBytesMax: 10 })
+  const released: Array<string> = []
+  const ids = Array.from("abcd", (name) => requests.proposal(0, 1, () => {}, 0, () => released.push(name)))
+  requests.accept(ids.slice(0, 3), { term: 1, index: 5 })
+  requests.expire(1000)
+  requests.applied({ term: 1, index: 4 }, undefined, 1000)
+  assert.deepStrictEqual(released, ["d"])
+  requests.applied({ term: 1, index: 5 }, undefined, 1000)
+  assert.deepStrictEqual(released, ["d", "a"])
+  requests.applied({ term: 2, index: 6 }, undefined, 1000)
+  assert.deepStrictEqual(released, ["d", "a", "b", "c"])
+})
+
 it("requests that end together are answered in portions, so that the process does other work in between", () => {
   const requests = new PendingRequests({ timeoutMs: 1000, waitingMax: 1e6, waitingBytesMax: 1e6 })
   let answered = 0

@@ -111,6 +111,21 @@ describe("a quota", () => {
       assert.strictEqual((yield* limitOf())?.used, 1000)
     }))
 
+  it.effect("keeps the room of a write that waits in the log for longer than its request may", () =>
+    Effect.gen(function*() {
+      const { cluster, leader, limitOf } = yield* start("shop/=1000")
+      const { id } = yield* leader.status
+      const followers = [...cluster.disks].flatMap(([other, disk]) => other === id ? [] : [disk])
+      for (const disk of followers) disk.syncDelayMs = 12_000
+      const ends = yield* run(Effect.forEach("abc", (key) => Effect.flip(leader.propose(put(`shop/${key}`, 1000)))))
+      for (const disk of followers) disk.syncDelayMs = 0
+      yield* TestClock.adjust("12 seconds")
+      assert.strictEqual((yield* limitOf())?.used, 1000)
+      assert.deepStrictEqual(ends.map(({ _tag }) => _tag), ["OutcomeUnknown", "Overloaded", "Overloaded"])
+      yield* run(Client.make(cluster.client).delete("shop/a"))
+      yield* run(leader.propose(put("shop/b", 1000)))
+    }))
+
   it.effect("gives the room of a deleted key to only one of several transactions", () =>
     Effect.gen(function*() {
       const { limitOf, store } = yield* start("shop/=1000")
