@@ -130,6 +130,20 @@ describe("a follower whose entries are gone", () => {
       yield* equalLogs(cluster)
     }))
 
+  it.effect("gets it at a rate at which one whole piece would take longer than it waits for the next", () =>
+    Effect.gen(function*() {
+      const cluster = yield* settled({ settings: { ...small, snapshotChunkBytes: 200, snapshotBytesPerSecondMax: 20 } })
+      const leader = yield* leaderOf(cluster)
+      const [away = "n1"] = others(cluster, leader)
+      yield* cluster.crash(away)
+      yield* proposeAll(cluster, leader, texts(44))
+      yield* cluster.restart(away)
+      const { sizeBytes } = (yield* statusOf(cluster, leader)).snapshot
+      assert.isAbove(sizeBytes, 200)
+      yield* TestClock.adjust(1000 * sizeBytes / 20 + 5000)
+      assert.deepStrictEqual(yield* contents(cluster, away), texts(44))
+    }))
+
   it.effect("does not stop the cluster from working meanwhile", () =>
     Effect.gen(function*() {
       const cluster = yield* settled({ settings: { ...small, snapshotBytesPerSecondMax: 100 } })

@@ -53,7 +53,7 @@ const transferKey = (from: NodeId, { snapshot: { last, sizeBytes }, term }: Inst
 const expects = (offset: number): InstallSnapshotResult => ({ _tag: "Expects", offset })
 
 /** A transfer ends after so many of the longest election timeouts without a piece. */
-const silentTimeouts = 30
+export const silentTimeouts = 30
 
 /** The snapshot that is being received. */
 class IncomingSnapshot {

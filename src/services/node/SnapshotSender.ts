@@ -18,12 +18,14 @@ import type { Event } from "../../domain/Event.ts"
 import * as Levels from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { NodeState } from "../../domain/NodeState.ts"
+import type { Settings } from "../../domain/Settings.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import type { Counts } from "../Measures.ts"
 import { monotonicMs } from "../MonotonicClock.ts"
 import type { Sending } from "../status/NodeStatus.ts"
 import type { SnapshotReader, Storage, StorageError } from "../Storage.ts"
 import type { InstallSnapshotResponse, Transport } from "../Transport.ts"
+import { silentTimeouts } from "./SnapshotReceiver.ts"
 import { SnapshotWindow } from "./SnapshotWindow.ts"
 
 export interface SnapshotSender {
@@ -66,6 +68,12 @@ const withLevel = (snapshot: Snapshot, { levels }: NodeState): Snapshot => {
   return level === undefined ? snapshot : { ...snapshot, level }
 }
 
+/** At a low rate, the pause after a whole chunk would make the receiver drop all that it has. */
+const pieceBytesOf = ({ electionTimeoutMsMax, snapshotBytesPerSecondMax, snapshotChunkBytes }: Settings): number => {
+  const pauseMsMax = silentTimeouts * electionTimeoutMsMax / 3
+  return Math.min(snapshotChunkBytes, Math.ceil(snapshotBytesPerSecondMax * pauseMsMax / 1000))
+}
+
 const nothing: Uint8Array = new Uint8Array(0)
 
 /**
@@ -75,7 +83,7 @@ const nothing: Uint8Array = new Uint8Array(0)
 const sendFile = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, reader: SnapshotReader) {
   const { state, transport } = parts
   const { settings, term } = state()
-  const { snapshotBytesPerSecondMax, snapshotChunkBytes: pieceBytes } = settings
+  const [{ snapshotBytesPerSecondMax }, pieceBytes] = [settings, pieceBytesOf(settings)]
   const { last, sizeBytes } = reader.snapshot
   const { to } = transfer
   const clock = yield* Clock.Clock
