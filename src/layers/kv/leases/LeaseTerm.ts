@@ -56,6 +56,8 @@ export class LeaseTerm {
   readonly #isDue = Latch.makeUnsafe()
   readonly #timer: Timer.Timer
   #armedMs = Infinity
+  /** No lease ends before this time, because the process was paused. */
+  #graceUntilMs = -Infinity
   /** Ends the term. */
   readonly close: () => void
 
@@ -159,17 +161,26 @@ export class LeaseTerm {
     this.#timer.arm(atMs)
   }
 
+  #notePause(nowMs: number): void {
+    if (nowMs - this.#armedMs <= pausedMs) return
+    this.#graceUntilMs = nowMs + graceMs
+    this.#arm(this.#graceUntilMs)
+  }
+
   #onTimer(): void {
-    const nowMs = this.#leader.now()
-    if (nowMs - this.#armedMs > pausedMs) this.#arm(nowMs + graceMs)
-    else this.#isDue.openUnsafe()
+    this.#notePause(this.#leader.now())
+    this.#arm()
+    this.#isDue.openUnsafe()
   }
 
   readonly #revokeNext = Effect.suspend(() => {
-    const first = this.#deadlines.first
-    if (first !== undefined && first.deadlineMs <= this.#leader.now()) return this.#revoke(first.lease, first.grant)
+    const [first, nowMs] = [this.#deadlines.first, this.#leader.now()]
+    // After a pause, a revocation that was under way can end before the timer fires.
+    this.#notePause(nowMs)
+    const dueMs = Math.max(first?.deadlineMs ?? Infinity, this.#graceUntilMs)
+    if (first !== undefined && dueMs <= nowMs) return this.#revoke(first.lease, first.grant)
     this.#isDue.closeUnsafe()
-    this.#arm(first?.deadlineMs)
+    this.#arm(dueMs)
     return this.#isDue.await
   })
 

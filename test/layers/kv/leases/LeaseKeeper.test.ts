@@ -131,6 +131,21 @@ describe("a lease", () => {
       assert.deepStrictEqual(revoked.map(([lease]) => lease), [2])
     }))
 
+  it.effect("gets that moment too if the end of another lease was under way during the pause", () =>
+    Effect.gen(function*() {
+      const { keepAlive, lead, leases, paused, revoked } = yield* start()
+      yield* lead
+      leases.grant(1, 100)
+      leases.grant(2, 1000)
+      leases.grant(3, 1000)
+      yield* TestClock.adjust(105)
+      paused.ms = 5000
+      yield* TestClock.adjust(100)
+      assert.strictEqual(keepAlive(2), 1000)
+      yield* TestClock.adjust(2000)
+      assert.deepStrictEqual(revoked.map(([lease]) => lease), [1, 3, 2])
+    }))
+
   it.effect("is only renewed by a leader that a majority has confirmed, and gets its full time from the next leader", () =>
     Effect.gen(function*() {
       const { keepAlive, keeper, lead, leases, revoked } = yield* start()
