@@ -10,6 +10,7 @@ import * as Hash from "effect/Hash"
 import type { PersistenceError } from "effect/persistence/Persistence"
 import * as Schema from "effect/Schema"
 import { LinkedMap } from "../../domain/Linked.ts"
+import { bootMs } from "../../services/BootClock.ts"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
 import type { CacheEntries, Claim } from "./CacheEntries.ts"
 import { report } from "./Failures.ts"
@@ -56,6 +57,11 @@ interface Counted {
   readonly invalidations: number
 }
 
+interface Remembered extends Value, Counted {
+  /** The boot time at which the value leaves the memory, even if the wall clock is set back. */
+  readonly untilMs: number
+}
+
 interface Found extends Value {
   /** False if the key was invalidated or written during the lookup. */
   readonly isCurrent: boolean
@@ -80,7 +86,7 @@ export class CacheLookups {
   readonly #clock: Clock.Clock
   readonly #options: Options
   /** The least recently used value is the first one. */
-  readonly #memory = new LinkedMap<string, Value & Counted>()
+  readonly #memory = new LinkedMap<string, Remembered>()
   /** The lookups that new callers may join. */
   readonly #running = new Map<string, Lookup>()
   #begun = 0
@@ -105,7 +111,7 @@ export class CacheLookups {
     return Effect.withFiber(({ context }) => {
       const invalidations = this.#options.invalidations.count(this.#options.name, key)
       const known = this.#memory.get(key)
-      if (known?.invalidations === invalidations && this.#clock.currentTimeMillisUnsafe() < known.expiresMs) {
+      if (known?.invalidations === invalidations && this.#isFresh(known)) {
         this.#memory.moveToEnd(key)
         return Effect.succeed(known.text)
       }
@@ -128,6 +134,10 @@ export class CacheLookups {
         Effect.filterOrElse((text) => text !== undefined, () => again)
       )
     })
+  }
+
+  #isFresh({ expiresMs, untilMs }: Remembered): boolean {
+    return bootMs(this.#clock) < untilMs && this.#clock.currentTimeMillisUnsafe() < expiresMs
   }
 
   /** Lets other callers join a lookup, and remembers its value. */
@@ -176,8 +186,8 @@ export class CacheLookups {
     const { capacity, memoryMs } = this.#options
     this.#memory.delete(key)
     if (memoryMs <= 0) return
-    const untilMs = Math.min(expiresMs, this.#clock.currentTimeMillisUnsafe() + memoryMs)
-    this.#memory.set(key, { key, text, expiresMs: untilMs, invalidations })
+    const untilMs = bootMs(this.#clock) + Math.min(memoryMs, expiresMs - this.#clock.currentTimeMillisUnsafe())
+    this.#memory.set(key, { key, text, expiresMs, untilMs, invalidations })
     const { first } = this.#memory
     if (first !== undefined && this.#memory.size > capacity) this.#memory.delete(first.key)
   }

@@ -2,11 +2,13 @@
  * Caches of programs without Effect.
  */
 import { assert, describe, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import * as CachePromises from "../../../src/layers/effect/CachePromises.ts"
 import { TooLarge } from "../../../src/services/RaftErrors.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
+import { startProcess } from "../coordination/programs.ts"
 import { program, settled } from "./promisePrograms.ts"
 import { start } from "./storeCluster.ts"
 
@@ -44,6 +46,22 @@ describe("titan.cache", () => {
       yield* TestClock.adjust("1 minute")
       yield* settled(() => one.get("EUR"))
       assert.deepStrictEqual(lookups, ["EUR", "USD", "EUR", "EUR"])
+    }))
+
+  it.effect("keeps a value in memory no longer because the wall clock is set back", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start(1)
+      const { process } = yield* startProcess()
+      const cache = CachePromises.make(yield* Effect.provideService(program(store), Clock.Clock, process.clock))
+      let price = 1
+      const reader = cache("prices", { lookup: () => price, timeToLive: "1 day", inMemoryTTL: "2 seconds" })
+      process.setWallClock(3_600_000)
+      yield* settled(() => reader.get("tea"))
+      process.setWallClock(-3_600_000)
+      price = 2
+      yield* TestCluster.whileTimePasses(store.delete("_titan/caches/prices/tea"))
+      yield* TestClock.adjust("2 seconds")
+      assert.strictEqual(yield* settled(() => reader.get("tea")), 2)
     }))
 
   it.effect("invalidates a value in every cache of the client that has the name", () =>
