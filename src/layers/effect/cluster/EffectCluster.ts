@@ -42,7 +42,8 @@ export interface Options {
   /**
    * Deletes each request this long after its final reply, such as `"1 day"`. By default, requests
    * are kept, because a duplicate gets the reply of the first request only while that is stored.
-   * Requests of workflows and cron jobs are always kept.
+   * Requests of workflows and cron jobs are always kept. The time of an outage does not count,
+   * unless the runners restart.
    */
   readonly retention?: Durations.Input
 }

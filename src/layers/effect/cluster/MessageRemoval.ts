@@ -115,12 +115,13 @@ export class MessageRemoval {
     })
   }
 
-  /** Deletes completed requests, the oldest first. */
-  deleteProcessed(entityType: string, completedBefore: number, limit: number) {
+  /** Deletes completed requests, the oldest first. Keeps replies stored after `maxRevision`. */
+  deleteProcessed(entityType: string, completedBefore: number, limit: number, maxRevision?: number) {
     return Effect.gen({ self: this }, function*() {
       const { keys, store } = this.#mail
       const from = keys.done(entityType)
-      const { items } = yield* store.range({ from, to: from + cutoff(completedBefore) }, { limit })
+      const options = maxRevision === undefined ? { limit } : { limit, maxRevision }
+      const { items } = yield* store.range({ from, to: from + cutoff(completedBefore) }, options)
       let deleted = 0
       for (let i = 0; i < items.length; i += deletedPerTxn) {
         const some = items.slice(i, i + deletedPerTxn)

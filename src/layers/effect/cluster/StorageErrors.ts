@@ -24,7 +24,7 @@ export class ReplyExists extends Schema.TaggedError<ReplyExists>()("ReplyExists"
 /** The store does not have a request for whose reply a program waits. */
 export class RequestLost extends Schema.TaggedError<RequestLost>()("RequestLost", { requestId: Schema.String }) {
   override get message(): string {
-    return `the store does not have request ${this.requestId}, as after a restored backup or a failed transaction, and it may have run or not: send it again, if it may run twice`
+    return `the store does not have request ${this.requestId}, as after a restored backup, a failed transaction or the end of its retention, and it may have run or not: send it again, if it may run twice`
   }
 }
 
