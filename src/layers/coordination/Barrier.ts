@@ -17,7 +17,7 @@ import { refuseIf } from "../kv/client/StoreAccess.ts"
 import { prefixOf } from "../kv/Names.ts"
 import { inBackground, PlaceLost, repeated, take, whileLeased } from "./Acquisition.ts"
 import { checkSize, sizeConditions, type SizeMismatch, sizeProblem } from "./AgreedSize.ts"
-import { type Arrival, Gate } from "./BarrierGate.ts"
+import { type Arrival, type End, Gate } from "./BarrierGate.ts"
 import * as Request from "./LockOptions.ts"
 import { isPassing, type RequestError } from "./PassingFailures.ts"
 import type { Patience } from "./WaitLimit.ts"
@@ -104,7 +104,7 @@ export const wait = Effect.fnUntraced(function*(
     const gate = new Gate(store, all, parties, patience)
     // The barrier may have opened before the place was lost.
     const again = yield* gate.returnOf(arrivals)
-    if (again === "Passed") return
+    if (typeof again === "string") return again
     const before = arrivals
     const taken = yield* take(request, patience, (place) => {
       arrivals = [...before, { key: place.key, token: undefined }]
@@ -118,17 +118,19 @@ export const wait = Effect.fnUntraced(function*(
       yield* checkSize(store, { all, name, size: parties })
       return yield* new PlaceLost()
     }
-    arrivals = [{ key: place.key, token }]
-    const passing = Effect.onInterrupt(gate.pass(taken, token), () => inBackground(store, gate.abandon(place.key)))
+    const arrival = { key: place.key, token }
+    arrivals = [arrival]
+    const passing = Effect.onInterrupt(gate.pass(taken, arrival), () => inBackground(store, gate.abandon(place.key)))
     const result = yield* whileLeased(lease, passing)
     if (result === "Late") return yield* timeout()
-    if (result === "Lost") return yield* new PlaceLost()
+    return result === "Lost" ? yield* new PlaceLost() : result
   })
-  yield* Effect.scoped(repeated<void, BarrierTimeout | SizeMismatch>(request, attempt)).pipe(
+  const end = yield* Effect.scoped(repeated<End, BarrierTimeout | SizeMismatch>(request, attempt)).pipe(
     Effect.mapError((error): BarrierError => {
       if (error instanceof PlaceLost) return timeout()
       // The others may have counted this program.
       return isPassing(error) && arrivals.some(({ token }) => token !== undefined) ? new OutcomeUnknown() : error
     })
   )
+  if (end === "Unknown") return yield* new OutcomeUnknown()
 })

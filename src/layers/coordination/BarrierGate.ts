@@ -9,8 +9,12 @@
  * `…/passed` names those who have passed last, for programs whose own keys are gone. It has their
  * ids, because a recovered cluster gives keys other revisions, but changes no values.
  */
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import type { Entry, Service } from "../kv/Client.ts"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import { bootMs } from "../../services/BootClock.ts"
+import type { Entry, Lease, Service } from "../kv/Client.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import type { Taken } from "./Acquisition.ts"
 import type { RequestError } from "./PassingFailures.ts"
@@ -19,9 +23,12 @@ import type { Patience } from "./WaitLimit.ts"
 
 /**
  * The time for which the gate outlasts the last opening. A program that was cut off can find out
- * so long whether it may pass.
+ * so long whether it may pass. Afterwards, it needs the history.
  */
-const gateTtl = "1 hour"
+const gateMs = 3_600_000
+
+/** A program that waits looks at the gate so often, and relies on it for three times as long. */
+const lookMs = gateMs / 6
 
 /** The number of ids that are kept of earlier openings. */
 const passedMax = 1000
@@ -52,14 +59,22 @@ const withOpening = (openings: ReadonlyArray<Opening>, opening: Opening): Readon
 export interface Arrival {
   readonly key: string
   readonly token: number | undefined
+  /** The latest revision and boot time at which the program saw that the gate was closed. */
+  closed?: { readonly revision: number; readonly atMs: number }
 }
+
+/** An arrival that the cluster has confirmed. */
+type Confirmed = Arrival & { readonly token: number }
+
+const isNamed = (key: string, openings: ReadonlyArray<Opening>): boolean =>
+  openings.some(([, , ids]) => ids.includes(lastPart(key)))
 
 /**
  * Returns whether the gate has opened for an arrival whose key may be gone. The program may have
  * lost its lease before it was counted, or afterwards.
  */
 const hasPassed = ({ key, token }: Arrival, gate: Entry | undefined, openings: ReadonlyArray<Opening>): boolean => {
-  if (openings.some(([, , ids]) => ids.includes(lastPart(key)))) return true
+  if (isNamed(key, openings)) return true
   if (token === undefined || Number(decodeText(gate)) < token) return false
   // Programs of earlier versions name nobody.
   return !openings.some(([after, last]) => after < token && token <= last)
@@ -70,6 +85,9 @@ interface Return {
   readonly conditions: ReadonlyArray<Txn.Condition>
   readonly operations: ReadonlyArray<Txn.Operation<unknown>>
 }
+
+/** The end of a wait whose arrival was lost. It is unknown if the history is too short to tell. */
+export type End = "Passed" | "Unknown"
 
 /** The barrier as it was at `revision`. */
 interface View {
@@ -87,6 +105,7 @@ export class Gate {
   readonly #store: Service
   /** The prefix of the arrivals' keys. */
   readonly #arrivals: string
+  readonly #all: string
   readonly #parties: number
   readonly #patience: Patience
   readonly #key: string
@@ -97,6 +116,7 @@ export class Gate {
   constructor(store: Service, all: string, parties: number, patience: Patience) {
     this.#store = store
     this.#arrivals = `${all}${parties}/`
+    this.#all = all
     this.#parties = parties
     this.#patience = patience
     this.#key = `${all}gate`
@@ -123,7 +143,7 @@ export class Gate {
    */
   readonly returnOf = Effect.fnUntraced(
     { self: this },
-    function*(this: Gate, arrivals: ReadonlyArray<Arrival>): Effect.fn.Return<Return | "Passed", RequestError> {
+    function*(this: Gate, arrivals: ReadonlyArray<Arrival>): Effect.fn.Return<Return | End, RequestError> {
       if (arrivals.length === 0) return { conditions: [], operations: [] }
       const keys = [this.#key, this.#passed, ...arrivals.map(({ key }) => key)]
       const read = Txn.all(...keys.map((key) => Txn.get(key)))
@@ -131,6 +151,12 @@ export class Gate {
       const openings = parseOpenings(passed)
       const present = arrivals.map(({ key, token }, i) => ({ key, token: token ?? found[i]?.createRevision }))
       if (present.some((arrival) => hasPassed(arrival, gate, openings))) return "Passed"
+      const nowMs = bootMs(yield* Clock.Clock)
+      for (const { closed, key } of arrivals) {
+        const isLongAgo = closed !== undefined && nowMs - closed.atMs > 3 * lookMs
+        const end = isLongAgo ? yield* this.#endSince(closed.revision, key) : undefined
+        if (end !== undefined) return end
+      }
       const deletions = arrivals.map(({ key }) => Txn.delete(key))
       return {
         conditions: [this.#isUnchanged(gate)],
@@ -138,6 +164,26 @@ export class Gate {
       }
     }
   )
+
+  /** Searches the history for the opening of an arrival, because the gate may have ended since. */
+  readonly #endSince = Effect.fnUntraced({ self: this }, function*(this: Gate, revision: number, key: string) {
+    const [patience, store] = [this.#patience, this.#store]
+    // A watch reports no end of the history, so this change marks it.
+    const mark = `${this.#openings}${lastPart(key)}`
+    const end = yield* patience.untilAnswered(store.put(mark, ""))
+    yield* patience.untilAnswered(store.delete(mark))
+    const opening = store.watch({ prefix: this.#all }, { from: revision + 1, only: "put" }).pipe(
+      Stream.takeWhile((change) => change.revision < end.revision),
+      Stream.filter((change) =>
+        change.type === "put" && change.key === this.#passed && isNamed(key, parseOpenings(change))
+      ),
+      Stream.runHead
+    )
+    return yield* Effect.match(patience.inTime(opening), {
+      onSuccess: (found): End | undefined => Option.isSome(found) ? "Passed" : undefined,
+      onFailure: (): End => "Unknown"
+    })
+  })
 
   /** A condition that is true if the gate has not opened since `gate` was read. */
   #isUnchanged(gate: Entry | undefined): Txn.Condition {
@@ -148,26 +194,29 @@ export class Gate {
    * Waits until the gate is open for an arrival. Returns `"Late"` if the program has given up
    * before, and `"Lost"` if its key is gone, perhaps after the gate has opened.
    */
-  readonly pass = Effect.fnUntraced({ self: this }, function*(this: Gate, { lease, place }: Taken, token: number) {
-    const [patience, store] = [this.#patience, this.#store]
+  readonly pass = Effect.fnUntraced({ self: this }, function*(this: Gate, { lease, place }: Taken, arrival: Confirmed) {
+    const [patience, store, { token }, clock] = [this.#patience, this.#store, arrival, yield* Clock.Clock]
+    arrival.closed = { revision: token, atMs: bootMs(clock) }
     for (;;) {
+      const atMs = bootMs(clock)
       const { results: [gate, page], revision } = yield* patience.untilAnswered(store.txn(Txn.all(...this.#reads)))
       const view = this.#viewOf(revision, gate, page)
       if (!view.present.has(token)) return "Lost"
       if (view.opened >= token) return "Passed"
-      if (view.waiting.length >= this.#parties) yield* this.#open(lease.id)
+      arrival.closed = { revision, atMs }
+      if (view.waiting.length >= this.#parties) yield* this.#open(lease)
       else if (!patience.isOver) {
         const changed = Effect.raceFirst(
           nextChange(store, { key: this.#key }, "put", revision + 1),
           nextChange(store, { key: place.key }, "delete", revision + 1)
         )
-        yield* patience.during(changed)
+        yield* patience.during(Effect.timeoutOption(changed, lookMs))
       } else if (yield* this.giveUp(place.key, token, view.gate)) return "Late"
     }
   })
 
   /** Counts the arrivals, and lets them pass if there are enough and none gives up meanwhile. */
-  readonly #open = Effect.fnUntraced({ self: this }, function*(this: Gate, lease: number) {
+  readonly #open = Effect.fnUntraced({ self: this }, function*(this: Gate, { id: lease, ttlMs }: Lease) {
     const [patience, store] = [this.#patience, this.#store]
     const own = `${this.#openings}${lease}`
     const count = Txn.all(Txn.put(own, "", { lease }), Txn.get(own), Txn.get(this.#passed), ...this.#reads)
@@ -190,7 +239,8 @@ export class Gate {
     const counted = waiting.slice(0, this.#parties)
     const last = counted[this.#parties - 1]?.createRevision
     if (last === undefined || claim === undefined) return
-    const gateLease = yield* patience.untilAnswered(store.leases.grant({ ttl: gateTtl }))
+    // Without the gate, the key of a program that has passed and died would count again.
+    const gateLease = yield* patience.untilAnswered(store.leases.grant({ ttl: Math.max(gateMs, 2 * ttlMs) }))
     const openings = JSON.stringify(withOpening(before, [opened, last, counted.map(({ key }) => lastPart(key))]))
     const opening = Txn.if(Txn.revision(own).is(claim.revision), Txn.revision(this.#key).is(gate?.revision ?? 0))
       .then(

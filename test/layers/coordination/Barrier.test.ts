@@ -3,18 +3,101 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import * as Barrier from "../../../src/layers/coordination/Barrier.ts"
 import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
 import { codecs, decoded } from "../../../src/layers/kv/v2/Messages.ts"
+import type * as Durations from "../../../src/services/Durations.ts"
 import { NoLeader } from "../../../src/services/RaftClient.ts"
+import { OutcomeUnknown } from "../../../src/services/RaftErrors.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { as, cuttable, started } from "./programs.ts"
 
 const { whileTimePasses } = TestCluster
 
+/** One server that has little to do, so that hours pass quickly. */
+const forHours = Effect.gen(function*() {
+  const settings = { heartbeatIntervalMs: 5000, electionTimeoutMsMin: 15_000, electionTimeoutMsMax: 30_000 }
+  const cluster = yield* TestCluster.make({ size: 1, seed: 1, settings })
+  yield* TestClock.adjust("5 minutes")
+  const { network, store: cut } = cuttable(cluster.client)
+  const store = KeyValueClient.make(cluster.client)
+  const arrive = (own: KeyValueClient.Service, ttl: Durations.Input = "1 minute") =>
+    Effect.forkChild(as(own)(Barrier.wait("start", 2, { ttl })))
+  const compact = whileTimePasses(Effect.flatMap(store.put("a", ""), ({ revision }) => store.compact(revision)))
+  return { arrive, compact, cut, network, store }
+})
+
+describe("a program that was cut off from a barrier for longer than its gate lasts", () => {
+  const cutOff = Effect.fnUntraced(function*(isOpened: boolean) {
+    const made = yield* forHours
+    const waiting = yield* made.arrive(made.cut)
+    yield* TestClock.adjust("1 second")
+    made.network.isCut = true
+    if (isOpened) yield* whileTimePasses(Effect.flatMap(made.arrive(made.store), Fiber.join))
+    yield* TestClock.adjust("61 minutes")
+    const reconnect = Effect.andThen(Effect.sync(() => made.network.isCut = false), TestClock.adjust("20 seconds"))
+    return { ...made, reconnect, waiting }
+  })
+
+  it.effect("passes if it was counted, and leaves no key", () =>
+    Effect.gen(function*() {
+      const { reconnect, store, waiting } = yield* cutOff(true)
+      yield* reconnect
+      assert.deepStrictEqual(waiting.pollUnsafe(), Exit.void)
+      assert.deepStrictEqual((yield* whileTimePasses(store.range("_titan/barriers/"))).items, [])
+    }))
+
+  it.effect("goes on waiting if it was not", () =>
+    Effect.gen(function*() {
+      const { arrive, reconnect, store, waiting } = yield* cutOff(false)
+      yield* reconnect
+      assert.isUndefined(waiting.pollUnsafe())
+      yield* arrive(store)
+      yield* whileTimePasses(Fiber.join(waiting))
+    }))
+
+  it.effect("fails with an unknown outcome if the history no longer tells", () =>
+    Effect.gen(function*() {
+      const { compact, reconnect, waiting } = yield* cutOff(true)
+      yield* compact
+      yield* reconnect
+      assert.deepStrictEqual(waiting.pollUnsafe(), Exit.fail(new OutcomeUnknown()))
+    }))
+})
+
 describe("a barrier", () => {
+  it.effect("needs no history after a short outage, however long a program has waited", () =>
+    Effect.gen(function*() {
+      const { arrive, compact, cut, network } = yield* forHours
+      const waiting = yield* arrive(cut)
+      yield* TestClock.adjust("61 minutes")
+      network.isCut = true
+      yield* TestClock.adjust("2 minutes")
+      yield* compact
+      network.isCut = false
+      yield* TestClock.adjust("20 seconds")
+      assert.isUndefined(waiting.pollUnsafe())
+    }))
+
+  it.effect("does not count a dead program again whose lease lasts for hours", () =>
+    Effect.gen(function*() {
+      const { arrive, cut, network, store } = yield* forHours
+      const dead = yield* arrive(cut, "3 hours")
+      yield* TestClock.adjust("1 second")
+      network.isCut = true
+      yield* whileTimePasses(Effect.flatMap(arrive(store, "3 hours"), Fiber.join))
+      yield* TestClock.adjust("61 minutes")
+      const alone = yield* arrive(store, "3 hours")
+      yield* TestClock.adjust("20 seconds")
+      const end = alone.pollUnsafe()
+      network.isCut = false
+      yield* whileTimePasses(Fiber.interruptAll([dead, alone]))
+      assert.isUndefined(end)
+    }))
+
   it.effect("opens when all parties have arrived, again and again", () =>
     Effect.gen(function*() {
       const { program } = yield* started
