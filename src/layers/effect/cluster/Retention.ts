@@ -1,9 +1,9 @@
 /**
  * Deletes completed requests after a time. One runner does it for all.
  *
- * A caller can read its reply only while the store answers, and the time in a reply is that of the
- * runner that made it. So each runner looks at the store's revision at an interval, and a reply must
- * have been there for enough looks. Outages and jumps of a clock add none.
+ * Callers can read replies only while the store answers, and the date of a reply can be wrong. So
+ * each runner looks at the store's revision at an interval, and keeps a reply for a number of
+ * looks. Outages and jumps of a clock add no looks.
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"

@@ -22,7 +22,7 @@ const { whileTimePasses } = TestCluster
 
 const dayMs = 86_400_000
 
-/** Starts a server whose wall clock the test can set, and a storage that keeps requests a minute. */
+/** Starts a server whose wall clock the test can set, and a storage on it. */
 const started = Effect.gen(function*() {
   const { cluster, store } = yield* start(1)
   const jump = (ms: number) => cluster.processes.get("n1")?.setWallClock(ms)
