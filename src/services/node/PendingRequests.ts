@@ -26,6 +26,7 @@ import {
 } from "../RaftErrors.ts"
 import type { Answered } from "../Reads.ts"
 import { Shares, type Team } from "../Teams.ts"
+import { LateReservations } from "./LateReservations.ts"
 
 /** Receives an answer, and the position of its question among those that the caller has asked. */
 export type Resume<A, E> = (answer: Exit.Exit<A, E>, at: number) => void
@@ -44,8 +45,10 @@ interface WaitingProposal extends Awaiting {
   /** The size of the command. */
   readonly bytes: number
   readonly team: Team
-  /** Releases the room that a quota or a window has reserved for the command. */
-  onEnd: (() => void) | undefined
+  /** Releases the room that a quota has reserved for the command. */
+  release: (() => void) | undefined
+  /** Called when the wait ends, in whatever way. */
+  onEnd?: () => void
   /** True if the command stays when its caller gives up. */
   isKept: boolean
 }
@@ -139,6 +142,7 @@ export class PendingRequests {
   readonly #limits: Limits
   readonly #handedOver = new Set<RequestId>()
   readonly #shares = { requests: new Shares(), bytes: new Shares() }
+  readonly #late = new LateReservations()
   readonly counts: Counts
   #lastId = 0
   #bytes = 0
@@ -185,12 +189,12 @@ export class PendingRequests {
     bytes: number,
     resume: Resume<Uint8Array, ProposeError | SessionExpired>,
     at = 0,
-    onEnd?: () => void,
+    release?: () => void,
     team?: Team
   ): RequestId {
     const deadlineMs = nowMs + this.#limits.timeoutMs
-    const isKept = onEnd !== undefined
-    return this.#add({ _tag: "Proposal", resume, at, deadlineMs, bytes, team, onEnd, isKept, term: 0, index: 0 })
+    const isKept = release !== undefined
+    return this.#add({ _tag: "Proposal", resume, at, deadlineMs, bytes, team, release, isKept, term: 0, index: 0 })
   }
 
   read(nowMs: number, query: Uint8Array, resume: Resume<Answered, ReadError>, at = 0, team?: Team): RequestId {
@@ -231,6 +235,7 @@ export class PendingRequests {
     if (waiting === undefined) return undefined
     this.#waiting.delete(id)
     this.#count(waiting, -1)
+    if (waiting._tag === "Proposal") waiting.release?.()
     if (waiting._tag === "Read" || waiting._tag === "Proposal") waiting.onEnd?.()
     if (awaitsEntry(waiting) && waiting.term > 0 && this.#byIndex.get(waiting.index) === id) {
       this.#byIndex.delete(waiting.index)
@@ -297,6 +302,7 @@ export class PendingRequests {
    * that its command will never be applied (Log Matching).
    */
   applied(entry: EntryId, result: Outcome, nowMs: number): void {
+    this.#late.applied(entry)
     const id = this.#byIndex.get(entry.index)
     if (id === undefined) return
     const waiting = this.#take(id)
@@ -401,6 +407,10 @@ export class PendingRequests {
     let left = expiredMax
     for (const [id, waiting] of this.#waiting) {
       if (waiting.deadlineMs > nowMs || left-- === 0) return
+      if (waiting._tag === "Proposal" && waiting.term > 0 && waiting.release !== undefined) {
+        this.#late.add(waiting, waiting.release)
+        waiting.release = undefined
+      }
       this.#expireOne(id)
     }
   }
