@@ -5,13 +5,15 @@
 import * as Array from "effect/Array"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { namesBelow } from "../../coordination/NamesBelow.ts"
 import type * as KeyValueClient from "../../kv/Client.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import type * as Txn from "../../kv/client/Txn.ts"
-import { keysOf, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
-import { allQueues } from "../../kv/Names.ts"
+import { decodeMember, flowKeysOf } from "../../kv/jobs/FlowRecords.ts"
+import { fits, keysOf, type QueueKeys, splitKey } from "../../kv/jobs/QueueKeys.ts"
+import { allQueues, prefixOf } from "../../kv/Names.ts"
 import type { LeaderClock } from "../LeaderClock.ts"
 import * as States from "./JobStates.ts"
 import { type RequestError, run } from "./QueueAccess.ts"
@@ -90,26 +92,40 @@ export const change = Effect.fnUntraced(
   }
 )
 
-/** Removes old records in all queues, except those that say how long they are kept. */
+/** Returns true if a parent may still wait for this job. */
+const isChild = (store: KeyValueClient.Service, { name }: QueueKeys, { id }: States.Place) => {
+  const key = flowKeysOf({ queue: name, id }).member
+  return fits(key)
+    ? Effect.map(store.get(key), Option.exists(({ value }) => decodeMember(value).parent !== undefined))
+    : Effect.succeed(false)
+}
+
+/** Removes old records in all queues, except children and those with their own `keep`. */
 export const cleanup = Effect.fnUntraced(function*(
   store: KeyValueClient.Service,
   clock: LeaderClock,
   options: { readonly timeToLive: Duration.Duration; readonly failedTimeToLive: Duration.Duration | undefined }
 ) {
   const nowMs = yield* clock.nowMs
-  const remove = (keys: QueueKeys, state: States.JobState, age: Duration.Duration | undefined) =>
+  const remove = (keys: QueueKeys, hasFlows: boolean, state: States.JobState, age: Duration.Duration | undefined) =>
     age === undefined ? Effect.void : States.places(store, keys, state).pipe(
       Stream.filter((place) => {
         const { at = 0, ticket } = States.read(keys, place)
         return at <= nowMs - Duration.toMillis(age) && (state === "failed" || ticket?.terms?.keepMs === undefined)
       }),
+      Stream.filterEffect((place) =>
+        hasFlows ? Effect.map(isChild(store, keys, place), (is) => !is) : Effect.succeed(true)
+      ),
       Stream.map((place) => States.changing(keys, place, "remove")),
       Stream.grouped(pace.batch),
       Stream.runForEach((some) => changeSome(store, some))
     )
   yield* Stream.runForEach(
     Stream.map(namesBelow(store, allQueues), keysOf),
-    (keys) =>
-      Effect.andThen(remove(keys, "completed", options.timeToLive), remove(keys, "failed", options.failedTimeToLive))
+    Effect.fnUntraced(function*(keys) {
+      const hasFlows = (yield* store.range({ prefix: prefixOf("flows", keys.name) }, { countOnly: true })).count > 0
+      yield* remove(keys, hasFlows, "completed", options.timeToLive)
+      yield* remove(keys, hasFlows, "failed", options.failedTimeToLive)
+    })
   )
 })

@@ -139,7 +139,7 @@ export class QueueAccess {
     })
   }
 
-  /** Returns `undefined` below feature level 4. Earlier servers also refuse it to limited tokens. */
+  /** Returns `undefined` below feature level 4, where servers may also refuse a limited token. */
   sendBulk(bulk: Bulk): Effect.Effect<BulkResult | undefined, RequestError> {
     const command = { _tag: "Jobs", queue: this.keys.name, timeMs: 0, action: { _tag: "Bulk", ...bulk } } as const
     return Effect.catchIf(

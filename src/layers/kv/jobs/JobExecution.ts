@@ -57,7 +57,7 @@ export const firstKeys = (
     const key = ByteKeys.toText(bytes)
     if (key === undefined ? damaged.push(bytes) >= jobsMax : found.push(toStored(key, stored)) >= count) break
   }
-  return found
+  return undefined
 }
 
 /** Returns the keys of a state, as the command of entry `revision` reads and changes them. */
@@ -188,7 +188,8 @@ const workersMax = 1000
 export const findJob = (state: State, queue: string, id: string): ByteKey | undefined => {
   const { root, running, runningAt } = keysOf(queue)
   const found = state.jobs.find(ByteKeys.ofText(root), ByteKeys.ofText(id))
-  for (let [from, left]: [string, number] = [running, workersMax]; found === undefined && left > 0; left--) {
+  if (found !== undefined) return found
+  for (let [from, left]: [string, number] = [running, workersMax]; left > 0; left--) {
     const [next] = firstKeys(state, running, 1, from)
     if (next === undefined) break
     const { part: worker } = splitKey(running, next.key)
@@ -196,5 +197,5 @@ export const findJob = (state: State, queue: string, id: string): ByteKey | unde
     if (state.keys.has(key)) return key
     from = `${running}${worker}0`
   }
-  return found
+  return undefined
 }

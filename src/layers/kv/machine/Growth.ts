@@ -125,11 +125,10 @@ const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArr
     case "Work": {
       const long = action.ends.filter(({ outcome }) => textSize(outcome) > shortTextMax)
       // A job that a command ends twice frees its room once.
-      return long.flatMap((end, i) =>
-        changesOfEnd(state, queue, action.worker, end).map((change) =>
-          long.findIndex(({ id }) => id === end.id) === i ? change : { ...change, before: 0 }
-        )
-      )
+      return long.flatMap((end, i) => {
+        const changes = changesOfEnd(state, queue, action.worker, end)
+        return long.findIndex(({ id }) => id === end.id) === i ? changes : changes.filter(({ after }) => after > 0)
+      })
     }
     case "Keep":
     case "Bulk":

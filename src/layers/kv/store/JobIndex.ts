@@ -102,7 +102,7 @@ export class JobIndex {
     }
   }
 
-  /** Returns the key of a job that waits or is delayed. Of several, all servers return the first. */
+  /** Returns the key of a job that waits or is delayed. Of several, it returns the first. */
   find(root: ByteKey, id: ByteKey): ByteKey | undefined {
     return this.#places?.[bucketOf(id, 0)]?.filter((key) =>
       key.endsWith(id) && key.startsWith(root) && idAt(key, root.length) === key.length - id.length

@@ -21,7 +21,7 @@ const mixed = (length: number) =>
     payload: `${i}`,
     priority: i % 3 - 1,
     ...i % 4 === 0 && { group: `g${i % 20}` },
-    ...i % 5 === 0 && { delay: "1 hour" }
+    ...i % 5 === 0 && { delay: 3_600_000 }
   }))
 
 describe("many jobs", () => {

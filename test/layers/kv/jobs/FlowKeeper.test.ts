@@ -1,14 +1,16 @@
 /** Flows after outages and behind backlogs, in simulated time. */
 import { assert, describe, it } from "@effect/vitest"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
 import * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { keysOf } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
 import { whileTimePasses as run } from "../../../../src/testing/TestCluster.ts"
-import { alsoAtLevels, inBackground, startQueuesWith } from "../../effect/QueueProcesses.ts"
+import { alsoAtLevels, inBackground, startProgram, startQueuesWith } from "../../effect/QueueProcesses.ts"
 
 const start = startQueuesWith({ size: 1 })
 
@@ -31,7 +33,7 @@ describe("a parent", () => {
             Txn.put(keys.expiringAt(Number(id), id), "")
           )
         )
-        const all = [Txn.all(Txn.delete({ prefix: keys.waiting })), ...ends].map((end) => store.txn(end))
+        const all = [store.deleteRange(keys.waiting), ...ends.map((end) => store.txn(end))]
         yield* run(Effect.all(all, { concurrency: "unbounded" }))
         const got: Array<unknown> = []
         yield* inBackground(jobs.work((_, { children }) => Effect.sync(() => void got.push(...children))))
@@ -39,6 +41,19 @@ describe("a parent", () => {
         assert.deepStrictEqual(got, ids)
       })
   )
+
+  it.effect("keeps a failed child that the cleanup of PersistedQueue finds", () =>
+    Effect.gen(function*() {
+      const { cluster, queue } = yield* start
+      const jobs = yield* queue({ attempts: 1 })
+      yield* run(Effect.all([jobs.add("root", { children: [{ payload: "child" }] }), jobs.add("plain")]))
+      yield* inBackground(jobs.work(Effect.fail))
+      yield* TestClock.adjust("2 seconds")
+      const { store } = yield* run(startProgram(cluster.client))
+      yield* run(store.cleanup({ timeToLive: Duration.zero, failedTimeToLive: Duration.zero }))
+      const left = yield* run(Stream.runCollect(jobs.jobs(["waiting", "failed"])))
+      assert.deepStrictEqual(left.map(({ payload }) => payload), ["root", "child"])
+    }))
 
   it.effect("begins before the children of later flows", () =>
     Effect.gen(function*() {

@@ -87,7 +87,10 @@ describe.each(["a full quota", "a full store"] as const)("in %s", (name) => {
       const adding = Effect.flatMap(jobs.adding("x".repeat(500)), (job) => store.txn(Txn.all(job)))
       const junk = store.put(`${keysOf("jobs").root}junk`, "x".repeat(bytesMax / 3))
       for (const write of [adding, junk, jobs.add("a", { children: [{ payload: "b" }] })]) {
-        assert.deepInclude(yield* run(Effect.flip(Effect.asVoid(write))), { _tag: "DiskFull", isStoreFull: true })
+        assert.deepInclude(yield* run(Effect.flip(Effect.asVoid<unknown, unknown, never>(write))), {
+          _tag: "DiskFull",
+          isStoreFull: true
+        })
       }
     }))
 })
