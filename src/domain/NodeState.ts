@@ -12,7 +12,7 @@ import type { NodeId } from "./NodeId.ts"
 import { countingFromOne, type Numbering } from "./Numbering.ts"
 import * as Random from "./Random.ts"
 import type { Leader, Role } from "./Role.ts"
-import type { Settings } from "./Settings.ts"
+import { defaults, type Settings } from "./Settings.ts"
 import type { Snapshot } from "./Snapshot.ts"
 
 /**
@@ -23,7 +23,7 @@ import type { Snapshot } from "./Snapshot.ts"
  */
 export interface NodeState {
   readonly id: NodeId
-  readonly settings: Settings
+  readonly settings: Required<Settings>
   readonly numbering: Numbering
   /**
    * The first index of a recovered cluster, or 0. A log that begins before this index must move
@@ -233,7 +233,7 @@ export const make = (options: {
   const drawn = Random.nextInt(options.random, { min: 0, max: 2 ** 31 })
   return withElectionDeadline({
     id: options.id,
-    settings,
+    settings: { ...defaults, ...settings },
     numbering: options.numbering ?? countingFromOne,
     movesTo: options.movesTo ?? 0,
     aheadIndex: options.aheadIndex ?? 0,

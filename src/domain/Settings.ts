@@ -14,6 +14,7 @@ import { sequenceMax } from "./Session.ts"
  * **Details**
  *
  * Use the same settings on all servers of a cluster. `make` checks that the values fit together.
+ * Optional settings have the values of `defaults` if they are left out.
  *
  * @category models
  * @since 0.1.0
@@ -26,7 +27,7 @@ export interface Settings {
    * The most that a server adds to its election timeouts while it observes delays, in milliseconds.
    * With 0, the timeouts are fixed.
    */
-  readonly electionGraceMsMax: number
+  readonly electionGraceMsMax?: number
   /** The interval between heartbeats of an idle leader, in milliseconds. */
   readonly heartbeatIntervalMs: number
   /**
@@ -68,8 +69,8 @@ export interface Settings {
    * made room. `RaftNode` lowers the default of `logBytesMax` to a fifth of the heap, if that is
    * less.
    */
-  readonly logEntriesMax: number
-  readonly logBytesMax: number
+  readonly logEntriesMax?: number
+  readonly logBytesMax?: number
   /**
    * Maximum number of entries that stay in the log although a snapshot holds them, for followers
    * that are slightly behind.
@@ -152,7 +153,7 @@ export const messageBytesMax = 16 << 20
  * @category constants
  * @since 0.1.0
  */
-export const defaults: Settings = {
+export const defaults: Required<Settings> = {
   electionTimeoutMsMin: 150,
   electionTimeoutMsMax: 300,
   electionGraceMsMax: 2000,
@@ -235,7 +236,7 @@ export const problems = (
   nameOf: (setting: keyof Settings) => string = (setting) => setting
 ): ReadonlyArray<string> => {
   // A program may have listed all settings at a time when some of these did not exist yet.
-  const s: Settings = { ...defaults, ...settings }
+  const s: Required<Settings> = { ...defaults, ...settings }
   const valued = (name: keyof Settings): string => `${nameOf(name)} (${s[name]})`
   const found = positive
     .filter((name) => !Number.isSafeInteger(s[name]) || Number(s[name]) < 1)
@@ -330,12 +331,12 @@ const atLeast = (given: number, wanted: number): number =>
 export const make = (
   overrides: Partial<Settings> = {},
   nameOf?: (setting: keyof Settings) => string
-): { readonly settings: Settings } | { readonly problems: ReadonlyArray<string> } => {
-  const given: Settings = { ...defaults, ...overrides }
+): { readonly settings: Required<Settings> } | { readonly problems: ReadonlyArray<string> } => {
+  const given: Required<Settings> = { ...defaults, ...overrides }
   const { logBytesMax, logEntriesMax, logTailEntriesMax, snapshotBytes, snapshotEntries } = given
   // Less frequent snapshots, or a longer tail, need a longer log. A limit that equals its default
   // counts as not given, because programs copy all defaults and change a few.
-  const settings: Settings = {
+  const settings: Required<Settings> = {
     ...given,
     logEntriesMax: logEntriesMax === defaults.logEntriesMax
       ? atLeast(logEntriesMax, 2 * (snapshotEntries + logTailEntriesMax))

@@ -1,6 +1,8 @@
 /** Settings refuse values that cannot work, and name both values that conflict. */
 import { assert, describe, it } from "@effect/vitest"
+import * as NodeState from "../../src/domain/NodeState.ts"
 import * as Settings from "../../src/domain/Settings.ts"
+import * as Given from "./Given.ts"
 
 const problemsOf = (overrides: Partial<Settings.Settings>): ReadonlyArray<string> => {
   const made = Settings.make(overrides)
@@ -10,6 +12,38 @@ const problemsOf = (overrides: Partial<Settings.Settings>): ReadonlyArray<string
 describe("Settings", () => {
   it("the defaults work", () => {
     assert.deepEqual(Settings.make(), { settings: Settings.defaults })
+  })
+
+  it("the settings that a program of the first release writes out compile, and a node adds the later ones", () => {
+    const settings: Settings.Settings = {
+      electionTimeoutMsMin: 150,
+      electionTimeoutMsMax: 300,
+      heartbeatIntervalMs: 50,
+      preVote: true,
+      checkQuorum: true,
+      leaderStickiness: true,
+      appendEntriesMax: 1024,
+      appendBytesMax: 1 << 20,
+      inflightMessagesMax: 64,
+      inflightBytesMax: 16 << 20,
+      uncommittedBytesMax: 64 << 20,
+      snapshotEntries: 100_000,
+      snapshotBytes: 64 << 20,
+      snapshotGrowthPercent: 50,
+      logTailEntriesMax: 5000,
+      snapshotChunkBytes: 256 << 10,
+      snapshotBytesPerSecondMax: 64 << 20,
+      leaseReads: false,
+      clockDriftPercentMax: 10,
+      promotionLagEntriesMax: 1000,
+      membersMax: 64,
+      sessionsMax: 10_000,
+      sessionTimeoutMs: 3_600_000
+    }
+    const { log: { prev }, snapshot } = Given.node()
+    const disk = { hardState: { term: 0, votedFor: undefined }, snapshot, prev, entries: [], logTimeMs: 0 }
+    const node = NodeState.make({ id: "n1", settings, ...snapshot, ...disk, random: 1, nowMs: 0 })
+    assert.deepEqual(node.settings, { ...Settings.defaults, ...settings })
   })
 
   const relations: ReadonlyArray<readonly [Partial<Settings.Settings>, ReadonlyArray<string>]> = [

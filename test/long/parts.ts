@@ -54,7 +54,7 @@ export const parts: ReadonlyArray<Part> = [
   { name: "faults", about: "long runs with faults and load", commands: tagged("long/faults") },
   {
     name: "package",
-    about: "the types of the package, its build, and the oldest Effect",
+    about: "the types of the package and of the releases, its build, and the oldest Effect",
     commands: tagged("long/package")
   }
 ]

@@ -59,19 +59,24 @@ export const programOf = ({ directory }: Version): string => join(directory, "di
 
 const run = promisify(execFile)
 
-const compile = async ({ commit, directory }: Release): Promise<void> => {
+/** Writes the sources of a release into `cwd`, and links the installed dependencies. */
+export const unpack = async ({ commit }: Release, cwd: string): Promise<void> => {
+  await run("git", ["archive", "--output", join(cwd, "source.tar"), commit], { cwd: root })
+  await run("tar", ["-xf", "source.tar"], { cwd })
+  symlinkSync(join(root, "node_modules"), join(cwd, "node_modules"))
+}
+
+const compile = async (release: Release): Promise<void> => {
   mkdirSync(cache, { recursive: true })
   const cwd = mkdtempSync(join(tmpdir(), "titan-release-"))
   const built = mkdtempSync(join(cache, "unfinished-"))
   try {
-    await run("git", ["archive", "--output", join(cwd, "source.tar"), commit], { cwd: root })
-    await run("tar", ["-xf", "source.tar"], { cwd })
-    symlinkSync(join(root, "node_modules"), join(cwd, "node_modules"))
+    await unpack(release, cwd)
     const onlyCode = ["--noCheck", "--declaration", "false", "--declarationMap", "false", "--incremental", "false"]
     await run(join(root, "node_modules/.bin/tsc"), ["-p", "tsconfig.build.json", ...onlyCode], { cwd })
     if (existsSync(join(cwd, "bundle.ts"))) await run(process.execPath, ["bundle.ts"], { cwd })
     for (const name of ["package.json", "dist"]) cpSync(join(cwd, name), join(built, name), { recursive: true })
-    renameOnce(built, directory)
+    renameOnce(built, release.directory)
   } finally {
     for (const path of [cwd, built]) rmSync(path, { recursive: true, force: true })
   }

@@ -33,7 +33,7 @@ const stepMs = 20
 const none: ReadonlyArray<Event> = []
 
 export class Delays {
-  readonly #settings: Settings
+  readonly #settings: Required<Settings>
   /** The time at which the grace will have fallen to 0. */
   #calmAtMs = -Infinity
   /** The grace that bridges the recent pauses, the time of the latest one, and the end of both. */
@@ -42,7 +42,7 @@ export class Delays {
   #contactMs: number | undefined
   #term = 0
 
-  constructor(settings: Settings) {
+  constructor(settings: Required<Settings>) {
     this.#settings = settings
   }
 
