@@ -14,6 +14,7 @@ import * as RaftClientHttp from "../layers/client-protocol/RaftClientHttp.ts"
 import { type KeyValueClient, make as makeStore } from "../layers/kv/Client.ts"
 import { type KeyAnswer, type KeyQuery, textKeys } from "../layers/kv/client/StoreAccess.ts"
 import { keyProblem } from "../layers/kv/model/Limits.ts"
+import { describeRefusals } from "../services/Distrust.ts"
 import * as ErrorTable from "../services/ErrorTable.ts"
 import { isRefusal } from "../services/health/Availability.ts"
 import { type EndpointStatus, RaftClient, type ReadError } from "../services/RaftClient.ts"
@@ -142,7 +143,7 @@ export const noneAnswered = (reasons: ReadonlyArray<string>): CommandFailed =>
   new CommandFailed({
     exitCode: unavailable,
     message: reasons.some(isRefusal)
-      ? "no server accepts this client, or none can be trusted; check its token and its CA"
+      ? describeRefusals(reasons)
       : "no server is reachable",
     tag: "Unavailable"
   })

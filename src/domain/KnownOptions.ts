@@ -67,7 +67,7 @@ const listedMax = 20
 export const problem = <O extends object>(
   given: O,
   names: Names<NoInfer<O>>,
-  what = "this function"
+  what: string
 ): string | undefined => {
   const known = Object.keys(names)
   const unknown = Object.entries(given).find(([name, value]) => value !== undefined && !Object.hasOwn(names, name))?.[0]

@@ -17,7 +17,7 @@ export const differences: ReadonlyArray<Difference> = [
   },
   {
     command: /etcdctl (?:user|role) add /,
-    titan: "run titan token new, and add its line to the file of titan serve --tokens",
+    titan: "run titan token new --name NAME --role ROLE, and add its line to the file of titan serve --tokens",
     because: "The servers' tokens file defines users and their permissions."
   },
   {

@@ -215,7 +215,8 @@ export class TypeChanges {
       else if (!now.hasRestParameter) this.found.add(`${at.path} is gone`)
     })
     // A function of the program may ignore further arguments.
-    for (let i = was.length; flow === "in" && i < is.length - Number(now.hasRestParameter); i++) {
+    const asked = flow === "in" ? is.length - Number(now.hasRestParameter) : 0
+    for (let i = was.length; i < asked; i++) {
       const type = checker.getParameterType(now, i)
       if (type && checker.isTypeAssignableTo(checker.getUndefinedType(), type)) continue
       this.found.add(`${place.path}(${is[i]?.name}) is now required`)

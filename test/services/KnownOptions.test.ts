@@ -31,7 +31,7 @@ interface Options {
 
 const names: KnownOptions.Names<Options> = { ifRevision: true, lease: true }
 
-const problem = (given: object) => KnownOptions.problem<Options>(given, names)
+const problem = (given: object) => KnownOptions.problem<Options>(given, names, "put")
 
 describe("KnownOptions", () => {
   it("accepts the options of a function, and none", () => {
@@ -46,12 +46,12 @@ describe("KnownOptions", () => {
   it("names the option that was probably meant", () => {
     assert.strictEqual(
       problem({ lease: 7, "if-revision": 0 }),
-      "this function has no option \"if-revision\"; did you mean ifRevision?"
+      "put has no option \"if-revision\"; did you mean ifRevision?"
     )
   })
 
   it("names all options if none is similar", () => {
-    assert.strictEqual(problem({ ttl: 5 }), "this function has no option \"ttl\"; it has ifRevision and lease")
+    assert.strictEqual(problem({ ttl: 5 }), "put has no option \"ttl\"; it has ifRevision and lease")
   })
 
   it("names that every object inherits are no options", () => {

@@ -10,6 +10,7 @@ import { isIP } from "node:net"
 import { join } from "node:path"
 import { isNodeId, nodeIdRule } from "../../domain/NodeId.ts"
 import * as TextFile from "../../layers/wire/TextFile.ts"
+import { shellWord } from "../../services/text/Wording.ts"
 import { type CommandFailed, usageError } from "../Outcome.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as Certificate from "./Certificate.ts"
@@ -111,10 +112,12 @@ const usage = (directory: string, ids: ReadonlyArray<string>): string => {
       ids.map((id) => `${id}.crt and ${id}.key`).join(", ")
     } in ${directory}, valid for ${serverDays} days, from the CA ${ca}.`,
     `Give each server its own two files and ca.crt, and use https:// in all URLs:`,
-    `  titan serve --id ${first} --tls-cert ${certificate} --tls-key ${key} --tls-ca ${ca} --peer ${first}=https://… …`,
+    `  titan serve --id ${first} --tls-cert ${shellWord(certificate)} --tls-key ${shellWord(key)} --tls-ca ${
+      shellWord(ca)
+    } --peer ${first}=https://… …`,
     `Clients need the CA. They authenticate with tokens (titan token new), not with certificates:`,
-    `  titan status --ca ${ca} --endpoint https://…`,
-    `  curl --cacert ${ca} https://…/v1/status`,
+    `  titan status --ca ${shellWord(ca)} --endpoint https://…`,
+    `  curl --cacert ${shellWord(ca)} https://…/v1/status`,
     `Keep ${caKey} off the servers: anyone who has it can add servers to the cluster.`
   ].join("\n")
 }

@@ -20,7 +20,7 @@ export const isVoter = (leader: ServerStatus, id: string): boolean =>
 const advice = (leader: ServerStatus, id: string): string => {
   if (isVoter(leader, id)) return `The cluster has a voter ${id} already. ${lostDataAdvice(id)}`
   const url = leader.members.find((member) => member.id === leader.id)?.url ?? "URL"
-  return `If you do not need its data, stop ${id}, delete its data directory, and start it with titan serve --join ${url}`
+  return `If you do not need its data, stop ${id}, delete its data directory, and start it with --join ${url} and only its own URL in --peer`
 }
 
 /** A server with an empty log adopts the cluster id of the cluster that adds it. */

@@ -47,13 +47,13 @@ const replacementProblem = (status: ServerStatus, old: string, { address, id }: 
   const known = status.members.find((member) => member.id === id)
   const isThere = findRole(status, old) !== undefined
   if (!isThere && known?.role !== "voter") {
-    return `${old} is not a member, so there is nothing to replace: see titan member list; to add ${id}, run titan member add`
+    return `${old} is not a member, so there is nothing to replace: see titan member list; to add ${id}, run titan member add ${id} URL`
   }
   if (known?.url && address !== undefined && known.url !== address) {
     return `${id} is already a member, at ${known.url}: give its id without a URL, or choose another id for a different server`
   }
   return isThere && known?.role === "voter" && Administer.isUp(status, old)
-    ? `${id} already votes and ${old} is up, so this would only remove ${old}: to do that, run titan member remove`
+    ? `${id} already votes and ${old} is up, so this would only remove ${old}: to do that, run titan member remove ${old}`
     : undefined
 }
 

@@ -11,7 +11,7 @@ import * as CronRun from "../../layers/coordination/cron/CronRun.ts"
 import type { RequestError } from "../../layers/coordination/PassingFailures.ts"
 import { KeyValueClient } from "../../layers/kv/Client.ts"
 import { StopRequest } from "../../services/StopRequest.ts"
-import { duration } from "../../services/text/Wording.ts"
+import { duration, shellWord } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import * as Executable from "../Executable.ts"
 import { CommandFailed, usageError } from "../Outcome.ts"
@@ -152,10 +152,12 @@ const run = Effect.fnUntraced(function*(flags: RunFlags) {
     return yield* usageError(
       `the schedule ${
         JSON.stringify(schedule)
-      } has only one field: put all fields into one pair of quotes, as in titan cron ${name} "0 3 * * *" -- COMMAND`
+      } has only one field: put all fields into one pair of quotes, as in titan cron ${
+        shellWord(name)
+      } "0 3 * * *" -- COMMAND`
     )
   }
-  const command = yield* Options.readCommand("cron", { ...flags, name: `${name} "0 3 * * *"` })
+  const command = yield* Options.readCommand("cron", { ...flags, name: `${shellWord(name)} "0 3 * * *"` })
   // A service manager that stops this program gets a success.
   const stopping = yield* Stopping
   stopping.exitCode = 0

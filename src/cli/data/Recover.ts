@@ -8,6 +8,7 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../domain/Configuration.ts"
 import * as LostQuorum from "../../layers/storage/LostQuorum.ts"
+import { shellWord } from "../../services/text/Wording.ts"
 import { CommandFailed, failed, usageError } from "../Outcome.ts"
 import * as ServerFlags from "../server/SettingFlags.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
@@ -112,9 +113,10 @@ const describeResult = (found: Exclude<LostQuorum.Found, { readonly _tag: "Alone
     "",
     ...(found._tag === "Member" ? [neverBoth(held), ""] : []),
     "Next:",
-    `  1. Start it: titan serve --id ${nodeId} --peer ${nodeId}=${url} --data-dir ${directory}`,
+    `  1. Start it: titan serve --id ${nodeId} --peer ${nodeId}=${url} --data-dir ${shellWord(directory)}`,
     `     If your own program runs the server, start that instead, with only ${nodeId} in its option peers.`,
-    `  2. Add other servers, with new ids and empty directories: titan serve --id NEW --listen HOST:PORT --data-dir DIR --join ${url}`
+    `  2. Add other servers, with new ids and empty directories: titan serve --id NEW --listen HOST:PORT --data-dir DIR --join ${url}`,
+    "  Give each server the other flags of the old ones too, such as those for TLS, tokens and databases."
   ].join("\n")
 }
 

@@ -17,7 +17,7 @@ import * as BackupFile from "../../layers/storage/BackupFile.ts"
 import * as RestoreFiles from "../../layers/storage/Restore.ts"
 import { timeText } from "../../layers/wire/RestoredId.ts"
 import { databaseOf } from "../../services/machine/MachineNames.ts"
-import { listed } from "../../services/text/Wording.ts"
+import { listed, shellWord } from "../../services/text/Wording.ts"
 import { CommandFailed, failed, usageError } from "../Outcome.ts"
 import * as ServerFlags from "../server/SettingFlags.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
@@ -148,7 +148,7 @@ const repetition = Effect.map(
 /** Returns the command that restores `id` into the same cluster. */
 const commandFor = (id: string, { file, restoredAt, skipRevisions }: Flags, peers: string): string =>
   [
-    `titan snapshot restore ${file}`,
+    `titan snapshot restore ${shellWord(file)}`,
     ...(Option.isNone(restoredAt) ? [] : [`--restored-at ${timeText(restoredAt.value.getTime())}`]),
     ...(skipRevisions === RestoreFiles.skippedIndicesDefault ? [] : [`--skip-revisions ${skipRevisions}`]),
     `--id ${id} --data-dir DIR ${peers}`
@@ -173,7 +173,9 @@ const restore = Effect.fnUntraced(function*(flags: Flags) {
   const state = summary.keys === null ? "state" : `${summary.keys} keys`
   const them = others.length === 0 ? "it" : "them all"
   const databases = (summary.machines ?? []).flatMap((machine) => databaseOf(machine) ?? [])
-  const given = [peers, `--data-dir ${directory}`, ...databases.map((name) => `--database ${name}`)].join(" ")
+  const given = [peers, `--data-dir ${shellWord(directory)}`, ...databases.map((name) => `--database ${name}`)].join(
+    " "
+  )
   const start = summary.keys === null || (summary.machines ?? []).length > databases.length
     ? `Start your program as server ${id} in ${directory}, because the backup has the state of its own state machines. Its peers are ${
       Array.from(urls, ([one, url]) => `${one}=${url}`).join(" ")
@@ -190,7 +192,8 @@ const restore = Effect.fnUntraced(function*(flags: Flags) {
         `  Restore ${listed(others)} from the same file, each into its own directory:`,
         ...others.map((one) => `    ${commandFor(one, flags, peers)}`)
       ]),
-    `  ${start}`
+    `  ${start}`,
+    "  Give each server the other settings of the old ones too, such as those for TLS and tokens."
   ].join("\n")
   yield* print(flags, { directory, id, clusterId, voters: [...urls.keys()].toSorted(), index, ...summary }, text)
   if (restoredAtMs === undefined) yield* StandardError.warn(yield* repetition)

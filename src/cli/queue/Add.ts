@@ -9,6 +9,7 @@ import * as Result from "effect/Result"
 import { table } from "../../layers/effect/queue/JobOptions.ts"
 import type * as JobQueue from "../../layers/effect/queue/JobQueue.ts"
 import * as TextFile from "../../layers/wire/TextFile.ts"
+import { shellWord } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, usageError } from "../Outcome.ts"
 import * as InputFile from "../text/InputFile.ts"
@@ -49,7 +50,9 @@ const readPayload = Effect.fnUntraced(function*(flags: Flags) {
   if (file === undefined) {
     if (Option.isNone(flags.payload)) {
       return yield* usageError(
-        `PAYLOAD is missing; write titan queue add ${flags.name} PAYLOAD, or - for standard input, or --file FILE`
+        `PAYLOAD is missing; write titan queue add ${
+          shellWord(flags.name)
+        } PAYLOAD, or - for standard input, or --file FILE`
       )
     }
     const problem = Client.argumentProblem(flags.payload.value)

@@ -11,7 +11,7 @@ import * as JobQueue from "../../layers/effect/queue/JobQueue.ts"
 import { states } from "../../layers/effect/queue/JobStates.ts"
 import { describeWorker } from "../../layers/effect/queue/JobWorker.ts"
 import { KeyValueClient } from "../../layers/kv/Client.ts"
-import { counted } from "../../services/text/Wording.ts"
+import { counted, shellWord } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, notMet, usageError } from "../Outcome.ts"
 import * as Shown from "../store/Shown.ts"
@@ -102,7 +102,7 @@ const listJobs = Effect.fnUntraced(function*(flags: ListFlags, name: string) {
     Table.format([["ID", "STATE", "ATTEMPTS", "TIME", "PAYLOAD", "ERROR", ...workers], ...jobs.map(row)])
   )
   if (flags.json) return
-  if (counts.isPaused) yield* Console.error(`the queue is paused: titan queue resume ${name}`)
+  if (counts.isPaused) yield* Console.error(`the queue is paused: titan queue resume ${shellWord(name)}`)
   if (found.length > limit) yield* Console.error(`more jobs: --limit ${10 * limit}`)
 })
 
@@ -178,7 +178,9 @@ const changing = (
       const { failed, ids, name } = flags
       if (failed === ids.length > 0) {
         return yield* usageError(
-          `give the ids of jobs, or --failed for all failed ones, as in titan queue ${called} ${name} --failed`
+          `give the ids of jobs, or --failed for all failed ones, as in titan queue ${called} ${
+            shellWord(name)
+          } --failed`
         )
       }
       const count = yield* Options.write(flags, name, (queue) =>

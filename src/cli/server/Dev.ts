@@ -17,6 +17,7 @@ import type { Values } from "../../layers/server/ServerSettings.ts"
 import { makeDirectory } from "../../layers/storage/wal/File.ts"
 import { awaitKilled, lock } from "../../layers/storage/wal/Lock.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
+import { shellWord } from "../../services/text/Wording.ts"
 import { CommandFailed, failed, invalidSettings, usageError } from "../Outcome.ts"
 import * as Sources from "../settings/Sources.ts"
 import { stopGracefully, stopOnHangUps } from "../Signals.ts"
@@ -177,8 +178,6 @@ const welcome = (
   ].join("\n")
 }
 
-const quoted = (arg: string): string => /^[\w@%+=:,./-]+$/.test(arg) ? arg : `'${arg.replaceAll("'", "'\\''")}'`
-
 /**
  * Returns the command that starts a server again, using the same program name as this process:
  * `titan`, `npx titan`, or `node dist/main.js` in a clone. npm sets `npm_command` for programs that
@@ -188,7 +187,7 @@ export const restart = (args: ReadonlyArray<string>, environment: NodeJS.Process
   const serveAt = args.indexOf("serve")
   const isNamed = basename(args[serveAt - 1] ?? "") === "titan"
   const words = isNamed ? ["titan", ...args.slice(serveAt)] : ["node", ...args]
-  const command = words.filter((word) => word !== stopWithParent).map(quoted).join(" ")
+  const command = words.filter((word) => word !== stopWithParent).map(shellWord).join(" ")
   return environment["npm_command"] ? `npx ${command}` : command
 }
 

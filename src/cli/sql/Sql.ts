@@ -9,6 +9,7 @@ import * as Database from "../../layers/sql/Database.ts"
 import { nameProblem } from "../../layers/sql/model/Limits.ts"
 import * as TextFile from "../../layers/wire/TextFile.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
+import { shellWord } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { usageError } from "../Outcome.ts"
 import * as Signals from "../Signals.ts"
@@ -57,13 +58,15 @@ type Flags = Command.Command.Config.Infer<typeof parameters>
 const mixUp = ({ export: target, name, sql, texts }: Flags): string | undefined => {
   if (/\s/.test(name)) return `the name of the database comes first, as in titan sql shop "select 1"`
   if (/\.(?:db|sqlite3?)$/i.test(name)) {
-    return `NAME is a database of the servers, not a file; to load the file, use titan sql NAME --import ${name}`
+    return `NAME is a database of the servers, not a file; to load the file, use titan sql NAME --import ${
+      shellWord(name)
+    }`
   }
   if (Option.exists(target, (file) => /\.(?:sql|csv|json)$/i.test(file))) {
     return "--export writes a SQLite file, not a text; name it like shop.db, or run a query with --csv or --json"
   }
   const text = Option.getOrElse(sql, () => "")
-  if (/^\S+\.sql$/i.test(text)) return `to run the statements of a file, use --file ${text}`
+  if (/^\S+\.sql$/i.test(text)) return `to run the statements of a file, use --file ${shellWord(text)}`
   return /^[a-z]+$/i.test(text) && texts.length > 0
     ? `put the statement in quotes, as in titan sql ${name} "select 1"`
     : undefined

@@ -90,7 +90,10 @@ export const wait = Effect.fnUntraced(function*(
   parties: number,
   options?: Omit<Request.Options, "grace">
 ): Effect.fn.Return<void, BarrierError, KeyValueClient> {
-  yield* refuseIf(sizeProblem("parties", parties, partiesMax) ?? Request.unknownOption(options, optionNames))
+  yield* refuseIf(
+    sizeProblem("parties", parties, partiesMax) ??
+      Request.unknownOption(options, optionNames, Request.subjectOf("barriers", name))
+  )
   const store = yield* KeyValueClient
   const all = prefixOf("barriers", name)
   const made = yield* Request.make(store, "barriers", name, "write", options)

@@ -140,7 +140,7 @@ export const withReadLock = <A, E, R>(
 
 const acquireNow = (name: Names, options?: Omit<Request.Options, "wait">) =>
   Effect.andThen(
-    refuseIf(Request.unknownOption(options, { ttl: true, grace: true, label: true })),
+    refuseIf(Request.unknownOption(options, { ttl: true, grace: true, label: true }, "tryLock")),
     acquireKind("write", name, { ...options, wait: 0 })
   )
 

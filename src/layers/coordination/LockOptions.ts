@@ -93,21 +93,34 @@ const optionNames: KnownOptions.Names<Options> = { ttl: true, wait: true, grace:
 /** Without renewals in time, a lease ends while it is used. */
 export const ttlMsMin = 1000
 
+const nouns: Partial<Record<Area, string>> = {
+  locks: "lock",
+  elections: "election",
+  semaphores: "semaphore",
+  barriers: "barrier"
+}
+
+/** Returns the subject of a message, such as `the lock "report"`. */
+export const subjectOf = (area: Area, name: unknown): string =>
+  `the ${nouns[area] ?? "scheduled job"} ${JSON.stringify(String(name).slice(0, 60))}`
+
 /** Returns the problem with options that are no object, or with the first unknown one. */
 export const unknownOption = <O extends object>(
   options: O | undefined,
-  names: KnownOptions.Names<NoInfer<O>>
+  names: KnownOptions.Names<NoInfer<O>>,
+  what: string
 ): string | undefined =>
-  options === undefined ? undefined : Arguments.options(options) ?? KnownOptions.problem<O>(options, names)
+  options === undefined ? undefined : Arguments.options(options) ?? KnownOptions.problem<O>(options, names, what)
 
 /** `others` are the names of further options that the caller checks. */
 export const requestProblem = (
+  area: Area,
   name: unknown,
   options: Options,
   others: ReadonlyArray<string> = []
 ): string | undefined => {
   const names = { ...optionNames, ...Object.fromEntries(others.map((other) => [other, true])) }
-  const problem = nameProblem(name) ?? unknownOption(options, names)
+  const problem = nameProblem(name) ?? unknownOption(options, names, subjectOf(area, name))
   if (problem !== undefined) return problem
   const { graceMs, ttlMs, waitMs } = parseTimes(options)
   if (!(Number.isSafeInteger(ttlMs) && ttlMs >= ttlMsMin)) {
@@ -131,7 +144,7 @@ export const make = (
   options: Options = {}
 ): Effect.Effect<Request, Malformed> =>
   Effect.suspend(() => {
-    const problem = requestProblem(name, options)
+    const problem = requestProblem(area, name, options)
     if (problem !== undefined) return Effect.fail(malformed(problem))
     const all = prefixOf(area, name)
     const prefixes = { prefix: `${all}${kind}/`, rivals: kind === "read" ? `${all}write/` : all }

@@ -247,18 +247,23 @@ export const make = (promises: Promises): PromiseLocks => {
         (store, others, signal) => withWork(store, given)(Lock.withReadLock(name, during(given, signal), others)),
         options
       ),
-    lockStatus: (name, options) => run(onlySignal((store) => on(store)(Lock.list(name))), options),
+    lockStatus: (name, options) => run(onlySignal((store) => on(store)(Lock.list(name)), "lockStatus"), options),
     elect: (name, given, options) =>
       work({ kind: "election", name, isLasting: true }, (store, others, signal) => {
         const lead = during(stoppingWith(promises.stopping, given), signal)
         return withWork(store, given)(Election.whileElected(name, lead, others))
       }, options),
     leader: (name, options) =>
-      run(onlySignal((store) => Effect.map(on(store)(Election.leader(name)), Option.getOrUndefined)), options),
+      run(
+        onlySignal((store) => Effect.map(on(store)(Election.leader(name)), Option.getOrUndefined), "leader"),
+        options
+      ),
     leaders: (name, options) =>
       iterate(
-        streamWithOnlySignal((store) =>
-          Stream.provideService(Stream.map(Election.observe(name), Option.getOrUndefined), KeyValueClient, store)
+        streamWithOnlySignal(
+          (store) =>
+            Stream.provideService(Stream.map(Election.observe(name), Option.getOrUndefined), KeyValueClient, store),
+          "leaders"
         ),
         options
       ),
@@ -267,7 +272,8 @@ export const make = (promises: Promises): PromiseLocks => {
         const wanted = typeof permits === "number" ? { permits } : permits
         return withWork(store, given)(Semaphore.withPermits(name, wanted, during(given, signal), others))
       }, options),
-    semaphoreStatus: (name, options) => run(onlySignal((store) => on(store)(Semaphore.list(name))), options),
+    semaphoreStatus: (name, options) =>
+      run(onlySignal((store) => on(store)(Semaphore.list(name)), "semaphoreStatus"), options),
     barrier: (name, parties, options) =>
       work(
         { kind: "barrier", name },
@@ -276,7 +282,8 @@ export const make = (promises: Promises): PromiseLocks => {
             unlessRequested(requested, on(store)(Barrier.wait(name, parties, others)))),
         options
       ),
-    nextId: (name, options) => run(onlySignal((store) => on(store)(Counter.next(name))), options),
-    nextIds: (name, count, options) => run(onlySignal((store) => on(store)(Counter.take(name, count))), options)
+    nextId: (name, options) => run(onlySignal((store) => on(store)(Counter.next(name)), "nextId"), options),
+    nextIds: (name, count, options) =>
+      run(onlySignal((store) => on(store)(Counter.take(name, count)), "nextIds"), options)
   }
 }

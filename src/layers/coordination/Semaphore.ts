@@ -65,7 +65,7 @@ export const acquire = Effect.fnUntraced(function*(
   given: Permits,
   options?: Request.Options
 ): Effect.fn.Return<Held, LockError | SizeMismatch, KeyValueClient | Scope.Scope> {
-  yield* refuseIf(Request.unknownOption(given, { permits: true, take: true }))
+  yield* refuseIf(Request.unknownOption(given, { permits: true, take: true }, Request.subjectOf("semaphores", name)))
   const { permits, take = 1 } = given
   yield* refuseIf(
     sizeProblem("permits", permits, permitsMax) ?? sizeProblem("take", take, permitsMax)

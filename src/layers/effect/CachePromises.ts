@@ -140,8 +140,7 @@ export const make = ({ run }: Pick<Promises, "run">) => {
           Effect.andThen(cache(store)),
           Effect.flatMap(use),
           Effect.mapError(PromiseServices.storeError)
-        )
-      )
+        ), `this method of the cache ${JSON.stringify(name)}`)
     return {
       get: async (key, options) => {
         const text = await run(ask(key, (made) => made.get(key)), options)

@@ -198,9 +198,10 @@ export const make = ({ run }: Pick<Promises, "run">) => {
       const failed = Exit.isFailure(exit) ? Cause.findErrorOption(exit.cause) : Option.none()
       return Option.isSome(failed) && isFailure(failed.value.error) ? Effects.failure() : Effects.success
     }
+    const subject = `this method of the circuit breaker ${JSON.stringify(name)}`
     const ask = <B>(
       use: (made: Effects.CircuitBreaker) => Effect.Effect<B, WorkFailed | Effects.CircuitBreakerError>
-    ) => onlySignal((store) => Effect.mapError(Effect.flatMap(breaker(store), use), toError(name)))
+    ) => onlySignal((store) => Effect.mapError(Effect.flatMap(breaker(store), use), toError(name)), subject)
     return {
       execute: async (work, options) => {
         if (typeof work !== "function") throw malformed("the first argument must be the function to run")

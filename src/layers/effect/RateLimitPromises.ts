@@ -173,9 +173,9 @@ export const make = ({ run }: Pick<Promises, "run">) => {
         Effect.asVoid
       )
     return {
-      consume: (key = "", cost = 1, options) => run(onlySignal((store) => ask(store, key, cost)), options),
-      wait: (key = "", cost = 1, options) => run(onlySignal((store) => wait(store, key, cost)), options),
-      reset: (key = "", options) => run(onlySignal((store) => reset(store, key)), options)
+      consume: (key = "", cost = 1, options) => run(onlySignal((store) => ask(store, key, cost), "consume"), options),
+      wait: (key = "", cost = 1, options) => run(onlySignal((store) => wait(store, key, cost), "wait"), options),
+      reset: (key = "", options) => run(onlySignal((store) => reset(store, key), "reset"), options)
     }
   }
 }

@@ -46,7 +46,7 @@ const status = unary({
 const managed = new EtcdError({
   code: codes.unimplemented,
   message:
-    "etcdserver: the tokens file of the servers defines users and permissions: run titan token new, and add its line to the file of titan serve --tokens"
+    "etcdserver: the tokens file of the servers defines users and permissions: run titan token new --name NAME --role ROLE, and add its line to the file of titan serve --tokens"
 })
 
 const listUsers = unary(

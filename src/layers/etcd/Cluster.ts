@@ -83,7 +83,9 @@ const memberAdd = unary({
     return yield* unsupported(
       `a server joins a cluster of Titan by itself: start it with titan serve --id ID --peer ID=${
         urls[0]
-      } --join ${here}${isLearner ? " --learner" : ""}`
+      } --data-dir DIR --join ${here}${
+        isLearner ? " --learner" : ""
+      }, and the flags of the other servers for TLS, tokens and databases`
     )
   }))
 
@@ -156,7 +158,7 @@ const memberUpdate = unary({
     const { id, status } = yield* locate(call, ID)
     if (urls.some((url) => url !== peerUrl(call, status.configuration, id))) {
       return yield* unsupported(
-        `a server of Titan announces its new URL by itself: restart it with titan serve --id ${id} --peer ${id}=${
+        `a server of Titan announces its new URL by itself: restart it with its data directory and its other flags, but with --peer ${id}=${
           urls[0]
         }`
       )

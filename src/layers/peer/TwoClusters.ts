@@ -8,7 +8,7 @@ import * as RestoredId from "../wire/RestoredId.ts"
 
 /** `URL` is the address of a server of the cluster to keep. */
 const advice =
-  "stop the servers of the other one, delete their data directories, and start them with titan serve --join URL; "
+  "stop the servers of the other one, delete their data directories, and start each with --join URL and only its own URL in --peer; "
   + "in a program, start them with empty storage and add them with reconfigure"
 
 /**

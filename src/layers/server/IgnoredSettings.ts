@@ -17,7 +17,7 @@ const peersText = ({ url, urls }: Cluster, members: ReadonlyArray<string>, name:
   if (added.length + left.length === 0) return undefined
   const toAdd = `To add ${listed(added)}, start each with an empty data directory, ${name("join")} ${url}, ` +
     `and only its own URL in ${name("peers")}`
-  const toRemove = `To remove ${listed(left)}, run titan member remove for each while a majority of the members ` +
+  const toRemove = `To remove ${listed(left)}, run titan member remove ID for each while a majority of the members ` +
     "runs; if a majority is gone for good, see titan recover"
   return [
     `${name("peers")} differs from the members in force and is ignored, because this server has data`,

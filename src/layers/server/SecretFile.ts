@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
 import { readFile, stat } from "node:fs/promises"
 import type { SettingsError } from "../../services/RaftErrors.ts"
+import { shellWord } from "../../services/text/Wording.ts"
 import * as PemText from "../wire/PemText.ts"
 import * as TextFile from "../wire/TextFile.ts"
 import { invalid } from "./ServerError.ts"
@@ -47,7 +48,7 @@ export const readSecret = (name: string, path: string): Effect.Effect<Redacted.R
       return yield* invalid(
         `${name} ${path}: others may read or change it (mode ${
           (mode & 0o777).toString(8).padStart(4, "0")
-        }): chmod 600 ${path}`
+        }): chmod 600 ${shellWord(path)}`
       )
     }
     return Redacted.make(yield* reading(name, path, async () => TextFile.decode(await readFile(path))))

@@ -127,6 +127,8 @@ const callerProblem = (code: string, name: Name): string =>
     ? "it did not use TLS: change its URL to https://"
     : /ALERT_(?:BAD_CERTIFICATE|UNKNOWN_CA)/.test(code)
     ? `it does not trust the certificate of this server: give it the file of the CA (${code})`
+    : code.endsWith("ALERT_CERTIFICATE_EXPIRED")
+    ? "it takes the certificate of this server or its CA for expired: renew it, or check the caller's clock"
     : code === "ERR_SSL_NO_APPLICATION_PROTOCOL"
     ? `it speaks only HTTP/2, which this port does not have: clients of etcd need the address of ${name("etcdListen")}`
     : code
@@ -194,7 +196,7 @@ const loadTokens = Effect.fnUntraced(function*(
 ): Effect.fn.Return<ReadonlyArray<Tokens.Entry>, SettingsError> {
   const tokens = (yield* SettingNames)("tokens")
   if (TokenFile.looksLikeToken(path) || /\ssha256:[0-9a-f]{64}/.test(path)) {
-    return yield* invalid(`${tokens}: expected the path of the file that titan token new --tokens FILE writes`)
+    return yield* invalid(`${tokens}: expected the path of the file with the lines that titan token new prints`)
   }
   const parsed = parse(Redacted.value(yield* SecretFile.readSecret(tokens, path)))
   return "problem" in parsed ? yield* invalid(`${tokens} ${path}: ${parsed.problem}`) : parsed

@@ -213,7 +213,7 @@ export const make =
     const database = Effect.suspend(() => known === undefined ? made : Effect.succeed(known))
     const using = <A, E>(use: (on: Sql.Database) => Effect.Effect<A, E>, options: Abortable | undefined) => {
       OutsideWrites.note(name)
-      return run(onlySignal(() => Effect.flatMap(database, use)), options)
+      return run(onlySignal(() => Effect.flatMap(database, use), `this method of the database "${name}"`), options)
     }
     return {
       name,

@@ -8,6 +8,7 @@ import type * as Scope from "effect/Scope"
 import { Agent, type IncomingMessage, request as requestHttp, type RequestOptions } from "node:http"
 import { Agent as TlsAgent, request as requestHttps } from "node:https"
 import { urlToHttpOptions } from "node:url"
+import { tlsProblem } from "../http/Tls.ts"
 
 /** The member has not answered. `isSent` is true if it may have got the request. */
 export class NoAnswer extends Data.TaggedError("NoAnswer")<{
@@ -47,7 +48,8 @@ const problems: Readonly<Record<string, string>> = {
   ETIMEDOUT: "does not answer"
 }
 
-const describeProblem = ({ code = "", message }: NodeJS.ErrnoException): string => problems[code] ?? message
+const describeProblem = (error: NodeJS.ErrnoException): string =>
+  problems[error.code ?? ""] ?? tlsProblem(error)?.text ?? error.message
 
 const withoutTls = new NoAnswer({ reason: "not asked, because its URL has no TLS", isSent: false })
 

@@ -82,7 +82,7 @@ export const refuse = (request: Request, tokens: Tokens.Tokens | undefined): Eff
     return refusal(
       request,
       "Without tokens, the dashboard opens only on the machine of the server, at 127.0.0.1 and the server's port. " +
-        "To open it from elsewhere, create a token with titan token new, and start all servers with --tokens FILE."
+        "To open it from elsewhere, run titan token new --name operator --role admin --tokens FILE, and start all servers with --tokens FILE."
     )
   }
   if (isForeign(request) && !isLinkToPage(request)) {

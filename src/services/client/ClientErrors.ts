@@ -3,6 +3,7 @@
  * the command, and `message` says what to do.
  */
 import * as Schema from "effect/Schema"
+import { describeRefusals } from "../Distrust.ts"
 import * as ErrorIdentity from "../ErrorIdentity.ts"
 import * as ErrorResponse from "../ErrorResponse.ts"
 import type { ChangeRefused, DiskFull, OutcomeUnknown, Overloaded, SessionExpired, TooLarge } from "../RaftErrors.ts"
@@ -74,9 +75,10 @@ export class DeadlineExceeded extends Schema.TaggedError<DeadlineExceeded>()("De
  *
  * **Details**
  *
- * Check the client's token and the CA that it trusts. `attempts` has the answer of each server, or
- * of whatever stands in front of it. If the error has a `part`, the token is valid but has no right
- * to that part of the data. Other requests of the client are not affected.
+ * Check the client's token, the CA that it trusts, and the servers' certificates. `attempts` has
+ * the answer of each server, or of whatever stands in front of it. If the error has a `part`, the
+ * token is valid but has no right to that part of the data. Other requests of the client are not
+ * affected.
  *
  * @category errors
  * @since 0.1.0
@@ -89,9 +91,7 @@ export class Unauthorized extends Schema.TaggedError<Unauthorized>()("Unauthoriz
 }) {
   override get message(): string {
     if (this.part !== undefined) return `not applied: ${this.attempts.at(-1)?.reason ?? `no right to ${this.part}`}`
-    return `not applied: no server accepts this client, or none can be trusted; check its token and its CA${
-      inWords(this.attempts)
-    }`
+    return `not applied: ${describeRefusals(this.attempts.map(({ reason }) => reason))}${inWords(this.attempts)}`
   }
 }
 

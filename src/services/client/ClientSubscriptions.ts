@@ -9,6 +9,7 @@ import * as Pull from "effect/Pull"
 import * as Result from "effect/Result"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import { describeRefusals } from "../Distrust.ts"
 import { SubscriptionFailed } from "../RaftErrors.ts"
 import { type Connect, type Limits, nowMs, opened, pauseMs } from "./ClientCall.ts"
 import type { Lost, Unreachable } from "./ClientErrors.ts"
@@ -73,22 +74,22 @@ const begin = Effect.fnUntraced(function*(
 /** Failures that last. Another attempt helps only if a server of another kind is down. */
 const lasting: ReadonlyArray<{
   readonly reason: SubscriptionFailed["reason"]
-  readonly text: string
+  readonly text: (reasons: ReadonlyArray<string>) => string
   readonly is: (failure: Failure) => boolean
 }> = [
   {
     reason: "Unauthorized",
-    text: "no server accepts this client, or none can be trusted; check its token and its CA",
+    text: describeRefusals,
     is: isAccessRefused
   },
   {
     reason: "Unsupported",
-    text: "the servers have no subscriptions; upgrade them",
+    text: () => "the servers have no subscriptions; upgrade them",
     is: (failure) => failure._tag === "SubscriptionFailed" && failure.reason === "Unsupported"
   },
   {
     reason: "TooMany",
-    text: "the servers have too many subscriptions; end some, or add servers",
+    text: () => "the servers have too many subscriptions; end some, or add servers",
     is: (failure) => failure._tag === "SubscriptionFailed" && failure.reason === "TooMany"
   }
 ]
@@ -99,8 +100,11 @@ const toError = (failures: Failures, deadlineMs: number): SubscriptionFailed => 
     all.some(is) && all.every((failure) => is(failure) || failure._tag === "Unreachable")
   )
   const { reason, text } = found
-    ?? { reason: "Unavailable", text: `no server could serve the subscription within ${deadlineMs} ms` }
-  const message = [text, ...attempts.map((attempt) => `${attempt.url}: ${attempt.reason}`)].join("; ")
+    ?? { reason: "Unavailable", text: () => `no server could serve the subscription within ${deadlineMs} ms` }
+  const message = [
+    text(attempts.map((attempt) => attempt.reason)),
+    ...attempts.map((attempt) => `${attempt.url}: ${attempt.reason}`)
+  ].join("; ")
   return new SubscriptionFailed({ reason, message })
 }
 

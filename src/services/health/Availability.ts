@@ -3,6 +3,7 @@
  * causes, and each has its own remedy.
  */
 import { majority } from "../../domain/Quorum.ts"
+import { faults } from "../Distrust.ts"
 import {
   answeredStatus,
   answeredStatuses,
@@ -68,6 +69,11 @@ export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
 const causes: ReadonlyArray<readonly [Name, (reason: string, found: Found, answers: ClusterAnswers) => boolean]> = [
   ["notAsked", (reason) => reason === reasons.noTls || reason === reasons.noUrl],
   ["otherServer", (reason) => reason.startsWith(reasons.otherServer)],
+  ["expired", (reason) => faults.expired.pattern.test(reason)],
+  ["early", (reason) => faults.early.pattern.test(reason)],
+  ["otherHost", (reason) => faults.otherHost.pattern.test(reason)],
+  ["otherCa", (reason) => reason.includes("not from a CA that is trusted")],
+  ["withoutTls", (reason) => reason.includes("does not speak TLS")],
   ["refused", isRefusal],
   // These may be servers that `titan recover` has replaced, which must not start again.
   ["unknownEndpoint", (_, { member }, { leader }) => leader !== undefined && member === undefined],

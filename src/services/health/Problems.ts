@@ -9,6 +9,7 @@
  * - The dashboard notices that it has lost its server, and forecasts the size of the store.
  * - Prometheus notices failed scrapes, and has the metrics of queues, scheduled jobs and locks.
  */
+import { faults } from "../Distrust.ts"
 import { lagEntriesWarn } from "../status/FollowerLag.ts"
 import { listed } from "../text/Wording.ts"
 
@@ -68,6 +69,10 @@ const clocks = {
   advice:
     "scheduled jobs, delayed jobs and sessions follow the leader's clock: synchronize the clocks of all machines with NTP"
 }
+const distrust = ({ advice, text }: Pick<Problem, "advice" | "text">) => ({
+  text: `the certificate of {servers} ${text}`,
+  advice
+})
 /** `LimitAdvice.ts` has the threshold, the words and the advice of each limit. */
 const limit = { text: "{usage} on {servers}", advice: "{advice}" }
 
@@ -75,7 +80,7 @@ export const problems = {
   notAdded: {
     ...warn("servers", "not-ready"),
     text: "this server waits to be added to a cluster",
-    advice: "add it with titan member add, or start it with --join"
+    advice: "add it with titan member add ID URL, or start it with --join"
   },
   noMajority: {
     ...fail("servers", "lost-quorum"),
@@ -127,6 +132,19 @@ export const problems = {
     ...warn("servers", "server-down"),
     text: "another server answers in the place of {servers}",
     advice: "give each server a URL of its own, which no load balancer shares, and check the ids of the servers"
+  },
+  expired: { ...fail("servers", "certificates"), ...distrust(faults.expired) },
+  early: { ...warn("servers", "certificates"), ...distrust(faults.early) },
+  otherHost: { ...warn("servers", "certificates"), ...distrust(faults.otherHost) },
+  otherCa: {
+    ...warn("servers", "certificates"),
+    text: "the certificate of {servers} is not from a trusted CA",
+    advice: "give the file of its CA to commands with --ca and to servers with --tls-ca, or replace the certificate"
+  },
+  withoutTls: {
+    ...warn("servers", "certificates"),
+    text: "{servers} {have} no TLS at a URL with https://",
+    advice: "use http:// in the URL, or start the server with --tls-cert, --tls-key and --tls-ca"
   },
   refused: {
     ...warn("servers", "server-down"),

@@ -15,7 +15,7 @@ import { isFramed } from "./ValueCodec.ts"
 /** Advice for commands that a new version of the program can't read. */
 export const replaceCommands =
   "replace the commands with a snapshot: start all servers with the version that ran here last, stop sending commands, take a snapshot on every server "
-  + "(titan snapshot take, or RaftClient.takeSnapshots), stop all servers, and start them with this version"
+  + "(titan snapshot take, or takeSnapshots of a RaftClient), stop all servers, and start them with this version"
 
 /** Returns the defect that stops a node before a command that it would lose or misread. */
 export const stoppedAt = (index: LogIndex, problem: string): Error =>

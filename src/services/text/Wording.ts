@@ -41,3 +41,7 @@ export const byteSize = (bytes: number): string => {
     ? `${bytes} ${bytes === 1 ? "byte" : "bytes"}`
     : `${Number((bytes / 1024 ** power).toFixed(1))} ${sizeUnits[power - 1]}`
 }
+
+/** Quotes a name or path for a command that the reader pastes into a shell, if it needs that. */
+export const shellWord = (word: string): string =>
+  /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`

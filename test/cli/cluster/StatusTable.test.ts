@@ -101,6 +101,12 @@ describe("the overview of titan status", () => {
     assert.include(seen, "the state machine of n3 has stalled while busy for 12.3 s: find out what")
   })
 
+  it("advises to renew a certificate that has expired, and not to check the token", () => {
+    const expired = text(leads(), up("n2"), down("n3", "its certificate is not trusted: it has expired"))
+    assert.include(expired, "the certificate of n3 or its CA has expired: renew it")
+    assert.notInclude(expired, "--token-file")
+  })
+
   it("distinguishes servers that refuse this client from servers that are down", () => {
     const shut = text(leads(), up("n2"), down("n3", "it requires a valid token"))
     assert.include(shut, "n3 refused this client: check --token-file, --ca and the URL")

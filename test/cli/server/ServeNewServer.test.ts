@@ -83,7 +83,9 @@ describe("titan serve", () => {
       const refused = yield* titan("member", "add", "n2", url(2))
       assert.strictEqual(refused.code, 3)
       assert.match(refused.stderr, /n2 was not added: it belongs to another cluster, [0-9a-f]{16}, with the voters n2/)
-      const advice = `stop n2, delete its data directory, and start it with titan serve --join ${url(1)}`
+      const advice = `stop n2, delete its data directory, and start it with --join ${
+        url(1)
+      } and only its own URL in --peer`
       assert.include(refused.stderr, advice)
       assert.notInclude((yield* titan("member", "list")).stdout, "n2")
 

@@ -74,8 +74,12 @@ const elsewhere = () => Certificate.issue(authority(), ["n1", "10.0.0.1"], 1, Da
 
 const untrusted: ReadonlyArray<readonly [string, () => Certificate.Pair, RegExp]> = [
   ["is from another CA", () => pairOf("n1", "other"), /it is not from a CA that is trusted here \([A-Z_]+\)/],
-  ["has expired", expired, /its certificate is not trusted: it has expired/],
-  ["is for another host", elsewhere, /its certificate is for another host: .*10\.0\.0\.1/]
+  [
+    "has expired",
+    expired,
+    /^not applied: no server can be trusted, .* has expired; renew it .*: its certificate is not trusted: it has expired/
+  ],
+  ["is for another host", elsewhere, /; use a URL with a host .*its certificate is for another host: .*10\.0\.0\.1/]
 ]
 
 describe("a client over TLS", () => {

@@ -294,12 +294,17 @@ describe("a lock with bad arguments", () => {
         Lock.tryLock("a", () => Effect.void, { wait: 5000 } as Lock.Options),
         Effect.scoped(Lock.acquire("a", { finishWithin: 5000 } as Lock.Options)),
         Barrier.wait("a", 3, { grace: 100 } as Lock.Options),
-        Semaphore.withPermits("a", { permits: 3, takes: 2 } as Semaphore.Permits, () => Effect.void)
+        Semaphore.withPermits("a", { permits: 3, takes: 2 } as Semaphore.Permits, () => Effect.void),
+        Election.whileElected("a", () => Effect.void, { lable: "web1" } as Lock.Options)
       ]
-      for (const call of calls) {
-        const error = yield* Effect.flip(as(program())(call))
-        assert.match(String(error), /has no option "(wait|grace|takes|finishWithin)"/)
-      }
+      const errors = yield* Effect.forEach(calls, (call) => Effect.flip(as(program())(call)))
+      assert.deepStrictEqual(errors.map((error) => /not applied: (.*?);/.exec(String(error))?.[1]), [
+        "tryLock has no option \"wait\"",
+        "the lock \"a\" has no option \"finishWithin\"",
+        "the barrier \"a\" has no option \"grace\"",
+        "the semaphore \"a\" has no option \"takes\"",
+        "the election \"a\" has no option \"lable\""
+      ])
     }))
 
   it.effect("has a name of its own, whatever characters it contains", () =>

@@ -66,7 +66,7 @@ describe("the members that etcd clients see", () => {
         yield* Effect.flip(add({ peerURLs: ["http://10.0.0.4:7100"] })),
         refused(
           codes.unimplemented,
-          `a server joins a cluster of Titan by itself: start it with titan serve --id ID --peer ID=http://10.0.0.4:7100 --join ${url}`
+          `a server joins a cluster of Titan by itself: start it with titan serve --id ID --peer ID=http://10.0.0.4:7100 --data-dir DIR --join ${url}, and the flags of the other servers for TLS, tokens and databases`
         )
       )
       assert.include(

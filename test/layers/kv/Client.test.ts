@@ -222,7 +222,7 @@ describe("the promise façade", () => {
     )
     assert.include(
       await messageOf({ endpoints: [url] }, (titan) => titan.leases.revoke(7, { if: 1 } as object)),
-      "not applied: this function has no option \"if\"; it has signal"
+      "not applied: leases.revoke has no option \"if\"; it has signal"
     )
     assert.include(
       await messageOf({ endpoints: [url] }, (titan) => titan.put("a", 5 as unknown as string)),

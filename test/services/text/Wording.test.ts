@@ -1,5 +1,5 @@
 import { assert, it } from "@effect/vitest"
-import { byteSize, counted, duration, listed, wholeDuration } from "../../../src/services/text/Wording.ts"
+import { byteSize, counted, duration, listed, shellWord, wholeDuration } from "../../../src/services/text/Wording.ts"
 
 const assertTexts = (format: (value: number) => string, expected: ReadonlyArray<readonly [number, string]>) =>
   assert.deepStrictEqual(expected.map(([value]) => [value, format(value)]), expected.map((pair) => [...pair]))
@@ -44,5 +44,15 @@ it("a size has the largest unit that fits", () => {
     [486.4 * 2 ** 20, "486.4 MiB"],
     [2 ** 31, "2 GiB"],
     [2 ** 41, "2048 GiB"]
+  ])
+})
+
+it("a word for a shell has quotes if the shell would split or change it", () => {
+  assert.deepStrictEqual(["/var/lib/titan", "my queue", "$HOME", "it's", ""].map(shellWord), [
+    "/var/lib/titan",
+    "'my queue'",
+    "'$HOME'",
+    "'it'\\''s'",
+    "''"
   ])
 })

@@ -28,21 +28,24 @@ describe("NewServer", () => {
   })
 
   it("makes the command that starts the server", () => {
+    const plain = { databases: [], hasTokens: false }
     assert.strictEqual(
-      startCommand({ id: "n4", url: "http://127.0.0.1:7104", becomes: "learner" }, local),
+      startCommand({ id: "n4", url: "http://127.0.0.1:7104", becomes: "learner" }, local, plain),
       "titan serve --id n4 --listen 127.0.0.1:7104 --data-dir ./n4 --join http://127.0.0.1:7101 " +
         "--join http://127.0.0.1:7102 --join http://127.0.0.1:7103 --learner"
     )
     assert.strictEqual(
       startCommand(
         { id: "n2", url: "https://n2.example.org:7101", becomes: "voter" },
-        members("https://n1.example.org:7101")
+        members("https://n1.example.org:7101"),
+        { databases: ["shop"], hasTokens: true }
       ),
       "titan serve --id n2 --listen 0.0.0.0:7101 --peer n2=https://n2.example.org:7101 --data-dir ./n2 " +
-        "--join https://n1.example.org:7101 --tls-cert n2.crt --tls-key n2.key --tls-ca ca.crt"
+        "--join https://n1.example.org:7101 --database shop --tokens tokens --token-file operator.token " +
+        "--tls-cert n2.crt --tls-key n2.key --tls-ca ca.crt"
     )
     assert.include(
-      startCommand({ id: "n4", url: "http://127.0.0.1:7104", becomes: "voter" }, members("http://a;b:7101")),
+      startCommand({ id: "n4", url: "http://127.0.0.1:7104", becomes: "voter" }, members("http://a;b:7101"), plain),
       "--join 'http://a;b:7101'"
     )
   })

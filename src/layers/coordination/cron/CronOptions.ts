@@ -91,7 +91,7 @@ export const complete = Effect.fnUntraced(function*(
   options: Options
 ): Effect.fn.Return<WorkerOptions, Malformed> {
   yield* refuseIf(
-    Request.requestProblem(name, options, optionNames) ?? policyProblem(options) ??
+    Request.requestProblem("cron", name, options, optionNames) ?? policyProblem(options) ??
       finishWithinProblem(options.finishWithin)
   )
   return {

@@ -79,12 +79,13 @@ export const make = (promises: Promises): CronPromises => {
         const job = CronRun.run(name, schedule, perform, others ?? {})
         return Effect.andThen(refuseIf(problem), Locks.on(store)(job))
       }, options),
-    list: (options) => run(onlySignal((store) => Locks.on(store)(CronJob.list)), options),
-    runs: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.runs(name))), options),
+    list: (options) => run(onlySignal((store) => Locks.on(store)(CronJob.list), "cron.list"), options),
+    runs: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.runs(name)), "cron.runs"), options),
     planned: (name, options) => run((store, others) => Locks.on(store)(CronJob.planned(name, others)), options),
-    start: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.start(name))), options),
-    pause: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.pause(name))), options),
-    resume: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.resume(name))), options),
-    remove: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.remove(name))), options)
+    start: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.start(name)), "cron.start"), options),
+    pause: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.pause(name)), "cron.pause"), options),
+    resume: (name, options) =>
+      run(onlySignal((store) => Locks.on(store)(CronJob.resume(name)), "cron.resume"), options),
+    remove: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.remove(name)), "cron.remove"), options)
   }
 }

@@ -147,7 +147,8 @@ export class KeyNotFound extends Schema.TaggedError<KeyNotFound>()("KeyNotFound"
 const losses = {
   Deleted: "its key was deleted or its lease has ended, so others may hold it already",
   NotRenewed: "no server confirmed its lease in time",
-  Refused: "no server accepts this client any more; check its token and its CA"
+  Refused:
+    "no server accepts this client any more, or none can be trusted; check its token, its CA and the servers' certificates"
 }
 
 /**

@@ -43,7 +43,7 @@ export const make = (
   )
   return {
     propose: (command, options) =>
-      run(onlySignal(() => Effect.flatMap(machine, ({ propose }) => propose(command))), options),
+      run(onlySignal(() => Effect.flatMap(machine, ({ propose }) => propose(command)), "propose"), options),
     read: (question, options) =>
       run((_, others) => {
         const answer = Effect.flatMap(machine, ({ read }) => read(question, others))

@@ -146,13 +146,14 @@ export const make = ({ follow, hold, iterate, run }: Requests): PromiseStore => 
   lease: (options) => run((store, others) => hold(store.lease(others ?? options)), options),
   leases: {
     grant: (options) => run(({ leases }, others) => leases.grant(others ?? options), options),
-    keepAlive: (lease, options) => run(onlySignal(({ leases }) => leases.keepAlive(lease)), options),
-    revoke: (lease, options) => run(onlySignal(({ leases }) => leases.revoke(lease)), options),
-    list: (options) => run(onlySignal(({ leases }) => leases.list), options),
-    get: (lease, options) => run(onlySignal(({ leases }) => leases.get(lease)), options)
+    keepAlive: (lease, options) =>
+      run(onlySignal(({ leases }) => leases.keepAlive(lease), "leases.keepAlive"), options),
+    revoke: (lease, options) => run(onlySignal(({ leases }) => leases.revoke(lease), "leases.revoke"), options),
+    list: (options) => run(onlySignal(({ leases }) => leases.list, "leases.list"), options),
+    get: (lease, options) => run(onlySignal(({ leases }) => leases.get(lease), "leases.get"), options)
   },
-  compact: (revision, options) => run(onlySignal((store) => store.compact(revision)), options),
-  describe: (options) => run(onlySignal((store) => store.describe), options),
-  timeline: (options) => run(onlySignal((store) => store.timeline), options),
+  compact: (revision, options) => run(onlySignal((store) => store.compact(revision), "compact"), options),
+  describe: (options) => run(onlySignal((store) => store.describe, "describe"), options),
+  timeline: (options) => run(onlySignal((store) => store.timeline, "timeline"), options),
   schema: <In, Out>(given: Typed.Given<In, Out>) => Typed.make({ follow, run }, given)
 })

@@ -287,21 +287,21 @@ export const make = (runtime: Runtime) => {
 
 /**
  * Makes an operation for `run` whose only option is `signal`, and refuses all others. Every
- * operation that ignores the options needs it.
+ * operation that ignores the options needs it. `what` is the subject of the message.
  */
 export const onlySignal =
-  <A, E>(ask: (store: Store) => Effect.Effect<A, E>) =>
+  <A, E>(ask: (store: Store) => Effect.Effect<A, E>, what = "this function") =>
   (store: Store, others: object | undefined): Effect.Effect<A, E | Malformed> =>
-    Effect.andThen(refuseIf(others === undefined ? undefined : signalOnlyProblem(others)), ask(store))
+    Effect.andThen(refuseIf(others === undefined ? undefined : signalOnlyProblem(others, what)), ask(store))
 
 /** Makes a stream for `iterate` whose only option is `signal`, and refuses all others. */
 export const streamWithOnlySignal =
-  <A, E>(ask: (store: Store, from: number | undefined) => Stream.Stream<A, E>) =>
+  <A, E>(ask: (store: Store, from: number | undefined) => Stream.Stream<A, E>, what: string) =>
   (store: Store, others: object | undefined, from?: number): Stream.Stream<A, E | Malformed> =>
-    Stream.unwrap(onlySignal(() => Effect.sync(() => ask(store, from)))(store, others))
+    Stream.unwrap(onlySignal(() => Effect.sync(() => ask(store, from)), what)(store, others))
 
-const signalOnlyProblem = (others: object): string | undefined =>
-  Arguments.options(others) ?? KnownOptions.problem<Abortable>(others, { signal: true })
+const signalOnlyProblem = (others: object, what: string): string | undefined =>
+  Arguments.options(others) ?? KnownOptions.problem<Abortable>(others, { signal: true }, what)
 
 /** Runs an effect. If it was interrupted, rejects with the reason of the caller's signal. */
 const settle = async <A, E>(

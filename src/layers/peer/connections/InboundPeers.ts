@@ -30,7 +30,7 @@ const checkPlaces = "Check the addresses, and whose data directory each server u
 
 const otherLists = checkPlaces +
   ". A cluster's id is made of its name and its first list of servers: where that list has "
-  + "grown, add the new servers (titan member add ID URL, or titan serve --join URL); where two lists differ by mistake, even in spelling, correct them and start again; a "
+  + "grown, add the new servers (titan member add ID URL, or start them with --join URL); where two lists differ by mistake, even in spelling, correct them and start again; a "
   + "server that has voted by the wrong list needs an empty data directory"
 
 const noDataAdvice = (id: NodeId): string => `${TwoClusters.wrongListAdvice(id)}. ${lostDataAdvice(id)}`

@@ -12,6 +12,7 @@ import { Buffer } from "node:buffer"
 import * as Fs from "node:fs"
 import * as Path from "node:path"
 import { StorageError } from "../../../services/Storage.ts"
+import { shellWord } from "../../../services/text/Wording.ts"
 
 type Failure = NodeJS.ErrnoException | null
 
@@ -255,7 +256,7 @@ export const warnIfOpen = (directory: string): Effect.Effect<void, StorageError>
     if (process.platform === "win32" || (mode & 0o077) === 0) return Effect.void
     const text = `other users can access the data directory (mode ${
       (mode & 0o777).toString(8).padStart(4, "0")
-    }): chmod -R go= ${directory}`
+    }): chmod -R go= ${shellWord(directory)}`
     return Effect.annotateLogs(Effect.logWarning(text), { directory })
   })
 

@@ -59,7 +59,7 @@ export const AddServer = ({ close, done, situation }: {
       {problem !== undefined ? null : (
         <div>
           <p class="muted">If {server.id} doesn't run yet, start it on its machine, now or later:</p>
-          <Command text={startCommand(server, joinTargets(situation))} />
+          <Command text={startCommand(server, joinTargets(situation), situation.needs)} />
         </div>
       )}
     </ChangeDialog>

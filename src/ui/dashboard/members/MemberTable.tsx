@@ -65,7 +65,7 @@ const Row = ({ choose, member, situation }: {
           <tr class="start">
             <td colSpan={5}>
               <p>{id} has not answered yet. If it doesn't run, start it on its machine:</p>
-              <Command text={startCommand(server, joinTargets(situation))} />
+              <Command text={startCommand(server, joinTargets(situation), situation.needs)} />
             </td>
           </tr>
         ) :

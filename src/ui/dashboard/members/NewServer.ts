@@ -2,11 +2,18 @@
 import { isNodeId, nodeIdRule } from "../../../domain/NodeId.ts"
 import { serverUrlProblem } from "../../../layers/http/RequestUrl.ts"
 import type { Member } from "../../../services/status/ServerStatus.ts"
+import { shellWord } from "../../../services/text/Wording.ts"
 
 export interface NewServer {
   readonly id: string
   readonly url: string
   readonly becomes: "voter" | "learner"
+}
+
+/** The parts of a cluster that each of its servers needs. */
+export interface Needs {
+  readonly databases: ReadonlyArray<string>
+  readonly hasTokens: boolean
 }
 
 /** Returns what is wrong with the input, or `undefined`. */
@@ -43,14 +50,14 @@ const isAddress = (hostname: string): boolean => /^[0-9.]+$|^\[|^localhost$/.tes
 
 const isLoopback = (hostname: string): boolean => /^127\.|^\[::1\]$|^localhost$/.test(hostname)
 
-/** Quotes an argument for a shell if it needs that. */
-const quoted = (argument: string): string =>
-  /^[\w./:=-]+$/.test(argument) ? argument : `'${argument.replaceAll("'", String.raw`'\''`)}'`
-
 /**
  * Returns the command that starts the new server. `members` are those that it can ask, best first.
  */
-export const startCommand = ({ becomes, id, url }: NewServer, members: ReadonlyArray<Member>): string => {
+export const startCommand = (
+  { becomes, id, url }: NewServer,
+  members: ReadonlyArray<Member>,
+  { databases, hasTokens }: Needs
+): string => {
   const { hostname, origin, port, protocol } = new URL(url)
   const isSecure = protocol === "https:"
   const ownPort = port === "" ? String(isSecure ? 443 : 80) : port
@@ -68,7 +75,9 @@ export const startCommand = ({ becomes, id, url }: NewServer, members: ReadonlyA
     `./${id}`,
     ...targets.slice(0, joinMax).flatMap((target) => ["--join", target]),
     ...(becomes === "learner" ? ["--learner"] : []),
+    ...databases.flatMap((name) => ["--database", name]),
+    ...(hasTokens ? ["--tokens", "tokens", "--token-file", "operator.token"] : []),
     ...(isSecure ? ["--tls-cert", `${id}.crt`, "--tls-key", `${id}.key`, "--tls-ca", "ca.crt"] : []),
     ...(isSecure || isLoopback(hostname) ? [] : ["--allow-plaintext-from-anywhere"])
-  ].map(quoted).join(" ")
+  ].map(shellWord).join(" ")
 }

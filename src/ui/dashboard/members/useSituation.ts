@@ -1,14 +1,18 @@
 /** The members of the cluster as the page sees them now. */
 import * as ClusterHealth from "../../../services/status/ClusterHealth.ts"
+import { databasesIn } from "../../../services/status/MachineStatus.ts"
 import type { Member, ServerStatus } from "../../../services/status/ServerStatus.ts"
 import { answering, toAnswers, toFound } from "../overview/Answers.ts"
 import { useCluster } from "../state/Cluster.ts"
+import { token } from "../state/Requests.ts"
 import type { Situation } from "./Effects.ts"
 import { currentMembers } from "./MemberChange.ts"
+import type { Needs } from "./NewServer.ts"
 
 export interface Members extends Situation {
   readonly members: ReadonlyArray<Member>
   readonly leaderStatus: ServerStatus | undefined
+  readonly needs: Needs
 }
 
 export const useSituation = (): Members | undefined => {
@@ -24,6 +28,7 @@ export const useSituation = (): Members | undefined => {
     members,
     leader: view.leader,
     leaderStatus: answers.leader,
+    needs: { databases: databasesIn(answers.leader ?? {}).map(({ name }) => name), hasTokens: token.get() !== "" },
     viewedFrom: view.viewedFrom,
     silent: new Set(members.map(({ id }) => id).filter((id) => id !== view.leader && !isUp(id)))
   }

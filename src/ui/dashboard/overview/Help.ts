@@ -72,8 +72,9 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     page: "docs/explanation/limits.md"
   },
   certificates: {
-    title: "A certificate expires",
-    meaning: "Once it has expired, clients and the other servers refuse to connect to this server.",
+    title: "A certificate expires, or is not trusted",
+    meaning:
+      "Clients and the other servers connect to a server only if its certificate is valid, names it, and is from a CA that they trust.",
     steps: ["If the date is surprising, check the clock of the server's machine."],
     page: "docs/how-to/tls.md"
   },

@@ -35,8 +35,10 @@ export const Login = ({ isChecking, onToken }: {
         />
       </label>
       <p id="token-help" class="muted">
-        <code>titan token new --role read</code>{" "}
-        makes one. Its role decides what this page can do. The browser forgets the token when you close the tab.
+        <code>titan token new --name viewer --role read</code> makes one, and prints a line that you add to the{" "}
+        <code>--tokens</code>{" "}
+        file of every server. The role decides what this page can do. The browser forgets the token when you close the
+        tab.
       </p>
       <div class="actions">
         <button class="primary">Continue</button>

@@ -3,7 +3,7 @@ import type { VNode } from "preact"
 import { useState } from "preact/hooks"
 import type { JobState } from "../../../layers/effect/queue/JobQueue.ts"
 import type { QueuedJobs, QueueView } from "../../../layers/ui/jobs/Messages.ts"
-import { counted } from "../../../services/text/Wording.ts"
+import { counted, shellWord } from "../../../services/text/Wording.ts"
 import { ActionButton, type Actions, ReadOnlyHint, ResultNotice, useActions } from "../jobs/Actions.tsx"
 import { usePolled, useServerTime } from "../jobs/Polling.ts"
 import { Problem } from "../jobs/Problem.tsx"
@@ -65,7 +65,7 @@ const Standstill = ({ queue }: { readonly queue: QueueView }): VNode | null => {
   return (
     <p class="notice">
       No program works on this queue, so its jobs wait. Start one with{" "}
-      <code>titan queue work {queue.name} -- COMMAND</code>.
+      <code>titan queue work {shellWord(queue.name)} -- COMMAND</code>.
     </p>
   )
 }
