@@ -16,7 +16,7 @@ import * as SqlServer from "../layers/api/routes/sqlServer.ts"
 import { type Mention, root } from "./Suggestions.ts"
 
 /**
- * How far a command is run.
+ * The extent to which the test runs a command.
  *
  * - "executed": to its end.
  * - "started": past all its checks. A server ends with `--print-config`, and a command that would

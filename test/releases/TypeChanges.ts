@@ -47,7 +47,7 @@ const isGeneric = ({ flags }: Type): boolean => (flags & TypeFlags.InstantiableN
 const membersOf = (type: Type): ReadonlyArray<Type> =>
   type.isUnionType() ? type.getTypes() : (type.flags & TypeFlags.Never) === 0 ? [type] : []
 
-/** Returns the name of one of Titan's types with that of its module, such as `Swarm.Overrides`. */
+/** Returns the module and name of a type of Titan, such as `Swarm.Overrides`. */
 const nameOf = (type: Type): string | undefined => {
   const symbol = [type.getAliasSymbol(), type.getSymbol()].find((one) => one && !isOfLibrary(one))
   const file = /(\w+)\.ts$/.exec(symbol?.declarations[0]?.path ?? "")?.[1]
