@@ -29,9 +29,6 @@ const named = (pattern: RegExp): ReadonlyArray<readonly [file: string, name: str
 const foreignFlags =
   /^--(?:no-|max-(?:old|semi)-|stack-size|heap-|allocation-|external-|flush-|cacert|data-binary|fail$|endpoints$|guard-command|stop-with-parent|term)/
 
-/** The sentence around these explains a flag, and has the rest of the command. */
-const fragments = new Set(["titan queue work --limit 10/1s"])
-
 /** Exit code 3 means that the command has worked, but the key, job or member is not there. */
 const hasWorked = ({ code, stderr }: { readonly code: number | null; readonly stderr: string }): boolean =>
   code === 0 || code === notMet || stderr.includes("to recover the server, add --yes")
@@ -48,7 +45,6 @@ describe("messages, alerts, the dashboard and the docs", () => {
       const run = yield* Stage.open
       const failures: Array<string> = []
       for (const [line, mention] of suggested) {
-        if (fragments.has(line)) continue
         const ended = yield* run(mention)
         if (!hasWorked(ended)) failures.push(`${mention.file}: ${line} ends with ${ended.code}: ${ended.stderr}`)
       }

@@ -24,12 +24,12 @@ const expected = {
   delayed: { state: "delayed" }
 } as const
 
-it.live.each(["snapshot", "log"])(
-  "the jobs in the %s of a server at feature level 3 go on",
-  (name) =>
+it.live.each([3, 4].flatMap((level) => ["snapshot", "log"].map((name) => ({ level, name }))))(
+  "the jobs in the $name of a server at feature level $level go on",
+  ({ level, name }) =>
     Effect.gen(function*() {
       const directory = Path.join(yield* temporaryDirectory, "copy")
-      Fs.cpSync(Path.join(import.meta.dirname, "../../fixtures/queues-3"), directory, { recursive: true })
+      Fs.cpSync(Path.join(import.meta.dirname, `../../fixtures/queues-${level}`), directory, { recursive: true })
       const server = yield* Effect.acquireRelease(start(directory), ({ stop }) => stop)
       const store = KeyValueClient.make(yield* clientOf(() => server))
       const making = JobQueue.make<string, string>({ name })
@@ -37,6 +37,7 @@ it.live.each(["snapshot", "log"])(
       for (const [id, fields] of Object.entries(expected)) {
         assert.deepInclude(Option.getOrThrow(yield* queue.get(id)), { payload: id, ...fields })
       }
+      assert.isTrue(Option.isNone(yield* queue.get("drained")))
       assert.deepStrictEqual(yield* queue.logs("failed"), ["line of failed"])
       yield* queue.retry("failed")
       yield* Effect.forkScoped(queue.work((id, { children }) => Effect.succeed([id, ...children].join(", "))))

@@ -179,7 +179,10 @@ export const make =
     const on = PromiseServices.keep(Effect.orDie(Jobs.makeWith(all, checked)))
     type Operation<F> = (queue: JobQueue.JobQueue<A, B>) => F
     const plain = <C, E>(of: Operation<Effect.Effect<C, E>>) => (options?: Abortable) =>
-      run(onlySignal((store) => Effect.flatMap(on(store), of)), options)
+      run(
+        onlySignal((store) => Effect.flatMap(on(store), of), `this method of the queue ${JSON.stringify(name)}`),
+        options
+      )
     const byId = <C, E>(of: Operation<(id: string) => Effect.Effect<C, E>>) => (id: string, options?: Abortable) =>
       plain((queue) => Effect.flatMap(refuseIf(idProblem(id)), () => of(queue)(String(id))))(options)
     const offering =

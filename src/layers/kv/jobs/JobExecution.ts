@@ -57,7 +57,7 @@ export const firstKeys = (
     const key = ByteKeys.toText(bytes)
     if (key === undefined ? damaged.push(bytes) >= jobsMax : found.push(toStored(key, stored)) >= count) break
   }
-  return undefined
+  return found
 }
 
 /** Returns the keys of a state, as the command of entry `revision` reads and changes them. */

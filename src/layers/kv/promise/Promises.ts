@@ -290,7 +290,7 @@ export const make = (runtime: Runtime) => {
  * operation that ignores the options needs it. `what` is the subject of the message.
  */
 export const onlySignal =
-  <A, E>(ask: (store: Store) => Effect.Effect<A, E>, what = "this function") =>
+  <A, E>(ask: (store: Store) => Effect.Effect<A, E>, what: string) =>
   (store: Store, others: object | undefined): Effect.Effect<A, E | Malformed> =>
     Effect.andThen(refuseIf(others === undefined ? undefined : signalOnlyProblem(others, what)), ask(store))
 
