@@ -19,6 +19,7 @@ import {
 } from "./NodeState.ts"
 import { hasBegun } from "./Numbering.ts"
 import * as Quorum from "./Quorum.ts"
+import * as Rivals from "./Rivals.ts"
 import type { Votes } from "./Role.ts"
 import { becomeFollower, becomeLeader } from "./RoleChange.ts"
 import * as Turn from "./Turn.ts"
@@ -59,13 +60,18 @@ const standBy = (state: NodeState, turn: Turn.Turn): NodeState =>
 export const onApplyStalled = (state: NodeState, turn: Turn.Turn): NodeState =>
   turn.nowMs < Grace.electionDeadlineMs(state) ? state : standBy(state, turn)
 
+/** Handles a broken connection on a server that does not lead: it stops waiting for that peer. */
+export const onPeerLost = (state: NodeState, peer: NodeId): NodeState =>
+  Rivals.onPeerLost(Grace.onPeerLost(state, peer), peer)
+
 const becomePreCandidate = (state: NodeState, turn: Turn.Turn): NodeState => {
   const votes = new Map([[state.id, true]])
   if (Quorum.tally(state.configuration.latest, votes) === "won") return becomeCandidate(state, false, turn)
   for (const peer of listPeers(state)) {
     Turn.send(turn, peer, { _tag: "RequestPreVote", term: nextTerm(state), last: Log.lastId(state.log) })
   }
-  return withElectionDeadline({ ...state, role: { _tag: "PreCandidate", votes } }, turn.nowMs)
+  const rival = state.role._tag === "PreCandidate" ? state.rival : undefined
+  return withElectionDeadline({ ...state, role: { _tag: "PreCandidate", votes }, rival }, turn.nowMs)
 }
 
 /**
@@ -79,7 +85,7 @@ export const becomeCandidate = (state: NodeState, isTransfer: boolean, turn: Tur
   }
   Turn.promise(turn, state.id, { _tag: "RequestVoteResponse", term, voteGranted: true })
   return withElectionDeadline(
-    { ...state, term, votedFor: state.id, role: { _tag: "Candidate", votes: new Map(), isTransfer } },
+    { ...state, term, votedFor: state.id, role: { _tag: "Candidate", votes: new Map(), isTransfer }, rival: undefined },
     turn.nowMs,
     state.id
   )
@@ -114,7 +120,7 @@ export const onRequestVote = (state: NodeState, from: NodeId, message: RequestVo
   const response: RequestVoteResponse = { _tag: "RequestVoteResponse", term: state.term, voteGranted }
   if (!voteGranted) {
     Turn.send(turn, from, response)
-    return state
+    return Rivals.onCandidate(state, from, turn.nowMs)
   }
   Turn.promise(turn, from, response)
   if (repeated) return state
@@ -140,15 +146,15 @@ export const onRequestVoteResponse = (
     case "won":
       return becomeLeader(state, turn)
     case "lost":
-      return becomeFollower(state, undefined, turn)
+      return Rivals.giveUp(becomeFollower(state, undefined, turn))
     case "pending":
-      return { ...state, role: { ...state.role, votes } }
+      return Rivals.noticeSplit({ ...state, role: { ...state.role, votes } })
   }
 }
 
 /**
- * Handles RequestPreVote, which changes no state (rule V5). A grant echoes the proposed term; a
- * denial carries this server's own term (rule V6).
+ * Handles RequestPreVote, which changes neither term, vote, role nor timer (rule V5). A grant echoes
+ * the proposed term; a denial carries this server's own term (rule V6).
  */
 export const onRequestPreVote = (
   state: NodeState,
@@ -162,7 +168,8 @@ export const onRequestPreVote = (
     && mayLead(state, message.last)
   const term = voteGranted ? message.term : state.term
   Turn.send(turn, from, { _tag: "RequestPreVoteResponse", term, voteGranted })
-  return state
+  const isRival = voteGranted && message.term === nextTerm(state)
+  return isRival ? Rivals.onPreCandidate(state, from, message.last, turn.nowMs) : state
 }
 
 export const onRequestPreVoteResponse = (
@@ -173,6 +180,7 @@ export const onRequestPreVoteResponse = (
 ): NodeState => {
   if (state.role._tag !== "PreCandidate") return state
   if (message.voteGranted && message.term !== nextTerm(state)) return state
+  if (message.voteGranted && Rivals.isYielding(state, turn.nowMs)) return state
   const votes = withVote(state.role.votes, from, message.voteGranted)
   switch (Quorum.tally(state.configuration.latest, votes)) {
     case "won":

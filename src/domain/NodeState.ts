@@ -66,6 +66,11 @@ export interface NodeState {
    */
   readonly awaited: { readonly id: NodeId; readonly sinceMs: number } | undefined
   /**
+   * The server to which this pre-candidate has yielded, or another candidate of this candidate's
+   * term (`Rivals.ts`). It has no meaning in other roles.
+   */
+  readonly rival: { readonly id: NodeId; readonly sinceMs: number } | undefined
+  /**
    * Until this time the server takes its leader for alive and helps no other server to replace it
    * (thesis §4.2.3).
    */
@@ -255,6 +260,7 @@ export const make = (options: {
     deadlineMs: 0,
     graceMs: 0,
     awaited: undefined,
+    rival: undefined,
     // A server in term 0 has promised nothing, unless it lost power just after it answered its
     // first leader. A lease may rely on that answer.
     leaseUntilMs: hardState.term === 0 && !settings.leaseReads ? nowMs : nowMs + settings.electionTimeoutMsMin,

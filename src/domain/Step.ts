@@ -138,7 +138,7 @@ const dispatch = (state: NodeState, event: Event, turn: Turn.Turn): NodeState =>
     case "SnapshotReceived":
       return onInstallSnapshot(state, event, turn)
     case "PeerLost":
-      return isLeader(state) ? Replication.onPeerLost(state, event.peer) : Grace.onPeerLost(state, event.peer)
+      return isLeader(state) ? Replication.onPeerLost(state, event.peer) : Election.onPeerLost(state, event.peer)
     case "Propose":
       return Proposing.onPropose(state, event.proposals, turn)
     case "OpenSession":

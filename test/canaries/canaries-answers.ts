@@ -60,7 +60,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V5",
     bug: "a granted pre-vote postpones the voter's own election",
     file: "src/domain/Election.ts",
-    find: `Turn.send(turn, from, { _tag: "RequestPreVoteResponse", term, voteGranted })\n  return state`,
+    find: `Turn.send(turn, from, { _tag: "RequestPreVoteResponse", term, voteGranted })`,
     replace: `Turn.send(turn, from, { _tag: "RequestPreVoteResponse", term, voteGranted })
   return voteGranted ? withElectionDeadline(state, turn.nowMs) : state`,
     caughtBy: "simulation",
@@ -71,7 +71,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V5",
     bug: "a granted pre-vote raises the voter's term",
     file: "src/domain/Election.ts",
-    find: `Turn.send(turn, from, { _tag: "RequestPreVoteResponse", term, voteGranted })\n  return state`,
+    find: `Turn.send(turn, from, { _tag: "RequestPreVoteResponse", term, voteGranted })`,
     replace: `Turn.send(turn, from, { _tag: "RequestPreVoteResponse", term, voteGranted })
   return voteGranted ? { ...state, term: message.term, votedFor: undefined } : state`,
     caughtBy: "simulation",
@@ -82,7 +82,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V5",
     bug: "a granted pre-vote is recorded as the vote of the current term",
     file: "src/domain/Election.ts",
-    find: `Turn.send(turn, from, { _tag: "RequestPreVoteResponse", term, voteGranted })\n  return state`,
+    find: `Turn.send(turn, from, { _tag: "RequestPreVoteResponse", term, voteGranted })`,
     replace: `Turn.send(turn, from, { _tag: "RequestPreVoteResponse", term, voteGranted })
   return voteGranted ? { ...state, votedFor: from } : state`,
     caughtBy: "simulation",

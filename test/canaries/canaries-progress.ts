@@ -128,7 +128,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L7",
     bug: "a broken connection has no effect on replication",
     file: "src/domain/Step.ts",
-    find: "return isLeader(state) ? Replication.onPeerLost(state, event.peer) : Grace.onPeerLost(state, event.peer)",
+    find: "return isLeader(state) ? Replication.onPeerLost(state, event.peer) : Election.onPeerLost(state, event.peer)",
     replace: "return state",
     caughtBy: "tests",
     tests: [repair],

@@ -138,7 +138,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V10",
     bug: "a denied vote postpones the election",
     file: "src/domain/Election.ts",
-    find: "Turn.send(turn, from, response)\n    return state",
+    find: "Turn.send(turn, from, response)\n    return Rivals.onCandidate(state, from, turn.nowMs)",
     replace: "Turn.send(turn, from, response)\n    return withElectionDeadline(state, turn.nowMs)",
     caughtBy: "simulation",
     property: /^only the events of rule V10 postpone an election \(V10\)/

@@ -33,6 +33,7 @@ import { canaries as progress } from "./canaries-progress.ts"
 import { canaries as queues } from "./canaries-queues.ts"
 import { canaries as reads } from "./canaries-reads.ts"
 import { canaries as removal } from "./canaries-removal.ts"
+import { canaries as rivals } from "./canaries-rivals.ts"
 import { canaries as sessions } from "./canaries-sessions.ts"
 import { canaries as snapshots } from "./canaries-snapshots.ts"
 import { canaries as steady } from "./canaries-steady.ts"
@@ -86,6 +87,7 @@ const single: ReadonlyArray<Canary> = [
   ...votes,
   ...answers,
   ...timers,
+  ...rivals,
   ...log,
   ...progress,
   ...beginning,

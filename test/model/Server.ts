@@ -176,6 +176,8 @@ export const timeless = (state: NodeState.NodeState): NodeState.NodeState => {
     leaseUntilMs: settings.leaderStickiness && state.leaseUntilMs > nowMs ? nowMs + 1 : nowMs,
     leaderContactMs: undefined,
     awaited: undefined,
+    // Yielding equals the loss of grants, which the model has. It would also break the symmetry.
+    rival: undefined,
     askedReads: { ...state.askedReads, sentMs: nowMs },
     random: 1
   }
