@@ -70,9 +70,10 @@ export interface Service extends NodeRequests {
    * Answers a request with a stream from this server's own state machine, whether the server leads
    * or not. Its state may be behind the leader's.
    *
-   * The stream ends with an error when the node stops, or when it has heard no leader for ten
-   * election timeouts. The caller can then continue at another server, from the last position that
-   * it received. Other streams may emit the same array, so don't change a message.
+   * The stream ends with an error when the node stops, or when it has heard no leader for five
+   * election timeouts and their grace. The caller can then continue at another server, from the
+   * last position that it received. Other streams may emit the same array, so don't change a
+   * message.
    *
    * ```ts
    * import { Effect, Stream } from "effect"

@@ -6,6 +6,7 @@
 import * as Effect from "effect/Effect"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { RaftNode, Status } from "../../services/RaftNode.ts"
+import { hasLasted } from "../../services/status/LeaderlessClock.ts"
 
 /**
  * A removed server may never learn that its removal is committed. Without a leader for so many of
@@ -18,7 +19,7 @@ const isMember = ({ configuration, id }: Status): boolean => Configuration.isMem
 const isRemoved = (status: Status): boolean =>
   !isMember(status) &&
   (status.isConfigurationCommitted ||
-    (status.leaderless?.forMs ?? 0) >= electionsMax * status.electionTimeoutMsMax)
+    hasLasted(status.leaderless, electionsMax, status.electionTimeoutMsMax))
 
 /** Waits until this server has joined the cluster, and then until it is removed. */
 export const awaited = ({ status }: Pick<RaftNode["Service"], "status">): Effect.Effect<void> => {

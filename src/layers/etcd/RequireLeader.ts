@@ -6,18 +6,28 @@
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import type * as Scope from "effect/Scope"
-import type { RaftNode } from "../../services/RaftNode.ts"
+import type { RaftNode, Status } from "../../services/RaftNode.ts"
+import { hasLasted } from "../../services/status/LeaderlessClock.ts"
 import * as Errors from "./Errors.ts"
+import type { EtcdError } from "./Errors.ts"
 import type { Admit } from "./GrpcServer.ts"
 
 /**
- * Streams end after so many of the longest election timeouts without a leader, as in etcd. An
- * ordinary election is shorter, and opening all streams again would cost more than it.
+ * Streams end after so many of the longest election timeouts without a leader, as in etcd, and
+ * their grace. Ordinary elections are shorter, and opening all streams again would cost more.
  */
 const electionsMax = 3
 
+/** The interval at which waiting callers look for a leader, in milliseconds. */
+const lookMs = 50
+
+const isOutage = ({ electionTimeoutMsMax, leaderless }: Status): boolean =>
+  hasLasted(leaderless, electionsMax, electionTimeoutMsMax)
+
 /**
  * Admits callers with this header only while there is a leader, and ends their streams without one.
+ * During an election, new callers wait: the clients of a dead leader open their watches again just
+ * then, and Go's client would end a refused watch.
  */
 export const make = Effect.fnUntraced(function*(
   { status }: Pick<RaftNode["Service"], "status">,
@@ -25,17 +35,25 @@ export const make = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Admit, never, Scope.Scope> {
   const isLost = Latch.makeUnsafe()
   const lostLeader = Effect.andThen(isLost.await, Effect.fail(Errors.noLeader()))
-  const observed = Effect.flatMap(status, ({ electionTimeoutMsMax, leaderless }) => {
-    if ((leaderless?.forMs ?? 0) >= electionsMax * electionTimeoutMsMax) isLost.openUnsafe()
+  const observed = Effect.flatMap(status, (now) => {
+    if (isOutage(now)) isLost.openUnsafe()
     else isLost.closeUnsafe()
-    return Effect.sleep(electionTimeoutMsMax)
+    return Effect.sleep(now.electionTimeoutMsMax)
   })
   yield* Effect.forkScoped(Effect.forever(observed))
+  // Hundreds of callers may wait, so they share their looks.
+  const later = Effect.delay(yield* Effect.cachedWithTTL(status, lookMs / 2), lookMs)
+  const untilLed = (now: Status): Effect.Effect<void, EtcdError> => {
+    if (now.leaderId === undefined) {
+      return isOutage(now) ? Effect.fail(Errors.noLeader()) : Effect.flatMap(later, untilLed)
+    }
+    // The leader may have returned since the last look.
+    isLost.closeUnsafe()
+    return Effect.void
+  }
+  const led = Effect.flatMap(status, untilLed)
   return (needs, header, use) =>
-    header("hasleader") !== "true" ? admit(needs, header, use) : Effect.flatMap(status, ({ leaderId }) => {
-      if (leaderId === undefined) return Effect.fail(Errors.noLeader())
-      // The leader may have returned since the last look.
-      isLost.closeUnsafe()
-      return admit(needs, header, (call) => use({ ...call, lostLeader }))
-    })
+    header("hasleader") !== "true"
+      ? admit(needs, header, use)
+      : Effect.flatMap(led, () => admit(needs, header, (call) => use({ ...call, lostLeader })))
 })

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import { isEmpty } from "../../domain/NewServer.ts"
 import * as NodeState from "../../domain/NodeState.ts"
 import type { StateMachine } from "../StateMachine.ts"
-import { LeaderlessClock } from "../status/LeaderlessClock.ts"
+import { hasLasted, LeaderlessClock } from "../status/LeaderlessClock.ts"
 import { electionsMax } from "../status/Readiness.ts"
 import type { Transport } from "../Transport.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
@@ -27,7 +27,7 @@ const findOutage = (
 ): string | undefined => {
   if (NodeState.needsSnapshot(state)) return "this server has lost its state and waits for a snapshot"
   if (isEmpty(state) && isWaiting?.() !== true) return undefined
-  return (leaderless.gap()?.forMs ?? 0) > electionsMax * state.settings.electionTimeoutMsMax
+  return hasLasted(leaderless.gap(), electionsMax, state.settings.electionTimeoutMsMax)
     ? "this server hears no leader"
     : undefined
 }
@@ -50,6 +50,7 @@ export const make = Effect.fnUntraced(function*(
   const openings = new MachineOpenings({ ...node, machine, levels, transport })
   const onTurn = (latest: NodeState.NodeState): void => {
     transport.useGrace?.(latest.graceMs)
+    leaderless.observe(latest)
     leadership.observe(latest)
     subscriptions.observe()
     levels.observe(latest)

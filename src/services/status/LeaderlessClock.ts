@@ -1,5 +1,7 @@
 /** Measures how long a server has known no leader. */
 import type { NodeId } from "../../domain/NodeId.ts"
+import type { NodeState } from "../../domain/NodeState.ts"
+import * as Quorum from "../../domain/Quorum.ts"
 
 export interface Gap {
   readonly forMs: number
@@ -8,12 +10,29 @@ export interface Gap {
    * election, which is short.
    */
   readonly wasLed: boolean
+  /** The milliseconds by which grace may prolong the elections of this gap; absent if none. */
+  readonly graceMs?: number
 }
+
+/** Grace can prolong two elections that fail, and the one that succeeds. */
+const gracesMax = 3
+
+/** Returns true if a gap has lasted for `timeouts` of the longest election timeouts, and its grace. */
+export const hasLasted = (gap: Gap | undefined, timeouts: number, electionTimeoutMsMax: number): boolean =>
+  gap !== undefined && gap.forMs >= timeouts * electionTimeoutMsMax + (gap.graceMs ?? 0)
+
+/** Returns true if a majority has answered this server's pre-vote, whatever the answers were. */
+const isAnswered = ({ configuration, role }: NodeState, wasAsking: boolean): boolean =>
+  role._tag === "PreCandidate"
+    ? Quorum.reachedByQuorum(configuration.latest, (id) => role.votes.has(id) ? 1 : 0) === 1
+    : wasAsking
 
 export class LeaderlessClock {
   readonly #now: () => number
   #sinceMs: number | undefined
   #wasLed = false
+  #graceMs = 0
+  #wasAsking = false
 
   /** `now` returns monotonic milliseconds. */
   constructor(now: () => number) {
@@ -27,8 +46,20 @@ export class LeaderlessClock {
     this.#wasLed ||= leader !== undefined
   }
 
+  /**
+   * Notes the grace after a turn. A server without any may be held back by the grace of others, so
+   * it allows for that once a majority has answered it.
+   */
+  observe(state: NodeState): void {
+    const othersMs = isAnswered(state, this.#wasAsking) ? state.settings.electionGraceMsMax : 0
+    this.#wasAsking = state.role._tag === "PreCandidate"
+    this.#graceMs = this.#sinceMs === undefined ? 0 : Math.max(this.#graceMs, gracesMax * state.graceMs, othersMs)
+  }
+
   /** Returns `undefined` while a leader is known. */
   gap(): Gap | undefined {
-    return this.#sinceMs === undefined ? undefined : { forMs: this.#now() - this.#sinceMs, wasLed: this.#wasLed }
+    if (this.#sinceMs === undefined) return undefined
+    const gap = { forMs: this.#now() - this.#sinceMs, wasLed: this.#wasLed }
+    return this.#graceMs === 0 ? gap : { ...gap, graceMs: this.#graceMs }
   }
 }

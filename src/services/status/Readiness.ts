@@ -6,12 +6,13 @@
  * majority therefore never count. A server is **ready** if it can serve or redirect clients. An
  * election usually ends in moments, and every server goes through it at the same time. If it made
  * servers unready, a load balancer would have none left. So it counts only after `electionsMax` of
- * the longest election timeouts.
+ * the longest election timeouts, and their grace.
  */
 import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { duration, listed } from "../text/Wording.ts"
 import type { ContactProblem } from "../Transport.ts"
+import { hasLasted } from "./LeaderlessClock.ts"
 import { isStoreFull, whenStoreFull } from "./LimitAdvice.ts"
 import type { Stall, Status } from "./NodeStatus.ts"
 
@@ -111,9 +112,8 @@ const leader = (status: Status): Check => {
   if (leaderId !== undefined) {
     return check("leader", undefined, `${leaderId === id ? "this server" : leaderId} leads in term ${term}`)
   }
-  const { forMs, wasLed } = leaderless ?? { forMs: 0, wasLed: false }
   const found = describeLeaderless(status)
-  if (wasLed && forMs < electionsMax * electionTimeoutMsMax) {
+  if (leaderless?.wasLed === true && !hasLasted(leaderless, electionsMax, electionTimeoutMsMax)) {
     return check("leader", undefined, `an election is under way; ${found}`)
   }
   return check("leader", `${found}; ${id} is a ${role.toLowerCase()} in term ${term}${refusalAdvice(status)}`, "")

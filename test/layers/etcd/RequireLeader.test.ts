@@ -37,8 +37,8 @@ const start = Effect.gen(function*() {
     yield* Effect.raceFirst(Deferred.await(isOpen), Fiber.await(stream))
     return stream
   })
-  const lead = (leaderId: string | undefined, forMs = 0) => {
-    const leaderless = leaderId === undefined ? { forMs, wasLed: true } : undefined
+  const lead = (leaderId: string | undefined, forMs = 0, graceMs = 0) => {
+    const leaderless = leaderId === undefined ? { forMs, wasLed: true, graceMs } : undefined
     fake.status = { ...fake.status, leaderId, leaderless }
   }
   return {
@@ -53,10 +53,27 @@ describe("a client that requires a leader", () => {
     Effect.gen(function*() {
       const { ask, lead, open } = yield* start
       assert.strictEqual(yield* ask("true"), "answer")
-      lead(undefined)
+      lead(undefined, 900)
       assert.deepStrictEqual(yield* Effect.flip(ask("true")), Errors.noLeader())
       assert.deepStrictEqual(yield* Effect.flip(Fiber.join(yield* open("true"))), Errors.noLeader())
       assert.deepStrictEqual([yield* ask(), yield* ask("false")], ["answer", "answer"])
+    }))
+
+  it.effect("waits during an election, and is refused only if no leader follows", () =>
+    Effect.gen(function*() {
+      const { ask, lead, open } = yield* start
+      lead(undefined, 100)
+      const opened = yield* Effect.forkChild(open("true").pipe(Effect.map((stream) => stream.pollUnsafe())))
+      yield* TestClock.adjust(500)
+      assert.isUndefined(opened.pollUnsafe())
+      lead("n2")
+      yield* TestClock.adjust(50)
+      assert.isUndefined(yield* Fiber.join(opened), "the stream is open")
+      lead(undefined, 100)
+      const refused = yield* Effect.forkChild(Effect.flip(ask("true")), { startImmediately: true })
+      lead(undefined, 900)
+      yield* TestClock.adjust(50)
+      assert.deepStrictEqual(yield* Fiber.join(refused), Errors.noLeader())
     }))
 
   it.effect("loses its streams when no leader follows, but not during an ordinary election", () =>
@@ -73,5 +90,17 @@ describe("a client that requires a leader", () => {
       const next = yield* open("true")
       yield* TestClock.adjust(300)
       assert.deepStrictEqual([next.pollUnsafe(), other.pollUnsafe()], [undefined, undefined])
+    }))
+
+  it.effect("keeps its streams while grace prolongs the elections", () =>
+    Effect.gen(function*() {
+      const { lead, open } = yield* start
+      const stream = yield* open("true")
+      lead(undefined, 6899, 6000)
+      yield* TestClock.adjust(300)
+      assert.isUndefined(stream.pollUnsafe())
+      lead(undefined, 6900, 6000)
+      yield* TestClock.adjust(300)
+      assert.deepStrictEqual(yield* Effect.flip(Fiber.join(stream)), Errors.noLeader())
     }))
 })

@@ -9,6 +9,7 @@ import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import type { StateMachine } from "../../../src/services/machine/Machine.ts"
 import { Subscriptions } from "../../../src/services/node/Subscriptions.ts"
+import * as Readiness from "../../../src/services/status/Readiness.ts"
 import { whileTimePasses } from "../../../src/testing/TestCluster.ts"
 import { type Cluster, leaderOf, others, settled } from "../cluster.ts"
 import { bytes, journal, text } from "../journal.ts"
@@ -66,6 +67,43 @@ describe("a subscription", () => {
       yield* cluster.crash("n1")
       yield* TestClock.adjust(0)
       assert.deepStrictEqual(reasonOf(fiber.pollUnsafe()), ["Interrupted"])
+    }))
+
+  /** Checks that a follower serves clients for `forMs` without a leader, and no longer. */
+  const outlasts = Effect.fnUntraced(function*(cluster: Cluster, id: string, cut: () => void, forMs: number) {
+    const { fiber } = yield* following(cluster, id)
+    const { status } = cluster.node(id)
+    const isReady = Effect.map(status, (now) => Readiness.firstFailure(Readiness.ready(now)) === undefined)
+    cut()
+    while ((yield* status).leaderless === undefined) yield* TestClock.adjust(10)
+    yield* TestClock.adjust(forMs - 20)
+    assert.deepStrictEqual([reasonOf(fiber.pollUnsafe()), yield* isReady], [undefined, true])
+    yield* TestClock.adjust(500)
+    assert.deepStrictEqual([reasonOf(fiber.pollUnsafe()), yield* isReady], [["Interrupted"], false])
+  })
+
+  const withGrace = () => settled({ stateMachine: journal(), settings: { electionGraceMsMax: 2000 } })
+
+  it.effect("outlasts three elections with the grace of its server, which stays ready", () =>
+    Effect.gen(function*() {
+      const cluster = yield* withGrace()
+      const [follower = ""] = others(cluster, yield* leaderOf(cluster))
+      yield* cluster.pause(follower)
+      yield* TestClock.adjust(1500)
+      yield* cluster.resume(follower)
+      yield* TestClock.adjust(100)
+      yield* outlasts(cluster, follower, () => cluster.network.isolate(follower), 1500 + 3 * 2000)
+    }))
+
+  it.effect("allows for the grace of other servers only if a majority answers", () =>
+    Effect.gen(function*() {
+      const cluster = yield* withGrace()
+      const leader = yield* leaderOf(cluster)
+      const [follower = ""] = others(cluster, leader)
+      yield* outlasts(cluster, follower, () => cluster.network.cut(leader, follower), 1500 + 2000)
+      yield* cluster.heal
+      yield* TestClock.adjust(1000)
+      yield* outlasts(cluster, follower, () => cluster.network.isolate(follower), 1500)
     }))
 
   it.effect("ends when its server hears no leader, which then refuses others until it hears one again", () =>
