@@ -1,12 +1,18 @@
 /** What clients see at a server that does not lead. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as TestClock from "effect/testing/TestClock"
 import { join } from "node:path"
 import { codes } from "../../../src/layers/etcd/Errors.ts"
 import * as Messages from "../../../src/layers/etcd/Messages.ts"
+import * as OwnState from "../../../src/layers/etcd/OwnState.ts"
+import * as Reply from "../../../src/services/machine/Reply.ts"
 import { directory } from "../../cli/titan.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
+import * as FakeNode from "../fakeNode.ts"
 import { Refused, settings, start } from "./etcdServer.ts"
+import * as FakeHere from "./fakeHere.ts"
 
 const writes = 50
 
@@ -77,3 +83,15 @@ it.live(
     }),
   { tags: "slow" }
 )
+
+it.effect("a new cluster with a leader has a header for its members before its store is ready", () =>
+  Effect.gen(function*() {
+    const fake = FakeNode.make()
+    fake.onReadStale = Effect.succeed({ answer: Reply.unreadable, appliedIndex: 1, leaderContactAgeMs: 0 })
+    const here = FakeHere.make(fake)
+    const asked = yield* Effect.forkChild(Effect.all([OwnState.header(here), Effect.flip(here.described)]))
+    yield* TestClock.adjust("3 seconds")
+    const [header, { code, message }] = yield* Fiber.join(asked)
+    assert.deepStrictEqual([header, code], [here.header(0), codes.unavailable])
+    assert.include(message, "which ones to start or to upgrade")
+  }))
