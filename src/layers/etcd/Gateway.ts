@@ -18,7 +18,7 @@ import { codes, EtcdError } from "./Errors.ts"
 import { type Exchange, type Headers, overHttp1, overHttp2, type Serve } from "./Exchange.ts"
 import { type Admit, toStatus } from "./GrpcServer.ts"
 import * as GrpcTimeout from "./GrpcTimeout.ts"
-import { version } from "./Maintenance.ts"
+import { clusterVersion, version } from "./Maintenance.ts"
 import { json, type Method, type Streaming, type Unary } from "./Method.ts"
 import * as WebSocketExchange from "./WebSocketExchange.ts"
 
@@ -133,7 +133,7 @@ const serveOther = (exchange: Exchange, options: Options): Effect.Effect<void> =
   if (method !== "GET") return Effect.sync(() => refuseMethod(exchange, "GET"))
   if (path === "/metrics") return serveMetrics(exchange, options)
   if (path === "/version") {
-    return Effect.sync(() => respond(exchange, 200, { etcdserver: version, etcdcluster: version }))
+    return Effect.sync(() => respond(exchange, 200, { etcdserver: version, etcdcluster: clusterVersion }))
   }
   return Effect.map(options.here.node.status, (status) => {
     const reason = Readiness.firstFailure(Readiness.ready(status))

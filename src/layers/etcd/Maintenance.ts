@@ -18,8 +18,15 @@ import * as Operations from "./Operations.ts"
 import * as OwnState from "./OwnState.ts"
 import * as StoreHash from "./StoreHash.ts"
 
-/** The version of etcd whose protocol Titan speaks. Clients choose methods by it. */
-export const version = "3.4.0"
+/**
+ * The version of etcd whose behaviour Titan has. Clients choose methods by it. Kubernetes relies on
+ * requests for progress from 3.4.31 on (`WatchProgress.ts`), and 3.4.34 lets a watch begin at the
+ * compacted revision (`WatchStart.ts`). Titan lacks the downgrades of 3.5.
+ */
+export const version = "3.4.34"
+
+/** etcd reports the version of a cluster without its patch level. */
+export const clusterVersion = "3.4.0"
 
 /** A member that takes no writes, because its disk or its store is full. */
 interface Full {
@@ -48,7 +55,7 @@ const status = unary({
   needs: somewhere("read")
 }, (_, call) =>
   Effect.gen(function*() {
-    const { bytes, revision } = yield* call.described
+    const { bytes, revision } = yield* OwnState.summary(call)
     const node = yield* call.node.status
     const errors = [
       ...node.leaderId === undefined ? [Errors.noLeader().message] : [],

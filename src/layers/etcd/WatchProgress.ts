@@ -1,4 +1,8 @@
-/** Finds a revision up to which all watches of a stream have delivered everything. */
+/**
+ * Finds a revision up to which all watches of a stream have delivered everything, and nothing
+ * later. Clients continue there after a reconnect, and Kubernetes answers consistent reads from its
+ * cache once it has that revision.
+ */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
@@ -21,8 +25,8 @@ export const unavailable = ({ message }: Pick<SubscriptionFailed, "message">): E
 /** The pause before watches that are still behind are asked again, in milliseconds. */
 const retryMs = 100
 
-/** How often a revision is looked for that no watch has passed yet. */
-const attemptsMax = 20
+/** The attempts that follow each other without a pause. */
+const promptAttempts = 20
 
 export class WatchProgress {
   readonly #node: Call["node"]
@@ -84,15 +88,24 @@ export class WatchProgress {
     })
   }
 
-  /**
-   * Returns the revision. Clients continue there after a reconnect, which would repeat any later
-   * events that they already have. Then another attempt follows.
-   */
+  /** Watches may have begun during an attempt, or delivered events that others still lack. */
+  #isReachedByAll(revision: number): boolean {
+    return [...this.#watches()].every(({ reached }) => reached >= revision)
+  }
+
+  #search(attempts: number): Effect.Effect<number, SubscriptionFailed | Forbidden> {
+    return Effect.flatMap(this.#attempt(), (target) => {
+      const revision = Math.max(target, this.#latest)
+      if (this.#isReachedByAll(revision)) return Effect.succeed(revision)
+      const again = Effect.suspend(() => this.#search(attempts + 1))
+      return attempts < promptAttempts ? again : Effect.delay(again, retryMs)
+    })
+  }
+
+  /** Returns the revision. The caller must send it before any other fiber can send an event. */
   readonly find: Effect.Effect<number, EtcdError> = Effect.suspend(() => {
-    let attempts = 0
     this.isAsked = true
-    const isFound = (revision: number): boolean => this.#latest <= revision || ++attempts >= attemptsMax
-    return Effect.repeat(Effect.suspend(() => this.#attempt()), { until: isFound })
+    return this.#search(1)
   }).pipe(
     Effect.mapError(unavailable),
     Effect.ensuring(Effect.sync(() => void (this.isAsked = false)))

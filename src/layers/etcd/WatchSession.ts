@@ -6,6 +6,7 @@ import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
+import * as Scheduler from "effect/Scheduler"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
@@ -73,6 +74,13 @@ interface Watch extends Reached {
   kept: ReadonlyArray<EtcdEvent>
 }
 
+/**
+ * Returns true if progress up to `revision` would move a watch back, because its client knows a
+ * later revision than this server. etcd then leaves the request unanswered too.
+ */
+const beginsAfter = ({ request }: Watch, revision: number): boolean =>
+  request.startRevision > 0n && toFirstRevision(request.startRevision) > revision + 1
+
 /** Ends the stream if a part of its work fails, so that the client connects again. */
 export const endOnFailure =
   (responses: Queue.Enqueue<WatchResponse, EtcdError>) =>
@@ -139,11 +147,16 @@ export class WatchSession {
       // The answer must cover what the client has written before, also through another server.
       if (isAsked) yield* this.#call.catchUp
       const revision = yield* this.#progress.find
+      if (isAsked && [...this.#watches.values()].some((watch) => beginsAfter(watch, revision))) return
       if (isAsked) return yield* this.#send(revision, { watchId: noWatch })
       for (const watch of idle) {
-        if (!watch.isActive && this.#watches.has(watch.id)) yield* this.#send(revision, { watchId: watch.id })
+        if (watch.isActive || !this.#watches.has(watch.id) || beginsAfter(watch, revision)) continue
+        yield* this.#send(revision, { watchId: watch.id })
       }
-    }))
+    })).pipe(
+      // No event may get between finding a revision and queueing it.
+      Effect.provideService(Scheduler.PreventSchedulerYield, true)
+    )
   }
 
   /** The state of this server's store. */
@@ -273,12 +286,13 @@ export class WatchSession {
         watch.isActive = true
         return this.#send(update.revision, { watchId: id })
       case "Compacted": {
-        this.#watches.delete(id)
         // Clients begin again at `compactRevision`. Revisions that a restore has skipped can't be
         // watched. The compacted one can, unless this watch has tried that: see `WatchStart.ts`.
         const ended = Effect.flatMap(this.#described, ({ compactedRevision, revision }) => {
           const canBegin = update.revision === compactedRevision && request.startRevision !== BigInt(compactedRevision)
           const first = canBegin ? compactedRevision : update.revision + 1
+          // Until now the watch holds back progress, which would hide the changes that it has lost.
+          this.#watches.delete(id)
           return this.#send(revision, { watchId: id, canceled: true, compactRevision: BigInt(first) })
         })
         return watch.updates.reached < 0 ? Effect.andThen(this.#started(watch, undefined), ended) : ended

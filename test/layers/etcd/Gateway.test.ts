@@ -178,7 +178,7 @@ describe("the JSON gateway", () => {
   it.live("tells its version and health", () =>
     Effect.gen(function*() {
       const { fake, url } = yield* start({ methods: [read] })
-      assert.deepStrictEqual(json(yield* send(`${url}/version`)), { etcdserver: "3.4.0", etcdcluster: "3.4.0" })
+      assert.deepStrictEqual(json(yield* send(`${url}/version`)), { etcdserver: "3.4.34", etcdcluster: "3.4.0" })
       const healthy = yield* send(`${url}/health`)
       assert.deepStrictEqual([healthy.status, json(healthy)], [200, { health: "true" }])
       fake.status = { ...fake.status, isStopped: true }

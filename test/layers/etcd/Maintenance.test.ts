@@ -36,7 +36,7 @@ describe("the maintenance of etcd clients", () => {
       const ID = memberId("n1")
       yield* put({ key: bytes("a"), value: new Uint8Array(600 << 10) })
       const found = yield* status({})
-      assert.deepStrictEqual([found.version, found.leader, found.errors], ["3.4.0", ID, []])
+      assert.deepStrictEqual([found.version, found.leader, found.errors], ["3.4.34", ID, []])
       assert.isTrue(found.dbSize > 600 << 10 && found.raftAppliedIndex > 0n && found.raftTerm > 0n)
       assert.deepStrictEqual((yield* alarm({ action: get })).alarms, [])
       assert.deepStrictEqual((yield* alarm({ action: deactivate, alarm: noSpace, memberID: ID })).alarms, [])

@@ -226,3 +226,58 @@ describe("watches of etcd clients", () => {
       assert.strictEqual((yield* take).header?.revision, latest)
     }))
 })
+
+describe("a request for progress, on which Kubernetes relies from etcd 3.4.31 on,", () => {
+  it.live("is answered after the past events of a new watch, also if it has none", () =>
+    Effect.gen(function*() {
+      const server = yield* start()
+      const { put } = yield* open(server)
+      const revisions = yield* Effect.replicateEffect(put("a", "v".repeat(400_000)), 8)
+      for (const [key, expected] of [["a", revisions], ["b", []]] as const) {
+        const { askProgress, create, take } = yield* open(server)
+        create({ key: bytes(key), startRevision: revisions[0] ?? 0n })
+        askProgress()
+        const seen: Array<bigint | undefined> = []
+        const kept = Effect.tap(take, ({ events }) =>
+          Effect.sync(() => seen.push(...events.map(({ kv }) => kv?.modRevision))))
+        const { header } = yield* Effect.repeat(kept, {
+          until: ({ watchId }) =>
+            watchId === -1n
+        })
+        assert.deepStrictEqual([seen, header?.revision], [expected, revisions.at(-1)])
+      }
+    }))
+
+  it.live("reaches the revision of a range, also after requests that change no key", () =>
+    Effect.gen(function*() {
+      const server = yield* start()
+      const { askProgress, compact, create, del, put, take } = yield* open(server)
+      const range = server.call("KV/Range", Messages.RangeRequest, Messages.RangeResponse)
+      const grant = server.call("Lease/LeaseGrant", Messages.LeaseGrantRequest, Messages.LeaseGrantResponse)
+      const revision = Effect.map(range({ key: bytes("a") }), ({ header }) => header?.revision ?? 0n)
+      create({ key: bytes("a"), startRevision: (yield* revision) + 1n })
+      yield* take
+      const compacted = Effect.flatMap(revision, (revision) => compact({ revision }))
+      for (const request of [Effect.void, put("b", "1"), grant({ TTL: 60n }), del("c"), compacted]) {
+        yield* request
+        askProgress()
+        assert.strictEqual((yield* take).header?.revision, yield* revision)
+      }
+    }))
+
+  it.live("gets no answer that would move a watch back before its start", () =>
+    Effect.gen(function*() {
+      const server = yield* start()
+      const [ahead, other] = [yield* open(server), yield* open(server)]
+      const startRevision = (yield* ahead.put("a", "1")) + 5n
+      ahead.create({ key: bytes("a"), startRevision })
+      yield* ahead.take
+      for (const { askProgress } of [ahead, other]) askProgress()
+      yield* other.take
+      const later = yield* Effect.repeat(ahead.put("a", "2"), { until: (revision) => revision >= startRevision })
+      const next = yield* Effect.repeat(ahead.take, {
+        while: ({ header, watchId }) => watchId === -1n && (header?.revision ?? 0n) >= startRevision - 1n
+      })
+      assert.deepStrictEqual(eventsOf(next), [`put a 2 ${later}`])
+    }))
+})
