@@ -63,6 +63,8 @@ describe("§5.2: leader election", () => {
   it("a split vote resolves: two candidates of a term, then one leader of a later one", () => {
     const cluster = new PureCluster({ voters: ["n1", "n2", "n3", "n4"] })
     for (const id of ["n1", "n2"]) cluster.timeout(id)
+    // Otherwise n2 would yield.
+    cluster.drop(({ from, to }) => from === "n1" && to === "n2")
     cluster.settle(({ message }) => message._tag.startsWith("RequestPreVote"))
     assert.deepEqual(["n1", "n2"].map((id) => cluster.state(id).role._tag), ["Candidate", "Candidate"])
     cluster.deliverOne(({ from, to }) => from === "n1" && to === "n3")

@@ -276,6 +276,8 @@ export abstract class Servers {
     const index = server.appliedIndex
     const term = Log.termAt(log, index)
     server.isAskedForSnapshot = false
+    // A received snapshot waits for the disk. The driver doesn't report it as taken either.
+    if (server.disk.snapshot.last.index < snapshot.last.index) return this.step(id, { _tag: "SnapshotFailed" })
     if (term === undefined || index <= snapshot.last.index) return this.step(id, { _tag: "SnapshotTaken", snapshot })
     const configuration = NodeState.configurationAt(this.state(id), index)
     server.captured = { last: { term, index }, configuration, sizeBytes: 1 }
