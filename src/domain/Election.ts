@@ -153,8 +153,8 @@ export const onRequestVoteResponse = (
 }
 
 /**
- * Handles RequestPreVote, which changes neither term, vote, role nor timer (rule V5). A grant echoes
- * the proposed term; a denial carries this server's own term (rule V6).
+ * Handles RequestPreVote, which changes neither term, vote, role nor timer (rule V5). A grant
+ * echoes the proposed term; a denial carries this server's own term (rule V6).
  */
 export const onRequestPreVote = (
   state: NodeState,

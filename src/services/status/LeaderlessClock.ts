@@ -17,7 +17,7 @@ export interface Gap {
 /** Grace can prolong two elections that fail, and the one that succeeds. */
 const gracesMax = 3
 
-/** Returns true if a gap has lasted for `timeouts` of the longest election timeouts, and its grace. */
+/** Returns true if a gap has lasted for so many of the longest timeouts, and its grace. */
 export const hasLasted = (gap: Gap | undefined, timeouts: number, electionTimeoutMsMax: number): boolean =>
   gap !== undefined && gap.forMs >= timeouts * electionTimeoutMsMax + (gap.graceMs ?? 0)
 

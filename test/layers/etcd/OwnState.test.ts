@@ -86,9 +86,8 @@ it.live(
 
 it.effect("a new cluster with a leader has a header for its members before its store is ready", () =>
   Effect.gen(function*() {
-    const fake = FakeNode.make()
-    fake.onReadStale = Effect.succeed({ answer: Reply.unreadable, appliedIndex: 1, leaderContactAgeMs: 0 })
-    const here = FakeHere.make(fake)
+    const readStale = () => Effect.succeed({ answer: Reply.unreadable, appliedIndex: 1, leaderContactAgeMs: 0 })
+    const here = FakeHere.make({ service: { ...FakeNode.make().service, readStale } })
     const asked = yield* Effect.forkChild(Effect.all([OwnState.header(here), Effect.flip(here.described)]))
     yield* TestClock.adjust("3 seconds")
     const [header, { code, message }] = yield* Fiber.join(asked)
