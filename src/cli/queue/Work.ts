@@ -102,7 +102,11 @@ const inputOf = (payload: string, { attempt, attempts, children, id }: RunningJo
 const childrenVariable = Effect.fnUntraced(function*({ children }: RunningJob) {
   if (children.length === 0) return {}
   const directory = yield* Effect.acquireRelease(
-    Effect.promise(() => mkdtemp(join(tmpdir(), "titan-job-"))),
+    Effect.tryPromise({
+      try: () => mkdtemp(join(tmpdir(), "titan-job-")),
+      catch: (error) =>
+        withoutStack(new Error(`the results of the children need a writable folder; set TMPDIR: ${String(error)}`))
+    }),
     (path) => Effect.ignore(Effect.tryPromise(() => rm(path, { recursive: true, force: true })))
   )
   const file = join(directory, "children.json")

@@ -36,6 +36,9 @@ export const allQueues = prefixOf("queues")
 /** The beginning of the keys that forbid late requests for locks. Each belongs to a lease. */
 export const allMarks = prefixOf("abandoned")
 
+/** The beginning of the marks of running jobs that were in a crash. */
+export const allSuspects = prefixOf("suspects")
+
 export const unescape = (part: string): string => part.replace(/%(25|2F)/g, (_, code) => code === "25" ? "%" : "/")
 
 /** Returns the last part of a key below `prefixOf`, as it was before it was escaped. */

@@ -7,7 +7,15 @@ import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import type { EntryId, LogIndex, Term } from "../../domain/Entry.ts"
 import type { Renumbering } from "../../domain/Numbering.ts"
-import type { DiskFull, Forbidden, Overloaded, ProposeError, Role, SubscriptionFailed } from "../RaftErrors.ts"
+import type {
+  DiskFull,
+  Forbidden,
+  Overloaded,
+  ProposeError,
+  Role,
+  SubscriptionFailed,
+  TooLarge
+} from "../RaftErrors.ts"
 import type { Limit } from "../status/LimitAdvice.ts"
 import type { MachineStatus } from "../status/MachineStatus.ts"
 import type { Caller } from "./Rights.ts"
@@ -16,9 +24,10 @@ import type { Codec } from "./ValueCodec.ts"
 
 /**
  * The refusal of a command, or a function that releases its room, or `undefined` if it needs none.
- * `Overloaded` means that the room is reserved for other commands.
+ * `Overloaded` means that the room is reserved for other commands, and `TooLarge` that the command
+ * can never fit.
  */
-export type Reservation = DiskFull | Overloaded | (() => void) | undefined
+export type Reservation = DiskFull | Overloaded | TooLarge | (() => void) | undefined
 
 /**
  * A committed command of the log.

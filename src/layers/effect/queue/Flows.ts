@@ -26,7 +26,7 @@ import { named, Unrecoverable, withoutStack } from "./JobErrors.ts"
 import type { AddOptions, ChildJob } from "./JobOptions.ts"
 import * as States from "./JobStates.ts"
 import { addProblem } from "./JobTerms.ts"
-import { count, makeKeys, QueueAccess, readAll, type RequestError } from "./QueueAccess.ts"
+import { count, isFull, makeKeys, QueueAccess, readAll, type RequestError } from "./QueueAccess.ts"
 import { anyJson, type Input, toNewJob, toOffer } from "./QueueAdder.ts"
 
 type Store = KeyValueClient.Service
@@ -69,10 +69,18 @@ const flatten = Effect.fnUntraced(function*({ clock, keys, store }: QueueAccess,
     yield* refuseIf(jobs.has(key) ? `the flow has ${named(job)} twice; give each job its own id` : undefined)
     const terms = { ...offer.terms, children: children.length }
     // Every version keeps a record of a job with its own id, even one that forgets the terms.
-    const kept = parent && { isCustomId: true, terms: { ...terms, keepMs: Math.max(keepMs, Records.childKeepMs) } }
+    const keep = {
+      keepMs: Math.max(keepMs, Records.childKeepMs),
+      ...(keepMs > 0 && keepMs < Records.childKeepMs && { shortKeepMs: keepMs })
+    }
+    const kept = parent && { isCustomId: true, terms: { ...terms, ...keep } }
     const made = yield* toNewJob(access, { ...offer, terms, ...kept })
     jobs.set(key, { ...made, queue, ...(parent && { parent, isBrief: keepMs === 0 }) })
-    for (const [index, child] of children.entries()) yield* visit(child, { ...job, index })
+    // An urgent job can't begin before its children, so they get its priority.
+    const priority = options.priority ?? terms.priority
+    for (const [index, child] of children.entries()) {
+      yield* visit({ ...child, priority: child.priority ?? priority }, { ...job, index })
+    }
   })
   yield* visit(root, undefined)
   return [...jobs.values()]
@@ -128,7 +136,12 @@ export const add = Effect.fnUntraced(
       send({ _tag: "Abort", id, token }),
       followed(queue.store, { queue: queue.keys.name, id })
     )
-    if (!(yield* addPart(first))) return { id, isNew: false }
+    const isAdded = Effect.catchIf(
+      addPart(first),
+      isFull,
+      (error) => Effect.flatMap(queue.hasAll([id]), (exists) => exists ? Effect.succeed(false) : Effect.fail(error))
+    )
+    if (!(yield* isAdded)) return { id, isNew: false }
     yield* Effect.onError(
       Effect.forEach(others, addPart, { discard: true }),
       () => Effect.ignore(Effect.timeoutOption(Effect.interruptible(abort), "2 seconds"))

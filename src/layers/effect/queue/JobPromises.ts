@@ -42,7 +42,7 @@ export type Json = any
 export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
   /**
    * Checks the jobs: a schema of zod, valibot or another library with Standard Schema, or a
-   * function that parses a value. A job that it refuses is not added, and not tried again.
+   * function that parses a value. A job that it refuses is not added, or is left to other workers.
    */
   readonly schema?: Given<A, A>
 }

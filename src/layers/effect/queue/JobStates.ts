@@ -320,7 +320,8 @@ export const changing = (keys: QueueKeys, place: Place, change: Change) => {
   const { at, entry: { key, revision }, id, state } = place
   const { at: endedAt = 0, element, ticket } = read(keys, place)
   const moved = ticket === undefined ? [] : operationsOf(keys, at, (moves) => {
-    if (change === "remove") return moves.endTurn(id, ticket)
+    if (change === "remove" || state === "waiting") moves.endTurn(id, ticket)
+    if (change === "remove") return
     moves.wait(id, { ...forRetry(ticket), attempts: state === "delayed" ? ticket.attempts : 0 })
   })
   const others = [
@@ -331,7 +332,9 @@ export const changing = (keys: QueueKeys, place: Place, change: Change) => {
   const changes = [Txn.delete(key), ...others.filter((one) => one !== false)]
   // Listeners take a job for completed if its running key goes first.
   const ordered = key.startsWith(keys.running) ? changes.toReversed() : changes
-  return Txn.if(Txn.revision(key).is(revision)).then(...ordered, ...moved)
+  const isAbandoned = state === "waiting" && key.startsWith(keys.running)
+  const stillAbandoned = isAbandoned ? [Txn.createRevision({ prefix: keys.workers }).is(0)] : []
+  return Txn.if(Txn.revision(key).is(revision), ...stillAbandoned).then(...ordered, ...moved)
 }
 
 /** Changes a job that does not run. With `only`, a job in another state counts as missing. */
@@ -347,7 +350,7 @@ export const change = Effect.fnUntraced(function*(
     const place = yield* find(store, keys, id)
     if (place === undefined || place.state !== (only ?? place.state)) return yield* new JobNotFound(job)
     if (place.state === "running") return yield* new JobRunning(job)
-    if (how === "retry" && place.state === "waiting") return
+    if (how === "retry" && place.state === "waiting" && !place.entry.key.startsWith(keys.running)) return
     if (how === "retry" && read(keys, place).ticket === undefined) return yield* new JobNotFound(job)
     if ((yield* store.txn(changing(keys, place, how))).succeeded) return read(keys, place).ticket
   }

@@ -58,7 +58,7 @@ export const addMany = Effect.fnUntraced(function*<A>(
   const added: Array<{ readonly id: string; readonly isNew: boolean }> = []
   const parts = toCommands(jobs, bytesOf, ({ id }) => weightOf(queue.keys.root + id)).toReversed()
   for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
-    const sent = yield* Effect.result(queue.send({ _tag: "Add", jobs: part }))
+    const sent = yield* Effect.result(queue.add(part))
     if (Result.isSuccess(sent)) {
       added.push(...part.map(({ id }, i) => ({ id, isNew: sent.success[i] === true })))
       continue

@@ -64,7 +64,7 @@ type TakeOptions = Parameters<PersistedQueueStore["Service"]["take"]>[0]
 
 const outcomeOf = Effect.fnUntraced(function*(
   queue: QueueAccess,
-  { ticket: { attempts } }: Taken,
+  { ticket: { attempts, terms } }: Taken,
   exit: Exit.Exit<unknown, unknown>,
   { maxAttempts, retryDelay }: TakeOptions
 ): Effect.fn.Return<Outcome> {
@@ -72,9 +72,13 @@ const outcomeOf = Effect.fnUntraced(function*(
   // The job must end even if the program's error or schedule throws.
   const dead = Result.getOrUndefined(Result.try(() => undecodable(exit.cause)))
   if (dead === undefined && Cause.hasInterruptsOnly(exit.cause)) return { _tag: "Released", isCounted: false }
-  if (dead !== undefined || attempts >= maxAttempts) return { _tag: "Failed", error: errorText(dead ?? exit.cause) }
-  const pause = yield* Effect.exit(retryDelay(attempts))
-  const delayMs = pause._tag === "Success" ? Duration.toMillis(pause.value) : pauseMs(backoffDefault, attempts)
+  if (dead !== undefined || attempts >= (terms?.attempts ?? maxAttempts)) {
+    return { _tag: "Failed", error: errorText(dead ?? exit.cause) }
+  }
+  const pause = terms?.backoff === undefined ? yield* Effect.exit(retryDelay(attempts)) : undefined
+  const delayMs = pause?._tag === "Success"
+    ? Duration.toMillis(pause.value)
+    : pauseMs(terms?.backoff ?? backoffDefault, attempts)
   return delayMs <= 0 ? { _tag: "Released", isCounted: true } : yield* delayed(queue, delayMs, errorText(exit.cause))
 })
 
@@ -112,7 +116,7 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
         const queue = new QueueAccess(store, clock, yield* makeKeys(name))
         const [value, delayMs] = [JSON.stringify(element) ?? "", delay && toMs(delay)]
         const offer = { id: id.toWellFormed(), value, isCustomId, delayMs, replaces: deduplicate === "untilExecuted" }
-        yield* queue.send({ _tag: "Add", jobs: [yield* Adder.toNewJob(queue, offer)] })
+        yield* queue.add([yield* Adder.toNewJob(queue, offer)])
       }).pipe(Effect.mapError(toError(`job ${shown(id)} was not added to queue ${shown(name)}`))),
     take,
     cleanup: (options) => Effect.mapError(cleanup(store, clock, options), toError("old jobs were not removed"))

@@ -2,6 +2,7 @@
  * One queue as a program reaches it: its keys, the leader's clock, and its commands.
  */
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import * as RaftClient from "../../../services/RaftClient.ts"
@@ -15,7 +16,8 @@ import { byteKey } from "../../kv/client/StoreArguments.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import { Moves } from "../../kv/jobs/JobMoves.ts"
 import { keysOf, placeAfter, type QueueKeys } from "../../kv/jobs/QueueKeys.ts"
-import type { Action, Bulk, BulkResult, Delivery } from "../../kv/v2/JobCommands.ts"
+import { decodeTicket } from "../../kv/jobs/QueueRecords.ts"
+import type { Action, Bulk, BulkResult, Delivery, NewJob } from "../../kv/v2/JobCommands.ts"
 import { deliveries, deliveryRequest, type StoreQuery } from "../../kv/v2/Messages.ts"
 import type { LeaderClock } from "../LeaderClock.ts"
 import * as Fallback from "./QueueFallback.ts"
@@ -117,6 +119,30 @@ export class QueueAccess {
   /** True while this program executes commands itself, because the servers can't. */
   get isFallingBack(): boolean {
     return this.#commands === undefined || fallbackUntilMs.has(this.store)
+  }
+
+  /** Returns true if the queue has a job or a record with each of these ids. */
+  hasAll(ids: ReadonlyArray<string>): Effect.Effect<boolean, RequestError> {
+    const counted = (key: string) => Txn.range({ key }, { countOnly: true })
+    const has = (id: string) =>
+      Effect.map(
+        readAll(this.store, counted(this.keys.job(id)), counted(this.keys.endOf(id))),
+        ({ results }) => results.some(({ count }) => count > 0)
+      )
+    // The last job is the most likely one to be new.
+    return Effect.map(
+      Effect.findFirst(ids.toReversed(), (id) => Effect.map(has(id), (exists) => !exists)),
+      Option.isNone
+    )
+  }
+
+  /** Adds jobs, and returns which are new. A repeated call works although the queue is full. */
+  add(jobs: ReadonlyArray<NewJob>): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
+    return Effect.catchIf(this.send({ _tag: "Add", jobs }), isFull, (error) => {
+      const mayExist = jobs.every(({ replaces, ticket }) => replaces !== true && decodeTicket(ticket).isCustomId)
+      const exist = mayExist ? this.hasAll(jobs.map(({ id }) => id)) : Effect.succeed(false)
+      return Effect.flatMap(exist, (all) => all ? Effect.succeed(jobs.map(() => false)) : Effect.fail(error))
+    })
   }
 
   /** Executes a command, at the servers if their feature level allows it. Returns its flags. */

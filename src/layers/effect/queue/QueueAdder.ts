@@ -113,7 +113,7 @@ const Add = Request.of<Add>()
 /** Returns a function that adds a job. */
 export const make = (queue: QueueAccess): (job: NewJob) => Effect.Effect<boolean, RequestError> => {
   const add = Effect.fnUntraced(function*(entries: ReadonlyArray<Request.Entry<Add>>): Effect.fn.Return<void> {
-    const added = yield* Effect.exit(queue.send({ _tag: "Add", jobs: entries.map(({ request }) => request.job) }))
+    const added = yield* Effect.exit(queue.add(entries.map(({ request }) => request.job)))
     // Without the largest one, there can be room for the others.
     if (entries.length > 1 && Option.exists(Exit.findErrorOption(added), isRefused)) {
       return yield* Effect.forEach(entries, (entry) => add([entry]), { discard: true })

@@ -59,6 +59,7 @@ const retryMs = 500
 
 /** The worker goes on with other jobs while up to so many results wait for room. */
 const parkedMax = 64
+const parkedMsMin = 10
 
 const warningMs = 60_000
 
@@ -75,9 +76,9 @@ export class QueueWorker implements Holder {
   readonly #running = new Set<Taken>()
   #ready: Array<Taken> = []
   #ended: Array<Ended> = []
-  /** The jobs whose results have found no room, and their ends between two tries. */
-  readonly #withoutRoom = new Set<Taken>()
+  /** The ends that have found no room, and the pause before the next try. */
   readonly #parked: Array<Ended> = []
+  #parkedMs = parkedMsMin
   readonly #hasParked = Latch.makeUnsafe()
   /** When the worker has last logged each warning. */
   readonly #warnedMs = new Map<string, number>()
@@ -107,7 +108,7 @@ export class QueueWorker implements Holder {
     const worker = new QueueWorker(queue, options, later)
     later(worker.#member.run)
     later(Effect.forever(worker.#tell()))
-    later(Effect.forever(worker.#hasParked.whenOpen(Effect.delay(Effect.sync(() => worker.#unpark(1)), retryMs))))
+    later(Effect.forever(worker.#retryParked()))
     yield* Effect.addFinalizer(() => worker.#stop())
     return worker
   })
@@ -238,7 +239,9 @@ export class QueueWorker implements Holder {
     if (worker === undefined || (ended.length === 0 && isKnown)) return void this.#isQuiet.openUnsafe()
     const [taker] = this.#takers
     const attempts = this.#attempts = taker?.attempts ?? this.#attempts
-    const ahead = this.isStopping ? 0 : Math.min(jobsMax, 2 * this.#quickEnds)
+    const ahead = this.isStopping || this.#parked.length > 0 || ended[0]?.isAlone === true
+      ? 0
+      : Math.min(jobsMax, 2 * this.#quickEnds)
     this.#quickEnds = 0
     this.#told = capacity
     const ends = ended.map(({ job: { id, revision }, outcome }) => ({ id, revision, outcome }))
@@ -248,8 +251,11 @@ export class QueueWorker implements Holder {
     if (Result.isFailure(sent)) return yield* this.#tryAgain(ended, sent.failure)
     for (const { isStored, job } of ended) {
       this.held.delete(nameOf(job))
-      if (this.#withoutRoom.delete(job)) this.#unpark(1)
       Deferred.doneUnsafe(isStored, Effect.void)
+    }
+    if (ended[0]?.isAlone === true) {
+      this.#parkedMs = parkedMsMin
+      this.#unpark(0)
     }
     if (this.#ready.length === 0) this.#change()
     if (capacity > 0) yield* this.#member.answered(sent.success.at(-1) === true)
@@ -257,18 +263,30 @@ export class QueueWorker implements Holder {
 
   /** Returns the number of jobs that the worker can hold once these ends are stored. */
   #capacityAfter(ended: ReadonlyArray<Ended>): number {
-    const hasRoom = ({ job }: Ended): boolean => !this.#withoutRoom.has(job)
-    const parked = this.#withoutRoom.size - (ended.length - ended.filter(hasRoom).length)
-    return this.#takers.size + this.#running.size + this.#ended.filter(hasRoom).length + Math.min(parked, parkedMax)
+    const refused = this.#ended.filter(({ isAlone }) => isAlone).length
+    const unsent = this.#ended.length - refused + Math.min(refused + this.#parked.length, parkedMax)
+    return this.#takers.size + this.#running.size + unsent
       + ended.filter(({ takesNext }) => takesNext).length
   }
 
-  /** Sends ends again that have found no room. They take turns, because each is large. */
-  #unpark(count: number): void {
-    this.#ended.push(...this.#parked.splice(0, count))
+  /**
+   * Sends ends again that have found no room: the oldest one, whose flow has the most room, and so
+   * many of the others. They take turns, because each is large.
+   */
+  #unpark(others: number): void {
+    const revisions = this.#parked.map(({ job }) => job.revision)
+    const oldest = this.#parked.splice(revisions.indexOf(Math.min(...revisions)), 1)
+    this.#ended.push(...oldest, ...this.#parked.splice(0, others))
     if (this.#parked.length === 0) this.#hasParked.closeUnsafe()
     this.#change()
   }
+
+  readonly #retryParked = Effect.fnUntraced({ self: this }, function*(this: QueueWorker) {
+    yield* this.#hasParked.await
+    yield* Effect.sleep(this.#parkedMs)
+    this.#parkedMs = Math.min(retryMs, 2 * this.#parkedMs)
+    this.#unpark(1)
+  })
 
   /** Logs what a full store or quota means for this worker, at most once a minute. */
   warnOfRoom(effect: string, error: RequestError): Effect.Effect<void> {
@@ -290,19 +308,19 @@ export class QueueWorker implements Holder {
     const [one] = ended
     if (one === undefined || !isRefused(error)) return Effect.andThen(again(ended), Effect.sleep(retryMs))
     if (one.isAlone !== true) return again(ended.map((each) => ({ ...each, isAlone: true })))
-    const { job, outcome } = one
+    const { outcome } = one
     if ("error" in outcome && textSize(outcome) > shortTextMax) {
-      return again([{ ...one, outcome: { ...outcome, error: outcome.error.slice(0, shortTextMax).toWellFormed() } }])
+      const { read } = new TextEncoder().encodeInto(outcome.error, new Uint8Array(shortTextMax))
+      return again([{ ...one, outcome: { ...outcome, error: outcome.error.slice(0, read) } }])
     }
     if (error._tag === "TooLarge" && outcome._tag === "Completed") {
-      const reason =
-        `the work is done, but its result is too large; store it elsewhere, and return where: ${error.message}`
+      const reason = "the work is done, but its result is too large; store it elsewhere, and return where. "
+        + `--value-bytes-max or a quota allows about ${error.limitBytes} bytes`
       return again([{ ...one, outcome: { _tag: "Failed", error: reason } }])
     }
     // The result would be lost with the program, and the attempt would count as a crash.
     if (this.#isClosing && textSize(outcome) > 0) return again([{ ...one, outcome: released }])
     this.#hasParked.openUnsafe()
-    this.#withoutRoom.add(job)
     this.#parked.push(one)
     return Effect.andThen(again([]), this.warnOfRoom("results of finished jobs wait in this worker", error))
   }

@@ -2,11 +2,22 @@
  * Removes or retries many jobs that don't run, from feature level 4 on. One command takes a few
  * milliseconds, and returns the key behind which the next one continues.
  */
+import { Buffer } from "node:buffer"
+import { isLocal } from "../../../services/machine/Reply.ts"
 import { type Bulk, type BulkResult, weightOf } from "../v2/JobCommands.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
 import * as Logs from "./LogRules.ts"
 import { idIn, type QueueKeys } from "./QueueKeys.ts"
-import { decodeEnd, decodeFailure, decodeOutcome, decodeTicket, forRetry, keepMsOf } from "./QueueRecords.ts"
+import {
+  decodeEnd,
+  decodeFailure,
+  decodeOutcome,
+  decodeTicket,
+  encodeTicket,
+  forRetry,
+  keepMsOf,
+  type Ticket
+} from "./QueueRecords.ts"
 
 /** The number of plain jobs in one command. */
 const weightMax = 256
@@ -14,9 +25,33 @@ const weightMax = 256
 /** Reading so many bytes of a record counts as one more job. */
 const jobBytes = 4096
 
-const removeRecord = (store: Keys, keys: QueueKeys, id: string, { value }: Stored): void => {
-  const { at, kept } = decodeEnd(value)
-  if (kept !== undefined) store.delete(keys.expiringAt(at + keepMsOf(kept.ticket), id))
+const isFlat = (value: unknown, levels: number): boolean =>
+  typeof value !== "object" || value === null
+  || (levels > 0 && !Object.hasOwn(value, "toString") && Object.values(value).every((one) => isFlat(one, levels - 1)))
+
+/** Returns `undefined` for a damaged ticket. A deep one could exhaust the stack of a server. */
+const readTicket = (read: () => Ticket | undefined): Ticket | undefined => {
+  try {
+    const ticket = read()
+    return isFlat(ticket, 3) ? ticket ?? undefined : undefined
+  } catch (cause) {
+    if (isLocal(cause)) throw cause
+    return undefined
+  }
+}
+
+const retry = (store: Keys, keys: QueueKeys, moves: Moves, id: string, { key, value }: Stored): boolean => {
+  const failure = readTicket(() => decodeFailure(value))
+  if (failure === undefined) return false
+  store.delete(key)
+  store.delete(keys.endOf(id))
+  moves.wait(id, decodeTicket(Buffer.from(encodeTicket({ ...forRetry(failure), attempts: 0 }))))
+  return true
+}
+
+const removeExpiry = (store: Keys, keys: QueueKeys, id: string, { value }: Stored): void => {
+  const ticket = readTicket(() => decodeEnd(value).kept?.ticket)
+  if (ticket !== undefined) store.delete(keys.expiringAt(decodeOutcome(value).at + keepMsOf(ticket), id))
 }
 
 /** Returns false if the command leaves this job alone. */
@@ -25,13 +60,10 @@ const change = (store: Keys, keys: QueueKeys, moves: Moves, bulk: Bulk, place: S
   const id = idIn(keys, keys[state], place.key)
   if (place.createRevision > placedUpTo || (store.get(keys.job(id))?.createRevision ?? 0) > addedUpTo) return false
   if (state === "ended" && decodeOutcome(place.value).type !== "completed") return false
+  if (state === "failed" && isRetry) return retry(store, keys, moves, id, place)
   store.delete(place.key)
   if (state === "failed") store.delete(keys.endOf(id))
-  if (state === "failed" && isRetry) {
-    moves.wait(id, { ...forRetry(decodeFailure(place.value)), attempts: 0 })
-    return true
-  }
-  if (state === "ended") removeRecord(store, keys, id, place)
+  if (state === "ended") removeExpiry(store, keys, id, place)
   if (state === "waiting") moves.endTurn(id, decodeTicket(place.value))
   store.delete(keys.job(id))
   Logs.sweep(store, keys, id, true)

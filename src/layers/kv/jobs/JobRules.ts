@@ -106,7 +106,7 @@ export class Rules {
     this.#store.delete(running.key)
     let ticket = Records.decodeTicket(running.value)
     if (ticket.terms?.crashes !== undefined && this.#store.level >= 4) {
-      Suspects.unmark(this.#store, this.#keys, worker, id, revision)
+      Suspects.unmark(this.#store, this.#keys, running)
       // An attempt that a deployment has interrupted proves nothing.
       if (outcome._tag === "Delayed" || (outcome._tag === "Released" && outcome.isCounted)) {
         ticket = Suspects.cleared(ticket)
@@ -132,7 +132,8 @@ export class Rules {
 
   #complete(id: string, ticket: Records.Ticket, result: Uint8Array | undefined): void {
     const [store, keys, atMs] = [this.#store, this.#keys, this.#timeMs]
-    const keepMs = Records.keepMsOf(ticket)
+    const shortKeepMs = store.level < 4 ? undefined : ticket.terms?.shortKeepMs
+    const keepMs = typeof shortKeepMs === "number" ? shortKeepMs : Records.keepMsOf(ticket)
     if (keepMs > 0) {
       const record = result === undefined
         ? `completed ${atMs}`
@@ -174,9 +175,10 @@ export class Rules {
     const wanted = limits.length === 0 ? room + ahead : Math.min(room, Limits.allowance(limits))
     const count = store.get(keys.paused) === undefined ? Math.min(wanted, this.#jobsMax) : 0
     const jobs: Array<Given> = []
-    const groupLimit = count > 0 ? Groups.limitOfWorkers(store, keys) : undefined
+    const ofWorkers = count > 0 ? Groups.limitOfWorkers(store, keys) : undefined
     let weight = 0
-    for (const { key, value } of Suspects.nextJobs(store, keys, worker, count)) {
+    for (const next of Suspects.nextJobs(store, keys, worker, count)) {
+      const { key, value } = next
       if ((weight += weightOf(key, value)) > jobsMax) break
       const { id } = splitKey(keys.waiting, key)
       const before = Records.decodeTicket(value)
@@ -186,7 +188,10 @@ export class Rules {
       if (before.attempts + 1 >= maxAttempts && (isAhead || !hasAsked)) break
       const isSuspect = store.level >= 4 && key.startsWith(keys.suspects)
       if (isAhead && (isSuspect || before.elementBytes > aheadBytesMax)) break
-      if (groupLimit !== undefined && !this.#keepsTurn({ id, key, ticket: before }, groupLimit)) continue
+      const [group, limit] = [before.terms?.group?.name, ofWorkers ?? Groups.limitAfterWorkers(store, keys, id, before)]
+      if (group !== undefined && limit !== undefined && !this.#keepsTurn(next, group, limit)) continue
+      // This check, or that of an earlier job, may have taken its turn.
+      if (group !== undefined && store.level >= 4 && store.get(key) === undefined) continue
       store.delete(key)
       const job = store.get(keys.job(id))
       if (job === undefined) this.moves.endTurn(id, before)
@@ -197,7 +202,7 @@ export class Rules {
         const begun = { ...before, attempts: before.attempts + 1, maxAttempts }
         const ticket = Buffer.from(Records.encodeTicket(begun, this.#timeMs))
         store.put(keys.runningAt(worker, id), ticket)
-        if (isSuspect) Suspects.mark(store, keys, worker, id, before)
+        if (isSuspect) Suspects.mark(store, keys, { worker, id, beganMs: this.#timeMs }, before)
         jobs.push({ id, revision: store.revision, ticket, element: job.value })
       }
     }
@@ -206,20 +211,20 @@ export class Rules {
   }
 
   /** Takes back the turns that a group has beyond `limit`. Returns true if this job may begin. */
-  #keepsTurn(job: Groups.Holder, limit: number): boolean {
-    const [store, keys, group] = [this.#store, this.#keys, job.ticket.terms?.group?.name]
-    if (group === undefined) return true
+  #keepsTurn(job: Stored, group: string, limit: number): boolean {
+    const [store, keys] = [this.#store, this.#keys]
     const excess = (): number => store.count(keys.turnsOf(group)) - limit
-    if (excess() > 0 && this.#left > 0) {
+    if (excess() > 0 && this.#left > 0 && store.get(job.key) !== undefined) {
       const last = Groups.holders(store, keys, group)
-      for (const holder of (last.length > 0 ? last : [job]).slice(0, excess())) this.#withdraw(holder)
+      const chosen = last.length > 0 ? last : [Groups.toHolder(store, keys, job)]
+      for (const holder of chosen.slice(0, Math.min(Math.ceil(excess()), this.#left))) this.#withdraw(holder)
     }
-    return excess() <= 0 && store.get(job.key) !== undefined
+    return excess() <= 0
   }
 
   #withdraw(holder: Groups.Holder): void {
     this.#take(holder.key)
-    Groups.withdraw(this.#store, this.#keys, this.moves, holder)
+    Groups.withdraw(this.moves, holder)
   }
 
   #giveTurns(): void {
@@ -233,22 +238,23 @@ export class Rules {
       const free = (ofWorkers ?? Records.decodeTicket(next.value).terms?.group?.limit ?? 1) - store.count(turns)
       for (const job of store.first(waiting, Math.min(free, this.#left))) {
         if (this.#left <= 0) return
-        this.#giveTurn(group, job)
+        this.#giveTurn(group, job, ofWorkers !== undefined)
       }
       for (const [job, holder] of Groups.overtaking(store, keys, group)) {
         if (this.#left <= 0) return
         this.#withdraw(holder)
-        this.#giveTurn(group, job)
+        this.#giveTurn(group, job, ofWorkers !== undefined)
       }
     }
   }
 
-  #giveTurn(group: string, { key, value }: Stored): void {
-    const { id } = splitKey(this.#keys.waitingIn(group), key)
+  #giveTurn(group: string, { key, value }: Stored, isBorrowed: boolean): void {
+    const { id, part: place } = splitKey(this.#keys.waitingIn(group), key)
+    const turn = Groups.encodeTurn(this.#store, place, isBorrowed)
     const ticket = Records.decodeTicket(value)
     this.#take(key, value)
     // The end of a job with a damaged ticket would not end its turn.
-    if (ticket.terms?.group?.name === group) this.#store.put(`${this.#keys.turnsOf(group)}${id}`, "")
+    if (ticket.terms?.group?.name === group) this.#store.put(`${this.#keys.turnsOf(group)}${id}`, turn)
     this.moves.offer(id, ticket)
   }
 
@@ -270,13 +276,14 @@ export class Rules {
     for (const { key, value } of this.#takeDue(keys.delayed)) {
       this.moves.wait(splitKey(keys.delayed, key).id, Records.decodeTicket(value))
     }
-    for (const { createRevision, key } of this.#takeDue(keys.expiring)) {
-      const { id } = splitKey(keys.expiring, key)
+    for (const due of this.#takeDue(keys.expiring)) {
+      const { id } = splitKey(keys.expiring, due.key)
+      Suspects.expire(store, keys, due)
       // After a worker of an earlier version, the parent may still lack the result.
       store.follow?.(id)
       const ended = store.get(keys.endOf(id))
       // Otherwise, the record belongs to a later job with this id.
-      if (ended?.createRevision === createRevision) store.delete(ended.key)
+      if (ended?.createRevision === due.createRevision) store.delete(ended.key)
     }
     for (const key of suspects) if (this.#left > 0) this.#correct(key)
   }
@@ -303,11 +310,13 @@ export class Rules {
   }
 
   /** Takes a job from a dead worker once there is another one. Until then, the first may return. */
-  #recover({ createRevision, key, value }: Stored): void {
+  #recover(running: Stored): void {
+    const { createRevision, key, value } = running
     const { id, part } = splitKey(this.#keys.running, key)
     if (this.#store.get(this.#keys.worker(part)) !== undefined || this.#store.count(this.#keys.hosts) === 0) return
     const ticket = Records.decodeTicket(value)
     this.#take(key, value)
+    if (this.#store.level >= 4 && ticket.terms?.crashes !== undefined) Suspects.unmark(this.#store, this.#keys, running)
     const next = this.#store.level < 4 ? ticket : Suspects.afterCrash(ticket)
     if (ticket.attempts < ticket.maxAttempts) this.#offerAgain(id, next, createRevision)
     else this.moves.bury(id, ticket, "the worker stopped during the last attempt", this.#timeMs)

@@ -7,13 +7,13 @@
  * | `waiting/PLACE/ID` | a worker can get the job | its ticket |
  * | `waiting/!PLACE/ID` | the same, after a crash (`SuspectRules.ts`) | its ticket |
  * | `groups/waiting/GROUP/PLACE/ID` | the job waits for its turn in its group | its ticket |
- * | `groups/turns/GROUP/ID` | the job has its turn: it waits for a worker, or runs | empty |
+ * | `groups/turns/GROUP/ID` | the job has its turn: it waits for a worker, or runs | see `GroupRules.ts` |
  * | `blocked/PLACE/ID` | the job waits for its children (`FlowRecords.ts`) | its ticket |
  * | `delayed/TIME/ID` | the job must wait until this time | its ticket and its delay |
  * | `running/WORKER/ID` | a worker has the job | its ticket, its start and its progress |
  * | `failed/TIME/ID` | the job is a dead letter | its failure |
  * | `ended/ID` | the job has failed, or completed and its record is kept | its end |
- * | `expiring/TIME/ID` | the record of the completed job is kept | empty |
+ * | `expiring/TIME/ID` | the record of the completed job is kept, or a suspect has a mark | empty, or the key of the mark |
  * | `workers/WORKER` | the worker's lease lasts | the label of its program |
  * | `hosts/WORKER` | the same, except for earlier versions | its process and its machine |
  * | `receiver` | the only worker gets jobs without asking | the worker, its capacity and its attempts |
@@ -71,7 +71,6 @@ export const keysOf = (name: string) => {
     waiting: `${root}waiting/`,
     suspects: `${root}waiting/!`,
     behindSuspects: `${root}waiting/"`,
-    waitingBelowZero: `${root}waiting/~`,
     groups: `${root}groups/`,
     waitingInGroups: `${root}groups/waiting/`,
     turns: `${root}groups/turns/`,

@@ -35,6 +35,8 @@ export interface Terms {
   readonly declines?: number | undefined
   /** The number of children. Only the jobs of flows have it. */
   readonly children?: number | undefined
+  /** The `keep` of a child, if it is shorter than the time that earlier levels need. */
+  readonly shortKeepMs?: number | undefined
   /** The number of attempts in a row during which its worker has died. */
   readonly crashes?: number | undefined
 }

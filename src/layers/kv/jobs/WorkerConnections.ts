@@ -68,10 +68,12 @@ export class WorkerConnections {
     if (subscriber !== undefined) Queue.endUnsafe(subscriber.messages)
   }
 
-  #publish({ lost, offering, served }: News): void {
+  #publish({ lost, offering, served, unmarked }: News): void {
     if (this.#queues.size === 0) return
-    for (const root of this.#withSuspects) offering.add(root)
-    this.#withSuspects.clear()
+    if (unmarked + lost.length > 0) {
+      for (const root of this.#withSuspects) offering.add(root)
+      this.#withSuspects.clear()
+    }
     for (const { jobs, room, root, worker } of served) {
       const workers = this.#queues.get(root)
       const subscriber = workers?.all.get(worker)

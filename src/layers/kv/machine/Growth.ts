@@ -2,7 +2,7 @@
 import * as Result from "effect/Result"
 import { childKey, decodeMember, encodeChild, flowKeysOf, type Member } from "../jobs/FlowRecords.ts"
 import { keysIn } from "../jobs/JobExecution.ts"
-import { keysOf, longestKey } from "../jobs/QueueKeys.ts"
+import { keysOf, longestKey, splitKey } from "../jobs/QueueKeys.ts"
 import { allMarks, allQueues, unescape } from "../Names.ts"
 import { unwrap } from "../rights/Scope.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
@@ -26,6 +26,8 @@ export interface Change {
   readonly key: ByteKey
   readonly before: number
   readonly after: number
+  /** For the result of a child: the number of results that its parent lacks, with this one. */
+  readonly flow?: { readonly missing: number; readonly isOldest: boolean }
 }
 
 /** The branches of a transaction, of which either may run. */
@@ -62,7 +64,7 @@ const changesOf = (state: State, operations: ReadonlyArray<Operation>, seen = ne
     const [, queue, id = ""] = value === undefined ? [] : recordPattern.exec(key) ?? []
     if (queue === undefined || value === undefined) return [change]
     const job = { queue: unescape(ByteKeys.toText(queue) ?? ""), id: ByteKeys.toText(id) ?? "" }
-    return [change, ...copyForParent(memberOf(state, job), value.length)]
+    return [change, ...copyForParent(state, memberOf(state, job), value.length)]
   })
 
 /** Workers of earlier versions put the records of their jobs themselves. */
@@ -92,21 +94,44 @@ const memberOf = (state: State, job: JobRef): Member | undefined => {
   return stored && Result.getOrUndefined(Result.try(() => decodeMember(stored.value)))
 }
 
-/** The queue of a parent holds the results of its children. */
-const copyForParent = (member: Member | undefined, bytes: number): ReadonlyArray<Change> =>
-  member?.parent === undefined ? [] : [added(childKey(flowKeysOf(member.parent).results, member.parent.index), bytes)]
+/** Returns true if a job belongs to the oldest flow that waits in this queue. */
+const isOldest = (state: State, queue: string, { root }: Member): boolean => {
+  const { blocked } = keysOf(queue)
+  const [first] = keysIn(state).first(blocked, 1)
+  const oldest = first && memberOf(state, { queue, id: splitKey(blocked, first.key).id })?.root
+  return oldest?.id === root.id && oldest.queue === root.queue
+}
+
+/** The queue of a parent holds the results of its children. A damaged record names no parent. */
+const copyForParent = (state: State, member: Member | undefined, bytes: number): ReadonlyArray<Change> => {
+  if (member?.parent === undefined) return []
+  const [store, parent] = [keysIn(state), member.parent]
+  const copy = (): ReadonlyArray<Change> => {
+    const { pending, results } = flowKeysOf(parent)
+    if (store.get(childKey(pending, parent.index)) === undefined) return []
+    const flow = { missing: store.count(pending), isOldest: isOldest(state, parent.queue, member) }
+    return [{ ...added(childKey(results, parent.index), bytes), flow }]
+  }
+  return Result.getOrElse(Result.try(copy), () => [])
+}
 
 /** Returns the changes by an end with a long error or result. A late end changes nothing. */
 const changesOfEnd = (state: State, queue: string, worker: string, end: AttemptEnd): ReadonlyArray<Change> => {
   const [{ id, outcome, revision }, keys, store] = [end, keysOf(queue), keysIn(state)]
   const running = store.get(keys.runningAt(worker, id))
-  if (running?.createRevision !== revision) return [{ ...added(keys.endOf(id), 0), after: 0 }]
   const bytes = textSize(outcome) + recordBytes
+  if (running?.createRevision !== revision) {
+    const record = added(keys.endOf(id), bytes)
+    // The command that begins the attempt may still wait in the log.
+    return revision > state.revision
+      ? [record, ...copyForParent(state, memberOf(state, { queue, id }), bytes)]
+      : [{ ...record, after: 0 }]
+  }
   if (outcome._tag !== "Completed") return [removed(state, running.key), added(keys.endOf(id), bytes)]
   const [member, element] = [memberOf(state, { queue, id }), removed(state, keys.job(id))]
   const isBrief = member?.isBrief === true && state.level >= 4
   const record = isBrief ? [] : [added(keys.endOf(id), element.before + running.value.length + bytes)]
-  return [removed(state, running.key), element, ...record, ...copyForParent(member, bytes)]
+  return [removed(state, running.key), element, ...record, ...copyForParent(state, member, bytes)]
 }
 
 /** Moves of jobs and their short ends count as nothing, so that workers can empty a full queue. */
@@ -161,6 +186,8 @@ const isNewMark = ({ after, before, key }: Change): boolean => after > before &&
 export interface Growth {
   readonly changes: Changes
   readonly isLease?: boolean
+  /** True if the command ends attempts. */
+  readonly isWork?: boolean
   /** The name of the limited token, if the command grants it a lease. */
   readonly leaseOwner?: string | undefined
   /** The name of the limited token, if the command adds a mark to a lease. */
@@ -175,5 +202,6 @@ export const estimate = (state: State, given: Uint8Array): Growth => {
   const command = outer?._tag === "InTimeline" ? outer.command : outer
   const changes = changesOfCommand(state, command)
   if (command?._tag === "GrantLease") return { changes, isLease: true, leaseOwner: scope?.owner }
+  if (command?._tag === "Jobs") return { changes, isWork: command.action._tag === "Work" }
   return { changes, markOwner: scope !== undefined && flatten(changes).some(isNewMark) ? scope.owner : undefined }
 }

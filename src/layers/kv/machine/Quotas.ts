@@ -4,7 +4,7 @@
  */
 import type { Reservation } from "../../../services/machine/Machine.ts"
 import { formatPart } from "../../../services/machine/Rights.ts"
-import { DiskFull, Overloaded } from "../../../services/RaftErrors.ts"
+import { DiskFull, Overloaded, TooLarge } from "../../../services/RaftErrors.ts"
 import { leasesQuota } from "../../../services/Refusal.ts"
 import { type Limit, quotaLimitName, quotaWarnFrom } from "../../../services/status/LimitAdvice.ts"
 import { KeySet } from "../rights/KeySet.ts"
@@ -64,6 +64,9 @@ const fits = (state: State, { all, workers }: Limited, changes: Changes, isCauti
   return Reserves.fits(changes, all.has, roomOf(all), roomOf(workers))
 }
 
+const fitsAlone = ({ all }: Limited, changes: Changes): boolean =>
+  Reserves.fits(changes, all.has, { used: 0, max: all.bytesMax }, { used: 0, max: 0 })
+
 const add = (counts: Map<string, number>, name: string, more: number): void => {
   const count = (counts.get(name) ?? 0) + more
   if (count === 0) counts.delete(name)
@@ -86,13 +89,17 @@ export class Quotas {
 
   /** See `StateMachine.reserveQuota`. */
   reserve(state: State, command: Uint8Array): Reservation {
-    const { changes, leaseOwner, markOwner } = estimate(state, command)
+    const { changes, isWork, leaseOwner, markOwner } = estimate(state, command)
     if (leaseOwner !== undefined) return this.#reserveLease(state, leaseOwner)
     if (markOwner !== undefined && state.grants.countOf(markOwner) >= leasesMax) return tooManyLeases()
     const each = flatten(changes)
     const touched = this.#all.filter(({ all }) => each.some(({ after, key }) => after > 0 && all.has(key)))
     if (touched.length === 0) return undefined
     const full = touched.find((quota) => !fits(state, quota, changes, false))
+    // A worker would keep this result for ever. With this error, it lets the job fail.
+    if (full !== undefined && isWork === true && !fitsAlone(full, changes)) {
+      return new TooLarge({ sizeBytes: command.length, limitBytes: full.all.bytesMax })
+    }
     if (full !== undefined) {
       full.refusedAt = usedBy(state, full.all)
       return new DiskFull({ isStoreFull: true, quota: full.name })

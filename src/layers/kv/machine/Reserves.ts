@@ -2,21 +2,37 @@
  * The room beyond a limit, of the store or of a quota, for the commands that lead out of a full
  * queue. New jobs get none of it.
  */
-import { allFlows } from "../jobs/FlowRecords.ts"
 import { allQueues } from "../Names.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { isWorkerKey } from "../store/JobIndex.ts"
+import { shortTextMax } from "../v2/JobCommands.ts"
 import { type Change, type Changes, flatten, growthOf, most } from "./Growth.ts"
 
-/** The share of the limit that these keys may use beyond it. The first matching row counts. */
-const shares: ReadonlyArray<readonly [RegExp, number]> = [
-  [new RegExp(`^${allQueues}[^/]*/jobs/`), 0],
-  // Logs and progress leave room for results.
-  [new RegExp(`^${allQueues}[^/]*/(?:logs|running)/`), 1 / 8],
-  [new RegExp(`^${allQueues}|^${allFlows}[^/]*/[^/]*/results/`), 1 / 4]
-]
+const inQueue = (rest: string): RegExp => new RegExp(`^${allQueues}[^/]*/(?:${rest})`)
 
-const shareOf = ({ key }: Change): number => shares.find(([pattern]) => pattern.test(key))?.[1] ?? 0
+const [payloads, reports] = [inQueue("jobs/"), inQueue("logs/|running/")]
+const [delayed, waiting] = [inQueue("delayed/"), inQueue("waiting/|groups/waiting/")]
+
+/**
+ * Returns the share of a limit that a change may use beyond it. The shares grow with what a change
+ * does for the end of jobs, so that the first results of many flows don't keep all from finishing.
+ */
+const shareOf = ({ after, flow, key }: Change, { max, used }: Room): number => {
+  if (flow === undefined) {
+    return !key.startsWith(allQueues) || payloads.test(key)
+      ? 0
+      : reports.test(key)
+      ? 1 / 8
+      : 1 / 4
+  }
+  if (flow.isOldest && used + flow.missing * after <= max * (1 + 1 / 2)) return 1 / 2
+  return flow.missing === 1 ? 1 / 4 : 1 / 8
+}
+
+/** Returns true if the changes only let delayed jobs wait, whose keys get a little longer. */
+const isPromotion = (each: ReadonlyArray<Change>, growth: number): boolean =>
+  each.every((change) => growthOf(change) <= 0 || waiting.test(change.key))
+  && growth <= shortTextMax * each.filter((change) => growthOf(change) < 0 && delayed.test(change.key)).length
 
 /** Short results and errors can fill any reserve, so the keys of workers have their own room. */
 export const workerBytesMax = 256 << 10
@@ -30,8 +46,9 @@ export interface Room {
 export const fits = (changes: Changes, has: (key: ByteKey) => boolean, all: Room, workers: Room): boolean => {
   const growth = most(changes, (change) => has(change.key) ? growthOf(change) : 0)
   if (growth === 0 || all.used + growth <= all.max) return true
-  const growing = flatten(changes).filter((change) => growthOf(change) > 0 && has(change.key))
-  const share = growing.reduce((least, change) => Math.min(least, shareOf(change)), 1)
-  return all.used + growth <= all.max * (1 + share)
+  const each = flatten(changes).filter(({ key }) => has(key))
+  const growing = each.filter((change) => growthOf(change) > 0)
+  const share = growing.reduce((least, change) => Math.min(least, shareOf(change, all)), 1)
+  return all.used + growth <= all.max * (1 + share) || isPromotion(each, growth)
     || (growing.every(({ key }) => isWorkerKey(key)) && workers.used + growth <= workers.max)
 }

@@ -24,9 +24,11 @@ export interface News {
   readonly changed: Array<ByteKey>
   /** The keys of running jobs that their workers have not ended themselves. */
   readonly lost: Array<ByteKey>
+  /** The number of suspects that have stopped keeping others away. */
+  unmarked: number
 }
 
-const noNews = (): News => ({ served: [], offering: new Set(), changed: [], lost: [] })
+const noNews = (): News => ({ served: [], offering: new Set(), changed: [], lost: [], unmarked: 0 })
 
 /** The parts between the root and the id, in the keys of jobs that wait or are delayed. */
 const placePattern = /(?:waiting|delayed|blocked|groups\/waiting\/[^/]*)\/[^/]*\//y
@@ -64,7 +66,8 @@ export class JobIndex {
 
   takeNews(): News {
     const { news } = this
-    if (news.served.length + news.offering.size + news.changed.length + news.lost.length > 0) this.news = noNews()
+    const { changed, lost, offering, served, unmarked } = news
+    if (served.length + offering.size + changed.length + lost.length + unmarked > 0) this.news = noNews()
     return news
   }
 

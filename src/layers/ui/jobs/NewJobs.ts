@@ -17,6 +17,9 @@ const NewJob = Schema.Struct({
 /** `POST /ui/queues/add`, with `NewJob` of `Messages.ts` in the body. */
 export const add = Effect.gen(function*() {
   const { options: { groupLimit, ...options } = {}, payload, queue: name } = yield* body(NewJob, bodyBytesMax)
+  if ("children" in options) {
+    return yield* new BadRequest({ message: "this route adds no children; add flows in a program" })
+  }
   yield* Effect.try({
     try: (): unknown => JSON.parse(payload),
     catch: (error) => new BadRequest({ message: `the payload must be JSON, with text in quotes: ${String(error)}` })

@@ -24,7 +24,7 @@ const start = Effect.gen(function*() {
         ), { ttl: "3 seconds" })))
   yield* work("first", link)
   yield* Effect.addFinalizer(() => Effect.sync(() => link.restore()))
-  const begin = <E>(add: Effect.Effect<unknown, E>) => Effect.andThen(run(add), TestClock.adjust("1 second"))
+  const begin = <E, R>(add: Effect.Effect<unknown, E, R>) => Effect.andThen(run(add), TestClock.adjust("1 second"))
   const die = Effect.andThen(Effect.sync(() => link.cut()), TestClock.adjust("5 seconds"))
   return { begin, die, jobs, link, log, store, work }
 })
@@ -74,6 +74,14 @@ describe("the job of a dead worker", () => {
       }
     }))
 
+  it.effect("gets new attempts from retry", () =>
+    Effect.gen(function*() {
+      const { begin, die, jobs, log, work } = yield* start
+      yield* Effect.all([begin(jobs.add("a", { id: "a", attempts: 1, group: "g" })), die, begin(jobs.retry("a"))])
+      yield* begin(work("second", new Link()))
+      assert.deepStrictEqual(log, ["first begins a", "second begins a"])
+    }))
+
   it.effect.each(["remove", "drain", "delete", "remove its parent"])(
     "is removed by: %s",
     (how) =>
@@ -89,7 +97,7 @@ describe("the job of a dead worker", () => {
         )
         yield* die
         const remove = jobs.remove(how === "remove" ? "a" : "p")
-        yield* begin<unknown>(how === "drain" ? jobs.drain : how === "delete" ? jobs.delete() : remove)
+        yield* begin<unknown, never>(how === "drain" ? jobs.drain : how === "delete" ? jobs.delete() : remove)
         assert.strictEqual(events.at(-1), "removed a")
         assert.deepStrictEqual((yield* run(store.range("_titan/"))).items, [])
       })

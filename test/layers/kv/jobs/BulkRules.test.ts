@@ -1,8 +1,10 @@
 /** Commands that remove or retry many jobs. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import { keysOf } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
 import { codecs } from "../../../../src/layers/kv/v2/Messages.ts"
 import { unreadable } from "../../../../src/services/machine/Reply.ts"
 import { whileTimePasses as run } from "../../../../src/testing/TestCluster.ts"
@@ -13,7 +15,7 @@ const start = Effect.gen(function*() {
   const { cluster, store } = yield* startQueuesWith({ size: 1 })
   const link = new Link()
   const left = Effect.map(run(Stream.runCollect(store.scan("_titan/"))), (all) => all.map(({ key }) => key))
-  return { left, link, queue: yield* queueOver(cluster.client, link) }
+  return { cluster, left, link, store, queue: yield* queueOver(cluster.client, link) }
 })
 
 const mixed = (length: number) =>
@@ -53,6 +55,37 @@ describe("many jobs", () => {
       assert.deepStrictEqual(yield* left, [])
     }))
 
+  it.effect("are retried and deleted beside damaged records", () =>
+    Effect.gen(function*() {
+      const { left, queue, store } = yield* start
+      const [keys, deep] = [keysOf("jobs"), `${"[".repeat(50_000)}${"]".repeat(50_000)}`]
+      const damaged = ["{", "null", `{"terms":{"a":${deep}}}`, `{"elementBytes":${deep}}`]
+      for (const [i, text] of damaged.entries()) {
+        yield* run(store.put(keys.failedAt(0, `${i}`), text))
+        yield* run(store.put(keys.endOf(`r${i}`), `completed 1 [1,1,${text.replace("\"a\"", "\"keepMs\"")}]`))
+      }
+      yield* run(queue.add("good", { attempts: 1 }))
+      yield* run(Effect.timeoutOption(queue.work(Effect.fail), 500))
+      assert.strictEqual(yield* run(queue.retryFailed), 1)
+      yield* run(queue.delete())
+      assert.deepStrictEqual(yield* left, [])
+    }))
+
+  it.effect("that a new worker begins during a drain stay", () =>
+    Effect.gen(function*() {
+      const { cluster, queue } = yield* start
+      yield* run(queue.addMany(Array.from({ length: 600 }, () => ({ payload: "" }))))
+      const slow = {
+        ...cluster.client,
+        propose: (bytes: Uint8Array) => Effect.delay(cluster.client.propose(bytes), 200)
+      }
+      const draining = yield* inBackground((yield* queueOver(slow)).drain)
+      yield* TestClock.adjust(100)
+      yield* inBackground(queue.work(() => Effect.never, { concurrency: 5 }))
+      assert.strictEqual(yield* run(Fiber.join(draining)), 595)
+      assert.deepInclude(yield* run(queue.counts), { waiting: 0, running: 5 })
+    }))
+
   it.effect("that are added during a drain stay", () =>
     Effect.gen(function*() {
       const { queue } = yield* start
@@ -61,7 +94,7 @@ describe("many jobs", () => {
       yield* run(Effect.repeat(queue.counts, { until: ({ waiting }) => waiting < 800 }))
       yield* run(queue.addMany(mixed(20)))
       yield* TestClock.adjust("1 second")
-      assert.deepStrictEqual(draining.pollUnsafe(), Effect.runSyncExit(Effect.succeed(1000)))
+      assert.strictEqual(yield* Fiber.join(draining), 1000)
       assert.deepInclude(yield* run(queue.counts), { waiting: 16, delayed: 4 })
     }))
 })

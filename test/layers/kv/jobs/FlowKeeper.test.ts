@@ -55,6 +55,19 @@ describe("a parent", () => {
       assert.deepStrictEqual(left.map(({ payload }) => payload), ["root", "child"])
     }))
 
+  it.effect("passes its priority on to children without one, and they keep their own keep", () =>
+    Effect.gen(function*() {
+      const jobs = yield* (yield* start).queue()
+      const children = [{ payload: "a", id: "a", keep: 2000 }, { payload: "b", priority: 0 }]
+      yield* run(Effect.all([jobs.add("x"), jobs.add("P", { priority: 5, children })]))
+      const order: Array<string> = []
+      yield* inBackground(jobs.work((payload) => Effect.sleep(50 + order.push(payload))))
+      yield* TestClock.adjust("1 second")
+      assert.deepStrictEqual([order.join(""), (yield* run(jobs.counts)).completed], ["axbP", 1])
+      yield* TestClock.adjust("2 seconds")
+      assert.strictEqual((yield* run(jobs.counts)).completed, 0)
+    }))
+
   it.effect("begins before the children of later flows", () =>
     Effect.gen(function*() {
       const jobs = yield* (yield* start).queue()

@@ -52,6 +52,19 @@ describe("a job of a group", () => {
       assert.strictEqual(seen.order.join(""), "axL")
     }))
 
+  it.effect("finds a turn behind many running jobs", () =>
+    Effect.gen(function*() {
+      const [{ perform, queue, seen }, length] = [yield* start, 80]
+      const jobs = yield* queue({ groupLimit: length + 1 })
+      yield* run(jobs.addMany(Array.from({ length }, (_, i) => ({ payload: "", id: `${i}`, group: "g" }))))
+      yield* inBackground(jobs.work(() => Effect.never, { concurrency: length }))
+      yield* TestClock.adjust(500)
+      yield* run(Effect.all([jobs.add("z", { id: "z", group: "g" }), jobs.addMany(inGroup("g", "U", 5))]))
+      yield* inBackground(jobs.work(perform))
+      yield* TestClock.adjust("1 second")
+      assert.strictEqual(seen.order.join(""), "Uz")
+    }))
+
   it.effect("waits for a running one, however urgent it is", () =>
     Effect.gen(function*() {
       const { perform, queue, seen } = yield* start
@@ -77,6 +90,34 @@ describe("the groupLimit of a worker", () => {
         assert.deepStrictEqual([seen.order.join(""), seen.most], ["abcdefghij", wanted])
       })
   )
+
+  it.effect.each([3, 100])(
+    "keeps the order of jobs that were added one by one with the limit %i",
+    (groupLimit) =>
+      Effect.gen(function*() {
+        const { queue, seen } = yield* start
+        const [jobs, names] = [yield* queue({ groupLimit }), Array.from({ length: groupLimit + 3 }, (_, i) => `${i}`)]
+        yield* run(jobs.addMany(names.slice(0, -4).map((payload) => ({ payload, group: "g" }))))
+        for (const name of names.slice(-4)) yield* run(jobs.add(name, { group: "g" }))
+        yield* inBackground(
+          jobs.work((name) => Effect.succeed(seen.order.push(name)), { groupLimit: 1, concurrency: 5 })
+        )
+        yield* TestClock.adjust("2 seconds")
+        assert.deepStrictEqual(seen.order, names)
+      })
+  )
+
+  it.effect("leaves no further turns to a later worker without one", () =>
+    Effect.gen(function*() {
+      const { perform, queue, seen } = yield* start
+      const jobs = yield* queue()
+      yield* run(Effect.andThen(jobs.pause, jobs.addMany(inGroup("g", "abcde"))))
+      const old = yield* inBackground(jobs.work(perform, { groupLimit: 10 }))
+      yield* Effect.all([TestClock.adjust(500), run(Fiber.interrupt(old)), run(jobs.resume)])
+      yield* inBackground(jobs.work(perform, { concurrency: 10 }))
+      yield* TestClock.adjust("1 second")
+      assert.deepStrictEqual([seen.order.join(""), seen.most], ["abcde", 1])
+    }))
 
   it.effect("is the lowest of all workers, and ends with its worker", () =>
     Effect.gen(function*() {

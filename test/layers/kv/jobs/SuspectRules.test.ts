@@ -38,7 +38,7 @@ const start = Effect.fnUntraced(function*(...names: ReadonlyArray<string>) {
   })
   const failed = (jobs: JobQueue.JobQueue<string, unknown>) =>
     Effect.map(run(Stream.runCollect(jobs.jobs("failed"))), (all) => all.map(({ payload }) => payload))
-  return { crash, failed, launch, queue, seen, store }
+  return { cluster, crash, failed, launch, queue, seen, store }
 })
 
 const jobs = (count: number, payload: string) => Array.from({ length: count }, () => ({ payload }))
@@ -73,6 +73,20 @@ describe("the jobs of a killed worker", () => {
       yield* run((yield* queue()).addMany(jobs(10, "60000")))
       yield* Effect.all([launch, TestClock.adjust("1 second"), crash, TestClock.adjust("4 seconds")])
       assert.strictEqual(seen.running, 10)
+    }))
+
+  it.effect("keep each other away for only five minutes, because one may wait for another", () =>
+    Effect.gen(function*() {
+      const { cluster, crash, launch, queue, seen } = yield* start("jobs")
+      yield* run((yield* queue({ attempts: 2 })).addMany(jobs(3, "3600000")))
+      yield* Effect.all([launch, TestClock.adjust("1 second"), crash, TestClock.adjust("4 seconds")])
+      const running = []
+      for (const aheadMs of [280_000, 20_000]) {
+        for (const server of cluster.processes.values()) server.setWallClock(aheadMs)
+        yield* TestClock.adjust("2 seconds")
+        running.push(seen.running > 1)
+      }
+      assert.deepStrictEqual(running, [false, true])
     }))
 
   it.effect("run one at a time after a second crash, while other jobs pass them", () =>

@@ -38,7 +38,7 @@ const start = Effect.fnUntraced(function*(name: keyof typeof limits) {
   const logger = Logger.layer([Logger.make(({ message }) => void warnings.push(String(message)))])
   const work = (queue: typeof jobs, ...[perform, options]: Parameters<typeof jobs.work<unknown, never>>) =>
     inBackground(Effect.provide(queue.work(perform, options), logger))
-  return { fill, jobs, parts: yield* queue<string>({ name: "parts" }), store, used, warnings, work }
+  return { fill, jobs, parts: yield* queue<string>({ name: "parts" }), queue, store, used, warnings, work }
 })
 
 describe.each(["a full quota", "a full store"] as const)("in %s", (name) => {
@@ -80,6 +80,30 @@ describe.each(["a full quota", "a full store"] as const)("in %s", (name) => {
       assert.isTrue((yield* run(jobs.add("more"))).isNew)
     }))
 
+  it.effect("the oldest flow finishes with results of a third of the limit", () =>
+    Effect.gen(function*() {
+      const { fill, jobs, work } = yield* start(name)
+      yield* fill("x".repeat(8000), { children: ["a", "b", "c"].map((payload) => ({ payload })) })
+      yield* work(jobs, () => Effect.succeed("r".repeat(bytesMax / 10)), { concurrency: 8 })
+      yield* TestClock.adjust("20 seconds")
+      assert.deepInclude(yield* run(jobs.counts), { waiting: 0, running: 0, failed: 0 })
+    }))
+
+  it.effect("a program repeats its calls, and promotes a job after failures have filled all reserves", () =>
+    Effect.gen(function*() {
+      const { fill, jobs, work } = yield* start(name)
+      const later = { id: "later", delay: "1 hour", group: "g" } as const
+      const flow = { id: "flow", children: [{ payload: "", delay: "1 hour" as const }] }
+      yield* run(Effect.all([jobs.add("", later), jobs.add("", flow)]))
+      yield* fill("", { attempts: 1 })
+      const worker = yield* work(jobs, () => Effect.fail("e".repeat(1000)), { concurrency: 20 })
+      yield* Effect.andThen(TestClock.adjust("5 seconds"), run(Fiber.interrupt(worker)))
+      const again = [jobs.add("", later), jobs.add("", flow), jobs.addMany([{ payload: "", ...later }])] as const
+      assert.deepStrictEqual((yield* run(Effect.all(again))).flat().map(({ isNew }) => isNew), [false, false, false])
+      yield* run(jobs.retry("later"))
+      assert.deepInclude(Option.getOrThrow(yield* run(jobs.get("later"))), { state: "waiting" })
+    }))
+
   it.effect("other writes get none of the reserves", () =>
     Effect.gen(function*() {
       const { fill, jobs, store } = yield* start(name)
@@ -105,7 +129,7 @@ describe("the results of children", () => {
       yield* work(parts, (payload) => Effect.succeed(payload === "large" ? "r".repeat(10_000) : payload))
       yield* TestClock.adjust("5 seconds")
       assert.isAbove(yield* used, bytesMax)
-      assert.isAtMost(yield* used, 1.25 * bytesMax)
+      assert.isAtMost(yield* used, 1.125 * bytesMax)
       assert.strictEqual(yield* run(parts.run("small")), "small")
       assert.deepStrictEqual(warnings, [
         "in queue \"parts\", results of finished jobs wait in this worker, because the quota of queue:jobs is full; remove jobs, or raise --quota"
@@ -115,16 +139,40 @@ describe("the results of children", () => {
       assert.deepInclude(yield* run(parts.counts), { running: 0, waiting: 0 })
     }))
 
+  it.effect("of many flows leave room for those that finish one", () =>
+    Effect.gen(function*() {
+      const { jobs, parts, queue, work } = yield* start("a full quota")
+      const children = ["parts", "slow", "slow"].map((queue) => ({ payload: "", queue }))
+      for (let i = 0; i < 30; i++) yield* run(jobs.add("root", { children }))
+      const result = Effect.succeed("r".repeat(4000))
+      yield* Effect.all([
+        work(parts, () => result),
+        work(jobs, () => Effect.succeed("")),
+        TestClock.adjust("2 seconds")
+      ])
+      yield* work(yield* queue<string>({ name: "slow" }), () => result, { concurrency: 8 })
+      yield* TestClock.adjust("20 seconds")
+      assert.deepInclude(yield* run(jobs.counts), { waiting: 0, running: 0, failed: 0 })
+    }))
+
   it.effect("wait in a worker up to a limit, and cost no attempt when it stops", () =>
     Effect.gen(function*() {
       const { jobs, parts, work } = yield* start("a full quota")
       yield* run(jobs.add("root", { children }))
-      const worker = yield* work(parts, () => Effect.delay(Effect.succeed("r".repeat(200_000)), 30))
+      const worker = yield* work(parts, () => Effect.succeed("r".repeat(100_000)))
       yield* TestClock.adjust("5 seconds")
       assert.deepInclude(yield* run(parts.counts), { running: 65, waiting: 35 })
       yield* run(Fiber.interrupt(worker))
       const waiting = yield* run(Stream.runCollect(parts.jobs("waiting")))
       assert.deepStrictEqual(waiting.map(({ attempts }) => attempts), children.map(() => 0))
+    }))
+
+  it.effect("that can never fit let their job fail", () =>
+    Effect.gen(function*() {
+      const { jobs, parts, work } = yield* start("a full quota")
+      yield* work(parts, () => Effect.succeed("r".repeat(2 * bytesMax)))
+      const { message } = yield* run(Effect.flip(jobs.run("root", { children: children.slice(0, 1) })))
+      assert.include(message, "the work is done, but its result is too large")
     }))
 
   it.effect("count towards the parent's quota if a transaction stores them", () =>

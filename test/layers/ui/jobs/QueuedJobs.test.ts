@@ -280,6 +280,7 @@ describe("POST /ui/queues", () => {
         ["1", { delay: "soon" }, "delay must be"],
         ["1", { priority: "high" }, "priority must be"],
         ["1", { groupLimit: 0 }, "groupLimit must be"],
+        ["1", { children: [{ payload: "text" }] }, "adds no children"],
         ["1", { jobId: "a" }, "jobId"]
       ] as const
       for (const [payload, options, message] of mistakes) {
