@@ -84,7 +84,7 @@ const replaceCall = (name: "open" | "write" | "rename" | "unlink" | "fdatasync" 
  * `isSpared` returns true still work.
  */
 export const failing = (
-  name: "write" | "fdatasync" | "rename" | "unlink",
+  name: "write" | "fdatasync" | "fsync" | "rename" | "unlink",
   code: string,
   isSpared: (...args: ReadonlyArray<unknown>) => boolean = () => false
 ) =>

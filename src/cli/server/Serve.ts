@@ -136,7 +136,7 @@ export const serve = Effect.fnUntraced(function*(flags: Flags) {
     if (found === undefined) return
     yield* reportWaiting(cluster, found)
     // The file has the name of the cluster that this server was about to create.
-    yield* Effect.ignore(ClusterName.remove(composition.directory))
+    yield* ClusterName.ifPossible(ClusterName.remove(composition.directory))
     yield* run({ ...composition, clusterId: found.clusterId }, true)
   })
   yield* served.pipe(

@@ -81,6 +81,7 @@ export const run = Effect.fnUntraced(
       return yield* failure(unavailable, "Unavailable", `${path} was not written: the copy is incomplete; try again`)
     }
     if (!(yield* io(path, () => install(temporary, path, mayOverwrite)))) return yield* exists(path)
+    yield* io(path, () => BackupTarget.syncName(path))
     return {
       json: { database: name, file: path, revision: head.revision, sizeBytes: size },
       text: `saved database ${name} at revision ${head.revision} in ${path}: ${byteSize(size)}`

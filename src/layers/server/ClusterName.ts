@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { Buffer } from "node:buffer"
 import type { StorageError } from "../../services/Storage.ts"
+import * as File from "../storage/wal/File.ts"
 import * as WholeFile from "../storage/wal/WholeFile.ts"
 
 const fileName = "cluster"
@@ -37,6 +38,18 @@ export const write = Effect.fnUntraced(
     yield* WholeFile.write(directory, fileName, Buffer.from(encode({ version: 1, name })))
   }
 )
+
+/**
+ * Ignores a failed change of the file, which only guards against mistakes. A failed sync of the
+ * directory stays an error, because the log is there too.
+ */
+export const ifPossible = (change: Effect.Effect<void, StorageError>): Effect.Effect<void, StorageError> =>
+  Effect.catchIf(
+    change,
+    (error) => !File.isFailedDirectorySync(error),
+    ({ message }) =>
+      Effect.annotateLogs(Effect.logWarning("goes on without storing the name of its cluster"), { problem: message })
+  )
 
 /** Deletes the file and returns once that is durable. */
 export const remove = (directory: string): Effect.Effect<void, StorageError> => WholeFile.remove(directory, fileName)

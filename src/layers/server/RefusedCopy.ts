@@ -15,9 +15,12 @@ import { ServerError } from "./ServerError.ts"
 /** Only its presence counts. Its text is for the operator. */
 const fileName = "refused"
 
-/** Marks the directory if it is a copy. A failure is ignored, because the server stops anyway. */
+/** Marks the directory if it is a copy. A failure is only logged: the server stops anyway. */
 export const mark = (directory: string, { isCopy, message }: DiskRefused): Effect.Effect<void> =>
-  isCopy === true ? Effect.ignore(WholeFile.write(directory, fileName, Buffer.from(`${message}\n`))) : Effect.void
+  isCopy === true
+    ? Effect.catch(WholeFile.write(directory, fileName, Buffer.from(`${message}\n`)), (error) =>
+      Effect.logError(error.message))
+    : Effect.void
 
 /** Fails if the directory has the mark. */
 export const check = (directory: string, id: NodeId): Effect.Effect<void, ServerError> =>

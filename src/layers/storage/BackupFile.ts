@@ -109,11 +109,6 @@ const isOurs = async ({ file, path }: PartialFile): Promise<boolean> => {
   return there?.ino === (await file.stat()).ino
 }
 
-/** Backups often go to shares such as SMB, and some of them can't sync a directory. */
-const ignoreUnsupported = (error: NodeJS.ErrnoException): void => {
-  if (error.code !== "EINVAL" && error.code !== "ENOTSUP") throw error
-}
-
 const publish = (growing: PartialFile, path: string): Effect.Effect<void, StorageError> =>
   Effect.uninterruptible(Effect.gen(function*() {
     yield* attempt("sync", growing.path, () => growing.file.sync())
@@ -126,10 +121,7 @@ const publish = (growing: PartialFile, path: string): Effect.Effect<void, Storag
     }
     yield* attempt("rename to", path, () => rename(growing.path, path))
     growing.isNamed = true
-    yield* attempt("sync the directory of", path, async () => {
-      const directory = await openFile(Path.dirname(path), "r")
-      await directory.sync().catch(ignoreUnsupported).finally(() => directory.close())
-    })
+    yield* attempt("sync the directory of", path, () => BackupTarget.syncName(path))
   }))
 
 type Whole = Extract<SnapshotFormat.Checked, { readonly _tag: "Whole" }>

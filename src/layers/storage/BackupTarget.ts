@@ -40,6 +40,17 @@ export const fileAt = async (path: string): Promise<string> => {
   return target === undefined ? path : fileAt(Path.resolve(Path.dirname(path), target))
 }
 
+const ignoreUnsupported = (error: NodeJS.ErrnoException): void => {
+  if (error.code !== "EINVAL" && error.code !== "ENOTSUP") throw error
+}
+
+/** Makes the name of a file durable, unless the system can't sync a directory, as on SMB. */
+export const syncName = async (path: string): Promise<void> => {
+  if (process.platform === "win32") return
+  const directory = await open(Path.dirname(path), "r")
+  await directory.sync().catch(ignoreUnsupported).finally(() => directory.close())
+}
+
 export interface Sink {
   readonly write: (piece: Uint8Array) => Promise<void>
   readonly close: () => Promise<void>

@@ -227,9 +227,7 @@ export const restore = Effect.fnUntraced(function*(backup: Backup, options: Opti
     for (const name of names.filter(isNext)) yield* File.rename(Path.join(staging, name), Path.join(directory, name))
     yield* File.syncDirectory(directory)
   }
-  // If the parent directory can't be read, this server did not create DIR, and need not sync its
-  // name.
-  yield* Effect.ignore(File.syncDirectory(Path.dirname(directory)))
+  yield* File.syncOwnName(directory)
   for (const name of yield* File.list(staging)) yield* File.unlink(Path.join(staging, name))
   yield* File.removeDirectory(staging)
   return { ...held, directory }

@@ -177,7 +177,7 @@ const publish = Effect.fnUntraced(function*(
   }
   const path = snapshotPath(state, snapshot.last, "snapshot")
   yield* whileFull(File.rename(from, path))
-  yield* whileFull(File.syncDirectory(directory))
+  yield* File.syncDirectory(directory)
   state.latest = snapshot
   const old = state.names.filter((name) => isOlder(name, snapshot.last))
   state.names = [...new Set([...state.names.filter((name) => !old.includes(name)), Path.basename(path)])]
@@ -296,12 +296,13 @@ const receive = (state: State): Snapshots["receive"] =>
       if (isFinished) return yield* finished
       isFinished = true
       const problem = SnapshotFormat.mismatch(checker.end(), snapshot, state.identity.clusterId)
-      file.isThere = false
       if (problem !== undefined) {
+        file.isThere = false
         yield* remove(file.path)
         return problem
       }
       yield* File.sync(file.fd, file.path)
+      file.isThere = false
       yield* keepReceived(state, file.path, snapshot)
       return undefined
     })

@@ -135,9 +135,7 @@ const openDirectory = Effect.fnUntraced(function*(directory: string, wanted: Wan
   if (found.segments.length === 0) {
     if ((yield* File.list(directory)).includes(Segment.restoringName)) return yield* interruptedRestore(directory)
     yield* DisksFile.read(directory, undefined)
-    // An earlier start may have crashed between creating the directory and syncing its parent. If
-    // the parent can't be read, this server did not create the directory.
-    yield* Effect.ignore(File.syncDirectory(Path.dirname(directory)))
+    yield* File.syncOwnName(directory)
     for (const path of found.blanks) yield* File.unlink(path)
     const blank = yield* Segment.makeBlank(directory, 0, segmentBytes)
     const identity: Identity = { ...wanted, diskId: randomBytes(16).toString("hex") }
@@ -308,6 +306,10 @@ const makeWritingThen = (writing: Semaphore.Semaphore) => {
   return writingThen
 }
 
+/** Writes a small file beside the log. A failed sync of their directory also ends the log. */
+const besideLog = (opened: Opened | undefined, write: Effect.Effect<void, StorageError>) =>
+  Effect.uninterruptible(Effect.catchIf(write, File.isFailedDirectorySync, opened?.writer.fail ?? Effect.fail))
+
 const optionNames: KnownOptions.Names<Options> = {
   directory: true,
   clusterId: true,
@@ -355,10 +357,10 @@ const make = Effect.fnUntraced(function*(options: Options) {
   return Storage.of({
     identity,
     knownDisks,
-    rememberDisks: (known) => Effect.uninterruptible(DisksFile.write(directory, identity, known)),
+    rememberDisks: (known) => besideLog(opened, DisksFile.write(directory, identity, known)),
     machineNotes: {
       read: MachineFile.read(directory, identity),
-      write: (notes) => Effect.uninterruptible(MachineFile.write(directory, identity, notes))
+      write: (notes) => besideLog(opened, MachineFile.write(directory, identity, notes))
     },
     recover: (initial) => writing.withPermit(Effect.uninterruptible(recoverOnce(initial))),
     begin: (configuration) =>

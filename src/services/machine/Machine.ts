@@ -203,6 +203,8 @@ export class StateMachine extends Context.Service<StateMachine, {
   readonly reopen?: (isInLog: (entry: EntryId) => boolean) => Effect.Effect<LogIndex>
   /** Runs after a snapshot has failed, whose stream may never have begun. */
   readonly onSnapshotFailed?: Effect.Effect<void>
+  /** Dies with a `StorageError` once the machine can't trust its files. The node then stops. */
+  readonly halted?: Effect.Effect<never>
   /**
    * Returns the time that the present work may take before it counts as stalled, which costs a
    * leader its leadership. The default is two election timeouts.

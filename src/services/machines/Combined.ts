@@ -239,13 +239,14 @@ const router = (store: Machine, parts: Parts) =>
 }
 
 /** Returns the members for machines with files of their own. */
-const filesOf = (all: ReadonlyArray<Machine>): Pick<Machine, "reopen" | "onSnapshotFailed"> => ({
+const filesOf = (all: ReadonlyArray<Machine>): Pick<Machine, "reopen" | "onSnapshotFailed" | "halted"> => ({
   reopen: (isInLog) =>
     Effect.map(
       Effect.all(all.flatMap(({ reopen }) => reopen === undefined ? [] : [reopen(isInLog)])),
       (indices) => Math.max(0, ...indices)
     ),
-  onSnapshotFailed: Effect.all(all.flatMap(({ onSnapshotFailed }) => onSnapshotFailed ?? []), { discard: true })
+  onSnapshotFailed: Effect.all(all.flatMap(({ onSnapshotFailed }) => onSnapshotFailed ?? []), { discard: true }),
+  halted: Effect.raceAllFirst([Effect.never, ...all.flatMap(({ halted }) => halted ?? [])])
 })
 
 /** Applies the quotas of the store also to its commands within those of other machines. */

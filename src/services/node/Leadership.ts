@@ -6,6 +6,8 @@ import * as Effect from "effect/Effect"
 import type { Term } from "../../domain/Entry.ts"
 import { isLeader, type NodeState } from "../../domain/NodeState.ts"
 import type { Leader, StateMachine } from "../machine/Machine.ts"
+import { refusing } from "../machine/StartupCheck.ts"
+import type { StorageError } from "../Storage.ts"
 
 /**
  * Returns whether this server leads and has applied everything that earlier leaders committed (rule
@@ -84,14 +86,14 @@ export const restarting = (work: () => Effect.Effect<never>): Effect.Effect<neve
 /**
  * Runs the work that a state machine does as leader. A defect in it does not stop the node, because
  * the next leader would probably stop for the same reason, and then the next one. Instead, the work
- * starts again.
+ * starts again. Only the machine's `halted` ends this loop.
  */
 export const runMachineWork = (
-  { whileLeading }: StateMachine["Service"],
+  { halted, whileLeading }: StateMachine["Service"],
   leadership: Leadership,
   leader: Leader
-): Effect.Effect<never> => {
-  if (whileLeading === undefined) return Effect.never
-  const work = restarting(() => whileLeading(leader))
-  return leadership.whileLeading(() => work)
+): Effect.Effect<never, StorageError> => {
+  const work = whileLeading && restarting(() => whileLeading(leader))
+  const leading = work === undefined ? Effect.never : leadership.whileLeading(() => work)
+  return halted === undefined ? leading : Effect.raceFirst(refusing(halted), leading)
 }

@@ -15,6 +15,7 @@ export interface Trouble {
   /** True if trying again won't help. */
   readonly isFatal: boolean
   readonly isDamaged?: boolean
+  readonly isFailedSync?: boolean
   readonly isTimeout?: boolean
   /** The call has not begun, and its caller should send it again. */
   readonly isPassedOver?: boolean
@@ -39,6 +40,7 @@ export const perform = (target: () => object, { method, values }: Call): Answer 
   } catch (error) {
     const { errcode = 0, message = String(error), name } = Object(error)
     if (name === "Busy") return passedOver
+    if (name === "FailedSync") return { trouble: { message, isFatal: true, isFailedSync: true } }
     if (!damaged.has(errcode & 0xff)) return { trouble: { message, isFatal: name === "Fatal" } }
     const advice = "Delete the file and start the server again, which rebuilds it"
     return { trouble: { message: `${message}. ${advice}`, isFatal: true, isDamaged: true } }

@@ -30,6 +30,9 @@ const inconsistent =
 /** SQLite has this code for a full disk, but also for a table without a further rowid. */
 export const fullCode = 13
 
+/** SQLite's extended codes for a failed sync of a file, and of a directory. */
+export const syncCodes: ReadonlySet<number> = new Set([1034, 1290])
+
 /** Returns SQLite's extended result code, or 0 for another error. */
 export const codeOf = (error: unknown): number => Number(Reflect.get(Object(error), "errcode") ?? 0)
 

@@ -1,5 +1,5 @@
 /** The only connection that changes a database. It applies commands, and rehearses statements. */
-import { statfsSync, statSync } from "node:fs"
+import { rmSync, statfsSync, statSync } from "node:fs"
 import type { Committed } from "../../../services/StateMachine.ts"
 import { resultBytesMax } from "../model/Limits.ts"
 import {
@@ -15,7 +15,7 @@ import { lacksRoom, slackBytes } from "../model/Size.ts"
 import { Connection } from "./Connection.ts"
 import type { Cost } from "./Cost.ts"
 import { type Executed, Execution } from "./Execution.ts"
-import { codeOf, fullCode } from "./Failures.ts"
+import { codeOf, fullCode, syncCodes } from "./Failures.ts"
 import { Functions } from "./Functions.ts"
 import { ownPrefix } from "./Guard.ts"
 import { History } from "./History.ts"
@@ -43,6 +43,12 @@ export class Fatal extends Error {
   override readonly name = "Fatal"
 }
 
+class FailedSync extends Error {
+  override readonly name = "FailedSync"
+  override readonly message =
+    "a sync has failed with an I/O error, so the contents of the file are unknown. Check the disk, and start the server again, which rebuilds the file"
+}
+
 /** The caller should send its call again. */
 class Busy extends Error {
   override readonly name = "Busy"
@@ -58,7 +64,7 @@ const full = replies.encode({ _tag: "Failed", reason: "Full", code: 0, message: 
 /** One transaction of SQLite ends after so many commands, or bytes of results. */
 const [groupCommandsMax, groupBytesMax] = [256, resultBytesMax]
 
-/** SQLite copies its write-ahead log into the main file when the log has so many pages. */
+/** The write-ahead log is copied into the main file when it has so many pages. */
 const checkpointPages = 4000
 
 /** The journal is trimmed once in so many transactions. */
@@ -98,20 +104,22 @@ export class Writer {
   #mayChangeSchema = false
   /** See `Execution.uncompiled`. */
   #uncompiled: string | undefined
+  #isFrozen: boolean
+  #hasFailedSync = false
 
   constructor({ isFrozen, path }: { readonly path: string; readonly isFrozen: boolean }) {
     this.#path = path
     this.#connection = new Connection(path, true)
     this.#functions = new Functions(this.#connection.database)
     // After a power loss, the file lacks the last commands at worst, and the log has them.
-    this.#connection.database.exec(
-      `pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = ${
-        32 << 20
-      }; pragma cache_size = -32768`
-    )
-    this.#setCheckpoints(!isFrozen)
-    this.#journal = new Journal(this.#connection)
-    this.#history = new History(this.#connection)
+    // SQLite ignores the errors of its automatic checkpoints, so `#checkpointIfDue` replaces them.
+    const settings = `pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = ${
+      32 << 20
+    }; pragma cache_size = -32768; pragma wal_autocheckpoint = 0`
+    this.#syncing(() => this.#connection.database.exec(settings))
+    this.#isFrozen = isFrozen
+    this.#journal = this.#syncing(() => new Journal(this.#connection))
+    this.#history = this.#syncing(() => new History(this.#connection))
     this.#recorder = new Recorder(this.#connection)
     Execution.prepare(this.#connection)
     this.#head = this.#journal.head()
@@ -125,8 +133,26 @@ export class Writer {
     return Number(this.#connection.own(`pragma ${name}`).get()?.[name])
   }
 
-  #setCheckpoints(isOn: boolean): void {
-    this.#connection.database.exec(`pragma wal_autocheckpoint = ${isOn ? checkpointPages : 0}`)
+  /**
+   * Deletes the file if `error` is a failed sync. The system may have dropped pages that it still
+   * shows, and the next sync would succeed without them, also after a restart of the server.
+   */
+  #checkSync(error: unknown): void {
+    if (!syncCodes.has(codeOf(error))) return
+    this.#hasFailedSync = true
+    orUndefined(() => rmSync(this.#path))
+    throw new FailedSync()
+  }
+
+  /** Runs a call that may sync, unless a sync has failed. */
+  #syncing<A>(call: () => A): A {
+    if (this.#hasFailedSync) throw new FailedSync()
+    try {
+      return call()
+    } catch (error) {
+      this.#checkSync(error)
+      throw error
+    }
   }
 
   /** SQLite compiles a pragma for each use, which takes as long as a short statement. */
@@ -165,24 +191,36 @@ export class Writer {
 
   /**
    * Leaves the main file unchanged until `thaw`, and lets its write-ahead log only grow. Returns
-   * how many bytes of both hold the present state.
+   * how many bytes of both hold the present state, which must have `revision`.
    */
-  freeze(): readonly [number, number] {
-    this.#setCheckpoints(false)
-    const { checkpointed, log } = this.#connection.own("pragma wal_checkpoint(passive)").get() ?? {}
-    if (Number(log) < 0) throw new Error("another program is using the file")
+  freeze(revision: number): readonly [number, number] {
+    if (this.#head.revision < revision) throw foreign()
+    this.#isFrozen = true
+    const { checkpointed, log } = this.checkpoint()
+    if (log < 0) throw new Error("another program is using the file")
     // A long read has kept the checkpoint from copying everything.
-    const logBytes = log === checkpointed ? 0 : 32 + Number(log) * (24 + this.#pragma("page_size"))
+    const logBytes = log === checkpointed ? 0 : 32 + log * (24 + this.#pragma("page_size"))
     return [statSync(this.#path).size, logBytes]
   }
 
   thaw(): void {
-    this.#setCheckpoints(true)
+    this.#isFrozen = false
   }
 
   /** Copies the write-ahead log into the main file, as far as reads allow. */
-  checkpoint(): void {
-    this.#connection.own("pragma wal_checkpoint(passive)").get()
+  checkpoint(): { readonly log: number; readonly checkpointed: number } {
+    return this.#syncing(() => this.#connection.own("pragma wal_checkpoint(passive)").get() as never)
+  }
+
+  #checkpointIfDue(): void {
+    try {
+      if (Number(this.#connection.own("pragma wal_checkpoint(noop)").get()?.["log"]) >= checkpointPages) {
+        this.checkpoint()
+      }
+    } catch (error) {
+      // After other errors, such as a full disk, the next checkpoint writes the same pages again.
+      if (error instanceof FailedSync) throw error
+    }
   }
 
   #begin(isMigration: boolean): void {
@@ -214,6 +252,7 @@ export class Writer {
    * again in memory: if a statement has the same error there, it has it on every server.
    */
   #suspectStatement(error: unknown): void {
+    this.#checkSync(error)
     if (codeOf(error) !== fullCode) throw error
     const { bavail, bsize } = statfsSync(this.#path)
     if (bavail * bsize < roomBytesMin) throw error
@@ -221,6 +260,7 @@ export class Writer {
   }
 
   rehearse(work: Work, bytesMax = Infinity): Uint8Array {
+    if (this.#hasFailedSync) throw new FailedSync()
     // The end of a rehearsal would take back the commands that are waiting for the store.
     if (this.#connection.database.isTransaction) throw new Busy("commands are being applied")
     try {
@@ -356,6 +396,7 @@ export class Writer {
     while (results.length < commands.length) {
       const next = commands.slice(results.length, results.length + groupCommandsMax)
       for (const { reply } of yield* this.#groupOrFull(next, failed, trimTo)) results.push(reply)
+      if (!this.#isFrozen) this.#checkpointIfDue()
     }
     return results
   }
@@ -372,13 +413,14 @@ export class Writer {
    */
   apply(commands: ReadonlyArray<Committed>, after: number, trimTo: number): Progress {
     this.#applying?.return([])
-    this.#applying = this.#all(commands, after, trimTo)
-    return this.#progress(this.#applying.next())
+    const applying = this.#applying = this.#all(commands, after, trimTo)
+    return this.#progress(this.#syncing(() => applying.next()))
   }
 
   resume(reply: StoreReply): Progress {
-    if (this.#applying === undefined) throw new Error("no command waits for the store")
-    return this.#progress(this.#applying.next(reply))
+    const applying = this.#applying
+    if (applying === undefined) throw new Error("no command waits for the store")
+    return this.#progress(this.#syncing(() => applying.next(reply)))
   }
 
   /** Leaves the files as the end of a process does, because a snapshot may be reading them. */

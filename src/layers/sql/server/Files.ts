@@ -21,7 +21,9 @@ const pieceBytes = 256 << 10
 /** One long sync at the end of a restore would delay the syncs of the log. */
 const unsyncedBytesMax = 16 << 20
 
-export class FileError extends Data.TaggedError("FileError")<{ readonly message: string }> {}
+export class FileError extends Data.TaggedError("FileError")<{ readonly message: string; readonly isFatal: boolean }> {}
+
+const afterFailedSync = "Check the disk, and start the server again, which rebuilds the file"
 
 type Operation = "open" | "close" | "read" | "write" | "fsync" | "rename" | "rm"
 
@@ -44,7 +46,7 @@ const decodeHeader = (header: Buffer): Header => {
   return { index: header.readDoubleBE(1), term: header.readDoubleBE(9), mainBytes: header.readDoubleBE(17) }
 }
 
-/** Runs a file operation until it succeeds. */
+/** Runs a file operation until it succeeds, or its error is fatal. */
 export type Persist = <A>(operation: Effect.Effect<A, FileError>) => Effect.Effect<A>
 
 export class Files {
@@ -60,7 +62,10 @@ export class Files {
   }
 
   #call(name: Operation, ...values: ReadonlyArray<unknown>): Effect.Effect<number, FileError> {
-    const failed = (error: unknown): FileError => new FileError({ message: String(error) })
+    // A second sync can succeed without the pages that the first one has lost.
+    const isFatal = name === "fsync"
+    const failed = (error: unknown): FileError =>
+      new FileError({ message: isFatal ? `${error}. ${afterFailedSync}` : String(error), isFatal })
     if (this.#isBlocking) return Effect.try({ try: () => Reflect.apply(Fs[`${name}Sync`], Fs, values), catch: failed })
     // A descriptor must not be closed during an operation.
     return Effect.uninterruptible(Effect.callback((resume) => {
@@ -142,7 +147,8 @@ export class Files {
       )
     }
     const install = (file: number, from: string, to: string) =>
-      this.#persist(Effect.andThen(this.#call("fsync", file), this.#call("rename", from, to))).pipe(
+      this.#persist(this.#call("fsync", file)).pipe(
+        Effect.andThen(this.#persist(this.#call("rename", from, to))),
         Effect.andThen(this.#syncDirectory())
       )
     return {

@@ -209,3 +209,15 @@ export const inProcess: MakeHost = (opening) => {
     stop: Effect.asVoid(Effect.promise(() => running.end(closed)))
   }
 }
+
+/** Reports a failed sync, and fails all later calls, because they might start on an empty file. */
+export const untilFailedSync = <R extends Role>(host: Host<R>, onFailure: (error: HostError) => void): Host<R> => {
+  let failure: HostError | undefined
+  const note = (error: HostError): Effect.Effect<void> =>
+    Effect.sync(() => error.isFailedSync === true ? onFailure(failure = error) : undefined)
+  return {
+    ...host,
+    call: (method, values, timed) =>
+      Effect.suspend(() => failure ?? Effect.tapError(host.call(method, values, timed), note))
+  }
+}

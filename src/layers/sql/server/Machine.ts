@@ -146,6 +146,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
     restore: (content) => replica.restore(content),
     reopen: (isInLog) => replica.reopen(isInLog),
     onSnapshotFailed: replica.endSnapshot,
+    halted: replica.halted,
     isFullFor: usage.isFullFor,
     limits: usage.limits,
     status: () => {

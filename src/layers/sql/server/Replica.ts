@@ -2,6 +2,7 @@
  * One server's copy of a database. The log and the snapshots are the truth: the file only saves
  * the time to rebuild it from them.
  */
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Latch from "effect/Latch"
@@ -20,7 +21,7 @@ import { migrationMsMax } from "../model/Limits.ts"
 import { decodeCommand, orUndefined, storeCommandOf, type Work } from "../model/Messages.ts"
 import { Checkpoints } from "./Checkpoints.ts"
 import { type FileError, Files } from "./Files.ts"
-import { type Host, type HostError, inProcess, inThread, type Timed } from "./Host.ts"
+import { type Host, type HostError, inProcess, inThread, type Timed, untilFailedSync } from "./Host.ts"
 import { Readers } from "./Readers.ts"
 import { Scheduler } from "./Scheduler.ts"
 import { Watches } from "./Watches.ts"
@@ -81,8 +82,21 @@ export class Replica {
     this.readers = new Readers(path, makeHost, this.present, new Checkpoints(logBytes, this.#checkpoint))
     this.watches = new Watches(path, this.present)
     this.hasher = makeHost(() => ({ role: "Hasher", options: { path } }))
-    this.writer = makeHost(() => ({ role: "Writer", options: { path, isFrozen: this.#copying !== undefined } }))
+    this.writer = untilFailedSync(
+      makeHost(() => ({ role: "Writer", options: { path, isFrozen: this.#copying !== undefined } })),
+      (error) => this.#halt(error)
+    )
     this.#rehearsals = new Scheduler(this.writer, [this.writer])
+  }
+
+  readonly #halted = Deferred.makeUnsafe<never>()
+  /** See `StateMachine.halted`. */
+  readonly halted: Effect.Effect<never> = Deferred.await(this.#halted)
+
+  #halt({ message }: HostError | FileError): void {
+    const { path } = this.#files
+    const error = new StorageError({ reason: "Corrupt", path, message: `${path}: ${message}` })
+    Deferred.doneUnsafe(this.#halted, Effect.die(error))
   }
 
   /** The errors of the operations that are waiting for their next attempt. */
@@ -94,8 +108,9 @@ export class Replica {
       // Another attempt would start a process that nothing stops.
       if (this.#isClosed) return Effect.interrupt
       const { path } = this.#files
-      if (error._tag === "HostError" && error.isFatal) {
-        return Effect.die(new StorageError({ reason: "Corrupt", path, message: `${path}: ${error.message}` }))
+      if (error.isFatal) {
+        this.#halt(error)
+        return this.halted
       }
       const text =
         "cannot write a database, and tries again until it can: check the free space, the disk, and the rights to the file"
@@ -288,7 +303,7 @@ export class Replica {
     yield* this.open
     yield* this.endSnapshot
     const scope = this.#copying = Scope.makeUnsafe()
-    const sizes = yield* this.#persist(this.writer.call("freeze", []))
+    const sizes = yield* this.#persist(this.writer.call("freeze", [this.state.revision]))
     this.#snapshots = [this.#snapshots[1], this.position.index]
     const content = yield* Scope.provide(this.#files.copy(this.position, sizes), scope)
     return Stream.ensuring(content, this.#endCopy(scope))

@@ -230,9 +230,36 @@ export const removeDirectory = (path: string) => command("delete", path, (done) 
 
 export const unlink = (path: string) => command("delete", path, (done) => Fs.unlink(path, done))
 
-/** Makes created, renamed and deleted names in a directory durable. */
+/** The errors of `syncDirectory` after which the names in the directory may be lost. */
+const failedDirectorySyncs = new WeakSet<StorageError>()
+
+export const isFailedDirectorySync = (error: StorageError): boolean => failedDirectorySyncs.has(error)
+
+/**
+ * Makes created, renamed and deleted names in a directory durable. A failed sync never has the
+ * reason "DiskFull", because callers would retry it, and a second sync can succeed without writing.
+ */
 export const syncDirectory = (directory: string): Effect.Effect<void, StorageError> =>
-  Effect.acquireUseRelease(open(directory, "r"), (fd) => sync(fd, directory), close)
+  Effect.acquireUseRelease(
+    open(directory, "r"),
+    (fd) =>
+      Effect.mapError(sync(fd, directory), ({ message, path }) => {
+        const error = new StorageError({ reason: "Failed", path, message })
+        failedDirectorySyncs.add(error)
+        return error
+      }),
+    close
+  )
+
+/**
+ * Makes the name of a directory durable, in case an earlier process crashed after creating it. That
+ * can't be the case if the directory is a mount point, or if its parent can't be opened.
+ */
+export const syncOwnName = (directory: string): Effect.Effect<void, StorageError> =>
+  isMountPoint(directory).pipe(
+    Effect.flatMap((isMounted) => isMounted ? Effect.void : syncDirectory(Path.dirname(directory))),
+    Effect.catchIf((error) => !isFailedDirectorySync(error), () => Effect.void)
+  )
 
 const mkdir = (path: string): Effect.Effect<"made" | "exists" | "no parent", StorageError> =>
   Effect.uninterruptible(Effect.callback((resume) =>

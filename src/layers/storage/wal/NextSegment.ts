@@ -29,6 +29,8 @@ interface Options {
   readonly directory: string
   readonly scope: Scope.Scope
   readonly room: DiskSpace
+  /** Gets errors other than a full disk at once, because the file may not be needed for days. */
+  readonly onFailure: (error: StorageError) => void
 }
 
 export class NextSegment {
@@ -98,7 +100,7 @@ export class NextSegment {
   })
 
   #make(sizeBytes: number, first: Deferred.Deferred<void, StorageError>): Effect.Effect<Segment.Blank, StorageError> {
-    const { directory, room } = this.#options
+    const { directory, onFailure, room } = this.#options
     const attempt = Effect.suspend(() => Segment.makeBlank(directory, ++this.#names, sizeBytes)).pipe(
       Effect.onExit((exit) => Effect.sync(() => Deferred.doneUnsafe(first, Exit.asVoid(exit))))
     )
@@ -112,7 +114,12 @@ export class NextSegment {
         )
     )
     return Effect.tap(untilThereIsRoom, room.found("NextSegment")).pipe(
-      Effect.tapError(() => Effect.sync(() => room.forget("NextSegment")))
+      Effect.tapError((error) =>
+        Effect.sync(() => {
+          room.forget("NextSegment")
+          onFailure(error)
+        })
+      )
     )
   }
 

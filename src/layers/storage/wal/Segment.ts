@@ -124,7 +124,7 @@ export interface Blank {
  */
 export const restoringName = "restoring"
 
-const isSegmentName = (name: string): boolean => /^\d{15}\.wal$/.test(name)
+export const isSegmentName = (name: string): boolean => /^\d{15}\.wal$/.test(name)
 const isBlankName = (name: string): boolean => /^\d+\.tmp$/.test(name)
 
 const segmentPath = (directory: string, firstSequence: number): string =>
@@ -316,7 +316,7 @@ export const open = Effect.fnUntraced(function*(
   }
   yield* whileFull(File.writeDurably(blank.fd, blank.path, encodeHeader(header), 0))
   yield* whileFull(File.rename(blank.path, path))
-  yield* whileFull(File.syncDirectory(directory))
+  yield* File.syncDirectory(directory)
   return { path, fd: blank.fd, header } satisfies Segment
 })
 

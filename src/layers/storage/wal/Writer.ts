@@ -250,7 +250,7 @@ const recordParts = ({ last }: State, { entries, hardState, start }: Change): Re
 const deleteOld = Effect.fnUntraced(function*(directory: string, state: State, whileFull: WhileFull) {
   for (let oldest = state.older[0]; oldest !== undefined; oldest = state.older[0]) {
     if (oldest.lastIndex > state.prev.index) return
-    const deleted = Effect.andThen(whileFull(File.unlink(oldest.path)), whileFull(File.syncDirectory(directory)))
+    const deleted = Effect.andThen(whileFull(File.unlink(oldest.path)), File.syncDirectory(directory))
     yield* Effect.uninterruptible(Effect.andThen(deleted, Effect.sync(() => state.older.shift())))
   }
 })
@@ -380,7 +380,7 @@ const makeReserve =
 export const make = (options: Options, recovery: Recovery): Writer => {
   const state = resume(recovery)
   const room = new DiskSpace(options.directory)
-  const next = new NextSegment({ ...options, room })
+  const next = new NextSegment({ ...options, room, onFailure: (error) => void (state.failed ??= error) })
   const pause = makePause(options, state, room)
   const whileFull = makeWhileFull(state, room, pause)
 

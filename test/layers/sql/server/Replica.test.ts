@@ -8,7 +8,7 @@ import * as Stream from "effect/Stream"
 import * as Fs from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { DatabaseSync } from "node:sqlite"
+import { DatabaseSync, StatementSync } from "node:sqlite"
 import { vi } from "vitest"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import * as Store from "../../../../src/layers/kv/Store.ts"
@@ -16,6 +16,7 @@ import { codecs } from "../../../../src/layers/kv/v2/Messages.ts"
 import { encodeCommand, replies } from "../../../../src/layers/sql/model/Messages.ts"
 import { Replica } from "../../../../src/layers/sql/server/Replica.ts"
 import { type ApplyToStore, type Committed, StateMachine } from "../../../../src/services/StateMachine.ts"
+import { failing } from "../../storageDirectory.ts"
 
 const newPath = Effect.map(
   Effect.acquireRelease(
@@ -255,6 +256,73 @@ describe("a snapshot", () => {
       assert.isFalse(Fs.existsSync(path))
       yield* (yield* start(path)).restore(snapshot)
       assert.deepEqual([rowsIn(path), Fs.existsSync(`${path}.new`)], ["23", false])
+    }))
+})
+
+describe("a failed sync", () => {
+  /** Lets SQLite report `errcode` for its next checkpoint. */
+  const failCheckpoint = (errcode: number) =>
+    Effect.acquireRelease(
+      Effect.sync(() => {
+        const { get } = StatementSync.prototype
+        const spy = vi.spyOn(StatementSync.prototype, "get").mockImplementation(function(this: StatementSync, ...all) {
+          if (!this.sourceSQL.includes("wal_checkpoint(passive)")) return Reflect.apply(get, this, all)
+          spy.mockRestore()
+          throw Object.assign(new Error("disk I/O error"), { errcode })
+        })
+        return spy
+      }),
+      (spy) => Effect.sync(() => spy.mockRestore())
+    )
+
+  const causeOf = (effect: Effect.Effect<unknown>) => Effect.map(Effect.flip(Effect.sandbox(effect)), Cause.pretty)
+
+  const occasions: Readonly<Record<string, (replica: Replica) => Effect.Effect<unknown>>> = {
+    "a long write-ahead log": (replica) => replica.apply([large(4)]),
+    "a snapshot": (replica) => replica.snapshot,
+    "slow reads": (replica) => replica.writer.call("checkpoint", []).pipe(Effect.ignore, Effect.andThen(replica.halted))
+  }
+
+  it.effect.each(Object.entries(occasions))(
+    "of a checkpoint for $0 ends the use of the file",
+    ([, checkpoint]) =>
+      Effect.gen(function*() {
+        const path = yield* newPath
+        const replica = yield* start(path)
+        yield* replica.apply(logOf(3))
+        yield* failCheckpoint(1034)
+        assert.include(yield* causeOf(checkpoint(replica)), "a sync has failed")
+        yield* replica.writer.stop
+        assert.include(yield* causeOf(replica.snapshot), "a sync has failed")
+        yield* replica.close
+        const again = yield* start(path, logOf(3))
+        assert.strictEqual(again.aheadIndex, 0)
+        yield* again.apply(logOf(3))
+        assert.strictEqual(rowsIn(path), "23")
+      })
+  )
+
+  it.effect("differs from a full disk, after which the next checkpoint does the work", () =>
+    Effect.gen(function*() {
+      const path = yield* newPath
+      const replica = yield* start(path)
+      yield* failCheckpoint(13)
+      yield* replica.apply([...logOf(1), large(2)])
+      assert.isBelow(Fs.statSync(path).size, 1e6)
+      yield* replica.apply([insert(3)])
+      assert.isAbove(Fs.statSync(path).size, 17e6)
+    }))
+
+  it.effect.each([1, 2, 3, 4, 5])("of a restore is not repeated: sync %i", (failed) =>
+    Effect.gen(function*() {
+      const [{ snapshot }, path] = [yield* stopped, yield* newPath]
+      let calls = 0
+      yield* failing("fsync", "EIO", () => ++calls !== failed)
+      const replica = yield* start(path, [], false)
+      // Answers as an empty file does, without starting a process.
+      vi.spyOn(replica.writer, "call").mockReturnValue(Effect.succeed(false as never))
+      assert.include(yield* causeOf(replica.restore(snapshot)), "EIO")
+      assert.strictEqual(calls, failed)
     }))
 })
 

@@ -4,6 +4,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import { statSync } from "node:fs"
+import { StatementSync } from "node:sqlite"
+import { vi } from "vitest"
 import type { Settings } from "../../../../src/domain/Settings.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
 import { bound } from "../../../../src/services/BoundService.ts"
@@ -33,6 +35,19 @@ const start = Effect.fnUntraced(function*(size: number, settings: Partial<Settin
 })
 
 describe("a node with a database", () => {
+  it.effect("stops if a sync fails while it only rehearses a statement", () =>
+    Effect.gen(function*() {
+      const { cluster, shop } = yield* start(1)
+      const { halted } = cluster.node("n1")
+      const spy = vi.spyOn(StatementSync.prototype, "run").mockImplementationOnce(() => {
+        throw Object.assign(new Error("disk I/O error"), { errcode: 1034 })
+      })
+      yield* Effect.addFinalizer(() => Effect.sync(() => spy.mockRestore()))
+      yield* Effect.forkChild(Effect.ignore(shop.run("update t set n = 2")))
+      assert.include((yield* whileTimePasses(Effect.flip(halted))).message, "shop.db: a sync has failed")
+      yield* cluster.takeViolation
+    }))
+
   it.effect("takes no snapshot while its file is ahead, and takes one afterwards", () =>
     Effect.gen(function*() {
       const { cluster, followers: [follower = ""], insert, leader } = yield* start(3)

@@ -119,11 +119,7 @@ describe("the end of a segment, on a full disk", () => {
               yield* until("the disk fails", () => broken.calls() > 0)
             }))
             yield* until("it is not full any more", storage.hasRoom)
-            const outcomes = yield* Effect.forEach(
-              Array.from({ length: 4 }, (_, i) => i + 2),
-              (index) => Effect.exit(storage.persist(writeOf([entryAt(1, index, 3000)])))
-            )
-            assert.isTrue(Exit.isFailure(outcomes[3] ?? Exit.void))
+            assert.include((yield* Effect.flip(storage.persist(writeOf([entryAt(1, 2, 10)])))).message, "EIO")
           }))
       }).pipe(quietly),
     60_000
