@@ -71,7 +71,7 @@ export class SourceFile {
   constructor(path: string) {
     this.#database = new DatabaseSync(path, { readOnly: true, timeout: 5000 })
     try {
-      this.#database.exec("begin")
+      this.#database.exec("pragma temp_store = memory; begin")
       this.definitions = this.#database.prepare(
         `select type, name, sql from sqlite_schema where sql is not null and name not glob 'sqlite_*' and name not glob '_titan*'
         and name not in (select name from pragma_table_list where type = 'shadow') order by rowid`

@@ -231,13 +231,20 @@ const find = Effect.fnUntraced(function*(whole: Part, fileBytes: number) {
   return finder.place() ?? (yield* failed(whole.path, ofEtcd(whole.path)))
 })
 
+/** A container with a read-only root has no temporary folder, but may have `spare`. */
+const makeTemporary = (spare: string | undefined): Promise<string> =>
+  mkdtemp(Path.join(tmpdir(), "titan-backup-")).catch(({ message }: Error) => {
+    if (spare !== undefined) return mkdtemp(Path.join(spare, ".titan-backup-"))
+    throw new Error(`there is no folder for a temporary copy (${message}). Set TMPDIR to a folder that can be written`)
+  })
+
 /**
  * Opens a backup so that it can be read more than once. Standard input and pipes are first copied
  * to a temporary file without a name, which disappears when it is closed.
  */
-const openRereadable = async (path: string): Promise<FileHandle> => {
+const openRereadable = async (path: string, spare: string | undefined): Promise<FileHandle> => {
   if (path !== "-" && !(await BackupTarget.isStream(path))) return openFile(path, "r")
-  const directory = await mkdtemp(Path.join(tmpdir(), "titan-backup-"))
+  const directory = await makeTemporary(spare)
   try {
     const kept = await openFile(Path.join(directory, "backup"), "wx+", 0o600)
     try {
@@ -255,38 +262,43 @@ const openRereadable = async (path: string): Promise<FileHandle> => {
 
 /**
  * Reads the file at `path`, or standard input (`-`), to its end, and fails unless it is a complete
- * backup.
+ * backup. A pipe is copied into the temporary folder, or else into the folder `spare`.
  */
-export const open = Effect.fnUntraced(function*(path: string): Effect.fn.Return<Backup, StorageError, Scope.Scope> {
-  const file = yield* Effect.acquireRelease(
-    attempt("open", path, () => openRereadable(path)),
-    (opened) => Effect.promise(() => opened.close())
-  )
-  const { size: fileBytes } = yield* attempt("examine", path, () => file.stat())
-  const whole = { file, path, offset: 0, length: Infinity }
-  const place = yield* find(whole, fileBytes)
-  const { length: size } = place
-  const part = size === fileBytes ? whole : { ...whole, ...place }
-  const first = SnapshotFormat.checker(size)
-  yield* Stream.runDrain(readPieces(part, first))
-  const checked = first.end()
-  if (checked._tag === "Unsupported") return yield* unsupported(path, `${path} is a backup`, checked.version)
-  if (checked._tag === "Damaged") {
-    const message = `${path} is damaged at byte ${checked.at}, or not a backup: ${checked.problem}. Use another backup`
-    return yield* new StorageError({ reason: "Corrupt", path, message })
+export const open = Effect.fnUntraced(
+  function*(path: string, spare?: string): Effect.fn.Return<Backup, StorageError, Scope.Scope> {
+    const file = yield* Effect.acquireRelease(
+      attempt("open", path, () => openRereadable(path, spare)),
+      (opened) => Effect.promise(() => opened.close())
+    )
+    const { size: fileBytes } = yield* attempt("examine", path, () => file.stat())
+    const whole = { file, path, offset: 0, length: Infinity }
+    const place = yield* find(whole, fileBytes)
+    const { length: size } = place
+    const part = size === fileBytes ? whole : { ...whole, ...place }
+    const first = SnapshotFormat.checker(size)
+    yield* Stream.runDrain(readPieces(part, first))
+    const checked = first.end()
+    if (checked._tag === "Unsupported") return yield* unsupported(path, `${path} is a backup`, checked.version)
+    if (checked._tag === "Damaged") {
+      const message =
+        `${path} is damaged at byte ${checked.at}, or not a backup: ${checked.problem}. Use another backup`
+      return yield* new StorageError({ reason: "Corrupt", path, message })
+    }
+    const { contentAt, contentBytes, head, snapshot } = checked
+    const content = Stream.suspend(() => {
+      const again = SnapshotFormat.checker(size)
+      const isSame = Effect.suspend(() =>
+        again.end()._tag === "Whole"
+          ? Effect.void
+          : Effect.fail(failed(path, `${path} changed while it was being read`))
+      )
+      return readPieces(part, again).pipe(
+        Stream.map(({ at, bytes }) =>
+          bytes.subarray(Math.max(0, contentAt - at), Math.max(0, contentAt + contentBytes - at))
+        ),
+        Stream.concat(Stream.fromEffectDrain(isSame))
+      )
+    })
+    return { path, head, snapshot, contentBytes, content }
   }
-  const { contentAt, contentBytes, head, snapshot } = checked
-  const content = Stream.suspend(() => {
-    const again = SnapshotFormat.checker(size)
-    const isSame = Effect.suspend(() =>
-      again.end()._tag === "Whole" ? Effect.void : Effect.fail(failed(path, `${path} changed while it was being read`))
-    )
-    return readPieces(part, again).pipe(
-      Stream.map(({ at, bytes }) =>
-        bytes.subarray(Math.max(0, contentAt - at), Math.max(0, contentAt + contentBytes - at))
-      ),
-      Stream.concat(Stream.fromEffectDrain(isSame))
-    )
-  })
-  return { path, head, snapshot, contentBytes, content }
-})
+)

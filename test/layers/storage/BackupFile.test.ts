@@ -9,6 +9,7 @@ import { createHash } from "node:crypto"
 import * as Fs from "node:fs"
 import { readFile } from "node:fs/promises"
 import * as Path from "node:path"
+import { vi } from "vitest"
 import * as BackupFile from "../../../src/layers/storage/BackupFile.ts"
 import * as EtcdFile from "../../../src/layers/wire/EtcdFile.ts"
 import { temporaryDirectory } from "../storageDirectory.ts"
@@ -36,6 +37,19 @@ describe("a backup", () => {
       const writing = yield* Effect.forkChild(write(path))
       assert.strictEqual((yield* BackupFile.open(path)).snapshot.last.index, 4)
       yield* Fiber.join(writing)
+    }))
+
+  it.live("is read from a pipe without a temporary folder if there is a spare one", () =>
+    Effect.gen(function*() {
+      const [path, spare] = [pipe(yield* temporaryDirectory), yield* temporaryDirectory]
+      yield* Effect.acquireRelease(
+        Effect.sync(() => vi.stubEnv("TMPDIR", Path.join(spare, "missing"))),
+        () => Effect.sync(() => vi.unstubAllEnvs())
+      )
+      assert.include((yield* Effect.flip(BackupFile.open(path))).message, "Set TMPDIR")
+      yield* Effect.forkChild(write(path))
+      assert.strictEqual((yield* BackupFile.open(path, spare)).snapshot.last.index, 4)
+      assert.deepStrictEqual(Fs.readdirSync(spare), [])
     }))
 
   it.live("is reported as incomplete if only a part of it is written to a pipe", () =>

@@ -17,8 +17,10 @@ export class Reader {
   readonly #connection: Connection
   #schema: number | undefined
 
-  constructor({ path }: { readonly path: string }) {
+  /** With `isInMemory`, SQLite needs no folder for temporary files. */
+  constructor({ isInMemory = false, path }: { readonly path: string; readonly isInMemory?: boolean }) {
     this.#connection = new Connection(path, false)
+    if (isInMemory) this.#connection.database.exec("pragma temp_store = memory")
   }
 
   /**

@@ -1,6 +1,6 @@
 /** The databases of one server. Only a server that has some loads this module, and SQLite. */
 import * as Effect from "effect/Effect"
-import { join } from "node:path"
+import { resolve } from "node:path"
 import type { Machines } from "../../kv/Store.ts"
 import type { Client, OwnDatabase } from "../client/Access.ts"
 import * as Database from "../Database.ts"
@@ -63,7 +63,7 @@ export const make = (described: ReadonlyArray<Described>, directory: string): Da
         statementMsMax,
         gate,
         onLocalReads: (read) => localReads.set(name, read),
-        path: join(directory, "sql", `${name}.db`)
+        path: resolve(directory, "sql", `${name}.db`)
       })
     ])),
     migrate: (cluster, local) =>

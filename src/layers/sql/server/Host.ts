@@ -3,6 +3,7 @@ import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import { type ChildProcess, spawn } from "node:child_process"
+import { dirname } from "node:path"
 import type { Readable, Writable } from "node:stream"
 import {
   type Answer,
@@ -88,9 +89,13 @@ class Process {
   }
 
   #start(): ChildProcess {
+    const opening = this.#opening()
+    // The data directory may be the only one that the server can write, and that no build deletes.
+    const folder = dirname(opening.options.path)
     // The server's options, such as a debugger's port or preloaded modules, are not for SQLite.
-    const env = { ...process.env, NODE_OPTIONS: "" }
+    const env = { ...process.env, NODE_OPTIONS: "", SQLITE_TMPDIR: folder }
     const child = spawn(process.execPath, ["--no-warnings", "-"], {
+      cwd: folder,
       env,
       stdio: ["pipe", "ignore", "inherit", "pipe", "pipe", "pipe"],
       windowsHide: true
@@ -105,7 +110,7 @@ class Process {
       if (child === this.#child) this.#receive(frames.add(piece))
     })
     child.stdin?.end(source)
-    this.#write(child, toFrame(this.#opening()))
+    this.#write(child, toFrame(opening))
     // The time limit of the first call begins when the connection is open.
     this.waiting.unshift({ call: { method: "toString", values: [] }, resume: () => {} })
     return child

@@ -44,7 +44,8 @@ export class Readers {
     if (head.schema !== this.#schema) this.#brief.clear()
     this.#schema = head.schema
     if (this.#brief.get(statement.sql) === undefined) return undefined
-    const reader = this.#own ??= new Reader({ path: this.#path })
+    // SQLite's temporary folder is a setting of the whole process, which may be the user's program.
+    const reader = this.#own ??= new Reader({ path: this.#path, isInMemory: true })
     if (!this.#isInThread) reader.holdForTick()
     return reader.run(statement, head, isCurrent)[0]
   }

@@ -3,7 +3,9 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import { statSync, utimesSync } from "node:fs"
 import { join } from "node:path"
+import { vi } from "vitest"
 import { migrationMsMax } from "../../../../src/layers/sql/model/Limits.ts"
 import { encodeCommand, type Outcome, replies, type Work } from "../../../../src/layers/sql/model/Messages.ts"
 import { inProcess } from "../../../../src/layers/sql/server/Host.ts"
@@ -71,6 +73,23 @@ describe("a statement that never ends", { tags: ["slow"] }, () => {
 })
 
 describe("a process", () => {
+  it.live("has its temporary files beside the database", () =>
+    Effect.gen(function*() {
+      const [own, other] = [yield* temporaryDirectory, yield* temporaryDirectory]
+      yield* Effect.acquireRelease(
+        Effect.sync(() => vi.stubEnv("TMPDIR", other)),
+        () => Effect.sync(() => vi.unstubAllEnvs())
+      )
+      const host = inProcess(() => ({ role: "Writer", options: { path: join(own, "shop.db"), isFrozen: false } }))
+      yield* Effect.addFinalizer(() => host.stop)
+      yield* host.call("state", [])
+      // SQLite deletes such a file at once, which leaves only a new time on its folder.
+      for (const folder of [own, other]) utimesSync(folder, 0, 0)
+      const rows = "with recursive c(x) as (select 1 union all select x + 1 from c where x < 50)"
+      yield* host.call("rehearse", [workOf(`${rows} select count(distinct x || zeroblob(100000)) from c`)])
+      assert.deepEqual([own, other].map((folder) => statSync(folder).mtimeMs > 0), [true, false])
+    }))
+
   it.live("fails its calls if it can't be started", () =>
     Effect.gen(function*() {
       const path = join(yield* temporaryDirectory, "shop.db")
