@@ -179,6 +179,9 @@ export interface TitanServer extends TitanClient, ServerPromises.EmbeddedServer 
  * have started, or after 15 seconds if only most of them have. Requests wait 5 seconds for it.
  * `close` first hands over the leadership. The options are those of `Server.layer`.
  *
+ * If another process has the directory, `serve` waits 10 seconds for it to stop, and longer once
+ * that process has called `close`.
+ *
  * **Gotchas**
  *
  * A server that stops by itself, for example because its disk has failed, does not end the program.
@@ -238,9 +241,11 @@ export const serve = async (
   const fail = (error: unknown): never => {
     throw options?.signal?.aborted === true && error === options.signal.reason ? error : forCaller(error, site)
   }
-  const { runtime, server } = await start(options).catch(fail)
+  const { onClosing, runtime, server } = await start(options).catch(fail)
   const stopped = server.stopped.catch(fail)
   // The server logs why it has stopped, so a program does not have to handle the rejection.
   stopped.catch(() => {})
-  return { ...clientOf(runtime), ...server, stopped }
+  const client = clientOf(runtime)
+  client.closing.addEventListener("abort", onClosing)
+  return { ...client, ...server, stopped }
 }

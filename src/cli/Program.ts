@@ -172,6 +172,13 @@ const ended = (args: ReadonlyArray<string>, exitCode: number, onExit: (exitCode:
     onExit(problem === undefined ? exitCode : failed)
   })
 
+const describeDefect = (cause: Cause.Cause<unknown>): string => {
+  const { code, message, name } = Object(Cause.squash(cause))
+  if (name === "NotCapable") return `Deno denies a permission: ${message}`
+  if (code === "ERR_ACCESS_DENIED") return `node --permission denies an access: ${message}`
+  return `a defect, which is a mistake in Titan itself: ${Cause.pretty(cause)}`
+}
+
 /** Runs the command and ends the process. */
 export const main = (
   args: ReadonlyArray<string>,
@@ -190,7 +197,7 @@ export const main = (
     teardown: (exit, onExit) => {
       if (Exit.isSuccess(exit)) return ended(args, Number(exit.value), onExit)
       if (Cause.hasInterruptsOnly(exit.cause)) return onExit(stopping.exitCode)
-      writeFailure(args, `a defect, which is a mistake in Titan itself: ${Cause.pretty(exit.cause)}`)
+      writeFailure(args, describeDefect(exit.cause))
       onExit(failed)
     }
   })

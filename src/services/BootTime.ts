@@ -32,9 +32,10 @@ export const make = ({ monotonicMs, uptimeMs, wallMs }: MachineClocks): () => nu
     const aheadMs = wallMs() - nowMs
     // The uptime costs a system call or more. A suspension also moves the wall clock.
     if (!(Math.abs(aheadMs - wallAheadMs) <= stepMs)) {
-      wallAheadMs = aheadMs
       // The uptime is rounded down, so the largest difference is the most exact one.
       suspendedMs = Math.max(suspendedMs, uptimeMs() - monotonicMs())
+      // Last, because `uptimeMs` throws on Deno without `--allow-sys`.
+      wallAheadMs = aheadMs
     }
     return nowMs + suspendedMs
   }

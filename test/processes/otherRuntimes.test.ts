@@ -12,8 +12,11 @@ import * as Tools from "../tools/Tools.ts"
 
 const { directory, freePorts, mainPath } = Titan
 
+/** The permissions that the FAQ names. */
+const denoFlags = ["--allow-net", "--allow-read", "--allow-write", "--allow-env", "--allow-sys", "--allow-run=flock"]
+
 /** Options of `run` before the program's path. */
-const runtimes = [["Deno", ["--allow-all"]], ["Bun", []]] as const
+const runtimes = [["Deno", denoFlags], ["Bun", []]] as const
 
 for (const [name, flags] of runtimes) {
   const start = (path: string, args: ReadonlyArray<string>, cwd: string) =>
@@ -46,3 +49,25 @@ for (const [name, flags] of runtimes) {
       }))
   })
 }
+
+const refusal = Effect.fnUntraced(function*(flags: ReadonlyArray<string>, options: Titan.Options) {
+  const serve = ["serve", "--id", "n1", "--peer", `n1=http://127.0.0.1:${yield* freePorts(1)}`, "--data-dir", "data"]
+  const { ended } = yield* Titan.start([...flags, mainPath, ...serve], { ...options, cwd: yield* directory })
+  const { code, stderr } = yield* ended
+  return `${code} ${stderr.trim().split("\n").at(-1)}`
+})
+
+describeWith(["Deno"], "a server on Deno", () => {
+  it.live("names a permission that it lacks", () =>
+    Effect.gen(function*() {
+      const flags = denoFlags.filter((flag) => flag !== "--allow-sys")
+      const said = yield* refusal(flags, { node: Tools.pathOf("Deno"), program: "run" })
+      assert.match(said, /^1 titan: Deno denies a permission: .*--allow-sys/)
+    }))
+})
+
+it.live("a server under node --permission says that it does not run there", () =>
+  Effect.gen(function*() {
+    const said = yield* refusal(["--allow-fs-read=*", "--allow-fs-write=*"], { program: "--permission" })
+    assert.match(said, /^2 titan: servers do not run under node --permission/)
+  }))

@@ -22,6 +22,12 @@ const machine = (stepMs = 10) => {
 }
 
 describe("the boot time", () => {
+  it("fails each time while the uptime can't be read", () => {
+    const nowMs = make({ monotonicMs: () => 0, wallMs: () => 0, uptimeMs: () => assert.fail("denied") })
+    assert.throws(nowMs, "denied")
+    assert.throws(nowMs, "denied")
+  })
+
   it("ignores changes of the wall clock", () => {
     const { nowMs, run, setWallClock } = machine()
     for (const byMs of [0, 3_600_000, -7_200_000, 40]) {

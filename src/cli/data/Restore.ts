@@ -9,12 +9,15 @@ import * as Clock from "effect/Clock"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import { resolve } from "node:path"
 import { termAt } from "../../domain/Numbering.ts"
 import { summarize, type Summary } from "../../layers/kv/store/Summary.ts"
 import { timelineLevel } from "../../layers/kv/v2/Messages.ts"
 import * as Cluster from "../../layers/server/Cluster.ts"
 import * as BackupFile from "../../layers/storage/BackupFile.ts"
+import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
 import * as RestoreFiles from "../../layers/storage/Restore.ts"
+import { permissionProblem } from "../../layers/storage/wal/File.ts"
 import { timeText } from "../../layers/wire/RestoredId.ts"
 import { databaseOf } from "../../services/machine/MachineNames.ts"
 import { listed } from "../../services/text/Wording.ts"
@@ -40,10 +43,10 @@ const print = (flags: { readonly json: boolean }, value: unknown, text: string) 
  * Reads the whole backup: verifies its checksum, and decodes every session and key like a server
  * that starts from it.
  */
-const examine = Effect.fnUntraced(function*(path: string) {
+const examine = Effect.fnUntraced(function*(path: string, spare?: string) {
   const name = path === "-" ? "standard input" : path
   const beginning = yield* NoBackup.readFirstBytes(path)
-  const backup = yield* Effect.mapError(BackupFile.open(path), (error) => {
+  const backup = yield* Effect.mapError(BackupFile.open(path, spare), (error) => {
     const problem = error.reason === "Corrupt" ? NoBackup.describeOtherFile(beginning) : undefined
     return problem === undefined
       ? toFailed("standard input")(error)
@@ -157,7 +160,9 @@ const commandFor = (id: string, { file, restoredAt, skipRevisions }: Flags, peer
 const restore = Effect.fnUntraced(function*(flags: Flags) {
   const { id, urls } = yield* parseCluster(flags)
   const restoredAtMs = yield* chooseTime(flags, urls.size)
-  const { backup, summary } = yield* examine(flags.file)
+  const problem = permissionProblem() ?? DisposableFolders.problem(flags.directory, "--data-dir")
+  if (problem !== undefined) return yield* usageError(problem)
+  const { backup, summary } = yield* examine(flags.file, DisposableFolders.existingPart(resolve(flags.directory)))
   const { directory, identity, snapshot } = yield* RestoreFiles.restore(backup, {
     directory: flags.directory,
     nodeId: id,

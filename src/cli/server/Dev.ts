@@ -9,12 +9,13 @@ import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import { createServer } from "node:net"
-import { basename, resolve } from "node:path"
+import { basename, join, resolve } from "node:path"
 import * as RaftClientHttp from "../../layers/client-protocol/RaftClientHttp.ts"
 import * as DatabaseSettings from "../../layers/server/DatabaseSettings.ts"
 import * as Preparation from "../../layers/server/Preparation.ts"
 import type { Values } from "../../layers/server/ServerSettings.ts"
-import { makeDirectory } from "../../layers/storage/wal/File.ts"
+import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
+import { makeDirectory, permissionProblem } from "../../layers/storage/wal/File.ts"
 import { awaitKilled, lock } from "../../layers/storage/wal/Lock.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import { CommandFailed, failed, invalidSettings, usageError } from "../Outcome.ts"
@@ -255,6 +256,8 @@ export const command = Command.make("dev", {
     }
     yield* Effect.mapError(Preparation.checkNumbers({ values }), invalidSettings)
     const [database] = yield* Effect.mapError(DatabaseSettings.check(values), invalidSettings)
+    const problem = permissionProblem() ?? DisposableFolders.problem(directory, "--data-dir", join(directory, "n1"))
+    if (problem !== undefined) return yield* usageError(problem)
     // The servers inherit these variables and log unknown ones themselves.
     const { unread } = yield* Sources.Sources
     unread.length = 0

@@ -14,7 +14,7 @@ import * as Composition from "../../layers/server/Composition.ts"
 import { listenProblem } from "../../layers/server/Listener.ts"
 import * as Logging from "../../layers/server/Logging.ts"
 import * as Preparation from "../../layers/server/Preparation.ts"
-import { describeOtherCluster, runUntilStopped, transferBeforeStop } from "../../layers/server/RunningServer.ts"
+import { beforeStop, describeOtherCluster, runUntilStopped } from "../../layers/server/RunningServer.ts"
 import * as Security from "../../layers/server/Security.ts"
 import { invalid, type ServerError } from "../../layers/server/ServerError.ts"
 import type { Values } from "../../layers/server/ServerSettings.ts"
@@ -129,7 +129,7 @@ export const serve = Effect.fnUntraced(function*(flags: Flags) {
     const untilHalted = runUntilStopped(membership, isNew, composition.security.follow)
     const run = (options: typeof composition, isToBeAdded: boolean) =>
       (flags.stopWithParent ? Effect.raceFirst(untilHalted, parentGone) : untilHalted).pipe(
-        Effect.onInterrupt(() => transferBeforeStop),
+        Effect.onInterrupt(() => beforeStop(options.directory)),
         Effect.provide(Composition.layer({ ...options, isToBeAdded }), { local: true })
       )
     const found = yield* run(composition, false)

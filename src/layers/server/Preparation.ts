@@ -9,7 +9,8 @@ import type { StorageError } from "../../services/Storage.ts"
 import type * as RaftClientHttp from "../client-protocol/RaftClientHttp.ts"
 import * as Quota from "../kv/rights/Quota.ts"
 import type { Databases } from "../sql/model/Options.ts"
-import { awaitKilled } from "../storage/wal/Lock.ts"
+import * as DisposableFolders from "../storage/DisposableFolders.ts"
+import { permissionProblem } from "../storage/wal/File.ts"
 import * as AutomaticBackups from "./AutomaticBackups.ts"
 import * as Cluster from "./Cluster.ts"
 import type * as Composition from "./Composition.ts"
@@ -20,6 +21,7 @@ import * as Security from "./Security.ts"
 import { invalid, type ServerError } from "./ServerError.ts"
 import { type Complete, complete, describe, givenIn, keys, type Values } from "./ServerSettings.ts"
 import { type Name, SettingNames } from "./SettingNames.ts"
+import { awaitPredecessor } from "./Succession.ts"
 
 /** A server as its flags, variables or options describe it. */
 export interface Description {
@@ -91,6 +93,8 @@ export const checkNumbers = Effect.fnUntraced(function*({ raft, values }: Descri
 
 /** Checks all settings, and reads the migrations. Changes nothing. */
 export const check = Effect.fnUntraced(function*(description: Description) {
+  const denied = permissionProblem()
+  if (denied !== undefined) return yield* invalid(denied)
   const values = complete(description.values)
   const cluster = yield* parseCluster(values, (yield* Security.tlsFiles(values)) !== undefined)
   const raft = yield* checkNumbers(description)
@@ -131,9 +135,9 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
       (token) => ({ tls: { ca: security.tls && String(security.tls.options().ca) }, token })
     )
   }
-  // It still has the port too.
-  yield* awaitKilled(directory)
+  yield* awaitPredecessor(directory, cluster)
   const { clusterId, isNew } = yield* Membership.findClusterId(membership)
+  if (backups !== undefined) yield* DisposableFolders.warn(backups.directory)
   const composition = {
     cluster,
     clusterId,

@@ -10,6 +10,7 @@ import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Option from "effect/Option"
 import * as References from "effect/References"
 import type { Server as HttpServer } from "node:http"
+import { resolve } from "node:path"
 import type { PlainMachine } from "../../services/machines/PlainMachine.ts"
 import type { RaftClient } from "../../services/RaftClient.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
@@ -19,6 +20,7 @@ import * as Arguments from "../kv/Arguments.ts"
 import type { KeyValueClient } from "../kv/Client.ts"
 import type { Abortable } from "../kv/promise/Promises.ts"
 import type { Databases } from "../sql/model/Options.ts"
+import { announceStop } from "../storage/wal/Lock.ts"
 import * as Expected from "./Expected.ts"
 import * as Logging from "./Logging.ts"
 import type { Options, StoreLimits } from "./Options.ts"
@@ -175,6 +177,8 @@ const tracing = async (id: string, endpoint: string): Promise<Layer.Layer<never,
 export const start = async (options: ServeOptions | WithDataDir): Promise<{
   readonly runtime: ManagedRuntime.ManagedRuntime<KeyValueClient | RaftClient, unknown>
   readonly server: EmbeddedServer
+  /** Tells a process that waits for the data directory that this server is closing. */
+  readonly onClosing: () => void
 }> => {
   const problem = Arguments.options(options) ?? logProblem(options) ?? commandProblem(options)
   if (problem !== undefined) throw invalid(problem)
@@ -204,5 +208,6 @@ export const start = async (options: ServeOptions | WithDataDir): Promise<{
     return runtime.dispose()
   })
   stopped.catch(() => {})
-  return { runtime, server: { id, url, handler, attach, stopped } }
+  const directory = resolve(String((options as ServeOptions).directory ?? (options as WithDataDir).dataDir))
+  return { runtime, server: { id, url, handler, attach, stopped }, onClosing: () => announceStop(directory) }
 }

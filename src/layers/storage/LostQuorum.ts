@@ -53,6 +53,7 @@ import * as Numbering from "../../domain/Numbering.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import { type Identity, Storage, StorageError } from "../../services/Storage.ts"
 import * as DisksFile from "./DisksFile.ts"
+import * as DisposableFolders from "./DisposableFolders.ts"
 import * as MachineFile from "./MachineFile.ts"
 import * as SnapshotFile from "./SnapshotFile.ts"
 import * as SnapshotRecovery from "./SnapshotRecovery.ts"
@@ -320,7 +321,9 @@ const write = Effect.fnUntraced(function*(
     }
     yield* copyNotes(from, held.identity)
   })
-  yield* Effect.scoped(Effect.provide(written, layer, { local: true }))
+  yield* Effect.scoped(Effect.provide(written, layer, { local: true })).pipe(
+    Effect.provideService(DisposableFolders.IsStaging, true)
+  )
   yield* awaitMove(to, movesTo)
 })
 

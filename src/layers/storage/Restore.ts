@@ -42,6 +42,7 @@ import * as SessionContent from "../../services/node/SessionContent.ts"
 import { Storage, StorageError } from "../../services/Storage.ts"
 import * as RestoredId from "../wire/RestoredId.ts"
 import type { Backup } from "./BackupFile.ts"
+import * as DisposableFolders from "./DisposableFolders.ts"
 import * as LostQuorum from "./LostQuorum.ts"
 import * as SnapshotFile from "./SnapshotFile.ts"
 import * as StorageFile from "./StorageFile.ts"
@@ -220,7 +221,7 @@ export const restore = Effect.fnUntraced(function*(backup: Backup, options: Opti
   yield* File.makeDirectory(directory)
   yield* lock(directory)
   yield* clear(directory, staging, backup)
-  yield* write(staging, backup, beginning, options)
+  yield* Effect.provideService(write(staging, backup, beginning, options), DisposableFolders.IsStaging, true)
   const held = yield* verify(staging, last)
   const names = yield* File.list(staging)
   for (const isNext of [isSnapshot, isSegment]) {

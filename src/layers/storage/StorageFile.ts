@@ -32,6 +32,7 @@ import { none } from "../../domain/Snapshot.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import { type Identity, type Recovered, Storage, StorageError } from "../../services/Storage.ts"
 import * as DisksFile from "./DisksFile.ts"
+import * as DisposableFolders from "./DisposableFolders.ts"
 import * as MachineFile from "./MachineFile.ts"
 import * as SnapshotFile from "./SnapshotFile.ts"
 import * as SnapshotRecovery from "./SnapshotRecovery.ts"
@@ -50,7 +51,10 @@ import { WriteWatch } from "./wal/WriteWatch.ts"
  * @since 0.1.0
  */
 export interface Options {
-  /** Created if it does not exist, with its parent directories. */
+  /**
+   * Created if it does not exist, with its parent directories. No data is created in a folder that
+   * tools delete, such as `node_modules` or `.next`.
+   */
   readonly directory: string
   /**
    * The first vote or entry fixes the cluster id. From then on, the stored id is used and this
@@ -128,6 +132,7 @@ const correctCluster = Effect.fnUntraced(function*(
  * the identity.
  */
 const openDirectory = Effect.fnUntraced(function*(directory: string, wanted: Wanted, segmentBytes: number) {
+  yield* DisposableFolders.check(directory)
   yield* File.makeDirectory(directory)
   yield* lock(directory)
   yield* File.warnIfOpen(directory)
@@ -324,7 +329,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const segmentBytes = Math.min(Math.max(options.segmentBytes ?? segmentBytesDefault, segmentBytesMin), segmentBytesMax)
   const wanted: Wanted = { clusterId: options.clusterId, nodeId: options.nodeId }
   if (process.platform === "win32") return yield* failed(directory, withoutDirectorySync)
-  const problem = Segment.identityProblem(wanted)
+  const problem = File.permissionProblem() ?? Segment.identityProblem(wanted)
   if (problem !== undefined) return yield* failed(directory, problem)
   const { identity, knownDisks, ...files } = yield* openDirectory(directory, wanted, segmentBytes)
   const scope = yield* Effect.scope

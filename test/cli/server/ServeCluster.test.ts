@@ -78,21 +78,37 @@ describe("one server", () => {
       }
     }))
 
-  it.live("exits with 1 if its directory or its port is in use, and says what to do", () =>
+  it.live("exits with 1 if its port is in use, and says what to do", () =>
     Effect.gen(function*() {
       const port = yield* Titan.freePorts(1)
       const path = yield* Titan.directory
       yield* serve(port, path)
       const peers = ["--id", "n1", "--peer", `n1=http://127.0.0.1:${port}`]
-      const locked = yield* Titan.run(["serve", ...peers, "--data-dir", path])
-      assert.strictEqual(locked.code, 1)
-      assert.match(locked.stderr, /^titan: .*in use by process/m)
-      assert.notMatch(locked.stderr, stackTrace)
       const taken = yield* Titan.run(["serve", ...peers, "--data-dir", yield* Titan.directory])
       assert.strictEqual(taken.code, 1)
       assert.include(taken.stderr, `cannot listen on 127.0.0.1:${port}: the port is in use`)
       assert.notMatch(taken.stderr, stackTrace)
     }))
+
+  it.live(
+    "exits with 1 if its directory stays in use, and starts if the other server stops",
+    () =>
+      Effect.gen(function*() {
+        const port = yield* Titan.freePorts(1)
+        const path = yield* Titan.directory
+        const first = yield* serve(port, path)
+        const args = ["serve", "--id", "n1", "--peer", `n1=http://127.0.0.1:${port}`, "--data-dir", path]
+        const locked = yield* Titan.run(args)
+        assert.strictEqual(locked.code, 1)
+        assert.match(locked.stderr, /^titan: .*in use by process/m)
+        assert.notMatch(locked.stderr, stackTrace)
+        const next = yield* Titan.start(args)
+        yield* next.printed(/still uses this directory/)
+        first.server.process.kill("SIGTERM")
+        yield* next.printed(/leads the cluster/)
+      }),
+    { tags: "long/faults" }
+  )
 })
 
 describe("a member of a cluster of three", () => {

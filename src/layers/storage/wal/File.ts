@@ -17,6 +17,10 @@ type Failure = NodeJS.ErrnoException | null
 
 const advice = "The node must stop: the contents of the disk are unknown until the next start reads them"
 
+/** Deno's error for a missing permission has its own advice. The lock's address contains a NUL. */
+const explain = ({ message, name }: Error): string =>
+  name === "NotCapable" ? `Deno denies it: ${message.replaceAll("\0", "@")}` : `${message}. ${advice}`
+
 /** Converts a failed system call. `doing` completes "could not …". */
 export const failure = (doing: string, path: string, error: NodeJS.ErrnoException): StorageError =>
   error.code === "ENOSPC" || error.code === "EDQUOT"
@@ -26,7 +30,21 @@ export const failure = (doing: string, path: string, error: NodeJS.ErrnoExceptio
       message:
         `could not ${doing} ${path}: the disk is full (${error.code}). Free space, then restart this server if it has stopped`
     })
-    : new StorageError({ reason: "Failed", path, message: `could not ${doing} ${path}: ${error.message}. ${advice}` })
+    : new StorageError({ reason: "Failed", path, message: `could not ${doing} ${path}: ${explain(error)}` })
+
+/** Returns the reason why this process may not sync files, if there is one. */
+export const permissionProblem = (): string | undefined => {
+  try {
+    // Node checks the permission first, and no file has this descriptor.
+    if (process.permission !== undefined) Fs.fsyncSync(2 ** 31 - 1)
+    return undefined
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === "ERR_ACCESS_DENIED"
+      ? "servers do not run under node --permission, which forbids syncing files whatever else is allowed. Start Node " +
+        "without that option, also in NODE_OPTIONS; clients can keep it"
+      : undefined
+  }
+}
 
 const call = <A>(
   doing: string,

@@ -4,7 +4,7 @@
  * On Linux, it uses up to three kernel locks. All of them end with the process, however it dies:
  *
  * - An abstract Unix socket, named after the directory's device and inode. A process that connects
- *   to it is told the holder's pid, for a useful error message.
+ *   to it is told the holder's pid, for a useful error message, and whether the holder is stopping.
  * - An flock on the directory itself. It also works between containers that share the directory but
  *   not a network namespace, and therefore no abstract socket names.
  * - An flock on the file `lock` in the directory, unless the file system is known to be local. It
@@ -21,6 +21,7 @@
  * On other systems, libuv's UV_FS_O_EXLOCK opens the file `lock` exclusively. That lock ends with
  * the process, too.
  */
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
@@ -28,6 +29,7 @@ import { spawn } from "node:child_process"
 import * as Fs from "node:fs"
 import * as Net from "node:net"
 import * as Path from "node:path"
+import { monotonicMs } from "../../../services/MonotonicClock.ts"
 import { StorageError } from "../../../services/Storage.ts"
 import * as File from "./File.ts"
 
@@ -71,6 +73,17 @@ const shared: Record<symbol, Set<string> | undefined> = globalThis as never
 /** The sockets of this thread. `titan-raft/promise` has another copy of this module. */
 const own = shared[Symbol.for("titan-raft/lockedDirectories")] ??= new Set()
 
+/** The sockets of this thread whose servers have begun to stop. */
+const stopping = shared[Symbol.for("titan-raft/stoppingDirectories")] ??= new Set()
+
+/** Follows the pid in the answer of such a server. Earlier versions show it as part of the pid. */
+const stoppingMark = " (stopping)"
+
+interface Holder {
+  readonly description: string
+  readonly isStopping: boolean
+}
+
 /**
  * Containers that share a network also share the names of sockets, and each can have a process with
  * this pid. Another thread has this pid too.
@@ -82,22 +95,30 @@ const describeHolder = (address: string, pid: string): string =>
     ? `process ${pid}, in another container or thread`
     : `process ${pid}`
 
+const parseHolder = (address: string, answer: string): Holder => ({
+  description: describeHolder(address, answer.replace(stoppingMark, "")),
+  isStopping: answer.endsWith(stoppingMark)
+})
+
 /** Asks the holder of the socket for its pid. Returns none if there is no holder, or if it ends. */
-const askHolder = (address: string): Effect.Effect<Option.Option<string>> =>
+const askHolder = (address: string): Effect.Effect<Option.Option<Holder>> =>
   Effect.callback((resume) => {
-    let pid = ""
+    let answer = ""
     const socket = Net.connect({ path: address })
     socket.setEncoding("latin1")
     socket.on("data", (text: string) => {
-      pid = (pid + text).slice(0, 20)
+      answer = (answer + text).slice(0, 20)
     })
     socket.on("error", () => resume(Effect.succeedNone))
-    socket.on("end", () => resume(pid === "" ? Effect.succeedNone : Effect.succeedSome(describeHolder(address, pid))))
+    socket.on(
+      "end",
+      () => resume(answer === "" ? Effect.succeedNone : Effect.succeedSome(parseHolder(address, answer)))
+    )
     return Effect.sync(() => socket.destroy())
   })
 
 /** Does the same, and fails if the holder neither answers nor ends. */
-const findHolder = (directory: string, address: string): Effect.Effect<Option.Option<string>, StorageError> =>
+const findHolder = (directory: string, address: string): Effect.Effect<Option.Option<Holder>, StorageError> =>
   Effect.raceFirst(
     askHolder(address),
     Effect.gen(function*() {
@@ -110,27 +131,37 @@ const findHolder = (directory: string, address: string): Effect.Effect<Option.Op
 
 const addressOf = ({ dev, ino }: Fs.Stats): string => `\0titan-storage/${dev}:${ino}`
 
+/** Returns `undefined` if the directory can't be read, and on systems without abstract sockets. */
+const findAddress = (directory: string): string | undefined => {
+  try {
+    return process.platform === "linux" ? addressOf(Fs.statSync(directory)) : undefined
+  } catch {
+    return undefined
+  }
+}
+
 /**
  * Waits until a process that has used the directory, and was killed, has ended. Does nothing if the
  * directory can't be read.
  */
 export const awaitKilled = (directory: string): Effect.Effect<void, StorageError> =>
-  process.platform === "linux"
-    ? Effect.flatMap(
-      Effect.option(Effect.try(() => Fs.statSync(directory))),
-      Option.match({
-        onNone: () => Effect.void,
-        onSome: (stats) => Effect.asVoid(findHolder(Path.resolve(directory), addressOf(stats)))
-      })
-    )
-    : Effect.void
+  Effect.suspend(() => {
+    const address = findAddress(directory)
+    return address === undefined ? Effect.void : Effect.asVoid(findHolder(Path.resolve(directory), address))
+  })
+
+/** Tells processes that wait for the directory that this one will soon unlock it. */
+export const announceStop = (directory: string): void => {
+  const address = findAddress(directory)
+  if (address !== undefined && own.has(address)) stopping.add(address)
+}
 
 /** Listens on the socket. Returns none if another process holds it. */
 const listen = (directory: string, address: string): Effect.Effect<Option.Option<Net.Server>, StorageError> =>
   Effect.callback((resume) => {
     const server = Net.createServer((socket) => {
       socket.on("error", () => socket.destroy())
-      socket.end(String(process.pid), () => socket.destroy())
+      socket.end(`${process.pid}${stopping.has(address) ? stoppingMark : ""}`, () => socket.destroy())
     })
     server.once("error", (error: NodeJS.ErrnoException) =>
       resume(
@@ -143,7 +174,10 @@ const listen = (directory: string, address: string): Effect.Effect<Option.Option
     server.listen({ path: address, exclusive: true }, () => {
       server.unref()
       own.add(address)
-      server.once("close", () => own.delete(address))
+      server.once("close", () => {
+        own.delete(address)
+        stopping.delete(address)
+      })
       resume(Effect.succeedSome(server))
     })
   })
@@ -247,7 +281,7 @@ const lockLinux = Effect.fnUntraced(function*(directory: string) {
   const holder = yield* findHolder(directory, address)
   const server = yield* Effect.acquireRelease(listen(directory, address), stopListening)
   if (Option.isNone(server)) {
-    return yield* locked(directory, Option.getOrElse(holder, () => "a process that has just started"))
+    return yield* locked(directory, Option.getOrUndefined(holder)?.description ?? "a process that has just started")
   }
   yield* flock(directory, fd, "a process in another container, or one that holds an flock on it")
   if (!isShared(directory)) return
@@ -280,3 +314,45 @@ const lockOtherSystems = (directory: string) => {
  */
 export const lock = (directory: string): Effect.Effect<void, StorageError, Scope.Scope> =>
   process.platform === "linux" ? lockLinux(directory) : Effect.asVoid(lockOtherSystems(directory))
+
+/** Finds the holder on other systems, where only an attempt to lock the directory shows it. */
+const probeHolder = (directory: string): Effect.Effect<Option.Option<Holder>> =>
+  Effect.match(Effect.scoped(lockOtherSystems(directory)), {
+    onSuccess: () => Option.none(),
+    onFailure: ({ reason }) =>
+      reason === "Locked" ? Option.some({ description: "another process", isStopping: false }) : Option.none()
+  })
+
+/** The pause between two questions to a holder, in milliseconds. */
+const askAgainMs = 100
+
+/**
+ * Waits until no process has the directory, because supervisors such as pm2 start a new process
+ * before they stop the old one. Fails after `silentMs`, unless the holder has begun to stop by
+ * then. Returns true if the directory had a holder.
+ */
+export const awaitFree = Effect.fnUntraced(function*(given: string): Effect.fn.Return<boolean, StorageError> {
+  const directory = Path.resolve(given)
+  const address = findAddress(directory)
+  const hasLockFile = process.platform !== "linux" && Fs.existsSync(Path.join(directory, lockName))
+  if (address === undefined && !hasLockFile) return false
+  const ask = address === undefined ? probeHolder(directory) : findHolder(directory, address)
+  const clock = yield* Clock.Clock
+  const beganMs = monotonicMs(clock)
+  let [isReported, isOverdue] = [false, false]
+  for (let isFirst = true;; isFirst = false) {
+    const holder = Option.getOrUndefined(yield* ask)
+    const waitedMs = monotonicMs(clock) - beganMs
+    if (holder === undefined) return !isFirst || waitedMs >= askAgainMs
+    const isOwn = address !== undefined && own.has(address)
+    if (!holder.isStopping && (isOwn || waitedMs >= silentMs)) return yield* locked(directory, holder.description)
+    if (!isReported && waitedMs >= reportedMs) {
+      isReported = true
+      yield* reportWait(directory)
+    } else if (!isOverdue && waitedMs >= silentMs) {
+      isOverdue = true
+      yield* Effect.logWarning(`${holder.description} is stopping: waits until it has left ${directory}`)
+    }
+    yield* Effect.sleep(askAgainMs)
+  }
+})

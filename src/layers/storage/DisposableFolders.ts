@@ -1,0 +1,149 @@
+/** Keeps data out of folders that build tools and package managers delete. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import { existsSync, readdirSync, realpathSync, statSync } from "node:fs"
+import { tmpdir } from "node:os"
+import * as Path from "node:path"
+import { StorageError } from "../../services/Storage.ts"
+import { isSegmentName } from "./wal/Segment.ts"
+
+/** Only tools use these names. */
+const toolNames: ReadonlySet<string> = new Set([
+  ".amplify-hosting",
+  ".angular",
+  ".astro",
+  ".aws-sam",
+  ".docusaurus",
+  ".expo",
+  ".netlify",
+  ".next",
+  ".nitro",
+  ".nuxt",
+  ".nx",
+  ".open-next",
+  ".output",
+  ".parcel-cache",
+  ".react-router",
+  ".serverless",
+  ".svelte-kit",
+  ".turbo",
+  ".vercel",
+  ".vinxi",
+  ".vite",
+  "node_modules"
+])
+
+/** Some builds empty these folders of a package, and others leave them alone. */
+const outputNames: ReadonlySet<string> = new Set(["build", "dist", "out"])
+
+type Risk = "Certain" | "Possible"
+
+const riskOf = (folder: string): Risk | undefined => {
+  const name = Path.basename(folder)
+  const has = (...parts: ReadonlyArray<string>): boolean => existsSync(Path.join(folder, ...parts))
+  // Next.js writes these two files into its folder, whose name is a setting.
+  if (toolNames.has(name) || (has("BUILD_ID") && has("required-server-files.json"))) return "Certain"
+  if (name === ".cache") return has("..", "package.json") ? "Certain" : "Possible"
+  return outputNames.has(name) && has("..", "package.json") ? "Possible" : undefined
+}
+
+/** Returns `path` and the folders above it, the outermost first. */
+const ancestry = (path: string): ReadonlyArray<string> =>
+  Path.dirname(path) === path ? [path] : [...ancestry(Path.dirname(path)), path]
+
+/** Returns the longest beginning of an absolute path that exists. */
+export const existingPart = (path: string): string => ancestry(path).findLast((one) => existsSync(one)) ?? path
+
+/** Resolves the symbolic links in a path whose end need not exist. */
+const real = (path: string): string => {
+  const existing = existingPart(path)
+  return Path.join(realpathSync(existing), Path.relative(existing, path))
+}
+
+const isWithin = (outer: string, path: string): boolean => Path.relative(outer, path).split(Path.sep)[0] !== ".."
+
+const deviceOf = (path: string): number => statSync(existingPart(path)).dev
+
+interface Found {
+  readonly folder: string
+  readonly risk: Risk
+  /** The directory without symbolic links. */
+  readonly path: string
+}
+
+const search = (given: string): Found | undefined => {
+  const [path, temporary] = [real(given), real(Path.resolve(tmpdir()))]
+  const found = [...ancestry(path), ...ancestry(given)].flatMap((folder): ReadonlyArray<Found> => {
+    const risk = riskOf(folder)
+    // A link may lead out of the folder, and the folder may itself be a link.
+    if (risk === undefined || !isWithin(real(folder), path)) return []
+    // Some test runners have their temporary folder in a cache.
+    if (isWithin(temporary, path) && isWithin(real(folder), temporary)) return []
+    // A volume that is mounted there usually belongs to a container, in which no build runs.
+    return [{ folder, path, risk: deviceOf(folder) === deviceOf(path) ? risk : "Possible" }]
+  })
+  return found.find(({ risk }) => risk === "Certain") ?? found[0]
+}
+
+/** Finds nothing in a path that can't be examined. Its first use reports that. */
+const find = (directory: string): Found | undefined => {
+  try {
+    return search(Path.resolve(directory))
+  } catch {
+    return undefined
+  }
+}
+
+const hasData = (directory: string): boolean => {
+  try {
+    return readdirSync(directory).some(isSegmentName)
+  } catch {
+    return false
+  }
+}
+
+const describe = ({ folder, path, risk }: Found): string =>
+  `${path} is in ${folder}, which builds or installations ${risk === "Certain" ? "delete" : "may delete"}`
+
+const betterPath = ({ folder, path }: Found): string => {
+  const name = Path.basename(path)
+  return Path.join(Path.dirname(folder), "data", name === "data" || path === real(folder) ? "" : name)
+}
+
+/**
+ * Returns the reason why no data may be created in `directory`, which is the value of `setting`.
+ * Existing data in `serverDirectory` is accepted.
+ */
+export const problem = (directory: string, setting: string, serverDirectory = directory): string | undefined => {
+  const found = find(directory)
+  if (found?.risk !== "Certain" || hasData(serverDirectory)) return undefined
+  const relative = Path.isAbsolute(directory) ? "" : ` A relative path begins at ${process.cwd()}.`
+  return `${setting}: ${
+    describe(found)
+  } with all data.${relative} Nothing was created. Give an absolute path outside ` +
+    `of that folder, such as ${betterPath(found)}`
+}
+
+/** Warns if tools may delete `directory`. */
+export const warn = (directory: string): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    const found = find(directory)
+    return found === undefined ? Effect.void : Effect.logWarning(
+      `${describe(found)} with all data: stop the server, move the directory to a place such as ${
+        betterPath(found)
+      }, and give the server that absolute path`
+    )
+  })
+
+/** True while a restore or a recovery writes files that it then moves into place. */
+export const IsStaging: Context.Reference<boolean> = Context.Reference("titan/layers/storage/IsStaging", {
+  defaultValue: () => false
+})
+
+/** Fails if there is a `problem`, and otherwise warns if tools may delete `directory`. */
+export const check = Effect.fnUntraced(function*(directory: string): Effect.fn.Return<void, StorageError> {
+  if (yield* IsStaging) return
+  const message = problem(directory, "directory")
+  if (message !== undefined) return yield* new StorageError({ reason: "Failed", path: directory, message })
+  yield* warn(directory)
+})
