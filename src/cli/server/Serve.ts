@@ -14,7 +14,7 @@ import * as Composition from "../../layers/server/Composition.ts"
 import { listenProblem } from "../../layers/server/Listener.ts"
 import * as Logging from "../../layers/server/Logging.ts"
 import * as Preparation from "../../layers/server/Preparation.ts"
-import { describeOtherCluster, runUntilStopped, transferBeforeStop } from "../../layers/server/RunningServer.ts"
+import { beforeStop, describeOtherCluster, runUntilStopped } from "../../layers/server/RunningServer.ts"
 import * as Security from "../../layers/server/Security.ts"
 import { invalid, type ServerError } from "../../layers/server/ServerError.ts"
 import type { Values } from "../../layers/server/ServerSettings.ts"
@@ -129,14 +129,14 @@ export const serve = Effect.fnUntraced(function*(flags: Flags) {
     const untilHalted = runUntilStopped(membership, isNew, composition.security.follow)
     const run = (options: typeof composition, isToBeAdded: boolean) =>
       (flags.stopWithParent ? Effect.raceFirst(untilHalted, parentGone) : untilHalted).pipe(
-        Effect.onInterrupt(() => transferBeforeStop),
+        Effect.onInterrupt(() => beforeStop(options.directory)),
         Effect.provide(Composition.layer({ ...options, isToBeAdded }), { local: true })
       )
     const found = yield* run(composition, false)
     if (found === undefined) return
     yield* reportWaiting(cluster, found)
     // The file has the name of the cluster that this server was about to create.
-    yield* Effect.ignore(ClusterName.remove(composition.directory))
+    yield* ClusterName.ifPossible(ClusterName.remove(composition.directory))
     yield* run({ ...composition, clusterId: found.clusterId }, true)
   })
   yield* served.pipe(

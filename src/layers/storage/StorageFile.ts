@@ -32,6 +32,7 @@ import { none } from "../../domain/Snapshot.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import { type Identity, type Recovered, Storage, StorageError } from "../../services/Storage.ts"
 import * as DisksFile from "./DisksFile.ts"
+import * as DisposableFolders from "./DisposableFolders.ts"
 import * as MachineFile from "./MachineFile.ts"
 import * as SnapshotFile from "./SnapshotFile.ts"
 import * as SnapshotRecovery from "./SnapshotRecovery.ts"
@@ -50,7 +51,10 @@ import { WriteWatch } from "./wal/WriteWatch.ts"
  * @since 0.1.0
  */
 export interface Options {
-  /** Created if it does not exist, with its parent directories. */
+  /**
+   * Created if it does not exist, with its parent directories. No data is created in a folder that
+   * tools delete, such as `node_modules` or `.next`.
+   */
   readonly directory: string
   /**
    * The first vote or entry fixes the cluster id. From then on, the stored id is used and this
@@ -128,6 +132,7 @@ const correctCluster = Effect.fnUntraced(function*(
  * the identity.
  */
 const openDirectory = Effect.fnUntraced(function*(directory: string, wanted: Wanted, segmentBytes: number) {
+  yield* DisposableFolders.check(directory)
   yield* File.makeDirectory(directory)
   yield* lock(directory)
   yield* File.warnIfOpen(directory)
@@ -135,9 +140,7 @@ const openDirectory = Effect.fnUntraced(function*(directory: string, wanted: Wan
   if (found.segments.length === 0) {
     if ((yield* File.list(directory)).includes(Segment.restoringName)) return yield* interruptedRestore(directory)
     yield* DisksFile.read(directory, undefined)
-    // An earlier start may have crashed between creating the directory and syncing its parent. If
-    // the parent can't be read, this server did not create the directory.
-    yield* Effect.ignore(File.syncDirectory(Path.dirname(directory)))
+    yield* File.syncOwnName(directory)
     for (const path of found.blanks) yield* File.unlink(path)
     const blank = yield* Segment.makeBlank(directory, 0, segmentBytes)
     const identity: Identity = { ...wanted, diskId: randomBytes(16).toString("hex") }
@@ -308,6 +311,10 @@ const makeWritingThen = (writing: Semaphore.Semaphore) => {
   return writingThen
 }
 
+/** Writes a small file beside the log. A failed sync of their directory also ends the log. */
+const besideLog = (opened: Opened | undefined, write: Effect.Effect<void, StorageError>) =>
+  Effect.uninterruptible(Effect.catchIf(write, File.isFailedDirectorySync, opened?.writer.fail ?? Effect.fail))
+
 const optionNames: KnownOptions.Names<Options> = {
   directory: true,
   clusterId: true,
@@ -322,7 +329,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const segmentBytes = Math.min(Math.max(options.segmentBytes ?? segmentBytesDefault, segmentBytesMin), segmentBytesMax)
   const wanted: Wanted = { clusterId: options.clusterId, nodeId: options.nodeId }
   if (process.platform === "win32") return yield* failed(directory, withoutDirectorySync)
-  const problem = Segment.identityProblem(wanted)
+  const problem = File.permissionProblem() ?? Segment.identityProblem(wanted)
   if (problem !== undefined) return yield* failed(directory, problem)
   const { identity, knownDisks, ...files } = yield* openDirectory(directory, wanted, segmentBytes)
   const scope = yield* Effect.scope
@@ -355,10 +362,10 @@ const make = Effect.fnUntraced(function*(options: Options) {
   return Storage.of({
     identity,
     knownDisks,
-    rememberDisks: (known) => Effect.uninterruptible(DisksFile.write(directory, identity, known)),
+    rememberDisks: (known) => besideLog(opened, DisksFile.write(directory, identity, known)),
     machineNotes: {
       read: MachineFile.read(directory, identity),
-      write: (notes) => Effect.uninterruptible(MachineFile.write(directory, identity, notes))
+      write: (notes) => besideLog(opened, MachineFile.write(directory, identity, notes))
     },
     recover: (initial) => writing.withPermit(Effect.uninterruptible(recoverOnce(initial))),
     begin: (configuration) =>

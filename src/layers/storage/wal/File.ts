@@ -18,6 +18,10 @@ type Failure = NodeJS.ErrnoException | null
 
 const advice = "The node must stop: the contents of the disk are unknown until the next start reads them"
 
+/** Deno's error for a missing permission has its own advice. The lock's address contains a NUL. */
+const explain = ({ message, name }: Error): string =>
+  name === "NotCapable" ? `Deno denies it: ${message.replaceAll("\0", "@")}` : `${message}. ${advice}`
+
 /** Converts a failed system call. `doing` completes "could not …". */
 export const failure = (doing: string, path: string, error: NodeJS.ErrnoException): StorageError =>
   error.code === "ENOSPC" || error.code === "EDQUOT"
@@ -27,7 +31,21 @@ export const failure = (doing: string, path: string, error: NodeJS.ErrnoExceptio
       message:
         `could not ${doing} ${path}: the disk is full (${error.code}). Free space, then restart this server if it has stopped`
     })
-    : new StorageError({ reason: "Failed", path, message: `could not ${doing} ${path}: ${error.message}. ${advice}` })
+    : new StorageError({ reason: "Failed", path, message: `could not ${doing} ${path}: ${explain(error)}` })
+
+/** Returns the reason why this process may not sync files, if there is one. */
+export const permissionProblem = (): string | undefined => {
+  try {
+    // Node checks the permission first, and no file has this descriptor.
+    if (process.permission !== undefined) Fs.fsyncSync(2 ** 31 - 1)
+    return undefined
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === "ERR_ACCESS_DENIED"
+      ? "servers do not run under node --permission, which forbids syncing files whatever else is allowed. Start Node " +
+        "without that option, also in NODE_OPTIONS; clients can keep it"
+      : undefined
+  }
+}
 
 const call = <A>(
   doing: string,
@@ -231,9 +249,36 @@ export const removeDirectory = (path: string) => command("delete", path, (done) 
 
 export const unlink = (path: string) => command("delete", path, (done) => Fs.unlink(path, done))
 
-/** Makes created, renamed and deleted names in a directory durable. */
+/** The errors of `syncDirectory` after which the names in the directory may be lost. */
+const failedDirectorySyncs = new WeakSet<StorageError>()
+
+export const isFailedDirectorySync = (error: StorageError): boolean => failedDirectorySyncs.has(error)
+
+/**
+ * Makes created, renamed and deleted names in a directory durable. A failed sync never has the
+ * reason "DiskFull", because callers would retry it, and a second sync can succeed without writing.
+ */
 export const syncDirectory = (directory: string): Effect.Effect<void, StorageError> =>
-  Effect.acquireUseRelease(open(directory, "r"), (fd) => sync(fd, directory), close)
+  Effect.acquireUseRelease(
+    open(directory, "r"),
+    (fd) =>
+      Effect.mapError(sync(fd, directory), ({ message, path }) => {
+        const error = new StorageError({ reason: "Failed", path, message })
+        failedDirectorySyncs.add(error)
+        return error
+      }),
+    close
+  )
+
+/**
+ * Makes the name of a directory durable, in case an earlier process crashed after creating it. That
+ * can't be the case if the directory is a mount point, or if its parent can't be opened.
+ */
+export const syncOwnName = (directory: string): Effect.Effect<void, StorageError> =>
+  isMountPoint(directory).pipe(
+    Effect.flatMap((isMounted) => isMounted ? Effect.void : syncDirectory(Path.dirname(directory))),
+    Effect.catchIf((error) => !isFailedDirectorySync(error), () => Effect.void)
+  )
 
 const mkdir = (path: string): Effect.Effect<"made" | "exists" | "no parent", StorageError> =>
   Effect.uninterruptible(Effect.callback((resume) =>
