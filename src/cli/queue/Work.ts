@@ -105,7 +105,12 @@ const childrenVariable = Effect.fnUntraced(function*({ children }: RunningJob) {
     Effect.tryPromise({
       try: () => mkdtemp(join(tmpdir(), "titan-job-")),
       catch: (error) =>
-        withoutStack(new Error(`the results of the children need a writable folder; set TMPDIR: ${String(error)}`))
+        withoutStack(
+          new CommandFailed({
+            exitCode: 1,
+            message: `the results of the children need a writable folder; set TMPDIR: ${String(error)}`
+          })
+        )
     }),
     (path) => Effect.ignore(Effect.tryPromise(() => rm(path, { recursive: true, force: true })))
   )
