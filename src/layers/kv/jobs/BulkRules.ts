@@ -54,27 +54,35 @@ const removeExpiry = (store: Keys, keys: QueueKeys, id: string, { value }: Store
   if (ticket !== undefined) store.delete(keys.expiringAt(decodeOutcome(value).at + keepMsOf(ticket), id))
 }
 
+/** A command, and the facts about its queue that spare each job some work. */
+interface Changing extends Bulk {
+  readonly hasLogs: boolean
+  readonly hasTurns: boolean
+}
+
 /** Returns false if the command leaves this job alone. */
-const change = (store: Keys, keys: QueueKeys, moves: Moves, bulk: Bulk, place: Stored): boolean => {
+const change = (store: Keys, keys: QueueKeys, moves: Moves, bulk: Changing, place: Stored): boolean => {
   const { addedUpTo, isRetry, placedUpTo, state } = bulk
   const id = idIn(keys, keys[state], place.key)
-  if (place.createRevision > placedUpTo || (store.get(keys.job(id))?.createRevision ?? 0) > addedUpTo) return false
+  const job = keys.job(id)
+  if (place.createRevision > placedUpTo || (store.get(job)?.createRevision ?? 0) > addedUpTo) return false
   if (state === "ended" && decodeOutcome(place.value).type !== "completed") return false
   if (state === "failed" && isRetry) return retry(store, keys, moves, id, place)
+  store.delete(job)
   store.delete(place.key)
   if (state === "failed") store.delete(keys.endOf(id))
   if (state === "ended") removeExpiry(store, keys, id, place)
-  if (state === "waiting") moves.endTurn(id, decodeTicket(place.value))
-  store.delete(keys.job(id))
-  Logs.sweep(store, keys, id, true)
+  if (state === "waiting" && bulk.hasTurns) moves.endTurn(id, decodeTicket(place.value))
+  if (bulk.hasLogs) Logs.sweep(store, keys, id, true)
   return true
 }
 
 export const execute = (store: Keys, keys: QueueKeys, moves: Moves, bulk: Bulk): BulkResult => {
   const [prefix, from] = [keys[bulk.state], bulk.after === undefined ? undefined : `${bulk.after}\0`]
+  const changing = { ...bulk, hasLogs: store.count(keys.logs) > 0, hasTurns: store.count(keys.turns) > 0 }
   let [count, weight] = [0, 0]
   for (const place of store.first(prefix, weightMax, from)) {
-    count += Number(change(store, keys, moves, bulk, place))
+    count += Number(change(store, keys, moves, changing, place))
     weight += weightOf(place.key, place.value) + place.value.length / jobBytes
     if (weight >= weightMax) return { count, last: place.key }
   }

@@ -39,7 +39,7 @@ const workerPattern = new RegExp(`^${allQueues}[^/]*/(?:(?:workers|hosts|limits|
 export const isWorkerKey = (key: ByteKey): boolean => workerPattern.test(key)
 
 /** A table of a fixed size never pauses the server to grow. */
-const buckets = 1 << 16
+const buckets = 1 << 18
 
 const bucketOf = (text: ByteKey, from: number): number => {
   let hash = 0
@@ -91,7 +91,7 @@ export class JobIndex {
     const place = bucketOf(key, from)
     const bucket = this.#places[place]
     if (change === 1) this.#places[place] = bucket === undefined ? [key] : bucket.concat(key)
-    else this.#places[place] = bucket?.length === 1 ? undefined : bucket?.filter((other) => other !== key)
+    else this.#places[place] = bucket?.length === 1 ? undefined : bucket?.toSpliced(bucket.indexOf(key), 1)
   }
 
   /** A log goes with its job or its record. Queues without logs need no check. */

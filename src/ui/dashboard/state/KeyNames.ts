@@ -87,6 +87,7 @@ const owners: Readonly<Record<Area, string>> = {
   queues: "job queues",
   runs: "tasks that run once",
   semaphores: "semaphores",
+  suspects: "job queues",
   turns: "atomic updates",
   values: "stored values"
 }
