@@ -16,6 +16,14 @@ describe("programs on a simulated cluster", () => {
     assertHeld(Programs.hunt(seedsFrom(1, 12), { shrink: false }))
   })
 
+  it(
+    "work off backlogs of flows, in full quotas and after outages of minutes",
+    { tags: "slow", timeout: 120_000 },
+    () => {
+      assertHeld(Programs.hunt(seedsFrom(1, 8), { features: ["backlogs"], shrink: false }))
+    }
+  )
+
   it("do exactly the same for the same seed", () => {
     const [one, other] = [Programs.runSeed(3, {}, true), Programs.runSeed(3, {}, true)]
     assert.isAbove(one.trace.length, 20)

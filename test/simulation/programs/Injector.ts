@@ -13,6 +13,9 @@ import type { Stage } from "./Stage.ts"
 /** The sizes of the values that fill a store, down to the last byte. */
 const fillBytes = [1 << 14, 1 << 10, 64, 1]
 
+/** A fault begins without its cue after this time. */
+const cueMsMax = 5000
+
 interface Parts {
   readonly stage: Stage
   readonly draws: Draws
@@ -66,6 +69,8 @@ export class Injector {
       case "Outage":
       case "Transfer":
         return this.#disturbServers(fault._tag)
+      case "LongOutage":
+        return this.#cutPower(fault.cue)
       case "Kill":
       case "Stop":
       case "Pause":
@@ -119,6 +124,26 @@ export class Injector {
       }
     })
   }
+
+  /** Stops all servers within a round trip after a cue. No other fault starts them meanwhile. */
+  readonly #cutPower = Effect.fnUntraced({ self: this }, function*(this: Injector, cue: string) {
+    const [stage, servers] = [this.#stage, this.#servers]
+    const cued = Effect.callback<void>((resume) => {
+      stage.onCue = (given) => given === cue ? stage.simulator.scheduleTask(() => resume(Effect.void)) : undefined
+    })
+    yield* Effect.timeoutOption(cued, cueMsMax)
+    stage.onCue = () => {}
+    yield* Effect.sleep(this.#draws.between(1, 12))
+    stage.note("all servers lose their power")
+    const end = stage.troubles.begin("Unreachable")
+    servers.hasPower = false
+    yield* servers.stop
+    const start = Effect.suspend(() => {
+      servers.hasPower = true
+      return servers.start
+    })
+    return { end: Effect.andThen(start, Effect.sync(end)) }
+  })
 
   #disturb(
     program: Program,
@@ -209,7 +234,7 @@ export class Injector {
     })
     yield* this.#operate(fill)
     const empty = store.deleteRange("filling/")
-    const emptied = Effect.retry(empty, { schedule: Schedule.spaced(500), times: 100 })
+    const emptied = Effect.retry(empty, { schedule: Schedule.spaced(500), times: 1000 })
     return { end: this.#operator.run(Effect.ignore(emptied)) }
   })
 

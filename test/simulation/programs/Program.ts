@@ -74,6 +74,11 @@ export class Program {
     this.main?.interruptUnsafe()
   }
 
+  /** Ends the process, so that it repeats no request. */
+  exit(): void {
+    this.isDead = this.link.isCut = true
+  }
+
   /** Runs an effect as part of this program. */
   readonly run = <A, E>(effect: Effect.Effect<A, E, Needs>): Effect.Effect<A, E> =>
     inProcess(this.process)(Effect.scoped(Effect.provideService(effect, KeyValueClient, this.store)))

@@ -49,7 +49,6 @@ export interface Options {
   readonly size: number
   readonly seed: number
   readonly electionTimeoutMs: number
-  /** The state machine of a server from its next start on. */
   readonly stateMachine: Layer.Layer<StateMachine>
   readonly clock: Clock.Clock
   readonly scheduler: Scheduler.Scheduler
@@ -77,11 +76,16 @@ export class Servers {
   onDefect: (text: string) => void = () => {}
   /** The servers that start with the state machine of a release. */
   readonly earlier = new Map<NodeId, Layer.Layer<StateMachine>>()
+  /** The state machine of the other servers, from their next start on. */
+  stateMachine: Layer.Layer<StateMachine>
+  /** While false, no server starts. */
+  hasPower = true
   #cluster: Cluster | undefined
   #clusters = 0
 
   constructor(options: Options) {
     this.#options = options
+    this.stateMachine = options.stateMachine
     this.ids = Array.from({ length: options.size }, (_, i) => `n${i + 1}`)
     this.processes = new Map(this.ids.map((id) => [id, new Process(options)] as const))
   }
@@ -149,7 +153,7 @@ export class Servers {
   readonly #begin = Effect.fnUntraced(
     { self: this },
     function*(this: Servers, disks: ReadonlyMap<NodeId, StorageMemory.Disk>) {
-      const { electionTimeoutMs, seed, simulator, stateMachine } = this.#options
+      const { electionTimeoutMs, seed, simulator } = this.#options
       const numbering = Numbering.at(this.#nextMs)
       const number = ++this.#clusters
       const network = TransportMemory.makeNetwork({
@@ -162,7 +166,7 @@ export class Servers {
       const nodes = new Nodes({
         size: ids.length,
         seed: seed + number,
-        stateMachine: Layer.unwrap(StartingNode.useSync((id) => this.earlier.get(id) ?? stateMachine)),
+        stateMachine: Layer.unwrap(StartingNode.useSync((id) => this.earlier.get(id) ?? this.stateMachine)),
         settings: {
           electionTimeoutMsMin: electionTimeoutMs,
           electionTimeoutMsMax: 2 * electionTimeoutMs,
@@ -214,7 +218,7 @@ export class Servers {
 
   /** Starts all servers that are down. */
   get start(): Effect.Effect<void> {
-    if (this.#cluster === undefined) return Effect.void
+    if (this.#cluster === undefined || !this.hasPower) return Effect.void
     const { nodes } = this.#cluster
     return Effect.orDie(Effect.forEach(this.members, nodes.start, { concurrency: "unbounded", discard: true }))
   }

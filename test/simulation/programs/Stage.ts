@@ -61,6 +61,8 @@ export class Stage {
   /** True once the faults have ended. The programs finish what they do, and end. */
   isOver = false
   violation: Violation | undefined
+  /** A fault that waits for a cue listens here. */
+  onCue: (cue: string) => void = () => {}
 
   constructor({ clock, note, servers, simulator }: Parts) {
     this.simulator = simulator
@@ -79,6 +81,16 @@ export class Stage {
   fail(property: string, detail: string): void {
     if (this.violation?.property !== property) this.note(`VIOLATION ${property}: ${detail}`)
     this.violation ??= new Violation(property, detail)
+  }
+
+  /** Tells the faults that a delicate moment has come. */
+  cue(name: string): void {
+    this.onCue(name)
+  }
+
+  /** Returns true if nothing has disturbed the cluster or any program since this time. */
+  isCalm(sinceMs: number): boolean {
+    return !this.programs.some((program) => this.isTroubled(program, sinceMs))
   }
 
   /** Returns true if the cluster or the program had one of these troubles in this time. */

@@ -3,6 +3,7 @@
  */
 import { shrunk } from "../../../src/testing/simulation/Shrinking.ts"
 import { features } from "./features/all.ts"
+import { backlogsWith } from "./features/backlogs.ts"
 import { queuesWith } from "./features/queues.ts"
 import { describe, type Overrides, type Plan, plan as planOf } from "./plan.ts"
 import { type Report, run } from "./run.ts"
@@ -10,12 +11,17 @@ import type { Feature } from "./Stage.ts"
 
 const byName = new Map(features.map((feature) => [feature.name, feature]))
 
-/** Adds the simulation of queues with the clients and servers of releases. Returns its options. */
+/** Adds the simulations of queues with the clients and servers of releases. Returns their options. */
 export const withReleasedQueues = async (): Promise<Options> => {
   const { load } = await import("./features/queues/releasedVersions.ts")
-  const feature = { ...queuesWith(await load()), name: "queues with releases", flag: "--queues" }
-  byName.set(feature.name, feature)
-  return { features: [feature.name] }
+  const released = await load()
+  const add = (feature: Feature): string => {
+    const name = `${feature.name} with releases`
+    byName.set(name, { ...feature, name, flag: "--queues" })
+    return name
+  }
+  const [short, long] = [add(queuesWith(released)), add(backlogsWith(released))]
+  return { features: [short, short, short, long] }
 }
 
 const featureOf = ({ feature }: Plan): Feature => {

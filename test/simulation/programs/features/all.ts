@@ -1,5 +1,6 @@
 /** All features that are simulated. */
 import type { Feature } from "../Stage.ts"
+import { backlogs } from "./backlogs.ts"
 import { barriers } from "./barriers.ts"
 import { counters } from "./counters.ts"
 import { elections } from "./elections.ts"
@@ -19,6 +20,7 @@ export const features: ReadonlyArray<Feature> = [
   counters,
   jobs,
   queues,
+  backlogs,
   watches,
   entities,
   machines

@@ -7,10 +7,11 @@
 import * as Effect from "effect/Effect"
 import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
 import type { Draws } from "../../../../src/testing/simulation/Draws.ts"
-import type { Plan, Scale } from "../plan.ts"
+import { has, type Plan, type Scale } from "../plan.ts"
 import type { Program } from "../Program.ts"
 import type { Feature, Session, Stage } from "../Stage.ts"
-import { checkHistory } from "./queues/history.ts"
+import { cues } from "./queues/cues.ts"
+import { checkHistory, root } from "./queues/history.ts"
 import { type Attempt, type Conditions, Ledger } from "./queues/Ledger.ts"
 import * as Operator from "./queues/operator.ts"
 import { orders, Producer, type Use, uses } from "./queues/Producer.ts"
@@ -23,14 +24,9 @@ const scale: Scale = {
   faults: 3,
   longestMs: [300, 2000, 5000],
   lateMsMax: 3000,
-  storeBytesMax: 1 << 20
+  storeBytesMax: 1 << 20,
+  longOutages: { share: 0.1, cues: Object.values(cues) }
 }
-
-const has = ({ faults }: Plan, ...kinds: ReadonlyArray<string>): boolean =>
-  faults.some(({ fault }) => kinds.includes(fault._tag))
-
-/** Ends the process of a program, so that it repeats no request. */
-const exit = (program: Program): void => void (program.isDead = program.link.isCut = true)
 
 class QueueRun implements Session {
   readonly #stage: Stage
@@ -43,6 +39,8 @@ class QueueRun implements Session {
   readonly #hasOneWorker: boolean
   /** The programs that add jobs, or wait for the answers. */
   readonly #producing = new Set<Program>()
+  /** The feature level of the servers that begin with a release. */
+  readonly #earlierLevel: number = current.level
   #isDrained = false
   #failed: ReadonlySet<string | undefined> = new Set()
 
@@ -59,13 +57,14 @@ class QueueRun implements Session {
     // A backup of this version would not fit the servers of a release.
     if (released.length > 0 && draws.happens(0.4) && !has(plan, "Restore", "Recover", "CreateAnew")) {
       const limits = { storeBytesMax: scale.storeBytesMax }
-      const { KeyValueStore, level } = draws.pick([...released, ...released.slice(-1)])
+      const { KeyValueStore, level } = draws.pick([...released, ...released.slice(-2)])
+      this.#earlierLevel = level
       for (const id of draws.shuffled(stage.servers.ids).slice(0, draws.between(1, plan.size))) {
         stage.servers.earlier.set(id, KeyValueStore.layerWithLimits(limits))
         stage.note(`${id} supports level ${level}`)
       }
     }
-    if (stage.servers.earlier.size > 0) this.#uses.delete("flows")
+    if (this.#earlierLevel < 3) this.#uses.delete("flows")
     this.#conditions = {
       ttl: draws.pick([1500, 3000]),
       groupLimit: draws.between(1, 2),
@@ -73,13 +72,24 @@ class QueueRun implements Session {
       hasLevel1: this.#versions.some(({ level }) => level === 1),
       hasLevel2: this.#versions.some(({ level }) => level === 2),
       isCurrent: this.#versions.length === 1 && stage.servers.earlier.size === 0,
+      mayLoseResults: stage.servers.earlier.size > 0 && has(plan, "LongOutage"),
       hasWrongClock: has(plan, "WallClock")
     }
     this.#ledger = new Ledger(stage, this.#conditions)
     for (const { reset } of this.#versions) reset?.()
   }
 
-  #perform(program: Program, name: string, running?: JobQueue.RunningJob): Effect.Effect<string, unknown> {
+  /** True while a server runs a release whose leader does not look after queues. */
+  get #isBelowLevel3(): boolean {
+    return this.#earlierLevel < 3 && this.#stage.servers.earlier.size > 0
+  }
+
+  #perform(
+    program: Program,
+    version: Version,
+    name: string,
+    running?: JobQueue.RunningJob
+  ): Effect.Effect<string, unknown> {
     return Effect.suspend(() => {
       const job = this.#ledger.jobs.get(name)
       if (job === undefined) return Effect.as(Effect.sync(() => this.#stage.fail("no job is invented", name)), "")
@@ -88,7 +98,7 @@ class QueueRun implements Session {
       const finish = (): Effect.Effect<string, unknown> => {
         if (job.isPostponed && running !== undefined && job.attempts.length === 1) {
           end("postponed")
-          return Effect.fail(new JobQueue.RetryLater({ delay: backoffMs }))
+          return Effect.fail(new (version.JobQueue ?? JobQueue).RetryLater({ delay: backoffMs }))
         }
         const fails = job.attempts.filter(({ result }) => result === "failed").length < job.failures
         end(fails ? "failed" : "done")
@@ -108,7 +118,7 @@ class QueueRun implements Session {
       const { draws, name, place } = program
       const [stage, ledger] = [this.#stage, this.#ledger]
       // Below level 3, only workers give turns to groups, and those of level 1 can't.
-      const needsTurns = place === 1 && this.#uses.has("groups") && stage.servers.earlier.size > 0
+      const needsTurns = place === 1 && this.#uses.has("groups") && this.#isBelowLevel3
       const version = draws.pick(this.#versions.filter(({ level }) => level > 1 || !needsTurns))
       const connect = version.JobQueue !== undefined && draws.happens(0.75) ? jobQueue : persistedQueue
       const concurrency = place === 1 || (!this.#hasOneWorker && draws.happens(0.8)) ? draws.pick([1, 1, 2, 4]) : 0
@@ -119,22 +129,21 @@ class QueueRun implements Session {
       )
       const client: Client = yield* connect(version, program, this.#conditions)
       if (concurrency > 0) {
-        yield* Effect.forkScoped(client.work((job, running) => this.#perform(program, job, running), concurrency))
+        yield* Effect.forkScoped(
+          client.work((job, running) => this.#perform(program, version, job, running), concurrency)
+        )
         ledger.room.set(program, concurrency)
       }
       this.#producing.add(program)
       yield* Effect.addFinalizer(() => Effect.sync(() => ledger.room.delete(program)))
-      yield* new Producer(stage, ledger, this.#uses, program, client).run(this.#plan.faultyMs * this.#plan.programs / 4)
+      const { faultyMs, programs } = this.#plan
+      yield* new Producer(stage, ledger, this.#uses, program, client).run(faultyMs * programs / 4, faultyMs)
       this.#producing.delete(program)
-      yield* this.#until(() => this.#isDrained)
+      yield* Operator.until(() => this.#isDrained)
     },
     Effect.scoped,
-    (work, program) => Effect.ensuring(work, Effect.sync(() => exit(program)))
+    (work, program) => Effect.ensuring(work, Effect.sync(() => program.exit()))
   )
-
-  #until(isTrue: () => boolean): Effect.Effect<void> {
-    return Effect.whileLoop({ while: () => !isTrue(), body: () => Effect.sleep(200), step: () => {} })
-  }
 
   readonly operate = Effect.fnUntraced({ self: this }, function*(this: QueueRun, program: Program) {
     const [stage, draws] = [this.#stage, this.#draws]
@@ -153,8 +162,8 @@ class QueueRun implements Session {
       yield* Operator.restart(stage, id, draws.happens(0.5))
     }
     // No job can be added after that, because the last requests need only a moment.
-    yield* this.#until(() =>
-      stage.isOver && [...this.#producing].every(({ isDead }) => isDead) && this.#ledger.isCalm(stage.nowMs - 50)
+    yield* Operator.until(() =>
+      stage.isOver && [...this.#producing].every(({ isDead }) => isDead) && stage.isCalm(stage.nowMs - 50)
     )
     yield* Effect.sleep(10)
     const { queue } = yield* jobQueue(current, program, this.#conditions)
@@ -163,7 +172,7 @@ class QueueRun implements Session {
   })
 
   #mayStay(key: string): boolean {
-    const hasLevel3 = this.#stage.servers.earlier.size === 0
+    const hasLevel3 = !this.#isBelowLevel3
     // These keys need a leader of level 3 if no worker is left.
     if (!hasLevel3 && /^(expiring|limits|logs)\//.test(key)) return true
     // A record can be removed without its key of expiry.
@@ -178,7 +187,7 @@ class QueueRun implements Session {
     ledger.checkEnds(this.#failed)
     // Another cluster, a full store, or very many jobs leave only a part of the history.
     if (stage.servers.clusters === 1 && !has(this.#plan, "FullStore") && ledger.jobs.size < 35) {
-      const stored = checkHistory(stage, ledger, conditions, yield* Operator.history(program))
+      const stored = checkHistory(stage, ledger, conditions, yield* Operator.history(program, root))
       for (const { key } of (yield* program.store.range({ prefix: orders })).items) {
         if (!stored.has(key.slice(orders.length))) stage.fail("a transaction adds its job", key)
       }
@@ -186,7 +195,7 @@ class QueueRun implements Session {
     yield* Operator.compareServers(stage, program)
     yield* Operator.empty(
       program,
-      queue,
+      [queue],
       (key) => this.#mayStay(key),
       (id) => conditions.isCurrent && !ledger.jobs.has(id)
     )

@@ -4,12 +4,13 @@
  */
 import type { Program } from "../../Program.ts"
 import type { Stage } from "../../Stage.ts"
+import { cues } from "./cues.ts"
 import { backoffMs, type Settings } from "./Version.ts"
 
 export interface Attempt {
   readonly program: Program
-  /** True if the worker is a `JobQueue` of this version. */
-  readonly isCurrent: boolean
+  /** True if the worker is a `JobQueue` of level 3 or more, which knows flows and limits. */
+  readonly knowsFlows: boolean
   readonly fromMs: number
   toMs: number
   result: "done" | "failed" | "postponed" | "interrupted" | undefined
@@ -53,6 +54,8 @@ export interface Conditions extends Settings {
    * True if the servers make all decisions, because all programs and servers are of this version.
    */
   readonly isCurrent: boolean
+  /** True if servers of a release meet a long outage, after which they drop results of children. */
+  readonly mayLoseResults: boolean
   /** True if the wall clock of a program jumps. */
   readonly hasWrongClock: boolean
 }
@@ -87,24 +90,19 @@ export class Ledger {
     this.conditions = conditions
   }
 
-  /** Returns true if nothing has disturbed the cluster or any program since this time. */
-  isCalm(sinceMs: number): boolean {
-    return !this.#stage.programs.some((program) => this.#stage.isTroubled(program, sinceMs))
-  }
-
   /** Returns false if the worker may have lost the job, or may not have stored its end. */
   #counts({ fromMs, program }: Attempt): boolean {
     return !this.#stage.isTroubled(program, fromMs - 2 * this.conditions.ttl)
   }
 
   /**
-   * Judges the beginning of an attempt. Only a `JobQueue` of this version has `results` of
+   * Judges the beginning of an attempt. Only a `JobQueue` of level 3 or more has `results` of
    * children.
    */
   begin(program: Program, job: Job, results: ReadonlyArray<unknown> | undefined): Attempt {
     const attempt: Attempt = {
       program,
-      isCurrent: results !== undefined,
+      knowsFlows: results !== undefined,
       fromMs: this.#stage.nowMs,
       toMs: Infinity,
       result: undefined
@@ -128,6 +126,7 @@ export class Ledger {
     attempt.result = result
     attempt.toMs = this.#stage.nowMs
     this.#addRoom(attempt.program, 1)
+    this.#stage.cue(cues.end)
     this.#stage.note(`${attempt.program.name} ends ${job.name}: ${result}`)
   }
 
@@ -164,7 +163,8 @@ export class Ledger {
     for (const [i, child] of children.entries()) {
       if (!isDone(child)) this.#stage.fail("a parent waits for its children", `${name} begins before ${child.name}`)
       // Other workers may store no result, or forget that a job has children.
-      const hasResult = child.attempts.every(({ isCurrent }) => isCurrent) && !this.conditions.hasLevel1
+      const hasResult = child.attempts.every(({ knowsFlows }) => knowsFlows) && !this.conditions.hasLevel1 &&
+        !this.conditions.mayLoseResults
       if (results === undefined || results[i] === child.name || !hasResult) continue
       this.#stage.fail("a parent gets the results of its children", `${name} gets ${JSON.stringify(results)}`)
     }
@@ -177,15 +177,15 @@ export class Ledger {
 
   #checkLimit(): void {
     const { limit, ttl } = this.conditions
-    if (limit === undefined || !this.isCalm(this.#stage.nowMs - 2 * ttl - limit.per)) return
-    const begun = this.#begunSince(this.#stage.nowMs - limit.per + deliveryMs).filter(({ isCurrent }) => isCurrent)
+    if (limit === undefined || !this.#stage.isCalm(this.#stage.nowMs - 2 * ttl - limit.per)) return
+    const begun = this.#begunSince(this.#stage.nowMs - limit.per + deliveryMs).filter(({ knowsFlows }) => knowsFlows)
     if (begun.length > limit.jobs) this.#stage.fail("workers keep their limit", `${begun.length} jobs begin`)
   }
 
   /** Several workers, and jobs that a worker gets in advance, make the order approximate. */
   #checkOrder(job: Job): void {
     const { nowMs, programs } = this.#stage
-    if (this.conditions.hasLevel1 || programs.length > 2 || !this.isCalm(nowMs - settleMs)) return
+    if (this.conditions.hasLevel1 || programs.length > 2 || !this.#stage.isCalm(nowMs - settleMs)) return
     for (const other of this.jobs.values()) {
       const isPlain = other.group === undefined && other.children.length === 0 && other.attempts.length === 0 &&
         this.#readyMs(other) < nowMs - promptMs
@@ -199,14 +199,14 @@ export class Ledger {
     const { hasWrongClock, isCurrent } = this.conditions
     const { nowMs } = this.#stage
     // A program that can't ask the leader for the time uses its own clock.
-    if (job.change === "retry" || (hasWrongClock && !this.isCalm(0))) return
+    if (job.change === "retry" || (hasWrongClock && !this.#stage.isCalm(0))) return
     const last = job.attempts.at(-1)
     const isPause = (last?.result === "failed" || last?.result === "postponed") &&
       job.attempts.every((attempt) => this.#counts(attempt))
     const dueMs = isPause ? last.toMs + backoffMs : job.sentMs + job.delayMs
     // The clocks of programs run up to 3 % faster or slower.
     const errorMs = 2 + (isCurrent && isPause ? 0 : 0.07 * nowMs)
-    if (nowMs + errorMs < dueMs && (!isPause || this.isCalm(0))) {
+    if (nowMs + errorMs < dueMs && (!isPause || this.#stage.isCalm(0))) {
       this.#stage.fail("a delayed job does not begin early", `${job.name} is due at ${dueMs.toFixed(0)} ms`)
     }
   }
@@ -216,7 +216,7 @@ export class Ledger {
     const last = job.attempts.at(-1)
     if (job.isGone || job.change !== undefined || job.cluster !== this.#stage.servers.clusters) return Infinity
     // A fault can cost a job its last attempt.
-    if (isDone(job) || count(job, "failed") >= job.attemptsMax || (job.attemptsMax < 10 && !this.isCalm(0))) {
+    if (isDone(job) || count(job, "failed") >= job.attemptsMax || (job.attemptsMax < 10 && !this.#stage.isCalm(0))) {
       return Infinity
     }
     const endsMs = job.children.map((child) => isDone(child) ? child.attempts.at(-1)?.toMs ?? 0 : Infinity)
@@ -230,7 +230,9 @@ export class Ledger {
     const free = [...this.room].find(([{ isDead }, room]) => !isDead && room > 0)?.[0]
     const before = this.#waiting
     this.#waiting = new Map()
-    if (free === undefined || this.pauses > 0 || hasWrongClock || !this.isCalm(nowMs - 2 * ttl - settleMs)) return
+    if (free === undefined || this.pauses > 0 || hasWrongClock || !this.#stage.isCalm(nowMs - 2 * ttl - settleMs)) {
+      return
+    }
     if (limit !== undefined && this.#begunSince(nowMs - limit.per).length > 0) return
     const jobs = [...this.jobs.values()]
     const isBusy = (group: string) =>
@@ -251,7 +253,7 @@ export class Ledger {
       const isOwed = addedMs < Infinity && !job.isGone && change !== "remove" &&
         cluster === this.#stage.servers.clusters
       if (isOwed && !isDone(job) && !failed.has(name)) this.#stage.fail("no job is lost", `${name} is not done`)
-      if (failed.has(name) && count(job, "failed") < attemptsMax && (attemptsMax >= 10 || this.isCalm(0))) {
+      if (failed.has(name) && count(job, "failed") < attemptsMax && (attemptsMax >= 10 || this.#stage.isCalm(0))) {
         this.#stage.fail("a job fails only after its last attempt", `${name} allows ${attemptsMax} attempts`)
       }
     }

@@ -6,8 +6,9 @@ import * as FiberSet from "effect/FiberSet"
 import type * as JobQueue from "../../../../../src/layers/effect/queue/JobQueue.ts"
 import type { Program } from "../../Program.ts"
 import type { Stage } from "../../Stage.ts"
+import { cues } from "./cues.ts"
 import type { Job, Ledger } from "./Ledger.ts"
-import { attemptsMax, type Client, current } from "./Version.ts"
+import { attemptsMax, type Client } from "./Version.ts"
 
 /** Each run uses only some of these, so that one does not hide the faults of another. */
 export const uses = [
@@ -143,12 +144,13 @@ export class Producer {
     const job = this.#newJob(isQuick)
     const { name } = job
     const isChanged = queue !== undefined && this.#does("changes")
-    const isFlow = queue !== undefined && this.#client.version === current && !isQuick && this.#does("flows")
+    const isFlow = queue !== undefined && this.#client.version.level >= 3 && !isQuick && this.#does("flows")
     const options = {
       ...this.#optionsOf(job, isChanged || this.#does("ownIds")),
       ...(isFlow ? { children: this.#childrenOf(job) } : {})
     }
     const isInTransaction = queue !== undefined && !isFlow && this.#does("transactions")
+    if (isFlow) this.#stage.cue(cues.flow)
     const adding = isInTransaction ? this.#inTransaction(queue, job, options) : add(name, options)
     if (yield* this.#call(`adds ${name} ${JSON.stringify(options)}`, adding)) {
       for (const one of withDescendants(job)) one.addedMs = this.#stage.nowMs
@@ -174,12 +176,12 @@ export class Producer {
     }
   )
 
-  /** Adds jobs until the faults end, and waits for the answers. */
-  readonly run = Effect.fnUntraced({ self: this }, function*(this: Producer, everyMs: number) {
+  /** Adds jobs until `untilMs`, and waits for the answers. */
+  readonly run = Effect.fnUntraced({ self: this }, function*(this: Producer, everyMs: number, untilMs: number) {
     const { draws } = this.#program
     const { queue } = this.#client
     const calls = yield* FiberSet.make()
-    while (!this.#stage.isOver) {
+    while (this.#stage.nowMs < untilMs) {
       const count = this.#does("bursts", 0.25) ? draws.between(3, 10) : 1
       for (let i = 0; i < count; i++) yield* FiberSet.run(calls, this.#add(count > 1))
       if (queue !== undefined && this.#does("pauses", 0.3)) yield* FiberSet.run(calls, this.#pause(queue))

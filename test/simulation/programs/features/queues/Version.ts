@@ -35,9 +35,15 @@ export interface Version {
 
 export const current: Version = { level: levelMax, JobQueue, KeyValueClient, KeyValueStore, Persistence, Txn }
 
-// This version counts the jobs that a process adds in transactions. Once that number exceeds those
-// of all other jobs, their order no longer depends on the runs before.
-for (let i = 0; i < 1000; i++) operationsOf(keysOf("unused"), 0, () => {})
+/**
+ * From level 3 on, a process counts the jobs that it adds in transactions. Once that number exceeds
+ * those of all other jobs, their order no longer depends on the runs before.
+ */
+export const countJobs = (count: typeof operationsOf): void => {
+  for (let i = 0; i < 1000; i++) count(keysOf("unused"), 0, () => {})
+}
+
+countJobs(operationsOf)
 
 export const queueName = "a"
 
@@ -63,7 +69,7 @@ export interface Client {
   readonly queue?: JobQueue.JobQueue<string, string>
   readonly add: (name: string, options: JobQueue.AddOptions) => Effect.Effect<unknown, unknown>
   readonly work: (
-    /** Only the `JobQueue` of this version passes the job. */
+    /** Only a `JobQueue` of level 3 or more passes the job. */
     perform: (name: string, job?: JobQueue.RunningJob) => Effect.Effect<string, unknown>,
     concurrency: number
   ) => Effect.Effect<void, unknown>
@@ -82,7 +88,7 @@ export const jobQueue = Effect.fnUntraced(
       queue,
       add: (name, options) => queue.add(name, options),
       work: (perform, concurrency) =>
-        version === current
+        version.level >= 3
           ? queue.work(perform, { ...options, concurrency, limit })
           : queue.work((name) => perform(name), { ...options, concurrency })
     } satisfies Client

@@ -10,11 +10,14 @@ import type { Program } from "../../Program.ts"
 import type { Stage } from "../../Stage.ts"
 import { root } from "./history.ts"
 
-type Queue = JobQueue.JobQueue<string, string>
+export type Queue = JobQueue.JobQueue<string, string>
 
 /** Repeats a request until it succeeds, and its answer is the wanted one. */
 export const eventually = <A, E>(request: Effect.Effect<A, E>, isWanted: (answer: A) => boolean = () => true) =>
   Effect.retry(Effect.filterOrFail(request, isWanted), Schedule.spaced(400))
+
+export const until = (isTrue: () => boolean, everyMs: number = 200): Effect.Effect<void> =>
+  Effect.whileLoop({ while: () => !isTrue(), body: () => Effect.sleep(everyMs), step: () => {} })
 
 /** Restarts a server with this version, from its log or from a snapshot. */
 export const restart = Effect.fnUntraced(function*({ note, servers, troubles }: Stage, id: NodeId, isFromLog: boolean) {
@@ -39,14 +42,21 @@ export const drain = Effect.fnUntraced(function*(program: Program, queue: Queue)
 
 /** Removes the records that don't expire soon, and waits until only keys that may stay are left. */
 export const empty = Effect.fnUntraced(
-  function*(program: Program, queue: Queue, mayStay: (key: string) => boolean, expires: (id: string) => boolean) {
-    yield* queue.removeFailed
-    const records = yield* Stream.runCollect(queue.jobs("completed"))
-    yield* Effect.forEach(
-      records.filter(({ id }) => !expires(id)),
-      ({ id }) => Effect.catchTag(queue.remove(id), "JobNotFound", () => Effect.void),
-      { concurrency: "unbounded" }
-    )
+  function*(
+    program: Program,
+    queues: Iterable<Queue>,
+    mayStay: (key: string) => boolean,
+    expires: (id: string) => boolean
+  ) {
+    for (const queue of queues) {
+      yield* queue.removeFailed
+      const records = yield* Stream.runCollect(queue.jobs("completed"))
+      yield* Effect.forEach(
+        records.filter(({ id }) => !expires(id)),
+        ({ id }) => Effect.catchTag(queue.remove(id), "JobNotFound", () => Effect.void),
+        { concurrency: "unbounded" }
+      )
+    }
     yield* eventually(program.store.range({ prefix: "_titan/" }, { keysOnly: true }), ({ items }) => {
       const left = items.map(({ key }) => key.replace(root, "")).filter((key) => !mayStay(key))
       program.waitsFor = `the deletion of ${left.join(", ")}`
@@ -55,11 +65,11 @@ export const empty = Effect.fnUntraced(
   }
 )
 
-/** Returns all revisions of the queue. */
-export const history = Effect.fnUntraced(function*({ store }: Program) {
-  yield* store.put(`${root}end`, "")
-  const { revision } = yield* store.delete(`${root}end`)
-  return yield* store.watchRevisions({ prefix: root }, { from: 1 }).pipe(
+/** Returns all revisions of the keys below a prefix. */
+export const history = Effect.fnUntraced(function*({ store }: Program, prefix: string) {
+  yield* store.put(`${prefix}end`, "")
+  const { revision } = yield* store.delete(`${prefix}end`)
+  return yield* store.watchRevisions({ prefix }, { from: 1 }).pipe(
     Stream.takeWhile((one) => one.revision < revision || one.changes.length === 0),
     Stream.runCollect
   )
