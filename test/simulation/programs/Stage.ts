@@ -93,6 +93,11 @@ export class Stage {
     return !this.programs.some((program) => this.isTroubled(program, sinceMs))
   }
 
+  /** True if nothing has disturbed the run, apart from the cluster's absence in its first moment. */
+  get isUndisturbed(): boolean {
+    return this.isCalm(2)
+  }
+
   /** Returns true if the cluster or the program had one of these troubles in this time. */
   isTroubled(program: Program, sinceMs: number, kinds?: ReadonlyArray<Kind>, untilMs?: number): boolean {
     return [this.troubles, program.troubles].some((troubles) => troubles.has(sinceMs, kinds, untilMs))

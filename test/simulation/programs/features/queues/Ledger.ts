@@ -199,14 +199,14 @@ export class Ledger {
     const { hasWrongClock, isCurrent } = this.conditions
     const { nowMs } = this.#stage
     // A program that can't ask the leader for the time uses its own clock.
-    if (job.change === "retry" || (hasWrongClock && !this.#stage.isCalm(0))) return
+    if (job.change === "retry" || (hasWrongClock && !this.#stage.isUndisturbed)) return
     const last = job.attempts.at(-1)
     const isPause = (last?.result === "failed" || last?.result === "postponed") &&
       job.attempts.every((attempt) => this.#counts(attempt))
     const dueMs = isPause ? last.toMs + backoffMs : job.sentMs + job.delayMs
     // The clocks of programs run up to 3 % faster or slower.
     const errorMs = 2 + (isCurrent && isPause ? 0 : 0.07 * nowMs)
-    if (nowMs + errorMs < dueMs && (!isPause || this.#stage.isCalm(0))) {
+    if (nowMs + errorMs < dueMs && (!isPause || this.#stage.isUndisturbed)) {
       this.#stage.fail("a delayed job does not begin early", `${job.name} is due at ${dueMs.toFixed(0)} ms`)
     }
   }
@@ -216,7 +216,7 @@ export class Ledger {
     const last = job.attempts.at(-1)
     if (job.isGone || job.change !== undefined || job.cluster !== this.#stage.servers.clusters) return Infinity
     // A fault can cost a job its last attempt.
-    if (isDone(job) || count(job, "failed") >= job.attemptsMax || (job.attemptsMax < 10 && !this.#stage.isCalm(0))) {
+    if (isDone(job) || count(job, "failed") >= job.attemptsMax || (job.attemptsMax < 10 && !this.#stage.isUndisturbed)) {
       return Infinity
     }
     const endsMs = job.children.map((child) => isDone(child) ? child.attempts.at(-1)?.toMs ?? 0 : Infinity)
@@ -253,7 +253,7 @@ export class Ledger {
       const isOwed = addedMs < Infinity && !job.isGone && change !== "remove" &&
         cluster === this.#stage.servers.clusters
       if (isOwed && !isDone(job) && !failed.has(name)) this.#stage.fail("no job is lost", `${name} is not done`)
-      if (failed.has(name) && count(job, "failed") < attemptsMax && (attemptsMax >= 10 || this.#stage.isCalm(0))) {
+      if (failed.has(name) && count(job, "failed") < attemptsMax && (attemptsMax >= 10 || this.#stage.isUndisturbed)) {
         this.#stage.fail("a job fails only after its last attempt", `${name} allows ${attemptsMax} attempts`)
       }
     }

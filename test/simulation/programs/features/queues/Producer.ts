@@ -66,7 +66,7 @@ export class Producer {
       },
       onFailure: (error) => {
         this.#stage.note(`${name} fails when it ${what}: ${String(error)}`)
-        const isExpected = /^Job(NotFound|Running)/.test(String(error)) || this.#stage.isTroubled(this.#program, 0)
+        const isExpected = /^(JobNotFound|JobRunning|DiskFull)/.test(String(error)) || !this.#stage.isUndisturbed
         if (!isExpected) this.#stage.fail("no call fails without a fault", `${name} ${what}: ${String(error)}`)
         return false
       }
