@@ -88,14 +88,12 @@ export class Stage {
     this.onCue(name)
   }
 
-  /** Returns true if nothing has disturbed the cluster or any program since this time. */
-  isCalm(sinceMs: number): boolean {
-    return !this.programs.some((program) => this.isTroubled(program, sinceMs))
-  }
-
-  /** True if nothing has disturbed the run, apart from the cluster's absence in its first moment. */
-  get isUndisturbed(): boolean {
-    return this.isCalm(2)
+  /**
+   * Returns true if nothing has disturbed the cluster or these programs since this time. Every run
+   * begins with a moment without a cluster, which does not count.
+   */
+  isCalm(sinceMs: number, programs: ReadonlyArray<Program> = this.programs): boolean {
+    return !programs.some((program) => this.isTroubled(program, Math.max(2, sinceMs)))
   }
 
   /** Returns true if the cluster or the program had one of these troubles in this time. */

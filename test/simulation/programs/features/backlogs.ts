@@ -6,12 +6,13 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
+import { connection } from "../../../../src/layers/kv/client/StoreAccess.ts"
 import type { Draws } from "../../../../src/testing/simulation/Draws.ts"
 import { has, type Plan, type Scale } from "../plan.ts"
 import type { Program } from "../Program.ts"
 import type { Feature, Session, Stage } from "../Stage.ts"
 import { Backlog, nameIn } from "./backlogs/Backlog.ts"
-import { checkQuota } from "./backlogs/history.ts"
+import { checkQuota, checkReleases } from "./backlogs/history.ts"
 import { Member } from "./backlogs/Member.ts"
 import * as Probe from "./backlogs/probe.ts"
 import { drawShape, type Room, type Shape, team } from "./backlogs/Shape.ts"
@@ -35,9 +36,9 @@ const limitsOf = (room: Room | undefined) => ({
   quotas: room?.kind === "quota" ? [`queue:${team}*=${room.bytesMax}`] : []
 })
 
-/** Returns a function that opens the queues of a program. */
-const opener = (version: Version, { client }: Program): (name: string) => Effect.Effect<Operator.Queue> => {
-  const store = version.KeyValueClient.make(client)
+/** Returns a function that opens queues. Without `hasCommands`, they use transactions. */
+const opener = (version: Version, { client }: Program, hasCommands: boolean = true): (name: string) => Effect.Effect<Operator.Queue> => {
+  const store = { ...version.KeyValueClient.make(client), ...(!hasCommands && { [connection]: undefined }) }
   const opened = new Map<string, Operator.Queue>()
   return Effect.fnUntraced(function*(name) {
     const making = (version.JobQueue ?? JobQueue).make<string, string>({ name })
@@ -53,6 +54,8 @@ class BacklogRun implements Session {
   readonly #draws: Draws
   readonly #plan: Plan
   readonly #versions: ReadonlyArray<Version>
+  /** True if all servers and programs have level 4 from the beginning. */
+  readonly #isOfLevel4: boolean
   readonly #shape: Shape
   readonly #backlog: Backlog
   readonly #queues: ReadonlyArray<string>
@@ -68,7 +71,8 @@ class BacklogRun implements Session {
     this.#versions = [current, ...withFlows.filter(() => draws.happens(0.4))]
     const earlier = withFlows.find(() => draws.happens(0.3))
     const level = (earlier ?? current).level
-    this.#shape = drawShape(draws, level >= 4 && this.#versions.every((version) => version.level >= 4))
+    this.#isOfLevel4 = level >= 4 && this.#versions.every((version) => version.level >= 4)
+    this.#shape = drawShape(draws, this.#isOfLevel4)
     this.#queues = [...new Set([this.#shape.parents, this.#shape.children])]
     stage.note(JSON.stringify(this.#shape))
     const limits = limitsOf(this.#shape.room)
@@ -81,7 +85,7 @@ class BacklogRun implements Session {
     }
     this.#backlog = new Backlog(stage, this.#shape, {
       keepsPlaces: level >= 4,
-      keepsResults: earlier === undefined || !has(plan, "LongOutage")
+      hasLongOutage: has(plan, "LongOutage")
     })
   }
 
@@ -92,7 +96,8 @@ class BacklogRun implements Session {
       const version = program.draws.pick(this.#versions)
       stage.note(`${program.name} has level ${version.level}`)
       const member = new Member(stage, this.#backlog, program, opener(version, program))
-      const work = Effect.forEach(this.#queues, (name) => Effect.forkScoped(member.work(name)))
+      const queues = yield* Effect.forEach(this.#queues, opener(version, program, !this.#shape.endsInTransactions))
+      const work = Effect.forEach(queues, (queue) => Effect.forkScoped(member.work(queue)))
       const producing = (adding: Effect.Effect<void>) =>
         Effect.ensuring(
           Effect.suspend(() => (this.#producing.add(program), adding)),
@@ -160,7 +165,10 @@ class BacklogRun implements Session {
   readonly end = Effect.fnUntraced({ self: this }, function*(this: BacklogRun, program: Program) {
     const [stage, { room }] = [this.#stage, this.#shape]
     this.#backlog.checkEnds()
-    if (room?.kind === "quota") checkQuota(stage, room.bytesMax, yield* Operator.history(program, "_titan/"))
+    // A full store keeps only a part of its history.
+    const history = room?.kind === "store" ? [] : yield* Operator.history(program, "_titan/")
+    if (room?.kind === "quota") checkQuota(stage, room.bytesMax, history)
+    if (this.#isOfLevel4 && !this.#shape.endsInTransactions) checkReleases(stage, history)
     yield* Operator.compareServers(stage, program)
     const queues = yield* Effect.forEach([...this.#queues, Probe.probeQueue], opener(current, program))
     // A record can be removed without its key of expiry.

@@ -72,7 +72,7 @@ class QueueRun implements Session {
       hasLevel1: this.#versions.some(({ level }) => level === 1),
       hasLevel2: this.#versions.some(({ level }) => level === 2),
       isCurrent: this.#versions.length === 1 && stage.servers.earlier.size === 0,
-      mayLoseResults: stage.servers.earlier.size > 0 && has(plan, "LongOutage"),
+      hasLongOutage: has(plan, "LongOutage"),
       hasWrongClock: has(plan, "WallClock")
     }
     this.#ledger = new Ledger(stage, this.#conditions)

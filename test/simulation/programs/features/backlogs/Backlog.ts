@@ -31,16 +31,19 @@ export interface Job {
   isRemoved: boolean
 }
 
-/** The promises of the servers of a run. */
-export interface Promises {
+/** The properties of a run that limit what the queues promise. */
+export interface Conditions {
   /** True from level 4 on: a parent keeps the place that it got when it was added. */
   readonly keepsPlaces: boolean
-  /** False if servers of a release meet a long outage, after which they drop results. */
-  readonly keepsResults: boolean
+  /** The leader of a release drops the results that it has not copied within a minute. */
+  readonly hasLongOutage: boolean
 }
 
 /** A parent may wait so long after its last child. */
 const promptMs = 500
+
+/** A job begins at most so long after the queue has given it out. */
+const deliveryMs = 120
 
 export const nameIn = (text: string): string => text.split(" ", 1)[0] ?? ""
 
@@ -48,17 +51,17 @@ export class Backlog {
   readonly jobs = new Map<string, Job>()
   readonly shape: Shape
   readonly #stage: Stage
-  readonly #promises: Promises
+  readonly #conditions: Conditions
   /** The jobs with children that have not begun. */
   readonly #parents = new Set<Job>()
   /** When a worker of each queue has last started, or has begun or ended an attempt. */
   readonly #activeMs = new Map<string, number>()
   #firstMs = Infinity
 
-  constructor(stage: Stage, shape: Shape, promises: Promises) {
+  constructor(stage: Stage, shape: Shape, conditions: Conditions) {
     this.#stage = stage
     this.shape = shape
-    this.#promises = promises
+    this.#conditions = conditions
   }
 
   /** Returns true if nothing has disturbed the run since the first job was added. */
@@ -76,7 +79,7 @@ export class Backlog {
     for (const job of flow.jobs) if (job.children.length > 0 && job.attempts === 0) this.#parents.add(job)
   }
 
-  isActive(queue: string): void {
+  noteActivity(queue: string): void {
     this.#activeMs.set(queue, this.#stage.nowMs)
   }
 
@@ -88,14 +91,14 @@ export class Backlog {
     this.#checkChildren(job, results)
     this.#parents.delete(job)
     this.#checkOrder(job)
-    this.isActive(job.queue)
+    this.noteActivity(job.queue)
     job.attempts++
   }
 
   end(job: Job, isDone: boolean): void {
     this.#stage.note(`${job.name} ${isDone ? "is done" : "fails"}`)
     if (isDone) job.doneMs = Math.min(job.doneMs, this.#stage.nowMs)
-    this.isActive(job.queue)
+    this.noteActivity(job.queue)
     this.#stage.cue(cues.end)
   }
 
@@ -104,7 +107,7 @@ export class Backlog {
       if (child.doneMs === Infinity && !child.isRemoved) {
         this.#stage.fail("a parent waits for its children", `${name} begins before ${child.name}`)
       }
-      const mayLack = child.isRemoved || !this.#promises.keepsResults
+      const mayLack = child.isRemoved || (this.#conditions.hasLongOutage && this.#stage.servers.earlier.size > 0)
       if (results[i] === this.resultOf(child) || (results[i] === undefined && mayLack)) continue
       const text = `${name} gets ${String(results[i]).slice(0, 40)} for ${child.name}`
       this.#stage.fail("a parent gets the results of its children", text)
@@ -120,9 +123,14 @@ export class Backlog {
 
   /** Jobs that a worker has got in advance and has returned go to the front, so quick ones may. */
   #checkOrder(job: Job): void {
-    if (!this.#promises.keepsPlaces || this.shape.isQuick) return
-    const parent = this.#overdue().find(({ flow, queue }) => queue === job.queue && flow.addedMs < job.flow.sentMs)
-    if (parent !== undefined) this.#failLate(`${job.name} was added after ${parent.name}, and begins before it`)
+    if (!this.#conditions.keepsPlaces || this.shape.isQuick) return
+    for (const parent of this.#overdue()) {
+      if (parent.queue !== job.queue || parent.flow.addedMs >= job.flow.sentMs) continue
+      this.#stage.simulator.after(deliveryMs, () => {
+        if (parent.attempts > 0 || !this.#isCalm) return
+        this.#failLate(`${job.name} was added after ${parent.name}, and begins before it`)
+      })
+    }
   }
 
   /** Looks for parents that wait beside idle workers. Call it several times in a second. */

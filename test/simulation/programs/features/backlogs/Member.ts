@@ -110,13 +110,14 @@ export class Member {
   )
 
   /** Runs the jobs of a queue until it is interrupted. */
-  readonly work = Effect.fnUntraced({ self: this }, function*(this: Member, name: string) {
+  readonly work = Effect.fnUntraced({ self: this }, function*(this: Member, queue: Queue) {
+    const { name } = queue
     const { parents, parentsLateMs, children, ttl } = this.#backlog.shape
     if (name === parents && name !== children) yield* Effect.sleep(parentsLateMs)
     const concurrency = this.#program.draws.pick([2, 4, 16])
     this.#stage.note(`${this.#program.name} has ${concurrency} workers for ${name}`)
-    this.#backlog.isActive(name)
-    yield* (yield* this.#open(name)).work(this.#perform, {
+    this.#backlog.noteActivity(name)
+    yield* queue.work(this.#perform, {
       attempts: attemptsMax,
       backoff: backoffMs,
       concurrency,

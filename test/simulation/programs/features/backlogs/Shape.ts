@@ -39,6 +39,8 @@ export interface Shape {
   readonly reporting: number
   readonly keeping: number
   readonly ttl: number
+  /** True if workers end their jobs with transactions, as those of levels 1 and 2 do. */
+  readonly endsInTransactions: boolean
 }
 
 const layouts = [
@@ -75,6 +77,7 @@ export const drawShape = (draws: Draws, mayBeFull: boolean): Shape => {
     failing: share() / 2,
     reporting: share(),
     keeping: share() * Number(room === undefined),
-    ttl: draws.pick([1500, 3000])
+    ttl: draws.pick([1500, 3000]),
+    endsInTransactions: draws.happens(0.25) && room === undefined
   }
 }

@@ -54,8 +54,8 @@ export interface Conditions extends Settings {
    * True if the servers make all decisions, because all programs and servers are of this version.
    */
   readonly isCurrent: boolean
-  /** True if servers of a release meet a long outage, after which they drop results of children. */
-  readonly mayLoseResults: boolean
+  /** True if all servers are down for minutes. */
+  readonly hasLongOutage: boolean
   /** True if the wall clock of a program jumps. */
   readonly hasWrongClock: boolean
 }
@@ -92,7 +92,7 @@ export class Ledger {
 
   /** Returns false if the worker may have lost the job, or may not have stored its end. */
   #counts({ fromMs, program }: Attempt): boolean {
-    return !this.#stage.isTroubled(program, fromMs - 2 * this.conditions.ttl)
+    return this.#stage.isCalm(fromMs - 2 * this.conditions.ttl, [program])
   }
 
   /**
@@ -160,11 +160,13 @@ export class Ledger {
   }
 
   #checkChildren({ children, name }: Job, results: ReadonlyArray<unknown> | undefined): void {
+    // The leader of a release drops the results that it has not copied within a minute.
+    const mayLoseResults = this.conditions.hasLongOutage && this.#stage.servers.earlier.size > 0
     for (const [i, child] of children.entries()) {
       if (!isDone(child)) this.#stage.fail("a parent waits for its children", `${name} begins before ${child.name}`)
       // Other workers may store no result, or forget that a job has children.
       const hasResult = child.attempts.every(({ knowsFlows }) => knowsFlows) && !this.conditions.hasLevel1 &&
-        !this.conditions.mayLoseResults
+        !mayLoseResults
       if (results === undefined || results[i] === child.name || !hasResult) continue
       this.#stage.fail("a parent gets the results of its children", `${name} gets ${JSON.stringify(results)}`)
     }
@@ -187,7 +189,10 @@ export class Ledger {
     const { nowMs, programs } = this.#stage
     if (this.conditions.hasLevel1 || programs.length > 2 || !this.#stage.isCalm(nowMs - settleMs)) return
     for (const other of this.jobs.values()) {
-      const isPlain = other.group === undefined && other.children.length === 0 && other.attempts.length === 0 &&
+      // From level 4 on, an urgent job takes the turn of its group.
+      const hasTurn = other.group === undefined
+        || (this.conditions.isCurrent && other.group === job.group && other.priority > job.priority)
+      const isPlain = hasTurn && other.children.length === 0 && other.attempts.length === 0 &&
         this.#readyMs(other) < nowMs - promptMs
       const isBefore = other.priority > job.priority
         || (other.priority === job.priority && other.delayMs === 0 && other.addedMs < job.sentMs)
@@ -199,14 +204,14 @@ export class Ledger {
     const { hasWrongClock, isCurrent } = this.conditions
     const { nowMs } = this.#stage
     // A program that can't ask the leader for the time uses its own clock.
-    if (job.change === "retry" || (hasWrongClock && !this.#stage.isUndisturbed)) return
+    if (job.change === "retry" || (hasWrongClock && !this.#stage.isCalm(0))) return
     const last = job.attempts.at(-1)
     const isPause = (last?.result === "failed" || last?.result === "postponed") &&
       job.attempts.every((attempt) => this.#counts(attempt))
     const dueMs = isPause ? last.toMs + backoffMs : job.sentMs + job.delayMs
     // The clocks of programs run up to 3 % faster or slower.
     const errorMs = 2 + (isCurrent && isPause ? 0 : 0.07 * nowMs)
-    if (nowMs + errorMs < dueMs && (!isPause || this.#stage.isUndisturbed)) {
+    if (nowMs + errorMs < dueMs && (!isPause || this.#stage.isCalm(0))) {
       this.#stage.fail("a delayed job does not begin early", `${job.name} is due at ${dueMs.toFixed(0)} ms`)
     }
   }
@@ -216,7 +221,7 @@ export class Ledger {
     const last = job.attempts.at(-1)
     if (job.isGone || job.change !== undefined || job.cluster !== this.#stage.servers.clusters) return Infinity
     // A fault can cost a job its last attempt.
-    if (isDone(job) || count(job, "failed") >= job.attemptsMax || (job.attemptsMax < 10 && !this.#stage.isUndisturbed)) {
+    if (isDone(job) || count(job, "failed") >= job.attemptsMax || (job.attemptsMax < 10 && !this.#stage.isCalm(0))) {
       return Infinity
     }
     const endsMs = job.children.map((child) => isDone(child) ? child.attempts.at(-1)?.toMs ?? 0 : Infinity)
@@ -253,7 +258,7 @@ export class Ledger {
       const isOwed = addedMs < Infinity && !job.isGone && change !== "remove" &&
         cluster === this.#stage.servers.clusters
       if (isOwed && !isDone(job) && !failed.has(name)) this.#stage.fail("no job is lost", `${name} is not done`)
-      if (failed.has(name) && count(job, "failed") < attemptsMax && (attemptsMax >= 10 || this.#stage.isUndisturbed)) {
+      if (failed.has(name) && count(job, "failed") < attemptsMax && (attemptsMax >= 10 || this.#stage.isCalm(0))) {
         this.#stage.fail("a job fails only after its last attempt", `${name} allows ${attemptsMax} attempts`)
       }
     }
