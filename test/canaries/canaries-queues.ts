@@ -5,6 +5,12 @@ import type { Canary } from "./canaries.ts"
 
 const simulated = { rule: "programs", caughtBy: "simulation", clients: "programs/queues" } as const
 
+const inBacklogs = { ...simulated, clients: "programs/backlogs" } as const
+
+const flows = "src/layers/kv/jobs/FlowRules.ts"
+
+const reserves = "src/layers/kv/machine/Reserves.ts"
+
 const rules = "src/layers/kv/jobs/JobRules.ts"
 
 export const canaries: ReadonlyArray<Canary> = [
@@ -39,7 +45,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JQ4",
     bug: "the job of a dead worker is dropped",
     file: rules,
-    find: "this.moves.offer(id, ticket, createRevision)",
+    find: "this.#offerAgain(id, next, createRevision)",
     replace: "this.#store.delete(this.#keys.job(id))",
     ...simulated,
     property: /^no job is lost|^a job is completed only when it is done/
@@ -52,5 +58,77 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "",
     ...simulated,
     property: /^no job waits beside an idle worker/
+  },
+  {
+    id: "JQ6",
+    bug: "the record of a child expires before its parent has the result",
+    file: rules,
+    find: "      store.follow?.(id)\n      const ended",
+    replace: "      const ended",
+    ...inBacklogs,
+    property: /^a parent gets the results of its children/
+  },
+  {
+    id: "JQ7",
+    bug: "a parent goes to the end of its queue",
+    file: flows,
+    find: "store.level < 4 ? undefined : splitKey(keys.blocked, blocked.key).part",
+    replace: "undefined",
+    ...inBacklogs,
+    property: /^a parent begins soon after its children are done/
+  },
+  {
+    id: "JQ8",
+    bug: "a parent waits for a later command of the leader",
+    file: flows,
+    find: "if (store.level >= 4) this.#unblock(waiter)",
+    replace: "",
+    ...inBacklogs,
+    property: /^the end of its last child releases a parent/
+  },
+  {
+    id: "JQ9",
+    bug: "a quota ignores the results of children",
+    file: "src/layers/kv/machine/Growth.ts",
+    find: ", ...copyForParent(member, bytes)]",
+    replace: "]",
+    ...inBacklogs,
+    property: /^a quota holds/
+  },
+  {
+    id: "JQ10",
+    bug: "a full quota or store refuses the ends of jobs",
+    file: reserves,
+    find: "|^${allFlows}[^/]*/[^/]*/results/",
+    replace: "",
+    ...inBacklogs,
+    property: /^Liveness/
+  },
+  {
+    id: "JQ11",
+    bug: "a full quota or store drops all reports",
+    file: reserves,
+    find: "1 / 8]",
+    replace: "0]",
+    ...inBacklogs,
+    property: /^a job reports in a full queue/
+  },
+  {
+    id: "JQ12",
+    bug: "a report without room fails its job",
+    file: "src/layers/effect/queue/JobWork.ts",
+    find: "Effect.catchIf(report, isFull,",
+    replace: "Effect.catchIf(report, () => false,",
+    ...inBacklogs,
+    property: /^a job reports in a full queue/
+  },
+  {
+    id: "JQ13",
+    bug: "a full store gives a new worker no lease",
+    file: "src/layers/kv/machine/Usage.ts",
+    find: "(isLease || isOfQueues)",
+    replace: "isOfQueues",
+    ...inBacklogs,
+    property: /^Liveness/
   }
 ]

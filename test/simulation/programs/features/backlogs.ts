@@ -37,7 +37,11 @@ const limitsOf = (room: Room | undefined) => ({
 })
 
 /** Returns a function that opens queues. Without `hasCommands`, they use transactions. */
-const opener = (version: Version, { client }: Program, hasCommands: boolean = true): (name: string) => Effect.Effect<Operator.Queue> => {
+const opener = (
+  version: Version,
+  { client }: Program,
+  hasCommands: boolean = true
+): (name: string) => Effect.Effect<Operator.Queue> => {
   const store = { ...version.KeyValueClient.make(client), ...(!hasCommands && { [connection]: undefined }) }
   const opened = new Map<string, Operator.Queue>()
   return Effect.fnUntraced(function*(name) {
@@ -72,7 +76,7 @@ class BacklogRun implements Session {
     const earlier = withFlows.find(() => draws.happens(0.3))
     const level = (earlier ?? current).level
     this.#isOfLevel4 = level >= 4 && this.#versions.every((version) => version.level >= 4)
-    this.#shape = drawShape(draws, this.#isOfLevel4)
+    this.#shape = drawShape(draws, this.#isOfLevel4, has(plan, "LongOutage"))
     this.#queues = [...new Set([this.#shape.parents, this.#shape.children])]
     stage.note(JSON.stringify(this.#shape))
     const limits = limitsOf(this.#shape.room)

@@ -6,6 +6,7 @@ import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import type { NodeId } from "../../../../../src/domain/NodeId.ts"
 import type * as JobQueue from "../../../../../src/layers/effect/queue/JobQueue.ts"
+import type * as KeyValueClient from "../../../../../src/layers/kv/Client.ts"
 import type { Program } from "../../Program.ts"
 import type { Stage } from "../../Stage.ts"
 import { root } from "./history.ts"
@@ -69,10 +70,17 @@ export const empty = Effect.fnUntraced(
 export const history = Effect.fnUntraced(function*({ store }: Program, prefix: string) {
   yield* store.put(`${prefix}end`, "")
   const { revision } = yield* store.delete(`${prefix}end`)
-  return yield* store.watchRevisions({ prefix }, { from: 1 }).pipe(
+  const parts = yield* store.watchRevisions({ prefix }, { from: 1 }).pipe(
     Stream.takeWhile((one) => one.revision < revision || one.changes.length === 0),
     Stream.runCollect
   )
+  // A large revision arrives in several parts.
+  const all: Array<KeyValueClient.Changes> = []
+  for (const part of parts) {
+    const before = all.at(-1)?.revision === part.revision ? all.pop() : undefined
+    all.push({ ...part, changes: [...before?.changes ?? [], ...part.changes] })
+  }
+  return all
 })
 
 /** Compares the snapshots of all servers byte by byte. */
