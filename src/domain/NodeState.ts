@@ -12,7 +12,7 @@ import type { NodeId } from "./NodeId.ts"
 import { countingFromOne, type Numbering } from "./Numbering.ts"
 import * as Random from "./Random.ts"
 import type { Leader, Role } from "./Role.ts"
-import type { Settings } from "./Settings.ts"
+import { defaults, type Settings } from "./Settings.ts"
 import type { Snapshot } from "./Snapshot.ts"
 
 /**
@@ -23,7 +23,7 @@ import type { Snapshot } from "./Snapshot.ts"
  */
 export interface NodeState {
   readonly id: NodeId
-  readonly settings: Settings
+  readonly settings: Required<Settings>
   readonly numbering: Numbering
   /**
    * The first index of a recovered cluster, or 0. A log that begins before this index must move
@@ -65,6 +65,11 @@ export interface NodeState {
    * candidate that has its vote.
    */
   readonly awaited: { readonly id: NodeId; readonly sinceMs: number } | undefined
+  /**
+   * The server to which this pre-candidate has yielded, or another candidate of this candidate's
+   * term (`Rivals.ts`). It has no meaning in other roles.
+   */
+  readonly rival: { readonly id: NodeId; readonly sinceMs: number } | undefined
   /**
    * Until this time the server takes its leader for alive and helps no other server to replace it
    * (thesis §4.2.3).
@@ -233,7 +238,7 @@ export const make = (options: {
   const drawn = Random.nextInt(options.random, { min: 0, max: 2 ** 31 })
   return withElectionDeadline({
     id: options.id,
-    settings,
+    settings: { ...defaults, ...settings },
     numbering: options.numbering ?? countingFromOne,
     movesTo: options.movesTo ?? 0,
     aheadIndex: options.aheadIndex ?? 0,
@@ -255,6 +260,7 @@ export const make = (options: {
     deadlineMs: 0,
     graceMs: 0,
     awaited: undefined,
+    rival: undefined,
     // A server in term 0 has promised nothing, unless it lost power just after it answered its
     // first leader. A lease may rely on that answer.
     leaseUntilMs: hardState.term === 0 && !settings.leaseReads ? nowMs : nowMs + settings.electionTimeoutMsMin,
