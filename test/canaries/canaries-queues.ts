@@ -62,9 +62,9 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ6",
     bug: "the record of a child expires before its parent has the result",
-    file: rules,
-    find: "      store.follow?.(id)\n      const ended",
-    replace: "      const ended",
+    file: "src/layers/kv/jobs/JobExecution.ts",
+    find: "{ ...given, follow: followEnd }",
+    replace: "given",
     ...inBacklogs,
     property: /^a parent gets the results of its children/
   },

@@ -53,6 +53,8 @@ const opener = (
   }, Effect.orDie)
 }
 
+const areDead = (programs: ReadonlySet<Program>): boolean => [...programs].every(({ isDead }) => isDead)
+
 class BacklogRun implements Session {
   readonly #stage: Stage
   readonly #draws: Draws
@@ -63,7 +65,8 @@ class BacklogRun implements Session {
   readonly #shape: Shape
   readonly #backlog: Backlog
   readonly #queues: ReadonlyArray<string>
-  /** The programs that add jobs, or wait for the answers. */
+  /** The programs that add the backlog, and those that may still add any job. */
+  readonly #filling = new Set<Program>()
   readonly #producing = new Set<Program>()
   #phase: "preparing" | "filling" | "working" | "drained" = "preparing"
 
@@ -76,7 +79,7 @@ class BacklogRun implements Session {
     const earlier = withFlows.find(() => draws.happens(0.3))
     const level = (earlier ?? current).level
     this.#isOfLevel4 = level >= 4 && this.#versions.every((version) => version.level >= 4)
-    this.#shape = drawShape(draws, this.#isOfLevel4, has(plan, "LongOutage"))
+    this.#shape = drawShape(draws, this.#isOfLevel4)
     this.#queues = [...new Set([this.#shape.parents, this.#shape.children])]
     stage.note(JSON.stringify(this.#shape))
     const limits = limitsOf(this.#shape.room)
@@ -102,27 +105,21 @@ class BacklogRun implements Session {
       const member = new Member(stage, this.#backlog, program, opener(version, program))
       const queues = yield* Effect.forEach(this.#queues, opener(version, program, !this.#shape.endsInTransactions))
       const work = Effect.forEach(queues, (queue) => Effect.forkScoped(member.work(queue)))
-      const producing = (adding: Effect.Effect<void>) =>
-        Effect.ensuring(
-          Effect.suspend(() => (this.#producing.add(program), adding)),
-          Effect.sync(() => this.#producing.delete(program))
-        )
+      this.#filling.add(program)
+      this.#producing.add(program)
       if (!isAddedFirst) yield* work
-      const fill = Effect.suspend(() => this.#phase === "filling" ? member.fill(jobsMax) : Effect.void)
-      yield* producing(Effect.andThen(Operator.until(() => this.#phase !== "preparing", 50), fill))
+      yield* Operator.until(() => this.#phase !== "preparing", 50)
+      if (this.#phase === "filling") yield* member.fill(jobsMax)
+      this.#filling.delete(program)
       yield* Operator.until(() => this.#phase !== "filling", 50)
       if (isAddedFirst) yield* work
-      const refill = Effect.repeat(Effect.delay(member.fill(2 * jobsMax), 100), { times: 10 })
-      if (isKeptFull) yield* producing(Effect.asVoid(refill))
+      if (isKeptFull) yield* Effect.repeat(Effect.delay(member.fill(2 * jobsMax), 100), { times: 10 })
+      this.#producing.delete(program)
       yield* Operator.until(() => this.#phase === "drained")
     },
     Effect.scoped,
     (work, program) => Effect.ensuring(work, Effect.sync(() => program.exit()))
   )
-
-  get #isProducing(): boolean {
-    return [...this.#producing].some(({ isDead }) => !isDead)
-  }
 
   /** Retries or removes the failed jobs of a queue. Returns the number of jobs that it had. */
   readonly #tend = Effect.fnUntraced({ self: this }, function*(this: BacklogRun, queue: Operator.Queue) {
@@ -151,13 +148,13 @@ class BacklogRun implements Session {
     yield* Effect.forkScoped(Effect.forever(Effect.delay(Effect.sync(() => this.#backlog.checkWaiting()), 250)))
     if (room !== undefined) yield* Probe.prepare(yield* open(Probe.probeQueue))
     this.#phase = "filling"
-    yield* Effect.delay(Operator.until(() => !this.#isProducing, 50), 100)
+    yield* Effect.delay(Operator.until(() => areDead(this.#filling), 50), 100)
     if (room !== undefined) yield* Probe.run(stage, program, yield* open(Probe.probeQueue))
     this.#phase = "working"
     const queues = yield* Effect.forEach(this.#queues, open)
     const round = Effect.gen({ self: this }, function*() {
       // No job can be added after that, because the last requests need only a moment.
-      const isLast = stage.isOver && !this.#isProducing && stage.isCalm(stage.nowMs - 50)
+      const isLast = stage.isOver && areDead(this.#producing) && stage.isCalm(stage.nowMs - 50)
       const left = yield* Effect.forEach(queues, this.#tend)
       program.waitsFor = `the end of ${left.join(" and ")} jobs in ${this.#queues.join(" and ")}`
       return isLast && left.every((count) => count === 0)

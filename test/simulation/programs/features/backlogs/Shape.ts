@@ -52,7 +52,7 @@ const layouts = [
 ]
 
 /** Only servers and workers of level 4 promise to empty a queue that `mayBeFull`. */
-export const drawShape = (draws: Draws, mayBeFull: boolean, hasLongOutage: boolean): Shape => {
+export const drawShape = (draws: Draws, mayBeFull: boolean): Shape => {
   const drawn = draws.pick<Room>([
     { kind: "quota", bytesMax: 64 << 10 },
     { kind: "quota", bytesMax: 128 << 10 },
@@ -78,7 +78,6 @@ export const drawShape = (draws: Draws, mayBeFull: boolean, hasLongOutage: boole
     reporting: share(),
     keeping: share() * Number(room === undefined),
     ttl: draws.pick([1500, 3000]),
-    // Only such ends leave results that the leader has yet to copy when the power fails.
-    endsInTransactions: draws.happens(hasLongOutage ? 0.6 : 0.1) && room === undefined
+    endsInTransactions: draws.happens(0.25) && room === undefined
   }
 }
