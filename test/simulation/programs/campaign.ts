@@ -11,7 +11,7 @@ import type { Feature } from "./Stage.ts"
 
 const byName = new Map(features.map((feature) => [feature.name, feature]))
 
-/** Adds the simulations of queues with the clients and servers of releases. Returns their options. */
+/** Adds the simulations of queues with releases, and returns their options. */
 export const withReleasedQueues = async (): Promise<Options> => {
   const { load } = await import("./features/queues/releasedVersions.ts")
   const released = await load()

@@ -68,6 +68,7 @@ class QueueRun implements Session {
     this.#conditions = {
       ttl: draws.pick([1500, 3000]),
       groupLimit: draws.between(1, 2),
+      isGroupLimitOfJobs: plan.seed % 2 === 1,
       limit: draws.happens(0.1) ? { jobs: draws.between(3, 6), per: 500 } : undefined,
       hasLevel1: this.#versions.some(({ level }) => level === 1),
       hasLevel2: this.#versions.some(({ level }) => level === 2),

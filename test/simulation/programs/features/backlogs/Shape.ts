@@ -17,7 +17,7 @@ export interface Room {
 export interface Shape {
   /** The limit that the producers reach. */
   readonly room: Room | undefined
-  /** The queue of the top jobs, and that of the jobs below them. */
+  /** The queues of the top jobs and of their descendants. */
   readonly parents: string
   readonly children: string
   /** The producers add no more flows once there are so many jobs. */

@@ -58,6 +58,8 @@ export const backoffMs = 200
 export interface Settings {
   readonly ttl: number
   readonly groupLimit: number
+  /** True if only the jobs carry `groupLimit`. From level 4 on, workers can enforce it, too. */
+  readonly isGroupLimitOfJobs?: boolean
   /** The limit of the workers that know limits. */
   readonly limit?: { readonly jobs: number; readonly per: number } | undefined
 }
@@ -77,10 +79,14 @@ export interface Client {
 
 /** Returns a client that uses `JobQueue`. */
 export const jobQueue = Effect.fnUntraced(
-  function*(version: Version, program: Program, { groupLimit, limit, ttl }: Settings) {
+  function*(version: Version, program: Program, { groupLimit, isGroupLimitOfJobs, limit, ttl }: Settings) {
     const store = version.KeyValueClient.make(program.client)
-    const making = (version.JobQueue ?? JobQueue).make<string, string>({ name: queueName, groupLimit })
-    const queue = yield* Effect.provideService(making, version.KeyValueClient.KeyValueClient, store)
+    const open = (options: { readonly groupLimit?: number }) =>
+      (version.JobQueue ?? JobQueue).make<string, string>({ name: queueName, ...options }).pipe(
+        Effect.provideService(version.KeyValueClient.KeyValueClient, store)
+      )
+    const queue = yield* open({ groupLimit })
+    const worked = isGroupLimitOfJobs === true ? yield* open({}) : queue
     const options = { attempts: attemptsMax, backoff: backoffMs, finishWithin: program.draws.pick([0, 2000]), ttl }
     return {
       version,
@@ -89,7 +95,7 @@ export const jobQueue = Effect.fnUntraced(
       add: (name, options) => queue.add(name, options),
       work: (perform, concurrency) =>
         version.level >= 3
-          ? queue.work(perform, { ...options, concurrency, limit })
+          ? worked.work(perform, { ...options, concurrency, limit })
           : queue.work((name) => perform(name), { ...options, concurrency })
     } satisfies Client
   }
