@@ -35,9 +35,15 @@ export interface Version {
 
 export const current: Version = { level: levelMax, JobQueue, KeyValueClient, KeyValueStore, Persistence, Txn }
 
-// This version counts the jobs that a process adds in transactions. Once that number exceeds those
-// of all other jobs, their order no longer depends on the runs before.
-for (let i = 0; i < 1000; i++) operationsOf(keysOf("unused"), 0, () => {})
+/**
+ * From level 3 on, a process counts the jobs that it adds in transactions. Once that number exceeds
+ * those of all other jobs, their order no longer depends on the runs before.
+ */
+export const countJobs = (count: typeof operationsOf): void => {
+  for (let i = 0; i < 1000; i++) count(keysOf("unused"), 0, () => {})
+}
+
+countJobs(operationsOf)
 
 export const queueName = "a"
 
@@ -52,6 +58,8 @@ export const backoffMs = 200
 export interface Settings {
   readonly ttl: number
   readonly groupLimit: number
+  /** True if only the jobs carry `groupLimit`. From level 4 on, workers can enforce it, too. */
+  readonly isGroupLimitOfJobs?: boolean
   /** The limit of the workers that know limits. */
   readonly limit?: { readonly jobs: number; readonly per: number } | undefined
 }
@@ -63,7 +71,7 @@ export interface Client {
   readonly queue?: JobQueue.JobQueue<string, string>
   readonly add: (name: string, options: JobQueue.AddOptions) => Effect.Effect<unknown, unknown>
   readonly work: (
-    /** Only the `JobQueue` of this version passes the job. */
+    /** Only a `JobQueue` of level 3 or more passes the job. */
     perform: (name: string, job?: JobQueue.RunningJob) => Effect.Effect<string, unknown>,
     concurrency: number
   ) => Effect.Effect<void, unknown>
@@ -71,10 +79,14 @@ export interface Client {
 
 /** Returns a client that uses `JobQueue`. */
 export const jobQueue = Effect.fnUntraced(
-  function*(version: Version, program: Program, { groupLimit, limit, ttl }: Settings) {
+  function*(version: Version, program: Program, { groupLimit, isGroupLimitOfJobs, limit, ttl }: Settings) {
     const store = version.KeyValueClient.make(program.client)
-    const making = (version.JobQueue ?? JobQueue).make<string, string>({ name: queueName, groupLimit })
-    const queue = yield* Effect.provideService(making, version.KeyValueClient.KeyValueClient, store)
+    const open = (options: { readonly groupLimit?: number }) =>
+      (version.JobQueue ?? JobQueue).make<string, string>({ name: queueName, ...options }).pipe(
+        Effect.provideService(version.KeyValueClient.KeyValueClient, store)
+      )
+    const queue = yield* open({ groupLimit })
+    const worked = isGroupLimitOfJobs === true ? yield* open({}) : queue
     const options = { attempts: attemptsMax, backoff: backoffMs, finishWithin: program.draws.pick([0, 2000]), ttl }
     return {
       version,
@@ -82,8 +94,8 @@ export const jobQueue = Effect.fnUntraced(
       queue,
       add: (name, options) => queue.add(name, options),
       work: (perform, concurrency) =>
-        version === current
-          ? queue.work(perform, { ...options, concurrency, limit })
+        version.level >= 3
+          ? worked.work(perform, { ...options, concurrency, limit })
           : queue.work((name) => perform(name), { ...options, concurrency })
     } satisfies Client
   }

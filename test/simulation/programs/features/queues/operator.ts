@@ -6,15 +6,19 @@ import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import type { NodeId } from "../../../../../src/domain/NodeId.ts"
 import type * as JobQueue from "../../../../../src/layers/effect/queue/JobQueue.ts"
+import type * as KeyValueClient from "../../../../../src/layers/kv/Client.ts"
 import type { Program } from "../../Program.ts"
 import type { Stage } from "../../Stage.ts"
 import { root } from "./history.ts"
 
-type Queue = JobQueue.JobQueue<string, string>
+export type Queue = JobQueue.JobQueue<string, string>
 
 /** Repeats a request until it succeeds, and its answer is the wanted one. */
 export const eventually = <A, E>(request: Effect.Effect<A, E>, isWanted: (answer: A) => boolean = () => true) =>
   Effect.retry(Effect.filterOrFail(request, isWanted), Schedule.spaced(400))
+
+export const until = (isTrue: () => boolean, everyMs: number = 200): Effect.Effect<void> =>
+  Effect.whileLoop({ while: () => !isTrue(), body: () => Effect.sleep(everyMs), step: () => {} })
 
 /** Restarts a server with this version, from its log or from a snapshot. */
 export const restart = Effect.fnUntraced(function*({ note, servers, troubles }: Stage, id: NodeId, isFromLog: boolean) {
@@ -39,14 +43,21 @@ export const drain = Effect.fnUntraced(function*(program: Program, queue: Queue)
 
 /** Removes the records that don't expire soon, and waits until only keys that may stay are left. */
 export const empty = Effect.fnUntraced(
-  function*(program: Program, queue: Queue, mayStay: (key: string) => boolean, expires: (id: string) => boolean) {
-    yield* queue.removeFailed
-    const records = yield* Stream.runCollect(queue.jobs("completed"))
-    yield* Effect.forEach(
-      records.filter(({ id }) => !expires(id)),
-      ({ id }) => Effect.catchTag(queue.remove(id), "JobNotFound", () => Effect.void),
-      { concurrency: "unbounded" }
-    )
+  function*(
+    program: Program,
+    queues: Iterable<Queue>,
+    mayStay: (key: string) => boolean,
+    expires: (id: string) => boolean
+  ) {
+    for (const queue of queues) {
+      yield* queue.removeFailed
+      const records = yield* Stream.runCollect(queue.jobs("completed"))
+      yield* Effect.forEach(
+        records.filter(({ id }) => !expires(id)),
+        ({ id }) => Effect.catchTag(queue.remove(id), "JobNotFound", () => Effect.void),
+        { concurrency: "unbounded" }
+      )
+    }
     yield* eventually(program.store.range({ prefix: "_titan/" }, { keysOnly: true }), ({ items }) => {
       const left = items.map(({ key }) => key.replace(root, "")).filter((key) => !mayStay(key))
       program.waitsFor = `the deletion of ${left.join(", ")}`
@@ -55,14 +66,21 @@ export const empty = Effect.fnUntraced(
   }
 )
 
-/** Returns all revisions of the queue. */
-export const history = Effect.fnUntraced(function*({ store }: Program) {
-  yield* store.put(`${root}end`, "")
-  const { revision } = yield* store.delete(`${root}end`)
-  return yield* store.watchRevisions({ prefix: root }, { from: 1 }).pipe(
+/** Returns all revisions of the keys below a prefix. */
+export const history = Effect.fnUntraced(function*({ store }: Program, prefix: string) {
+  yield* store.put(`${prefix}end`, "")
+  const { revision } = yield* store.delete(`${prefix}end`)
+  const parts = yield* store.watchRevisions({ prefix }, { from: 1 }).pipe(
     Stream.takeWhile((one) => one.revision < revision || one.changes.length === 0),
     Stream.runCollect
   )
+  // A large revision arrives in several parts.
+  const all: Array<KeyValueClient.Changes> = []
+  for (const part of parts) {
+    const before = all.at(-1)?.revision === part.revision ? all.pop() : undefined
+    all.push({ ...part, changes: [...before?.changes ?? [], ...part.changes] })
+  }
+  return all
 })
 
 /** Compares the snapshots of all servers byte by byte. */
