@@ -168,8 +168,10 @@ export class LeaseTerm {
   }
 
   #onTimer(): void {
-    this.#notePause(this.#leader.now())
-    this.#arm()
+    const nowMs = this.#leader.now()
+    this.#notePause(nowMs)
+    // Only a timer that is set reveals a pause, and all revocations may be under way for long.
+    this.#arm(nowMs + pausedMs)
     this.#isDue.openUnsafe()
   }
 

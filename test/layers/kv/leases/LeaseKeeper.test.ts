@@ -146,6 +146,21 @@ describe("a lease", () => {
       assert.deepStrictEqual(revoked.map(([lease]) => lease), [1, 3, 2])
     }))
 
+  it.effect("gets that moment too if the leader had no room for further revocations", () =>
+    Effect.gen(function*() {
+      const slow: Propose = (lease, leases) => Effect.delay(commit(lease, leases), 20)
+      const { keepAlive, lead, leases, paused, revoked } = yield* start(slow)
+      yield* lead
+      for (let lease = 1; lease <= 20; lease++) leases.grant(lease, 100)
+      leases.grant(21, 1000)
+      yield* TestClock.adjust(105)
+      paused.ms = 5000
+      yield* TestClock.adjust(100)
+      assert.strictEqual(keepAlive(21), 1000)
+      yield* TestClock.adjust(600)
+      assert.strictEqual(revoked.length, 20)
+    }))
+
   it.effect("is only renewed by a leader that a majority has confirmed, and gets its full time from the next leader", () =>
     Effect.gen(function*() {
       const { keepAlive, keeper, lead, leases, revoked } = yield* start()
