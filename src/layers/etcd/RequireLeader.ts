@@ -3,9 +3,11 @@
  * and then goes on at another server. `clientv3.WithRequireLeader` sets it, and so do all renewals
  * of leases by that client.
  */
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import type * as Scope from "effect/Scope"
+import { monotonicMs } from "../../services/MonotonicClock.ts"
 import type { RaftNode, Status } from "../../services/RaftNode.ts"
 import { hasLasted } from "../../services/status/LeaderlessClock.ts"
 import * as Errors from "./Errors.ts"
@@ -25,6 +27,21 @@ const isOutage = ({ electionTimeoutMsMax, leaderless }: Status): boolean =>
   hasLasted(leaderless, electionsMax, electionTimeoutMsMax)
 
 /**
+ * Lets hundreds of waiting callers share their looks. `Effect.cachedWithTTL` would keep an old
+ * status after the wall clock has jumped back.
+ */
+const shared = (status: Effect.Effect<Status>, clock: Clock.Clock): Effect.Effect<Status> => {
+  let last: { readonly status: Status; readonly untilMs: number } | undefined
+  const look = Effect.map(status, (now) => {
+    last = { status: now, untilMs: monotonicMs(clock) + lookMs / 2 }
+    return now
+  })
+  return Effect.suspend(() =>
+    last !== undefined && monotonicMs(clock) < last.untilMs ? Effect.succeed(last.status) : look
+  )
+}
+
+/**
  * Admits callers with this header only while there is a leader, and ends their streams without one.
  * During an election, new callers wait: the clients of a dead leader open their watches again just
  * then, and Go's client would end a refused watch.
@@ -41,8 +58,7 @@ export const make = Effect.fnUntraced(function*(
     return Effect.sleep(now.electionTimeoutMsMax)
   })
   yield* Effect.forkScoped(Effect.forever(observed))
-  // Hundreds of callers may wait, so they share their looks.
-  const later = Effect.delay(yield* Effect.cachedWithTTL(status, lookMs / 2), lookMs)
+  const later = Effect.delay(shared(status, yield* Clock.Clock), lookMs)
   const untilLed = (now: Status): Effect.Effect<void, EtcdError> => {
     if (now.leaderId === undefined) {
       return isOutage(now) ? Effect.fail(Errors.noLeader()) : Effect.flatMap(later, untilLed)

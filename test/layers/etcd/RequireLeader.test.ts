@@ -1,7 +1,9 @@
 /** Clients that want no answers from a server without a leader. */
 import { assert, describe, it } from "@effect/vitest"
+import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
@@ -74,6 +76,23 @@ describe("a client that requires a leader", () => {
       lead(undefined, 900)
       yield* TestClock.adjust(50)
       assert.deepStrictEqual(yield* Fiber.join(refused), Errors.noLeader())
+    }))
+
+  it.effect("notices the new leader although the wall clock has jumped back", () =>
+    Effect.gen(function*() {
+      const clock = yield* Clock.Clock
+      let aheadMs = 3_600_000
+      const jumping: Clock.Clock = Object.assign(Object.create(clock), {
+        currentTimeMillisUnsafe: () => clock.currentTimeMillisUnsafe() + aheadMs
+      })
+      const { ask, lead } = yield* Effect.provideService(start, Clock.Clock, jumping)
+      lead(undefined, 100)
+      const asked = yield* Effect.forkChild(Effect.provideService(ask("true"), Clock.Clock, jumping))
+      yield* TestClock.adjust(100)
+      aheadMs = 0
+      lead("n2")
+      yield* TestClock.adjust(100)
+      assert.deepStrictEqual(asked.pollUnsafe(), Exit.succeed("answer"))
     }))
 
   it.effect("loses its streams when no leader follows, but not during an ordinary election", () =>
