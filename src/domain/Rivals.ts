@@ -5,7 +5,8 @@
  * Two servers whose timeouts end within one message delay grant each other's pre-votes, and would
  * both stand. So one of them yields: it ignores the grants for its own pre-vote. A lossy network
  * may also withhold grants, so safety does not depend on this. A server yields only once while it
- * keeps asking, so a rival that cannot win, as in a partial partition, costs one election timeout.
+ * keeps asking, so a rival that cannot win, as in a partial partition, costs one election timeout
+ * with its grace.
  *
  * If the vote is split all the same, the candidates give up their grace (`Grace.ts`).
  */
