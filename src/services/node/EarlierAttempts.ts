@@ -20,7 +20,7 @@ const searchedMax = 1024
 interface Parts {
   readonly applier: Pick<Applier.Applier, "lastApplied" | "sessions">
   readonly turns: Pick<TurnLoop.TurnLoop, "hasProposals" | "state">
-  readonly windows: Pick<WriteWindows, "hasWaiting">
+  readonly windows: Pick<WriteWindows, "holds">
 }
 
 /**
@@ -30,7 +30,7 @@ interface Parts {
 const mayExist = ({ applier, turns, windows }: Parts, sequenced: Sequenced): boolean => {
   const state = turns.state()
   if (!isSettled(state) || turns.hasProposals() || !applier.sessions().isNew(sequenced)) return true
-  if (windows.hasWaiting) return true
+  if (windows.holds(sequenced)) return true
   const from = applier.lastApplied() + 1
   if (state.log.lastIndex - from >= searchedMax) return true
   return Log.entriesFrom(state.log, from, { entriesMax: searchedMax, bytesMax: Infinity }).some(({ payload }) =>

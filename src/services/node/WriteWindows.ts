@@ -8,6 +8,7 @@
  * A command in the log keeps its part of the window even if its caller gives up. Otherwise a client
  * that times out and retries would fill the log faster the slower the server is.
  */
+import type { Sequenced } from "../../domain/Entry.ts"
 import type { Event, Proposal } from "../../domain/Event.ts"
 import { LinkedSet } from "../../domain/Linked.ts"
 import * as Log from "../../domain/Log.ts"
@@ -22,6 +23,8 @@ const windowBytes = 2 << 20
 const commandBytes = 512
 
 const sizeOf = ({ bytes }: Proposal): number => commandBytes + bytes.length
+
+const keyOf = ({ sequence, session }: Sequenced): string => `${session}/${sequence}`
 
 interface Parts {
   readonly requests: PendingRequests
@@ -41,6 +44,8 @@ export class WriteWindows {
   readonly #parts: Parts
   /** Only teams with waiting commands have a queue. */
   readonly #queues = new Map<string, LinkedSet<Proposal>>()
+  /** The number of waiting attempts of each command of a session. */
+  readonly #attempts = new Map<string, number>()
   readonly #inFlight = new Shares()
   #inFlightBytes = 0
   #growth: Growth | undefined
@@ -49,9 +54,9 @@ export class WriteWindows {
     this.#parts = parts
   }
 
-  /** True while commands wait that the core has not received. */
-  get hasWaiting(): boolean {
-    return this.#queues.size > 0
+  /** Returns true if an attempt of this command waits, which the core has not received. */
+  holds(sequenced: Sequenced): boolean {
+    return this.#attempts.has(keyOf(sequenced))
   }
 
   /** Proposes the commands of a team as far as its window allows. The others wait. */
@@ -61,17 +66,16 @@ export class WriteWindows {
     this.#queues.set(team, queue)
     for (const proposal of proposals) {
       queue.add(proposal)
+      this.#countAttempt(proposal, 1)
       requests.keep(proposal.requestId, false)
-      requests.onEnd(proposal.requestId, () => {
-        if (!queue.delete(proposal)) this.#count(team, -sizeOf(proposal))
-      })
+      requests.onEnd(proposal.requestId, () => this.#remove(queue, proposal))
     }
     this.#advance(state(), team, queue)
   }
 
   /** Called after each turn. A leader has one after each applied batch, and with each heartbeat. */
   observe(state: NodeState): void {
-    if (!this.hasWaiting) return
+    if (this.#queues.size === 0) return
     const { now, requests } = this.#parts
     // A command that entered the log just before its deadline would end with an unknown outcome.
     const lateMs = now() - requests.timeoutMs / 2
@@ -94,15 +98,28 @@ export class WriteWindows {
     for (let { first } = queue; first !== undefined; { first } = queue) {
       const size = sizeOf(first)
       if (isLeader(state) && !this.#fits(state, team, size)) break
-      queue.delete(first)
+      this.#remove(queue, first)
       requests.keep(first.requestId, true)
       this.#count(team, size)
+      requests.onEnd(first.requestId, () => this.#count(team, -size))
       growth?.entries.add(team, 1)
       growth?.bytes.add(team, size)
       proposals.push(first)
     }
     if (queue.size === 0) this.#queues.delete(team)
     if (proposals.length > 0) offer({ _tag: "Propose", proposals })
+  }
+
+  #remove(queue: LinkedSet<Proposal>, proposal: Proposal): void {
+    if (queue.delete(proposal)) this.#countAttempt(proposal, -1)
+  }
+
+  #countAttempt({ sequenced }: Proposal, change: number): void {
+    if (sequenced === undefined) return
+    const key = keyOf(sequenced)
+    const count = (this.#attempts.get(key) ?? 0) + change
+    if (count === 0) this.#attempts.delete(key)
+    else this.#attempts.set(key, count)
   }
 
   #count(team: string, bytes: number): void {

@@ -131,4 +131,18 @@ describe("the writes of a team", () => {
       assert.strictEqual(yield* attempt, "OutcomeUnknown")
       assert.strictEqual(yield* whileTimePasses(Fiber.join(first)), "ok")
     }))
+
+  it.effect("don't make the outcome of a refused command unknown while they wait", () =>
+    Effect.gen(function*() {
+      const stateMachine = openMachine({ isFullFor: (command) => command.length === small.length })
+      const { as } = yield* withTeams({ size: 1, storage: slowDisk, stateMachine })
+      const attempt = Effect.fnUntraced(function*(name: string, command: Uint8Array) {
+        const session = yield* whileTimePasses(as(name).openSession)
+        return outcomeOf(as(name).proposeInSession(command, { session, sequence: 1, firstUnanswered: 1 }))
+      })
+      const [late, refused] = [yield* attempt("shop", large), yield* attempt("pay", small)]
+      yield* start(all(20, outcomeOf(as("shop").propose(new Uint8Array(1_500_000)))))
+      yield* TestClock.adjust(10)
+      assert.deepStrictEqual([yield* refused, yield* whileTimePasses(late)], ["DiskFull", "Overloaded"])
+    }))
 })
