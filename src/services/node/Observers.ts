@@ -51,7 +51,7 @@ export const make = Effect.fnUntraced(function*(
   const subscriptions = new Subscriptions({ ...served, timeline: timelines.awaited, outage, run })
   const leadership = new Leadership()
   const openings = new MachineOpenings({ ...node, machine, levels, transport })
-  const windows = new WriteWindows({ ...node, requests })
+  const windows = new WriteWindows({ ...node, requests, run })
   const onTurn = (latest: NodeState.NodeState): void => {
     transport.useGrace?.(latest.graceMs)
     leaderless.observe(latest)

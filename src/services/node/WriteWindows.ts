@@ -8,11 +8,13 @@
  * A command in the log keeps its part of the window even if its caller gives up. Otherwise a client
  * that times out and retries would fill the log faster the slower the server is.
  */
+import type * as Effect from "effect/Effect"
 import type { Sequenced } from "../../domain/Entry.ts"
-import type { Event, Proposal } from "../../domain/Event.ts"
+import type { Event, Proposal, RequestId } from "../../domain/Event.ts"
 import { LinkedSet } from "../../domain/Linked.ts"
 import * as Log from "../../domain/Log.ts"
 import { isLeader, type LeaderState, type NodeState } from "../../domain/NodeState.ts"
+import { inSlices } from "../Slices.ts"
 import { Shares } from "../Teams.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 
@@ -21,6 +23,9 @@ const windowBytes = 2 << 20
 
 /** A command counts as so many bytes besides its own, which limits the number of short ones. */
 const commandBytes = 512
+
+/** The most late commands that are refused in one slice, which takes a few milliseconds. */
+const refusedMax = 1000
 
 const sizeOf = ({ bytes }: Proposal): number => commandBytes + bytes.length
 
@@ -31,6 +36,7 @@ interface Parts {
   readonly now: () => number
   readonly state: () => NodeState
   readonly offer: (event: Event) => void
+  readonly run: (effect: Effect.Effect<void>) => void
 }
 
 /** The entries and bytes that each team has added to the log while a snapshot is written. */
@@ -76,17 +82,22 @@ export class WriteWindows {
   /** Called after each turn. A leader has one after each applied batch, and with each heartbeat. */
   observe(state: NodeState): void {
     if (this.#queues.size === 0) return
-    const { now, requests } = this.#parts
+    const { now, requests, run } = this.#parts
     // A command that entered the log just before its deadline would end with an unknown outcome.
     const lateMs = now() - requests.timeoutMs / 2
-    const late: Array<number> = []
+    const late: Array<RequestId> = []
     for (const queue of this.#queues.values()) {
-      for (const { requestId } of queue) {
-        if ((requests.arrivedMsOf(requestId) ?? 0) > lateMs) break
-        late.push(requestId)
+      for (const proposal of queue) {
+        if ((requests.arrivedMsOf(proposal.requestId) ?? 0) > lateMs) break
+        this.#remove(queue, proposal)
+        late.push(proposal.requestId)
       }
     }
-    if (late.length > 0) requests.refuse(late, { _tag: "Overloaded" })
+    const refuseSlice = (): boolean => {
+      requests.refuse(late.splice(0, refusedMax), { _tag: "Overloaded" })
+      return late.length > 0
+    }
+    if (late.length > 0) run(inSlices(refuseSlice))
     for (const [team, queue] of this.#queues) this.#advance(state, team, queue)
   }
 

@@ -69,6 +69,21 @@ describe("the writes of a team", () => {
       assert.strictEqual((yield* cluster.node(leader).status).lastLogIndex, before + applied.length + 1)
     }))
 
+  it.effect("are refused in portions if thousands have waited too long", () =>
+    Effect.gen(function*() {
+      const { as } = yield* withTeams({ size: 1, storage: slowDisk })
+      yield* start(all(3, outcomeOf(as("shop").propose(new Uint8Array(8e6)))))
+      const outcomes: Array<string> = []
+      const first = { portion: Infinity }
+      const write = Effect.map(outcomeOf(as("shop").propose(small)), (outcome) => {
+        if (outcomes.push(outcome) === 1) queueMicrotask(() => void (first.portion = outcomes.length))
+        return outcome
+      })
+      yield* TestClock.adjust(10)
+      assert.deepStrictEqual(tally(yield* whileTimePasses(all(2500, write))), { Overloaded: 2500 })
+      assert.isAtMost(first.portion, 1000)
+    }))
+
   it.effect("stay in the window if their callers give up, and leave the queue", () =>
     Effect.gen(function*() {
       const { as, cluster, leader } = yield* withTeams({ size: 1, storage: slowDisk })
