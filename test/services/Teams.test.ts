@@ -100,6 +100,18 @@ describe("a team", () => {
       })
     }))
 
+  it.effect("gets a burst of reads answered beside slow writes", () =>
+    Effect.gen(function*() {
+      const apply = (commands: ReadonlyArray<unknown>) => Effect.as(Effect.sleep(300), commands.map(() => empty))
+      const { as } = yield* withTeams({ size: 1, stateMachine: openMachine({ apply }) })
+      for (let i = 0; i < 3; i++) {
+        yield* start(Effect.forever(as("shop").propose(empty)))
+        yield* TestClock.adjust(100)
+      }
+      const answers = yield* whileTimePasses(as("shop").readAll(Array.from({ length: 2000 }, () => empty)))
+      assert.deepStrictEqual(tally(answers.map(({ _tag }) => _tag)), { Success: 2000 })
+    }))
+
   it("is evicted first if it holds the most in total, even in small pieces", () => {
     const holders = [["pay", 5], ["shop", 2], [undefined, 4], ["shop", 3], ["shop", 0], ["shop", 1]] as const
     assert.deepStrictEqual(

@@ -342,10 +342,13 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
   }
 
   const round = Effect.fnUntraced(function*() {
-    for (const task of yield* Queue.takeAll(tasks)) {
+    const taken = yield* Queue.takeAll(tasks)
+    const beganMs = parts.now()
+    for (const task of taken) {
       if (task._tag === "Read") waiting.add(task)
       else yield* perform(task)
     }
+    turns.waitedSince(beganMs)
     const ready = waiting.takeReady(last.index)
     if (ready.length > 0 || !turns.isEmpty) yield* answerReads(parts, ready, last.index)
     if (!turns.isEmpty) Queue.offerUnsafe(tasks, { _tag: "Query" })

@@ -109,14 +109,16 @@ const answerSlice = Effect.fnUntraced(function*(
   }
 })
 
-const answerRound = Effect.fnUntraced(function*(parts: Parts, index: LogIndex) {
-  for (const slice of parts.turns.round()) {
-    yield* answerSlice(parts, slice, index, sliceBytes)
-    if (!parts.turns.isEmpty) yield* Effect.yieldNow
-  }
+const answerRounds = Effect.fnUntraced(function*(parts: Parts, index: LogIndex) {
+  do {
+    for (const slice of parts.turns.round()) {
+      yield* answerSlice(parts, slice, index, sliceBytes)
+      if (!parts.turns.isEmpty) yield* Effect.yieldNow
+    }
+  } while (parts.turns.isDue)
 })
 
-/** Answers all reads without a team, and one slice of each team's reads. */
+/** Answers all reads without a team, and at least one slice of each team's reads. */
 export const answerReads = (parts: Parts, reads: ReadonlyArray<Read>, index: LogIndex): Effect.Effect<void> => {
   const { requests, turns } = parts
   const withoutTeam: Array<ReadyRead> = []
@@ -129,5 +131,5 @@ export const answerReads = (parts: Parts, reads: ReadonlyArray<Read>, index: Log
     }
   }
   const answered = answerSlice(parts, withoutTeam, index, Infinity)
-  return turns.isEmpty ? answered : Effect.andThen(answered, answerRound(parts, index))
+  return turns.isEmpty ? answered : Effect.andThen(answered, answerRounds(parts, index))
 }

@@ -1,7 +1,8 @@
 /**
  * The reads of teams (`../Teams.ts`) that are ready to be answered. The apply loop answers a slice
  * for each team in turn, and applies commands between two rounds. So the reads of one team delay
- * others by one slice, however many they are.
+ * others by one slice, however many they are. After slow commands, the rounds go on for as long as
+ * those took, because reads would otherwise starve.
  */
 import type { RequestId } from "../../domain/Event.ts"
 import { LinkedSet } from "../../domain/Linked.ts"
@@ -20,6 +21,7 @@ const sliceMs = 5
 export class ReadTurns {
   readonly #queues = new Map<Team, LinkedSet<ReadyRead>>()
   readonly #now: () => number
+  #dueUntilMs = -Infinity
 
   constructor(now: () => number) {
     this.#now = now
@@ -27,6 +29,17 @@ export class ReadTurns {
 
   get isEmpty(): boolean {
     return this.#queues.size === 0
+  }
+
+  /** True if another round must follow before commands are applied. */
+  get isDue(): boolean {
+    return !this.isEmpty && this.#now() < this.#dueUntilMs
+  }
+
+  /** The apply loop has done other work since `sinceMs`. The reads get the same time now. */
+  waitedSince(sinceMs: number): void {
+    const nowMs = this.#now()
+    this.#dueUntilMs = nowMs + (nowMs - sinceMs)
   }
 
   add(read: ReadyRead): void {
