@@ -112,6 +112,16 @@ describe("a team", () => {
       assert.deepStrictEqual(tally(answers.map(({ _tag }) => _tag)), { Success: 2000 })
     }))
 
+  it.effect("can renew its leases while large writes use its share of the waiting bytes", () =>
+    Effect.gen(function*() {
+      const { as } = yield* withTeams({ size: 1 })
+      const large = new Uint8Array(8 << 20)
+      const loud = yield* Effect.forEach(Array.from({ length: 17 }), () => start(outcomeOf(as("shop").propose(large))))
+      const reads = yield* Effect.forEach([20, 5000], (size) => start(outcomeOf(as("shop").read(new Uint8Array(size)))))
+      yield* Fiber.interruptAll(loud)
+      assert.deepStrictEqual(yield* whileTimePasses(Fiber.joinAll(reads)), ["ok", "Overloaded"])
+    }))
+
   it("is evicted first if it holds the most in total, even in small pieces", () => {
     const holders = [["pay", 5], ["shop", 2], [undefined, 4], ["shop", 3], ["shop", 0], ["shop", 1]] as const
     assert.deepStrictEqual(

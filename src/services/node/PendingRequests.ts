@@ -183,6 +183,16 @@ export class PendingRequests {
     return !requests.hasRoom(team, waitingMax - this.size) || !bytes.hasRoom(team, waitingBytesMax - this.#bytes)
   }
 
+  /**
+   * A short query, such as a keep-alive, passes when large writes have used the team's bytes. All
+   * short queries together can take only a quarter of the bytes.
+   */
+  isFullForQuery(team: Team, { length }: Uint8Array): boolean {
+    const { waitingBytesMax, waitingMax } = this.#limits
+    if (4 * length * waitingMax > waitingBytesMax) return this.isFullFor(team)
+    return this.isFull || !this.#shares.requests.hasRoom(team, waitingMax - this.size)
+  }
+
   /** Adds a command with its size. */
   proposal(
     nowMs: number,

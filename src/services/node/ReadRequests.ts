@@ -31,7 +31,7 @@ export const make = (
     Effect.callback((resume) => {
       if (isStopped()) return resume(Effect.fail(new Stopped()))
       const team = currentTeam()
-      if (requests.isFullFor(team)) return resume(Effect.fail(requests.counts.refuse(new Overloaded())))
+      if (requests.isFullForQuery(team, query)) return resume(Effect.fail(requests.counts.refuse(new Overloaded())))
       const requestId = requests.read(now(), query, resume, 0, team)
       submit(requestId)
       return Effect.sync(() => requests.cancel(requestId))
@@ -62,7 +62,7 @@ export const make = (
         const nowMs = now()
         for (const [i, query] of queries.entries()) {
           if (isStopped()) answer(Exit.fail(new Stopped()), i)
-          else if (requests.isFullFor(team)) answer(Exit.fail(requests.counts.refuse(new Overloaded())), i)
+          else if (requests.isFullForQuery(team, query)) answer(Exit.fail(requests.counts.refuse(new Overloaded())), i)
           else requestIds.push(requests.read(nowMs, query, resume, i, team))
         }
         if (requestIds.length > 0) offer({ _tag: "Read", requestIds, by: readBy[consistency] })
