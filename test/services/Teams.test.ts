@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
@@ -120,6 +121,20 @@ describe("a team", () => {
       const reads = yield* Effect.forEach([20, 5000], (size) => start(outcomeOf(as("shop").read(new Uint8Array(size)))))
       yield* Fiber.interruptAll(loud)
       assert.deepStrictEqual(yield* whileTimePasses(Fiber.joinAll(reads)), ["ok", "Overloaded"])
+    }))
+
+  it.effect("gets a place for a long query beside the backlogs of more teams than there are places", () =>
+    Effect.gen(function*() {
+      const query = Effect.fnUntraced(function*(asked: Uint8Array) {
+        yield* (yield* CurrentRead)?.detach?.(() => {}) ?? Effect.void
+        return yield* Effect.as(Effect.sleep(200), asked)
+      })
+      const { as } = yield* withTeams({ size: 1, stateMachine: openMachine({ query }) })
+      for (const name of ["a", "b", "c", "d"]) yield* start(as(name).readAll(Array.from({ length: 60 }, () => empty)))
+      yield* TestClock.adjust(10)
+      const quiet = yield* start(outcomeOf(as("pay").read(empty)))
+      yield* TestClock.adjust(1000)
+      assert.deepStrictEqual(quiet.pollUnsafe(), Exit.succeed("ok"))
     }))
 
   it("is evicted first if it holds the most in total, even in small pieces", () => {

@@ -3,13 +3,13 @@
  * part that it reads. The copies share memory with the state until commands change it, so only a
  * few queries may have one at the same time. The others wait. Brief ones among them have places of
  * their own, so that they don't wait for those that take seconds. Teams share the places
- * of each kind (`../Teams.ts`).
+ * of each kind (`../Teams.ts`), and take turns.
  */
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import type { LogIndex } from "../../domain/Entry.ts"
-import { LinkedMap } from "../../domain/Linked.ts"
+import { LinkedMap, LinkedSet } from "../../domain/Linked.ts"
 import { CurrentTeam, Shares, type Team } from "../Teams.ts"
 
 /** The most queries of each kind, brief or not, that go on at the same time. */
@@ -18,6 +18,7 @@ export const longQueriesMax = 4
 type Query = Fiber.Fiber<Uint8Array>
 
 interface Waiting {
+  readonly query: unknown
   readonly team: Team
   readonly copy: () => void
   readonly resume: (go: Effect.Effect<void>) => void
@@ -25,9 +26,23 @@ interface Waiting {
 
 /** The queries of one kind. */
 class Lane {
-  readonly waiting = new LinkedMap<unknown, Waiting>()
+  readonly waiting = new Map<unknown, Waiting>()
   readonly running = new Map<unknown, Team>()
+  /** The waiting queries of each team. The team whose turn is next comes first. */
+  readonly #queues = new LinkedMap<Team, LinkedSet<Waiting>>()
   readonly #shares = new Shares()
+
+  add(waiting: Waiting): void {
+    this.waiting.set(waiting.query, waiting)
+    this.#queues.set(waiting.team, (this.#queues.get(waiting.team) ?? new LinkedSet<Waiting>()).add(waiting))
+  }
+
+  remove(waiting: Waiting): void {
+    const queue = this.#queues.get(waiting.team)
+    if (queue?.delete(waiting) !== true) return
+    this.waiting.delete(waiting.query)
+    if (queue.size === 0) this.#queues.delete(waiting.team)
+  }
 
   /** Frees the place of a query. Returns false if it had none. */
   end(query: unknown): boolean {
@@ -35,12 +50,20 @@ class Lane {
     return this.running.delete(query)
   }
 
+  /** Returns the oldest query of the first team that may have another place. */
+  #next(max: number): Waiting | undefined {
+    for (const [team, queue] of this.#queues) {
+      if (this.#shares.hasRoom(team, max - this.running.size)) return queue.first
+    }
+    return undefined
+  }
+
   /** Gives waiting queries their copies, until `max` have one. */
   start(max: number, onStart: (query: unknown) => void): void {
-    for (const [query, { copy, resume, team }] of this.waiting) {
-      if (this.running.size >= max) return
-      if (!this.#shares.hasRoom(team, max - this.running.size)) continue
-      this.waiting.delete(query)
+    for (let next = this.#next(max); next !== undefined; next = this.#next(max)) {
+      const { copy, query, resume, team } = next
+      this.remove(next)
+      this.#queues.moveToEnd(team)
       this.running.set(query, team)
       this.#shares.add(team, 1)
       onStart(query)
@@ -75,12 +98,13 @@ export class LongQueries {
   readonly detach = (copy: () => void, isBrief = false): Effect.Effect<void> =>
     Effect.withFiber((fiber) =>
       Effect.callback((resume) => {
-        const { waiting } = isBrief ? this.#brief : this.#others
-        waiting.set(fiber, { copy, resume, team: fiber.getRef(CurrentTeam) })
+        const lane = isBrief ? this.#brief : this.#others
+        const waiting: Waiting = { query: fiber, copy, resume, team: fiber.getRef(CurrentTeam) }
+        lane.add(waiting)
         this.#onDetached?.()
         // A query that was not brief asks for its second copy.
         this.#release(fiber)
-        return Effect.sync(() => void waiting.delete(fiber))
+        return Effect.sync(() => lane.remove(waiting))
       })
     )
 
