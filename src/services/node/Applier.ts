@@ -292,6 +292,21 @@ const asked = <A>(offer: (done: Deferred.Deferred<A>) => void): Effect.Effect<A>
     return Deferred.await(done)
   })
 
+/** Performs the tasks in order, and lets the reads among them wait. Returns the starting time. */
+const performAll = Effect.fnUntraced(function*(
+  tasks: ReadonlyArray<Task>,
+  waiting: WaitingReads,
+  perform: (task: Exclude<Task, Read>) => Effect.Effect<void, StorageError>,
+  now: () => number
+) {
+  const beganMs = now()
+  for (const task of tasks) {
+    if (task._tag === "Read") waiting.add(task)
+    else yield* perform(task)
+  }
+  return beganMs
+})
+
 type Given = Omit<Parts, "sessions" | "long" | "turns"> & { readonly restored: Restored }
 
 export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<Applier> {
@@ -342,12 +357,7 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
   }
 
   const round = Effect.fnUntraced(function*() {
-    const taken = yield* Queue.takeAll(tasks)
-    const beganMs = parts.now()
-    for (const task of taken) {
-      if (task._tag === "Read") waiting.add(task)
-      else yield* perform(task)
-    }
+    const beganMs = yield* performAll(yield* Queue.takeAll(tasks), waiting, perform, parts.now)
     turns.waitedSince(beganMs)
     const ready = waiting.takeReady(last.index)
     if (ready.length > 0 || !turns.isEmpty) yield* answerReads(parts, ready, last.index)
