@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
@@ -98,6 +99,42 @@ describe("a team", () => {
       assert.deepStrictEqual(tally((yield* whileTimePasses(Fiber.join(loud))).map(({ _tag }) => _tag)), {
         Success: 100
       })
+    }))
+
+  it.effect("gets a burst of reads answered beside slow writes", () =>
+    Effect.gen(function*() {
+      const apply = (commands: ReadonlyArray<unknown>) => Effect.as(Effect.sleep(300), commands.map(() => empty))
+      const { as } = yield* withTeams({ size: 1, stateMachine: openMachine({ apply }) })
+      for (let i = 0; i < 3; i++) {
+        yield* start(Effect.forever(as("shop").propose(empty)))
+        yield* TestClock.adjust(100)
+      }
+      const answers = yield* whileTimePasses(as("shop").readAll(Array.from({ length: 2000 }, () => empty)))
+      assert.deepStrictEqual(tally(answers.map(({ _tag }) => _tag)), { Success: 2000 })
+    }))
+
+  it.effect("can renew its leases while large writes use its share of the waiting bytes", () =>
+    Effect.gen(function*() {
+      const { as } = yield* withTeams({ size: 1 })
+      const large = new Uint8Array(8 << 20)
+      const loud = yield* Effect.forEach(Array.from({ length: 17 }), () => start(outcomeOf(as("shop").propose(large))))
+      const reads = yield* Effect.forEach([20, 5000], (size) => start(outcomeOf(as("shop").read(new Uint8Array(size)))))
+      yield* Fiber.interruptAll(loud)
+      assert.deepStrictEqual(yield* whileTimePasses(Fiber.joinAll(reads)), ["ok", "Overloaded"])
+    }))
+
+  it.effect("gets a place for a long query beside the backlogs of more teams than there are places", () =>
+    Effect.gen(function*() {
+      const query = Effect.fnUntraced(function*(asked: Uint8Array) {
+        yield* (yield* CurrentRead)?.detach?.(() => {}) ?? Effect.void
+        return yield* Effect.as(Effect.sleep(200), asked)
+      })
+      const { as } = yield* withTeams({ size: 1, stateMachine: openMachine({ query }) })
+      for (const name of ["a", "b", "c", "d"]) yield* start(as(name).readAll(Array.from({ length: 60 }, () => empty)))
+      yield* TestClock.adjust(10)
+      const quiet = yield* start(outcomeOf(as("pay").read(empty)))
+      yield* TestClock.adjust(1000)
+      assert.deepStrictEqual(quiet.pollUnsafe(), Exit.succeed("ok"))
     }))
 
   it("is evicted first if it holds the most in total, even in small pieces", () => {

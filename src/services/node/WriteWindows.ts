@@ -8,10 +8,13 @@
  * A command in the log keeps its part of the window even if its caller gives up. Otherwise a client
  * that times out and retries would fill the log faster the slower the server is.
  */
-import type { Event, Proposal } from "../../domain/Event.ts"
+import type * as Effect from "effect/Effect"
+import type { Sequenced } from "../../domain/Entry.ts"
+import type { Event, Proposal, RequestId } from "../../domain/Event.ts"
 import { LinkedSet } from "../../domain/Linked.ts"
 import * as Log from "../../domain/Log.ts"
 import { isLeader, type LeaderState, type NodeState } from "../../domain/NodeState.ts"
+import { inSlices } from "../Slices.ts"
 import { Shares } from "../Teams.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 
@@ -21,13 +24,19 @@ const windowBytes = 2 << 20
 /** A command counts as so many bytes besides its own, which limits the number of short ones. */
 const commandBytes = 512
 
+/** The most late commands that are refused in one slice, which takes a few milliseconds. */
+const refusedMax = 1000
+
 const sizeOf = ({ bytes }: Proposal): number => commandBytes + bytes.length
+
+const keyOf = ({ sequence, session }: Sequenced): string => `${session}/${sequence}`
 
 interface Parts {
   readonly requests: PendingRequests
   readonly now: () => number
   readonly state: () => NodeState
   readonly offer: (event: Event) => void
+  readonly run: (effect: Effect.Effect<void>) => void
 }
 
 /** The entries and bytes that each team has added to the log while a snapshot is written. */
@@ -41,6 +50,8 @@ export class WriteWindows {
   readonly #parts: Parts
   /** Only teams with waiting commands have a queue. */
   readonly #queues = new Map<string, LinkedSet<Proposal>>()
+  /** The number of waiting attempts of each command of a session. */
+  readonly #attempts = new Map<string, number>()
   readonly #inFlight = new Shares()
   #inFlightBytes = 0
   #growth: Growth | undefined
@@ -49,9 +60,9 @@ export class WriteWindows {
     this.#parts = parts
   }
 
-  /** True while commands wait that the core has not received. */
-  get hasWaiting(): boolean {
-    return this.#queues.size > 0
+  /** Returns true if an attempt of this command waits, which the core has not received. */
+  holds(sequenced: Sequenced): boolean {
+    return this.#attempts.has(keyOf(sequenced))
   }
 
   /** Proposes the commands of a team as far as its window allows. The others wait. */
@@ -61,28 +72,32 @@ export class WriteWindows {
     this.#queues.set(team, queue)
     for (const proposal of proposals) {
       queue.add(proposal)
+      this.#countAttempt(proposal, 1)
       requests.keep(proposal.requestId, false)
-      requests.onEnd(proposal.requestId, () => {
-        if (!queue.delete(proposal)) this.#count(team, -sizeOf(proposal))
-      })
+      requests.onEnd(proposal.requestId, () => this.#remove(queue, proposal))
     }
     this.#advance(state(), team, queue)
   }
 
   /** Called after each turn. A leader has one after each applied batch, and with each heartbeat. */
   observe(state: NodeState): void {
-    if (!this.hasWaiting) return
-    const { now, requests } = this.#parts
+    if (this.#queues.size === 0) return
+    const { now, requests, run } = this.#parts
     // A command that entered the log just before its deadline would end with an unknown outcome.
     const lateMs = now() - requests.timeoutMs / 2
-    const late: Array<number> = []
+    const late: Array<RequestId> = []
     for (const queue of this.#queues.values()) {
-      for (const { requestId } of queue) {
-        if ((requests.arrivedMsOf(requestId) ?? 0) > lateMs) break
-        late.push(requestId)
+      for (const proposal of queue) {
+        if ((requests.arrivedMsOf(proposal.requestId) ?? 0) > lateMs) break
+        this.#remove(queue, proposal)
+        late.push(proposal.requestId)
       }
     }
-    if (late.length > 0) requests.refuse(late, { _tag: "Overloaded" })
+    const refuseSlice = (): boolean => {
+      requests.refuse(late.splice(0, refusedMax), { _tag: "Overloaded" })
+      return late.length > 0
+    }
+    if (late.length > 0) run(inSlices(refuseSlice))
     for (const [team, queue] of this.#queues) this.#advance(state, team, queue)
   }
 
@@ -94,15 +109,28 @@ export class WriteWindows {
     for (let { first } = queue; first !== undefined; { first } = queue) {
       const size = sizeOf(first)
       if (isLeader(state) && !this.#fits(state, team, size)) break
-      queue.delete(first)
+      this.#remove(queue, first)
       requests.keep(first.requestId, true)
       this.#count(team, size)
+      requests.onEnd(first.requestId, () => this.#count(team, -size))
       growth?.entries.add(team, 1)
       growth?.bytes.add(team, size)
       proposals.push(first)
     }
     if (queue.size === 0) this.#queues.delete(team)
     if (proposals.length > 0) offer({ _tag: "Propose", proposals })
+  }
+
+  #remove(queue: LinkedSet<Proposal>, proposal: Proposal): void {
+    if (queue.delete(proposal)) this.#countAttempt(proposal, -1)
+  }
+
+  #countAttempt({ sequenced }: Proposal, change: number): void {
+    if (sequenced === undefined) return
+    const key = keyOf(sequenced)
+    const count = (this.#attempts.get(key) ?? 0) + change
+    if (count === 0) this.#attempts.delete(key)
+    else this.#attempts.set(key, count)
   }
 
   #count(team: string, bytes: number): void {

@@ -69,6 +69,21 @@ describe("the writes of a team", () => {
       assert.strictEqual((yield* cluster.node(leader).status).lastLogIndex, before + applied.length + 1)
     }))
 
+  it.effect("are refused in portions if thousands have waited too long", () =>
+    Effect.gen(function*() {
+      const { as } = yield* withTeams({ size: 1, storage: slowDisk })
+      yield* start(all(3, outcomeOf(as("shop").propose(new Uint8Array(8e6)))))
+      const outcomes: Array<string> = []
+      const first = { portion: Infinity }
+      const write = Effect.map(outcomeOf(as("shop").propose(small)), (outcome) => {
+        if (outcomes.push(outcome) === 1) queueMicrotask(() => void (first.portion = outcomes.length))
+        return outcome
+      })
+      yield* TestClock.adjust(10)
+      assert.deepStrictEqual(tally(yield* whileTimePasses(all(2500, write))), { Overloaded: 2500 })
+      assert.isAtMost(first.portion, 1000)
+    }))
+
   it.effect("stay in the window if their callers give up, and leave the queue", () =>
     Effect.gen(function*() {
       const { as, cluster, leader } = yield* withTeams({ size: 1, storage: slowDisk })
@@ -130,5 +145,19 @@ describe("the writes of a team", () => {
       room.isFull = true
       assert.strictEqual(yield* attempt, "OutcomeUnknown")
       assert.strictEqual(yield* whileTimePasses(Fiber.join(first)), "ok")
+    }))
+
+  it.effect("don't make the outcome of a refused command unknown while they wait", () =>
+    Effect.gen(function*() {
+      const stateMachine = openMachine({ isFullFor: (command) => command.length === small.length })
+      const { as } = yield* withTeams({ size: 1, storage: slowDisk, stateMachine })
+      const attempt = Effect.fnUntraced(function*(name: string, command: Uint8Array) {
+        const session = yield* whileTimePasses(as(name).openSession)
+        return outcomeOf(as(name).proposeInSession(command, { session, sequence: 1, firstUnanswered: 1 }))
+      })
+      const [late, refused] = [yield* attempt("shop", large), yield* attempt("pay", small)]
+      yield* start(all(20, outcomeOf(as("shop").propose(new Uint8Array(1_500_000)))))
+      yield* TestClock.adjust(10)
+      assert.deepStrictEqual([yield* refused, yield* whileTimePasses(late)], ["DiskFull", "Overloaded"])
     }))
 })
