@@ -22,12 +22,12 @@ import { nextChange } from "./QueuePlace.ts"
 import type { Patience } from "./WaitLimit.ts"
 
 /**
- * The time for which the gate outlasts the last opening. A program that was cut off can find out
- * so long whether it may pass. Afterwards, it needs the history.
+ * The time for which the gate outlasts the last opening. During this time, the gate tells a
+ * program that was cut off whether it may pass. Afterwards, the program needs the history.
  */
 const gateMs = 3_600_000
 
-/** A program that waits looks at the gate so often, and relies on it for three times as long. */
+/** A waiting program reads the gate at this interval, and trusts a read for three intervals. */
 const lookMs = gateMs / 6
 
 /** The number of ids that are kept of earlier openings. */

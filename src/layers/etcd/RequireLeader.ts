@@ -13,8 +13,8 @@ import type { EtcdError } from "./Errors.ts"
 import type { Admit } from "./GrpcServer.ts"
 
 /**
- * Streams end after so many of the longest election timeouts without a leader, as in etcd, and
- * their grace. Ordinary elections are shorter, and opening all streams again would cost more.
+ * Without a leader, streams end after this multiple of the longest election timeout, as in etcd,
+ * plus grace. Ordinary elections are shorter, and opening all streams again would cost more.
  */
 const electionsMax = 3
 

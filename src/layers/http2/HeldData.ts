@@ -1,6 +1,6 @@
 /**
  * Limits the memory for requests that are incomplete, and for responses that clients don't read.
- * Above the limit, the connection with the most data is closed, of the team that has the most.
+ * Above the limit, the team that holds the most data loses its largest connection.
  */
 import type { Socket } from "node:net"
 import { heaviestFirst, type Team } from "../../services/Teams.ts"

@@ -85,7 +85,7 @@ const search = (given: string): Found | undefined => {
   return found.find(({ risk }) => risk === "Certain") ?? found[0]
 }
 
-/** Finds nothing in a path that can't be examined. Its first use reports that. */
+/** Returns `undefined` for a path that can't be examined; opening it later reports the error. */
 const find = (directory: string): Found | undefined => {
   try {
     return search(Path.resolve(directory))
