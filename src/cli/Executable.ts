@@ -58,6 +58,11 @@ const checkScript = (path: string): string | undefined => {
 
 /** Returns the error for a program that can't be run, or `undefined`. */
 export const executableProblem = (program: string, path = process.env["PATH"] ?? ""): CommandFailed | undefined => {
+  // Otherwise, `titan queue work` would use up the attempts of all jobs.
+  if (process.permission?.has("child") === false) {
+    const message = `${JSON.stringify(program)} was not run, because node --permission needs --allow-child-process`
+    return new CommandFailed({ exitCode: notExecutable, message, tag: "NotExecutable" })
+  }
   const places = program.includes("/") ? [program] : path.split(delimiter).map((folder) => join(folder || ".", program))
   const found = program === "" ? [] : places.map(look)
   const name = JSON.stringify(program)

@@ -116,7 +116,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "programs",
     bug: "the time of an earlier job removes the record of a later one with its id",
     file: "src/layers/kv/jobs/JobRules.ts",
-    find: "ended?.createRevision === createRevision",
+    find: "ended?.createRevision === due.createRevision",
     replace: "ended !== undefined",
     caughtBy: "tests",
     tests: ["test/layers/kv/jobs/JobExecution.test.ts"],

@@ -90,8 +90,8 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JQ9",
     bug: "a quota ignores the results of children",
     file: "src/layers/kv/machine/Growth.ts",
-    find: ", ...copyForParent(member, bytes)]",
-    replace: "]",
+    find: ", ...record, ...copyForParent(state, member, bytes)]",
+    replace: ", ...record]",
     ...inBacklogs,
     property: /^a quota holds/
   },
@@ -99,8 +99,8 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JQ10",
     bug: "a full quota or store refuses the ends of jobs",
     file: reserves,
-    find: "|^${allFlows}[^/]*/[^/]*/results/",
-    replace: "",
+    find: "  if (flow.isOldest &&",
+    replace: "  if (flow.missing > 0) return 0\n  if (flow.isOldest &&",
     ...inBacklogs,
     property: /^Liveness/
   },
@@ -108,8 +108,8 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JQ11",
     bug: "a full quota or store drops all reports",
     file: reserves,
-    find: "1 / 8]",
-    replace: "0]",
+    find: "reports.test(key) ? 1 / 8",
+    replace: "reports.test(key) ? 0",
     ...inBacklogs,
     property: /^a job reports in a full queue/
   },

@@ -50,8 +50,8 @@ const overdueMs = Effect.fnUntraced(function*(store: Service, { delayed }: Queue
 const behindPart = (rest: string): string => `${rest.split("/")[0]}0`
 
 const behindPriority = (rest: string): string => {
-  const [, suspect = "", priority = ""] = /^(!?)([+~]\d{4}-?)?/.exec(rest) ?? []
-  return `${suspect}${priority}:`
+  const [, suspect = "", rank = ""] = /^(!?)([+~]\d{4}-?)?/.exec(rest) ?? []
+  return `${suspect}${rank}:`
 }
 
 const readQueue = Effect.fnUntraced(function*(store: Service, name: string, ageOf: AgeOf) {

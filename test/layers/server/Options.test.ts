@@ -103,7 +103,7 @@ describe("the options of a server", () => {
         const refused = yield* Effect.scoped(Effect.flip(Layer.build(Server.layer(options))))
         assert.strictEqual(refused._tag, "SettingsError")
         assert.include(refused.message, message)
-        assert.notMatch(refused.message, /--(?!role)/)
+        assert.notMatch(refused.message, /--(?!role|name app)/)
       }))
   }
 

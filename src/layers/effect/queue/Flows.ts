@@ -25,7 +25,7 @@ import {
 import { named, Unrecoverable, withoutStack } from "./JobErrors.ts"
 import type { AddOptions, ChildJob } from "./JobOptions.ts"
 import * as States from "./JobStates.ts"
-import { addProblem } from "./JobTerms.ts"
+import { addProblem, inheritedFrom, overriding } from "./JobTerms.ts"
 import { count, isFull, makeKeys, QueueAccess, readAll, type RequestError } from "./QueueAccess.ts"
 import { anyJson, type Input, toNewJob, toOffer } from "./QueueAdder.ts"
 
@@ -76,10 +76,9 @@ const flatten = Effect.fnUntraced(function*({ clock, keys, store }: QueueAccess,
     const kept = parent && { isCustomId: true, terms: { ...terms, ...keep } }
     const made = yield* toNewJob(access, { ...offer, terms, ...kept })
     jobs.set(key, { ...made, queue, ...(parent && { parent, isBrief: keepMs === 0 }) })
-    // An urgent job can't begin before its children, so they get its priority.
-    const priority = options.priority ?? terms.priority
+    const inherited = inheritedFrom(overriding<AddOptions>(queue === keys.name ? input.defaults : {}, options))
     for (const [index, child] of children.entries()) {
-      yield* visit({ ...child, priority: child.priority ?? priority }, { ...job, index })
+      yield* visit({ ...child, ...overriding(inherited, inheritedFrom(child)) }, { ...job, index })
     }
   })
   yield* visit(root, undefined)

@@ -107,6 +107,8 @@ export interface Row {
   /** The field that stores the option with the job, unless it has the value `omitted`. */
   readonly term?: keyof Terms
   readonly omitted?: number
+  /** True if children without this option get that of their parent. */
+  readonly isInherited?: boolean
   /** The help of the flag. */
   readonly text: string
   /** The placeholder in the dashboard's form. */
@@ -136,6 +138,7 @@ export const table: ReadonlyArray<Row> = [{
   max: 1000,
   term: "priority",
   omitted: 0,
+  isInherited: true,
   text: "Jobs with a higher priority run first; from -1000 to 1000, default 0",
   hint: "0"
 }, {
@@ -149,7 +152,8 @@ export const table: ReadonlyArray<Row> = [{
   name: "groupLimit",
   type: "integer",
   takers: ["queue", "worker"],
-  text: "Number of jobs of one group that run at the same time; that of a worker replaces that of the jobs; default 1",
+  text:
+    "Number of jobs of one group that run at the same time; default 1. If a worker has it, it applies to all jobs of the queue",
   hint: "1"
 }, {
   name: "attempts",

@@ -165,6 +165,28 @@ const report = (context: Context.Context<never>, effect: Effect.Effect<void, unk
   return stored
 }
 
+/** Returns the work of a job as an effect. `stopping` aborts when its worker stops. */
+const attempting = <A, B>(
+  untilSettled: Promises["untilSettled"],
+  queue: string,
+  perform: (payload: A, job: RunningJob) => Promise<B> | B,
+  stopping: AbortSignal
+) =>
+(payload: A, { finish = () => {}, isLost, ...job }: JobQueue.RunningJob): Effect.Effect<B, unknown> =>
+  Effect.contextWith((context: Context.Context<never>) => {
+    const controller = new AbortController()
+    const running: RunningJob = {
+      ...job,
+      signal: controller.signal,
+      log: (...values) => report(context, job.log(format(...values))),
+      progress: (value) => report(context, job.progress(value))
+    }
+    const ownReason = () => isLost?.() === true ? new JobLost({ queue, id: job.id }) : timeLimitReached()
+    const ending = Effect.sync(() => ({ reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }))
+    const work = () => noticingEnd(running, (given) => perform(payload, given), finish)
+    return untilSettled(work, controller, ending)
+  })
+
 /** Returns a function that makes queues. */
 export const make =
   ({ follow, iterate, run, untilSettled, workUntilClosed }: Promises) =>
@@ -202,24 +224,7 @@ export const make =
       work: (perform, options) =>
         workUntilClosed({ kind: "jobs of queue", name }, (store, others, signal) => {
           const invalid = typeof perform === "function" ? undefined : "the first argument must be the function to run"
-          const attempt = (payload: A, { finish = () => {}, isLost, ...job }: JobQueue.RunningJob) =>
-            Effect.contextWith((context: Context.Context<never>) => {
-              const controller = new AbortController()
-              const running: RunningJob = {
-                ...job,
-                signal: controller.signal,
-                log: (...values) => report(context, job.log(format(...values))),
-                progress: (value) => report(context, job.progress(value))
-              }
-              const ownReason = () =>
-                isLost?.() === true ? new JobLost({ queue: name, id: job.id }) : timeLimitReached()
-              const ending = Effect.sync(() => ({
-                reason: signal.aborted ? signal.reason : ownReason(),
-                isPatient: false
-              }))
-              const work = () => noticingEnd(running, (given) => perform(payload, given), finish)
-              return untilSettled(work, controller, ending)
-            })
+          const attempt = attempting(untilSettled, name, perform, signal)
           return Effect.andThen(refuseIf(invalid), Effect.flatMap(on(store), (queue) => queue.work(attempt, others)))
         }, options),
       get: byId((queue) => (id) => Effect.map(queue.get(id), Option.getOrUndefined)),

@@ -5,7 +5,7 @@ import * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as Arguments from "../../kv/Arguments.ts"
 import { timeMax } from "../../kv/jobs/QueueKeys.ts"
-import type { Backoff, Terms } from "../../kv/jobs/QueueRecords.ts"
+import type { Backoff, Terms, Ticket } from "../../kv/jobs/QueueRecords.ts"
 import type { AddOptions, GrowingPauses, JobOptions, Limit, Row, Taker, Values } from "./JobOptions.ts"
 import { rowsOf, table } from "./JobOptions.ts"
 
@@ -93,6 +93,10 @@ export const overriding = <O extends object>(defaults: O, given: O): O => ({
   ...Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))
 })
 
+/** Returns the options that a job passes on to its children, for which it has to wait. */
+export const inheritedFrom = (given: Values): AddOptions =>
+  Object.fromEntries(table.filter(({ isInherited }) => isInherited).map(({ name }) => [name, given[name]]))
+
 /** Returns what to store with a job, or `undefined` if it has nothing but defaults. */
 export const toTerms = (options: AddOptions, groupLimit: number = 1): Terms | undefined => {
   const { group, id, keep = id === undefined ? 0 : keepMsDefault } = options
@@ -114,3 +118,7 @@ export const toTerms = (options: AddOptions, groupLimit: number = 1): Terms | un
 /** Returns the pause after so many attempts. */
 export const pauseMs = ({ factor, firstMs, longestMs }: Backoff, attempts: number): number =>
   firstMs === 0 ? 0 : Math.min(longestMs, firstMs * factor ** (attempts - 1))
+
+/** Returns the pause that a job's own options ask for, if any. */
+export const ownPauseMs = ({ attempts, terms }: Ticket): number | undefined =>
+  terms?.backoff && pauseMs(terms.backoff, attempts)

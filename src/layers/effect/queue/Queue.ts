@@ -22,7 +22,7 @@ import { shown } from "../Failures.ts"
 import { LeaderClock } from "../LeaderClock.ts"
 import { cleanup } from "./FailedJobs.ts"
 import { errorText } from "./JobErrors.ts"
-import { backoffDefault, pauseMs, toMs } from "./JobTerms.ts"
+import { backoffDefault, ownPauseMs, pauseMs, toMs } from "./JobTerms.ts"
 import { delayed } from "./JobWork.ts"
 import { makeKeys, QueueAccess } from "./QueueAccess.ts"
 import * as Adder from "./QueueAdder.ts"
@@ -64,21 +64,21 @@ type TakeOptions = Parameters<PersistedQueueStore["Service"]["take"]>[0]
 
 const outcomeOf = Effect.fnUntraced(function*(
   queue: QueueAccess,
-  { ticket: { attempts, terms } }: Taken,
+  { ticket }: Taken,
   exit: Exit.Exit<unknown, unknown>,
   { maxAttempts, retryDelay }: TakeOptions
 ): Effect.fn.Return<Outcome> {
   if (exit._tag === "Success") return { _tag: "Completed" }
+  const { attempts, terms } = ticket
   // The job must end even if the program's error or schedule throws.
   const dead = Result.getOrUndefined(Result.try(() => undecodable(exit.cause)))
   if (dead === undefined && Cause.hasInterruptsOnly(exit.cause)) return { _tag: "Released", isCounted: false }
   if (dead !== undefined || attempts >= (terms?.attempts ?? maxAttempts)) {
     return { _tag: "Failed", error: errorText(dead ?? exit.cause) }
   }
-  const pause = terms?.backoff === undefined ? yield* Effect.exit(retryDelay(attempts)) : undefined
-  const delayMs = pause?._tag === "Success"
-    ? Duration.toMillis(pause.value)
-    : pauseMs(terms?.backoff ?? backoffDefault, attempts)
+  const pause = yield* Effect.exit(retryDelay(attempts))
+  const delayMs = ownPauseMs(ticket)
+    ?? (pause._tag === "Success" ? Duration.toMillis(pause.value) : pauseMs(backoffDefault, attempts))
   return delayMs <= 0 ? { _tag: "Released", isCounted: true } : yield* delayed(queue, delayMs, errorText(exit.cause))
 })
 

@@ -123,10 +123,12 @@ export class QueueAccess {
 
   /** Returns true if the queue has a job or a record with each of these ids. */
   hasAll(ids: ReadonlyArray<string>): Effect.Effect<boolean, RequestError> {
-    const counted = (key: string) => Txn.range({ key }, { countOnly: true })
     const has = (id: string) =>
       Effect.map(
-        readAll(this.store, counted(this.keys.job(id)), counted(this.keys.endOf(id))),
+        readAll(
+          this.store,
+          ...[this.keys.job(id), this.keys.endOf(id)].map((key) => Txn.range({ key }, { countOnly: true }))
+        ),
         ({ results }) => results.some(({ count }) => count > 0)
       )
     // The last job is the most likely one to be new.

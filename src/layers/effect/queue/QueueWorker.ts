@@ -294,7 +294,7 @@ export class QueueWorker implements Holder {
     if (elapsedMs < (this.#warnedMs.get(effect) ?? -Infinity) + warningMs) return Effect.void
     this.#warnedMs.set(effect, elapsedMs)
     const cause = "quota" in error
-      ? `the quota of ${error.quota} is full; remove jobs, or raise --quota`
+      ? `the quota of ${error.quota} is full; remove jobs, also completed ones, or raise --quota`
       : "the store is full; remove jobs or keys, or raise --store-bytes-max"
     return Effect.logWarning(`in queue ${JSON.stringify(name)}, ${effect}, because ${cause}`)
   }

@@ -7,7 +7,7 @@
  */
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
 import { placeAfter, type QueueKeys, splitKey, timeIn } from "./QueueKeys.ts"
-import { decodeTicket, textOf, type Ticket } from "./QueueRecords.ts"
+import { decodeTicket, priorityOf, textOf, type Ticket } from "./QueueRecords.ts"
 
 /** A job that has the turn of its group, and waits for a worker. */
 export interface Holder {
@@ -53,7 +53,7 @@ export const limitAfterWorkers = (store: Keys, keys: QueueKeys, id: string, { te
 export const toHolder = (store: Keys, keys: QueueKeys, { key, value }: Stored): Holder => {
   const [{ id }, ticket] = [splitKey(keys.waiting, key), decodeTicket(value)]
   const stored = /^[+~]?[\d-]{23,28}(?= |$)/.exec(turnOf(store, keys, ticket.terms?.group?.name ?? "", id))?.[0]
-  return { id, key, ticket, place: stored ?? placeAfter(0, 0, ticket.terms?.priority) }
+  return { id, key, ticket, place: stored ?? placeAfter(0, 0, priorityOf(ticket)) }
 }
 
 /** Returns about `count` holders of a group, the one that would begin last first. */
@@ -71,8 +71,6 @@ export const holders = (store: Keys, keys: QueueKeys, group: string, count: numb
   }
   return found.toSorted((a, b) => Number(a.place < b.place) - Number(a.place > b.place))
 }
-
-const priorityOf = ({ terms }: Ticket): number => terms?.priority ?? 0
 
 /** Returns false if no job that waits for a worker can have a lower priority than this one. */
 const hasLessUrgent = (store: Keys, keys: QueueKeys, { value }: Stored): boolean => {

@@ -222,3 +222,5 @@ export const withoutElement = (value: Uint8Array): Uint8Array => {
 
 /** Returns how long the record of a completed job is kept. */
 export const keepMsOf = ({ isCustomId, terms }: Ticket): number => terms?.keepMs ?? (isCustomId ? Infinity : 0)
+
+export const priorityOf = ({ terms }: Ticket): number => terms?.priority ?? 0

@@ -172,14 +172,14 @@ class Hub {
       if (this.#room.isFull) {
         this.#ready.add(watcher)
         this.#run()
-        return waiting
+        return waiting()
       }
       const { revision } = watcher
       const message = this.#next(watcher)
       const { timelineId } = this.#changes
       const presentId = timelineId === undefined || timelineId === formerId ? id : timelineId
       const isKnown = presentId === knownId || watcher.isEnded
-      if (isKnown && message === undefined) return waiting
+      if (isKnown && message === undefined) return waiting()
       this.#room.sent()
       if (isKnown && message !== undefined) return Effect.succeed([message])
       // A timeline that begins later is named by another such event, because positions contain it.
@@ -187,13 +187,20 @@ class Hub {
       const started = WatchMessages.event("Started", revision, presentId)
       return Effect.succeed(message === undefined ? [started] : [started, message])
     })
-    const waiting: Messages = Effect.callback((resume) => {
+    const waiting = (): Messages => {
+      // The fiber can yield before the callback runs, and a slice can wake it meanwhile.
+      let [isWoken, resume]: [boolean, ((next: Messages) => void) | undefined] = [false, undefined]
       watcher.wake = () => {
         watcher.wake = undefined
-        resume(next)
+        isWoken = true
+        resume?.(next)
       }
-      return Effect.sync(() => void (watcher.wake = undefined))
-    })
+      return Effect.callback((given) => {
+        if (isWoken) return given(next)
+        resume = given
+        return Effect.sync(() => void (watcher.wake = undefined))
+      })
+    }
     return next
   }
 

@@ -132,7 +132,7 @@ describe("the results of children", () => {
       assert.isAtMost(yield* used, 1.125 * bytesMax)
       assert.strictEqual(yield* run(parts.run("small")), "small")
       assert.deepStrictEqual(warnings, [
-        "in queue \"parts\", results of finished jobs wait in this worker, because the quota of queue:jobs is full; remove jobs, or raise --quota"
+        "in queue \"parts\", results of finished jobs wait in this worker, because the quota of queue:jobs is full; remove jobs, also completed ones, or raise --quota"
       ])
       yield* run(jobs.remove("root"))
       yield* TestClock.adjust("2 seconds")

@@ -12,8 +12,8 @@ const decoder = new TextDecoder()
 
 const ofTeam = new RegExp(`^_titan/(queues|flows)/${team}`)
 
-/** Results and moves may use a quarter more than the quota. */
-const reserve = 1.25
+/** The results of the oldest flow may use half of the quota beyond it. */
+const reserve = 1.5
 
 /** The keys of workers have so much room of their own. */
 const workerBytesMax = 256 << 10
