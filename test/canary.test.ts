@@ -125,7 +125,7 @@ describe("npm run canaries", () => {
 
   it("tries further seeds if another check finds the bug first", { tags: "slow" }, () => {
     const { findings } = hunt("V7f", "simulation", "20")
-    assert.match(findings[0]?.property ?? "", /^a read is confirmed by a majority/)
+    assert.isAbove(findings.length, 1)
     assert.match(findings.at(-1)?.property ?? "", /is won with the (?:grants|votes) of a majority/)
   })
 

@@ -71,3 +71,11 @@ it.live("a server under node --permission says that it does not run there", () =
     const said = yield* refusal(["--allow-fs-read=*", "--allow-fs-write=*"], { program: "--permission" })
     assert.match(said, /^2 titan: servers do not run under node --permission/)
   }))
+
+it.live("a worker that may start no command says so before it takes a job", () =>
+  Effect.gen(function*() {
+    const work = ["queue", "work", "jobs", "--endpoint", `http://127.0.0.1:${yield* freePorts(1)}`, "--", "true"]
+    const { ended } = yield* Titan.start(["--allow-fs-read=*", mainPath, ...work], { program: "--permission" })
+    const { code, stderr } = yield* ended
+    assert.deepStrictEqual([code, stderr.includes("needs --allow-child-process")], [126, true])
+  }))

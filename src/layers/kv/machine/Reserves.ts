@@ -18,13 +18,9 @@ const [delayed, waiting] = [inQueue("delayed/"), inQueue("waiting/|groups/waitin
  * does for the end of jobs, so that the first results of many flows don't keep all from finishing.
  */
 const shareOf = ({ after, flow, key }: Change, { max, used }: Room): number => {
-  if (flow === undefined) {
-    return !key.startsWith(allQueues) || payloads.test(key)
-      ? 0
-      : reports.test(key)
-      ? 1 / 8
-      : 1 / 4
-  }
+  if (!key.startsWith(allQueues) && flow === undefined) return 0
+  if (payloads.test(key)) return 0
+  if (flow === undefined) return reports.test(key) ? 1 / 8 : 1 / 4
   if (flow.isOldest && used + flow.missing * after <= max * (1 + 1 / 2)) return 1 / 2
   return flow.missing === 1 ? 1 / 4 : 1 / 8
 }

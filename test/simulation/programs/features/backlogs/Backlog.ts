@@ -135,6 +135,8 @@ export class Backlog {
 
   /** Looks for parents that wait beside idle workers. Call it several times in a second. */
   checkWaiting(): void {
+    // Below level 4, the leader releases parents with commands of its own, which can be late.
+    if (!this.#conditions.keepsPlaces) return
     const idleMs = this.#stage.nowMs - promptMs
     const parent = this.#overdue().find(({ queue }) => (this.#activeMs.get(queue) ?? Infinity) < idleMs)
     if (parent !== undefined) this.#failLate(`${parent.name} waits beside idle workers`)
