@@ -10,6 +10,7 @@ import { stripTypeScriptTypes } from "node:module"
 import { join } from "node:path"
 import { canaries, type Canary, innocent } from "./canaries/canaries.ts"
 import type { Finding, Report } from "./canaries/hunt.ts"
+import { search } from "./canaries/search.ts"
 import { occurrences, root, substituted } from "./canaries/substitute.ts"
 import { verdict } from "./canaries/verdict.ts"
 
@@ -123,10 +124,13 @@ describe("npm run canaries", () => {
     assert.deepStrictEqual(hunt("innocent", "simulation", "1"), { runs: 1, findings: [], isLoaded: true })
   })
 
-  it("tries further seeds if another check finds the bug first", { tags: "slow" }, () => {
-    const { findings } = hunt("V7f", "simulation", "20")
-    assert.isAbove(findings.length, 1)
-    assert.match(findings.at(-1)?.property ?? "", /is won with the (?:grants|votes) of a majority/)
+  it("tries further seeds if another check finds the bug first", () => {
+    const broken = [[3, "other"], [7, "wanted"], [9, "later"]] as const
+    const { findings, runs } = search(20, /wanted/, (firstSeed) => {
+      const [seed, property] = broken.find(([one]) => one >= firstSeed) ?? broken[2]
+      return { runs: seed - firstSeed + 1, found: { seed, property, detail: "" } }
+    })
+    assert.deepStrictEqual([findings.map(({ property }) => property), runs], [["other", "wanted"], 7])
   })
 
   it("reports wrong arguments", { tags: "slow" }, () => {

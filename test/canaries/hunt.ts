@@ -8,14 +8,10 @@
  */
 import { join } from "node:path"
 import type { TestModule } from "vitest/node"
-import type { Hunted } from "../simulation/hunt.ts"
+import { type Finding, search } from "./search.ts"
 import { chosen, root, wasLoaded } from "./substitute.ts"
 
-export interface Finding {
-  /** The violated property, or the title of the failed test. */
-  readonly property: string
-  readonly detail: string
-}
+export type { Finding }
 
 export interface Report {
   /** Number of seeds or states up to the last finding, or of all tests. */
@@ -64,29 +60,12 @@ const programSeedsMax = 150
 /** A run with SQLite takes seconds. */
 const databaseSeedsMax = 12
 
-/**
- * Runs seeds until one breaks the canary's property. A run ends at its first violation, so a bug
- * that breaks several properties may need another seed. `from` runs the seeds from the given one.
- */
-const search = (seeds: number, from: (firstSeed: number) => Hunted): Found => {
-  const findings: Array<Finding> = []
-  let runs = 0
-  while (runs < seeds) {
-    const { found, runs: more } = from(runs + 1)
-    runs += more
-    if (found === undefined) break
-    findings.push({ property: found.property, detail: `seed ${found.seed}: ${found.detail}` })
-    if (chosen === undefined || chosen.property.test(found.property)) break
-  }
-  return { runs, findings }
-}
-
 const programs = async (feature: string, fault: string | undefined): Promise<Found> => {
   const { hunt } = await import("../simulation/programs/campaign.ts")
   const { kinds } = await import("../simulation/programs/plan.ts")
   const seeds = Array.from({ length: programSeedsMax }, (_, i) => i + 1)
   const options = { features: [feature], kinds: kinds.filter((kind) => fault === undefined || kind === fault) }
-  return search(programSeedsMax, (firstSeed) => {
+  return search(programSeedsMax, chosen?.property, (firstSeed) => {
     const { failure, runs } = hunt(seeds.slice(firstSeed - 1), { ...options, shrink: false })
     return failure?.violation === undefined
       ? { runs }
@@ -99,7 +78,7 @@ const simulation = async (count: string | undefined, clients: string | undefined
   if (kind === "programs" && feature !== undefined) return await programs(feature, fault)
   const { hunt } = await import("../simulation/hunt.ts")
   const seeds = Math.min(Number(count), clients === "databases" ? databaseSeedsMax : Infinity)
-  return search(seeds, (firstSeed) => hunt({ firstSeed, seeds: seeds - firstSeed + 1, clients }))
+  return search(seeds, chosen?.property, (firstSeed) => hunt({ firstSeed, seeds: seeds - firstSeed + 1, clients }))
 }
 
 const model = async (bound: string | undefined): Promise<Found> => {

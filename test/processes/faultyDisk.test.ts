@@ -88,10 +88,12 @@ describe("a power loss after kill -9", () => {
       "statfsSync",
       "readdir",
       "realpath",
-      "readlink"
+      "readlink",
+      "existsSync"
     ]
-    // Only `titan recover` calls rmdir, before it creates its own directory.
-    assert.deepStrictEqual(new Set(used), new Set([...watched, ...readOnly, "rmdir"]))
+    // Only `titan recover` calls rmdir, before it creates its own directory. `fsyncSync` gets no
+    // file: it tests a permission.
+    assert.deepStrictEqual(new Set(used), new Set([...watched, ...readOnly, "rmdir", "fsyncSync"]))
   })
 
   it.live("undoes writes that were not synced, and keeps those that were", () =>

@@ -107,7 +107,7 @@ export interface Row {
   /** The field that stores the option with the job, unless it has the value `omitted`. */
   readonly term?: keyof Terms
   readonly omitted?: number
-  /** True if children without this option get that of their parent. */
+  /** True if children without this option get their parent's value. */
   readonly isInherited?: boolean
   /** The help of the flag. */
   readonly text: string

@@ -48,9 +48,12 @@ const removeEach = (
     total
   )
 
+/** The servers apply one command while the next is on its way. More would delay other writes. */
+const bulksUnderWay = 2
+
 /**
- * Lets the servers change the jobs below a prefix, with one command at a time, so that other writes
- * wait for at most one. Returns their number, or runs `otherwise` below feature level 4.
+ * Lets the servers change the jobs below a prefix. Returns their number, or runs `otherwise` below
+ * feature level 4.
  */
 const inBulk = Effect.fnUntraced(function*(
   queue: Queue,
@@ -58,13 +61,19 @@ const inBulk = Effect.fnUntraced(function*(
   otherwise: Effect.Effect<number, RequestError>
 ): Effect.fn.Return<number, RequestError> {
   const placedUpTo = yield* revisionNow(queue.store, queue.keys)
-  for (let [changed, position] = [0, {}];;) {
-    const done = yield* queue.sendBulk({ ...chosen, placedUpTo, ...position })
-    if (done === undefined) return changed + (yield* otherwise)
-    changed += done.count
-    if (done.last === undefined) return changed
-    position = { after: done.last }
-  }
+  const first = yield* queue.sendBulk({ ...chosen, placedUpTo })
+  let [changed, isTooNew] = [first?.count ?? 0, first === undefined]
+  // Each series finds the jobs that the other one has left behind its position.
+  const series = Effect.gen(function*() {
+    for (let after = first?.last; after !== undefined;) {
+      const done = yield* queue.sendBulk({ ...chosen, placedUpTo, after })
+      changed += done?.count ?? 0
+      isTooNew ||= done === undefined
+      after = done?.last
+    }
+  })
+  yield* Effect.replicateEffect(series, bulksUnderWay, { concurrency: "unbounded", discard: true })
+  return isTooNew ? changed + (yield* otherwise) : changed
 })
 
 /** Retries or removes the jobs that have failed by now, and returns their number. */

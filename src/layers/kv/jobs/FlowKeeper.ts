@@ -30,7 +30,7 @@ class Keeper {
   /** The jobs to check, and those whose children need a check as well. */
   readonly suspects = new Map<string, { readonly job: JobRef; readonly isDeep: boolean }>()
 
-  /** How long each incomplete flow has waited for a part, in this round and in the last one. */
+  /** The time that each incomplete flow has waited for a part, in this round and the last. */
   #silent = new Map<string, number>()
   #silentBefore = new Map<string, number>()
   #lastMs = 0

@@ -190,7 +190,7 @@ export class Rules {
       if (isAhead && (isSuspect || before.elementBytes > aheadBytesMax)) break
       const [group, limit] = [before.terms?.group?.name, ofWorkers ?? Groups.limitAfterWorkers(store, keys, id, before)]
       if (group !== undefined && limit !== undefined && !this.#keepsTurn(next, group, limit)) continue
-      // This check, or that of an earlier job, may have taken its turn.
+      // `#keepsTurn` may have withdrawn the job, also while it checked an earlier one.
       if (group !== undefined && store.level >= 4 && store.get(key) === undefined) continue
       store.delete(key)
       const job = store.get(keys.job(id))

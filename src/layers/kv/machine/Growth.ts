@@ -30,7 +30,7 @@ export interface Change {
   readonly flow?: { readonly missing: number; readonly isOldest: boolean }
 }
 
-/** The branches of a transaction, of which either may run. */
+/** The branches of a transaction. Either may run. */
 interface Branches {
   readonly branches: ReadonlyArray<Changes>
 }

@@ -10,7 +10,7 @@ import { historyShareMin, type LocalStore } from "../store/LocalStore.ts"
 import { estimate, flatten } from "./Growth.ts"
 import * as Reserves from "./Reserves.ts"
 
-/** Any lease may be that of a worker, so it gets the room of such a key. */
+/** Any lease may belong to a worker, so it counts like a worker's key. */
 const asWorkerKey = { key: `${allQueues}/workers/`, before: 0, after: grantBytes }
 
 /** The share of a large store that the keys of workers may always use. */
