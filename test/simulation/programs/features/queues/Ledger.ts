@@ -209,8 +209,9 @@ export class Ledger {
     const isPause = (last?.result === "failed" || last?.result === "postponed") &&
       job.attempts.every((attempt) => this.#counts(attempt))
     const dueMs = isPause ? last.toMs + backoffMs : job.sentMs + job.delayMs
-    // The clocks of programs run up to 3 % faster or slower.
-    const errorMs = 2 + (isCurrent && isPause ? 0 : 0.07 * nowMs)
+    // The clocks of programs run up to 3 % faster or slower. A worker counts the leader's time with
+    // its own clock for up to ten seconds.
+    const errorMs = 2 + (isCurrent && isPause ? 0.03 * Math.min(nowMs, 10_000) : 0.07 * nowMs)
     if (nowMs + errorMs < dueMs && (!isPause || this.#stage.isCalm(0))) {
       this.#stage.fail("a delayed job does not begin early", `${job.name} is due at ${dueMs.toFixed(0)} ms`)
     }
