@@ -139,9 +139,9 @@ export class TypeChanges {
     const likeness = (other: Type): number => {
       const names = [...this.#fieldsOf(other).keys()]
       return 3 * names.filter((name) => own.has(name)).length - names.length
-        + (this.#isCallable(other) === this.#isCallable(type) ? 100 : 0)
     }
-    const isSameClass = (other: Type) => this.#libraryOf(other) === this.#libraryOf(type)
+    const isSameClass = (other: Type) =>
+      this.#libraryOf(other) === this.#libraryOf(type) && this.#isCallable(other) === this.#isCallable(type)
     return others.filter((other) => isSameClass(other) && fits(other)).toSorted((a, b) => likeness(b) - likeness(a))[0]
   }
 

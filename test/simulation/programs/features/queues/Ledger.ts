@@ -203,8 +203,9 @@ export class Ledger {
   #checkDelay(job: Job): void {
     const { hasWrongClock, isCurrent } = this.conditions
     const { nowMs } = this.#stage
-    // A program that can't ask the leader for the time uses its own clock.
-    if (job.change === "retry" || (hasWrongClock && !this.#stage.isCalm(0))) return
+    // A program that gets no time from the leader within a second uses its own clock.
+    const mayLackTime = !this.#stage.isCalm(0) || job.addedMs - job.sentMs > 950
+    if (job.change === "retry" || (hasWrongClock && mayLackTime)) return
     const last = job.attempts.at(-1)
     const isPause = (last?.result === "failed" || last?.result === "postponed") &&
       job.attempts.every((attempt) => this.#counts(attempt))

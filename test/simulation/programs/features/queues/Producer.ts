@@ -66,7 +66,9 @@ export class Producer {
       },
       onFailure: (error) => {
         this.#stage.note(`${name} fails when it ${what}: ${String(error)}`)
-        const isExpected = /^(JobNotFound|JobRunning|DiskFull)/.test(String(error)) || !this.#stage.isCalm(0)
+        // `PersistedQueue` wraps the error of a full store.
+        const isExpected = /^(JobNotFound|JobRunning|DiskFull)|needs more room/.test(String(error)) ||
+          !this.#stage.isCalm(0)
         if (!isExpected) this.#stage.fail("no call fails without a fault", `${name} ${what}: ${String(error)}`)
         return false
       }
