@@ -19,7 +19,7 @@ const dist = join(import.meta.dirname, "dist")
  */
 const embedSqlProgram = async (): Promise<void> => {
   const { output: [program] } = await build({
-    input: join(dist, "layers/sql/engine/main.js"),
+    input: join(dist, "layers/sql/process/main.js"),
     platform: "node",
     logLevel: "warn",
     checks,

@@ -9,7 +9,7 @@ import * as Access from "../../layers/sql/client/Access.ts"
 import { fromFailure } from "../../layers/sql/client/DatabaseError.ts"
 import * as Writes from "../../layers/sql/client/Writes.ts"
 import * as Database from "../../layers/sql/Database.ts"
-import type { Proof, Statement } from "../../layers/sql/model/Messages.ts"
+import { encodeWork, type Statement } from "../../layers/sql/model/Messages.ts"
 import { quoted } from "../../layers/sql/model/SqlText.ts"
 import { counted } from "../../services/text/Wording.ts"
 import type * as Client from "../Client.ts"
@@ -61,7 +61,6 @@ export class Import {
   readonly #access: Access.Access
   readonly #write: Writes.Write
   #rows = 0
-  #proof: Proof | undefined
   /** The present step, once the database has changed. */
   #step: string | undefined
 
@@ -73,19 +72,10 @@ export class Import {
     this.#write = Writes.make(this.#access)
   }
 
-  #rehearse(statements: ReadonlyArray<Statement>) {
-    return Effect.flatMap(
-      this.#access.circumstances,
-      (given) => this.#access.ask({ _tag: "Rehearse", work: { ...given, ...unchecked, statements } })
-    )
-  }
-
-  #propose(statement: Statement, proof: Proof) {
-    return Effect.flatMap(
-      this.#access.circumstances,
-      (given) =>
-        this.#access.propose({ _tag: "Write", work: { ...given, ...unchecked, statements: [statement] }, proof })
-    )
+  /** Lets the leader run statements, and take them back. */
+  #try(statements: ReadonlyArray<Statement>) {
+    return Effect.flatMap(this.#access.circumstances, (given) =>
+      this.#access.run({ work: encodeWork({ ...given, ...unchecked, statements }), skip: 0, holdMs: 0, isLong: true }, "shared"))
   }
 
   /** Returns the statements that drop what has the same names as in the file. */
@@ -111,8 +101,9 @@ export class Import {
   readonly #checkSchema = Effect.fnUntraced(function*(this: Import, drops: ReadonlyArray<Statement>) {
     const definitions = (["table", "index", "view", "trigger"] as const).flatMap((type) => this.#source.ofType(type))
     const statements = [...drops, ...definitions.map(create)]
-    const outcome = yield* this.#rehearse(statements)
-    if (outcome._tag !== "Failed") return
+    const tried = yield* this.#try(statements)
+    const outcome = tried._tag === "Failed" ? tried : tried._tag === "Open" ? tried.failure : undefined
+    if (outcome === undefined) return
     const failed = definitions[outcome.position - drops.length]
     return yield* refusal(
       this.#file,
@@ -126,8 +117,8 @@ export class Import {
     for (const table of this.#source.ofType("table")) {
       const [largest] = yield* reading(this.#file, () => [...this.#source.inserts(table, true)])
       if (largest === undefined || largest[2] <= acceptedBytes) continue
-      // No database has this schema, so the command changes nothing.
-      const proposed = this.#propose(largest[0], { schema: Number.MAX_SAFE_INTEGER, sqlite: 0 })
+      // Its table may be missing. That is an outcome, and no error.
+      const proposed = this.#try([largest[0]])
       yield* Effect.catchTag(proposed, "TooLarge", ({ limitBytes, sizeBytes }) =>
         refusal(
           this.#file,
@@ -137,21 +128,6 @@ export class Import {
     }
   })
 
-  /**
-   * Skips the rehearsal, which takes five times as long as the insert. An insert ends quickly in
-   * the schema of `proof`, because the new tables have no triggers yet.
-   */
-  #insert(statement: Statement): Effect.Effect<unknown, Database.SqlFailure> {
-    const proof = this.#proof
-    if (proof === undefined) return this.#write([statement], unchecked)
-    return Effect.flatMap(this.#propose(statement, proof), (outcome) => {
-      if (outcome._tag === "Done") return Effect.void
-      if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome))
-      this.#proof = undefined
-      return this.#insert(statement)
-    })
-  }
-
   /** Reads the next rows while the servers apply the previous ones. */
   readonly #copy = Effect.fnUntraced(function*(this: Import, table: Definition) {
     this.#step = `the rows of ${table.name}`
@@ -159,7 +135,7 @@ export class Import {
     const read = reading(this.#file, () => inserts.next())
     for (let next = yield* read; next.done !== true;) {
       const [statement, rows] = next.value
-      const inserted = Effect.map(this.#insert(statement), () => this.#rows += rows)
+      const inserted = Effect.map(this.#write([statement], unchecked), () => this.#rows += rows)
       next = (yield* Effect.all([inserted, Effect.delay(read, 1)], { concurrency: 2 }))[1]
     }
   })
@@ -173,8 +149,6 @@ export class Import {
       this.#write([...drops, ...[...tables, ...source.ofType("view")].map(create)], unchecked),
       (error) => Effect.sync(() => void (this.#step = Object(error).outcome === "not-applied" ? undefined : this.#step))
     )
-    const rehearsed = yield* this.#rehearse([plain("select 1")])
-    if (rehearsed._tag === "Rehearsed") this.#proof = rehearsed.proof
     for (const table of tables) yield* this.#copy(table)
     for (const one of [...tables, ...source.ofType("index")]) {
       this.#step = `the index ${one.name}`

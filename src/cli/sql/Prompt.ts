@@ -58,7 +58,7 @@ class Session {
     }
     if (transaction === undefined) return Effect.fail(usageError("no transaction is open"))
     this.transaction = undefined
-    return control === "commit" ? transaction.commit : Effect.void
+    return control === "commit" ? transaction.commit : transaction.rollback
   }
 
   #list(sql: string, values: ReadonlyArray<string | null>, none: string): Effect.Effect<void, Client.Refusal> {

@@ -68,6 +68,8 @@ export interface Transaction extends Statements<never> {
 export interface OpenTransaction extends Transaction {
   /** Rejects with the reason `Conflict` if other writes have changed what it has read. */
   readonly commit: () => Promise<void>
+  /** Takes everything back, and lets other writes go on at once. It does nothing after `commit`. */
+  readonly rollback: () => Promise<void>
 }
 
 /**
@@ -230,7 +232,8 @@ export const make =
       begin: async () => {
         const tx = await using((on) => on.begin, undefined)
         const [transaction, settled] = transactionOf(run, tx)
-        return { ...transaction, commit: () => settled().then(() => run(() => tx.commit, undefined)) }
+        const rollback = (): Promise<void> => run(() => tx.rollback, undefined)
+        return { ...transaction, commit: () => settled().then(() => run(() => tx.commit, undefined)), rollback }
       }
     }
   }

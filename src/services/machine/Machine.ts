@@ -18,6 +18,7 @@ import type {
 } from "../RaftErrors.ts"
 import type { Limit } from "../status/LimitAdvice.ts"
 import type { MachineStatus } from "../status/MachineStatus.ts"
+import type { EarlyWork, NodeAccess } from "./EarlyWork.ts"
 import type { Caller } from "./Rights.ts"
 import type { SchemaLayout } from "./SchemaLayout.ts"
 import type { Codec } from "./ValueCodec.ts"
@@ -210,6 +211,24 @@ export class StateMachine extends Context.Service<StateMachine, {
    * that entry. If the log lacks the entry, the files may be of another cluster, and it returns 0.
    */
   readonly reopen?: (isInLog: (entry: EntryId) => boolean) => Effect.Effect<LogIndex>
+  /**
+   * For a machine whose leader runs commands before the log.
+   *
+   * @internal
+   */
+  readonly early?: EarlyWork
+  /**
+   * Called once, when the node has restored the state and begins to run.
+   *
+   * @internal
+   */
+  readonly attach?: (node: NodeAccess) => void
+  /**
+   * Waits while the machine can't take a snapshot. The node goes on applying commands meanwhile.
+   *
+   * @internal
+   */
+  readonly canSnapshot?: Effect.Effect<void>
   /** Runs after a snapshot has failed, whose stream may never have begun. */
   readonly onSnapshotFailed?: Effect.Effect<void>
   /** Dies with a `StorageError` once the machine can't trust its files. The node then stops. */

@@ -30,6 +30,7 @@ import { StorageError } from "../Storage.ts"
 import * as NamedContent from "./NamedContent.ts"
 import { NamedMachine, type Opened, openedBy } from "./NamedMachine.ts"
 import { permitting } from "./NamedRights.ts"
+import { earlyWorkOf } from "./NamedWork.ts"
 
 type Machine = StateMachine["Service"]
 type Parts = ReadonlyMap<string, NamedMachine>
@@ -310,6 +311,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     ...reserving(store, parts),
     patienceMs: () => all.reduce((most, machine) => Math.max(most, machine.patienceMs?.() ?? 0), 0),
     ...filesOf(all),
+    ...earlyWorkOf(parts),
     limits: () => [
       ...store.limits?.() ?? [],
       ...[...parts.values()].flatMap(({ machine, name }) =>

@@ -372,7 +372,10 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
     lastApplied: () => last.index,
     onSnapshotFailed: parts.stateMachine.onSnapshotFailed ?? Effect.void,
     sessions: () => sessions,
-    capture: asked((captured) => Queue.offerUnsafe(tasks, { _tag: "Capture", captured })),
+    capture: Effect.andThen(
+      parts.stateMachine.canSnapshot ?? Effect.void,
+      asked<Captured>((captured) => Queue.offerUnsafe(tasks, { _tag: "Capture", captured }))
+    ),
     renumber: (renumbering) => asked((done) => Queue.offerUnsafe(tasks, { _tag: "Renumber", renumbering, done })),
     run: refusing(Effect.forever(round(), { disableYield: true }))
   }

@@ -7,10 +7,12 @@ import * as NodeState from "../../domain/NodeState.ts"
 import { logTimeMs } from "../../domain/Proposing.ts"
 import { sequenceMax } from "../../domain/Session.ts"
 import * as KnownOptions from "../KnownOptions.ts"
+import type { EarlyWork, Ending } from "../machine/EarlyWork.ts"
 import type { Reservation } from "../machine/Machine.ts"
 import { unreadable } from "../machine/Reply.ts"
 import {
   DiskFull,
+  NotLeader,
   type OpenError,
   type OutcomeUnknown,
   Overloaded,
@@ -22,6 +24,7 @@ import {
 import * as Reads from "../Reads.ts"
 import { currentTeam, type Team } from "../Teams.ts"
 import * as EarlierAttempts from "./EarlierAttempts.ts"
+import type { EarlyCommands } from "./EarlyCommands.ts"
 import { gathered } from "./Gathered.ts"
 import { isSettled } from "./Leadership.ts"
 import type { Asked, NodeRequests, Parts } from "./NodeRequests.ts"
@@ -218,11 +221,36 @@ const ownAnswer = <E>(exit: Exit.Exit<Uint8Array, E>): Exit.Exit<Uint8Array, E> 
   Exit.isSuccess(exit) ? Exit.succeed(Reads.copy(exit.value)) : exit
 
 /**
+ * Returns a function that gives a command to the machine instead of the log. It returns false for
+ * one that must not run, and gets its answer from its session. The log never gets such a command as
+ * it is, because a client could forge the entries that only leaders may write.
+ */
+const runningEarly = ({ applier, requests, turns: { state } }: Parts, early: EarlyCommands) => {
+  const copy = Slab.make()
+  return (
+    work: EarlyWork,
+    { command, sequenced }: Asked,
+    { ifUnreadable, release }: Extract<Reception, { readonly _tag: "Accept" }>,
+    team: Team,
+    caller: (ending: Ending) => void
+  ): boolean => {
+    if (!NodeState.isLeader(state())) {
+      const leader = NodeState.knownLeader(state())
+      caller(Exit.fail(requests.counts.refuse(new NotLeader(leader === undefined ? {} : { leader }))))
+    } else if (ifUnreadable !== undefined || (sequenced !== undefined && !applier.sessions().isNew(sequenced))) {
+      return false
+    } else early.run(work, { command: copy(command), sequenced }, team, caller, release)
+    return true
+  }
+}
+
+/**
  * Returns a function that lets a command wait for its answer, and returns its proposal. A command
  * that is refused or answered at once has none.
  */
-const registering = (parts: Parts, full: () => DiskFull | undefined) => {
-  const { requests, traces } = parts
+const registering = (parts: Parts, full: () => DiskFull | undefined, early: EarlyCommands) => {
+  const { machine: { early: work }, requests, traces } = parts
+  const runEarly = runningEarly(parts, early)
   const receptionOf = receptions(parts, full)
   return (
     asked: Asked,
@@ -236,6 +264,8 @@ const registering = (parts: Parts, full: () => DiskFull | undefined) => {
       resume(Exit.die(new RangeError(`not applied: invalid session numbers: ${JSON.stringify(sequenced)}`)), at)
       return undefined
     }
+    const isEarly = work?.levelFor(command) !== undefined
+    if (isEarly && sequenced !== undefined && early.join(sequenced, (exit) => resume(exit, at))) return undefined
     let reception: Reception
     try {
       reception = receptionOf(asked, team)
@@ -246,6 +276,7 @@ const registering = (parts: Parts, full: () => DiskFull | undefined) => {
     }
     if (reception._tag === "Accept") {
       const { ifUnreadable, release } = reception
+      if (isEarly && runEarly(work, asked, reception, team, (exit) => resume(exit, at))) return undefined
       const requestId = requests.proposal(
         nowMs,
         command.length,
@@ -257,7 +288,7 @@ const registering = (parts: Parts, full: () => DiskFull | undefined) => {
         team
       )
       traces?.began(requestId, nowMs)
-      return { requestId, bytes: command, sequenced }
+      return { requestId, bytes: isEarly ? work.voided(command) : command, sequenced }
     }
     // A command that must wait for room in a quota doesn't mean that the server is overloaded.
     if (reception._tag === "Refuse") {
@@ -274,10 +305,10 @@ export interface CommandRequests
   readonly openSessionOf: Open
 }
 
-export const make = (parts: Parts): CommandRequests => {
+export const make = (parts: Parts, early: EarlyCommands): CommandRequests => {
   const { now, requests, turns: { offer }, windows } = parts
   const full = refusalWhenFull(parts)
-  const register = registering(parts, full)
+  const register = registering(parts, full, early)
   const open = openingSession(parts, full)
   const copy = Slab.make()
   const submit = (proposals: ReadonlyArray<Proposal>, team: Team): void =>

@@ -123,11 +123,15 @@ export class FeatureLevels {
    * members.
    */
   refusalOf(state: NodeState, command: Uint8Array): Uint8Array | "Soon" | undefined {
-    const { levels } = this.#machine
+    const { early, levels } = this.#machine
+    if (levels === undefined || levels.supported <= Levels.latest(state.levels)) return undefined
+    return this.refusalOfLevel(state, Math.max(levels.neededFor(command), early?.levelFor(command) ?? 0))
+  }
+
+  /** Does the same for anything that needs this level. */
+  refusalOfLevel(state: NodeState, needed: number): Uint8Array | "Soon" | undefined {
     const inForce = Levels.latest(state.levels)
-    if (levels === undefined || levels.supported <= inForce || state.role._tag !== "Leader") return undefined
-    const needed = levels.neededFor(command)
-    if (needed <= inForce) return undefined
+    if (needed <= inForce || state.role._tag !== "Leader") return undefined
     const { announced } = this
     const servers = lacking(state.role.progress.keys(), announced, needed)
     if (servers.length === 0) return "Soon"

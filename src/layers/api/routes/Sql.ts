@@ -47,7 +47,7 @@ const refusals = {
 }
 
 /** A node has other errors than a client. `Database` passes them on to the response. */
-const asClient = (target: Target): SqlAccess.Client => target as unknown as SqlAccess.Client
+const asClient = (target: Target): SqlAccess.Client => ({ ...target, status: undefined }) as unknown as SqlAccess.Client
 
 /** The state machine tells which queries need more than the role `read`, as for other clients. */
 const onlyReading = (node: Node, message: string): Target => {
@@ -61,36 +61,15 @@ const onlyReading = (node: Node, message: string): Target => {
   }
 }
 
-/** No database has this schema, so the command changes nothing. */
-const nothing = {
-  _tag: "Write",
-  work: { timeMs: 0, seed: new Uint8Array(), statements: [] },
-  proof: { schema: Number.MAX_SAFE_INTEGER, sqlite: 0 }
-} as const
-
-/**
- * Runs statements with one number of a session. The rehearsal of a repeated request can fail
- * because the first one was applied, as for a unique key. An empty command with the same number
- * then gets the first answer.
- */
-const once = (target: Target, name: string, run: (client: Target) => Results): Results => {
+/** Runs statements with one number of a session, which can't serve a second attempt. */
+const once = (target: Target): Target => {
   let isUsed = false
   const propose: Target["propose"] = (command) => {
     if (isUsed) return Effect.fail(conflict(1)) as Effect.Effect<never>
     isUsed = true
     return target.propose(command)
   }
-  return Effect.catchTag(
-    run({ ...target, propose }),
-    "DatabaseError",
-    (error) =>
-      isUsed || error.reason === "NoDatabase"
-        ? Effect.fail(error)
-        : Effect.flatMap(SqlAccess.make(asClient(target), name).propose(nothing), (first) =>
-          first._tag === "Done"
-            ? Effect.succeed(first.results.map((one) => toResult(one, first.revision)))
-            : Effect.fail(first._tag === "Failed" && first.code !== error.code ? fromFailure(first) : error))
-  )
+  return { ...target, propose }
 }
 
 const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Asked) {
@@ -117,7 +96,7 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
   const [results, staleness] = yield* read(query, {
     read: (reading) =>
       mayWrite && inSession !== undefined
-        ? write(node, inSession, (target) => once(target, name, (client) => on(client, reading)))
+        ? write(node, inSession, (target) => on(once(target), reading))
         : on(permitted, reading),
     readStale: (reading) => {
       let stale: RaftNode.StaleAnswer

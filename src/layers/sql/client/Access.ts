@@ -7,16 +7,17 @@ import * as NamedRequests from "../../../services/machine/NamedRequests.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { type DeadlineExceeded, type RaftClient, subscribe } from "../../../services/RaftClient.ts"
 import type { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import type { Malformed } from "../../../services/StateMachine.ts"
 import type { Reading } from "../../kv/Arguments.ts"
 import { readWith } from "../../kv/client/StoreAccess.ts"
-import { machinePrefix } from "../model/Limits.ts"
+import { machinePrefix, pagesLevel } from "../model/Limits.ts"
 import {
-  type Command,
   encodeCommand,
   type Outcome,
   queries,
   type Query,
   replies,
+  type Run,
   type Statement,
   type Subscription,
   subscriptions,
@@ -24,6 +25,7 @@ import {
 } from "../model/Messages.ts"
 import { DatabaseError, full, type SqlFailure } from "./DatabaseError.ts"
 import * as SlowQueries from "./SlowQueries.ts"
+import { Waiters } from "./Waiters.ts"
 
 /** A database of the server that runs in the client's own process. */
 export interface OwnDatabase {
@@ -33,7 +35,8 @@ export interface OwnDatabase {
   readonly readStale: (statement: Statement, minIndex: number) => Effect.Effect<Outcome | Uint8Array> | undefined
 }
 
-export type Client = Pick<RaftClient["Service"], "propose" | "read" | "readStale" | "subscribe"> & {
+export type Client = Pick<RaftClient["Service"], "propose" | "read" | "readStale" | "subscribe" | "lane"> & {
+  readonly status?: RaftClient["Service"]["status"]
   /** Makes the seeds of `random()` and `randomblob()`, so that tests repeat exactly. */
   readonly seeds?: (bytes: number) => Uint8Array
   readonly ownDatabases?: ReadonlyMap<string, OwnDatabase>
@@ -50,11 +53,27 @@ const secureSeed = (): Uint8Array => {
   return seed
 }
 
+/**
+ * Most requests share batches. The holder of a turn must wait for no other request, because that
+ * may be waiting for the turn. A request for a turn must get its answer at once.
+ */
+export type Way = "shared" | "holder" | "waiter"
+
+/** Names the servers to upgrade, if the leader is too old to do so. */
+const explainUnreadable = ({ status = Effect.succeed([]) }: Client, error: Malformed): Effect.Effect<never, Malformed> =>
+  Effect.flatMap(status, (all) => {
+    const levels = all.flatMap((one) => one._tag === "Up" ? Object.entries(one.status.supportedLevels ?? {}) : [])
+    const servers = [...new Set(levels.flatMap(([id, level]) => level < pagesLevel ? [id] : []))].toSorted()
+    const message = `not applied: writes to databases need feature level ${pagesLevel}: upgrade ${servers.join(" ")}`
+    return Effect.fail(servers.length === 0 ? error : new Reply.Malformed({ message, reason: "TooNew", servers }))
+  })
+
 export interface Access {
   /** Returns the time and the seed for the statements of one transaction. */
   readonly circumstances: Effect.Effect<Pick<Work, "timeMs" | "seed">>
   readonly ask: (query: Query, reading?: Reading) => Effect.Effect<Outcome, SqlFailure>
-  readonly propose: (command: Command, store?: Uint8Array) => Effect.Effect<Outcome, SqlFailure>
+  /** Sends statements to the leader. With `store`, they take effect together with that command. */
+  readonly run: (run: Run, way: Way, store?: Uint8Array) => Effect.Effect<Outcome, SqlFailure>
   /** Returns the messages of one server. It doesn't connect again after a failure. */
   readonly subscribe: (
     subscription: Subscription,
@@ -65,12 +84,16 @@ export interface Access {
 const direct = (client: Client, name: string): Access => {
   const machine = machinePrefix + name
   const own = client.ownDatabases?.get(name)
+  const waiters = new Waiters()
   const accept = (outcome: Outcome): Effect.Effect<Outcome, SqlFailure> =>
-    outcome._tag === "Failed" && outcome.reason === "Full" ? Effect.fail(full(name)) : Effect.succeed(outcome)
+    outcome._tag === "Failed" && outcome.reason === "Full" && outcome.message === "" ? Effect.fail(full(name)) : Effect.succeed(outcome)
   const decode = (reply: Uint8Array): Effect.Effect<Outcome, SqlFailure> =>
     reply[0] === Reply.understood ? accept(replies.decode(reply)) : Effect.mapError(
       Reply.read(reply, replies),
-      (error) => error.reason === "TooNew" ? new DatabaseError({ reason: "NoDatabase", message: error.message }) : error
+      (error) =>
+        error.reason === "TooNew" && !error.message.includes("needs feature level")
+          ? new DatabaseError({ reason: "NoDatabase", message: error.message })
+          : error
     )
   const read = (query: Query, reading: Reading): Effect.Effect<Outcome, SqlFailure> =>
     Effect.flatMap(readWith(client, NamedRequests.encode(machine, queries.encode(query)), reading), decode)
@@ -89,13 +112,15 @@ const direct = (client: Client, name: string): Access => {
         ? SlowQueries.ask((one) => read(one, reading), query)
         : Effect.flatMapEager(local, (answer) => answer instanceof Uint8Array ? decode(answer) : Effect.succeed(answer))
     },
-    propose: (command, store) =>
-      Effect.matchEffect(client.propose(NamedRequests.encode(machine, encodeCommand(command, store))), {
-        onSuccess: decode,
-        // With a part for the store, the store is the likely cause, after a rehearsal of the rest.
-        onFailure: (error) =>
-          Effect.fail(error._tag === "DiskFull" && error.isStoreFull === true && !store ? full(name) : error)
-      }),
+    run: (run, way, store) => {
+      const lane = client.lane?.(`${way} ${name}`, way !== "shared")
+      const command = encodeCommand({ _tag: "Run", ...run, ...(lane && { isPolled: true }) }, store)
+      const sent = Effect.flatMap(Effect.suspend(() => (lane ?? client.propose)(NamedRequests.encode(machine, command))), (reply) =>
+        reply[0] === Reply.unreadable[0]
+          ? Effect.catchTag(decode(reply), "Malformed", (error) => explainUnreadable(client, error))
+          : decode(reply))
+      return way === "waiter" ? waiters.run(sent) : sent
+    },
     subscribe: (subscription, options) =>
       Stream.mapError(
         subscribe(client, NamedRequests.encode(machine, subscriptions.encode(subscription)), options),
@@ -116,7 +141,7 @@ const afterMigrations = (access: Access, { migrating }: OwnDatabase): Access => 
   return {
     ...access,
     ask: (...given) => after(() => access.ask(...given)),
-    propose: (...given) => after(() => access.propose(...given)),
+    run: (...given) => after(() => access.run(...given)),
     subscribe: (...given) =>
       Stream.unwrap(Effect.as(
         Effect.catchTag(migrating() ?? Effect.void, "DeadlineExceeded", () => Effect.void),

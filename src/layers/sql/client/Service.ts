@@ -34,8 +34,7 @@ export interface Changed {
   /** The number of rows that it has inserted, updated or deleted. */
   readonly changes: number
   /**
-   * The rowid of the last row that this request has inserted, or 0. A transaction that reads it
-   * conflicts with other inserts into the table.
+   * The rowid of the last row that this request has inserted, or 0.
    */
   readonly lastInsertRowid: number | bigint
   /** Pass it as `minIndex` to a stale read that must see this write. It is 0 in a transaction. */
@@ -118,15 +117,17 @@ export interface Transaction extends Statements<never> {
 }
 
 /**
- * A transaction that its caller commits. It holds nothing on the servers, so dropping it is its
- * rollback.
+ * A transaction that its caller commits. Other writes wait for it, but at most for a second after
+ * each statement. Dropping it rolls it back.
  *
  * @category models
  * @since 0.2.0
  */
 export interface OpenTransaction extends Transaction {
-  /** Fails with the reason `Conflict` if other writes have changed what it has read. */
+  /** Fails with the reason `Conflict` if it has paused, and others have changed what it has read. */
   readonly commit: Effect.Effect<void, SqlFailure>
+  /** Takes everything back, and lets other writes go on at once. It does nothing after `commit`. */
+  readonly rollback: Effect.Effect<void>
 }
 
 /**

@@ -1,8 +1,5 @@
 /** Waits for statements that take longer than a request may. The server gives them a ticket. */
-import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { passing } from "../../kv/client/PassingErrors.ts"
-import { migrationMsMax } from "../model/Limits.ts"
 import type { Outcome, Query } from "../model/Messages.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 
@@ -24,16 +21,10 @@ const lost = (): DatabaseError =>
   })
 
 /** Returns `NoTicket` if the server with the ticket doesn't answer. */
-const fetch = Effect.fnUntraced(function*(read: Read, ticket: string, patienceMs: number) {
-  const untilMs = (yield* Clock.currentTimeMillis) + patienceMs
+const fetch = Effect.fnUntraced(function*(read: Read, ticket: string) {
   for (let [round, misses] = [1, 0];; round++) {
     if (misses === 0) yield* Effect.sleep(Math.min(5 * round, pauseMsMax))
-    const isPatient = (yield* Clock.currentTimeMillis) < untilMs
-    const outcome = yield* Effect.catchIf(
-      read({ _tag: "Fetch", ticket }),
-      ({ _tag }) => isPatient && passing.has(_tag),
-      () => Effect.succeed<Outcome>({ _tag: "Slow", ticket })
-    )
+    const outcome = yield* read({ _tag: "Fetch", ticket })
     misses = outcome._tag === "NoTicket" ? misses + 1 : 0
     if (outcome._tag !== "Slow" && (misses === 0 || misses >= missesMax)) return outcome
   }
@@ -43,10 +34,8 @@ const fetch = Effect.fnUntraced(function*(read: Read, ticket: string, patienceMs
 export const ask = (read: Read, query: Query, beginning = 1): Effect.Effect<Outcome, SqlFailure> =>
   Effect.flatMap(read(query), (first) => {
     if (first._tag !== "Slow") return Effect.succeed(first)
-    // The rehearsal of a migration can hold up the server beyond the deadline of a request.
-    const patienceMs = query._tag === "Rehearse" && query.work.isMigration === true ? migrationMsMax : 0
     return Effect.filterOrElse(
-      fetch(read, first.ticket, patienceMs),
+      fetch(read, first.ticket),
       ({ _tag }) => _tag !== "NoTicket",
       () => beginning < beginningsMax ? ask(read, query, beginning + 1) : Effect.fail(lost())
     )

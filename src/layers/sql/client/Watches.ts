@@ -221,14 +221,10 @@ export const make = (access: Access) => {
       unfixed.add(start)
       return Effect.as(Effect.ignore(fix), changes)
     })
-  const propose: Access["propose"] = (command, store) =>
-    Effect.suspend(() =>
-      unfixed.size === 0
-        ? access.propose(command, store)
-        : Effect.andThen(fix, () => access.propose(command, store))
-    )
+  const run: Access["run"] = (...given) =>
+    Effect.suspend(() => unfixed.size === 0 ? access.run(...given) : Effect.andThen(fix, () => access.run(...given)))
   return {
-    access: { ...access, propose },
+    access: { ...access, run },
     startWatch,
     watch: <R>(table: string, options?: WatchOptions) => Stream.unwrap(startWatch<R>(table, options))
   }

@@ -68,7 +68,7 @@ class Connection implements Kysely.DatabaseConnection {
 
   async begin(): Promise<void> {
     if (this.open !== undefined) throw new Error("this connection has an open transaction; use a savepoint within it")
-    this.open = this.lent === undefined ? await this.config.database.begin() : { ...this.lent, commit: async () => {} }
+    this.open = this.lent === undefined ? await this.config.database.begin() : { ...this.lent, commit: async () => {}, rollback: async () => {} }
     this.#savepoints = []
   }
 
@@ -101,7 +101,10 @@ const driverOf = (config: TitanDialectConfig): Kysely.Driver => ({
     await connection.open?.commit().catch(withAdvice)
     connection.open = undefined
   },
-  rollbackTransaction: async (connection: Connection) => void (connection.open = undefined),
+  rollbackTransaction: async (connection: Connection) => {
+    await connection.open?.rollback()
+    connection.open = undefined
+  },
   savepoint: (connection: Connection, name) => connection.savepoint(name),
   rollbackToSavepoint: (connection: Connection, name) => connection.rollbackTo(name),
   releaseSavepoint: async (connection: Connection, name) => void connection.release(name),

@@ -1,6 +1,7 @@
 /** The calls with which a server uses a connection, and their frames between two processes. */
 import { Buffer } from "node:buffer"
 import { deserialize, serialize } from "node:v8"
+import { syncCodes } from "./Failures.ts"
 
 export interface Call {
   readonly method: string
@@ -39,11 +40,9 @@ export const perform = (target: () => object, { method, values }: Call): Answer 
     return { value: Reflect.apply(Reflect.get(object, method), object, values) }
   } catch (error) {
     const { errcode = 0, message = String(error), name } = Object(error)
-    if (name === "Busy") return passedOver
-    if (name === "FailedSync") return { trouble: { message, isFatal: true, isFailedSync: true } }
-    if (!damaged.has(errcode & 0xff)) return { trouble: { message, isFatal: name === "Fatal" } }
-    const advice = "Delete the file and start the server again, which rebuilds it"
-    return { trouble: { message: `${message}. ${advice}`, isFatal: true, isDamaged: true } }
+    if (name === "FailedSync" || syncCodes.has(errcode)) return { trouble: { message, isFatal: true, isFailedSync: true } }
+    const isDamaged = damaged.has(errcode & 0xff)
+    return { trouble: { message, isFatal: isDamaged || name === "Fatal", isDamaged } }
   }
 }
 

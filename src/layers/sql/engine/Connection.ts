@@ -8,19 +8,15 @@ import { TextCache } from "../model/TextCache.ts"
 import type { Value } from "../model/Values.ts"
 import { type Cost, costOf, type Instruction } from "./Cost.ts"
 import { codeOf, Refusal } from "./Failures.ts"
-import { Guard, mentionsOwn, onOneServer, ownPrefix, recorderName } from "./Guard.ts"
+import { type Guard, mentionsOwn, ownPrefix, recorderName, Sightings } from "./Guard.ts"
 import { DatabaseSync } from "./Sqlite.ts"
 
 /** A compiled statement. */
-export interface Prepared {
+export interface Prepared extends Readonly<Sightings> {
   readonly compiled: StatementSync
   readonly keyword: string
   readonly columns: ReadonlyArray<string>
-  /** The tables that it inserts into or updates. */
-  readonly written: ReadonlyArray<string>
   readonly mentionsOwn: boolean
-  readonly changesStatistics: boolean
-  readonly isRecursive: boolean
   cost?: Cost
   /** The functions that must not read the clock. See `checkClock`. */
   clockFaults?: ReadonlySet<string | undefined>
@@ -32,7 +28,7 @@ export interface Budget {
 }
 
 /** Node binds every number as a real one, which a text column would store as "7.0". */
-const toBound = (value: Value): SQLInputValue => Number.isSafeInteger(value) ? BigInt(value as number) : value
+export const toBound = (value: Value): SQLInputValue => Number.isSafeInteger(value) ? BigInt(value as number) : value
 
 /** SQLite's own limit. Many more would overflow the stack. */
 const valuesMax = 32_766
@@ -48,7 +44,7 @@ export const argumentsOf = ({ names, values }: Statement): Array<SQLInputValue> 
 const sizeOf = (value: Value): number =>
   4 + (typeof value === "string" ? Buffer.byteLength(value) : value instanceof Uint8Array ? value.length : 0)
 
-const tooMuch = (what: string): Refusal =>
+export const tooMuch = (what: string): Refusal =>
   new Refusal("Limit", `the result has more than ${what}; select fewer columns, or use where and limit for pages`)
 
 /** SQLite's codes for a statement that the guard has denied. */
@@ -58,7 +54,7 @@ const deniedCodes: ReadonlySet<number> = new Set([1, 23])
 const busyMs = 1000
 
 /** A temporary table of the writer, whose rows set `changes()` and `last_insert_rowid()`. */
-export const countersTable = `${ownPrefix}_reset`
+const countersTable = `${ownPrefix}_reset`
 
 const reserved = new RegExp(recorderName, "i")
 
@@ -75,17 +71,17 @@ export class Connection {
   readonly #own = new Map<string, StatementSync>()
   readonly #prepared = new TextCache<Prepared>()
   readonly #facts = new Map<string, unknown>()
-  /** True while statements write nothing to a disk before their transaction ends. */
-  isInMemory = false
   /** Called before a statement of a program is compiled. */
   beforeCompile: (() => void) | undefined
 
-  constructor(path: string, isWriter: boolean) {
-    this.database = new DatabaseSync(path, { readOnly: !isWriter, timeout: busyMs })
-    this.guard = new Guard(isWriter)
+  /** A connection with `settings` can write. They are its first statements. */
+  constructor(path: string | URL, guard: Guard, settings?: string) {
+    this.database = new DatabaseSync(path, { readOnly: settings === undefined, timeout: busyMs })
+    this.guard = guard
     this.database.enableDefensive(true)
     this.database.limits.length = answerBytesMax
     this.database.setAuthorizer(this.guard.authorize)
+    if (settings !== undefined) this.database.exec(`${settings}; create temp table ${countersTable} (id integer primary key)`)
   }
 
   /** Returns one of Titan's own statements, which the guard doesn't check. */
@@ -120,35 +116,6 @@ export class Connection {
     this.forget()
   }
 
-  /** Changes `isInMemory`. This drops everything temporary, so it creates that again. */
-  setInMemory(isOn: boolean): void {
-    const temporary = this.own("select type, name, sql from temp.sqlite_schema where sql is not null").all().map(
-      ({ name, sql, type }) => ({
-        name,
-        sql,
-        rows: type === "table" ? this.own(`select * from temp.${name}`).all() : []
-      })
-    )
-    this.database.exec(`pragma temp_store = ${isOn ? "memory" : "default"}; pragma cache_spill = ${!isOn}`)
-    this.isInMemory = isOn
-    for (const { name, rows, sql } of temporary) {
-      this.database.exec(`${sql}`.replace(/^CREATE (TABLE|TRIGGER|VIEW)/, "CREATE TEMP $1"))
-      for (const row of rows.map(Object.values)) {
-        this.own(`insert into temp.${name} values (${row.map(() => "?").join()})`).run(...row.map(toBound))
-      }
-    }
-  }
-
-  /** Lets one of Titan's own statements use rows that are longer than those of programs. */
-  unlimited<A>(call: () => A): A {
-    this.database.limits.length = Infinity
-    try {
-      return call()
-    } finally {
-      this.database.limits.length = answerBytesMax
-    }
-  }
-
   /** Calls SQLite for a program. */
   guarded<A>(call: () => A, isPragma = false): A {
     const { guard } = this
@@ -173,30 +140,20 @@ export class Connection {
     const [first, keyword] = [firstOf(text), keywordOf(text)]
     if (first.includes("\0")) throw new Refusal("Statement", "the statement contains the character U+0000")
     this.beforeCompile?.()
-    this.guard.written.clear()
-    this.guard.sawStatistics = this.guard.sawRecursion = this.guard.sawTemporary = false
+    this.guard.seen = new Sightings()
     const compiled = this.guarded(() => this.database.prepare(first), keyword === "pragma")
-    const { sawRecursion: isRecursive, sawStatistics: changesStatistics } = this.guard
-    const written = [...this.guard.written]
+    // SQLite may compile more while the statement runs.
+    const { seen } = this.guard
+    this.guard.seen = new Sightings()
     if (reserved.test(compiled.sourceSQL)) throw new Refusal("Refused", `the name ${recorderName} belongs to Titan`)
-    if (this.guard.sawTemporary && keyword !== "alter" && keyword !== "drop") {
-      throw new Refusal("Refused", onOneServer("sqlite_temp_schema"))
-    }
+    this.guard.afterCompile?.(seen, keyword)
     compiled.setReturnArrays(true)
     compiled.setReadBigInts(true)
     compiled.setAllowBareNamedParameters(false)
     const columns = compiled.columns().map(({ name }) => name)
     const source = compiled.sourceSQL
     weigh(compiled, source)
-    const prepared = {
-      compiled,
-      columns,
-      keyword,
-      written,
-      changesStatistics,
-      isRecursive,
-      mentionsOwn: mentionsOwn(source)
-    }
+    const prepared = { ...seen, compiled, columns, keyword, mentionsOwn: mentionsOwn(source) }
     return [prepared, fromStatement(text.slice(source.length))]
   }
 

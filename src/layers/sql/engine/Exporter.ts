@@ -1,7 +1,5 @@
 /** Copies a database into a plain SQLite file, while other connections go on writing. */
-import { Connection } from "./Connection.ts"
 import { ownPrefix } from "./Guard.ts"
-import { Journal } from "./Journal.ts"
 import { DatabaseSync } from "./Sqlite.ts"
 
 export class Exporter {
@@ -11,19 +9,17 @@ export class Exporter {
     this.#source = new DatabaseSync(path, { readOnly: true, timeout: 1000 })
   }
 
-  /** Writes the state of one moment into the empty file `target`. Returns its revision. */
-  copyTo(target: string): number {
+  /** Writes the state of one moment into the empty file `target`. */
+  copyTo(target: string): void {
     this.#source.exec("pragma synchronous = off")
     // Unlike a plain `vacuum`, this keeps all rowids. It leaves out deleted data.
     this.#source.prepare("vacuum into ?").run(target)
-    const connection = new Connection(target, true)
-    const { database } = connection
+    const database = new DatabaseSync(target)
     try {
       database.exec("pragma journal_mode = memory; pragma synchronous = off; pragma secure_delete = on")
-      const { revision } = new Journal(connection).head()
+      // Up to feature level 3, a file has tables of Titan.
       const own = database.prepare("select type, name from sqlite_schema where name glob ? order by rowid desc")
       for (const { name, type } of own.all(`${ownPrefix}*`)) database.exec(`drop ${type} if exists "${name}"`)
-      return revision
     } finally {
       database.close()
     }

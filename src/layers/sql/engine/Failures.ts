@@ -1,4 +1,4 @@
-/** Tells the errors that every server gets from those of one machine. */
+/** Tells the errors of a statement from those of a machine. */
 import type { Failure } from "../model/Messages.ts"
 
 /** A statement that Titan refuses. */
@@ -29,6 +29,8 @@ const inconsistent =
 
 /** SQLite has this code for a full disk, but also for a table without a further rowid. */
 export const fullCode = 13
+
+export const exhausted = "a table has used up its rowids or segments; lower its number in sqlite_sequence, or optimize it"
 
 /** SQLite's extended codes for a failed sync of a file, and of a directory. */
 export const syncCodes: ReadonlySet<number> = new Set([1034, 1290])

@@ -1,9 +1,15 @@
-/** Replaces the functions of SQLite that read a clock, random numbers, or facts of one server. */
+/**
+ * Replaces the functions of SQLite that read a clock or random numbers, so that a second run has the
+ * same results. Tests, clients of level 3 and old logs need that.
+ */
 import { Buffer } from "node:buffer"
 import { createHash } from "node:crypto"
 import type { SQLOutputValue, StatementSync } from "node:sqlite"
 import { answerBytesMax } from "../model/Limits.ts"
 import type { Work } from "../model/Messages.ts"
+import { codeOf } from "../model/SqlText.ts"
+import type { Connection, Prepared } from "./Connection.ts"
+import { calledBy } from "./Cost.ts"
 import { Refusal } from "./Failures.ts"
 import { DatabaseSync } from "./Sqlite.ts"
 
@@ -29,7 +35,10 @@ export class Functions {
   /** Collects the functions that get `'now'`. */
   readonly clockReaders = new Set<string>()
 
-  constructor(database: DatabaseSync) {
+  readonly #hasTimeZone: boolean
+
+  constructor(database: DatabaseSync, hasTimeZone: boolean) {
+    this.#hasTimeZone = hasTimeZone
     const options = { varargs: true, useBigIntArguments: true }
     // Indexes and generated columns accept only functions with this flag.
     const pure = { ...options, deterministic: true }
@@ -79,10 +88,10 @@ export class Functions {
     for (const modifier of given.slice(at + 1).map(wordOf)) {
       // The present time is in UTC already.
       if (modifier !== "localtime" && (modifier !== "utc" || isNow)) continue
-      throw new Refusal(
-        "Refused",
-        `'${modifier}' depends on the time zone of a server; store UTC, which is the default`
-      )
+      if (!this.#hasTimeZone) {
+        throw new Refusal("Refused", `'${modifier}' depends on the time zone of a server; store UTC, which is the default`)
+      }
+      this.clockReaders.add(name)
     }
     if (!isNow) return this.#call(name, given)
     const last = word === "now" ? [] : [word]
@@ -99,5 +108,41 @@ export class Functions {
     this.#calls.set(sql, call)
     call.setReadBigInts(true)
     return call.get(...values)?.["result"] ?? null
+  }
+}
+
+/** Returns true if an index or a generated column may call the function. */
+const isInIndex = (connection: Connection, name: string): boolean =>
+  connection.perSchema(
+    `function ${name}`,
+    () =>
+      connection.own("select type, sql from sqlite_schema where type in ('table', 'index') and instr(lower(sql), ?)")
+        .all(name).some(({ sql, type }) => type === "index" || /\bas\s*\(/i.test(codeOf(`${sql}`)))
+  )
+
+const clockFaultsOf = (connection: Connection, prepared: Prepared): ReadonlySet<string | undefined> => {
+  const program = connection.programOf(prepared)
+  const calls = (opcode: string) => new Set(program.filter((one) => one.opcode === opcode).map(calledBy))
+  const [inSchema, elsewhere] = [calls("PureFunc"), calls("Function")]
+  return new Set([...inSchema].filter((name) => !elsewhere.has(name) || isInIndex(connection, `${name}`)))
+}
+
+/**
+ * An index with the present time would no longer match its table, which SQLite reports as damage.
+ * The replaced functions can't see their caller, so a statement fails if that may be an index.
+ * `names` are the functions that have read the clock.
+ */
+export const checkClock = (connection: Connection, prepared: Prepared, names: ReadonlySet<string>): void => {
+  const { compiled, keyword } = prepared
+  for (const name of names) {
+    const isFault = keyword === "create"
+      ? /^create\s+(?:unique\s+)?index\b/i.test(codeOf(compiled.sourceSQL))
+      : keyword === "alter"
+        || (prepared.written.size > 0 && (prepared.clockFaults ??= clockFaultsOf(connection, prepared)).has(name))
+    if (!isFault) continue
+    throw new Refusal(
+      "Refused",
+      `${name}() is part of an index, check or generated column, so it can't take 'now' here; use current_timestamp`
+    )
   }
 }

@@ -1,11 +1,7 @@
-/**
- * The functions and modules that writes may use. Every supported version of Node has them, so an
- * addition needs a new feature level.
- */
+/** The functions that a brief read may call. */
+import { setOf } from "./Guard.ts"
 
-const setOf = (names: string): ReadonlySet<string> => new Set(names.trim().split(/\s+/))
-
-const linear = `
+export const linear = `
   -> ->> abs acos acosh asin asinh atan atan2 atanh ceil ceiling changes char coalesce concat
   concat_ws cos cosh current_date current_time current_timestamp date datetime degrees exp floor hex
   if ifnull iif json json_array json_array_length json_error_position json_extract json_insert
@@ -18,23 +14,3 @@ const linear = `
 
 /** These take time in proportion to their values. Some do so only with one argument. */
 export const linearFunctions = setOf(`${linear} trim(1) ltrim(1) rtrim(1) unhex(1)`)
-
-export const sharedFunctions = setOf(`${linear}
-  format glob instr like ltrim printf replace rtrim trim unhex
-  json_array_insert json_patch json_pretty jsonb_array_insert jsonb_patch
-  avg count group_concat median percentile percentile_cont percentile_disc string_agg sum total
-  json_group_array json_group_object jsonb_group_array jsonb_group_object
-  cume_dist dense_rank first_value lag last_value lead nth_value ntile percent_rank rank row_number
-  bm25 fts5_get_locale fts5_insttoken fts5_locale highlight match snippet
-  geopoly_area geopoly_bbox geopoly_blob geopoly_ccw geopoly_contains_point geopoly_group_bbox
-  geopoly_json geopoly_overlap geopoly_regular geopoly_svg geopoly_within geopoly_xform`)
-
-/** `alter table` calls functions whose names begin with `sqlite_`, but these describe a server. */
-export const localFunctions = setOf(`
-  sqlite_version sqlite_source_id sqlite_compileoption_get sqlite_compileoption_used sqlite_offset`)
-
-/** fts3 and fts4 are missing, because their work depends on which commands share a transaction. */
-export const sharedModules = setOf("fts5 fts5vocab rtree rtree_i32 geopoly")
-
-/** These tables describe one server, or exist only in some builds of SQLite. */
-export const localTables = setOf("dbstat sqlite_dbpage sqlite_stmt bytecode tables_used")

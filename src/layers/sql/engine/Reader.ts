@@ -5,7 +5,15 @@ import { wholeRealsOf } from "../model/Rows.ts"
 import { narrowed } from "../model/Values.ts"
 import { Connection } from "./Connection.ts"
 import { toFailure } from "./Failures.ts"
-import type { Head } from "./Journal.ts"
+import { Guard } from "./Guard.ts"
+
+/** The state of a server's file. */
+export interface Head {
+  /** The index of its last command. */
+  readonly revision: number
+  /** A number that changes with the schema. */
+  readonly schema: number
+}
 
 export interface Answered {
   readonly reply: Uint8Array
@@ -19,7 +27,7 @@ export class Reader {
 
   /** With `isInMemory`, SQLite needs no folder for temporary files. */
   constructor({ isInMemory = false, path }: { readonly path: string; readonly isInMemory?: boolean }) {
-    this.#connection = new Connection(path, false)
+    this.#connection = new Connection(path, new Guard(false))
     if (isInMemory) this.#connection.database.exec("pragma temp_store = memory")
   }
 
@@ -33,6 +41,7 @@ export class Reader {
       if (schema !== this.#schema) connection.reload()
       this.#schema = schema
       const prepared = connection.prepare(statement.sql)
+      if (prepared.keyword === "pragma" && prepared.mayWrite) return [{ _tag: "IsWrite" }, false]
       const { isBrief, isSingle, isWrite } = connection.costOf(prepared)
       if (isWrite) return [{ _tag: "IsWrite" }, false]
       // Node needs less than half the time without an iterator.

@@ -8,15 +8,12 @@
  * each call in memory until the statement ends.
  */
 import { Output } from "../../kv/v2/MessageBytes.ts"
-import { commandBytesMax, kinds } from "../model/Changes.ts"
+import { commandBytesMax, kinds, type Recorded, type Shape } from "../model/Changes.ts"
 import { answerBytesMax } from "../model/Limits.ts"
-import type { Statement } from "../model/Messages.ts"
 import { quoted } from "../model/SqlText.ts"
 import { type Value, value } from "../model/Values.ts"
 import type { Connection, Prepared } from "./Connection.ts"
-import { Refusal } from "./Failures.ts"
 import { ownPrefix, recorderName } from "./Guard.ts"
-import type { Recorded, Shape } from "./History.ts"
 import { Replacements } from "./Replacements.ts"
 
 /** Changes of one table that follow each other in the record. */
@@ -76,6 +73,9 @@ export class Recorder {
   #arguments = 0
   /** The tables whose changes are incomplete. */
   readonly #gaps = new Set<string>()
+
+  /** Called for each table that a change of the schema has removed. */
+  onLoss: ((table: string) => void) | undefined
 
   constructor(connection: Connection) {
     this.#connection = connection
@@ -150,10 +150,9 @@ export class Recorder {
     }
   }
 
-  /** Called before each command or rehearsal. */
-  begin(statements: ReadonlyArray<Statement>): void {
-    // A single statement that succeeds has taken nothing back.
-    this.#mustAsk = statements.length > 1 || statements[0]?.isScript === true || statements[0]?.seen !== undefined
+  /** Called before each transaction. A single statement that succeeds takes nothing back. */
+  begin(mayTakeBack: boolean): void {
+    this.#mustAsk = mayTakeBack
     // Gives its memory to the next message.
     this.#out?.done()
     this.#out = undefined
@@ -192,9 +191,7 @@ export class Recorder {
     for (const table of before.keys()) {
       if (after.has(table)) continue
       this.#gaps.add(table)
-      if (this.#connection.own("select 1 from pragma_table_list(?) where type = 'shadow'").get(table)) {
-        throw new Refusal("Refused", `${table} would become a read-only part of the virtual table; rename one of them`)
-      }
+      this.onLoss?.(table)
     }
     // A table has rows from its beginning after `rename to` and `create table … as select`.
     for (const table of after.keys()) {

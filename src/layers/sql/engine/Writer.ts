@@ -1,435 +1,285 @@
-/** The only connection that changes a database. It applies commands, and rehearses statements. */
-import { rmSync, statfsSync, statSync } from "node:fs"
-import type { Committed } from "../../../services/StateMachine.ts"
-import { resultBytesMax } from "../model/Limits.ts"
-import {
-  type Command,
-  decodeCommand,
-  orUndefined,
-  type Outcome,
-  replies,
-  storeCommandOf,
-  type Work
-} from "../model/Messages.ts"
-import { lacksRoom, slackBytes } from "../model/Size.ts"
-import { Connection } from "./Connection.ts"
-import type { Cost } from "./Cost.ts"
-import { type Executed, Execution } from "./Execution.ts"
-import { codeOf, fullCode, syncCodes } from "./Failures.ts"
+/**
+ * Runs writes on the leader, before the log. It opens the server's main file under a second name,
+ * so it has a WAL of its own, which no reader sees and no checkpoint copies. The server's own copy
+ * gets the pages from the log, like all others.
+ */
+import { closeSync, openSync, statfsSync, truncateSync, writeSync } from "node:fs"
+import { dirname } from "node:path"
+import { pathToFileURL } from "node:url"
+import { bytes, count, flag, list, struct, type TypeOf, union } from "../../kv/v2/Encoding.ts"
+import { toPieces } from "../model/Changes.ts"
+import { digestOf } from "../model/Digests.ts"
+import { answerBytesMax, resultBytesMax } from "../model/Limits.ts"
+import { codecOf, decodeWork, type Outcome, replies, version, type Work } from "../model/Messages.ts"
+import { lacksRoom, mayGrow } from "../model/Size.ts"
+import { codeOf, keywordOf } from "../model/SqlText.ts"
+import { pageBytes } from "../pages/Parts.ts"
+import { walBytes } from "../pages/Wal.ts"
+import { Connection, tooMuch } from "./Connection.ts"
+import { Differences } from "./Differences.ts"
+import { Refusal, toFailure } from "./Failures.ts"
 import { Functions } from "./Functions.ts"
-import { ownPrefix } from "./Guard.ts"
-import { History } from "./History.ts"
-import { type Entry, type Head, Journal, nextSchema, type Position } from "./Journal.ts"
+import { Guard } from "./Guard.ts"
 import { Recorder } from "./Recorder.ts"
+import { type Parts, Transaction } from "./Transaction.ts"
 
-export interface State extends Head {
-  /** The size of the pages in use, without journal and history, which users can't make smaller. */
-  readonly bytes: number
+const task = struct({ work: bytes }, {
+  /** Continues the open transaction, after so many statements of `work`. */
+  skip: count,
+  /** Leaves the transaction open, and names this turn in the reply. */
+  open: struct({ turn: version, revision: count, isHeld: flag }),
+  /** Takes the statements back, and replies as servers of level 3 do. */
+  isRehearsal: flag,
+  hasStorePart: flag
+})
+export type Task = TypeOf<typeof task>
+
+const answer = union({
+  /** The transaction has ended without a change. */
+  Unchanged: struct({ reply: bytes }),
+  /** Its statements only read, so the log needs no record of them. */
+  Read: struct({ reply: bytes }),
+  Open: struct({ reply: bytes, isHeld: flag }),
+  /** With `hasMore`, `next` returns the further parts. */
+  Committed: struct({ part: bytes, hasMore: flag })
+})
+export type Answer = TypeOf<typeof answer>
+
+export const tasks = codecOf(1, list(task))
+
+/** With `isWorn`, the server should give the writer a new WAL. */
+export const answers = codecOf(1, struct({ answers: list(answer), isWorn: flag }))
+
+export interface Options {
+  readonly path: string
+  /** The pages that the database has. */
+  readonly size: number
+  readonly freePages: number
+  readonly bytesMax: number
+  readonly isRecorded: boolean
+  /** Takes the time and the random numbers from each request, so that a second run equals it. */
+  readonly isSeeded: boolean
+  /** False in simulations, where nothing may depend on how long a statement takes. */
+  readonly isTimed: boolean
 }
 
-/** The reply of the store to its part of a command. */
-export interface StoreReply {
-  readonly isDone: boolean
-  readonly reply: Uint8Array
-}
+/** A call begins no further task after so many milliseconds, or bytes of answers. */
+const [callMs, callBytes] = [10, 1 << 20]
 
-export type Progress =
-  /** The statements of this command have succeeded, and wait for the reply of the store. */
-  | { readonly _tag: "Store"; readonly index: number }
-  | { readonly _tag: "Applied"; readonly replies: ReadonlyArray<Uint8Array>; readonly state: State }
+/** A transaction keeps its turn once it has taken so long, because a second run would too. */
+const slowMs = 100
 
-/** This server must stop, because trying again won't help. */
-export class Fatal extends Error {
-  override readonly name = "Fatal"
-}
+/** The WAL is replaced when it has grown by so much, or by an eighth of the free space. */
+const wornBytes = 128 << 20
 
-class FailedSync extends Error {
-  override readonly name = "FailedSync"
-  override readonly message =
-    "a sync has failed with an I/O error, so the contents of the file are unknown. Check the disk, and start the server again, which rebuilds the file"
-}
+/** Writes leave so much of the disk to the server's copy and to the store. */
+const spareBytes = 8 << 20
 
-/** The caller should send its call again. */
-class Busy extends Error {
-  override readonly name = "Busy"
-}
+/** A transaction can't use so much room within `callMs`, so it needs no check. */
+const ampleBytes = 512 << 20
 
-type Applying<A> = Generator<number, A, StoreReply>
+/** The log, the server's WAL and its main file each get a changed page. */
+const copies = 3
+
+export const diskFull = "the leader's disk has no room for this write; free some space on every server"
 
 const unreadable = Uint8Array.of(1)
-const conflict = replies.encode({ _tag: "Conflict" })
-/** The client has the words for this failure, because it knows the name of the database. */
-const full = replies.encode({ _tag: "Failed", reason: "Full", code: 0, message: "", position: 0 })
 
-/** One transaction of SQLite ends after so many commands, or bytes of results. */
-const [groupCommandsMax, groupBytesMax] = [256, resultBytesMax]
+const isVacuum = ({ statements: [first, second] }: Work): boolean =>
+  first !== undefined && second === undefined && first.isScript !== true && keywordOf(first.sql) === "vacuum"
+  && /^[\s;]*vacuum(?:\s+main)?[\s;]*$/i.test(codeOf(first.sql))
 
-/** The write-ahead log is copied into the main file when it has so many pages. */
-const checkpointPages = 4000
-
-/** The journal is trimmed once in so many transactions. */
-const trimEvery = 64
-
-/** With less free space, a full disk is the likely cause of an error. */
-const roomBytesMin = 1 << 20
-
-const savepoint = `${ownPrefix}_command`
-
-const sqlite = (process.versions["sqlite"] ?? "").split(".").reduce((number, part) => 1000 * number + Number(part), 0)
-
-const foreign = (): Fatal =>
-  new Fatal("the file does not belong to this server's log. Delete it and start the server again, which rebuilds it")
-
-const tooOld = (index: number, message: string): Fatal =>
-  new Fatal(
-    `the statement of entry ${index} was accepted by a newer version of SQLite than this server's ${
-      process.versions["sqlite"]
-    }, which says: ${message}. Start this server with the newest version of Node that the cluster has`
-  )
+const unchanged = (outcome: Outcome): Answer => ({ _tag: "Unchanged", reply: replies.encode(outcome) })
 
 export class Writer {
-  readonly #path: string
-  readonly #connection: Connection
-  readonly #functions: Functions
-  readonly #journal: Journal
-  readonly #history: History
-  readonly #recorder: Recorder
-  #head: Head
-  #applying: Applying<Array<Uint8Array>> | undefined
-  #groups = 0
-  #pageBytes: number | undefined
-  /** The size of the pages in use at `head`. */
-  #size: { readonly head: Head; readonly bytes: number } | undefined
-  /** True if the open transaction has run a statement that may change the schema. */
-  #mayChangeSchema = false
-  /** See `Execution.uncompiled`. */
-  #uncompiled: string | undefined
-  #isFrozen: boolean
-  #hasFailedSync = false
+  readonly #options: Options
+  readonly #parts: Parts
+  readonly #differences: Differences
+  /** Has the position of the running task, so that the server knows which one was too slow. */
+  readonly #progress: number
+  readonly #firstBytes: number
+  #open: Transaction | undefined
+  #more: Iterator<Uint8Array, Uint8Array> | undefined
+  #freeBytes = 0
 
-  constructor({ isFrozen, path }: { readonly path: string; readonly isFrozen: boolean }) {
-    this.#path = path
-    this.#connection = new Connection(path, true)
-    this.#functions = new Functions(this.#connection.database)
-    // After a power loss, the file lacks the last commands at worst, and the log has them.
-    // SQLite ignores the errors of its automatic checkpoints, so `#checkpointIfDue` replaces them.
-    const settings = `pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = ${
-      32 << 20
-    }; pragma cache_size = -32768; pragma wal_autocheckpoint = 0`
-    this.#syncing(() => this.#connection.database.exec(settings))
-    this.#isFrozen = isFrozen
-    this.#journal = this.#syncing(() => new Journal(this.#connection))
-    this.#history = this.#syncing(() => new History(this.#connection))
-    this.#recorder = new Recorder(this.#connection)
-    Execution.prepare(this.#connection)
-    this.#head = this.#journal.head()
+  constructor(options: Options) {
+    this.#options = options
+    const { freePages, isRecorded, isSeeded, path, size } = options
+    // The readers have locks on the same file, and this connection needs none.
+    const url = Object.assign(pathToFileURL(path), { search: `vfs=${process.platform === "win32" ? "win32" : "unix"}-none` })
+    const connection = new Connection(url, new Guard(true), `
+      pragma locking_mode = exclusive; pragma synchronous = off; pragma wal_autocheckpoint = 0;
+      pragma cache_size = -32768; pragma temp.journal_mode = memory; pragma schema_version`)
+    const committed = (): number => Number(connection.own("pragma wal_checkpoint(noop)").get()?.["log"])
+    this.#differences = new Differences(path, size, freePages, committed)
+    this.#firstBytes = this.#differences.walBytes
+    this.#progress = openSync(`${path}-task`, "w")
+    this.#parts = {
+      connection,
+      functions: isSeeded ? new Functions(connection.database, true) : undefined,
+      recorder: isRecorded ? new Recorder(connection) : undefined,
+      isDiskFull: () => this.#measureDisk() < spareBytes
+    }
   }
 
-  #run(sql: string): void {
-    this.#connection.own(sql).run()
+  #measureDisk(): number {
+    const { bavail, bsize } = statfsSync(dirname(this.#options.path))
+    return this.#freeBytes = bavail * bsize
   }
 
   #pragma(name: string): number {
-    return Number(this.#connection.own(`pragma ${name}`).get()?.[name])
+    return Number(this.#parts.connection.own(`pragma ${name}`).get()?.[name])
   }
 
-  /**
-   * Deletes the file if `error` is a failed sync. The system may have dropped pages that it still
-   * shows, and the next sync would succeed without them, also after a restart of the server.
-   */
-  #checkSync(error: unknown): void {
-    if (!syncCodes.has(codeOf(error))) return
-    this.#hasFailedSync = true
-    orUndefined(() => rmSync(this.#path))
-    throw new FailedSync()
+  /** Throws if the open transaction doesn't fit into the database's limit, or onto the disk. */
+  #checkRoom(work: Work, spentMs: number): void {
+    const { frames, freePages, size } = this.#differences
+    const roomBytes = this.#options.bytesMax - (size - freePages) * pageBytes
+    if (spentMs < callMs && Math.min(roomBytes, this.#freeBytes) > ampleBytes) return
+    const growth = (this.#pragma("page_count") - this.#pragma("freelist_count") - size + freePages) * pageBytes
+    // The client has the words for this failure, because it knows the name of the database.
+    if (lacksRoom(growth, roomBytes, work.isMigration !== true && mayGrow(work))) throw new Refusal("Full", "")
+    this.#checkDisk(Math.max(growth, this.#differences.walBytes - walBytes(frames)))
   }
 
-  /** Runs a call that may sync, unless a sync has failed. */
-  #syncing<A>(call: () => A): A {
-    if (this.#hasFailedSync) throw new FailedSync()
+  #checkDisk(changedBytes: number): void {
+    if (this.#measureDisk() < spareBytes + copies * changedBytes) throw new Refusal("Full", diskFull)
+  }
+
+  #end(): void {
+    this.#open?.end()
+    this.#open = undefined
+  }
+
+  #committed(changes: ReadonlyArray<Uint8Array>, outcome: Outcome): Answer {
+    const end = { reply: replies.encode(outcome), ...(this.#options.isRecorded ? {} : { isUnrecorded: true }) }
+    const parts = this.#differences.parts(changes, end)
+    const { done = false, value } = parts.next()
+    this.#more = done ? undefined : parts
+    return { _tag: "Committed", part: value, hasMore: !done }
+  }
+
+  /** Runs outside of a transaction and of the guard, because it attaches a temporary file. */
+  #vacuum(): Answer {
+    const { connection } = this.#parts
     try {
-      return call()
+      // The temporary file and the writer's WAL are two further copies.
+      this.#checkDisk(2 * (this.#differences.size - this.#differences.freePages) * pageBytes)
+      connection.database.exec("vacuum")
     } catch (error) {
-      this.#checkSync(error)
+      return unchanged({ _tag: "Failed", ...toFailure(error, 0) })
+    }
+    connection.reload()
+    return this.#committed([], { _tag: "Done", revision: 0, results: [{ columns: [], rows: [], changes: 0, lastInsertRowid: 0 }] })
+  }
+
+  #perform({ hasStorePart = false, isRehearsal = false, open, skip }: Task, work: Work): Answer {
+    const isLast = open === undefined && !isRehearsal
+    if (skip === undefined) {
+      this.#end()
+      if (isLast && isVacuum(work)) return this.#vacuum()
+      const [first, second] = work.statements
+      const isSingle = isLast && second === undefined && first?.isScript !== true && first?.seen === undefined
+      this.#open = new Transaction(this.#parts, work, isSingle)
+      this.#parts.functions?.begin(work)
+    }
+    const transaction = this.#open
+    if (transaction === undefined) return unchanged({ _tag: "Again" })
+    const [beganMs, statements] = [performance.now(), work.statements.slice(skip)]
+    let changes: ReadonlyArray<Uint8Array> = []
+    const executed = transaction.run(statements, answerBytesMax, (resultBytes) => {
+      transaction.spentMs += performance.now() - beganMs
+      if (open !== undefined) return
+      if (transaction.mayWrite) this.#checkRoom(work, transaction.spentMs)
+      if (isRehearsal || !(transaction.mayWrite || hasStorePart)) return
+      if (resultBytes > resultBytesMax) throw tooMuch(`${resultBytesMax} bytes`)
+      changes = toPieces(this.#parts.recorder?.end() ?? [])
+      transaction.commit(work)
+    })
+    const { isTransaction } = this.#parts.connection.database
+    const { failure, results = [] } = executed._tag === "Ran" ? executed : {}
+    // A program can catch the error of its last statement, and go on.
+    const isCaught = failure?.position === statements.length - 1 && /^(?:Constraint|Statement)$/.test(failure.reason)
+    if (open !== undefined && executed._tag === "Ran" && isTransaction && (failure === undefined || isCaught)) {
+      const isHeld = open.isHeld || (this.#options.isTimed && transaction.spentMs > slowMs)
+      const outcome = { ...open, isHeld, results, isWrite: transaction.mayWrite, ...(failure && { failure }) }
+      return { _tag: "Open", isHeld, reply: replies.encode({ _tag: "Open", ...outcome }) }
+    }
+    this.#end()
+    if (executed._tag === "Conflict") return unchanged(executed)
+    if (failure !== undefined) return unchanged({ _tag: "Failed", ...failure })
+    const done = { _tag: "Done", revision: 0, results } as const
+    if (isLast) return transaction.mayWrite || hasStorePart ? this.#committed(changes, done) : { _tag: "Read", reply: replies.encode(done) }
+    const hashed = results.map((one, i) => one.columns.length === 0 ? one : { ...one, digest: digestOf(statements[i]?.sql ?? "", one.rows) })
+    const isBrief = transaction.mayWrite && !transaction.mayChangeSchema && work.isMigration !== true && transaction.spentMs < callMs
+    return unchanged({ _tag: "Rehearsed", results: hashed, proof: { schema: 0, sqlite: 0 }, isBrief, isWrite: transaction.mayWrite })
+  }
+
+  /** Runs the first tasks, at least one. It stops after a task whose transaction others wait for. */
+  run(encoded: Uint8Array): Uint8Array {
+    const [all, endMs] = [[] as Array<Answer>, performance.now() + callMs]
+    let size = 0
+    this.#measureDisk()
+    for (const one of tasks.decode(encoded)) {
+      if (all.length > 0) writeSync(this.#progress, Uint32Array.of(all.length), 0, 4, 0)
+      const work = decodeWork(one.work)
+      const last: Answer = work === undefined ? { _tag: "Unchanged", reply: unreadable } : this.#perform(one, work)
+      all.push(last)
+      size += last._tag === "Committed" ? last.part.length : last.reply.length
+      if (last._tag === "Open" ? last.isHeld : this.#more !== undefined) break
+      if (size > callBytes || (this.#options.isTimed && performance.now() > endMs)) break
+    }
+    writeSync(this.#progress, Uint32Array.of(0), 0, 4, 0)
+    const growth = this.#differences.walBytes - this.#firstBytes
+    return answers.encode({ answers: all, isWorn: growth > Math.min(wornBytes + this.#firstBytes, this.#freeBytes / 8) })
+  }
+
+  /** Returns the next part of a large transaction. */
+  next(): { readonly part: Uint8Array; readonly hasMore: boolean } {
+    const { done = false, value } = this.#more?.next() ?? { value: new Uint8Array() }
+    if (done) this.#more = undefined
+    return { part: value, hasMore: !done }
+  }
+
+  close(): void {
+    this.#differences.close()
+    closeSync(this.#progress)
+    this.#parts.functions?.close()
+    this.#parts.connection.database.close()
+  }
+}
+
+/** Keeps one process for the writers of a leader, which follow each other. */
+export class Writers {
+  #present: Writer | undefined
+
+  open(options: Options): void {
+    this.close()
+    try {
+      this.#present = new Writer(options)
+    } catch (error) {
+      // The garbage collector closes the connection, which then must find nothing to copy.
+      truncateSync(`${options.path}-wal`)
       throw error
     }
   }
 
-  /** SQLite compiles a pragma for each use, which takes as long as a short statement. */
-  #usedBytes(): number {
-    this.#pageBytes ??= this.#pragma("page_size")
-    return (this.#pragma("page_count") - this.#pragma("freelist_count")) * this.#pageBytes
+  #writer(): Writer {
+    if (this.#present === undefined) throw new Error("the process of SQLite has ended")
+    return this.#present
   }
 
-  #committedBytes(): number {
-    if (this.#size?.head !== this.#head) this.#size = { head: this.#head, bytes: this.#usedBytes() }
-    return this.#size.bytes
+  run(encoded: Uint8Array): Uint8Array {
+    return this.#writer().run(encoded)
   }
 
-  state(): State {
-    const bytes = this.#committedBytes()
-    return {
-      ...this.#head,
-      bytes: Math.max(0, bytes - this.#journal.bytesAt(this.#head.revision) - this.#history.bytes)
-    }
+  next(): ReturnType<Writer["next"]> {
+    return this.#writer().next()
   }
 
-  /** Returns the last command. Refuses a file with other tables, which may be their only copy. */
-  last(): Position {
-    const others = this.#connection.own(`select 1 from sqlite_schema where tbl_name not glob '${ownPrefix}*'`)
-    if (this.#head.revision === 0 && others.get() !== undefined) {
-      throw new Fatal(
-        "Titan has not written this file. Move it out of the data directory, and load it with titan sql NAME --import FILE"
-      )
-    }
-    return this.#journal.last()
-  }
-
-  continues(position: Position): boolean {
-    return this.#journal.continues(position)
-  }
-
-  /**
-   * Leaves the main file unchanged until `thaw`, and lets its write-ahead log only grow. Returns
-   * how many bytes of both hold the present state, which must have `revision`.
-   */
-  freeze(revision: number): readonly [number, number] {
-    if (this.#head.revision < revision) throw foreign()
-    this.#isFrozen = true
-    const { checkpointed, log } = this.checkpoint()
-    if (log < 0) throw new Error("another program is using the file")
-    // A long read has kept the checkpoint from copying everything.
-    const logBytes = log === checkpointed ? 0 : 32 + log * (24 + this.#pragma("page_size"))
-    return [statSync(this.#path).size, logBytes]
-  }
-
-  thaw(): void {
-    this.#isFrozen = false
-  }
-
-  /** Copies the write-ahead log into the main file, as far as reads allow. */
-  checkpoint(): { readonly log: number; readonly checkpointed: number } {
-    return this.#syncing(() => this.#connection.own("pragma wal_checkpoint(passive)").get() as never)
-  }
-
-  #checkpointIfDue(): void {
-    try {
-      if (Number(this.#connection.own("pragma wal_checkpoint(noop)").get()?.["log"]) >= checkpointPages) {
-        this.checkpoint()
-      }
-    } catch (error) {
-      // After other errors, such as a full disk, the next checkpoint writes the same pages again.
-      if (error instanceof FailedSync) throw error
-    }
-  }
-
-  #begin(isMigration: boolean): void {
-    if (isMigration) this.#connection.database.exec("pragma foreign_keys = off")
-    this.#run("begin immediate")
-  }
-
-  /** Takes back a transaction that is still open. */
-  #end(isMigration: boolean): void {
-    if (this.#connection.database.isTransaction) this.#run("rollback")
-    if (isMigration) this.#connection.database.exec("pragma foreign_keys = on")
-    if (this.#mayChangeSchema) this.#connection.reload()
-    this.#mayChangeSchema = false
-  }
-
-  #execute(work: Work, costs?: Array<Cost>): Executed {
-    const execution = new Execution(this.#connection, this.#functions, this.#recorder, costs)
-    this.#functions.begin(work)
-    try {
-      return execution.run(work)
-    } finally {
-      this.#mayChangeSchema ||= execution.mayChangeSchema
-      this.#uncompiled = execution.uncompiled
-    }
-  }
-
-  /**
-   * Throws the error, unless it may have another cause than a full disk. The caller then tries
-   * again in memory: if a statement has the same error there, it has it on every server.
-   */
-  #suspectStatement(error: unknown): void {
-    this.#checkSync(error)
-    if (codeOf(error) !== fullCode) throw error
-    const { bavail, bsize } = statfsSync(this.#path)
-    if (bavail * bsize < roomBytesMin) throw error
-    this.#connection.setInMemory(true)
-  }
-
-  rehearse(work: Work, bytesMax = Infinity): Uint8Array {
-    if (this.#hasFailedSync) throw new FailedSync()
-    // The end of a rehearsal would take back the commands that are waiting for the store.
-    if (this.#connection.database.isTransaction) throw new Busy("commands are being applied")
-    try {
-      return this.#rehearse(work, bytesMax)
-    } catch (error) {
-      this.#suspectStatement(error)
-      return this.#rehearse(work, bytesMax)
-    } finally {
-      if (this.#connection.isInMemory) this.#connection.setInMemory(false)
-    }
-  }
-
-  #rehearse(work: Work, bytesMax: number): Uint8Array {
-    const costs: Array<Cost> = []
-    const isMigration = work.isMigration === true
-    try {
-      this.#begin(isMigration)
-      const { bytes } = this.state()
-      const executed = this.#execute(work, costs)
-      if (executed._tag !== "Ran") return replies.encode(executed)
-      const isWrite = executed.mayChangeSchema || costs.some((cost) => cost.isWrite)
-      const growth = isWrite ? this.#usedBytes() - this.#committedBytes() : 0
-      if (lacksRoom(work, growth, bytesMax - bytes)) return full
-      const { revision, schema } = this.#head
-      return replies.encode({
-        _tag: "Rehearsed",
-        results: executed.results,
-        proof: { schema, sqlite, ...(costs.some(({ isRecursive }) => isRecursive) ? { revision } : {}) },
-        isBrief: growth <= slackBytes && !executed.mayChangeSchema && !isMigration &&
-          costs.every((cost) => cost.isBrief && cost.isWrite),
-        isWrite
-      })
-    } finally {
-      this.#end(isMigration)
-    }
-  }
-
-  /** Applies one command. Returns its entry, and whether it has changed the schema. */
-  *#write(committed: Committed, { proof, work }: Command, head: Head): Applying<readonly [Entry, boolean]> {
-    const { index, term } = committed
-    if (proof.schema !== head.schema || (proof.revision ?? head.revision) !== head.revision) {
-      return [{ index, term, reply: conflict, usedStore: false }, false]
-    }
-    this.#run(`savepoint ${savepoint}`)
-    const executed = this.#execute(work)
-    // The rehearsal has compiled the same texts with the same schema.
-    if (this.#uncompiled !== undefined && proof.sqlite > sqlite) throw tooOld(index, this.#uncompiled)
-    const stored = executed._tag === "Ran" && storeCommandOf(committed.command) !== undefined ? yield index : undefined
-    const outcome: Outcome = executed._tag !== "Ran"
-      ? executed
-      : stored?.isDone === false
-      ? { _tag: "StoreRefused", reply: stored.reply }
-      : { _tag: "Done", revision: index, results: executed.results }
-    if (this.#connection.database.isTransaction) {
-      if (outcome._tag !== "Done") this.#run(`rollback to ${savepoint}`)
-      else this.#history.add(index, this.#recorder.end())
-      this.#run(`release ${savepoint}`)
-    }
-    const hasNewSchema = outcome._tag === "Done" && executed._tag === "Ran" && executed.mayChangeSchema
-    return [{ index, term, reply: replies.encode(outcome), usedStore: stored !== undefined }, hasNewSchema]
-  }
-
-  /**
-   * Applies the first commands in one transaction, and returns their entries. Returns none if a
-   * command has rolled back the transaction, as `or rollback` does. `failed` then has its entry.
-   */
-  *#group(commands: ReadonlyArray<Committed>, failed: Map<number, Entry>, trimTo: number): Applying<Array<Entry>> {
-    const entries: Array<Entry> = []
-    let [head, bytes, isMigration] = [this.#head, 0, false]
-    this.#history.begin()
-    try {
-      for (const committed of commands) {
-        const { index, term } = committed
-        const command = decodeCommand(committed.command)
-        const isAlone = command?.work.isMigration === true
-        if (entries.length === 0) this.#begin(isMigration = isAlone)
-        else if (isAlone || isMigration || this.#mayChangeSchema || bytes > groupBytesMax) break
-        const [entry, hasNewSchema] = command === undefined || failed.has(index)
-          ? [failed.get(index) ?? { index, term, reply: unreadable, usedStore: false }, false]
-          : yield* this.#write(committed, command, head)
-        if (!this.#connection.database.isTransaction) {
-          failed.set(index, entry)
-          return []
-        }
-        entries.push(entry)
-        bytes += entry.reply.length
-        head = {
-          revision: index,
-          schema: hasNewSchema && command ? nextSchema(head.schema, command.work) : head.schema
-        }
-        // A later rollback must not make these commands run yet again.
-        if (failed.has(index)) break
-      }
-      this.#history.flush(head.revision)
-      this.#journal.append(this.#head.revision, head, entries)
-      if (++this.#groups % trimEvery === 0) this.#journal.trim(trimTo)
-      this.#run("commit")
-      this.#history.commit()
-      this.#head = head
-      return entries
-    } finally {
-      this.#end(isMigration)
-    }
-  }
-
-  *#groupOrFull(
-    commands: ReadonlyArray<Committed>,
-    failed: Map<number, Entry>,
-    trimTo: number
-  ): Applying<Array<Entry>> {
-    try {
-      return yield* this.#group(commands, failed, trimTo)
-    } catch (error) {
-      this.#suspectStatement(error)
-      return yield* this.#group(commands, failed, trimTo)
-    } finally {
-      if (this.#connection.isInMemory) this.#connection.setInMemory(false)
-    }
-  }
-
-  *#all(commands: ReadonlyArray<Committed>, after: number, trimTo: number): Applying<Array<Uint8Array>> {
-    const results: Array<Uint8Array> = []
-    for (const committed of commands) {
-      if (committed.index > this.#head.revision) break
-      const entry = this.#journal.find(committed)
-      if (entry === undefined) throw foreign()
-      if (entry.usedStore) yield committed.index
-      results.push(entry.reply)
-    }
-    const previous = commands[results.length - 1]?.index ?? after
-    if (results.length < commands.length && previous !== this.#head.revision) throw foreign()
-    const failed = new Map<number, Entry>()
-    while (results.length < commands.length) {
-      const next = commands.slice(results.length, results.length + groupCommandsMax)
-      for (const { reply } of yield* this.#groupOrFull(next, failed, trimTo)) results.push(reply)
-      if (!this.#isFrozen) this.#checkpointIfDue()
-    }
-    return results
-  }
-
-  #progress(step: IteratorResult<number, Array<Uint8Array>>): Progress {
-    return step.done === true
-      ? { _tag: "Applied", replies: step.value, state: this.state() }
-      : { _tag: "Store", index: step.value }
-  }
-
-  /**
-   * Begins to apply the commands that follow entry `after`. It may ask for the same reply of the
-   * store several times. The journal may forget the commands before `trimTo`.
-   */
-  apply(commands: ReadonlyArray<Committed>, after: number, trimTo: number): Progress {
-    this.#applying?.return([])
-    const applying = this.#applying = this.#all(commands, after, trimTo)
-    return this.#progress(this.#syncing(() => applying.next()))
-  }
-
-  resume(reply: StoreReply): Progress {
-    const applying = this.#applying
-    if (applying === undefined) throw new Error("no command waits for the store")
-    return this.#progress(this.#syncing(() => applying.next(reply)))
-  }
-
-  /** Leaves the files as the end of a process does, because a snapshot may be reading them. */
   close(): void {
-    // The last connection would copy the log into the main file, unless it can only read.
-    const last = orUndefined(() => new Connection(this.#path, false))
-    orUndefined(() => last?.own("pragma schema_version").get())
-    this.#functions.close()
-    this.#connection.database.close()
-    last?.database.close()
+    const present = this.#present
+    this.#present = undefined
+    present?.close()
   }
 }

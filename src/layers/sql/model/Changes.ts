@@ -38,3 +38,48 @@ export const historyBytesMax = 64 << 20
 
 /** The most bytes of changes that one command records. More become a gap. */
 export const commandBytesMax = 32 << 20
+
+/**
+ * Returns the key of the chunk that completes a revision. The keys just below it belong to earlier
+ * chunks of the same revision. The first one of them also has earlier revisions.
+ */
+export const keyOf = (revision: number): bigint => (BigInt(revision + 1) << 12n) - 1n
+
+/** Returns the last revision that is complete with the chunk `key`. */
+export const reachedBy = (key: bigint): number => Number((key + 1n) >> 12n) - 1
+
+/** A table with the columns that it has at some time. */
+export interface Shape {
+  readonly table: string
+  readonly columns: ReadonlyArray<string>
+}
+
+/** The changes of one command to one table, or a part of them. */
+export interface Recorded {
+  readonly shape: Shape
+  readonly rows: Uint8Array
+}
+
+export interface Chunk {
+  readonly key: bigint
+  readonly previous: bigint
+  readonly sections: ReadonlyArray<Section>
+}
+
+/** The changes of a transaction travel in pieces of about this size. */
+const pieceBytes = 128 << 10
+
+/** Encodes the changes of a transaction as `chunks`. Their revision is 0, which is not known yet. */
+export const toPieces = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Uint8Array> => {
+  const pieces: Array<Array<Section>> = []
+  let size = pieceBytes
+  for (const { rows, shape } of recorded) {
+    if (size >= pieceBytes) {
+      pieces.push([])
+      size = 0
+    }
+    pieces.at(-1)?.push({ ...shape, runs: [{ revision: 0, rows }] })
+    size += shape.columns.reduce((sum, name) => sum + name.length, shape.table.length + rows.length)
+  }
+  return pieces.map(chunks.encode)
+}

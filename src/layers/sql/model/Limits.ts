@@ -1,7 +1,7 @@
-/**
- * The limits of statements. They decide the results of commands, so a change needs a new feature
- * level.
- */
+/** The limits of statements. Those of rows, bytes and batches also decide what old logs compute. */
+
+/** The feature level from which the log has pages instead of statements. */
+export const pagesLevel = 4
 
 /** The most rows that one statement returns. */
 export const rowsMax = 100_000
@@ -14,9 +14,6 @@ export const resultBytesMax = 1 << 20
 
 /** The most statements of a batch. */
 export const batchStatementsMax = 10_000
-
-/** The most statements of a transaction with a function. Each one runs the earlier ones again. */
-export const transactionStatementsMax = 1000
 
 /** The time limit of a migration, which may rebuild large tables, in milliseconds. */
 export const migrationMsMax = 600_000

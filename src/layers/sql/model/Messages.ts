@@ -46,7 +46,7 @@ const statement = struct({ sql: text, values: list(value) }, {
 })
 export type Statement = TypeOf<typeof statement>
 
-/** Statements that run as one transaction, with the time and the random numbers that they get. */
+/** Statements of one transaction. Only tests and clients of level 3 use the time and the seed. */
 const work = struct({ timeMs: count, seed: bytes, statements: list(statement) }, {
   /** Checks foreign keys only at the end, so that tables can be rebuilt. Has more time. */
   isMigration: flag,
@@ -55,7 +55,7 @@ const work = struct({ timeMs: count, seed: bytes, statements: list(statement) },
 })
 export type Work = TypeOf<typeof work>
 
-/** The circumstances of a rehearsal, on which a write relies. */
+/** The circumstances of a rehearsal, on which a write relies up to feature level 3. */
 const proof = struct({
   /** A number that changes with the schema. */
   schema: count,
@@ -67,14 +67,42 @@ const proof = struct({
 })
 export type Proof = TypeOf<typeof proof>
 
+/** Names a state of a database. A leader never uses a serial twice. */
+export const version = struct({ term: count, serial: count })
+export type Version = TypeOf<typeof version>
+
+export const isSame = (a: Version, b: Version | undefined): boolean => a.serial === b?.serial && a.term === b.term
+
+/** `work` is encoded, because only the process of SQLite reads it. */
+const run = struct({ work: bytes }, {
+  /** Leaves the transaction open. Others wait for its next statement for so many milliseconds. */
+  holdMs: count,
+  /** The turn in which the earlier statements of the transaction have run. */
+  turn: version,
+  /** `work` has all statements, and so many have run in `turn`. Without it, it has only new ones. */
+  skip: count,
+  /** A revision that the database has had since the transaction began. */
+  revision: count,
+  /** The statements get the time of a migration. */
+  isLong: flag,
+  /** The client understands `Reply.running`. */
+  isPolled: flag
+})
+export type Run = TypeOf<typeof run>
+
 const command = union({
-  Write: struct({ work, proof })
+  /** Clients of level 3 send it. Up to that level, the log has it, and every server runs it. */
+  Write: struct({ work, proof }),
+  /** Asks the leader to run statements. The log never has it. */
+  Run: run,
+  /** Only leaders write it. See `Parts.ts`. Its version is `serial` with the term of its entry. */
+  Pages: struct({ base: version, serial: count, part: bytes }, { isForLevel3: flag })
 })
 export type Command = TypeOf<typeof command>
 
 const query = union({
   Read: struct({ statement }),
-  /** Runs statements that may write, and takes them back. */
+  /** Runs statements and takes them back. Clients of level 3 send it before their writes. */
   Rehearse: struct({ work }),
   /** Asks for the outcome of a slow query. */
   Fetch: struct({ ticket: text }),
@@ -92,7 +120,7 @@ const subscription = union({
 export type Subscription = TypeOf<typeof subscription>
 
 const result = struct({ columns: list(text), rows: list(list(value)), changes: count, lastInsertRowid: value }, {
-  /** The hash of the rows. Only rehearsals have it. */
+  /** The hash of the rows, for clients of level 3. */
   digest: bytes,
   /** See `wholeRealsOf`. */
   wholeReals: list(count)
@@ -118,18 +146,20 @@ const fixedText: Format<string> = {
 const failure = struct({ reason: literals(...reasons), code: count, message: fixedText, position: count })
 export type Failure = TypeOf<typeof failure>
 
+const results = list(result)
+
 const outcome = union({
   /** Statements with `seen` have no rows here. */
-  Done: struct({ revision: count, results: list(result) }),
+  Done: struct({ revision: count, results }),
   Rehearsed: struct({
-    results: list(result),
+    results,
     proof,
-    /** No statement has a loop, so the same texts need no further rehearsal with this schema. */
+    /** The client need not rehearse the same texts again. */
     isBrief: flag,
     isWrite: flag
   }),
   Failed: failure,
-  /** A statement has another result than the one that was seen, or the proof is out of date. */
+  /** A statement has another result than the one that was seen. */
   Conflict: struct({}),
   /** The store has refused its command with this reply, so the statements were taken back. */
   StoreRefused: struct({ reply: bytes }),
@@ -138,7 +168,11 @@ const outcome = union({
   /** The statement is still running. */
   Slow: struct({ ticket: text }),
   /** The ticket is from another server, or has ended. */
-  NoTicket: struct({})
+  NoTicket: struct({}),
+  /** The transaction is open. With `isHeld`, others wait for it. The last statement may have failed. */
+  Open: struct({ turn: version, revision: count, results, isWrite: flag, isHeld: flag }, { failure }),
+  /** The leader has taken the statements back for no fault of theirs. The client sends all again. */
+  Again: struct({})
 })
 export type Outcome = TypeOf<typeof outcome>
 
@@ -171,6 +205,37 @@ export const queries = codecOf(plainKind, query)
 export const subscriptions = codecOf(plainKind, subscription)
 export const exportHeads = codecOf(understood, struct({ revision: count, bytes: count }))
 export const replies = codecOf(understood, outcome)
+
+export const encodeWork = (given: Work): Uint8Array => {
+  const out = new Output()
+  work.write(out, given)
+  return out.done()
+}
+
+export const decodeWork = (encoded: Uint8Array): Work | undefined =>
+  orUndefined(() => readWhole(work, new Input(encoded, 0)))
+
+export const failed = (reason: Failure["reason"], message: string): Uint8Array =>
+  replies.encode({ _tag: "Failed", reason, code: 0, position: 0, message })
+
+export const timeLimit = (limitMs: number): Uint8Array =>
+  failed("TimeLimit", `the statement took longer than ${limitMs} ms; add an index, change fewer rows at once, or raise statementMsMax`)
+
+/** Returns the kind of a reply's outcome, which is its second byte. */
+export const kindOf = (given: Outcome): number | undefined => replies.encode(given)[1]
+
+const doneKind = kindOf({ _tag: "Done", revision: 0, results: [] })
+
+export const isDone = (reply: Uint8Array): boolean => reply[0] === understood && reply[1] === doneKind
+
+/** Puts the revision into a reply `Done` that has the revision 0, without decoding its rows. */
+export const withRevision = (reply: Uint8Array, revision: number): Uint8Array => {
+  const head = replies.encode({ _tag: "Done", revision, results: [] })
+  const whole = new Uint8Array(head.length + reply.length - 4)
+  whole.set(head)
+  whole.set(reply.subarray(3), head.length - 1)
+  return whole
+}
 
 /** Encodes a command. With `store`, it takes effect together with that command of the store. */
 export const encodeCommand = (given: Command, store?: Uint8Array): Uint8Array =>

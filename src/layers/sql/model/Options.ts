@@ -14,8 +14,10 @@ export interface DatabaseOptions {
   readonly migrations?: string | URL | Readonly<Record<string, string>> | undefined
   /** The size from which the database refuses writes that may need room. Default 10 GiB. */
   readonly bytesMax?: number | undefined
-  /** The longest time of a statement or transaction, in milliseconds. Default 5,000. */
+  /** The longest time of a statement or batch, in milliseconds. Default 5,000. */
   readonly statementMsMax?: number | undefined
+  /** Records changed rows for watches. Without it, writes are faster, and watches fail. Default true. */
+  readonly recordsChanges?: boolean | undefined
 }
 
 /**

@@ -6,7 +6,7 @@ import type { Work } from "./Messages.ts"
 import { codeOf } from "./SqlText.ts"
 
 /** Statements may exceed the limit by this much, because any change can split a few pages. */
-export const slackBytes = 64 << 10
+const slackBytes = 64 << 10
 
 const growing = /\b(?:insert|update|create|analyze|replace\s+into)\b/i
 
@@ -15,7 +15,7 @@ export const mayGrow = ({ statements }: Work): boolean => statements.some(({ sql
 
 /**
  * Returns true if statements that add `growth` bytes don't fit into `roomBytes`, which is negative
- * above the limit. A migration may always add a little, so that it can drop a table.
+ * above the limit. Those that are not `adding` rows may always add a little.
  */
-export const lacksRoom = (work: Work, growth: number, roomBytes: number): boolean =>
-  growth > slackBytes ? growth > roomBytes : roomBytes <= 0 && work.isMigration !== true && mayGrow(work)
+export const lacksRoom = (growth: number, roomBytes: number, isAdding: boolean): boolean =>
+  growth > slackBytes ? growth > roomBytes : roomBytes <= 0 && isAdding

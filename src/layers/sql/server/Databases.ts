@@ -56,11 +56,12 @@ export const make = (described: ReadonlyArray<Described>, directory: string): Da
   const all = described.map((one) => [one, new MigrationGate(one.name, one.migrations.length > 0)] as const)
   const localReads = new Map<string, LocalReads.Read>()
   return {
-    machines: Object.fromEntries(all.map(([{ bytesMax, name, statementMsMax }, gate]) => [
+    machines: Object.fromEntries(all.map(([{ bytesMax, name, recordsChanges, statementMsMax }, gate]) => [
       machinePrefix + name,
       Machine.layer({
         bytesMax,
         statementMsMax,
+        recordsChanges,
         gate,
         onLocalReads: (read) => localReads.set(name, read),
         path: resolve(directory, "sql", `${name}.db`)

@@ -62,12 +62,12 @@ export class Exports {
 
   readonly #copy = Effect.fnUntraced(function*(this: Exports, minRevision: number) {
     const replica = this.#replica
-    for (let ms = 0; replica.state.revision < minRevision || !replica.present.isOpen(); ms += pauseMs) {
+    for (let ms = 0; (replica.show()?.revision ?? -1) < minRevision; ms += pauseMs) {
       if (ms >= behindMsMax) return yield* unavailable("this server lacks the latest writes; try again later")
       yield* Effect.sleep(pauseMs)
     }
     const { bavail, bsize } = yield* io(() => statfs(this.#path))
-    const neededBytes = replica.state.bytes + spareBytes
+    const neededBytes = replica.bytes + spareBytes
     if (bavail * bsize < neededBytes) {
       return yield* unavailable(`a copy needs ${neededBytes} free bytes on this server's disk; free some space`)
     }
@@ -76,11 +76,9 @@ export class Exports {
       (opened) => Effect.ignore(io(() => rm(this.#copyPath, { force: true }).finally(() => opened.close())))
     )
     const host = inProcess(() => ({ role: "Exporter", options: { path: this.#path } }))
-    const revision = yield* Effect.ensuring(
-      Effect.mapError(host.call("copyTo", [this.#copyPath]), cannotCopy),
-      host.stop
-    )
-    if (revision < minRevision) return yield* unavailable("a snapshot has replaced this server's file; try again")
+    const revision = replica.show()?.revision
+    yield* Effect.ensuring(Effect.mapError(host.call("copyTo", [this.#copyPath]), cannotCopy), host.stop)
+    if (revision === undefined || !replica.present.isOpen()) return yield* unavailable("this server is replacing its file; try again")
     const { size } = yield* io(() => file.stat())
     return Stream.concat(Stream.succeed(exportHeads.encode({ revision, bytes: size })), pieces(file))
   })

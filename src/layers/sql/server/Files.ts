@@ -1,5 +1,6 @@
 /**
- * Copies the files of a database into a snapshot, and back.
+ * Reads, writes and removes the files of a database. Up to feature level 3, a snapshot has them as
+ * they are:
  *
  * ```
  * content = format u8 · index f64 · term f64 · main size f64 · main file · write-ahead log
@@ -12,7 +13,7 @@ import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import * as Fs from "node:fs"
 import { dirname } from "node:path"
-import type { Position } from "../engine/Journal.ts"
+import type { Position } from "../pages/Ledger.ts"
 
 const format = 1
 const headerBytes = 25
@@ -25,7 +26,7 @@ export class FileError extends Data.TaggedError("FileError")<{ readonly message:
 
 const afterFailedSync = "Check the disk, and start the server again, which rebuilds the file"
 
-type Operation = "open" | "close" | "read" | "write" | "fsync" | "rename" | "rm"
+type Operation = "open" | "close" | "read" | "write" | "fsync" | "rename" | "rm" | "link" | "copyFile" | "truncate"
 
 export interface Header extends Position {
   readonly mainBytes: number
@@ -40,7 +41,7 @@ const encodeHeader = ({ index, mainBytes, term }: Header): Uint8Array => {
 const decodeHeader = (header: Buffer): Header => {
   if (header[0] !== format) {
     throw new Error(
-      `a database of the snapshot has format ${header[0]}, and this version of Titan reads format ${format}`
+      `a database of the snapshot has format ${header[0]}, and this version of Titan reads formats 1 and 2`
     )
   }
   return { index: header.readDoubleBE(1), term: header.readDoubleBE(9), mainBytes: header.readDoubleBE(17) }
@@ -114,14 +115,38 @@ export class Files {
     }
   )
 
+  /** Leaves the bytes beyond the end of the file as they are. */
+  read(file: number, into: Uint8Array, at: number): Effect.Effect<unknown> {
+    return this.#persist(this.#call("read", file, into, 0, into.length, at))
+  }
+
+  sync(file: number): Effect.Effect<unknown> {
+    return this.#persist(this.#call("fsync", file))
+  }
+
+  /**
+   * Gives the main file a second name, with a copy of the first bytes of the WAL. A file system
+   * without hard links gets a copy of both.
+   */
+  fork(name: string, walBytes: number): Effect.Effect<void, FileError> {
+    const copied = (end: string) => this.#call("copyFile", this.path + end, name + end, Fs.constants.COPYFILE_FICLONE)
+    return Effect.catch(this.#call("link", this.path, name), () => copied("")).pipe(
+      Effect.andThen(copied("-wal")),
+      Effect.andThen(this.#call("truncate", `${name}-wal`, walBytes))
+    )
+  }
+
   exists(): boolean {
     return Fs.existsSync(this.path)
   }
 
   /** Deletes the database. The main file goes first, because SQLite ignores a log without it. */
   remove(): Effect.Effect<void> {
-    const remove = (end: string) => this.#persist(this.#call("rm", this.path + end, { force: true }))
-    return Effect.andThen(Effect.forEach(["", "-wal", "-shm"], remove), this.#syncDirectory())
+    return Effect.andThen(this.unlink(this.path, ["", "-wal", "-shm"]), this.#syncDirectory())
+  }
+
+  unlink(name: string, ends: ReadonlyArray<string>): Effect.Effect<unknown> {
+    return Effect.forEach(ends, (end) => this.#persist(this.#call("rm", name + end, { force: true })))
   }
 
   #write(file: number, bytes: Uint8Array, at: number): Effect.Effect<void> {
@@ -133,7 +158,7 @@ export class Files {
   }
 
   /** Returns functions that write new files, and that put them in place. */
-  readonly #incoming = Effect.fnUntraced(function*(this: Files, { mainBytes }: Header) {
+  readonly incoming = Effect.fnUntraced(function*(this: Files, mainBytes: number) {
     const [mainPath, logPath] = [`${this.path}.new`, `${this.path}.new-wal`]
     const [main, log] = [yield* this.#open(mainPath, "w"), yield* this.#open(logPath, "w")]
     let at = 0
@@ -173,7 +198,7 @@ export class Files {
       const begin = Effect.gen({ self: this }, function*() {
         header = decodeHeader(beginning)
         if (!(yield* makeRoom(header))) return
-        target = yield* Scope.provide(this.#incoming(header), scope)
+        target = yield* Scope.provide(this.incoming(header.mainBytes), scope)
         yield* target.write(beginning.subarray(headerBytes))
       })
       yield* Stream.runForEach(content, (piece) => {

@@ -15,7 +15,7 @@ import {
   toFrame,
   type Trouble
 } from "../engine/Calls.ts"
-import { open, type Opened, type Opening, type Role } from "../engine/Roles.ts"
+import { open, type Opened, type Opening, type Role } from "../process/Roles.ts"
 import { source } from "./ProgramSource.ts"
 
 /** A call has failed for a reason of this machine. */

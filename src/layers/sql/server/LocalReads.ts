@@ -23,11 +23,11 @@ export const make = (
       endMs = performance.now() + sliceMs
       setImmediate(() => endMs = undefined)
     } else if (performance.now() > endMs) return Effect.andThen(nextSlice, () => read(statement))
-    const outcome = replica.readers.readAtOnce(statement, replica.state, replica.isIdle)
+    const outcome = replica.readAtOnce(statement)
     if (outcome?._tag !== "Done") return answer(statement)
     usage.counts.reads++
     return Effect.succeed(outcome)
   }
   return (statement, minIndex) =>
-    replica.isOpen && replica.present.isOpen() && minIndex <= replica.state.revision ? read(statement) : undefined
+    replica.present.isOpen() && minIndex <= replica.revision ? read(statement) : undefined
 }

@@ -1,5 +1,8 @@
 /** A SQLite database as a state machine beside the key-value store. */
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import { mkdirSync } from "node:fs"
@@ -8,26 +11,26 @@ import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import { type ReadContext, StateMachine } from "../../../services/StateMachine.ts"
-import * as ComparisonCommands from "../model/Comparison.ts"
-import { migrationMsMax } from "../model/Limits.ts"
 import {
+  failed,
   orUndefined,
   queries,
   type Query,
   replies,
+  type Statement,
   storeCommandOf,
   subscriptions,
+  timeLimit,
   withStoreCommand
 } from "../model/Messages.ts"
 import { type DatabaseOptions, defaults } from "../model/Options.ts"
-import { Comparison } from "./Comparison.ts"
 import { Exports } from "./Exports.ts"
-import type { HostError } from "./Host.ts"
 import * as LocalReads from "./LocalReads.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
 import { Replica } from "./Replica.ts"
 import { Tickets } from "./Tickets.ts"
 import { Usage } from "./Usage.ts"
+import { Writes } from "./Writes.ts"
 
 export interface Options extends Omit<DatabaseOptions, "migrations"> {
   /** The SQLite file. */
@@ -40,69 +43,47 @@ export interface Options extends Omit<DatabaseOptions, "migrations"> {
   readonly onLocalReads?: ((read: LocalReads.Read) => void) | undefined
 }
 
-const timeLimit = (limitMs: number): Uint8Array =>
-  replies.encode({
-    _tag: "Failed",
-    reason: "TimeLimit",
-    code: 0,
-    position: 0,
-    message:
-      `the statement took longer than ${limitMs} ms; add an index, change fewer rows at once, or raise statementMsMax`
-  })
+const unusable = (problem: string): Uint8Array => Reply.failure(`this server cannot use its database: ${problem}`)
 
-type Asked = Exclude<Query, { readonly _tag: "Fetch" | "Revision" }>
+/** Answers a read, however long it takes. It waits while the file is rebuilt. */
+const reading = (replica: Replica, limitMs: number) => {
+  const read = (statement: Statement): Effect.Effect<Uint8Array> =>
+    Effect.flatMap(replica.shown, (head) => {
+      if (typeof head === "string") return Effect.succeed(unusable(head))
+      const { copy } = replica.pages
+      return Effect.catch(replica.readers.read(statement, head, limitMs), ({ isDamaged, isTimeout, message }) => {
+        if (isTimeout === true) return Effect.succeed(timeLimit(limitMs))
+        if (!replica.present.isOpen() || copy !== replica.pages.copy) return read(statement)
+        if (isDamaged !== true || copy === undefined) return Effect.succeed(unusable(message))
+        return Effect.flatMap(replica.pages.suspect, (isRebuilt) => isRebuilt ? read(statement) : Effect.succeed(failed("Statement", message)))
+      })
+    })
+  return read
+}
 
-const answering = (
-  replica: Replica,
-  tickets: Tickets,
-  usage: Usage,
-  { gate, onLocalReads, statementMsMax = defaults.statementMsMax }: Options
-) => {
-  const limitOf = (query: Asked): number =>
-    query._tag === "Rehearse" && query.work.isMigration === true ? migrationMsMax : statementMsMax
-  const answer = (query: Asked): Effect.Effect<Uint8Array> => {
-    if (!replica.isOpen) return Effect.andThen(replica.open, () => answer(query))
-    const limitMs = limitOf(query)
-    const asked: Effect.Effect<Uint8Array, HostError> = query._tag === "Rehearse"
-      ? replica.rehearse(query.work, limitMs, usage.bytesMax)
-      : replica.present.whenOpen(Effect.suspend(() => replica.readers.read(query.statement, replica.state, limitMs)))
-    return Effect.catch(asked, (error) =>
-      error.isTimeout === true
-        ? Effect.succeed(timeLimit(limitMs))
-        : replica.present.isOpen()
-        ? Effect.succeed(Reply.failure(`this server cannot use its database: ${error.message}`))
-        : answer(query))
-  }
-  const afterMigrations = (query: Asked): Effect.Effect<Uint8Array> =>
-    gate === undefined || (query._tag === "Rehearse" && query.work.isMigration === true)
-      ? answer(query)
-      : gate.around(() => answer(query))
-  const ask = (query: Query, read: ReadContext | undefined): Effect.Effect<Uint8Array> => {
+const answering = (replica: Replica, writes: Writes, tickets: Tickets, usage: Usage, options: Options) => {
+  const { gate, onLocalReads, statementMsMax = defaults.statementMsMax } = options
+  const read = reading(replica, statementMsMax)
+  const counted = (statement: Statement): Effect.Effect<Uint8Array> =>
+    Effect.map(gate?.around(() => read(statement)) ?? read(statement), (reply) => usage.count(reply, "reads"))
+  const ask = (query: Query, context: ReadContext | undefined): Effect.Effect<Uint8Array> => {
     if (query._tag === "Fetch") return tickets.fetch(query.ticket)
     if (query._tag === "Revision") {
-      return Effect.succeed(replies.encode({ _tag: "Done", revision: replica.state.revision, results: [] }))
+      return Effect.succeed(replies.encode({ _tag: "Done", revision: replica.revision, results: [] }))
     }
-    const outcome = query._tag === "Read"
-      ? replica.readers.readAtOnce(query.statement, replica.state, replica.isIdle)
-      : undefined
+    const outcome = query._tag === "Read" ? replica.readAtOnce(query.statement) : undefined
     const reply = outcome && replies.encode(outcome)
     if (reply !== undefined && gate?.concerns(reply) !== true) return Effect.succeed(usage.count(reply, "reads"))
     // A later state is as linearizable as the present one, because the caller is still waiting.
     return Effect.andThen(
-      read?.leave ?? Effect.void,
-      () =>
-        tickets.run(
-          counted(query),
-          query._tag === "Read" ? 0 : limitOf(query)
-        )
+      context?.leave ?? Effect.void,
+      () => tickets.run(query._tag === "Read" ? counted(query.statement) : writes.rehearse(query.work), 0)
     )
   }
-  const counted = (query: Asked): Effect.Effect<Uint8Array> =>
-    Effect.map(afterMigrations(query), (reply) => usage.count(reply, "reads"))
-  onLocalReads?.(LocalReads.make(replica, usage, (statement) => counted({ _tag: "Read", statement })))
-  return PromptQueries.make((bytes, read) => {
+  onLocalReads?.(LocalReads.make(replica, usage, counted))
+  return PromptQueries.make((bytes, context) => {
     const query = orUndefined(() => queries.decode(bytes))
-    return query === undefined ? Effect.succeed(Reply.unreadable) : ask(query, read)
+    return query === undefined ? Effect.succeed(Reply.unreadable) : ask(query, context)
   })
 }
 
@@ -111,56 +92,49 @@ const refuse = (message: string): Stream.Stream<never, SubscriptionFailed> =>
 
 type Subscribe = NonNullable<StateMachine["Service"]["subscribe"]>
 
-const subscribing = (replica: Replica, copies: Exports, { gate }: Options): Subscribe => (bytes, { clusterId }) => {
+const subscribing = (replica: Replica, copies: Exports, options: Options): Subscribe => (bytes, { clusterId }) => {
   const subscription = orUndefined(() => subscriptions.decode(bytes))
   if (subscription === undefined) return refuse("this server can't read the subscription; upgrade it")
-  return Stream.unwrap(Effect.map(Effect.andThen(gate?.settled ?? Effect.void, replica.open), () => {
-    switch (subscription._tag) {
-      case "Export":
-        return copies.send(subscription.revision)
-      case "Watch":
-        return replica.watches.watch(subscription, clusterId, () => replica.state.revision)
-    }
+  return Stream.unwrap(Effect.map(Effect.andThen(options.gate?.settled ?? Effect.void, replica.open), () => {
+    if (subscription._tag === "Export") return copies.send(subscription.revision)
+    return options.recordsChanges === false
+      ? refuse("this database records no changes, so it has no watches; set recordsChanges to true on every server")
+      : replica.watches.watch(subscription, clusterId, () => replica.revision)
   }))
 }
 
-const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request) => {
-  // Only leaders compare copies. Other hashes would make the servers report damage.
-  if (kind === "command") return ComparisonCommands.decode(request) === undefined ? undefined : "admin"
-  return kind === "query" && orUndefined(() => queries.decode(request))?._tag === "Rehearse" ? "write" : undefined
-}
+const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request) =>
+  kind === "query" && orUndefined(() => queries.decode(request))?._tag === "Rehearse" ? "write" : undefined
 
 const make = Effect.fnUntraced(function*(options: Options) {
-  mkdirSync(dirname(options.path), { recursive: true, mode: 0o700 })
-  const replica = new Replica(options.path, options.isInThread === true)
+  const { gate, isInThread = false, path, recordsChanges = true, statementMsMax = defaults.statementMsMax } = options
+  mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
   const tickets = new Tickets()
+  // Finalizers run in reverse, so the background work ends before the files close.
+  yield* Effect.addFinalizer(() => Effect.andThen(Effect.sync(() => tickets.close()), () => replica.close))
+  const replica: Replica = new Replica({ path, isInThread, fork: yield* FiberSet.makeRuntime<never, unknown, never>() })
   const usage = new Usage(replica, options.bytesMax ?? defaults.bytesMax)
-  yield* Effect.addFinalizer(() => Effect.andThen(Effect.sync(() => tickets.close()), replica.close))
-  const comparison = new Comparison(replica, options.path, yield* Effect.scope)
+  const writes = new Writes({ path, isInThread, isRecorded: recordsChanges, statementMsMax, gate, replica, usage })
   return StateMachine.of({
-    apply: (commands, store) => Effect.map(comparison.apply(commands, store), usage.countApplied),
-    query: answering(replica, tickets, usage, options),
-    subscribe: subscribing(replica, new Exports(replica, options.path), options),
-    whileLeading: (leader) => comparison.whileLeading(leader),
+    apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),
+    query: answering(replica, writes, tickets, usage, options),
+    subscribe: subscribing(replica, new Exports(replica, path), options),
+    early: writes,
+    whileLeading: (leader) => writes.whileLeading(leader),
+    attach: (node) => void Deferred.doneUnsafe(replica.node, Exit.succeed(node)),
+    onStoreLevel: (level) => replica.onLevel(level),
     snapshot: replica.snapshot,
+    canSnapshot: replica.canSnapshot,
     restore: (content) => replica.restore(content),
     reopen: (isInLog) => replica.reopen(isInLog),
-    onSnapshotFailed: replica.endSnapshot,
-    halted: replica.halted,
-    isFullFor: usage.isFullFor,
+    onSnapshotFailed: Effect.suspend(() => (replica.statements ?? replica.pages).endSnapshot),
+    halted: Deferred.await(replica.halted),
     limits: usage.limits,
     status: () => {
-      const [writeProblem] = replica.problems.values()
-      const { bytes, revision } = replica.state
-      return {
-        bytes,
-        revision,
-        counts: { ...usage.counts },
-        ...(writeProblem === undefined ? {} : { writeProblem }),
-        ...(comparison.latest === undefined ? {} : { comparison: comparison.latest })
-      }
+      const { bytes, problem: writeProblem, revision } = replica
+      return { bytes, revision, counts: { ...usage.counts }, ...(writeProblem === undefined ? {} : { writeProblem }) }
     },
-    patienceMs: () => replica.patienceMs(options.statementMsMax ?? defaults.statementMsMax),
+    patienceMs: () => replica.statements?.patienceMs ?? 0,
     storeCommandOf,
     withStoreCommand,
     roleFor

@@ -69,7 +69,8 @@ export class MigrationGate {
     return !this.isOpen && missingIn(reply) !== undefined
   }
 
-  #explain(reply: Uint8Array): Uint8Array {
+  /** Adds the state of the migrations to a failure that they concern. */
+  explain(reply: Uint8Array): Uint8Array {
     const failure = this.isOpen ? undefined : missingIn(reply)
     if (failure === undefined) return reply
     return replies.encode(
@@ -85,7 +86,7 @@ export class MigrationGate {
     return Effect.filterOrElse(
       answer(),
       (reply) => missingIn(reply) === undefined,
-      () => Effect.map(Effect.andThen(this.settled, answer), (again) => this.#explain(again))
+      () => Effect.map(Effect.andThen(this.settled, answer), (again) => this.explain(again))
     )
   }
 }

@@ -4,8 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Latch from "effect/Latch"
-import type { Head } from "../engine/Journal.ts"
-import { Reader } from "../engine/Reader.ts"
+import { type Head, Reader } from "../engine/Reader.ts"
 import type { Outcome, Statement } from "../model/Messages.ts"
 import { TextCache } from "../model/TextCache.ts"
 import type { Checkpoints } from "./Checkpoints.ts"

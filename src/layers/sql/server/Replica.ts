@@ -1,325 +1,221 @@
 /**
- * One server's copy of a database. The log and the snapshots are the truth: the file only saves
- * the time to rebuild it from them.
+ * One server's database. Its log has statements up to feature level 3, and pages from then on.
+ * This module passes each request to the replica that the log needs.
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import * as Latch from "effect/Latch"
-import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
-import * as Stream from "effect/Stream"
-import { statSync } from "node:fs"
-import * as Reply from "../../../services/machine/Reply.ts"
+import type * as Stream from "effect/Stream"
+import { Buffer } from "node:buffer"
+import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs"
+import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
-import { StorageError } from "../../../services/Storage.ts"
-import { unwrap } from "../../kv/rights/Scope.ts"
-import { codecs, decoded } from "../../kv/v2/Messages.ts"
-import type { Position } from "../engine/Journal.ts"
-import type { State, StoreReply } from "../engine/Writer.ts"
-import { migrationMsMax } from "../model/Limits.ts"
-import { decodeCommand, orUndefined, storeCommandOf, type Work } from "../model/Messages.ts"
+import type { Head } from "../engine/Reader.ts"
+import { chunks } from "../model/Changes.ts"
+import { pagesLevel } from "../model/Limits.ts"
+import { orUndefined, type Outcome, type Statement } from "../model/Messages.ts"
+import { Ledger, type Position } from "../pages/Ledger.ts"
+import { Numbers } from "../pages/Numbers.ts"
 import { Checkpoints } from "./Checkpoints.ts"
-import { type FileError, Files } from "./Files.ts"
-import { type Host, type HostError, inProcess, inThread, type Timed, untilFailedSync } from "./Host.ts"
+import * as Content from "./Content.ts"
+import { inProcess, inThread } from "./Host.ts"
+import { PageReplica, type Parts } from "./PageReplica.ts"
 import { Readers } from "./Readers.ts"
-import { Scheduler } from "./Scheduler.ts"
+import type { StatementReplica } from "./StatementReplica.ts"
 import { Watches } from "./Watches.ts"
 
-const beginning: Position = { index: 0, term: 0 }
-
-/** The pause after an error of the disk, and the attempts between two lines of the log. */
-const [pauseMs, attemptsPerLine] = [1000, 60]
-
-/** Sends the store its part of a command. It counts as done only if its conditions hold. */
-const applyPart = (store: ApplyToStore | undefined, { command, ...at }: Committed): Effect.Effect<StoreReply> => {
-  const part = storeCommandOf(command)
-  if (store === undefined || part === undefined || decoded(codecs.command, unwrap(part).bytes)?._tag !== "Write") {
-    return Effect.succeed({ isDone: false, reply: Reply.unreadable })
+/** Returns true for a SQLite file in WAL mode. Opening another one could change it. */
+const hasWal = (path: string): boolean => {
+  const [file, head] = [openSync(path, "r"), Buffer.alloc(19)]
+  try {
+    return readSync(file, head) === head.length && head[18] === 2
+  } finally {
+    closeSync(file)
   }
-  return Effect.map(store({ ...at, command: part }), (reply) => {
-    const result = reply[0] === Reply.understood ? decoded(codecs.result, reply.subarray(1)) : undefined
-    const isDone = result?._tag === "Done" && (result.result._tag !== "Ran" || result.result.succeeded)
-    return { isDone, reply: isDone ? new Uint8Array() : reply }
-  })
-}
-
-/** Each turn of a stalled node asks about the same commands, which may be large. */
-const migrations = new WeakMap<Committed, boolean>()
-
-const isMigration = (committed: Committed): boolean => {
-  const is = migrations.get(committed) ?? decodeCommand(committed.command)?.work.isMigration === true
-  migrations.set(committed, is)
-  return is
 }
 
 export class Replica {
+  readonly #parts: Parts
+  readonly pages: PageReplica
+  /** Present while the file is one that statements have made. */
+  statements: StatementReplica | undefined
   readonly readers: Readers
   readonly watches: Watches
-  readonly hasher: Host<"Hasher">
-  readonly writer: Host<"Writer">
-  /** The state of the file. After a restart, it is ahead of `position`. */
-  state: State = { revision: 0, schema: 0, bytes: 0 }
-  /** The last command that the node has applied. */
-  position = beginning
-  /** Closed while commands are applied, because a rehearsal must not run between their calls. */
-  readonly #idle = Latch.makeUnsafe(true)
-  /** Closed while a snapshot replaces the files. */
-  readonly present = Latch.makeUnsafe(true)
-  readonly #files: Files
-  readonly #rehearsals: Scheduler<Host<"Writer">>
-  /** Holds the files that a snapshot is reading. */
-  #copying: Scope.Closeable | undefined
-  /** The positions of the last two snapshots. A restart may need the earlier one. */
-  #snapshots: readonly [number, number] = [0, 0]
-
-  constructor(path: string, isInThread: boolean) {
-    const makeHost = isInThread ? inThread : inProcess
-    this.#files = new Files(path, isInThread, (operation) => this.#persist(operation))
-    // The log must grow while a snapshot copies the main file.
-    const logBytes = (): number =>
-      this.#copying === undefined ? orUndefined(() => statSync(`${path}-wal`).size) ?? 0 : 0
-    this.readers = new Readers(path, makeHost, this.present, new Checkpoints(logBytes, this.#checkpoint))
-    this.watches = new Watches(path, this.present)
-    this.hasher = makeHost(() => ({ role: "Hasher", options: { path } }))
-    this.writer = untilFailedSync(
-      makeHost(() => ({ role: "Writer", options: { path, isFrozen: this.#copying !== undefined } })),
-      (error) => this.#halt(error)
-    )
-    this.#rehearsals = new Scheduler(this.writer, [this.writer])
-  }
-
-  readonly #halted = Deferred.makeUnsafe<never>()
+  /** Open while the file can be read. */
+  readonly present = Latch.makeUnsafe(false)
+  /** Opens at the feature level of pages. */
+  readonly hasPages = Latch.makeUnsafe(false)
+  readonly node = Deferred.makeUnsafe<NodeAccess>()
   /** See `StateMachine.halted`. */
-  readonly halted: Effect.Effect<never> = Deferred.await(this.#halted)
+  readonly halted = Deferred.makeUnsafe<never>()
+  /** A subscription may open the file at the same time as the apply loop. */
+  readonly #opening = Semaphore.makeUnsafe(1)
+  isOpen = false
+  /** True if the log had the last command of the file at the start. */
+  #isInLog = false
 
-  #halt({ message }: HostError | FileError): void {
-    const { path } = this.#files
-    const error = new StorageError({ reason: "Corrupt", path, message: `${path}: ${message}` })
-    Deferred.doneUnsafe(this.#halted, Effect.die(error))
-  }
-
-  /** The errors of the operations that are waiting for their next attempt. */
-  readonly problems = new Map<object, string>()
-
-  /** Tries again until it succeeds, because no server may skip a command. */
-  #persist<A>(operation: Effect.Effect<A, HostError | FileError>, attempt = 0): Effect.Effect<A> {
-    return Effect.catch(operation, (error) => {
-      // Another attempt would start a process that nothing stops.
-      if (this.#isClosed) return Effect.interrupt
-      const { path } = this.#files
-      if (error.isFatal) {
-        this.#halt(error)
-        return this.halted
-      }
-      const text =
-        "cannot write a database, and tries again until it can: check the free space, the disk, and the rights to the file"
-      const line = Effect.annotateLogs(Effect.logError(text), { path, problem: error.message })
-      this.problems.set(operation, error.message)
-      return (attempt % attemptsPerLine === 0 ? line : Effect.void).pipe(
-        Effect.andThen(Effect.sleep(pauseMs)),
-        Effect.andThen(() => this.#persist(operation, attempt + 1)),
-        attempt === 0 ? Effect.ensuring(Effect.sync(() => this.problems.delete(operation))) : (again) => again
-      )
+  constructor(given: Pick<Parts, "path" | "isInThread" | "fork">) {
+    const { isInThread, path } = given
+    const { node, present } = this
+    const stopReaders = Effect.suspend(() => {
+      if (this.statements !== undefined) this.watches.stop()
+      return this.readers.stop
     })
+    this.#parts = { ...given, node, present, stopReaders }
+    this.pages = new PageReplica(this.#parts)
+    // The WAL must grow while a snapshot copies the main file.
+    const walBytes = (): number =>
+      (this.statements ?? this.pages.copy)?.isHeld === false ? orUndefined(() => statSync(`${path}-wal`).size) ?? 0 : 0
+    const checkpoint = Effect.suspend(() => (this.statements ?? this.pages).checkpoint)
+    this.readers = new Readers(path, isInThread ? inThread : inProcess, present, new Checkpoints(walBytes, checkpoint))
+    this.watches = new Watches(() => this.statements ?? this.pages.history)
   }
 
-  readonly stop: Effect.Effect<void> = Effect.suspend(() => {
+  get revision(): number {
+    return this.statements?.state.revision ?? this.pages.ledger.revision
+  }
+
+  get bytes(): number {
+    return this.statements?.state.bytes ?? this.pages.ledger.usedBytes
+  }
+
+  get problem(): string | undefined {
+    const [ofStatements] = this.statements?.problems.values() ?? []
+    return ofStatements ?? this.pages.problem ?? this.pages.copy?.file.problem
+  }
+
+  /** See `Readers.readAtOnce`. After an error of the file, a process reads it, and reports that. */
+  readAtOnce(statement: Statement): Outcome | undefined {
+    const head = this.show()
+    return head && orUndefined(() => this.readers.readAtOnce(statement, head, this.statements?.isIdle ?? true))
+  }
+
+  /** Lets readers see all applied commands. Returns `undefined` if that is not possible at once. */
+  show(): Head | undefined {
+    if (!this.present.isOpen()) return undefined
+    if (this.statements !== undefined) return this.statements.state
+    const { copy, ledger: { revision } } = this.pages
+    // The numbers of the two kinds of files must not meet.
+    return copy?.file.flush() === true ? { revision, schema: -1 - copy.file.schema } : undefined
+  }
+
+  /** Waits for `show`. Returns the problem if the disk takes no more pages. */
+  readonly shown: Effect.Effect<Head | string> = Effect.suspend(() => {
+    if (!this.present.isOpen()) return Effect.andThen(Effect.andThen(this.open, this.present.await), this.shown)
+    const [head, { copy }] = [this.show(), this.pages]
+    if (head !== undefined) return Effect.succeed(head)
+    return copy?.file.isPaused === true ? Effect.andThen(copy.unpaused.await, this.shown) : Effect.succeed(this.problem ?? "")
+  })
+
+  /** Loads the code for old logs. A file of pages lacks the results that their commands need. */
+  readonly #useStatements: Effect.Effect<StatementReplica> = Effect.gen({ self: this }, function*() {
+    if (this.statements !== undefined) return this.statements
+    const { StatementReplica } = yield* Effect.promise(() => import("./StatementReplica.ts"))
+    const isOfPages = this.isOpen || this.pages.copy !== undefined
+    yield* this.pages.drop
     this.watches.stop()
-    return Effect.all([this.hasher.stop, this.readers.stop, this.writer.stop], { discard: true })
+    return this.statements = new StatementReplica(this.#parts, this.halted, isOfPages)
   })
 
-  #isClosed = false
-
-  readonly close: Effect.Effect<void> = Effect.suspend(() => {
-    this.#isClosed = true
-    const copying = this.#copying
-    this.#copying = undefined
-    this.present.closeUnsafe()
-    this.#idle.closeUnsafe()
-    return Effect.andThen(this.stop, copying === undefined ? Effect.void : Scope.close(copying, Exit.void))
-  })
-
-  #readState(): Effect.Effect<void> {
-    return Effect.map(this.#persist(this.writer.call("state", [])), (state) => void (this.state = state))
-  }
-
-  /** Asks the writer about a file that may be damaged. */
-  #inspect<A>(question: Effect.Effect<A, HostError>, ifDamaged: A): Effect.Effect<A> {
-    return this.#persist(
-      Effect.catchIf(question, ({ isDamaged }) => isDamaged === true, () => Effect.succeed(ifDamaged))
-    )
-  }
-
-  /** The last command of the file at the start, if the log doesn't have it. */
-  #unconfirmed: number | undefined
+  readonly #withStatements: Effect.Effect<StatementReplica> = Effect.suspend(() =>
+    this.statements === undefined
+      ? this.#opening.withPermit(Effect.tap(this.#useStatements, () => Effect.sync(() => this.isOpen = true)))
+      : Effect.succeed(this.statements)
+  )
 
   /** See `StateMachine.reopen`. */
-  reopen(isInLog: (entry: Position) => boolean): Effect.Effect<number> {
-    if (!this.#files.exists()) return Effect.succeed(0)
-    return Effect.map(this.#inspect(this.writer.call("last", []), beginning), (last) => {
-      if (isInLog(last)) return last.index
-      this.#unconfirmed = last.index
-      return 0
-    })
-  }
-
-  /** Removes the file, unless it continues `position`. Returns true if it has done so. */
-  #makeRoom(position: Position): Effect.Effect<boolean> {
-    return Effect.gen({ self: this }, function*() {
-      // Rows that neither the snapshot nor the log has are not those of this cluster.
-      const isKept = (this.#unconfirmed ?? position.index) === position.index
-        && (yield* this.#inspect(this.writer.call("continues", [position]), false))
-      if (!isKept) yield* Effect.andThen(this.stop, this.#files.remove())
-      this.#unconfirmed = undefined
-      return !isKept
-    })
-  }
-
-  #isOpen = false
-  /** A subscription may open the file at the same time as the apply loop. */
-  readonly #replacing = Semaphore.makeUnsafe(1)
+  readonly reopen = Effect.fnUntraced(function*(this: Replica, isInLog: (entry: Position) => boolean) {
+    const { path } = this.#parts
+    if (!existsSync(path)) return 0
+    const copy = orUndefined(() => hasWal(path) ? this.pages.openCopy() : undefined)
+    if (copy === undefined || (copy.file.stamp.index === 0 && copy.file.stamp.sum === 0)) {
+      yield* copy?.close ?? Effect.void
+      return yield* (yield* this.#useStatements).reopen(isInLog)
+    }
+    this.pages.copy = copy
+    this.#isInLog = isInLog(copy.file.stamp)
+    return this.#isInLog ? copy.file.stamp.index : 0
+  })
 
   /** Opens the file, if no snapshot has done so. The node then begins with the first command. */
-  readonly open: Effect.Effect<void> = Effect.suspend(() =>
-    this.#isOpen ?
-      Effect.void :
-      this.#replacing.withPermit(Effect.suspend(() =>
-        this.#isOpen ? Effect.void : this.#alone(Effect.andThen(this.#makeRoom(beginning), this.#readState()))
-      ))
-  )
+  readonly open: Effect.Effect<void> = Effect.suspend(() => {
+    if (this.statements !== undefined) return Effect.map(this.statements.open, () => void (this.isOpen = true))
+    if (this.isOpen) return Effect.void
+    return this.#opening.withPermit(Effect.sync(() => {
+      if (!this.isOpen) this.pages.use(new Ledger(), this.#isInLog)
+      this.isOpen = true
+    }))
+  })
 
-  get isOpen(): boolean {
-    return this.#isOpen
-  }
-
-  #alone<E>(replace: Effect.Effect<void, E>): Effect.Effect<void, E> {
-    this.present.closeUnsafe()
-    this.#idle.closeUnsafe()
-    return Effect.map(replace, () => {
-      this.#isOpen = true
-      this.present.openUnsafe()
-      this.#idle.openUnsafe()
-    })
-  }
-
-  readonly apply = Effect.fnUntraced(
-    function*(this: Replica, commands: ReadonlyArray<Committed>, store?: ApplyToStore) {
-      if (!this.#isOpen) yield* this.open
-      // The store must get each part once, however often the writer asks.
-      const stored = new Map<number, StoreReply>()
-      let byIndex: ReadonlyMap<number, Committed> | undefined
-      const attempt = Effect.gen({ self: this }, function*() {
-        let progress = yield* this.writer.call("apply", [commands, this.position.index, this.#snapshots[0]])
-        while (progress._tag === "Store") {
-          byIndex ??= new Map(commands.map((one) => [one.index, one]))
-          const reply = stored.get(progress.index) ??
-            (yield* applyPart(store, byIndex.get(progress.index) as Committed))
-          stored.set(progress.index, reply)
-          progress = yield* this.writer.call("resume", [reply])
-        }
-        return progress
-      })
-      this.#idle.closeUnsafe()
-      this.#applying = commands
-      const { replies, state } = yield* this.#persist(attempt)
-      this.#applying = []
-      const { index, term } = commands.at(-1) ?? this.position
-      this.position = { index, term }
-      this.state = state
-      this.#idle.openUnsafe()
-      this.watches.notify()
-      return replies
+  /** Keeps the file of statements until the leader's pages have replaced all of its own. */
+  readonly #takeOver = Effect.fnUntraced(function*(this: Replica, statements: StatementReplica) {
+    const { history } = this.pages
+    yield* statements.open
+    const { revision } = statements.state
+    for (let [some] = statements.chunksAfter(0n, 1 << 20); some.length > 0; [some] = statements.chunksAfter(history.last, 1 << 20)) {
+      for (const { key, previous, sections } of some) {
+        if (previous !== history.last) history.clear(previous)
+        history.add(key, chunks.encode(sections))
+      }
+      yield* Effect.yieldNow
     }
-  )
+    yield* statements.retire
+    const copy = revision === 0 ? undefined : orUndefined(() => this.pages.openCopy())
+    const release = yield* copy?.hold ?? Effect.succeed(() => {})
+    this.#parts.fork(Effect.ensuring(statements.snapshotEnded, Effect.sync(release)))
+    this.watches.stop()
+    this.statements = undefined
+    const own = { isShared: false, checksums: new Numbers(), stamp: { index: 0, term: 0, sum: 0 }, size: copy?.file.size ?? 1 }
+    this.pages.ledger = Object.assign(new Ledger(), { revision }, revision === 0 ? {} : own)
+    this.pages.copy = copy
+    if (copy === undefined) this.pages.rebuild()
+  })
 
-  #rehearse(work: Work, timed: Timed, bytesMax?: number): Effect.Effect<Uint8Array, HostError> {
-    if (this.#idle.isOpen()) return this.writer.call("rehearse", [work, bytesMax], timed)
-    return Effect.andThen(Effect.interruptible(this.#idle.await), () => this.#rehearse(work, timed, bytesMax))
-  }
-
-  rehearse(work: Work, limitMs: number, bytesMax?: number): Effect.Effect<Uint8Array, HostError> {
-    const running = this.#rehearsals.run(work.statements, limitMs, (_, timed) => this.#rehearse(work, timed, bytesMax))
-    return work.isMigration === true ? this.#migrating(running) : running
-  }
-
-  /** True unless commands or a snapshot are changing the file. */
-  get isIdle(): boolean {
-    return this.#idle.isOpen()
-  }
-
-  #applying: ReadonlyArray<Committed> = []
-  /** The rehearsals of migrations that are running, and the end of the last one. */
-  readonly #migrations = { running: 0, endedMs: -Infinity }
-
-  #migrating<A, E>(effect: Effect.Effect<A, E>): Effect.Effect<A, E> {
-    return Effect.acquireUseRelease(
-      Effect.sync(() => this.#migrations.running++),
-      () => effect,
-      () =>
-        Effect.sync(() => {
-          this.#migrations.running--
-          this.#migrations.endedMs = performance.now()
-        })
-    )
-  }
-
-  /**
-   * See `StateMachine.patienceMs`. A rehearsal can come before the commands. Another leader would
-   * need the same time, and would begin the rehearsal of a migration again.
-   */
-  patienceMs(statementMsMax: number): number {
-    if (this.#idle.isOpen() || this.problems.size > 0) return 0
-    const { endedMs, running } = this.#migrations
-    // The commands that have waited for a migration need some time after it.
-    const isMigrating = running > 0 || performance.now() - endedMs < statementMsMax
-      || this.#applying.some(isMigration)
-    return 2 * Math.max(statementMsMax, isMigrating ? migrationMsMax : 0)
-  }
-
-  #endCopy(scope: Scope.Closeable | undefined): Effect.Effect<void> {
-    return Effect.suspend(() => {
-      if (scope === undefined || scope !== this.#copying) return Effect.void
-      this.#copying = undefined
-      return Effect.andThen(Scope.close(scope, Exit.void), this.#thaw)
+  apply(commands: ReadonlyArray<Committed>, store?: ApplyToStore): Effect.Effect<ReadonlyArray<Uint8Array>> {
+    const { pages, statements } = this
+    const applied = !this.hasPages.isOpen()
+      ? Effect.flatMap(this.#withStatements, (old) => old.apply(commands, store))
+      : statements !== undefined
+      ? Effect.andThen(this.#takeOver(statements), () => pages.apply(commands, store))
+      : Effect.andThen(this.open, () => pages.apply(commands, store))
+    return Effect.map(applied, (results) => {
+      this.watches.notify()
+      return results
     })
   }
 
-  readonly #checkpoint: Effect.Effect<void> = Effect.suspend(() => {
-    if (!this.#idle.isOpen()) return Effect.andThen(this.#idle.await, this.#checkpoint)
-    return this.#copying === undefined ? Effect.ignore(this.writer.call("checkpoint", [])) : Effect.void
-  })
+  onLevel(level: number): void {
+    if (level >= pagesLevel) this.hasPages.openUnsafe()
+  }
 
-  /** A call during a restore would create the file that the restore has removed. */
-  readonly #thaw: Effect.Effect<void> = Effect.suspend(() =>
-    this.present.isOpen() && this.#copying === undefined ? Effect.ignore(this.writer.call("thaw", [])) : Effect.void
+  /** Servers of level 3 read only snapshots of statements. */
+  readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>> = Effect.suspend(() =>
+    this.hasPages.isOpen() && this.statements === undefined
+      ? this.pages.snapshot
+      : Effect.flatMap(this.#withStatements, ({ snapshot }) => snapshot)
   )
 
-  /** Ends a snapshot whose stream never runs, so that the write-ahead log stops growing. */
-  readonly endSnapshot: Effect.Effect<void> = Effect.suspend(() => this.#endCopy(this.#copying))
+  readonly canSnapshot: Effect.Effect<void> = Effect.suspend(() =>
+    this.hasPages.isOpen() && this.statements === undefined ? Effect.andThen(this.open, this.present.await) : Effect.void
+  )
 
-  /** See `StateMachine.snapshot`. It copies no pages before its stream runs. */
-  readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>> = Effect.gen({ self: this }, function*() {
-    yield* this.open
-    yield* this.endSnapshot
-    const scope = this.#copying = Scope.makeUnsafe()
-    const sizes = yield* this.#persist(this.writer.call("freeze", [this.state.revision]))
-    this.#snapshots = [this.#snapshots[1], this.position.index]
-    const content = yield* Scope.provide(this.#files.copy(this.position, sizes), scope)
-    return Stream.ensuring(content, this.#endCopy(scope))
-  })
-
-  /** Keeps the present file if it has the state of the snapshot, or a later one. */
   restore<E>(content: Stream.Stream<Uint8Array, E>): Effect.Effect<void, E> {
-    const restoring = Effect.suspend(() =>
-      this.#alone(
-        Effect.flatMap(this.#files.restore(content, (position) => this.#makeRoom(position)), ({ index, term }) => {
-          this.position = { index, term }
-          this.#snapshots = [0, index]
-          return this.#readState()
-        })
-      )
-    )
-    return Effect.andThen(this.#replacing.withPermit(restoring), this.#thaw)
+    const ofPages = Effect.fnUntraced({ self: this }, function*(this: Replica, whole: Stream.Stream<Uint8Array, E>) {
+      const { statements } = this
+      this.present.closeUnsafe()
+      this.statements = undefined
+      yield* statements?.close ?? Effect.void
+      if (this.pages.copy === undefined) yield* this.pages.drop
+      this.pages.use(yield* Content.readState(whole, this.pages.history), this.#isInLog)
+    })
+    const restored = Content.byFormat(content, (format, whole) =>
+      format === Content.format ? ofPages(whole) : Effect.flatMap(this.#useStatements, (old) => old.restore(whole)))
+    return this.#opening.withPermit(Effect.map(this.watches.without(restored), () => void (this.isOpen = true)))
   }
+
+  readonly close: Effect.Effect<void> = Effect.suspend(() => {
+    this.watches.stop()
+    return Effect.andThen(this.statements?.close ?? Effect.void, this.pages.close)
+  })
 }

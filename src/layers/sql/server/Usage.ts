@@ -1,13 +1,10 @@
 /** The size limit of a database on one server, and its figures for the status and the metrics. */
 import * as Reply from "../../../services/machine/Reply.ts"
 import type { StateMachine } from "../../../services/StateMachine.ts"
-import { decodeCommand, type Outcome, reasons, replies } from "../model/Messages.ts"
-import { lacksRoom, mayGrow } from "../model/Size.ts"
+import { kindOf, reasons, replies } from "../model/Messages.ts"
 import type { Replica } from "./Replica.ts"
 
 type Machine = StateMachine["Service"]
-
-const kindOf = (outcome: Outcome): number | undefined => replies.encode(outcome)[1]
 
 const done = kindOf({ _tag: "Done", revision: 0, results: [] })
 const conflict = kindOf({ _tag: "Conflict" })
@@ -49,18 +46,7 @@ export class Usage {
   readonly countApplied = (all: ReadonlyArray<Uint8Array>): ReadonlyArray<Uint8Array> =>
     all.map((reply) => this.count(reply, "writes"))
 
-  /** Catches the statements that need no rehearsal, and those that others have overtaken. */
-  readonly isFullFor = (bytes: Uint8Array): boolean => {
-    const roomBytes = this.bytesMax - this.#replica.state.bytes
-    if (bytes.length < roomBytes) return false
-    const command = decodeCommand(bytes)
-    if (command?._tag !== "Write" || !mayGrow(command.work)) return false
-    const isFull = lacksRoom(command.work, bytes.length, roomBytes)
-    if (isFull) this.#fail("Full")
-    return isFull
-  }
-
   readonly limits: NonNullable<Machine["limits"]> = () => [
-    { name: "bytes", used: this.#replica.state.bytes, max: this.bytesMax }
+    { name: "bytes", used: this.#replica.bytes, max: this.bytesMax }
   ]
 }

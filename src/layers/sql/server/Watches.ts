@@ -1,15 +1,18 @@
 /**
- * Serves the watches of tables from the history in the file. A watch holds only its position, and
+ * Serves the watches of tables from the history. A watch holds only its position, and
  * reads a page when its client asks for more. Watches at the same position share the page.
  */
 import * as Effect from "effect/Effect"
-import type * as Latch from "effect/Latch"
+import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
-import { Connection } from "../engine/Connection.ts"
-import { chunksAfter, keyOf, reachedBy } from "../engine/History.ts"
-import { events, type Section } from "../model/Changes.ts"
+import { type Chunk, events, keyOf, reachedBy, type Section } from "../model/Changes.ts"
 import { orUndefined, type Subscription } from "../model/Messages.ts"
+
+export interface Source {
+  /** Returns the chunks after `key`, until they have `bytesMin` bytes, and their size. */
+  readonly chunksAfter: (key: bigint, bytesMin: number) => readonly [ReadonlyArray<Chunk>, number]
+}
 
 const pageBytes = 128 << 10
 
@@ -28,7 +31,7 @@ class Page {
   readonly tables = new Map<string, Array<Section>>()
   readonly #messages = new Map<string | undefined, Uint8Array>()
 
-  constructor([chunks, bytes]: ReturnType<typeof chunksAfter>) {
+  constructor([chunks, bytes]: ReturnType<Source["chunksAfter"]>) {
     this.previous = chunks[0]?.previous ?? 0n
     this.last = chunks.at(-1)?.key ?? 0n
     this.bytes = bytes
@@ -69,9 +72,9 @@ const interrupted = (problem: string): Effect.Effect<never, SubscriptionFailed> 
   Effect.fail(new SubscriptionFailed({ reason: "Interrupted", message: `${problem}; subscribe again` }))
 
 export class Watches {
-  readonly #path: string
-  readonly #present: Latch.Latch
-  #connection: Connection | undefined
+  readonly #source: () => Source
+  /** Closed while a snapshot replaces the history. */
+  readonly #present = Latch.makeUnsafe(true)
   /** The pages by the key that they follow, the oldest first. */
   readonly #pages = new Map<bigint, Page>()
   #cacheBytes = 0
@@ -79,19 +82,17 @@ export class Watches {
   /** The waiting watches have had all chunks up to this key. */
   #tail = 0n
   #quietBytes = 0
-  /** Counts the replacements of the file, whose keys mean nothing in the next one. */
+  /** Counts the replacements of the history, whose keys mean nothing in the next one. */
   #generation = 0
 
-  /** `present` is closed while the file is replaced. */
-  constructor(path: string, present: Latch.Latch) {
-    this.#path = path
-    this.#present = present
+  constructor(source: () => Source) {
+    this.#source = source
   }
 
   #pageAfter(key: bigint): Page | undefined {
     const known = this.#pages.get(key)
     if (known !== undefined) return known
-    const page = new Page(chunksAfter(this.#connection ??= new Connection(this.#path, false), key, pageBytes))
+    const page = new Page(this.#source().chunksAfter(key, pageBytes))
     if (page.bytes === 0) return undefined
     for (const [oldest, { bytes }] of this.#pages) {
       if (this.#cacheBytes + page.bytes <= cacheBytesMax) break
@@ -173,11 +174,18 @@ export class Watches {
     })))
   }
 
-  /** Closes the file, and ends all watches. Their clients connect again. */
+  /** Runs an effect that replaces the history. */
+  without<A, E>(replace: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    return Effect.suspend(() => {
+      this.#present.closeUnsafe()
+      this.stop()
+      return Effect.tap(replace, this.#present.open)
+    })
+  }
+
+  /** Ends all watches. Their clients connect again. */
   stop(): void {
     this.#generation++
-    this.#connection?.database.close()
-    this.#connection = undefined
     this.#pages.clear()
     this.#cacheBytes = 0
     this.#wake(this.#waiting.keys(), 0n)

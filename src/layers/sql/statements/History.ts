@@ -2,9 +2,10 @@
  * The recent changes of rows, in a table of the database itself. So they survive restarts and
  * travel in snapshots. Servers have the same changes, but split them into different chunks.
  */
-import { chunks, historyBytesMax, type Run, type Section } from "../model/Changes.ts"
-import type { Connection } from "./Connection.ts"
-import { ownPrefix } from "./Guard.ts"
+import { type Chunk, chunks, historyBytesMax, keyOf, type Recorded, type Run, type Section } from "../model/Changes.ts"
+import type { Connection } from "../engine/Connection.ts"
+import { ownPrefix } from "../engine/Guard.ts"
+import { unlimited } from "./Settings.ts"
 
 /** `previous` is the key of the chunk before. `total` adds up the sizes of all chunks so far. */
 const table = `${ownPrefix}_history`
@@ -17,33 +18,6 @@ const [rowBytes, runBytes] = [32, 10]
 
 /** The table is trimmed each time it has grown by so many bytes. */
 const trimBytes = 64 << 10
-
-/**
- * Returns the key of the chunk that completes a revision. The keys just below it belong to earlier
- * chunks of the same revision. The first one of them also has earlier revisions.
- */
-export const keyOf = (revision: number): bigint => (BigInt(revision + 1) << 12n) - 1n
-
-/** Returns the last revision that is complete with the chunk `key`. */
-export const reachedBy = (key: bigint): number => Number((key + 1n) >> 12n) - 1
-
-/** A table with the columns that it has at some time. */
-export interface Shape {
-  readonly table: string
-  readonly columns: ReadonlyArray<string>
-}
-
-/** The changes of one command to one table, or a part of them. */
-export interface Recorded {
-  readonly shape: Shape
-  readonly rows: Uint8Array
-}
-
-export interface Chunk {
-  readonly key: bigint
-  readonly previous: bigint
-  readonly sections: ReadonlyArray<Section>
-}
 
 /** Returns the chunks after `key`, until they have `bytesMin` bytes, and their size. */
 export const chunksAfter = (connection: Connection, key: bigint, bytesMin: number): readonly [Array<Chunk>, number] => {
@@ -140,7 +114,7 @@ export class History {
     const chunk = chunks.encode(sections)
     const total = this.#end.total + rowBytes + chunk.length
     const insert = this.#connection.own(`insert into ${table} values (?, ?, ?, ?)`)
-    this.#connection.unlimited(() => insert.run(key, this.#end.key, total, chunk))
+    unlimited(this.#connection, () => insert.run(key, this.#end.key, total, chunk))
     const isFull = total - this.#end.trimmed > historyBytesMax
     if (isFull) {
       const kept = `select key from ${table} where total > ? order by key limit 1`

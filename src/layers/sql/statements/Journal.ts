@@ -5,8 +5,11 @@
  */
 import { bytes, count, flag, list, struct, type TypeOf } from "../../kv/v2/Encoding.ts"
 import { codecOf, orUndefined, type Work } from "../model/Messages.ts"
-import type { Connection } from "./Connection.ts"
-import { ownPrefix } from "./Guard.ts"
+import type { Connection } from "../engine/Connection.ts"
+import { ownPrefix } from "../engine/Guard.ts"
+import type { Head } from "../engine/Reader.ts"
+import type { Position } from "../pages/Ledger.ts"
+import { unlimited } from "./Settings.ts"
 
 /** `usedStore` is true if the command has sent its part to the store. */
 const entry = struct({ index: count, term: count, reply: bytes, usedStore: flag })
@@ -14,20 +17,6 @@ export type Entry = TypeOf<typeof entry>
 
 const format = 1
 const entries = codecOf(format, list(entry))
-
-/** A command of the log. Both numbers are 0 before the first one. */
-export interface Position {
-  readonly index: number
-  readonly term: number
-}
-
-/** The state after the last command of a file. */
-export interface Head {
-  /** The index of that command. */
-  readonly revision: number
-  /** See `Proof.schema`. */
-  readonly schema: number
-}
 
 /**
  * Returns the number of the schema after a change. A count would recur with another schema in a
@@ -71,7 +60,7 @@ export class Journal {
   append(previous: number, { revision, schema }: Head, all: ReadonlyArray<Entry>): void {
     const [before, encoded] = [this.bytesAt(previous), entries.encode(all)]
     const insert = this.#connection.own(`insert into ${table} values (?, ?, ?, ?)`)
-    this.#connection.unlimited(() => insert.run(revision, previous, schema, encoded))
+    unlimited(this.#connection, () => insert.run(revision, previous, schema, encoded))
     this.#size = { revision, bytes: before + encoded.length + rowOverhead }
   }
 
@@ -87,7 +76,7 @@ export class Journal {
   /** Returns the entries of the row that has `index`, or of the next one. */
   #row(index: number): ReadonlyArray<Entry> {
     const next = this.#connection.own(`select entries from ${table} where revision >= ? order by revision limit 1`)
-    const row = this.#connection.unlimited(() => next.get(index))
+    const row = unlimited(this.#connection, () => next.get(index))
     const all = row === undefined ? [] : orUndefined(() => entries.decode(row["entries"] as Uint8Array))
     if (all === undefined) throw Object.assign(new Error("the journal is damaged"), { errcode: corrupt })
     return all

@@ -5,8 +5,9 @@
 import { Buffer } from "node:buffer"
 import { readSync, writeSync } from "node:fs"
 import { Worker } from "node:worker_threads"
-import { type Answer, type Call, Frames, holdUpMs, passedOver, perform, toFrame } from "./Calls.ts"
-import { open, type Opened, type Opening, type Role } from "./Roles.ts"
+import { type Answer, type Call, Frames, holdUpMs, passedOver, perform, toFrame } from "../engine/Calls.ts"
+import { Writer } from "../statements/Writer.ts"
+import { addStatements, open, type Opened, type Opening, type Role } from "./Roles.ts"
 
 const [input, output, lifeline] = [3, 4, 5]
 
@@ -18,6 +19,11 @@ new Worker(
   `try { require("node:fs").readSync(${lifeline}, new Uint8Array(1)) } finally { process.kill(process.pid, "SIGKILL") }`,
   { eval: true, execArgv: [] }
 ).unref()
+
+// At a normal exit, the writer's connection would copy uncommitted pages into the main file.
+process.on("exit", () => process.kill(process.pid, "SIGKILL"))
+
+addStatements(Writer)
 
 let opening: Opening | undefined
 let opened: Opened<Role> | undefined

@@ -1,10 +1,9 @@
 /** The rules for writes that the guard can't check while SQLite compiles a statement. */
 import type { StatementSync } from "node:sqlite"
 import { codeOf, quoted } from "../model/SqlText.ts"
-import type { Connection, Prepared } from "./Connection.ts"
-import { calledBy } from "./Cost.ts"
-import { Refusal, toFailure } from "./Failures.ts"
-import { mentionsOwn, ownNames, ownPrefix, pragmaNames } from "./Guard.ts"
+import type { Connection, Prepared } from "../engine/Connection.ts"
+import { Refusal, toFailure } from "../engine/Failures.ts"
+import { mentionsOwn, ownNames, ownPrefix, pragmaNames } from "../engine/Guard.ts"
 
 /** After this rowid, SQLite chooses new ones with random numbers that no seed controls. */
 const rowidMax = 2n ** 63n - 1n
@@ -37,7 +36,7 @@ const tableOf = (connection: Connection, table: string): Table =>
   })
 
 export const writesVirtualTable = (connection: Connection, { written }: Prepared): boolean =>
-  written.some((name) => tableOf(connection, name).isVirtual)
+  [...written].some((name) => tableOf(connection, name).isVirtual)
 
 /**
  * Returns true if a statement may set an option of fts5, whose value is in the column `rank`.
@@ -50,42 +49,6 @@ export const checkRowids = (connection: Connection, { written }: Prepared): void
   for (const name of written) {
     if (tableOf(connection, name).probes.every((probe) => probe.get() === undefined)) continue
     throw new Refusal("Refused", `the rowid ${rowidMax} would make later rowids of ${name} random; use a smaller one`)
-  }
-}
-
-/** Returns true if an index or a generated column may call the function. */
-const isInIndex = (connection: Connection, name: string): boolean =>
-  connection.perSchema(
-    `function ${name}`,
-    () =>
-      connection.own("select type, sql from sqlite_schema where type in ('table', 'index') and instr(lower(sql), ?)")
-        .all(name).some(({ sql, type }) => type === "index" || /\bas\s*\(/i.test(codeOf(`${sql}`)))
-  )
-
-const clockFaultsOf = (connection: Connection, prepared: Prepared): ReadonlySet<string | undefined> => {
-  const program = connection.programOf(prepared)
-  const calls = (opcode: string) => new Set(program.filter((one) => one.opcode === opcode).map(calledBy))
-  const [inSchema, elsewhere] = [calls("PureFunc"), calls("Function")]
-  return new Set([...inSchema].filter((name) => !elsewhere.has(name) || isInIndex(connection, `${name}`)))
-}
-
-/**
- * An index with the present time would no longer match its table, which SQLite reports as damage.
- * The replaced functions can't see their caller, so a statement fails if that may be an index.
- * `names` are the functions that have read the clock.
- */
-export const checkClock = (connection: Connection, prepared: Prepared, names: ReadonlySet<string>): void => {
-  const { compiled, keyword } = prepared
-  for (const name of names) {
-    const isFault = keyword === "create"
-      ? /^create\s+(?:unique\s+)?index\b/i.test(codeOf(compiled.sourceSQL))
-      : keyword === "alter"
-        || (prepared.written.length > 0 && (prepared.clockFaults ??= clockFaultsOf(connection, prepared)).has(name))
-    if (!isFault) continue
-    throw new Refusal(
-      "Refused",
-      `${name}() is part of an index, check or generated column, so it can't take 'now' here; use current_timestamp`
-    )
   }
 }
 
@@ -145,4 +108,10 @@ export const checkSchema = (connection: Connection, prepared: Prepared): void =>
   const shadow = find("select 1 as name from sqlite_schema where type = 'table' and rootpage = 0") && find(onShadows)
   if (shadow) throw new Refusal("Refused", `${shadow} is part of a virtual table, so no index or key can refer to it`)
   checkDefaults(connection, prepared)
+}
+
+/** Called for a table that a statement has removed from the list of ordinary tables. */
+export const checkLoss = (connection: Connection, table: string): void => {
+  if (connection.own("select 1 from pragma_table_list(?) where type = 'shadow'").get(table) === undefined) return
+  throw new Refusal("Refused", `${table} would become a read-only part of the virtual table; rename one of them`)
 }

@@ -1,0 +1,146 @@
+/**
+ * The recent changes of rows, for watches. They are in blocks, which a file keeps as a ring. Each
+ * start writes the file anew from the snapshot and the log, so it needs no sync.
+ *
+ * ```
+ * block = (revision number · later pieces of that revision number · piece bytes)…
+ * ```
+ */
+import { Buffer } from "node:buffer"
+import { closeSync, openSync, readSync, rmSync } from "node:fs"
+import { crc32 } from "node:zlib"
+import { Input, Output } from "../../kv/v2/MessageBytes.ts"
+import { type Chunk, chunks, historyBytesMax, keyOf, reachedBy, type Section } from "../model/Changes.ts"
+import { orUndefined } from "../model/Messages.ts"
+import { writeAll } from "./Wal.ts"
+
+const blockBytes = 32 << 10
+
+/** Leaves room for two of the largest blocks, so that none overwrites one that is kept. */
+const ringBytes = historyBytesMax + (16 << 20)
+
+/** Each chunk takes time to read, however small it is. */
+const chunkCost = 256
+
+/** The keys of a block's last chunk, and of the chunk before it. */
+export interface Span {
+  readonly key: bigint
+  readonly previous: bigint
+}
+
+export interface Block extends Span {
+  readonly length: number
+  /** Returns `undefined` if the ring has moved on, or the file is damaged. */
+  readonly read: () => Uint8Array | undefined
+}
+
+const inMemory = (span: Span, bytes: Uint8Array): Block => ({ ...span, length: bytes.length, read: () => bytes })
+
+const numbered = (sections: ReadonlyArray<Section>, revision: number): ReadonlyArray<Section> =>
+  sections.map((one) => ({ ...one, runs: one.runs.map((run) => run.revision === 0 ? { ...run, revision } : run) }))
+
+export class History {
+  readonly #path: string
+  #file: number | undefined
+  #blocks: Array<Block> = []
+  #bytes = 0
+  #at = 0
+  /** The key of the last chunk. */
+  last = 0n
+  /** The next block, and the key of the chunk before it. */
+  #open: Array<Uint8Array> = []
+  #openBytes = 0
+  #beforeOpen = 0n
+
+  constructor(path: string) {
+    this.#path = path
+  }
+
+  /** Forgets all changes. A watch that has not reached `key` ends with `Compacted`. */
+  clear(key: bigint): void {
+    this.#blocks = []
+    this.#open = []
+    this.#bytes = this.#openBytes = 0
+    this.last = this.#beforeOpen = key
+  }
+
+  /** Keeps a block in memory if the disk is full. */
+  #store(span: Span, bytes: Uint8Array): Block {
+    const [at, checksum, { length }] = [this.#at, crc32(bytes), bytes]
+    const file = orUndefined(() => {
+      writeAll(this.#file ??= openSync(this.#path, "w+", 0o600), bytes, at)
+      return this.#file
+    })
+    if (file === undefined) return inMemory(span, new Uint8Array(bytes))
+    this.#at = at + length < ringBytes ? at + length : 0
+    const read = (): Uint8Array | undefined => {
+      const stored = Buffer.allocUnsafe(length)
+      const count = this.#file === file ? orUndefined(() => readSync(file, stored, 0, length, at)) : 0
+      return count === length && crc32(stored) === checksum ? stored : undefined
+    }
+    return { ...span, length, read }
+  }
+
+  /** Adds a block of a snapshot. */
+  addBlock(span: Span, bytes: Uint8Array): void {
+    this.#blocks.push(this.#store(span, bytes))
+    this.last = this.#beforeOpen = span.key
+    this.#bytes += bytes.length
+    while (this.#bytes > historyBytesMax) this.#bytes -= this.#blocks.shift()?.length ?? 0
+  }
+
+  add(key: bigint, piece: Uint8Array): void {
+    const [out, revision] = [new Output(), reachedBy(key - 1n) + 1]
+    out.number(revision)
+    out.number(Number(keyOf(revision) - key))
+    out.bytes(piece)
+    this.#open.push(out.done())
+    this.last = key
+    if ((this.#openBytes += out.length) < blockBytes) return
+    this.#openBytes = 0
+    this.addBlock({ key, previous: this.#beforeOpen }, Buffer.concat(this.#open.splice(0)))
+  }
+
+  /** Adds the changes of a transaction. */
+  addAll(revision: number, pieces: ReadonlyArray<Uint8Array>): void {
+    for (const [i, piece] of pieces.entries()) this.add(keyOf(revision) - BigInt(pieces.length - 1 - i), piece)
+  }
+
+  /** Returns the blocks that have chunks after `key`. */
+  blocksAfter(key: bigint): ReadonlyArray<Block> {
+    const closed = this.#blocks.slice(this.#blocks.findLastIndex((block) => block.key <= key) + 1)
+    if (this.#open.length === 0) return closed
+    if (this.#open.length > 1) this.#open = [Buffer.concat(this.#open)]
+    return [...closed, inMemory({ key: this.last, previous: this.#beforeOpen }, this.#open[0] as Uint8Array)]
+  }
+
+  /** Returns the chunks after `key`, until they have `bytesMin` bytes, and their size. */
+  chunksAfter(after: bigint, bytesMin: number): readonly [Array<Chunk>, number] {
+    const found: Array<Chunk> = []
+    let size = 0
+    for (const block of this.blocksAfter(after)) {
+      const bytes = block.read()
+      if (bytes === undefined || (found.length > 0 && found.at(-1)?.key !== block.previous)) {
+        return found.length > 0 ? [found, size] : [[{ key: block.key, previous: block.key, sections: [] }], chunkCost]
+      }
+      let { previous } = block
+      for (const input = new Input(bytes, 0); input.left > 0;) {
+        const revision = input.number()
+        const [key, piece] = [keyOf(revision) - BigInt(input.number()), input.bytes()]
+        if (key > after) {
+          found.push({ key, previous, sections: numbered(chunks.decode(piece), revision) })
+          if ((size += chunkCost + piece.length) >= bytesMin) return [found, size]
+        }
+        previous = key
+      }
+    }
+    const isCleared = found.length === 0 && after < this.last
+    return isCleared ? [[{ key: this.last, previous: this.last, sections: [] }], chunkCost] : [found, size]
+  }
+
+  close(): void {
+    if (this.#file !== undefined) closeSync(this.#file)
+    this.#file = undefined
+    orUndefined(() => rmSync(this.#path, { force: true }))
+  }
+}

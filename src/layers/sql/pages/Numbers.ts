@@ -1,0 +1,34 @@
+/** A list of 32-bit numbers that grows by itself. It has one for each of millions of pages. */
+export class Numbers {
+  #all: Uint32Array
+  /** The number of positions up to the highest that was set. Lowering it leaves their values. */
+  length: number
+
+  constructor(all = new Uint32Array()) {
+    this.#all = all
+    this.length = all.length
+  }
+
+  /** Returns 0 for a position that was never set. */
+  get(at: number): number {
+    return this.#all[at] ?? 0
+  }
+
+  set(at: number, value: number): void {
+    if (at >= this.#all.length) {
+      const larger = new Uint32Array(at + (at >> 1) + 16)
+      larger.set(this.#all)
+      this.#all = larger
+    }
+    this.#all[at] = value
+    if (at >= this.length) this.length = at + 1
+  }
+
+  push(value: number): void {
+    this.set(this.length, value)
+  }
+
+  copy(): Numbers {
+    return new Numbers(this.#all.slice(0, this.length))
+  }
+}

@@ -1,0 +1,239 @@
+/**
+ * A server's copy of a database: an ordinary SQLite file in WAL mode, which has only pages that the
+ * log has committed. Commands patch pages in memory, and `flush` shows them to SQLite's readers.
+ *
+ * The first page has the `Stamp` of the file. SQLite recovers whole transactions after a power
+ * loss, so the stamp always tells where in the log the file is.
+ */
+import type { Buffer } from "node:buffer"
+import { closeSync, openSync, readSync } from "node:fs"
+import { DatabaseSync } from "../engine/Sqlite.ts"
+import { orUndefined } from "../model/Messages.ts"
+import type { Ledger, Stamp } from "./Ledger.ts"
+import { Numbers } from "./Numbers.ts"
+import { applyPatch, checksumOf, newPage, pageBytes, type Patch, stampAt } from "./Parts.ts"
+import { readPage, Wal, walBytes } from "./Wal.ts"
+
+export class Damaged extends Error {
+  override readonly name = "Damaged"
+}
+
+/** Returns a copy of the first page with the stamp. */
+export const stamped = (first: Uint8Array, { index, sum, term }: Stamp): Buffer => {
+  const page = newPage()
+  page.set(first)
+  page.writeUInt32BE(sum, page.writeDoubleBE(term, page.writeDoubleBE(index, stampAt)))
+  return page
+}
+
+/** The most pages in memory that are not written, and that are. */
+const [dirtyMax, cleanMax] = [512, 1024]
+
+/** The pages of one moment. No checkpoint may run while they are read. */
+export interface View {
+  /** Returns a page, or `undefined` if the main file has it. */
+  readonly recent: (number: number) => Buffer | undefined
+  /** Returns the page at this position of the unfinished transaction. */
+  readonly staged: (position: number, number: number) => Buffer
+}
+
+export class PageFile {
+  /**
+   * Closing any descriptor of a file drops SQLite's locks on it in this process. So they stay open
+   * as long as the connections.
+   */
+  readonly descriptors: { readonly main: number; readonly wal: number; readonly index: number }
+  readonly #path: string
+  /** Keeps SQLite from rebuilding the index, and takes its lock for writing. */
+  readonly #anchor: DatabaseSync
+  readonly #wal: Wal
+  /** The latest committed frame of each page. */
+  #frameOf = new Numbers()
+  readonly #clean = new Map<number, Buffer>()
+  readonly #dirty = new Map<number, Buffer>()
+  /** The pages of the unfinished transaction: those in memory follow those in the last frames. */
+  readonly #staged = new Map<number, Buffer>()
+  #stagedFrames = 0
+  /** The stamp and the number of pages after the last commit, which `flush` may not have shown. */
+  stamp: Stamp
+  size: number
+  /** The number with which SQLite tells schemas apart, as readers see it. */
+  schema: number
+  #isFlushed = true
+  /** True while SQLite empties the WAL. */
+  isPaused = false
+  /** The error of the last attempt to write. */
+  problem: string | undefined
+
+  constructor(path: string) {
+    this.#path = path
+    this.#anchor = new DatabaseSync(path)
+    const opened: Array<number> = []
+    try {
+      this.schema = Number(this.#anchor.prepare("pragma schema_version").get()?.["schema_version"])
+      for (const end of ["", "-wal", "-shm"]) opened.push(openSync(path + end, "r+"))
+      const [main = 0, wal = 0, index = 0] = opened
+      this.descriptors = { main, wal, index }
+      this.#wal = new Wal(wal, index)
+      this.reload()
+      const [first, frame] = [newPage(), this.#frameOf.get(1)]
+      readSync(frame === 0 ? main : wal, first, 0, pageBytes, frame === 0 ? 0 : walBytes(frame) - pageBytes)
+      const [at, term, sum] = [first.readDoubleBE(stampAt), first.readDoubleBE(stampAt + 8), first.readUInt32BE(stampAt + 16)]
+      this.stamp = { index: at, term, sum }
+      this.size = Number(this.#anchor.prepare("pragma page_count").get()?.["page_count"])
+    } catch (error) {
+      this.disconnect()
+      for (const file of opened) closeSync(file)
+      throw error
+    }
+  }
+
+  /** Reads the state of the WAL, which a checkpoint may have emptied. All frames must be shown. */
+  reload(): void {
+    this.#wal.load()
+    this.#frameOf = new Numbers()
+    this.#noteFrames(0)
+  }
+
+  #noteFrames(after: number): void {
+    for (let frame = after + 1; frame <= this.#wal.frames; frame++) this.#frameOf.set(this.#wal.pageOf(frame), frame)
+  }
+
+  /** The size of the part of the WAL that readers see. */
+  get walBytes(): number {
+    return this.#wal.published === 0 ? 0 : walBytes(this.#wal.published)
+  }
+
+  /** False if the WAL has frames that readers don't see, which a checkpoint would drop. */
+  get isWalShown(): boolean {
+    return this.#wal.frames === this.#wal.published
+  }
+
+  isInMain(number: number): boolean {
+    return this.#frameOf.get(number) === 0 && !this.#dirty.has(number)
+  }
+
+  /** Reads a page from the disk. Throws `Damaged` if it is not the one of the ledger. */
+  read(number: number, { checksums }: Ledger): Buffer {
+    const page = this.#dirty.get(number) ?? readPage(this.descriptors, number, this.#frameOf.get(number))
+    if (checksumOf(page) !== checksums.get(number)) throw new Damaged(`page ${number} has a wrong checksum`)
+    return page
+  }
+
+  /** Patches pages for the unfinished transaction. With `isLast`, `commit` must follow at once. */
+  stage(pages: Uint8Array, patches: ReadonlyArray<Patch>, ledger: Ledger, isLast: boolean): void {
+    for (const patch of patches) {
+      const { isNew, number } = patch
+      const known = isNew ? newPage() : this.#dirty.get(number) ?? this.#clean.get(number) ?? this.read(number, ledger)
+      const page = isLast || isNew ? known : copied(known)
+      applyPatch(pages, patch, page)
+      this.#staged.set(number, page)
+    }
+    if (!isLast) this.spill()
+  }
+
+  /** Adds a whole page to the unfinished transaction. */
+  stagePage(number: number, page: Uint8Array): void {
+    this.#staged.set(number, copied(page))
+  }
+
+  /** Moves the pages of the unfinished transaction from memory to the WAL, if that is possible. */
+  spill(): void {
+    if (this.#staged.size === 0 || !this.flush() || this.isPaused) return
+    this.#trying(() => {
+      this.#wal.append(this.#staged)
+      this.#stagedFrames += this.#staged.size
+      this.#staged.clear()
+    })
+  }
+
+  discard(): void {
+    if (this.#stagedFrames > 0) this.#wal.rewind()
+    this.#stagedFrames = 0
+    if (this.#staged.size > 0) this.#staged.clear()
+  }
+
+  /** Ends the transaction, which `ledger` has applied. */
+  commit(ledger: Ledger): void {
+    const isLarge = this.#stagedFrames > 0
+    if (isLarge) {
+      this.#noteFrames(this.#wal.frames - this.#stagedFrames)
+      this.#clean.clear()
+    }
+    for (const [number, page] of this.#staged) this.#dirty.set(number, page)
+    this.#staged.clear()
+    this.#stagedFrames = 0
+    // The first page ends each transaction of the WAL, because it has the stamp.
+    if (!this.#dirty.has(1)) this.#dirty.set(1, this.#clean.get(1) ?? this.read(1, ledger))
+    if (ledger.size < this.size) { for (const number of this.#dirty.keys()) if (number > ledger.size) this.#dirty.delete(number) }
+    this.stamp = ledger.stamp
+    this.size = ledger.size
+    this.#isFlushed = false
+    if (isLarge || this.#dirty.size >= dirtyMax) this.flush()
+  }
+
+  #trying(write: () => void): boolean {
+    try {
+      write()
+      this.problem = undefined
+    } catch (error) {
+      this.problem = Object(error).message
+    }
+    return this.problem === undefined
+  }
+
+  /** Shows all commits to new readers. Returns false if that is not possible at the moment. */
+  flush(): boolean {
+    return this.#isFlushed || (!this.isPaused && this.#trying(() => this.#write()))
+  }
+
+  #write(): void {
+    const [dirty, wal, first] = [this.#dirty, this.#wal, this.#dirty.get(1)]
+    // A reader that finds the index half written would rebuild it, unless somebody has this lock.
+    this.#anchor.exec("begin immediate")
+    try {
+      if (first !== undefined) {
+        const before = wal.frames
+        wal.append(new Map(dirty).set(1, stamped(first, this.stamp)), this.size)
+        this.#noteFrames(before)
+        if (this.#clean.size + dirty.size > cleanMax) this.#clean.clear()
+        for (const [number, page] of dirty) this.#clean.set(number, page)
+        dirty.clear()
+        this.schema = first.readUInt32BE(40)
+      }
+      wal.publish(this.size)
+      this.#isFlushed = true
+    } finally {
+      this.#anchor.exec("rollback")
+    }
+  }
+
+  view(): View {
+    const copyOf = (pages: ReadonlyMap<number, Buffer>) => new Map([...pages].map(([at, page]) => [at, copied(page)]))
+    const [frameOf, dirty, staged] = [this.#frameOf.copy(), copyOf(this.#dirty), copyOf(this.#staged)]
+    const firstStaged = this.#wal.frames - this.#stagedFrames + 1
+    return {
+      recent: (number) =>
+        dirty.get(number) ?? (frameOf.get(number) === 0 ? undefined : readPage(this.descriptors, number, frameOf.get(number))),
+      staged: (position, number) => staged.get(number) ?? readPage(this.descriptors, number, firstStaged + position)
+    }
+  }
+
+  /** The last connection would copy the WAL into the main file, unless it can only read. */
+  disconnect(): void {
+    const last = orUndefined(() => new DatabaseSync(this.#path, { readOnly: true }))
+    orUndefined(() => last?.exec("pragma schema_version"))
+    this.#anchor.close()
+    last?.close()
+  }
+
+  closeDescriptors(): void {
+    for (const file of Object.values(this.descriptors)) closeSync(file)
+  }
+}
+
+const copied = (page: Uint8Array): Buffer => {
+  const copy = newPage()
+  copy.set(page)
+  return copy
+}

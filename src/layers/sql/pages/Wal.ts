@@ -1,0 +1,171 @@
+/**
+ * SQLite's write-ahead log (WAL) and its index, as https://sqlite.org/walformat.html describes
+ * them. Frames count from 1. The index and the checksums have the byte order of the machine.
+ */
+import { Buffer } from "node:buffer"
+import { readSync, writeSync } from "node:fs"
+import { endianness } from "node:os"
+import { Numbers } from "./Numbers.ts"
+import { newPage, pageBytes, unstamp, wordsOf } from "./Parts.ts"
+
+export const [walHeadBytes, frameHeadBytes] = [32, 24]
+export const frameBytes = frameHeadBytes + pageBytes
+
+/** Returns the size of a WAL with so many frames, which is also the position of the next one. */
+export const walBytes = (frames: number): number => walHeadBytes + frames * frameBytes
+
+/** Reads a page from a frame, or from the main file if `frame` is 0. Missing bytes are zeros. */
+export const readPage = (files: { main: number; wal: number }, number: number, frame: number): Buffer => {
+  const page = newPage()
+  if (frame === 0) readSync(files.main, page, 0, pageBytes, (number - 1) * pageBytes)
+  else readSync(files.wal, page, 0, pageBytes, walBytes(frame) - pageBytes)
+  unstamp(number, page)
+  return page
+}
+
+export const writeAll = (file: number, bytes: Uint8Array, at: number): void => {
+  for (let done = 0; done < bytes.length;) done += writeSync(file, bytes, done, bytes.length - done, at + done)
+}
+
+type Sum = readonly [number, number]
+
+const sum = (words: Int32Array, [first, second]: Sum): Sum => {
+  let [a, b] = [first | 0, second | 0]
+  for (let i = 0; i < words.length; i += 2) {
+    a = (a + (words[i] as number) + b) | 0
+    b = (b + (words[i + 1] as number) + a) | 0
+  }
+  return [a, b]
+}
+
+const aligned = (length: number): Buffer => Buffer.from(new ArrayBuffer(length))
+
+const isBigEndian = Number(endianness() === "BE")
+
+/** The index has a header, and blocks that each list 4,096 frames and a hash table of their pages. */
+const [indexHeadBytes, blockBytes, blockFrames, slots] = [48, 32 << 10, 4096, 8192]
+
+/** The first block has room for so many fewer frames, because it begins with the header. */
+const skippedFrames = 34
+
+/** The words of the index's header. */
+const word = { change: 2, frames: 4, size: 5, frameSum: 6, salt: 8, sum: 10 } as const
+
+/** Appends transactions as SQLite would, so that its readers keep their views. */
+export class Wal {
+  readonly #file: number
+  readonly #index: number
+  /** The page of each frame, from position 0. */
+  #pages = new Numbers()
+  /** The number of frames that readers see. */
+  published = 0
+  #salt: Buffer = aligned(8)
+  #sum: Sum = [0, 0]
+  #publishedSum: Sum = [0, 0]
+
+  constructor(file: number, index: number) {
+    this.#file = file
+    this.#index = index
+  }
+
+  get frames(): number {
+    return this.#pages.length
+  }
+
+  pageOf(frame: number): number {
+    return this.#pages.get(frame - 1)
+  }
+
+  #readIndex(length: number, at: number): Buffer {
+    const bytes = aligned(length)
+    readSync(this.#index, bytes, 0, length, at)
+    return bytes
+  }
+
+  /** Reads the state that SQLite has left in the index. */
+  load(): void {
+    const head = this.#readIndex(indexHeadBytes, 0)
+    const words = wordsOf(head)
+    this.published = words[word.frames] ?? 0
+    this.#sum = this.#publishedSum = [words[word.frameSum] ?? 0, words[word.frameSum + 1] ?? 0]
+    this.#salt = head.subarray(4 * word.salt, 4 * word.sum)
+    this.#pages = new Numbers()
+    for (let block = 0; this.frames < this.published; block++) {
+      const pages = wordsOf(this.#readIndex(4 * blockFrames, block * blockBytes)).subarray(block === 0 ? skippedFrames : 0)
+      for (const page of pages.subarray(0, this.published - this.frames)) this.#pages.push(page)
+    }
+  }
+
+  /** A new salt keeps frames of an earlier WAL from counting after a power loss. */
+  #begin(): void {
+    const head = aligned(walHeadBytes)
+    head.writeUInt32BE(0x377f0682 + isBigEndian, 0)
+    head.writeUInt32BE(3_007_000, 4)
+    head.writeUInt32BE(pageBytes, 8)
+    this.#salt = crypto.getRandomValues(aligned(8) as Buffer<ArrayBuffer>)
+    head.set(this.#salt, 16)
+    this.#sum = this.#publishedSum = sum(wordsOf(head.subarray(0, 24)), [0, 0])
+    head.writeInt32BE(this.#sum[1], head.writeInt32BE(this.#sum[0], 24))
+    writeAll(this.#file, head, 0)
+  }
+
+  /** Writes frames that readers don't see yet. With `size`, the last one ends a transaction. */
+  append(pages: ReadonlyMap<number, Uint8Array>, size = 0): void {
+    if (this.frames === 0) this.#begin()
+    const frames = Buffer.allocUnsafeSlow(pages.size * frameBytes)
+    const words = wordsOf(frames)
+    let [at, total] = [0, this.#sum]
+    for (const [number, page] of pages) {
+      frames.writeUInt32BE(at + frameBytes === frames.length ? size : 0, frames.writeUInt32BE(number, at))
+      frames.set(this.#salt, at + 8)
+      frames.set(page, at + frameHeadBytes)
+      total = sum(words.subarray(at >> 2, (at + 8) >> 2), total)
+      total = sum(words.subarray((at + frameHeadBytes) >> 2, (at + frameBytes) >> 2), total)
+      frames.writeInt32BE(total[1], frames.writeInt32BE(total[0], at + 16))
+      at += frameBytes
+    }
+    writeAll(this.#file, frames, walBytes(this.frames))
+    this.#sum = total
+    for (const number of pages.keys()) this.#pages.push(number)
+  }
+
+  /** Forgets the frames that readers don't see. */
+  rewind(): void {
+    this.#pages.length = this.published
+    this.#sum = this.#publishedSum
+  }
+
+  /** Readers use a block meanwhile. Their entries get the same bytes again. */
+  #writeBlock(block: number): void {
+    const bytes = aligned(blockBytes)
+    const [pages, table] = [wordsOf(bytes), new Uint16Array(bytes.buffer, 4 * blockFrames)]
+    const skipped = block === 0 ? skippedFrames : 0
+    const first = block * blockFrames + skipped - skippedFrames
+    for (let i = 0; skipped + i < blockFrames && first + i < this.frames; i++) {
+      const page = pages[skipped + i] = this.#pages.get(first + i)
+      let slot = Math.imul(page, 383) & (slots - 1)
+      while (table[slot] !== 0) slot = (slot + 1) & (slots - 1)
+      table[slot] = i + 1
+    }
+    writeAll(this.#index, bytes.subarray(4 * skipped), block * blockBytes + 4 * skipped)
+  }
+
+  /** Shows all frames to new readers. The caller must hold SQLite's lock for writing. */
+  publish(size: number): void {
+    const blockOf = (frame: number): number => Math.floor((frame - 1 + skippedFrames) / blockFrames)
+    for (let block = blockOf(this.published + 1); block <= blockOf(this.frames); block++) this.#writeBlock(block)
+    const head = this.#readIndex(indexHeadBytes, 0)
+    const words = wordsOf(head)
+    words[word.change] = (words[word.change] ?? 0) + 1
+    head[13] = isBigEndian
+    new Uint16Array(head.buffer)[7] = pageBytes
+    words.set([this.frames, size, ...this.#sum], word.frames)
+    head.set(this.#salt, 4 * word.salt)
+    words.set(sum(words.subarray(0, word.sum), [0, 0]), word.sum)
+    // Readers compare both copies, and read them in the other order.
+    writeAll(this.#index, head, indexHeadBytes)
+    writeAll(this.#index, head, 0)
+    this.published = this.frames
+    this.#publishedSum = this.#sum
+  }
+}

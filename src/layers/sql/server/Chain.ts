@@ -1,0 +1,89 @@
+/**
+ * The commands that a leader has appended for one WAL of its writer. Each builds on the one before.
+ * If one takes no effect, the writer has pages that the log will never have: the chain is broken.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import type { EarlyCommand, NodeAccess } from "../../../services/machine/EarlyWork.ts"
+import { encodeCommand, type Version } from "../model/Messages.ts"
+
+/** The pause before a part is offered again to a full log. */
+const pauseMs = 20
+
+/** A reply that has seen the commands up to `serial`. */
+interface Held {
+  readonly serial: number
+  readonly release: (isValid: boolean) => void
+}
+
+export class Chain {
+  readonly #node: NodeAccess
+  readonly #newVersion: () => Version
+  readonly #first: Version
+  #last: Version
+  /** The serials of the latest command that was appended, and of the latest that was applied. */
+  #appended = 0
+  #applied = 0
+  #held: Array<Held> = []
+  #underWay = 0
+  /** Open while no command waits for its result. */
+  readonly settled = Latch.makeUnsafe(true)
+  isBroken = false
+
+  constructor(node: NodeAccess, base: Version, newVersion: () => Version) {
+    this.#node = node
+    this.#last = base
+    this.#newVersion = newVersion
+    this.#first = newVersion()
+  }
+
+  break(): void {
+    this.isBroken = true
+    for (const { release } of this.#held.splice(0)) release(false)
+  }
+
+  /** Called for each command that takes effect. It may be a late one of an earlier chain. */
+  onApplied({ serial, term }: Version): void {
+    if (term !== this.#first.term || serial < this.#first.serial) return this.break()
+    this.#applied = serial
+    const later = this.#held.findIndex((one) => one.serial > serial)
+    for (const { release } of this.#held.splice(0, later < 0 ? Infinity : later)) release(true)
+  }
+
+  /** Calls `release` once the log has committed everything that the writer has seen so far. */
+  afterCommit(release: Held["release"]): void {
+    if (this.isBroken || this.#applied === this.#appended) release(!this.isBroken)
+    else this.#held.push({ serial: this.#appended, release })
+  }
+
+  /** Returns the next command, and the function to call when it has its result. */
+  #next(part: Uint8Array, store?: Uint8Array, isForLevel3?: boolean): readonly [Uint8Array, () => void] {
+    const base = this.#last
+    const { serial } = this.#last = this.#newVersion()
+    this.#appended = serial
+    if (this.#underWay++ === 0) this.settled.closeUnsafe()
+    const onEnd = (): void => {
+      if (this.#applied < serial) this.break()
+      if (--this.#underWay === 0) this.settled.openUnsafe()
+    }
+    return [encodeCommand({ _tag: "Pages", base, serial, part, ...(isForLevel3 && { isForLevel3 }) }, store), onEnd]
+  }
+
+  /** Appends the last part of a client's transaction. */
+  end(append: EarlyCommand["append"], part: Uint8Array, store: Uint8Array | undefined, isForLevel3: boolean): void {
+    append(...this.#next(part, store, isForLevel3))
+  }
+
+  /** Appends a part, and waits for it. So other commands and heartbeats pass between two parts. */
+  send(part: Uint8Array): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      const [command, onEnd] = this.#next(part)
+      const attempt: Effect.Effect<unknown, unknown> = Effect.catchTag(
+        this.#node.append(command),
+        "Overloaded",
+        () => Effect.delay(Effect.suspend(() => attempt), pauseMs)
+      )
+      return Effect.ensuring(Effect.ignore(attempt), Effect.sync(onEnd))
+    })
+  }
+}

@@ -1,0 +1,264 @@
+/**
+ * A database whose log has pages. Applying a command changes the ledger and the history, which
+ * can't fail. The file follows, and is rebuilt in the background if it is missing or damaged.
+ */
+import * as Cause from "effect/Cause"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import type * as Latch from "effect/Latch"
+import * as Stream from "effect/Stream"
+import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
+import * as Reply from "../../../services/machine/Reply.ts"
+import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
+import { keyOf } from "../model/Changes.ts"
+import { isDone, replies, storeCommandOf, type Version, withRevision } from "../model/Messages.ts"
+import { History } from "../pages/History.ts"
+import { Ledger } from "../pages/Ledger.ts"
+import { Damaged, type PageFile } from "../pages/PageFile.ts"
+import * as Content from "./Content.ts"
+import { Copy } from "./Copy.ts"
+import { Files } from "./Files.ts"
+import { applyStep, rebuild, type Step, toStep } from "./Rebuilding.ts"
+import { applyPart } from "./StoreParts.ts"
+
+export interface Parts {
+  readonly path: string
+  readonly isInThread: boolean
+  readonly node: Deferred.Deferred<NodeAccess>
+  /** Open while the file can be read. */
+  readonly present: Latch.Latch
+  readonly stopReaders: Effect.Effect<void>
+  /** Runs work until the machine closes. */
+  readonly fork: (work: Effect.Effect<unknown>) => Fiber.Fiber<unknown>
+}
+
+/** The leader's view of what happens to the database. */
+export interface Observer {
+  readonly onApplied: (version: Version) => void
+  readonly onLoss: () => void
+}
+
+export const again = replies.encode({ _tag: "Again" })
+
+/** Clients of level 3 send a write again after it. */
+const conflict = replies.encode({ _tag: "Conflict" })
+
+const received = Reply.success(new Uint8Array())
+
+/** The pause after a failed rebuild, and the attempts between two lines of the log. */
+const [pauseMs, attemptsPerLine] = [1000, 60]
+
+/** Other programs, such as `sqlite3`, see a commit after at most so many milliseconds. */
+const flushMs = 200
+
+/** The pages are checked after a start, and then after pauses. A check takes 13 MB per second. */
+const [firstCheckMs, checkMs, slicePauseMs] = [10_000, 600_000, 20]
+
+/** After a check without a finding, errors of SQLite count as those of statements for so long. */
+const trustMs = 60_000
+
+export class PageReplica {
+  readonly #parts: Parts
+  readonly #files: Files
+  readonly history: History
+  ledger = new Ledger()
+  /** Absent while the file is rebuilt. After a restart, it can be ahead of the ledger. */
+  copy: Copy | undefined
+  /** The reason why the file is rebuilt, if that is an error. */
+  problem: string | undefined
+  observer: Observer | undefined
+  #applied: Array<number> = []
+  #rebuilding: Fiber.Fiber<unknown> | undefined
+  #checking: Fiber.Fiber<unknown> | undefined
+  #isTending = false
+  #release: (() => void) | undefined
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#files = new Files(parts.path, parts.isInThread, Effect.orDie)
+    this.history = new History(`${parts.path}-changes`)
+    const checked = Effect.suspend(() => this.#check(Effect.sleep(slicePauseMs)))
+    if (!parts.isInThread) parts.fork(Effect.delay(Effect.forever(Effect.andThen(checked, Effect.sleep(checkMs))), firstCheckMs))
+  }
+
+  openCopy(): Copy {
+    return new Copy(this.#files, this.#parts.isInThread)
+  }
+
+  /** Stops using the file. */
+  readonly drop: Effect.Effect<void> = Effect.suspend(() => {
+    const [copy, rebuilding] = [this.copy, this.#rebuilding]
+    this.copy = this.#rebuilding = undefined
+    this.#parts.present.closeUnsafe()
+    this.observer?.onLoss()
+    const closing = [rebuilding && Fiber.interrupt(rebuilding), this.#parts.stopReaders, copy?.close]
+    return Effect.uninterruptible(Effect.all(closing.filter((one) => one !== undefined), { discard: true }))
+  })
+
+  #attempt(node: NodeAccess): Effect.Effect<void, unknown> {
+    let made: Copy | undefined
+    const given = { node, files: this.#files, applied: () => this.#applied, open: () => made = this.openCopy() }
+    const rebuilt = rebuild(given, ({ revision, stamp }) => {
+      const { ledger } = this
+      if (revision !== ledger.revision || stamp.sum !== ledger.stamp.sum) throw new Error("the log lacks commands")
+      this.copy = made
+      this.problem = this.#rebuilding = undefined
+      this.#parts.present.openUnsafe()
+    })
+    return Effect.onError(rebuilt, () => made?.close ?? Effect.void)
+  }
+
+  /** Replaces the file in the background. `problem` is logged as its cause. */
+  rebuild(problem?: string): void {
+    const { fork, node, path } = this.#parts
+    const log = (text: string, cause: string): Effect.Effect<void> => {
+      this.problem = cause
+      return Effect.annotateLogs(Effect.logError(text), { path, problem: cause })
+    }
+    const attempt = (count: number): Effect.Effect<void> =>
+      Effect.catchCause(Effect.flatMap(Deferred.await(node), (access) => this.#attempt(access)), (cause) => {
+        const text = "cannot write a database, and tries again until it can: check the free space, the disk, and the rights to the file"
+        const line = count % attemptsPerLine === 0 ? log(text, Object(Cause.squash(cause)).message) : Effect.void
+        return line.pipe(Effect.andThen(Effect.sleep(pauseMs)), Effect.andThen(() => attempt(count + 1)))
+      })
+    const dropped = fork(this.drop)
+    const text = "the file of a database is damaged, and this server rebuilds it from its snapshot and its log: check the disk"
+    const work = Effect.andThen(problem === undefined ? Effect.void : log(text, problem), Fiber.await(dropped))
+    const rebuilding = fork(Effect.andThen(work, attempt(0)))
+    if (this.copy === undefined) this.#rebuilding = rebuilding
+  }
+
+  /** Rebuilds the file if an operation on the present one has failed. */
+  #lose(copy: Copy, error: unknown): void {
+    if (copy === this.copy) this.rebuild(Object(error).message)
+  }
+
+  #check(pause: Effect.Effect<void>): Effect.Effect<void> {
+    const { copy, ledger } = this
+    if (copy === undefined || !ledger.isShared || copy.file.stamp.index !== ledger.stamp.index) return Effect.void
+    return Effect.catchDefect(copy.check(() => this.ledger, pause), (error) => Effect.sync(() => this.#lose(copy, error)))
+  }
+
+  /** Checks the file after SQLite has called it damaged. Returns true if it is being rebuilt. */
+  readonly suspect: Effect.Effect<boolean> = Effect.suspend(() => {
+    const [{ copy }, { fork }] = [this, this.#parts]
+    const checking = this.#checking ??= fork(Effect.map(this.#check(Effect.yieldNow), () => {
+      const distrust = Effect.sync(() => void (this.#checking = undefined))
+      fork(Effect.delay(distrust, copy === this.copy ? trustMs : 0))
+    }))
+    return Effect.map(Fiber.await(checking), () => copy === undefined || copy !== this.copy)
+  })
+
+  /** A full disk only delays a checkpoint. After a failed sync, nothing in the file is certain. */
+  readonly checkpoint: Effect.Effect<void> = Effect.suspend(() => {
+    const { copy } = this
+    return Effect.catch(copy?.checkpoint ?? Effect.void, (error) =>
+      Effect.sync(() => copy !== undefined && error.isFatal ? this.#lose(copy, error) : undefined))
+  })
+
+  /** Shows the latest commits soon, and starts checkpoints. */
+  #tend(): void {
+    const { fork, isInThread } = this.#parts
+    if (isInThread) this.copy?.file.flush()
+    if (this.#isTending || (isInThread && this.copy?.isCheckpointDue !== true)) return
+    this.#isTending = true
+    fork(Effect.gen({ self: this }, function*() {
+      do {
+        if (!isInThread) yield* Effect.sleep(flushMs)
+        if (this.copy?.isCheckpointDue === true) yield* this.checkpoint
+      } while (!isInThread && this.copy?.file.flush() === false)
+      this.#isTending = false
+    }))
+  }
+
+  #withFile(index: number, change: (file: PageFile) => void): void {
+    const { copy } = this
+    if (copy === undefined || copy.file.stamp.index >= index) return
+    try {
+      change(copy.file)
+    } catch (error) {
+      this.#lose(copy, error)
+    }
+  }
+
+  /** A file that was ahead at the start must meet the ledger at the command of its stamp. */
+  #compareStamps(index: number): void {
+    const { copy, ledger: { stamp } } = this
+    if (copy === undefined || !this.ledger.isShared || copy.file.stamp.index > index) return
+    const own = copy.file.stamp
+    if (own.index !== stamp.index || own.sum !== stamp.sum) this.#lose(copy, new Damaged("the file is not that of this log"))
+  }
+
+  #take(step: Step): Uint8Array {
+    const { at: { index, term }, command: { serial }, part: { end } } = step
+    const changes = applyStep(step, this.ledger, (change) => this.#withFile(index, change))
+    this.#compareStamps(index)
+    this.#applied.push(index)
+    this.observer?.onApplied({ term, serial })
+    if (end === undefined) return received
+    if (end.isUnrecorded === true && end.size !== undefined) this.history.clear(keyOf(index))
+    else this.history.addAll(index, changes)
+    return isDone(end.reply) ? withRevision(end.reply, index) : end.reply
+  }
+
+  /** Runs no SQL, and waits for no disk. */
+  readonly apply = Effect.fnUntraced(
+    function*(this: PageReplica, commands: ReadonlyArray<Committed>, store?: ApplyToStore) {
+      const results: Array<Uint8Array> = []
+      for (const committed of commands) {
+        const step = toStep(committed, committed.command)
+        const misfit = step && this.ledger.misfit(step.command.base, step.part, step.patches)
+        if (misfit === "Damaged" && this.observer !== undefined) this.#parts.fork(this.suspect)
+        if (step === undefined || misfit !== undefined) {
+          results.push(step === undefined ? Reply.unreadable : step.command.isForLevel3 === true ? conflict : again)
+          continue
+        }
+        const command = storeCommandOf(committed.command)
+        const reply = command && (yield* applyPart(store, { ...committed, command }))
+        results.push(reply === undefined ? this.#take(step) : replies.encode({ _tag: "StoreRefused", reply }))
+      }
+      this.#tend()
+      return results
+    }
+  )
+
+  /** Ends a snapshot whose stream never runs, so that checkpoints go on. */
+  readonly endSnapshot: Effect.Effect<void> = Effect.sync(() => this.#release?.())
+
+  /** See `StateMachine.snapshot`. It verifies each page, so that no damage gets into a snapshot. */
+  readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>> = Effect.gen({ self: this }, function*() {
+    const { copy } = this
+    if (copy === undefined) return Stream.die(new Error("the file of a database is being rebuilt"))
+    yield* this.endSnapshot
+    const release = this.#release = yield* copy.hold
+    const node = yield* Deferred.await(this.#parts.node)
+    this.#applied.splice(0, this.#applied.findLastIndex((index) => node.commandAt(index) === undefined) + 1)
+    const ledger = this.ledger.copy()
+    const pages = Stream.tapCause(copy.pages(ledger), (cause) =>
+      Effect.sync(() => {
+        const error = Cause.squash(cause)
+        if (Cause.hasDies(cause) && Object(error).name !== "Error") this.#lose(copy, error)
+      }))
+    return Stream.ensuring(Content.write(ledger, this.history, pages), Effect.sync(release))
+  })
+
+  /** Keeps the file if it has the state of `ledger`, or a later one that the log leads to. */
+  use(ledger: Ledger, isInLog: boolean): void {
+    this.ledger = ledger
+    this.#applied = []
+    const own = this.copy?.file.stamp
+    const isAhead = own !== undefined && isInLog && own.index > (ledger.staged?.index ?? ledger.revision)
+    const isSame = ledger.staged === undefined && ledger.isShared && own?.index === ledger.stamp.index && own.sum === ledger.stamp.sum
+    if (!isAhead && !isSame) return this.rebuild()
+    this.copy?.file.discard()
+    this.#parts.present.openUnsafe()
+  }
+
+  readonly close: Effect.Effect<void> = Effect.suspend(() => {
+    this.#release?.()
+    this.history.close()
+    if (this.copy?.file.isPaused === false) this.copy.file.flush()
+    return this.drop
+  })
+}

@@ -1,0 +1,118 @@
+/**
+ * Orders the requests for the writer. They run in the order of their arrival, except that the next
+ * statement of a transaction that holds the turn goes first. A silent holder loses the turn.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import type { EarlyCommand } from "../../../services/machine/EarlyWork.ts"
+import { migrationMsMax } from "../model/Limits.ts"
+import { isSame, type Run, type Version } from "../model/Messages.ts"
+
+export interface Request extends Pick<EarlyCommand, "append" | "answer"> {
+  readonly run: Run
+  readonly store?: Uint8Array | undefined
+  /** Set if a client of level 3 has sent it. */
+  readonly old?: "Write" | "Rehearsal"
+  /** Its reply, if that is decided without the writer. */
+  reply?: Uint8Array
+  /** The attempts that a failure of the writer has ended. */
+  failures: number
+  hasAwaitedMigrations?: boolean
+}
+
+/** The transaction that is open in the writer. */
+interface Holder {
+  readonly turn: Version
+  readonly sinceMs: number
+  /** Others wait until then. */
+  untilMs: number
+}
+
+/** The shortest and the longest wait for a holder, in milliseconds. */
+const [holdMsMin, holdMsMax] = [500, 5000]
+
+const [batchMax, batchBytesMax] = [256, 1 << 20]
+
+export class Turns {
+  readonly #now: () => number
+  readonly #changed = Latch.makeUnsafe()
+  #waiting: Array<Request> = []
+  #holder: Holder | undefined
+  /** The beginning of the turn whose statement is running. */
+  #sinceMs = 0
+
+  constructor(now: () => number) {
+    this.#now = now
+  }
+
+  /** Returns true for the next statements of the open transaction. */
+  continues({ run: { turn } }: Request): boolean {
+    return turn !== undefined && isSame(turn, this.#holder?.turn)
+  }
+
+  add(request: Request): void {
+    if (this.continues(request) && this.#isHeld()) this.#waiting.unshift(request)
+    else this.#waiting.push(request)
+    this.wake()
+  }
+
+  /** Puts requests back at the front. */
+  putBack(requests: ReadonlyArray<Request>): void {
+    if (requests.length === 0) return
+    this.#waiting = [...requests, ...this.#waiting]
+    this.wake()
+  }
+
+  /** Ends the wait of `next`. */
+  wake(): void {
+    this.#changed.openUnsafe()
+  }
+
+  /** Forgets the open transaction. */
+  release(): void {
+    this.#holder = undefined
+    this.wake()
+  }
+
+  /** Notes the open transaction. Call the result when its client gets the reply. */
+  open(turn: Version, isHeld: boolean, holdMs: number): () => void {
+    const holder = this.#holder = { turn, sinceMs: this.#sinceMs, untilMs: isHeld ? Infinity : 0 }
+    return () => {
+      if (!isHeld) return
+      const waitMs = Math.min(Math.max(holdMs, holdMsMin), holdMsMax)
+      holder.untilMs = Math.min(this.#now() + waitMs, holder.sinceMs + migrationMsMax)
+      if (this.#waiting.length > 0) this.wake()
+    }
+  }
+
+  #isHeld(): boolean {
+    return this.#holder !== undefined && this.#now() < this.#holder.untilMs
+  }
+
+  /** Returns the request that may run now. Otherwise waits for a change, and returns nothing. */
+  readonly next: Effect.Effect<Request | undefined> = Effect.suspend(() => {
+    const [first] = this.#waiting
+    if (first !== undefined && (this.continues(first) || !this.#isHeld())) return Effect.succeed(first)
+    this.#changed.closeUnsafe()
+    const leftMs = first === undefined ? Infinity : (this.#holder?.untilMs ?? 0) - this.#now()
+    return Effect.as(leftMs === Infinity ? this.#changed.await : Effect.timeoutOption(this.#changed.await, Math.ceil(leftMs)), undefined)
+  })
+
+  /** Takes the first request and those that can run with it. The open transaction is theirs now. */
+  take(isAlone: (request: Request) => boolean): ReadonlyArray<Request> {
+    const [first] = this.#waiting
+    this.#sinceMs = first !== undefined && this.continues(first) ? this.#holder?.sinceMs ?? 0 : this.#now()
+    this.#holder = undefined
+    let [count, bytes] = [0, 0]
+    for (const request of this.#waiting) {
+      if (count > 0 && isAlone(request)) break
+      bytes += request.run.work.length
+      if (++count >= batchMax || bytes >= batchBytesMax || isAlone(request) || (request.run.holdMs ?? 0) > 0) break
+    }
+    return this.#waiting.splice(0, count)
+  }
+
+  takeAll(): ReadonlyArray<Request> {
+    return this.#waiting.splice(0)
+  }
+}

@@ -1,0 +1,75 @@
+/** Takes the writes of clients, also in the form of level 3, and passes them to the present `Lead`. */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as FiberSet from "effect/FiberSet"
+import type { EarlyCommand, EarlyWork } from "../../../services/machine/EarlyWork.ts"
+import * as Reply from "../../../services/machine/Reply.ts"
+import { Overloaded } from "../../../services/RaftErrors.ts"
+import type { Leader } from "../../../services/StateMachine.ts"
+import { pagesLevel } from "../model/Limits.ts"
+import { decodeCommand, encodeWork, replies, type Run, storeCommandOf, type Work } from "../model/Messages.ts"
+import { Lead, type Parts } from "./Lead.ts"
+
+/** No version reads a command with this first byte. */
+const voided = Uint8Array.of(255)
+
+/** With this proof, clients of level 3 send commands that must change nothing. */
+const noSchema = Number.MAX_SAFE_INTEGER
+
+/** Clients of level 3 begin a slow query again after it. */
+const noTicket = replies.encode({ _tag: "NoTicket" })
+
+const toRun = (work: Work): Run => ({ work: encodeWork(work), skip: 0, isLong: work.isMigration === true })
+
+export class Writes implements EarlyWork {
+  readonly #parts: Omit<Parts, "node" | "now" | "newVersion" | "fork">
+  #lead: Lead | undefined
+  #serial = 0
+
+  constructor(parts: Omit<Parts, "node" | "now" | "newVersion" | "fork">) {
+    this.#parts = parts
+  }
+
+  readonly levelFor = (): number => pagesLevel
+
+  readonly voided = (): Uint8Array => voided
+
+  readonly run = ({ allowPolling, answer, append, command: bytes }: EarlyCommand): void => {
+    const [command, store, lead] = [decodeCommand(bytes), storeCommandOf(bytes), this.#lead]
+    if (command === undefined || command._tag === "Pages") return answer(Exit.succeed(Reply.unreadable))
+    if (lead === undefined) return answer(Exit.fail(new Overloaded()))
+    if (command._tag === "Run") {
+      if (command.isPolled === true) allowPolling()
+      return lead.add({ run: command, store, answer, append, failures: 0 })
+    }
+    if (command.proof.schema === noSchema) return answer(Exit.succeed(replies.encode({ _tag: "Conflict" })))
+    if (command.work.statements.some(({ seen }) => seen !== undefined)) lead.useSeeds()
+    lead.add({ run: toRun(command.work), store, old: "Write", answer, append, failures: 0 })
+  }
+
+  /** Answers the query with which a client of level 3 begins a write, or runs a transaction. */
+  rehearse(work: Work): Effect.Effect<Uint8Array> {
+    const { hasPages, node } = this.#parts.replica
+    return Effect.flatMap(Deferred.await(node), ({ tooNew }) =>
+      Effect.callback((resume) => {
+        const refusal = hasPages.isOpen() ? undefined : tooNew(pagesLevel)
+        if (refusal !== undefined) return resume(Effect.succeed(refusal))
+        const answer: EarlyCommand["answer"] = (ending) =>
+          resume(Exit.isSuccess(ending) ? Effect.succeed(ending.value) : Effect.delay(Effect.succeed(noTicket), 100))
+        if (this.#lead === undefined) return answer(Exit.fail(new Overloaded()))
+        this.#lead.useSeeds()
+        this.#lead.add({ run: toRun(work), old: "Rehearsal", answer, append: () => {}, failures: 0 })
+      }))
+  }
+
+  whileLeading({ now }: Leader): Effect.Effect<never> {
+    return Effect.scoped(Effect.gen({ self: this }, function*() {
+      const node = yield* Deferred.await(this.#parts.replica.node)
+      const [term, fork] = [node.term(), yield* FiberSet.makeRuntime<never, unknown, never>()]
+      const lead = new Lead({ ...this.#parts, node, now, fork, newVersion: () => ({ term, serial: ++this.#serial }) })
+      this.#lead = lead
+      return yield* lead.run(() => this.#lead = undefined)
+    }))
+  }
+}

@@ -1,0 +1,68 @@
+/** Gives commands that can take long their own sessions and batches. See `RaftClient.lane`. */
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Scope from "effect/Scope"
+import { isRunning } from "../machine/Reply.ts"
+import type { ProposeError } from "./ClientErrors.ts"
+import type { WriteTraffic } from "./ClientSession.ts"
+import { RequestBatcher } from "./RequestBatcher.ts"
+
+type Propose = (command: Uint8Array) => Effect.Effect<Uint8Array, ProposeError>
+
+/** Names can come from requests, so further ones share a lane. */
+const lanesMax = 64
+
+export class Lanes {
+  /** The traffic of all other commands. */
+  readonly first: WriteTraffic
+  readonly #all: Array<WriteTraffic>
+  readonly #newTraffic: () => WriteTraffic
+  readonly #scope: Scope.Scope
+
+  constructor(newTraffic: () => WriteTraffic, scope: Scope.Scope) {
+    this.#newTraffic = newTraffic
+    this.#scope = scope
+    this.first = newTraffic()
+    this.#all = [this.first]
+  }
+
+  #latest: Parameters<WriteTraffic["onStatus"]> | undefined
+
+  readonly onStatus: WriteTraffic["onStatus"] = (...told) => {
+    this.#latest = told
+    for (const { onStatus } of this.#all) onStatus(...told)
+  }
+
+  /** Returns `RaftClient.lane`. A lane opens its session with its first command. */
+  using(
+    parts: ConstructorParameters<typeof RequestBatcher>[0]
+  ): Effect.Effect<(name: string, isEager: boolean) => Propose> {
+    return Effect.gen({ self: this }, function*() {
+      const fork = Effect.runForkWith(yield* Effect.context<never>())
+      const lanes = new Map<string, Propose>()
+      const closings: Array<Effect.Effect<void>> = []
+      let isClosed = false
+      const close = Effect.suspend(() => {
+        isClosed = true
+        return Effect.all(closings, { discard: true })
+      })
+      yield* Scope.addFinalizer(this.#scope, close)
+      const open = (isEager: boolean): Propose => {
+        const traffic = this.#newTraffic()
+        this.#all.push(traffic)
+        if (this.#latest !== undefined) traffic.onStatus(...this.#latest)
+        const batcher = new RequestBatcher(parts, { ...traffic, isEager, isRunning })
+        closings.push(Fiber.interrupt(fork(batcher.run)), batcher.close)
+        return (command) => batcher.ask(command, undefined)
+      }
+      return (name, isEager) => {
+        if (isClosed) return () => Effect.interrupt
+        const own = `${isEager} ${name}`
+        const key = lanes.size < lanesMax || lanes.has(own) ? own : `${isEager}`
+        const lane = lanes.get(key) ?? open(isEager)
+        lanes.set(key, lane)
+        return lane
+      }
+    })
+  }
+}

@@ -1,0 +1,55 @@
+/**
+ * The interfaces of a state machine whose leader runs commands before the log, as a database does.
+ * The log then gets the effect of each command instead of the command itself.
+ */
+import type * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import type * as Stream from "effect/Stream"
+import type { LogIndex, Term } from "../../domain/Entry.ts"
+import type { ProposeError, ReadError, SessionExpired } from "../RaftErrors.ts"
+import type { StorageError } from "../Storage.ts"
+
+export type Ending = Exit.Exit<Uint8Array, ProposeError | SessionExpired>
+
+/** A client's command. The machine ends it by one call of `append` or `answer`. */
+export interface EarlyCommand {
+  readonly command: Uint8Array
+  /** Tells the node that the client understands `Reply.running`. */
+  readonly allowPolling: () => void
+  /**
+   * Appends `entry` in the place of the command, with its session. The result of the entry is the
+   * client's answer. Entries reach the log in the order of these calls.
+   */
+  readonly append: (entry: Uint8Array, onEnd: () => void) => void
+  /** Answers without the log. The command must have had no effect, because it may arrive again. */
+  readonly answer: (ending: Ending) => void
+}
+
+export interface EarlyWork {
+  /** Returns the feature level that a command needs, or `undefined` if the log gets it as it is. */
+  readonly levelFor: (command: Uint8Array) => number | undefined
+  /** Returns a command for the same machine that no version of it can read. */
+  readonly voided: (command: Uint8Array) => Uint8Array
+  /** Runs a command that no session has an answer for. */
+  readonly run: (command: EarlyCommand) => void
+}
+
+/** The parts of its node that such a machine uses. */
+export interface NodeAccess {
+  readonly term: () => Term
+  /** Returns the reply that names the members without this feature level, if there are any. */
+  readonly tooNew: (level: number) => Uint8Array | undefined
+  /** Appends a command of the machine itself. */
+  readonly append: (entry: Uint8Array) => Effect.Effect<Uint8Array, ProposeError | SessionExpired>
+  /** Succeeds when a majority has confirmed that this server leads. */
+  readonly confirm: Effect.Effect<unknown, ReadError>
+  /** Asks the key-value store of this server. */
+  readonly askStore: (query: Uint8Array) => Effect.Effect<Uint8Array, unknown>
+  readonly handOver: Effect.Effect<void>
+  /** Passes the machine's content in the latest snapshot to `read`, if it has any. */
+  readonly readSnapshot: (
+    read: (content: Stream.Stream<Uint8Array, StorageError>) => Effect.Effect<void, StorageError>
+  ) => Effect.Effect<void, StorageError>
+  /** Returns the command of an entry, unless a snapshot has replaced it. */
+  readonly commandAt: (index: LogIndex) => { readonly term: Term; readonly command: Uint8Array } | undefined
+}

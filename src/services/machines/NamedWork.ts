@@ -1,0 +1,58 @@
+/** Connects the machines that run commands before the log (`machine/EarlyWork.ts`) to their node. */
+import * as Effect from "effect/Effect"
+import type { EarlyWork, NodeAccess } from "../machine/EarlyWork.ts"
+import type { StateMachine } from "../machine/Machine.ts"
+import * as NamedRequests from "../machine/NamedRequests.ts"
+import * as NamedContent from "./NamedContent.ts"
+
+type Machine = StateMachine["Service"]
+
+const accessFor = (name: string, node: NodeAccess): NodeAccess => ({
+  ...node,
+  append: (entry) => node.append(NamedRequests.encode(name, entry)),
+  readSnapshot: (read) =>
+    node.readSnapshot((whole) =>
+      NamedContent.read(whole, {
+        begin: () => {},
+        store: () => Effect.void,
+        machine: (head, content) => head.name === name ? read(content) : Effect.void
+      })
+    ),
+  commandAt: (index) => {
+    const entry = node.commandAt(index)
+    return entry && { term: entry.term, command: NamedRequests.decode(entry.command).request }
+  }
+})
+
+export const earlyWorkOf = (
+  machines: ReadonlyMap<string, { readonly machine: Machine }>
+): Pick<Machine, "early" | "attach" | "canSnapshot"> => {
+  const all = [...machines.values()].map(({ machine }) => machine)
+  if (all.every(({ early }) => early === undefined)) return {}
+  const find = (command: Uint8Array): readonly [EarlyWork | undefined, NamedRequests.Request] => {
+    const named = NamedRequests.decode(command)
+    return [machines.get(named.name)?.machine.early, named]
+  }
+  return {
+    early: {
+      levelFor: (command) => {
+        if (!NamedRequests.isNamed(command) || NamedRequests.isOpening(command)) return undefined
+        const [work, { request }] = find(command)
+        return work?.levelFor(request)
+      },
+      voided: (command) => {
+        const [work, { name, request }] = find(command)
+        return NamedRequests.encode(name, work?.voided(request) ?? request)
+      },
+      run: (given) => {
+        const [work, { name, request }] = find(given.command)
+        const append: typeof given.append = (entry, onEnd) => given.append(NamedRequests.encode(name, entry), onEnd)
+        work?.run({ ...given, command: request, append })
+      }
+    },
+    attach: (node) => {
+      for (const [name, { machine }] of machines) machine.attach?.(accessFor(name, node))
+    },
+    canSnapshot: Effect.all(all.flatMap(({ canSnapshot }) => canSnapshot ?? []), { discard: true })
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * Keeps the commands that the leader's state machine runs before the log (`machine/EarlyWork.ts`).
+ * A retry joins the attempt that is running, and the session answers it afterwards. So each command
+ * takes effect once.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type { Sequenced } from "../../domain/Entry.ts"
+import * as Log from "../../domain/Log.ts"
+import type { EarlyWork, Ending, NodeAccess } from "../machine/EarlyWork.ts"
+import * as Reply from "../machine/Reply.ts"
+import { commandIn } from "../machine/SchemaNotes.ts"
+import { Overloaded, type ProposeError, type SessionExpired, Stopped } from "../RaftErrors.ts"
+import type { Storage } from "../Storage.ts"
+import { Shares, type Team } from "../Teams.ts"
+import * as Timer from "../Timer.ts"
+import type { FeatureLevels } from "./FeatureLevels.ts"
+import type { Asked, NodeRequests, Parts } from "./NodeRequests.ts"
+import { noQuery } from "./NoQuery.ts"
+import * as SessionContent from "./SessionContent.ts"
+
+/** The memory for commands that are running or waiting, and the cost of one besides its bytes. */
+const [bytesMax, overheadBytes] = [128 << 20, 1024]
+
+/** A client that polls hears within twice this time that its command is still running. */
+const pollMs = 60
+
+/** Each poll sends the command again, so larger ones wait 1 ms longer for so many bytes. */
+const [bytesPerMs, longerMsMax] = [2000, 500]
+
+/** The time for which an answer that is not in the log waits for the next poll. */
+const keptMs = 10_000
+
+type Caller = (ending: Ending) => void
+
+interface Running {
+  callers: Array<Caller>
+  /** The longest wait of a caller. It is infinite unless the client polls. */
+  waitMs: number
+  /** The time at which the first of the callers came, or the answer. */
+  sinceMs: number
+  kept?: Ending
+}
+
+const keyOf = ({ sequence, session }: Sequenced): string => `${session} ${sequence}`
+
+const running = Exit.succeed(Reply.running)
+
+type Appending = Pick<Parts, "isStopped" | "now" | "requests" | "turns">
+
+/** Passes the windows of teams by, because they would change the order of entries. */
+const append = (parts: Appending, asked: Asked, onEnd: Caller, release?: () => void): void => {
+  if (parts.isStopped()) return onEnd(Exit.fail(new Stopped()))
+  const requestId = parts.requests.proposal(parts.now(), asked.command.length, onEnd, 0, release)
+  parts.turns.offer({ _tag: "Propose", proposals: [{ requestId, bytes: asked.command, sequenced: asked.sequenced }] })
+}
+
+export class EarlyCommands {
+  readonly #parts: Appending
+  readonly #inSessions = new Map<string, Running>()
+  readonly #shares = new Shares()
+  #bytes = 0
+  readonly timer: Timer.Timer
+
+  constructor(parts: Appending) {
+    this.#parts = parts
+    this.timer = Timer.make(parts.now, () => this.#answerPolls())
+  }
+
+  #answerPolls(): void {
+    const nowMs = this.#parts.now()
+    for (const [key, one] of this.#inSessions) {
+      if (one.kept !== undefined && nowMs - one.sinceMs >= keptMs) this.#inSessions.delete(key)
+      if (nowMs - one.sinceMs >= one.waitMs) { for (const caller of one.callers.splice(0)) caller(running) }
+    }
+    if (this.#inSessions.size > 0) this.timer.arm(nowMs + pollMs)
+  }
+
+  /** Returns true if an earlier attempt is running. Its answer then goes to `caller` too. */
+  join(sequenced: Sequenced, caller: Caller): boolean {
+    const key = keyOf(sequenced)
+    const earlier = this.#inSessions.get(key)
+    if (earlier === undefined) return false
+    if (earlier.kept !== undefined) {
+      this.#inSessions.delete(key)
+      caller(earlier.kept)
+    } else if (earlier.callers.push(caller) === 1) earlier.sinceMs = this.#parts.now()
+    return true
+  }
+
+  #count(team: Team, bytes: number): void {
+    this.#bytes += bytes
+    this.#shares.add(team, bytes)
+  }
+
+  /** `release` frees the room that a quota has reserved for the command. */
+  run(work: EarlyWork, { command, sequenced }: Asked, team: Team, caller: Caller, release?: () => void): void {
+    const { now, requests } = this.#parts
+    if (!this.#shares.hasRoom(team, bytesMax - this.#bytes)) {
+      release?.()
+      return caller(Exit.fail(requests.counts.refuse(new Overloaded())))
+    }
+    const bytes = command.length + overheadBytes
+    const key = sequenced && keyOf(sequenced)
+    const one: Running = { callers: [caller], waitMs: Infinity, sinceMs: now() }
+    this.#count(team, bytes)
+    if (key !== undefined && this.#inSessions.set(key, one).size === 1) this.timer.arm(one.sinceMs + pollMs)
+    const end = (ending: Ending, isInLog: boolean): void => {
+      this.#count(team, -bytes)
+      if (!isInLog && Exit.isSuccess(ending) && one.callers.length === 0) {
+        one.kept = ending
+        one.sinceMs = now()
+      } else if (key !== undefined) this.#inSessions.delete(key)
+      for (const waiting of one.callers.splice(0)) waiting(ending)
+    }
+    work.run({
+      command,
+      allowPolling: () => void (one.waitMs = pollMs + Math.min(command.length / bytesPerMs, longerMsMax)),
+      append: (entry, onEnd) =>
+        append(this.#parts, { command: entry, sequenced }, (ending) => {
+          onEnd()
+          end(ending, true)
+        }, release),
+      answer: (ending) => {
+        release?.()
+        end(ending, false)
+      }
+    })
+  }
+}
+
+export const accessTo = (
+  parts: Appending,
+  requests: Pick<NodeRequests, "handOver" | "read" | "readStale">,
+  { openSnapshot }: Storage["Service"],
+  levels: Pick<FeatureLevels, "refusalOfLevel">
+): NodeAccess => ({
+  term: () => parts.turns.state().term,
+  tooNew: (level) => {
+    const refusal = levels.refusalOfLevel(parts.turns.state(), level)
+    return refusal === "Soon" ? undefined : refusal
+  },
+  append: (command) =>
+    Effect.callback<Uint8Array, ProposeError | SessionExpired>((resume) =>
+      append(parts, { command, sequenced: undefined }, resume)
+    ),
+  confirm: requests.read(noQuery),
+  askStore: (query) => Effect.map(requests.readStale(query), ({ answer }) => answer),
+  handOver: requests.handOver,
+  readSnapshot: (read) =>
+    Effect.scoped(
+      Effect.flatMap(
+        openSnapshot,
+        (reader) => reader === undefined ? Effect.void : Effect.asVoid(SessionContent.read(reader.content, read))
+      )
+    ),
+  commandAt: (index) => {
+    const entry = Log.entryAt(parts.turns.state().log, index)
+    const command = entry && commandIn(entry)
+    return entry && command && { term: entry.term, command }
+  }
+})
