@@ -18,11 +18,12 @@ import * as Protocol from "../v1/Protocol.ts"
 import * as Wire from "../v1/Wire.ts"
 import { levelOf } from "../v2/JobCommands.ts"
 import { codecs, decoded, isNew, laterKind, levelMax, neededLevel, replyTo, type StoreQuery } from "../v2/Messages.ts"
+import { isPart } from "./DatabasePart.ts"
 import { extend } from "./Extensions.ts"
 import * as Inspection from "./Inspection.ts"
 import type { Quotas } from "./Quotas.ts"
 import { renumber } from "./Renumbered.ts"
-import { answer, execute, growsStore } from "./Requests.ts"
+import { answer, execute, growsStore, write } from "./Requests.ts"
 import { roleFor } from "./RequiredRoles.ts"
 import { answerGet, applyPut, isPut } from "./ShortRequests.ts"
 import * as TextRequests from "./TextRequests.ts"
@@ -69,7 +70,8 @@ const applyPuts = (store: LocalStore, commands: ReadonlyArray<Committed>): Reado
 /** Applies commands of the coordination store. */
 function* applyNew(store: LocalStore, commands: ReadonlyArray<Committed>): Steps.Steps<ReadonlyArray<Uint8Array>> {
   const results: Array<Uint8Array> = []
-  for (const { command: given, index } of commands) {
+  for (const committed of commands) {
+    const { command: given, index } = committed
     const { bytes, scope } = store.state.level < 3 ? { bytes: given, scope: undefined } : unwrap(given)
     const command = store.state.level === 0 ? undefined : decoded(codecs.command, bytes)
     const inner = command?._tag === "InTimeline" ? command.command : command
@@ -87,7 +89,9 @@ function* applyNew(store: LocalStore, commands: ReadonlyArray<Committed>): Steps
     // Watches must see the changes of this batch before they are deleted.
     if (inner?._tag === "Compact") store.publish()
     const start = store.state.history.endPosition
-    const result = yield* execute(store.state, command, index, scope?.owner)
+    const result = yield* command._tag === "Write" && isPart(committed, store.state.level)
+      ? write(store.state, "Part", command.operation, index)
+      : execute(store.state, command, index, scope?.owner)
     results.push(yield* replyTo(result, store.state.level, store.state.pace))
     if (store.state.pace.isDue(inner?._tag === "Jobs" ? 3 * (store.state.history.endPosition - start) : 1)) yield
   }

@@ -28,19 +28,26 @@ import type {
   StoreQuery,
   StoreResult
 } from "../v2/Messages.ts"
-import { mayWrite } from "../v2/Operations.ts"
-import { etcdProblem, mayGrow, operationProblem } from "./Validation.ts"
+import { mayWrite, type Operation } from "../v2/Operations.ts"
+import { etcdProblem, mayGrow, operationProblem, partProblem } from "./Validation.ts"
 
 /** The longest time to live of a lease: as in etcd, 285 years. */
 const ttlMsMax = 9_000_000_000_000
 
 type Of<T extends StoreCommand["_tag"]> = Extract<StoreCommand, { readonly _tag: T }>
 
-function* write(state: State, { _tag, operation }: Of<"Write" | "WriteAsEtcd">, index: LogIndex): Steps<StoreResult> {
-  const isEtcd = _tag === "WriteAsEtcd"
-  const problem = isEtcd ? etcdProblem(operation) : operationProblem(operation)
+const problemOf = { Write: operationProblem, WriteAsEtcd: etcdProblem, Part: partProblem }
+
+/** Runs an operation under one of three sets of rules. `Part` is for transactions of databases. */
+export function* write(
+  state: State,
+  rules: keyof typeof problemOf,
+  operation: Operation,
+  index: LogIndex
+): Steps<StoreResult> {
+  const problem = problemOf[rules](operation)
   if (problem !== undefined) return invalid(problem)
-  const result = yield* runOperation(state, operation, index, isEtcd)
+  const result = yield* runOperation(state, operation, index, rules === "WriteAsEtcd")
   return isFailure(result) ? result : { _tag: "Done", revision: state.revision, result }
 }
 
@@ -89,7 +96,7 @@ function* executeBasic(
   switch (command._tag) {
     case "Write":
     case "WriteAsEtcd":
-      return yield* write(state, command, index)
+      return yield* write(state, command._tag, command.operation, index)
     case "GrantLease":
       return grant(state, command, index, owner)
     case "RevokeLease":

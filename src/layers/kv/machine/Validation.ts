@@ -3,6 +3,7 @@
  */
 import { keyBytesMax, valueProblem } from "../model/Limits.ts"
 import { putConflict } from "../model/OperationOptions.ts"
+import { partOperationsMax, tooManyParts } from "../model/PartLimit.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { contains, type Range, toRange } from "../store/Reads.ts"
@@ -151,6 +152,11 @@ export const etcdProblem = (operation: Operation): string | undefined =>
   countBytes([operation]) > etcdOperationsMax
     ? `a transaction has at most ${etcdOperationsMax} conditions and operations, including nested ones`
     : shapeProblem(operation)
+
+/** Returns the reason why the store's part of a database's transaction is invalid. */
+export const partProblem = (operation: Operation): string | undefined =>
+  // The transaction that holds the parts doesn't count.
+  countBytes([operation]) - 1 > partOperationsMax ? tooManyParts : shapeProblem(operation)
 
 /** Returns true if a nested condition covers a key that an earlier operation may change. */
 const seesChange = (operations: ReadonlyArray<Operation>, before: ReadonlyArray<Range>): boolean => {

@@ -7,16 +7,10 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Random from "effect/Random"
-import * as Result from "effect/Result"
 import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
-import { Unauthorized } from "../../../services/client/ClientErrors.ts"
-import * as Reply from "../../../services/machine/Reply.ts"
-import { foreignLeasePart } from "../../../services/Refusal.ts"
-import { expecting, malformed } from "../../kv/client/StoreAccess.ts"
+import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
-import { codecs, decoded } from "../../kv/v2/Messages.ts"
-import type { Operation } from "../../kv/v2/Operations.ts"
 import { transactionStatementsMax } from "../model/Limits.ts"
 import type { Proof, Seen, Statement, StatementResult, Work } from "../model/Messages.ts"
 import { type Access, unexpected } from "./Access.ts"
@@ -24,6 +18,7 @@ import { CallOrder } from "./CallOrder.ts"
 import { conflict, DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
 import type * as Service from "./Service.ts"
 import * as Statements from "./Statements.ts"
+import { StorePart, storeRefusal, toStorePart } from "./StorePart.ts"
 
 /** A statement that has run. `rowid` is its latest `lastInsertRowid`. */
 interface Step {
@@ -36,43 +31,17 @@ const ended = "this transaction has ended; await all its statements before its f
 
 const takenBack = "a rollback to an earlier savepoint has taken back this one; create it again"
 
-type StorePart = Extract<Operation, { readonly _tag: "Txn" }>
-
-/** Returns a copy, because the program may reuse its buffers before the commit. */
-const toStorePart = ({ operation }: Txn.Operation<unknown>): Effect.Effect<StorePart, SqlFailure> => {
-  if (Result.isFailure(operation)) return Effect.fail(malformed(operation.failure))
-  const copy = decoded(codecs.command, codecs.command.encode({ _tag: "Write", operation: operation.success }))
-  return copy?._tag === "Write" && copy.operation._tag === "Txn"
-    ? Effect.succeed(copy.operation)
-    : Effect.fail(malformed("this operation of the store has too many parts; split it"))
-}
-
 const tooMany = (): DatabaseError =>
   new DatabaseError({
     reason: "Limit",
     message: `not applied: a transaction has at most ${transactionStatementsMax} statements; use batch for more`
   })
 
-/** Returns the error for the reply with which the store has refused its part. */
-const foreignLease = (): Unauthorized => new Unauthorized({ attempts: [], part: foreignLeasePart })
-
-const storeRefusal = (reply: Uint8Array): Effect.Effect<never, SqlFailure> =>
-  Reply.isDenied(reply) ? Effect.fail(foreignLease()) : Reply.read(reply, codecs.result).pipe(
-    Effect.flatMap((result) => expecting(result, ["Done"])),
-    Effect.andThen(Effect.fail(
-      new DatabaseError({
-        reason: "Condition",
-        message: "not applied: a condition of require is false; read its keys, and decide again"
-      })
-    ))
-  )
-
 class Attempt {
   readonly #access: Access
   readonly #circumstances: Pick<Work, "timeMs" | "seed">
   readonly #steps: Array<Step> = []
-  readonly #operations: Array<StorePart["then"][number]> = []
-  readonly #conditions: Array<StorePart["compare"][number]> = []
+  readonly #store = new StorePart()
   readonly #order = new CallOrder()
   #proof: Proof | undefined
   #isWrite = false
@@ -157,8 +126,7 @@ class Attempt {
         const part = yield* toStorePart(toTxn(made))
         yield* turn
         return yield* this.#ifOpen(() => {
-          this.#operations.push(...part.then)
-          this.#conditions.push(...part.compare)
+          this.#store.include(part)
           return Effect.succeed(made)
         })
       })
@@ -173,23 +141,17 @@ class Attempt {
 
   readonly savepoint: Effect.Effect<Service.Savepoint, SqlFailure> = Effect.suspend(() =>
     this.#inTurn(() => {
-      const [position, operations] = [this.#steps.length, this.#operations.length]
+      const [position, mark] = [this.#steps.length, this.#store.mark()]
       const name = `savepoint_${this.#savepoints.push(position)}`
       const rollback = this.#inTurn(() => {
         if (!this.#savepoints.includes(position)) return Effect.fail(malformed(takenBack))
         this.#savepoints.splice(this.#savepoints.indexOf(position) + 1)
-        this.#operations.splice(operations)
+        this.#store.rollbackTo(mark)
         return this.#append(`rollback to ${name}`)
       })
       return Effect.as(this.#append(`savepoint ${name}`), { rollback })
     })
   )
-
-  #storeCommand(): Uint8Array | undefined {
-    if (this.#operations.length + this.#conditions.length === 0) return undefined
-    const operation: StorePart = { _tag: "Txn", compare: this.#conditions, then: this.#operations, else: [] }
-    return codecs.command.encode({ _tag: "Write", operation })
-  }
 
   #propose(proof: Proof, store: Uint8Array | undefined): Effect.Effect<void, SqlFailure> {
     return Effect.flatMap(this.#access.propose({ _tag: "Write", work: this.#work(), proof }, store), (outcome) => {
@@ -216,7 +178,7 @@ class Attempt {
     Effect.andThen(turn, () =>
       this.#committed ?? this.#ifOpen(() => {
         this.isOver = true
-        return Effect.onExit(this.#commit(this.#storeCommand()), (exit) =>
+        return Effect.onExit(this.#commit(this.#store.command()), (exit) =>
           Effect.sync(() => {
             if (!Exit.hasInterrupts(exit)) this.#committed = exit
           }))

@@ -10,11 +10,8 @@ import * as Scope from "effect/Scope"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import { statSync } from "node:fs"
-import * as Reply from "../../../services/machine/Reply.ts"
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
 import { StorageError } from "../../../services/Storage.ts"
-import { unwrap } from "../../kv/rights/Scope.ts"
-import { codecs, decoded } from "../../kv/v2/Messages.ts"
 import type { Position } from "../engine/Journal.ts"
 import type { State, StoreReply } from "../engine/Writer.ts"
 import { migrationMsMax } from "../model/Limits.ts"
@@ -24,6 +21,7 @@ import { type FileError, Files } from "./Files.ts"
 import { type Host, type HostError, inProcess, inThread, type Timed, untilFailedSync } from "./Host.ts"
 import { Readers } from "./Readers.ts"
 import { Scheduler } from "./Scheduler.ts"
+import { applyPart } from "./StoreParts.ts"
 import { Watches } from "./Watches.ts"
 
 const beginning: Position = { index: 0, term: 0 }
@@ -31,18 +29,11 @@ const beginning: Position = { index: 0, term: 0 }
 /** The pause after an error of the disk, and the attempts between two lines of the log. */
 const [pauseMs, attemptsPerLine] = [1000, 60]
 
-/** Sends the store its part of a command. It counts as done only if its conditions hold. */
-const applyPart = (store: ApplyToStore | undefined, { command, ...at }: Committed): Effect.Effect<StoreReply> => {
-  const part = storeCommandOf(command)
-  if (store === undefined || part === undefined || decoded(codecs.command, unwrap(part).bytes)?._tag !== "Write") {
-    return Effect.succeed({ isDone: false, reply: Reply.unreadable })
-  }
-  return Effect.map(store({ ...at, command: part }), (reply) => {
-    const result = reply[0] === Reply.understood ? decoded(codecs.result, reply.subarray(1)) : undefined
-    const isDone = result?._tag === "Done" && (result.result._tag !== "Ran" || result.result.succeeded)
-    return { isDone, reply: isDone ? new Uint8Array() : reply }
-  })
-}
+const storeReplyTo = (store: ApplyToStore | undefined, { command, ...at }: Committed): Effect.Effect<StoreReply> =>
+  Effect.map(
+    applyPart(store, { ...at, command: storeCommandOf(command) ?? new Uint8Array() }),
+    (refusal) => ({ isDone: refusal === undefined, reply: refusal ?? new Uint8Array() })
+  )
 
 /** Each turn of a stalled node asks about the same commands, which may be large. */
 const migrations = new WeakMap<Committed, boolean>()
@@ -214,7 +205,7 @@ export class Replica {
         while (progress._tag === "Store") {
           byIndex ??= new Map(commands.map((one) => [one.index, one]))
           const reply = stored.get(progress.index) ??
-            (yield* applyPart(store, byIndex.get(progress.index) as Committed))
+            (yield* storeReplyTo(store, byIndex.get(progress.index) as Committed))
           stored.set(progress.index, reply)
           progress = yield* this.writer.call("resume", [reply])
         }
