@@ -176,11 +176,13 @@ export class Files {
         target = yield* Scope.provide(this.#incoming(header), scope)
         yield* target.write(beginning.subarray(headerBytes))
       })
-      yield* Stream.runForEach(content, (piece) => {
+      const take = (piece: Uint8Array): Effect.Effect<void> => {
         if (header !== undefined) return target?.write(piece) ?? Effect.void
         beginning = Buffer.concat([beginning, piece])
         return beginning.length < headerBytes ? Effect.void : begin
-      })
+      }
+      const isWanted = (): boolean => header === undefined || target !== undefined
+      yield* Stream.runForEachWhile(content, (piece) => Effect.map(take(piece), isWanted))
       if (target !== undefined) yield* target.finish
       return header ?? (yield* Effect.die(new Error("a database of the snapshot is empty")))
     }))
