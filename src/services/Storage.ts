@@ -167,8 +167,8 @@ export interface Recovered {
 export interface SnapshotReader {
   readonly snapshot: Snapshot
   /**
-   * The content that `saveSnapshot` received. All of it is verified before the first byte is
-   * returned. Fails with "Corrupt" if it is damaged.
+   * The content that `saveSnapshot` received. Each byte is verified before it is returned. Fails
+   * with "Corrupt" if it is damaged: before the first byte, unless the server has SQL databases.
    */
   readonly content: Stream.Stream<Uint8Array, StorageError>
   /**
@@ -300,6 +300,12 @@ export class Storage extends Context.Service<Storage, {
    * `undefined` without a snapshot.
    */
   readonly openSnapshot: Effect.Effect<SnapshotReader | undefined, StorageError, Scope.Scope>
+  /**
+   * Verifies the latest snapshot at a low pace, if `recover` has skipped parts of it. Describes the
+   * damage, until another snapshot replaces this one. Only a storage that skips parts needs this
+   * optional property.
+   */
+  readonly checkSnapshot?: Effect.Effect<string | undefined>
   /** Receives a snapshot that a leader has announced as `snapshot`. */
   readonly receiveSnapshot: (snapshot: Snapshot) => Effect.Effect<SnapshotWriter, StorageError, Scope.Scope>
   /** Discards a received snapshot that will not be installed. */

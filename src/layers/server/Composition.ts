@@ -31,6 +31,7 @@ import type { PeerInbox } from "../peer/connections/PeerInbox.ts"
 import * as RaftHttp from "../peer/RaftHttp.ts"
 import * as TransportHttp from "../peer/TransportHttp.ts"
 import * as TransportSocket from "../peer/TransportSocket.ts"
+import { Verifying } from "../storage/SnapshotBlocks.ts"
 import * as StorageFile from "../storage/StorageFile.ts"
 import * as AutomaticBackups from "./AutomaticBackups.ts"
 import { type Cluster, etcdUrl } from "./Cluster.ts"
@@ -41,6 +42,7 @@ import * as LeaderReport from "./LeaderReport.ts"
 import * as ServerLimits from "./LimitReport.ts"
 import { listener, listening, type Upgrades, withoutListening } from "./Listener.ts"
 import type { ProgramServers } from "./ProgramServers.ts"
+import * as QuickStart from "./QuickStart.ts"
 import type * as Security from "./Security.ts"
 import type { ServerError } from "./ServerError.ts"
 import type { Values } from "./ServerSettings.ts"
@@ -150,11 +152,13 @@ const longestCommand = ({ commandBytesMax, valueBytesMax }: Options): number =>
     : valueBytesMax + keyBytesMax + commandOverheadBytes
 
 /** Returns the node, which stores its log in the data directory. It needs a state machine. */
-export const node = (options: Options) => {
+export const node = (options: Options, verifying: Verifying) => {
   const { begins, id, urls } = options.cluster
   const { clusterId, directory, logSegmentBytes: segmentBytes } = options
   const { electionTimeoutMsMin: slowWriteMs = defaults.electionTimeoutMsMin } = options.settings
-  const storage = StorageFile.layer({ directory, clusterId, nodeId: id, segmentBytes, slowWriteMs })
+  const storage = StorageFile.layer({ directory, clusterId, nodeId: id, segmentBytes, slowWriteMs }).pipe(
+    Layer.provide(Layer.succeed(Verifying, verifying))
+  )
   const transport = transports[options.peerProtocol]({
     id,
     urls,
@@ -291,10 +295,16 @@ export const store = (
 export const layer = (
   options: StoreOptions
 ): Layer.Layer<RaftNode.RaftNode | PeerInbox, StorageError | RaftNode.SettingsError | ServerError | ServeError> =>
-  Layer.unwrap(Effect.map(SqlDatabases.open(options), ({ machines, migrating }) =>
-    migrating.pipe(
-      Layer.provide(served(options, () => LogLevel.layer)),
-      // Built first, so that the log is read before any request is accepted.
-      Layer.provideMerge(node(options)),
-      Layer.provide(store(options, machines))
-    )))
+  Layer.unwrap(
+    Effect.map(
+      SqlDatabases.open(options),
+      ({ machines, migrating }) =>
+        QuickStart.layer(options, (verifying) =>
+          migrating.pipe(
+            Layer.provide(served(options, () => LogLevel.layer)),
+            // Built first, so that the log is read before any request is accepted.
+            Layer.provideMerge(node(options, verifying)),
+            Layer.provide(store(options, machines))
+          ))
+    )
+  )

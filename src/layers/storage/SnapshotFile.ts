@@ -6,6 +6,7 @@
  *   one in use.
  * - `<index>-<term>.received`: complete and durable, sent by a leader, not installed yet.
  * - `<index>-<term>.<n>.partial`: still being written.
+ * - `<index>-<term>.checksums`: lets a server with databases skip parts (`SnapshotBlocks.ts`).
  *
  * Each file is written as `.partial`, synced and renamed, and then the directory is synced. Only
  * after that are older snapshots deleted. So a crash leaves either the old or the new snapshot as
@@ -34,25 +35,11 @@ import { Buffer } from "node:buffer"
 import * as Path from "node:path"
 import { type EntryId, origin } from "../../domain/Entry.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
-import {
-  type Identity,
-  type SnapshotReader,
-  type SnapshotWriter,
-  Storage,
-  StorageError
-} from "../../services/Storage.ts"
+import { type Identity, type SnapshotWriter, Storage, type StorageError } from "../../services/Storage.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
-import {
-  check,
-  describe,
-  failed,
-  fileStem,
-  type Found,
-  isOlder,
-  pieceBytes,
-  remove,
-  unsupported
-} from "./SnapshotRecovery.ts"
+import * as SnapshotBlocks from "./SnapshotBlocks.ts"
+import * as SnapshotReading from "./SnapshotReading.ts"
+import { failed, fileStem, type Found, isOlder, type Layout, remove } from "./SnapshotRecovery.ts"
 import type { WhileFull } from "./wal/DiskSpace.ts"
 import * as File from "./wal/File.ts"
 
@@ -69,10 +56,24 @@ interface PartialFile {
   unsyncedBytes: number
   /** False once the file was deleted or renamed. */
   isThere: boolean
+  /** Present if the storage verifies blocks. */
+  readonly checksums: SnapshotBlocks.Checksums | undefined
 }
+
+/** A complete snapshot file. */
+interface Complete {
+  readonly snapshot: Snapshot
+  readonly layout: Layout | undefined
+}
+
+const completed = ({ checksums }: PartialFile, snapshot: Snapshot, contentAt: number): Complete => ({
+  snapshot,
+  layout: checksums && { checksums, contentAt }
+})
 
 const grow = Effect.fnUntraced(function*(file: PartialFile, bytes: Uint8Array) {
   yield* File.write(file.fd, file.path, bytes, file.position)
+  file.checksums?.add(bytes)
   file.position += bytes.length
   file.unsyncedBytes += bytes.length
   if (file.unsyncedBytes < unsyncedBytesMax) return
@@ -80,13 +81,23 @@ const grow = Effect.fnUntraced(function*(file: PartialFile, bytes: Uint8Array) {
   file.unsyncedBytes = 0
 })
 
-const begin = (path: string): Effect.Effect<PartialFile, StorageError> =>
-  Effect.map(File.open(path, "wx"), (fd) => ({ path, fd, position: 0, unsyncedBytes: 0, isThere: true }))
+const begin = (state: State, last: EntryId): Effect.Effect<PartialFile, StorageError> =>
+  Effect.suspend(() => {
+    const path = snapshotPath(state, last, `${++state.partials}.partial`)
+    const checksums = state.isInBlocks === true ? new SnapshotBlocks.Checksums() : undefined
+    return Effect.map(
+      File.open(path, "wx"),
+      (fd) => ({ path, fd, position: 0, unsyncedBytes: 0, isThere: true, checksums })
+    )
+  })
 
 const end = (file: PartialFile): Effect.Effect<void> =>
   Effect.andThen(File.close(file.fd), Effect.suspend(() => file.isThere ? remove(file.path) : Effect.void))
 
-/** Writes head, content and trailer. The content is collected into writes of equal size. */
+/**
+ * Writes head, content and trailer, and returns the offset of the content. The content is collected
+ * into writes of equal size.
+ */
 const writeAll = Effect.fnUntraced(function*(
   file: PartialFile,
   head: SnapshotFormat.Head,
@@ -118,6 +129,7 @@ const writeAll = Effect.fnUntraced(function*(
   yield* flush
   yield* grow(file, encoder.trailer())
   yield* File.sync(file.fd, file.path)
+  return encoder.head.length
 })
 
 /** The snapshots of a directory, after recovery. */
@@ -130,6 +142,8 @@ export interface Snapshots {
    */
   readonly prepare: Storage["Service"]["saveSnapshot"]
   readonly open: Storage["Service"]["openSnapshot"]
+  /** See `Storage.checkSnapshot`. */
+  readonly check: Effect.Effect<string | undefined>
   readonly receive: Storage["Service"]["receiveSnapshot"]
   readonly discard: Storage["Service"]["discardSnapshot"]
   /** Makes the received snapshot that ends at `last` the latest one, unless a later one exists. */
@@ -146,19 +160,19 @@ interface State {
    * follow in the log depend on the snapshot.
    */
   readonly whileFull?: WhileFull
+  /** True if the storage verifies blocks as they are read. */
+  readonly isInBlocks?: boolean
   /** Held while files are renamed. */
   readonly naming: Semaphore.Semaphore
-  latest: Snapshot | undefined
+  latest: Complete | undefined
   /** The names of the snapshot files on disk. */
   names: ReadonlyArray<string>
-  readonly received: Map<string, Snapshot>
+  readonly received: Map<string, Complete>
   partials: number
 }
 
 const snapshotPath = ({ directory }: State, last: EntryId, kind: string): string =>
   Path.join(directory, `${fileStem(last)}.${kind}`)
-
-const partialPath = (state: State, last: EntryId): string => snapshotPath(state, last, `${++state.partials}.partial`)
 
 /**
  * Renames the file at `from` to a `.snapshot` and deletes older ones, unless a later snapshot
@@ -167,10 +181,11 @@ const partialPath = (state: State, last: EntryId): string => snapshotPath(state,
 const publish = Effect.fnUntraced(function*(
   state: State,
   from: string,
-  snapshot: Snapshot,
+  complete: Complete,
   whileFull: WhileFull = (attempt) => attempt
 ) {
-  const { directory, latest, scope } = state
+  const { directory, scope } = state
+  const [{ layout, snapshot }, latest] = [complete, state.latest?.snapshot]
   if (latest !== undefined && latest.last.index > snapshot.last.index) {
     yield* remove(from)
     return latest
@@ -178,92 +193,44 @@ const publish = Effect.fnUntraced(function*(
   const path = snapshotPath(state, snapshot.last, "snapshot")
   yield* whileFull(File.rename(from, path))
   yield* File.syncDirectory(directory)
-  state.latest = snapshot
+  if (layout !== undefined) yield* SnapshotBlocks.store(path, layout.checksums)
+  state.latest = complete
   const old = state.names.filter((name) => isOlder(name, snapshot.last))
   state.names = [...new Set([...state.names.filter((name) => !old.includes(name)), Path.basename(path)])]
-  yield* Effect.forkIn(Effect.forEach(old, (name) => remove(Path.join(directory, name))), scope)
+  const removeOld = (older: string): Effect.Effect<void> =>
+    layout === undefined
+      ? remove(older)
+      : Effect.andThen(remove(older), Effect.ignore(File.unlink(SnapshotBlocks.pathOf(older))))
+  yield* Effect.forkIn(Effect.forEach(old, (name) => removeOld(Path.join(directory, name))), scope)
   return snapshot
 })
 
 /** Renames the synced file at `from` to a `.received`, for `install`. */
-const keepReceived = Effect.fnUntraced(function*(state: State, from: string, snapshot: Snapshot) {
+const keepReceived = Effect.fnUntraced(function*(state: State, from: string, complete: Complete) {
+  const { snapshot } = complete
   yield* File.rename(from, snapshotPath(state, snapshot.last, "received"))
   yield* File.syncDirectory(state.directory)
-  state.received.set(fileStem(snapshot.last), snapshot)
+  state.received.set(fileStem(snapshot.last), complete)
   return snapshot
 })
 
 /** Writes a snapshot of this server's own state and renames its file with `name`. */
 const saveBy = (state: State, name: typeof publish): Snapshots["save"] => (of, content) =>
   Effect.acquireUseRelease(
-    Effect.suspend(() => begin(partialPath(state, of.last))),
+    begin(state, of.last),
     Effect.fnUntraced(function*(file) {
       const { clusterId, nodeId } = state.identity
       const described = SnapshotFormat.described(of)
-      yield* writeAll(file, { clusterId, takenBy: nodeId, ...described }, content)
+      const contentAt = yield* writeAll(file, { clusterId, takenBy: nodeId, ...described }, content)
       const snapshot: Snapshot = { ...described, sizeBytes: file.position }
       const named = Effect.suspend(() => {
         file.isThere = false
-        return name(state, file.path, snapshot)
+        return name(state, file.path, completed(file, snapshot, contentAt))
       })
       return yield* Effect.uninterruptible(state.naming.withPermit(named))
     }),
     end
   )
-
-const corrupt = (path: string, damage: { readonly at: number; readonly problem: string }): StorageError =>
-  new StorageError({
-    reason: "Corrupt",
-    path,
-    message: `${describe(path, damage)}. Restart this server: it will use an older snapshot, or get one from the leader`
-  })
-
-/** A file that is open for reading. */
-interface Opened {
-  readonly path: string
-  readonly fd: number
-  /** False once the file is closed, when the descriptor may belong to another file. */
-  isOpen: boolean
-}
-
-const opened = (path: string): Effect.Effect<Opened, StorageError, Scope.Scope> =>
-  Effect.acquireRelease(
-    Effect.map(File.open(path, "r"), (fd): Opened => ({ path, fd, isOpen: true })),
-    (file) =>
-      Effect.suspend(() => {
-        file.isOpen = false
-        return File.close(file.fd)
-      })
-  )
-
-const makeReader = (file: Opened, snapshot: Snapshot): SnapshotReader => {
-  const { fd, path } = file
-  const { sizeBytes } = snapshot
-
-  const read = Effect.fnUntraced(function*(offset: number, length: number) {
-    if (!file.isOpen) return yield* failed(path, `${path} was closed`)
-    const wanted = Math.max(0, Math.min(length, sizeBytes - offset))
-    const bytes = yield* File.readInto(fd, path, Buffer.allocUnsafeSlow(wanted), offset)
-    if (bytes.length === wanted) return bytes
-    return yield* corrupt(path, {
-      at: offset + bytes.length,
-      problem: `the file ends here, but had ${sizeBytes} bytes`
-    })
-  })
-
-  const content = Stream.unwrap(Effect.gen(function*() {
-    const checked = yield* check(read, sizeBytes)
-    if (checked._tag === "Unsupported") return yield* unsupported(path, checked.version)
-    if (checked._tag === "Damaged") return yield* corrupt(path, checked)
-    const end = checked.contentAt + checked.contentBytes
-    return Stream.unfold(checked.contentAt, (at) =>
-      at < end
-        ? Effect.map(read(at, Math.min(pieceBytes, end - at)), (bytes) => [bytes, at + bytes.length] as const)
-        : Effect.undefined)
-  }))
-
-  return { snapshot, content, read }
-}
 
 /**
  * Opens the latest snapshot until the scope closes. A later snapshot only unlinks the file, so
@@ -274,12 +241,26 @@ const openLatest = (state: State): Snapshots["open"] =>
     const { latest } = state
     return latest === undefined
       ? Effect.undefined
-      : Effect.map(opened(snapshotPath(state, latest.last, "snapshot")), (file) => makeReader(file, latest))
+      : SnapshotReading.open(snapshotPath(state, latest.snapshot.last, "snapshot"), latest.snapshot, latest.layout)
   }))
+
+/** Checks the snapshot that the start has found, for as long as it is the latest one. */
+const checkFound = (state: State): Snapshots["check"] => {
+  const found = state.latest
+  if (found?.layout?.isUnchecked !== true) return Effect.undefined
+  const { layout: { checksums }, snapshot } = found
+  const isLatest = (): boolean => state.latest === found
+  const path = snapshotPath(state, snapshot.last, "snapshot")
+  let known: { readonly damage: string | undefined } | undefined
+  return Effect.gen(function*() {
+    known ??= { damage: yield* SnapshotReading.findDamage(path, checksums, isLatest) }
+    return isLatest() ? known.damage : undefined
+  })
+}
 
 const receive = (state: State): Snapshots["receive"] =>
   Effect.fnUntraced(function*(snapshot) {
-    const file = yield* Effect.acquireRelease(Effect.suspend(() => begin(partialPath(state, snapshot.last))), end)
+    const file = yield* Effect.acquireRelease(begin(state, snapshot.last), end)
     const checker = SnapshotFormat.checker(snapshot.sizeBytes)
     let isFinished = false
     const finished = failed(file.path, "the snapshot is finished: nothing more can be written to it")
@@ -295,15 +276,16 @@ const receive = (state: State): Snapshots["receive"] =>
     const finish = Effect.gen(function*() {
       if (isFinished) return yield* finished
       isFinished = true
-      const problem = SnapshotFormat.mismatch(checker.end(), snapshot, state.identity.clusterId)
-      if (problem !== undefined) {
+      const checked = checker.end()
+      const problem = SnapshotFormat.mismatch(checked, snapshot, state.identity.clusterId)
+      if (problem !== undefined || checked._tag !== "Whole") {
         file.isThere = false
         yield* remove(file.path)
         return problem
       }
       yield* File.sync(file.fd, file.path)
       file.isThere = false
-      yield* keepReceived(state, file.path, snapshot)
+      yield* keepReceived(state, file.path, completed(file, snapshot, checked.contentAt))
       return undefined
     })
 
@@ -312,11 +294,11 @@ const receive = (state: State): Snapshots["receive"] =>
 
 const install = (state: State): Snapshots["install"] => (last) =>
   Effect.uninterruptible(state.naming.withPermit(Effect.suspend(() => {
-    const snapshot = state.received.get(fileStem(last))
+    const complete = state.received.get(fileStem(last))
     const path = snapshotPath(state, last, "received")
-    if (snapshot === undefined) return Effect.fail(failed(path, `no snapshot ${fileStem(last)} was received`))
+    if (complete === undefined) return Effect.fail(failed(path, `no snapshot ${fileStem(last)} was received`))
     state.received.delete(fileStem(last))
-    return publish(state, path, snapshot, state.whileFull)
+    return publish(state, path, complete, state.whileFull)
   })))
 
 const discard = (state: State): Snapshots["discard"] => (last) =>
@@ -358,18 +340,20 @@ export const copyContent = Effect.fnUntraced(function*(
  * Manages the snapshots that recovery found. `latest` is the one in use; older ones are deleted.
  */
 export const make = (
-  options: Pick<State, "directory" | "identity" | "scope" | "whileFull">,
+  options: Pick<State, "directory" | "identity" | "isInBlocks" | "scope" | "whileFull">,
   found: Found,
   latest: Snapshot | undefined
 ): Snapshots => {
   const names = found.names.filter((name) => !isOlder(name, latest?.last ?? origin))
   const naming = Semaphore.makeUnsafe(1)
-  const state: State = { ...options, naming, latest, names, received: new Map(), partials: 0 }
+  const complete = latest && { snapshot: latest, layout: found.layout }
+  const state: State = { ...options, naming, latest: complete, names, received: new Map(), partials: 0 }
   return {
-    latest: () => state.latest,
+    latest: () => state.latest?.snapshot,
     save: saveBy(state, publish),
     prepare: saveBy(state, keepReceived),
     open: openLatest(state),
+    check: checkFound(state),
     receive: receive(state),
     discard: discard(state),
     install: install(state)

@@ -9,6 +9,7 @@ import { type EntryId, origin } from "../../domain/Entry.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import { type Identity, StorageError } from "../../services/Storage.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
+import * as SnapshotBlocks from "./SnapshotBlocks.ts"
 import * as File from "./wal/File.ts"
 import type { Log } from "./wal/Recovery.ts"
 
@@ -26,7 +27,7 @@ const parseIndex = (name: string): number | undefined => {
 /** Returns true if `name` is a snapshot file that ends before `last`. */
 export const isOlder = (name: string, last: EntryId): boolean => (parseIndex(name) ?? Infinity) < last.index
 
-const isLeftover = (name: string): boolean => /^\d{15}-\d+\.(?:received|\d+\.partial)$/.test(name)
+const isLeftover = (name: string): boolean => /^\d{15}-\d+\.(?:received|\d+\.partial|checksums)$/.test(name)
 
 export const failed = (path: string, message: string): StorageError =>
   new StorageError({ reason: "Failed", path, message })
@@ -39,31 +40,83 @@ export const remove = (path: string): Effect.Effect<void> =>
       { path }
     ))
 
-/** Reads a whole snapshot file and verifies it. */
+/** Reads a whole snapshot file and verifies it. Adds its bytes to `checksums`. */
 export const check = Effect.fnUntraced(function*(
-  read: (offset: number, length: number) => Effect.Effect<Uint8Array, StorageError>,
-  sizeBytes: number
+  read: SnapshotBlocks.Read,
+  sizeBytes: number,
+  checksums?: SnapshotBlocks.Checksums
 ) {
   const checker = SnapshotFormat.checker(sizeBytes)
-  for (let at = 0; at < sizeBytes; at += pieceBytes) checker.add(yield* read(at, Math.min(pieceBytes, sizeBytes - at)))
+  for (let at = 0; at < sizeBytes; at += pieceBytes) {
+    const bytes = yield* read(at, Math.min(pieceBytes, sizeBytes - at))
+    checker.add(bytes)
+    checksums?.add(bytes)
+  }
   return checker.end()
+})
+
+/** What a server needs to verify the blocks of a snapshot as it reads them. */
+export interface Layout {
+  readonly checksums: SnapshotBlocks.Checksums
+  /** The offset of the content. */
+  readonly contentAt: number
+  /** True if only the first and the last block have been verified. */
+  readonly isUnchecked?: boolean
+}
+
+/**
+ * Verifies the first and the last block against the stored checksums. The last one holds the CRC of
+ * the whole file, so the checksums of another file don't pass. Returns `undefined` in any doubt.
+ */
+const checkEnds = Effect.fnUntraced(function*(path: string, read: SnapshotBlocks.Read, sizeBytes: number) {
+  const checksums = yield* SnapshotBlocks.load(path, sizeBytes)
+  if (checksums === undefined) return undefined
+  const blocks = new SnapshotBlocks.Blocks(path, read, checksums)
+  // The CRC may begin in the block before the last one.
+  const crcBlock = Math.floor(Math.max(0, sizeBytes - SnapshotFormat.trailerBytes) / SnapshotBlocks.blockBytes)
+  for (let block = crcBlock; block < blocks.count; block++) if (!(yield* blocks.intact(block))) return undefined
+  const first = yield* blocks.intact(0)
+  const opening = first && SnapshotFormat.decodeHead(Buffer.from(first))
+  if (opening?._tag !== "Head") return undefined
+  const { bytes: contentAt, head } = opening
+  const snapshot: Snapshot = { ...SnapshotFormat.described(head), sizeBytes }
+  const layout: Layout = { checksums, contentAt, isUnchecked: true }
+  return { _tag: "Whole", head, snapshot, layout } as const
+})
+
+/** Options for a storage that verifies blocks. */
+export interface InBlocks {
+  /** Returns true if a start may use this snapshot without verifying all of it. */
+  readonly maySkip: (snapshot: Snapshot) => boolean
+}
+
+const checkFile = Effect.fnUntraced(function*(fd: number, path: string, inBlocks: InBlocks | undefined) {
+  const piece = Buffer.allocUnsafeSlow(Math.max(pieceBytes, SnapshotBlocks.blockBytes))
+  const read: SnapshotBlocks.Read = (offset, length) => File.readInto(fd, path, piece.subarray(0, length), offset)
+  const sizeBytes = yield* File.fileSize(fd, path)
+  const ends = inBlocks && (yield* checkEnds(path, read, sizeBytes))
+  if (ends !== undefined && inBlocks?.maySkip(ends.snapshot) === true) return ends
+  const checksums = inBlocks && new SnapshotBlocks.Checksums()
+  const checked = yield* check(read, sizeBytes, checksums)
+  if (checked._tag !== "Whole") return checked
+  const layout: Layout | undefined = checksums && { checksums, contentAt: checked.contentAt }
+  return { ...checked, layout }
 })
 
 const withFile = <A, E>(path: string, use: (fd: number) => Effect.Effect<A, E>): Effect.Effect<A, E | StorageError> =>
   Effect.acquireUseRelease(File.open(path, "r"), use, File.close)
 
-export const describe = (path: string, { at, problem }: { readonly at: number; readonly problem: string }): string =>
-  `${path} is damaged at byte ${at}: ${problem}`
-
 /** The snapshots in a directory. Examining them changes nothing on disk. */
 export interface Found {
   /** The latest snapshot that is intact. */
   readonly latest: Snapshot | undefined
+  /** The layout of `latest`, for a storage that verifies blocks. */
+  readonly layout?: Layout | undefined
   /** Why each snapshot later than `latest` can't be used. */
   readonly problems: ReadonlyArray<string>
   /** The names of all snapshot files. */
   readonly names: ReadonlyArray<string>
-  /** Partial and received files that a crash left. */
+  /** Partial and received files that a crash left, and the checksums of other snapshots. */
   readonly leftovers: ReadonlyArray<string>
 }
 
@@ -85,38 +138,35 @@ export const unsupported = (path: string, version: number): StorageError =>
   })
 
 /** Returns the snapshot at `path`, or a description of the problem if it can't be used. */
-const examineOne = Effect.fnUntraced(function*(path: string, identity: Identity) {
-  const piece = Buffer.allocUnsafeSlow(pieceBytes)
-  const checked = yield* withFile(
-    path,
-    (fd) =>
-      Effect.flatMap(
-        File.fileSize(fd, path),
-        (size) => check((offset, length) => File.readInto(fd, path, piece.subarray(0, length), offset), size)
-      )
-  )
+const examineOne = Effect.fnUntraced(function*(path: string, identity: Identity, inBlocks: InBlocks | undefined) {
+  const checked = yield* withFile(path, (fd) => checkFile(fd, path, inBlocks))
   if (checked._tag === "Unsupported") return yield* unsupported(path, checked.version)
-  if (checked._tag === "Damaged") return describe(path, checked)
-  const { head, snapshot } = checked
+  if (checked._tag === "Damaged") return SnapshotBlocks.describe(path, checked)
+  const { head, layout, snapshot } = checked
   if (head.clusterId !== identity.clusterId) return yield* foreign(path, head.clusterId, identity)
   return `${fileStem(snapshot.last)}.snapshot` === Path.basename(path)
-    ? snapshot
-    : describe(path, { at: 0, problem: `it ends at index ${snapshot.last.index}, which does not match its name` })
+    ? { snapshot, layout }
+    : SnapshotBlocks.describe(path, {
+      at: 0,
+      problem: `it ends at index ${snapshot.last.index}, which does not match its name`
+    })
 })
 
 /**
  * Finds the latest intact snapshot. Fails if a snapshot belongs to another cluster or has an
  * unknown format version.
  */
-export const examine = Effect.fnUntraced(function*(directory: string, identity: Identity) {
+export const examine = Effect.fnUntraced(function*(directory: string, identity: Identity, inBlocks?: InBlocks) {
   const all = yield* File.list(directory)
   const names = all.filter((name) => parseIndex(name) !== undefined)
   const problems: Array<string> = []
-  let latest: Snapshot | undefined
+  // A start deletes older snapshots, so the latest one must be known to be intact.
+  const careful = inBlocks !== undefined && names.length > 1 ? { maySkip: () => false } : inBlocks
+  let latest: { readonly snapshot: Snapshot; readonly layout: Layout | undefined } | undefined
   for (const name of names.toReversed()) {
     const path = Path.join(directory, name)
     const found = yield* Effect.catchIf(
-      examineOne(path, identity),
+      examineOne(path, identity, careful),
       (error) => error.reason === "Failed",
       (error) => Effect.succeed(error.message)
     )
@@ -126,7 +176,9 @@ export const examine = Effect.fnUntraced(function*(directory: string, identity: 
     }
     problems.push(found)
   }
-  return { latest, problems, names, leftovers: all.filter(isLeftover) } satisfies Found
+  const kept = latest && SnapshotBlocks.pathOf(`${fileStem(latest.snapshot.last)}.snapshot`)
+  const leftovers = all.filter((name) => isLeftover(name) && name !== kept)
+  return { latest: latest?.snapshot, layout: latest?.layout, problems, names, leftovers } satisfies Found
 })
 
 /** The relation between the log and the snapshots of a directory. */
@@ -157,8 +209,14 @@ export const decide = (directory: string, found: Found, { entries, prev }: Log):
   return { snapshot: undefined, isReset: false, damage }
 }
 
-/** Deletes the files that are no longer needed beside `snapshot`, the one in use. */
+/**
+ * Deletes the files that are no longer needed beside `snapshot`, the one in use. Stores its
+ * checksums if this start has computed them.
+ */
 export const clean = Effect.fnUntraced(function*(directory: string, found: Found, snapshot: Snapshot | undefined) {
   const old = found.names.filter((name) => isOlder(name, snapshot?.last ?? origin))
   for (const name of [...found.leftovers, ...old]) yield* remove(Path.join(directory, name))
+  const { layout } = found
+  if (snapshot === undefined || layout === undefined || layout.isUnchecked === true) return
+  yield* SnapshotBlocks.store(Path.join(directory, `${fileStem(snapshot.last)}.snapshot`), layout.checksums)
 })

@@ -12,6 +12,7 @@
  * - `MachineFile.ts`: the schemas of the state machines that wrote the log
  * - `SnapshotFile.ts`, `SnapshotRecovery.ts`: the snapshot files, what a crash can leave of them,
  *   and which one a server then uses
+ * - `SnapshotReading.ts`, `SnapshotBlocks.ts`: reading a snapshot, or only parts of it
  *
  * The reasons for this design are in `docs/decisions/0002-write-ahead-log.md`, `0005-snapshots.md`
  * and `0007-lost-disks.md`.
@@ -31,9 +32,11 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import { none } from "../../domain/Snapshot.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import { type Identity, type Recovered, Storage, StorageError } from "../../services/Storage.ts"
+import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import * as DisksFile from "./DisksFile.ts"
 import * as DisposableFolders from "./DisposableFolders.ts"
 import * as MachineFile from "./MachineFile.ts"
+import { Verifying } from "./SnapshotBlocks.ts"
 import * as SnapshotFile from "./SnapshotFile.ts"
 import * as SnapshotRecovery from "./SnapshotRecovery.ts"
 import * as File from "./wal/File.ts"
@@ -176,7 +179,14 @@ interface Directory {
   readonly segmentBytes: number
   readonly scope: Scope.Scope
   readonly watch: WriteWatch
+  readonly verifying: Verifying
 }
+
+/** A snapshot that would replace the log must be known to be intact. */
+const inBlocks = (verifying: Verifying, { entries, prev }: Recovery.Log): SnapshotRecovery.InBlocks | undefined =>
+  verifying === "Whole"
+    ? undefined
+    : { maySkip: ({ last }) => verifying === "Blocks" && SnapshotFormat.logContains(last, prev, entries) }
 
 /** Checks all files before changing anything, then cleans up after a crash. */
 const recover = Effect.fnUntraced(function*(
@@ -184,12 +194,13 @@ const recover = Effect.fnUntraced(function*(
   { blanks, stored }: { readonly blanks: ReadonlyArray<string>; readonly stored: ReadonlyArray<Recovery.Stored> },
   initial: Configuration
 ) {
-  const { directory, identity } = options
+  const { directory, identity, verifying } = options
   const found = yield* Recovery.read(stored)
-  const files = yield* SnapshotRecovery.examine(directory, identity)
+  const files = yield* SnapshotRecovery.examine(directory, identity, inBlocks(verifying, found.log))
   const { damage, isReset, snapshot } = SnapshotRecovery.decide(directory, files, found.log)
   const writer = Writer.make(options, yield* Recovery.settle(found))
-  const snapshots = SnapshotFile.make({ ...options, whileFull: writer.whileFull }, files, snapshot)
+  const isInBlocks = verifying !== "Whole"
+  const snapshots = SnapshotFile.make({ ...options, isInBlocks, whileFull: writer.whileFull }, files, snapshot)
   const opened: Opened = { writer, snapshots }
   yield* Effect.onError(
     Effect.gen(function*() {
@@ -332,7 +343,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const problem = File.permissionProblem() ?? Segment.identityProblem(wanted)
   if (problem !== undefined) return yield* failed(directory, problem)
   const { identity, knownDisks, ...files } = yield* openDirectory(directory, wanted, segmentBytes)
-  const scope = yield* Effect.scope
+  const [scope, verifying] = [yield* Effect.scope, yield* Verifying]
   const watch = new WriteWatch(directory, options.slowWriteMs ?? slowWriteMsDefault)
   const writing = Semaphore.makeUnsafe(1)
   const deleting = Semaphore.makeUnsafe(1)
@@ -343,7 +354,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
     if (opened !== undefined) {
       return yield* failed(directory, `${directory} was already recovered: call recover only once`)
     }
-    const outcome = yield* recover({ directory, identity, segmentBytes, scope, watch }, files, initial)
+    const outcome = yield* recover({ directory, identity, segmentBytes, scope, watch, verifying }, files, initial)
     yield* Scope.addFinalizer(scope, deleting.withPermit(writing.withPermit(outcome.opened.writer.close)))
     opened = outcome.opened
     opened.writer.begin()
@@ -381,6 +392,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
     saveSnapshot: (of, content) => whenRecovered(({ snapshots }) => snapshots.save(of, content)),
     prepareSnapshot: (of, content) => whenRecovered(({ snapshots }) => snapshots.prepare(of, content)),
     openSnapshot: whenRecovered(({ snapshots }) => snapshots.open),
+    ...(verifying === "Blocks" && { checkSnapshot: Effect.suspend(() => opened?.snapshots.check ?? Effect.undefined) }),
     receiveSnapshot: (snapshot) => whenRecovered(({ snapshots }) => snapshots.receive(snapshot)),
     discardSnapshot: (last) => whenRecovered(({ snapshots }) => snapshots.discard(last)),
     compact: (start) =>

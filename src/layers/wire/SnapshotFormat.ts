@@ -145,7 +145,7 @@ type Opening =
 const damaged = (at: number, problem: string) => ({ _tag: "Damaged", at, problem }) as const
 
 /** Decodes the head at the beginning of `bytes`. Returns `undefined` if more bytes are needed. */
-const decodeHead = (bytes: Buffer): Opening | undefined => {
+export const decodeHead = (bytes: Buffer): Opening | undefined => {
   if (bytes.length < fixedBytes) return undefined
   if (bytes.toString("latin1", 0, 8) !== magic) return damaged(0, "it does not begin like a snapshot")
   const end = fixedBytes + bytes.readUInt32BE(16)

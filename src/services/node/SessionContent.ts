@@ -27,6 +27,7 @@ import * as Pull from "effect/Pull"
 import * as Stream from "effect/Stream"
 import type { Raised } from "../../domain/Levels.ts"
 import type { Captured, Saved, SavedSession } from "../../domain/Session.ts"
+import * as ContentEnd from "../ContentEnd.ts"
 
 const format = 1
 const initialFormat = 2
@@ -284,7 +285,8 @@ export const read = <E, E2>(
     }
     const { saved } = reader
     if (reader.isInitial) return { ...saved, isInitial: true }
-    yield* restore(Stream.concat(Stream.fromIterable(early), Stream.fromPull(Effect.succeed(pull))), saved.level)
+    const rest = Stream.concat(Stream.fromIterable(early), Stream.fromPull(Effect.succeed(pull)))
+    yield* restore(ContentEnd.attach(rest, ContentEnd.of(content)), saved.level)
     return saved
   }))
 

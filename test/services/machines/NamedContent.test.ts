@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
+import * as ContentEnd from "../../../src/services/ContentEnd.ts"
 import * as NamedContent from "../../../src/services/machines/NamedContent.ts"
 
 const machines: ReadonlyArray<NamedContent.Head> = [
@@ -77,5 +78,46 @@ describe("the snapshot of several state machines", () => {
     Effect.gen(function*() {
       assert.deepStrictEqual(yield* readAll(inPieces(store, 7)), [["machines", "[]"], ["store", store.toString()]])
       assert.deepStrictEqual(yield* readAll(Stream.empty), [["machines", "[]"], ["store", ""]])
+    }))
+})
+
+describe("a snapshot in which a reader can jump", () => {
+  const parts = ["store", "first", "second", "third"].map((text) => Buffer.alloc(60_000, text))
+
+  /** Reads one machine to its end, and `take` pieces of the other parts. */
+  const readOne = Effect.fnUntraced(function*(prefix: string, wanted: number, take: number) {
+    const heads = [1, 2, 3].map((index) => ({ name: `${prefix}${index}`, level: 0, index }))
+    const bytes = yield* joined(NamedContent.write(heads, parts.map((part) => inPieces(part, 1000))))
+    let readBytes = 0
+    const last = (count: number) =>
+      Stream.tap(
+        Stream.rechunk(inPieces(bytes.subarray(-count), 700), 1),
+        ({ length }) => Effect.sync(() => void (readBytes += length))
+      )
+    const receive = (index: number, part: Stream.Stream<Uint8Array>) =>
+      Effect.map(joined(index === wanted ? part : Stream.take(part, take)), (found) => {
+        assert.isTrue(parts[index]?.subarray(0, index === wanted ? Infinity : 1000 * take).equals(found))
+      })
+    yield* NamedContent.read(ContentEnd.attach(last(bytes.length), last), {
+      begin: () => {},
+      store: (part) => receive(0, part),
+      machine: ({ index }, part) => receive(index, part)
+    })
+    return { bytes, readBytes }
+  })
+
+  it.effect.each([0, 1, 2, 3])(
+    "is read only as far as the receivers read, if one reads part %i",
+    (wanted) =>
+      Effect.gen(function*() {
+        for (const take of [0, 1]) assert.isBelow((yield* readOne("sql.db", wanted, take)).readBytes, 70_000)
+      })
+  )
+
+  it.effect("has no sizes without a database, and is then read in order", () =>
+    Effect.gen(function*() {
+      const { bytes, readBytes } = yield* readOne("machine", 3, 1)
+      assert.strictEqual(bytes.readUInt32BE(bytes.length - 4), 0)
+      assert.isAtLeast(readBytes, bytes.length)
     }))
 })

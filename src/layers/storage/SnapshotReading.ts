@@ -1,0 +1,89 @@
+/** Reads a snapshot file of this server, and verifies its bytes before it returns them. */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import { Buffer } from "node:buffer"
+import type { Snapshot } from "../../domain/Snapshot.ts"
+import * as ContentEnd from "../../services/ContentEnd.ts"
+import type { SnapshotReader, StorageError } from "../../services/Storage.ts"
+import { blockBytes, Blocks, type Checksums, corrupt, damageIn, describe, type Read } from "./SnapshotBlocks.ts"
+import { check, failed, type Layout, pieceBytes, unsupported } from "./SnapshotRecovery.ts"
+import * as File from "./wal/File.ts"
+
+/** A file that is open for reading. */
+interface Opened {
+  readonly path: string
+  readonly fd: number
+  /** False once the file is closed, when the descriptor may belong to another file. */
+  isOpen: boolean
+}
+
+const opened = (path: string): Effect.Effect<Opened, StorageError, Scope.Scope> =>
+  Effect.acquireRelease(
+    Effect.map(File.open(path, "r"), (fd): Opened => ({ path, fd, isOpen: true })),
+    (file) =>
+      Effect.suspend(() => {
+        file.isOpen = false
+        return File.close(file.fd)
+      })
+  )
+
+const reading = (file: Opened, sizeBytes: number): Read =>
+  Effect.fnUntraced(function*(offset, length) {
+    const { fd, path } = file
+    if (!file.isOpen) return yield* failed(path, `${path} was closed`)
+    const wanted = Math.max(0, Math.min(length, sizeBytes - offset))
+    const bytes = yield* File.readInto(fd, path, Buffer.allocUnsafeSlow(wanted), offset)
+    if (bytes.length === wanted) return bytes
+    return yield* corrupt(path, {
+      at: offset + bytes.length,
+      problem: `the file ends here, but had ${sizeBytes} bytes`
+    })
+  })
+
+const afterCheck = (path: string, read: Read, sizeBytes: number): SnapshotReader["content"] =>
+  Stream.unwrap(Effect.gen(function*() {
+    const checked = yield* check(read, sizeBytes)
+    if (checked._tag === "Unsupported") return yield* unsupported(path, checked.version)
+    if (checked._tag === "Damaged") return yield* corrupt(path, checked)
+    const end = checked.contentAt + checked.contentBytes
+    return Stream.unfold(checked.contentAt, (at) =>
+      at < end
+        ? Effect.map(read(at, Math.min(pieceBytes, end - at)), (bytes) => [bytes, at + bytes.length] as const)
+        : Effect.undefined)
+  }))
+
+const inBlocks = (path: string, read: Read, { checksums, contentAt }: Layout): SnapshotReader["content"] => {
+  const blocks = new Blocks(path, read, checksums)
+  return ContentEnd.attach(blocks.content(contentAt, Infinity), (bytes) => blocks.content(contentAt, bytes))
+}
+
+/** Opens a snapshot. Without `layout`, its content begins with a check of the whole file. */
+export const open = (
+  path: string,
+  snapshot: Snapshot,
+  layout: Layout | undefined
+): Effect.Effect<SnapshotReader, StorageError, Scope.Scope> =>
+  Effect.map(opened(path), (file) => {
+    const read = reading(file, snapshot.sizeBytes)
+    const content = layout === undefined ? afterCheck(path, read, snapshot.sizeBytes) : inBlocks(path, read, layout)
+    return { snapshot, content, read }
+  })
+
+/** The pace of `findDamage`, which leaves the disk and the event loop to the server's work. */
+const checkedBytesPerSecond = 32 << 20
+
+/** Verifies all blocks slowly, while `isWanted` returns true. Describes the first damage. */
+export const findDamage = (
+  path: string,
+  checksums: Checksums,
+  isWanted: () => boolean
+): Effect.Effect<string | undefined> =>
+  Effect.gen(function*() {
+    const blocks = new Blocks(path, reading(yield* opened(path), checksums.sizeBytes), checksums)
+    for (let block = 0; block < blocks.count && isWanted(); block++) {
+      if (!(yield* blocks.intact(block))) return describe(path, damageIn(block))
+      yield* Effect.sleep(1000 * blockBytes / checkedBytesPerSecond)
+    }
+    return undefined
+  }).pipe(Effect.scoped, Effect.catch(({ message }) => Effect.succeed(message)))

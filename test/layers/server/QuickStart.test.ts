@@ -1,0 +1,77 @@
+/**
+ * Restarts of a server whose snapshot is damaged among the pages of a database.
+ *
+ * @module-tag slow
+ */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as References from "effect/References"
+import * as Schedule from "effect/Schedule"
+import * as Stream from "effect/Stream"
+import * as Fs from "node:fs"
+import { join } from "node:path"
+import * as Server from "../../../src/layers/server/Server.ts"
+import * as Database from "../../../src/layers/sql/Database.ts"
+import { RaftClient } from "../../../src/services/RaftClient.ts"
+import { RaftNode } from "../../../src/services/RaftNode.ts"
+import { freePorts } from "../../processes/LocalCluster.ts"
+import { temporaryDirectory } from "../storageDirectory.ts"
+
+const silently = Effect.provideService(References.MinimumLogLevel, "None")
+
+const names = ["bank", "shop"]
+
+const inEach = <A, E>(use: (database: Database.Database) => Effect.Effect<A, E>) =>
+  Effect.flatMap(RaftClient, (client) => Effect.forEach(names, (name) => use(Database.make(client, name))))
+
+/** Returns a stopped server with two databases of 2 MB. Its snapshot is damaged in the first. */
+const damaged = Effect.gen(function*() {
+  const [port, directory] = [yield* freePorts(1), yield* temporaryDirectory]
+  const server = Server.layer({
+    id: "n1",
+    peers: { n1: `http://127.0.0.1:${port}` },
+    directory,
+    databases: { bank: { statementMsMax: 60_000 }, shop: { statementMsMax: 60_000 } },
+    client: { deadlineMs: 60_000 }
+  })
+  const filling = inEach((database) =>
+    database.migrate("create table files (bytes); insert into files values (zeroblob(1000000)), (zeroblob(1000000))")
+  )
+  yield* Effect.provide(Effect.andThen(filling, Effect.flatMap(RaftNode, (node) => node.takeSnapshot)), server)
+  const path = join(directory, Fs.readdirSync(directory).findLast((name) => name.endsWith(".snapshot")) ?? "")
+  const bytes = Fs.readFileSync(path)
+  const at = Math.floor(bytes.length / 4)
+  bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at)
+  Fs.writeFileSync(path, bytes)
+  const removeFiles = Effect.sync(() => Fs.rmSync(join(directory, "sql"), { recursive: true }))
+  return { server, removeFiles }
+})
+
+const hasRows = Effect.map(
+  inEach((database) => database.get("select sum(length(bytes)) as bytes from files")),
+  (sums) => assert.deepEqual(sums, [{ bytes: 2e6 }, { bytes: 2e6 }])
+)
+
+const untilIntact = Effect.flatMap(RaftNode, (node) =>
+  Effect.retry(
+    Effect.scoped(Effect.flatMap(node.openSnapshot, (reader) => Stream.runDrain(reader?.content ?? Stream.empty))),
+    Schedule.spaced(20)
+  ))
+
+describe("a server with databases", () => {
+  it.live("starts without reading their pages, and then replaces its damaged snapshot", () =>
+    Effect.gen(function*() {
+      const { removeFiles, server } = yield* damaged
+      yield* Effect.provide(Effect.andThen(hasRows, untilIntact), server)
+      yield* removeFiles
+      yield* Effect.provide(hasRows, server)
+    }).pipe(silently))
+
+  it.live("has lost its state if it needs the damaged pages, like a server without databases", () =>
+    Effect.gen(function*() {
+      const { removeFiles, server } = yield* damaged
+      yield* removeFiles
+      const { message } = yield* Effect.flip(Effect.provide(Effect.void, server))
+      assert.match(message, /is lost here: .* is damaged .* There is no other server to get it from/)
+    }).pipe(silently))
+})
