@@ -131,8 +131,17 @@ const statementText = ({ names, sql, values }: Sql.Statement): string => {
 
 const describeSql = (database: string, command: Sql.Command, store: Uint8Array | undefined): Described => {
   const start = `database ${JSON.stringify(database)}:`
-  const { statements, ...work } = command.work
   const joint = store === undefined ? undefined : describeStore(store)
+  if (command._tag !== "Write") {
+    const bytes = (command._tag === "Pages" ? command.part : command.work).length
+    return {
+      json: { _tag: command._tag, database, bytes, ...(joint && { store: joint.json }) },
+      text: `${start} ${bytes} bytes of ${command._tag === "Pages" ? "changed pages" : "statements"}${
+        joint === undefined ? "" : ` with ${joint.text}`
+      }`
+    }
+  }
+  const { statements, ...work } = command.work
   const listed = statements.map(({ names, sql, values }) => ({
     sql,
     values: values.map((value): unknown => JSON.parse(valueText(value))),

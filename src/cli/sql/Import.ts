@@ -6,7 +6,6 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import { statSync } from "node:fs"
 import * as Access from "../../layers/sql/client/Access.ts"
-import { fromFailure } from "../../layers/sql/client/DatabaseError.ts"
 import * as Writes from "../../layers/sql/client/Writes.ts"
 import * as Database from "../../layers/sql/Database.ts"
 import { encodeWork, type Statement } from "../../layers/sql/model/Messages.ts"
@@ -74,8 +73,14 @@ export class Import {
 
   /** Lets the leader run statements, and take them back. */
   #try(statements: ReadonlyArray<Statement>) {
-    return Effect.flatMap(this.#access.circumstances, (given) =>
-      this.#access.run({ work: encodeWork({ ...given, ...unchecked, statements }), skip: 0, holdMs: 0, isLong: true }, "shared"))
+    return Effect.flatMap(
+      this.#access.circumstances,
+      (given) =>
+        this.#access.run(
+          { work: encodeWork({ ...given, ...unchecked, statements }), skip: 0, holdMs: 0, isLong: true },
+          "shared"
+        )
+    )
   }
 
   /** Returns the statements that drop what has the same names as in the file. */

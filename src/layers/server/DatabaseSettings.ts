@@ -4,6 +4,7 @@ import { isAbsolute, resolve } from "node:path"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
 import { shown } from "../kv/Arguments.ts"
+import { flags } from "../kv/client/StoreArguments.ts"
 import { nameProblem } from "../sql/model/Limits.ts"
 import { type DatabaseOptions, type Databases, statementMsLongest } from "../sql/model/Options.ts"
 import type { Described } from "../sql/server/Databases.ts"
@@ -11,7 +12,12 @@ import { invalid } from "./ServerError.ts"
 import { complete, type Values } from "./ServerSettings.ts"
 import { SettingNames } from "./SettingNames.ts"
 
-const optionNames: KnownOptions.Names<DatabaseOptions> = { migrations: true, bytesMax: true, statementMsMax: true }
+const optionNames: KnownOptions.Names<DatabaseOptions> = {
+  migrations: true,
+  bytesMax: true,
+  statementMsMax: true,
+  recordsChanges: true
+}
 
 const isPlainObject = (value: unknown): value is object =>
   typeof value === "object" && value !== null && Symbol.iterator in value === false && "then" in value === false
@@ -43,6 +49,7 @@ const databaseProblem = (name: string, given: DatabaseOptions): string | undefin
   const problem = migrationsProblem(given.migrations)
     ?? limitProblem("bytesMax", given.bytesMax, Number.MAX_SAFE_INTEGER)
     ?? limitProblem("statementMsMax", given.statementMsMax, statementMsLongest)
+    ?? flags(given, ["recordsChanges"])
   return unknown ?? (problem && `databases.${name}.${problem}`)
 }
 
@@ -148,7 +155,8 @@ export const check = Effect.fnUntraced(function*(
         migrations,
         ...(migrations.length === 0 && isDirectory(options.migrations) && { emptyDirectory: `${options.migrations}` }),
         bytesMax: options.bytesMax ?? databaseBytesMax,
-        statementMsMax: options.statementMsMax ?? statementMsMax
+        statementMsMax: options.statementMsMax ?? statementMsMax,
+        recordsChanges: options.recordsChanges
       })
     ))
 })

@@ -60,7 +60,10 @@ const secureSeed = (): Uint8Array => {
 export type Way = "shared" | "holder" | "waiter"
 
 /** Names the servers to upgrade, if the leader is too old to do so. */
-const explainUnreadable = ({ status = Effect.succeed([]) }: Client, error: Malformed): Effect.Effect<never, Malformed> =>
+const explainUnreadable = (
+  { status = Effect.succeed([]) }: Client,
+  error: Malformed
+): Effect.Effect<never, Malformed> =>
   Effect.flatMap(status, (all) => {
     const levels = all.flatMap((one) => one._tag === "Up" ? Object.entries(one.status.supportedLevels ?? {}) : [])
     const servers = [...new Set(levels.flatMap(([id, level]) => level < pagesLevel ? [id] : []))].toSorted()
@@ -86,7 +89,9 @@ const direct = (client: Client, name: string): Access => {
   const own = client.ownDatabases?.get(name)
   const waiters = new Waiters()
   const accept = (outcome: Outcome): Effect.Effect<Outcome, SqlFailure> =>
-    outcome._tag === "Failed" && outcome.reason === "Full" && outcome.message === "" ? Effect.fail(full(name)) : Effect.succeed(outcome)
+    outcome._tag === "Failed" && outcome.reason === "Full" && outcome.message === ""
+      ? Effect.fail(full(name))
+      : Effect.succeed(outcome)
   const decode = (reply: Uint8Array): Effect.Effect<Outcome, SqlFailure> =>
     reply[0] === Reply.understood ? accept(replies.decode(reply)) : Effect.mapError(
       Reply.read(reply, replies),
@@ -115,10 +120,13 @@ const direct = (client: Client, name: string): Access => {
     run: (run, way, store) => {
       const lane = client.lane?.(`${way} ${name}`, way !== "shared")
       const command = encodeCommand({ _tag: "Run", ...run, ...(lane && { isPolled: true }) }, store)
-      const sent = Effect.flatMap(Effect.suspend(() => (lane ?? client.propose)(NamedRequests.encode(machine, command))), (reply) =>
-        reply[0] === Reply.unreadable[0]
-          ? Effect.catchTag(decode(reply), "Malformed", (error) => explainUnreadable(client, error))
-          : decode(reply))
+      const sent = Effect.flatMap(
+        Effect.suspend(() => (lane ?? client.propose)(NamedRequests.encode(machine, command))),
+        (reply) =>
+          reply[0] === Reply.unreadable[0]
+            ? Effect.catchTag(decode(reply), "Malformed", (error) => explainUnreadable(client, error))
+            : decode(reply)
+      )
       return way === "waiter" ? waiters.run(sent) : sent
     },
     subscribe: (subscription, options) =>

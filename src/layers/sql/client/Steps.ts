@@ -40,10 +40,14 @@ const keptBytesMax = 64 << 20
 const longHoldMs = 1000
 
 /** A second run would have other results, and tests give the writer their clock and seed. */
-const unrepeatable = /\b(?:random|randomblob|date|time|datetime|julianday|unixepoch|strftime|timediff)\s*\(|\bcurrent_[dt]/i
+const unrepeatable =
+  /\b(?:random|randomblob|date|time|datetime|julianday|unixepoch|strftime|timediff)\s*\(|\bcurrent_[dt]/i
 
 const sizeOf = ({ sql, values }: Statement): number =>
-  values.reduce((sum: number, one) => sum + (typeof one === "string" || one instanceof Uint8Array ? one.length : 8), 64 + sql.length)
+  values.reduce(
+    (sum: number, one) => sum + (typeof one === "string" || one instanceof Uint8Array ? one.length : 8),
+    64 + sql.length
+  )
 
 const withSeen = ({ seen, statement }: Step): Statement => ({ ...statement, seen })
 
@@ -117,9 +121,15 @@ export class Steps {
       ...(isWhole && { skip: this.#ran }),
       ...(this.#revision !== undefined && { revision: this.#revision })
     }
-    const sent = this.#access.run(run, this.#isHeld ? "holder" : this.#holdMs > 0 && !isCommit ? "waiter" : "shared", store)
+    const sent = this.#access.run(
+      run,
+      this.#isHeld ? "holder" : this.#holdMs > 0 && !isCommit ? "waiter" : "shared",
+      store
+    )
     // Only a commit can have an effect, so the loss of another request costs just the turn.
-    return isCommit ? sent : Effect.catchTag(sent, ["OutcomeUnknown", "SessionExpired"], () => Effect.succeed<Outcome>({ _tag: "Again" }))
+    return isCommit
+      ? sent
+      : Effect.catchTag(sent, ["OutcomeUnknown", "SessionExpired"], () => Effect.succeed<Outcome>({ _tag: "Again" }))
   }
 
   #lose(): void {
@@ -138,11 +148,15 @@ export class Steps {
       const end = this.#pieceEnd(repeatedBytes)
       const sentBytes = this.#steps.slice(this.#isHeld ? this.#ran : 0, end).reduce((sum, { bytes }) => sum + bytes, 0)
       const isLast = end === this.#steps.length && (sentBytes === 0 || sentBytes + nextBytes <= repeatedBytes)
-      const outcome: Outcome = yield* isLast ? this.#request(end, next, next === undefined, store) : this.#request(end, undefined, false)
+      const outcome: Outcome = yield* isLast
+        ? this.#request(end, next, next === undefined, store)
+        : this.#request(end, undefined, false)
       const count = end + Number(isLast && next !== undefined)
       if (outcome._tag === "Open" || outcome._tag === "Done") {
         const failures = Number(outcome._tag === "Open" && outcome.failure !== undefined)
-        if (!this.#updateRowids(count - failures - outcome.results.length, outcome.results) && outcome._tag === "Open") {
+        if (
+          !this.#updateRowids(count - failures - outcome.results.length, outcome.results) && outcome._tag === "Open"
+        ) {
           this.#turn = outcome.turn
           break
         }
@@ -157,7 +171,9 @@ export class Steps {
         if (outcome.isHeld) this.#holdMs ||= longHoldMs
       }
       if (outcome._tag === "Again") attempt++
-      else if (isLast || outcome._tag !== "Open" || outcome.failure !== undefined) return isLast || outcome._tag !== "Open" ? outcome : conflict
+      else if (isLast || outcome._tag !== "Open" || outcome.failure !== undefined) {
+        return isLast || outcome._tag !== "Open" ? outcome : conflict
+      }
     }
     return conflict
   })
@@ -171,7 +187,9 @@ export class Steps {
     }
     const isUnrepeatable = unrepeatable.test(statement.sql)
     if (isUnrepeatable) this.#holdMs ||= longHoldMs
-    if (this.#holdMs > 0 || this.#steps.length > 0 || keywordOf(statement.sql) !== "select") return this.#sendOrLose(statement)
+    if (this.#holdMs > 0 || this.#steps.length > 0 || keywordOf(statement.sql) !== "select") {
+      return this.#sendOrLose(statement)
+    }
     // The first read needs no writer.
     return Effect.flatMap(this.#access.ask({ _tag: "Read", statement }), (outcome) => {
       if (outcome._tag === "Failed") return this.#sendOrLose(statement)

@@ -176,8 +176,14 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
       const holdMs = count === 1 && contention <= 0.5 ? 0 : secondHoldMs * 2 ** Math.min(Math.max(count - 2, 0), 4)
       const attempt = yield* begin(holdMs)
       // After an abort, a function with promises goes on, and its next call has to fail.
-      const exit = yield* Effect.exit(Effect.ensuring(Effect.suspend(() => body(toTransaction(attempt))), attempt.rollback))
-      if (count === 1) contention = holdMs === 0 ? 0.9 * contention + 0.1 * Number(attempt.hasConflict) : 0.995 * contention
+      const exit = yield* Effect.exit(
+        Effect.ensuring(Effect.suspend(() => body(toTransaction(attempt))), attempt.rollback)
+      )
+      if (count === 1) {
+        contention = holdMs === 0
+          ? 0.9 * contention + 0.1 * Number(attempt.hasConflict)
+          : 0.995 * contention
+      }
       if (!attempt.hasConflict) return yield* exit
     }
     return yield* conflict(attemptsMax)

@@ -17,11 +17,14 @@ export type Write = (
 
 export const make = (access: Access): Write => (statements, options) =>
   Effect.flatMap(access.circumstances, ({ seed, timeMs }) => {
-    const isLong = options?.isMigration === true || (statements.length === 1 && keywordOf(statements[0]?.sql ?? "") === "vacuum")
+    const isLong = options?.isMigration === true ||
+      (statements.length === 1 && keywordOf(statements[0]?.sql ?? "") === "vacuum")
     const run = { work: encodeWork({ timeMs, seed, statements, ...options }), skip: 0, ...(isLong && { isLong }) }
     const send = (attempt: number): ReturnType<Write> =>
       Effect.flatMap(access.run(run, "shared"), (outcome) => {
-        if (outcome._tag === "Done") return Effect.succeed(outcome.results.map((one) => toResult(one, outcome.revision)))
+        if (outcome._tag === "Done") {
+          return Effect.succeed(outcome.results.map((one) => toResult(one, outcome.revision)))
+        }
         if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome, statements.length > 1))
         if (outcome._tag !== "Again") return unexpected(outcome)
         return attempt < attemptsMax ? send(attempt + 1) : Effect.fail(conflict(attempt))

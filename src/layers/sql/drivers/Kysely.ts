@@ -68,7 +68,9 @@ class Connection implements Kysely.DatabaseConnection {
 
   async begin(): Promise<void> {
     if (this.open !== undefined) throw new Error("this connection has an open transaction; use a savepoint within it")
-    this.open = this.lent === undefined ? await this.config.database.begin() : { ...this.lent, commit: async () => {}, rollback: async () => {} }
+    this.open = this.lent === undefined
+      ? await this.config.database.begin()
+      : { ...this.lent, commit: async () => {}, rollback: async () => {} }
     this.#savepoints = []
   }
 

@@ -40,7 +40,9 @@ export const perform = (target: () => object, { method, values }: Call): Answer 
     return { value: Reflect.apply(Reflect.get(object, method), object, values) }
   } catch (error) {
     const { errcode = 0, message = String(error), name } = Object(error)
-    if (name === "FailedSync" || syncCodes.has(errcode)) return { trouble: { message, isFatal: true, isFailedSync: true } }
+    if (name === "FailedSync" || syncCodes.has(errcode)) {
+      return { trouble: { message, isFatal: true, isFailedSync: true } }
+    }
     const isDamaged = damaged.has(errcode & 0xff)
     return { trouble: { message, isFatal: isDamaged || name === "Fatal", isDamaged } }
   }

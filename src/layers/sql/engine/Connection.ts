@@ -81,7 +81,9 @@ export class Connection {
     this.database.enableDefensive(true)
     this.database.limits.length = answerBytesMax
     this.database.setAuthorizer(this.guard.authorize)
-    if (settings !== undefined) this.database.exec(`${settings}; create temp table ${countersTable} (id integer primary key)`)
+    if (settings !== undefined) {
+      this.database.exec(`${settings}; create temp table ${countersTable} (id integer primary key)`)
+    }
   }
 
   /** Returns one of Titan's own statements, which the guard doesn't check. */

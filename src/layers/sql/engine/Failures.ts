@@ -30,7 +30,8 @@ const inconsistent =
 /** SQLite has this code for a full disk, but also for a table without a further rowid. */
 export const fullCode = 13
 
-export const exhausted = "a table has used up its rowids or segments; lower its number in sqlite_sequence, or optimize it"
+export const exhausted =
+  "a table has used up its rowids or segments; lower its number in sqlite_sequence, or optimize it"
 
 /** SQLite's extended codes for a failed sync of a file, and of a directory. */
 export const syncCodes: ReadonlySet<number> = new Set([1034, 1290])

@@ -89,7 +89,10 @@ export class Functions {
       // The present time is in UTC already.
       if (modifier !== "localtime" && (modifier !== "utc" || isNow)) continue
       if (!this.#hasTimeZone) {
-        throw new Refusal("Refused", `'${modifier}' depends on the time zone of a server; store UTC, which is the default`)
+        throw new Refusal(
+          "Refused",
+          `'${modifier}' depends on the time zone of a server; store UTC, which is the default`
+        )
       }
       this.clockReaders.add(name)
     }

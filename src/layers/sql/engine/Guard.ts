@@ -99,10 +99,14 @@ export class Guard {
   }
 
   #function(name: string, context: string | null): string | undefined {
-    if (name === "fts3_tokenizer" || name === "load_extension") return `${name}() reaches into a server, so programs can't use it`
+    if (name === "fts3_tokenizer" || name === "load_extension") {
+      return `${name}() reaches into a server, so programs can't use it`
+    }
     if (name === "total_changes") return "total_changes() counts the writes of all programs; use changes()"
     // A trigger runs within a write.
-    if ((name !== "changes" && name !== "last_insert_rowid") || (context !== null && this.seen.mayWrite)) return undefined
+    if ((name !== "changes" && name !== "last_insert_rowid") || (context !== null && this.seen.mayWrite)) {
+      return undefined
+    }
     this.seen.counters.add(name)
     return this.#isWriter ? undefined : onlyInTransaction(`${name}()`)
   }
@@ -114,7 +118,8 @@ export class Guard {
     const name = first?.toLowerCase() ?? ""
     if (name === "wal_checkpoint" || (this.isMigration && migrationPragmas.has(name))) return true
     if (name === "journal_mode" && second?.toLowerCase() === "wal") return false
-    return second !== null && (tuningPragmas.has(name) || (name === "foreign_keys" && /^(?:1|on|true|yes)$/i.test(second)))
+    return second !== null &&
+      (tuningPragmas.has(name) || (name === "foreign_keys" && /^(?:1|on|true|yes)$/i.test(second)))
   }
 
   protected problem(

@@ -59,7 +59,9 @@ export class Transaction extends Execution {
   #check(prepared: Prepared): void {
     const { counters, keyword, usesTemporary } = prepared
     if (keyword === "alter") checkNewName(prepared)
-    if (usesTemporary && this.#isSingle) throw new Refusal("Refused", onlyInTransaction("a temporary table, view or trigger"))
+    if (usesTemporary && this.#isSingle) {
+      throw new Refusal("Refused", onlyInTransaction("a temporary table, view or trigger"))
+    }
     if (counters.size === 0 || keyword === "create") return
     if (counters.has("changes") && !this.#hasChanges) throw new Refusal("Refused", onlyInTransaction("changes()"))
     if (counters.has("last_insert_rowid") && this.connection.counters().lastInsertRowid === 0n) {

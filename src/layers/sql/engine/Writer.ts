@@ -106,10 +106,16 @@ export class Writer {
     this.#options = options
     const { freePages, isRecorded, isSeeded, path, size } = options
     // The readers have locks on the same file, and this connection needs none.
-    const url = Object.assign(pathToFileURL(path), { search: `vfs=${process.platform === "win32" ? "win32" : "unix"}-none` })
-    const connection = new Connection(url, new Guard(true), `
+    const url = Object.assign(pathToFileURL(path), {
+      search: `vfs=${process.platform === "win32" ? "win32" : "unix"}-none`
+    })
+    const connection = new Connection(
+      url,
+      new Guard(true),
+      `
       pragma locking_mode = exclusive; pragma synchronous = off; pragma wal_autocheckpoint = 0;
-      pragma cache_size = -32768; pragma temp.journal_mode = memory; pragma schema_version`)
+      pragma cache_size = -32768; pragma temp.journal_mode = memory; pragma schema_version`
+    )
     const committed = (): number => Number(connection.own("pragma wal_checkpoint(noop)").get()?.["log"])
     this.#differences = new Differences(path, size, freePages, committed)
     this.#firstBytes = this.#differences.walBytes
@@ -170,7 +176,11 @@ export class Writer {
       return unchanged({ _tag: "Failed", ...toFailure(error, 0) })
     }
     connection.reload()
-    return this.#committed([], { _tag: "Done", revision: 0, results: [{ columns: [], rows: [], changes: 0, lastInsertRowid: 0 }] })
+    return this.#committed([], {
+      _tag: "Done",
+      revision: 0,
+      results: [{ columns: [], rows: [], changes: 0, lastInsertRowid: 0 }]
+    })
   }
 
   #perform({ hasStorePart = false, isRehearsal = false, open, skip }: Task, work: Work): Answer {
@@ -209,10 +219,23 @@ export class Writer {
     if (executed._tag === "Conflict") return unchanged(executed)
     if (failure !== undefined) return unchanged({ _tag: "Failed", ...failure })
     const done = { _tag: "Done", revision: 0, results } as const
-    if (isLast) return transaction.mayWrite || hasStorePart ? this.#committed(changes, done) : { _tag: "Read", reply: replies.encode(done) }
-    const hashed = results.map((one, i) => one.columns.length === 0 ? one : { ...one, digest: digestOf(statements[i]?.sql ?? "", one.rows) })
-    const isBrief = transaction.mayWrite && !transaction.mayChangeSchema && work.isMigration !== true && transaction.spentMs < callMs
-    return unchanged({ _tag: "Rehearsed", results: hashed, proof: { schema: 0, sqlite: 0 }, isBrief, isWrite: transaction.mayWrite })
+    if (isLast) {
+      return transaction.mayWrite || hasStorePart
+        ? this.#committed(changes, done)
+        : { _tag: "Read", reply: replies.encode(done) }
+    }
+    const hashed = results.map((one, i) =>
+      one.columns.length === 0 ? one : { ...one, digest: digestOf(statements[i]?.sql ?? "", one.rows) }
+    )
+    const isBrief = transaction.mayWrite && !transaction.mayChangeSchema && work.isMigration !== true &&
+      transaction.spentMs < callMs
+    return unchanged({
+      _tag: "Rehearsed",
+      results: hashed,
+      proof: { schema: 0, sqlite: 0 },
+      isBrief,
+      isWrite: transaction.mayWrite
+    })
   }
 
   /** Runs the first tasks, at least one. It stops after a task whose transaction others wait for. */
@@ -231,7 +254,10 @@ export class Writer {
     }
     writeSync(this.#progress, Uint32Array.of(0), 0, 4, 0)
     const growth = this.#differences.walBytes - this.#firstBytes
-    return answers.encode({ answers: all, isWorn: growth > Math.min(wornBytes + this.#firstBytes, this.#freeBytes / 8) })
+    return answers.encode({
+      answers: all,
+      isWorn: growth > Math.min(wornBytes + this.#firstBytes, this.#freeBytes / 8)
+    })
   }
 
   /** Returns the next part of a large transaction. */

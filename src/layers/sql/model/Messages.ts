@@ -219,7 +219,10 @@ export const failed = (reason: Failure["reason"], message: string): Uint8Array =
   replies.encode({ _tag: "Failed", reason, code: 0, position: 0, message })
 
 export const timeLimit = (limitMs: number): Uint8Array =>
-  failed("TimeLimit", `the statement took longer than ${limitMs} ms; add an index, change fewer rows at once, or raise statementMsMax`)
+  failed(
+    "TimeLimit",
+    `the statement took longer than ${limitMs} ms; add an index, change fewer rows at once, or raise statementMsMax`
+  )
 
 /** Returns the kind of a reply's outcome, which is its second byte. */
 export const kindOf = (given: Outcome): number | undefined => replies.encode(given)[1]

@@ -70,7 +70,8 @@ export class Ledger {
     const version = { term, serial }
     const earlier = this.continuesStaged(base) ? this.staged : undefined
     if (end === undefined) {
-      const staged = this.staged = earlier ?? { version, index, pages: new Numbers(), checksums: new Numbers(), changes: [] }
+      const staged = this.staged = earlier ??
+        { version, index, pages: new Numbers(), checksums: new Numbers(), changes: [] }
       staged.version = version
       staged.index = index
       for (const { checksum, number } of patches) {
@@ -90,7 +91,9 @@ export class Ledger {
         sum ^= this.checksums.get(number) ^ checksum
         this.checksums.set(number, checksum)
       }
-      for (let i = 0; i < (earlier?.pages.length ?? 0); i++) set(earlier?.pages.get(i) ?? 0, earlier?.checksums.get(i) ?? 0)
+      for (let i = 0; i < (earlier?.pages.length ?? 0); i++) {
+        set(earlier?.pages.get(i) ?? 0, earlier?.checksums.get(i) ?? 0)
+      }
       for (const { checksum, number } of patches) set(number, checksum)
       for (let number = end.size + 1; number < this.checksums.length; number++) set(number, 0)
       this.checksums.length = end.size + 1

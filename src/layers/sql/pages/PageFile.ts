@@ -78,7 +78,11 @@ export class PageFile {
       this.reload()
       const [first, frame] = [newPage(), this.#frameOf.get(1)]
       readSync(frame === 0 ? main : wal, first, 0, pageBytes, frame === 0 ? 0 : walBytes(frame) - pageBytes)
-      const [at, term, sum] = [first.readDoubleBE(stampAt), first.readDoubleBE(stampAt + 8), first.readUInt32BE(stampAt + 16)]
+      const [at, term, sum] = [
+        first.readDoubleBE(stampAt),
+        first.readDoubleBE(stampAt + 8),
+        first.readUInt32BE(stampAt + 16)
+      ]
       this.stamp = { index: at, term, sum }
       this.size = Number(this.#anchor.prepare("pragma page_count").get()?.["page_count"])
     } catch (error) {
@@ -165,7 +169,9 @@ export class PageFile {
     this.#stagedFrames = 0
     // The first page ends each transaction of the WAL, because it has the stamp.
     if (!this.#dirty.has(1)) this.#dirty.set(1, this.#clean.get(1) ?? this.read(1, ledger))
-    if (ledger.size < this.size) { for (const number of this.#dirty.keys()) if (number > ledger.size) this.#dirty.delete(number) }
+    if (ledger.size < this.size) {
+      for (const number of this.#dirty.keys()) if (number > ledger.size) this.#dirty.delete(number)
+    }
     this.stamp = ledger.stamp
     this.size = ledger.size
     this.#isFlushed = false
@@ -214,7 +220,8 @@ export class PageFile {
     const firstStaged = this.#wal.frames - this.#stagedFrames + 1
     return {
       recent: (number) =>
-        dirty.get(number) ?? (frameOf.get(number) === 0 ? undefined : readPage(this.descriptors, number, frameOf.get(number))),
+        dirty.get(number) ??
+          (frameOf.get(number) === 0 ? undefined : readPage(this.descriptors, number, frameOf.get(number))),
       staged: (position, number) => staged.get(number) ?? readPage(this.descriptors, number, firstStaged + position)
     }
   }

@@ -117,7 +117,12 @@ const u32 = (from: Uint8Array, at: number): number => (u16(from, at) | u16(from,
 export const patchesOf = (pages: Uint8Array): ReadonlyArray<Patch> => {
   const patches: Array<Patch> = []
   for (let at = 0; at < pages.length; at += 2) {
-    patches.push({ number: u32(pages, at), checksum: u32(pages, at + 4), isNew: pages[at + 8] === 1, at: at + headBytes })
+    patches.push({
+      number: u32(pages, at),
+      checksum: u32(pages, at + 4),
+      isNew: pages[at + 8] === 1,
+      at: at + headBytes
+    })
     for (at += headBytes; u16(pages, at) > 0;) at += 4 + u16(pages, at)
   }
   return patches

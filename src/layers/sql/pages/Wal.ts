@@ -91,7 +91,9 @@ export class Wal {
     this.#salt = head.subarray(4 * word.salt, 4 * word.sum)
     this.#pages = new Numbers()
     for (let block = 0; this.frames < this.published; block++) {
-      const pages = wordsOf(this.#readIndex(4 * blockFrames, block * blockBytes)).subarray(block === 0 ? skippedFrames : 0)
+      const pages = wordsOf(this.#readIndex(4 * blockFrames, block * blockBytes)).subarray(
+        block === 0 ? skippedFrames : 0
+      )
       for (const page of pages.subarray(0, this.published - this.frames)) this.#pages.push(page)
     }
   }

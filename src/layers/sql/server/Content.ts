@@ -61,7 +61,16 @@ const numbersPerPiece = 16 << 10
 
 function* stateOf(ledger: Ledger, blocks: ReadonlyArray<Block>, last: bigint): Generator<Piece> {
   const { freePages, isShared, revision, size, staged, stamp } = ledger
-  yield { _tag: "Ledger", version: ledger.version, revision, size, freePages, stamp, isShared, ...(staged && { staged }) }
+  yield {
+    _tag: "Ledger",
+    version: ledger.version,
+    revision,
+    size,
+    freePages,
+    stamp,
+    isShared,
+    ...(staged && { staged })
+  }
   for (const [list, numbers] of listsOf(ledger).entries()) {
     for (let first = 0; first < numbers.length; first += numbersPerPiece) {
       const out = Buffer.alloc(4 * Math.min(numbersPerPiece, numbers.length - first))
@@ -78,7 +87,11 @@ function* stateOf(ledger: Ledger, blocks: ReadonlyArray<Block>, last: bigint): G
 }
 
 /** Takes the history as it is now. `ledger` must not change any more. */
-export const write = (ledger: Ledger, history: History, pages: Stream.Stream<Uint8Array>): Stream.Stream<Uint8Array> => {
+export const write = (
+  ledger: Ledger,
+  history: History,
+  pages: Stream.Stream<Uint8Array>
+): Stream.Stream<Uint8Array> => {
   const state = stateOf(ledger, history.blocksAfter(-1n), history.last)
   const all = Stream.concat(
     Stream.fromIterable(state, { chunkSize: 4 }),
@@ -127,7 +140,10 @@ const take = (ledger: Ledger, history: History | undefined, one: Exclude<Piece, 
 export const readState = <E>(content: Stream.Stream<Uint8Array, E>, history: History): Effect.Effect<Ledger, E> => {
   const ledger = new Ledger()
   const state = Stream.takeUntil(piecesIn(content), ({ _tag }) => _tag === "LastChange")
-  return Effect.as(Stream.runForEach(state, (one) => Effect.sync(() => one._tag === "Pages" || take(ledger, history, one))), ledger)
+  return Effect.as(
+    Stream.runForEach(state, (one) => Effect.sync(() => one._tag === "Pages" || take(ledger, history, one))),
+    ledger
+  )
 }
 
 /** Reads the state into `ledger`, and then passes the pages to `onPages`. */
@@ -136,7 +152,10 @@ export const readAll = <E>(
   ledger: Ledger,
   onPages: (pages: Uint8Array) => Effect.Effect<void>
 ): Effect.Effect<void, E> =>
-  Stream.runForEach(piecesIn(content), (one) => one._tag === "Pages" ? onPages(one.bytes) : Effect.sync(() => take(ledger, undefined, one)))
+  Stream.runForEach(
+    piecesIn(content),
+    (one) => one._tag === "Pages" ? onPages(one.bytes) : Effect.sync(() => take(ledger, undefined, one))
+  )
 
 /** Passes the format, and then the whole content, to `read`. */
 export const byFormat = <E>(

@@ -27,8 +27,15 @@ export const convert = Effect.fnUntraced(function*(files: Files, makeHost: MakeH
   yield* Effect.acquireRelease(files.unlink(name, [""]), () => files.unlink(name, [""]))
   const host = makeHost(() => ({ role: "Exporter", options: { path: files.path } }))
   yield* Effect.ensuring(host.call("copyTo", [name]), host.stop)
-  const file = yield* Effect.acquireRelease(Effect.sync(() => openSync(name, "r")), (it) => Effect.sync(() => closeSync(it)))
-  const [size, out, slice] = [fstatSync(file).size / pageBytes, new PartWriter(), Buffer.allocUnsafeSlow(partPages * pageBytes)]
+  const file = yield* Effect.acquireRelease(
+    Effect.sync(() => openSync(name, "r")),
+    (it) => Effect.sync(() => closeSync(it))
+  )
+  const [size, out, slice] = [
+    fstatSync(file).size / pageBytes,
+    new PartWriter(),
+    Buffer.allocUnsafeSlow(partPages * pageBytes)
+  ]
   let freePages = 0
   for (let number = 1; number <= size && !chain.isBroken; number++) {
     const at = (number - 1) % partPages * pageBytes

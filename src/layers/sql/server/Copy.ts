@@ -43,7 +43,10 @@ export class Copy {
     const { path } = files
     this.file = new PageFile(path)
     this.#files = files
-    this.#checkpointer = (isInThread ? inThread : inProcess)(() => ({ role: "Checkpointer", options: { path, isInThread } }))
+    this.#checkpointer = (isInThread ? inThread : inProcess)(() => ({
+      role: "Checkpointer",
+      options: { path, isInThread }
+    }))
   }
 
   get isHeld(): boolean {
@@ -80,10 +83,11 @@ export class Copy {
   }
 
   readonly checkpoint: Effect.Effect<void, HostError> = this.#checkpointing.withPermit(Effect.uninterruptible(
-    Effect.suspend(() => this.#isClosed || this.isHeld ? Effect.void : this.#checkpointer.call("run", ["passive"])).pipe(
-      Effect.andThen(() => this.#emptyWal()),
-      Effect.ensuring(Effect.sync(() => void (this.#checkedBytes = this.file.walBytes)))
-    )
+    Effect.suspend(() => this.#isClosed || this.isHeld ? Effect.void : this.#checkpointer.call("run", ["passive"]))
+      .pipe(
+        Effect.andThen(() => this.#emptyWal()),
+        Effect.ensuring(Effect.sync(() => void (this.#checkedBytes = this.file.walBytes)))
+      )
   ))
 
   #readMain(first: number, count: number): Effect.Effect<Buffer> {
@@ -101,7 +105,8 @@ export class Copy {
         const now = ledger()
         for (let number = first; number < first + count && number <= now.size && !this.#isClosed; number++) {
           // A checkpoint may have changed the page since, so `read` decides.
-          const isRight = this.file.isInMain(number) && checksumOf(pageIn(slice, number - first)) === now.checksums.get(number)
+          const isRight = this.file.isInMain(number) &&
+            checksumOf(pageIn(slice, number - first)) === now.checksums.get(number)
           if (!isRight) this.file.read(number, now)
         }
       })
@@ -119,22 +124,28 @@ export class Copy {
   /** Returns the present pages, and then the staged ones. The caller must hold this copy. */
   pages(ledger: Ledger): Stream.Stream<Uint8Array> {
     const [view, { checksums, isShared, size, staged }] = [this.file.view(), ledger]
-    const committed = Stream.mapEffect(Stream.fromIterable(slices(size, 1), { chunkSize: 1 }), ([first, count]) =>
-      Effect.map(this.#readMain(first, count), (slice) => {
-        for (let i = 0; i < count; i++) {
-          view.recent(first + i)?.copy(slice, i * pageBytes)
-          const isRight = !isShared || checksumOf(pageIn(slice, i)) === checksums.get(first + i)
-          if (!isRight) throw new Damaged(`page ${first + i} has a wrong checksum`)
-        }
-        return slice
-      }))
-    const unfinished = Stream.mapEffect(Stream.fromIterable(slices(staged?.pages.length ?? 0, 0), { chunkSize: 1 }), ([first, count]) => {
-      const pages = Array.from({ length: count }, (_, i) => view.staged(first + i, staged?.pages.get(first + i) ?? 0))
-      const isRight = pages.every((page, i) => checksumOf(page) === staged?.checksums.get(first + i))
-      return isRight
-        ? Effect.as(Effect.yieldNow, Buffer.concat(pages))
-        : Effect.die(new Error("a large transaction was abandoned during this snapshot; the next one will succeed"))
-    })
+    const committed = Stream.mapEffect(
+      Stream.fromIterable(slices(size, 1), { chunkSize: 1 }),
+      ([first, count]) =>
+        Effect.map(this.#readMain(first, count), (slice) => {
+          for (let i = 0; i < count; i++) {
+            view.recent(first + i)?.copy(slice, i * pageBytes)
+            const isRight = !isShared || checksumOf(pageIn(slice, i)) === checksums.get(first + i)
+            if (!isRight) throw new Damaged(`page ${first + i} has a wrong checksum`)
+          }
+          return slice
+        })
+    )
+    const unfinished = Stream.mapEffect(
+      Stream.fromIterable(slices(staged?.pages.length ?? 0, 0), { chunkSize: 1 }),
+      ([first, count]) => {
+        const pages = Array.from({ length: count }, (_, i) => view.staged(first + i, staged?.pages.get(first + i) ?? 0))
+        const isRight = pages.every((page, i) => checksumOf(page) === staged?.checksums.get(first + i))
+        return isRight
+          ? Effect.as(Effect.yieldNow, Buffer.concat(pages))
+          : Effect.die(new Error("a large transaction was abandoned during this snapshot; the next one will succeed"))
+      }
+    )
     // After a power loss, a file that is behind the snapshot would have to be rebuilt.
     const synced = Effect.suspend(() => this.file.flush() ? this.#files.sync(this.file.descriptors.wal) : Effect.void)
     return Stream.concat(Stream.fromEffectDrain(synced), Stream.concat(committed, unfinished))

@@ -78,7 +78,9 @@ export class Exports {
     const host = inProcess(() => ({ role: "Exporter", options: { path: this.#path } }))
     const revision = replica.show()?.revision
     yield* Effect.ensuring(Effect.mapError(host.call("copyTo", [this.#copyPath]), cannotCopy), host.stop)
-    if (revision === undefined || !replica.present.isOpen()) return yield* unavailable("this server is replacing its file; try again")
+    if (revision === undefined || !replica.present.isOpen()) {
+      return yield* unavailable("this server is replacing its file; try again")
+    }
     const { size } = yield* io(() => file.stat())
     return Stream.concat(Stream.succeed(exportHeads.encode({ revision, bytes: size })), pieces(file))
   })

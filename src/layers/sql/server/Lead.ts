@@ -6,24 +6,24 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
-import { readFileSync } from "node:fs"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { NotLeader, Overloaded } from "../../../services/RaftErrors.ts"
-import { type Answer, answers, diskFull, type Task, tasks } from "../engine/Writer.ts"
+import { type Answer, diskFull, type Task } from "../engine/Writer.ts"
 import { migrationMsMax } from "../model/Limits.ts"
-import { failed, orUndefined, replies, timeLimit, type Version } from "../model/Messages.ts"
+import { failed, replies, timeLimit, type Version } from "../model/Messages.ts"
 import { emptyPart, parts } from "../pages/Parts.ts"
 import { Chain } from "./Chain.ts"
 import { convert } from "./Conversion.ts"
 import { Files } from "./Files.ts"
-import { type Host, type HostError, inProcess, inThread } from "./Host.ts"
+import { type HostError, inProcess, inThread, type MakeHost } from "./Host.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
 import { again } from "./PageReplica.ts"
 import type { Replica } from "./Replica.ts"
 import { precheck } from "./StoreParts.ts"
 import { type Request, Turns } from "./Turns.ts"
 import type { Usage } from "./Usage.ts"
+import { WriterFiles } from "./WriterFiles.ts"
 
 export interface Parts {
   readonly path: string
@@ -46,6 +46,11 @@ const failuresMax = 3
 /** A leader whose file is not usable tries this often to hand over, in milliseconds. */
 const handOverMs = 2000
 
+/** The pause after a transaction of the leader has failed, and after repeated errors. */
+const [retryMs, troubleMs] = [100, 10_000]
+
+type Committed = Extract<Answer, { readonly _tag: "Committed" }>
+
 const withoutPages = (reply: Uint8Array): Uint8Array => parts.encode({ ...emptyPart, end: { reply } })
 
 const isAlone = ({ reply, run }: Request): boolean => reply !== undefined || run.isLong === true
@@ -53,24 +58,23 @@ const isAlone = ({ reply, run }: Request): boolean => reply !== undefined || run
 export class Lead {
   readonly #parts: Parts
   readonly #files: Files
-  readonly #writer: Host<"Writers">
-  /** The name under which the writer opens the file. */
-  readonly #name: string
+  readonly #makeHost: MakeHost
+  readonly #writer: WriterFiles
   readonly #turns: Turns
   /** The requests that have neither an entry nor an answer. */
   readonly #unanswered = new Set<Request>()
   #chain: Chain | undefined
-  /** False if the writer needs a new WAL before the next transaction. */
-  #isFresh = false
   #isSeeded: boolean
   /** True while requests would wait in vain. */
   #isTroubled = false
+  /** The number of steps in a row that have failed. */
+  #failures = 0
 
   constructor(given: Parts) {
     const { isInThread, now, path } = this.#parts = given
     this.#files = new Files(path, isInThread, Effect.orDie)
-    this.#name = `${path}-writer`
-    this.#writer = (isInThread ? inThread : inProcess)(() => ({ role: "Writers", options: { path } }))
+    this.#makeHost = isInThread ? inThread : inProcess
+    this.#writer = new WriterFiles(this.#files, this.#makeHost)
     this.#turns = new Turns(now)
     this.#isSeeded = isInThread
   }
@@ -106,33 +110,30 @@ export class Lead {
     const { newVersion, node, replica } = this.#parts
     yield* this.#chain?.settled.await ?? Effect.void
     this.#chain?.break()
-    this.#isFresh = false
+    this.#writer.state = "Closed"
     this.#turns.release()
     return this.#chain = new Chain(node, replica.pages.ledger.version, newVersion)
   })
 
-  /** Gives the writer the applied state: the main file, and a copy of this server's WAL. */
   readonly #open = Effect.gen({ self: this }, function*() {
     const { isInThread, isRecorded, replica: { pages }, usage: { bytesMax } } = this.#parts
     const chain = yield* this.#newChain
     const { copy, ledger: { freePages, size } } = pages
     if (copy === undefined) return chain.break()
-    const ends = ["", "-wal"]
-    yield* Effect.andThen(this.#writer.call("close", []), this.#files.unlink(this.#name, ends))
-    yield* Effect.acquireUseRelease(
-      copy.hold,
-      () => copy.file.flush() ? this.#files.fork(this.#name, copy.file.walBytes) : Effect.die(new Error(copy.file.problem)),
-      Effect.sync
-    )
-    const options = { path: this.#name, size, freePages, bytesMax, isRecorded, isSeeded: this.#isSeeded, isTimed: !isInThread }
-    yield* this.#writer.call("open", [options])
-    // Another program that opened these names would copy uncommitted pages into the main file.
-    yield* Effect.ignoreCause(this.#files.unlink(this.#name, ends))
-    this.#isFresh = true
+    const isSeeded = this.#isSeeded
+    yield* this.#writer.open(copy, { size, freePages, bytesMax, isRecorded, isSeeded, isTimed: !isInThread })
+    if (isSeeded !== this.#isSeeded) this.#writer.wear()
+    this.#failures = 0
   })
 
   /** Answers without the log, once the reply is known to show only committed and current rows. */
-  #answerAfterCommit(chain: Chain, request: Request, reply: Uint8Array, isCurrent: boolean, onReply?: () => void): void {
+  #answerAfterCommit(
+    chain: Chain,
+    request: Request,
+    reply: Uint8Array,
+    isCurrent: boolean,
+    onReply?: () => void
+  ): void {
     const { fork, node, usage } = this.#parts
     let missing = isCurrent ? 1 : 2
     const release = (isValid: boolean): void => {
@@ -170,12 +171,12 @@ export class Lead {
   }
 
   /** Sends the parts of a large transaction. Returns the last one. */
-  readonly #sendParts = Effect.fnUntraced(function*(this: Lead, chain: Chain, first: Uint8Array) {
-    let next = { part: first, hasMore: true }
+  readonly #sendParts = Effect.fnUntraced(function*(this: Lead, chain: Chain, first: Committed) {
+    let next: Omit<Committed, "_tag"> = first
     while (next.hasMore && !chain.isBroken) {
-      next = (yield* Effect.all([chain.send(next.part), this.#writer.call("next", [])], { concurrency: 2 }))[1]
+      next = (yield* Effect.all([chain.send(next.part), this.#writer.next], { concurrency: 2 }))[1]
     }
-    return next.part
+    return { ...first, ...next }
   })
 
   #toTask(request: Request, isContinued: boolean): Task {
@@ -200,7 +201,13 @@ export class Lead {
       return chain.end(request.append, answer.part, store, old !== undefined)
     }
     const isOpen = answer._tag === "Open" && open !== undefined && isLast
-    this.#answerAfterCommit(chain, request, answer.reply, isCurrent, isOpen ? this.#turns.open(open.turn, answer.isHeld, holdMs) : undefined)
+    this.#answerAfterCommit(
+      chain,
+      request,
+      answer.reply,
+      isCurrent,
+      isOpen ? this.#turns.open(open.turn, answer.isHeld, holdMs) : undefined
+    )
   }
 
   /** Decides about the request that was running when the writer failed. The others run again. */
@@ -216,7 +223,8 @@ export class Lead {
   readonly #runNext = Effect.fnUntraced(function*(this: Lead, chain: Chain, first: Request) {
     const isContinued = this.#turns.continues(first)
     const requests = this.#turns.take(isAlone).filter((request) => {
-      const isLost = request.run.skip === undefined && request.reply === undefined && !(request === first && isContinued)
+      const isLost = request.run.skip === undefined && request.reply === undefined &&
+        !(request === first && isContinued)
       if (isLost) this.#answer(request, again)
       return !isLost
     })
@@ -225,74 +233,83 @@ export class Lead {
     const all = requests.map((request) => this.#toTask(request, request === first && isContinued))
     const limitMs = first.run.isLong === true ? migrationMsMax : this.#parts.statementMsMax
     let count = 0
-    yield* Effect.gen({ self: this }, function*() {
-      const ran = answers.decode(yield* this.#writer.call("run", [tasks.encode(all)], { limitMs }))
-      this.#isFresh &&= !ran.isWorn
-      for (const [i, answer] of ran.answers.entries()) {
-        const part = answer._tag === "Committed" && answer.hasMore ? yield* this.#sendParts(chain, answer.part) : undefined
+    const running = Effect.gen({ self: this }, function*() {
+      const answers = yield* this.#writer.run(all, limitMs)
+      for (const answer of answers) {
+        const last = answer._tag === "Committed" && answer.hasMore ? yield* this.#sendParts(chain, answer) : answer
         if (chain.isBroken) return
-        const last = part === undefined ? answer : { _tag: "Committed" as const, part, hasMore: false }
-        this.#conclude(chain, requests[count++] as Request, all[i] as Task, last, count === ran.answers.length)
+        this.#conclude(chain, requests[count] as Request, all[count] as Task, last, ++count === answers.length)
       }
-    }).pipe(Effect.catch((error) => {
-      const position = count || (orUndefined(() => new Uint32Array(new Uint8Array(readFileSync(`${this.#name}-task`)).buffer)[0]) ?? 0)
-      const blamed = chain.isBroken ? Effect.void : this.#blame(requests[position] ?? first, error, limitMs)
-      this.#isStopped = true
-      return Effect.andThen(this.#writer.stop, blamed)
-    }))
+    })
+    yield* Effect.catch(running, (error) => {
+      const request = requests[count || this.#writer.position] ?? first
+      return Effect.andThen(this.#writer.stop, chain.isBroken ? Effect.void : this.#blame(request, error, limitMs))
+    })
     this.#turns.putBack(requests.slice(count))
   })
 
-  /** True if the process of the writer has ended. The commands on their way are still good. */
-  #isStopped = false
+  /** Lets another server lead, or refuses requests unless `repaired` ends soon. */
+  readonly #giveWay = Effect.fnUntraced(function*(this: Lead, repaired: Effect.Effect<void>) {
+    yield* this.#parts.node.handOver
+    if ((yield* Effect.timeoutOption(repaired, handOverMs))._tag === "Some") return
+    this.#isTroubled = true
+    this.#refuse(this.#turns.takeAll(), new Overloaded())
+  })
 
-  /** Lets another server lead, or refuses requests until this one can run them. */
-  #giveWay(until: Effect.Effect<void>): Effect.Effect<unknown> {
-    return Effect.gen({ self: this }, function*() {
-      yield* this.#parts.node.handOver
-      if ((yield* Effect.timeoutOption(until, handOverMs))._tag === "Some") return
-      this.#isTroubled = true
-      this.#refuse(this.#turns.takeAll(), new Overloaded())
+  /** Sends a transaction of the leader itself. */
+  #sendOwn<E>(send: (chain: Chain) => Effect.Effect<void, E>): Effect.Effect<void, E> {
+    return Effect.flatMap(
+      this.#newChain,
+      (chain) => Effect.andThen(send(chain), () => chain.isBroken ? Effect.sleep(retryMs) : Effect.void)
+    )
+  }
+
+  #step(): Effect.Effect<void, unknown> {
+    const { pages: { ledger, problem }, present, statements } = this.#parts.replica
+    if (!present.isOpen()) {
+      const waited = Effect.timeoutOption(present.await, problem === undefined ? handOverMs : 0)
+      return Effect.andThen(waited, () => present.isOpen() ? Effect.void : this.#giveWay(present.await))
+    }
+    this.#isTroubled = false
+    if (statements !== undefined || !ledger.isShared) {
+      return this.#sendOwn((chain) => convert(this.#files, this.#makeHost, chain))
+    }
+    // Frees the room of a transaction that will never end.
+    if (ledger.staged !== undefined && (this.#chain?.isBroken !== false || this.#writer.state === "Closed")) {
+      return this.#sendOwn((chain) => chain.send(withoutPages(again)))
+    }
+    return Effect.flatMap(this.#turns.next, (first): Effect.Effect<void, unknown> => {
+      if (first === undefined) return Effect.void
+      const [chain, { state }] = [this.#chain, this.#writer]
+      const isUsable = state === "Fresh" || (state === "Worn" && this.#turns.continues(first))
+      return chain?.isBroken === false && isUsable ? this.#runNext(chain, first) : this.#open
     })
   }
 
-  readonly #step: Effect.Effect<unknown, unknown> = Effect.gen({ self: this }, function*() {
-    const { isInThread, replica } = this.#parts
-    const { pages, present } = replica
-    if (!present.isOpen()) {
-      const isQuick = pages.problem === undefined && (yield* Effect.timeoutOption(present.await, handOverMs))._tag === "Some"
-      return isQuick ? undefined : yield* this.#giveWay(present.await)
-    }
-    this.#isTroubled = false
-    if (replica.statements !== undefined || !pages.ledger.isShared) {
-      const chain = yield* this.#newChain
-      yield* convert(this.#files, isInThread ? inThread : inProcess, chain)
-      return yield* chain.isBroken ? Effect.sleep(100) : Effect.void
-    }
-    if (pages.ledger.staged !== undefined && this.#chain?.isBroken !== false) {
-      // Frees the room of a transaction that will never end.
-      const chain = yield* this.#newChain
-      yield* chain.send(withoutPages(again))
-      return yield* chain.isBroken ? Effect.sleep(100) : Effect.void
-    }
-    const first = yield* this.#turns.next
-    if (first === undefined) return
-    const chain = this.#chain
-    const isUsable = chain?.isBroken === false && !this.#isStopped && (this.#isFresh || this.#turns.continues(first))
-    if (isUsable) return yield* this.#runNext(chain, first)
-    this.#isStopped = false
-    yield* this.#open
+  /** Handles an error that no request has caused, such as a full disk. */
+  readonly #recover = Effect.fnUntraced(function*(this: Lead, cause: Cause.Cause<unknown>) {
+    const { path, replica } = this.#parts
+    const { isDamaged, message: problem } = Object(Cause.squash(cause))
+    this.#chain?.break()
+    yield* this.#writer.stop
+    if ((isDamaged === true && (yield* replica.pages.suspect)) || ++this.#failures < failuresMax) return
+    const line = Effect.logError(
+      "cannot run the writes of a database, and tries again: check the free space and the disk"
+    )
+    yield* Effect.annotateLogs(line, { path, problem })
+    yield* this.#giveWay(Effect.never)
+    yield* Effect.sleep(troubleMs)
   })
 
   /** Clients of level 3 expect the time and the random numbers of their rehearsal again. */
   useSeeds(): void {
-    this.#isFresh &&= this.#isSeeded
+    if (!this.#isSeeded) this.#writer.wear()
     this.#isSeeded = true
   }
 
   /** Calls `onEnd` before it refuses the requests that are left. */
-  readonly run = (onEnd: () => void): Effect.Effect<never> => Effect.suspend(() => {
-    const { path, replica } = this.#parts
+  run(onEnd: () => void): Effect.Effect<never> {
+    const { replica } = this.#parts
     replica.pages.observer = {
       onApplied: (version) => this.#chain?.onApplied(version),
       onLoss: () => {
@@ -300,22 +317,17 @@ export class Lead {
         this.#turns.release()
       }
     }
-    const step = Effect.catchCause(this.#step, (cause) => {
-      const error = Object(Cause.squash(cause))
-      this.#chain?.break()
-      const line = Effect.annotateLogs(Effect.logError("cannot run the writes of a database, and tries again"), { path, problem: error.message })
-      const next = error.isDamaged === true ? replica.pages.suspect : Effect.succeed(false)
-      return Effect.flatMap(Effect.andThen(this.#writer.stop, next), (isRebuilt) =>
-        isRebuilt || ++this.#openFailures % failuresMax !== 0 ? Effect.void : Effect.andThen(line, Effect.andThen(this.#giveWay(Effect.never), Effect.sleep(5 * handOverMs))))
-    })
+    const step = Effect.catchCause(Effect.suspend(() => this.#step()), (cause) => this.#recover(cause))
     const end = Effect.suspend(() => {
       onEnd()
       replica.pages.observer = undefined
       this.#refuse([...this.#unanswered], new NotLeader({}))
-      return Effect.andThen(this.#writer.stop, Effect.ignoreCause(this.#files.unlink(this.#name, ["", "-wal", "-task"])))
+      return this.#writer.stop
     })
-    return replica.hasPages.await.pipe(Effect.andThen(replica.open), Effect.andThen(Effect.forever(step, { disableYield: true })), Effect.ensuring(end))
-  })
-
-  #openFailures = 0
+    return replica.hasPages.await.pipe(
+      Effect.andThen(replica.open),
+      Effect.andThen(Effect.forever(step, { disableYield: true })),
+      Effect.ensuring(end)
+    )
+  }
 }

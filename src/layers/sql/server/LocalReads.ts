@@ -28,6 +28,5 @@ export const make = (
     usage.counts.reads++
     return Effect.succeed(outcome)
   }
-  return (statement, minIndex) =>
-    replica.present.isOpen() && minIndex <= replica.revision ? read(statement) : undefined
+  return (statement, minIndex) => replica.present.isOpen() && minIndex <= replica.revision ? read(statement) : undefined
 }

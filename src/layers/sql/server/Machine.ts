@@ -55,7 +55,8 @@ const reading = (replica: Replica, limitMs: number) => {
         if (isTimeout === true) return Effect.succeed(timeLimit(limitMs))
         if (!replica.present.isOpen() || copy !== replica.pages.copy) return read(statement)
         if (isDamaged !== true || copy === undefined) return Effect.succeed(unusable(message))
-        return Effect.flatMap(replica.pages.suspect, (isRebuilt) => isRebuilt ? read(statement) : Effect.succeed(failed("Statement", message)))
+        return Effect.flatMap(replica.pages.suspect, (isRebuilt) =>
+          isRebuilt ? read(statement) : Effect.succeed(failed("Statement", message)))
       })
     })
   return read

@@ -79,7 +79,9 @@ export class PageReplica {
     this.#files = new Files(parts.path, parts.isInThread, Effect.orDie)
     this.history = new History(`${parts.path}-changes`)
     const checked = Effect.suspend(() => this.#check(Effect.sleep(slicePauseMs)))
-    if (!parts.isInThread) parts.fork(Effect.delay(Effect.forever(Effect.andThen(checked, Effect.sleep(checkMs))), firstCheckMs))
+    if (!parts.isInThread) {
+      parts.fork(Effect.delay(Effect.forever(Effect.andThen(checked, Effect.sleep(checkMs))), firstCheckMs))
+    }
   }
 
   openCopy(): Copy {
@@ -118,12 +120,14 @@ export class PageReplica {
     }
     const attempt = (count: number): Effect.Effect<void> =>
       Effect.catchCause(Effect.flatMap(Deferred.await(node), (access) => this.#attempt(access)), (cause) => {
-        const text = "cannot write a database, and tries again until it can: check the free space, the disk, and the rights to the file"
+        const text =
+          "cannot write a database, and tries again until it can: check the free space, the disk, and the rights to the file"
         const line = count % attemptsPerLine === 0 ? log(text, Object(Cause.squash(cause)).message) : Effect.void
         return line.pipe(Effect.andThen(Effect.sleep(pauseMs)), Effect.andThen(() => attempt(count + 1)))
       })
     const dropped = fork(this.drop)
-    const text = "the file of a database is damaged, and this server rebuilds it from its snapshot and its log: check the disk"
+    const text =
+      "the file of a database is damaged, and this server rebuilds it from its snapshot and its log: check the disk"
     const work = Effect.andThen(problem === undefined ? Effect.void : log(text, problem), Fiber.await(dropped))
     const rebuilding = fork(Effect.andThen(work, attempt(0)))
     if (this.copy === undefined) this.#rebuilding = rebuilding
@@ -137,7 +141,10 @@ export class PageReplica {
   #check(pause: Effect.Effect<void>): Effect.Effect<void> {
     const { copy, ledger } = this
     if (copy === undefined || !ledger.isShared || copy.file.stamp.index !== ledger.stamp.index) return Effect.void
-    return Effect.catchDefect(copy.check(() => this.ledger, pause), (error) => Effect.sync(() => this.#lose(copy, error)))
+    return Effect.catchDefect(
+      copy.check(() => this.ledger, pause),
+      (error) => Effect.sync(() => this.#lose(copy, error))
+    )
   }
 
   /** Checks the file after SQLite has called it damaged. Returns true if it is being rebuilt. */
@@ -153,8 +160,10 @@ export class PageReplica {
   /** A full disk only delays a checkpoint. After a failed sync, nothing in the file is certain. */
   readonly checkpoint: Effect.Effect<void> = Effect.suspend(() => {
     const { copy } = this
-    return Effect.catch(copy?.checkpoint ?? Effect.void, (error) =>
-      Effect.sync(() => copy !== undefined && error.isFatal ? this.#lose(copy, error) : undefined))
+    return Effect.catch(
+      copy?.checkpoint ?? Effect.void,
+      (error) => Effect.sync(() => copy !== undefined && error.isFatal ? this.#lose(copy, error) : undefined)
+    )
   })
 
   /** Shows the latest commits soon, and starts checkpoints. */
@@ -187,7 +196,9 @@ export class PageReplica {
     const { copy, ledger: { stamp } } = this
     if (copy === undefined || !this.ledger.isShared || copy.file.stamp.index > index) return
     const own = copy.file.stamp
-    if (own.index !== stamp.index || own.sum !== stamp.sum) this.#lose(copy, new Damaged("the file is not that of this log"))
+    if (own.index !== stamp.index || own.sum !== stamp.sum) {
+      this.#lose(copy, new Damaged("the file is not that of this log"))
+    }
   }
 
   #take(step: Step): Uint8Array {
@@ -249,7 +260,8 @@ export class PageReplica {
     this.#applied = []
     const own = this.copy?.file.stamp
     const isAhead = own !== undefined && isInLog && own.index > (ledger.staged?.index ?? ledger.revision)
-    const isSame = ledger.staged === undefined && ledger.isShared && own?.index === ledger.stamp.index && own.sum === ledger.stamp.sum
+    const isSame = ledger.staged === undefined && ledger.isShared && own?.index === ledger.stamp.index &&
+      own.sum === ledger.stamp.sum
     if (!isAhead && !isSame) return this.rebuild()
     this.copy?.file.discard()
     this.#parts.present.openUnsafe()

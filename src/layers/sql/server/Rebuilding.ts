@@ -70,7 +70,10 @@ const fromSnapshot = Effect.fnUntraced(function*({ files, node, open }: Parts, l
   })
   // The log has all pages since the change from statements, so a snapshot before it isn't needed.
   yield* node.readSnapshot((content) =>
-    Content.byFormat(content, (format, whole) => format === Content.format ? Content.readAll(whole, ledger, onPages) : Effect.void)
+    Content.byFormat(
+      content,
+      (format, whole) => format === Content.format ? Content.readAll(whole, ledger, onPages) : Effect.void
+    )
   )
   if (count === 0) yield* onPages(firstPage())
   return copy as Copy

@@ -105,7 +105,9 @@ export class Replica {
     if (!this.present.isOpen()) return Effect.andThen(Effect.andThen(this.open, this.present.await), this.shown)
     const [head, { copy }] = [this.show(), this.pages]
     if (head !== undefined) return Effect.succeed(head)
-    return copy?.file.isPaused === true ? Effect.andThen(copy.unpaused.await, this.shown) : Effect.succeed(this.problem ?? "")
+    return copy?.file.isPaused === true
+      ? Effect.andThen(copy.unpaused.await, this.shown)
+      : Effect.succeed(this.problem ?? "")
   })
 
   /** Loads the code for old logs. A file of pages lacks the results that their commands need. */
@@ -153,7 +155,11 @@ export class Replica {
     const { history } = this.pages
     yield* statements.open
     const { revision } = statements.state
-    for (let [some] = statements.chunksAfter(0n, 1 << 20); some.length > 0; [some] = statements.chunksAfter(history.last, 1 << 20)) {
+    for (
+      let [some] = statements.chunksAfter(0n, 1 << 20);
+      some.length > 0;
+      [some] = statements.chunksAfter(history.last, 1 << 20)
+    ) {
       for (const { key, previous, sections } of some) {
         if (previous !== history.last) history.clear(previous)
         history.add(key, chunks.encode(sections))
@@ -166,7 +172,12 @@ export class Replica {
     this.#parts.fork(Effect.ensuring(statements.snapshotEnded, Effect.sync(release)))
     this.watches.stop()
     this.statements = undefined
-    const own = { isShared: false, checksums: new Numbers(), stamp: { index: 0, term: 0, sum: 0 }, size: copy?.file.size ?? 1 }
+    const own = {
+      isShared: false,
+      checksums: new Numbers(),
+      stamp: { index: 0, term: 0, sum: 0 },
+      size: copy?.file.size ?? 1
+    }
     this.pages.ledger = Object.assign(new Ledger(), { revision }, revision === 0 ? {} : own)
     this.pages.copy = copy
     if (copy === undefined) this.pages.rebuild()
@@ -197,7 +208,9 @@ export class Replica {
   )
 
   readonly canSnapshot: Effect.Effect<void> = Effect.suspend(() =>
-    this.hasPages.isOpen() && this.statements === undefined ? Effect.andThen(this.open, this.present.await) : Effect.void
+    this.hasPages.isOpen() && this.statements === undefined
+      ? Effect.andThen(this.open, this.present.await)
+      : Effect.void
   )
 
   restore<E>(content: Stream.Stream<Uint8Array, E>): Effect.Effect<void, E> {
@@ -209,8 +222,11 @@ export class Replica {
       if (this.pages.copy === undefined) yield* this.pages.drop
       this.pages.use(yield* Content.readState(whole, this.pages.history), this.#isInLog)
     })
-    const restored = Content.byFormat(content, (format, whole) =>
-      format === Content.format ? ofPages(whole) : Effect.flatMap(this.#useStatements, (old) => old.restore(whole)))
+    const restored = Content.byFormat(
+      content,
+      (format, whole) =>
+        format === Content.format ? ofPages(whole) : Effect.flatMap(this.#useStatements, (old) => old.restore(whole))
+    )
     return this.#opening.withPermit(Effect.map(this.watches.without(restored), () => void (this.isOpen = true)))
   }
 

@@ -75,7 +75,9 @@ export class StatementReplica {
 
   #halt(cause: HostError | FileError): void {
     const { path } = this.#files
-    const advice = "isDamaged" in cause && cause.isDamaged ? ". Delete the file and start the server again, which rebuilds it" : ""
+    const advice = "isDamaged" in cause && cause.isDamaged
+      ? ". Delete the file and start the server again, which rebuilds it"
+      : ""
     const error = new StorageError({ reason: "Corrupt", path, message: `${path}: ${cause.message}${advice}` })
     Deferred.doneUnsafe(this.#halted, Effect.die(error))
   }
@@ -246,7 +248,9 @@ export class StatementReplica {
 
   /** A call during a restore would create the file that the restore has removed. */
   readonly #thaw: Effect.Effect<void> = Effect.suspend(() =>
-    this.#parts.present.isOpen() && !this.isHeld && !this.#isClosed ? Effect.ignore(this.writer.call("thaw", [])) : Effect.void
+    this.#parts.present.isOpen() && !this.isHeld && !this.#isClosed
+      ? Effect.ignore(this.writer.call("thaw", []))
+      : Effect.void
   )
 
   /** Ends a snapshot whose stream never runs, so that the write-ahead log stops growing. */

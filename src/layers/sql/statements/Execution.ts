@@ -52,7 +52,9 @@ export class CommandExecution extends Execution {
 
   protected override step(prepared: Prepared, perform: () => StatementResult): StatementResult {
     const { connection } = this
-    if (prepared.keyword === "explain") throw new Refusal("Refused", "explain is possible only outside of a transaction")
+    if (prepared.keyword === "explain") {
+      throw new Refusal("Refused", "explain is possible only outside of a transaction")
+    }
     const isDefinition = changingSchema.has(prepared.keyword)
     if (isDefinition) checkDefinition(prepared)
     else if (prepared.mentionsOwn) checkReads(connection, prepared)

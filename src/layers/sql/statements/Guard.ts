@@ -1,6 +1,15 @@
 /** Refuses the statements that could have different results on different servers. */
 import { Refusal } from "../engine/Failures.ts"
-import { Guard, isOwn, migrationPragmas, ownNames, pragmaNames, recorderName, setOf, temporary } from "../engine/Guard.ts"
+import {
+  Guard,
+  isOwn,
+  migrationPragmas,
+  ownNames,
+  pragmaNames,
+  recorderName,
+  setOf,
+  temporary
+} from "../engine/Guard.ts"
 import { constants } from "../engine/Sqlite.ts"
 import { localFunctions, localTables, sharedFunctions, sharedModules } from "./Names.ts"
 
@@ -26,7 +35,9 @@ export class StatementGuard extends Guard {
   constructor() {
     super(true)
     this.afterCompile = ({ usesTemporary }, keyword) => {
-      if (usesTemporary && keyword !== "alter" && keyword !== "drop") throw new Refusal("Refused", onOneServer("sqlite_temp_schema"))
+      if (usesTemporary && keyword !== "alter" && keyword !== "drop") {
+        throw new Refusal("Refused", onOneServer("sqlite_temp_schema"))
+      }
     }
   }
 
@@ -72,7 +83,12 @@ export class StatementGuard extends Guard {
     }
   }
 
-  protected override problem(action: number, first: string | null, second: string | null, database: string | null): string | undefined {
+  protected override problem(
+    action: number,
+    first: string | null,
+    second: string | null,
+    database: string | null
+  ): string | undefined {
     switch (action) {
       case constants.SQLITE_ATTACH:
       case constants.SQLITE_DETACH:

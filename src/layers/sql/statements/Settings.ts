@@ -18,7 +18,11 @@ export const unlimited = <A>({ database }: Connection, call: () => A): A => {
  */
 export const setInMemory = (connection: Connection, isOn: boolean): void => {
   const temporary = connection.own("select type, name, sql from temp.sqlite_schema where sql is not null").all().map(
-    ({ name, sql, type }) => ({ name, sql, rows: type === "table" ? connection.own(`select * from temp.${name}`).all() : [] })
+    ({ name, sql, type }) => ({
+      name,
+      sql,
+      rows: type === "table" ? connection.own(`select * from temp.${name}`).all() : []
+    })
   )
   connection.database.exec(`pragma temp_store = ${isOn ? "memory" : "default"}; pragma cache_spill = ${!isOn}`)
   for (const { name, rows, sql } of temporary) {

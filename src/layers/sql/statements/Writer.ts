@@ -1,6 +1,13 @@
 /** Applies the commands of logs up to feature level 3, in which every server runs the statements. */
 import { rmSync, statfsSync, statSync } from "node:fs"
 import type { Committed } from "../../../services/StateMachine.ts"
+import { Connection } from "../engine/Connection.ts"
+import type { Executed } from "../engine/Execution.ts"
+import { codeOf, fullCode, syncCodes } from "../engine/Failures.ts"
+import { Functions } from "../engine/Functions.ts"
+import { Guard, ownPrefix } from "../engine/Guard.ts"
+import type { Head } from "../engine/Reader.ts"
+import { Recorder } from "../engine/Recorder.ts"
 import { resultBytesMax } from "../model/Limits.ts"
 import {
   type Command,
@@ -12,19 +19,12 @@ import {
   type Work
 } from "../model/Messages.ts"
 import type { Position } from "../pages/Ledger.ts"
-import { Connection } from "../engine/Connection.ts"
-import type { Executed } from "../engine/Execution.ts"
-import { Guard, ownPrefix } from "../engine/Guard.ts"
-import type { Head } from "../engine/Reader.ts"
 import { CommandExecution } from "./Execution.ts"
-import { codeOf, fullCode, syncCodes } from "../engine/Failures.ts"
-import { Functions } from "../engine/Functions.ts"
 import { StatementGuard } from "./Guard.ts"
-import { checkLoss } from "./Rules.ts"
-import { setInMemory } from "./Settings.ts"
 import { History } from "./History.ts"
 import { type Entry, Journal, nextSchema } from "./Journal.ts"
-import { Recorder } from "../engine/Recorder.ts"
+import { checkLoss } from "./Rules.ts"
+import { setInMemory } from "./Settings.ts"
 
 export interface State extends Head {
   /** The size of the pages in use, without journal and history, which users can't make smaller. */

@@ -1,0 +1,70 @@
+/** The leader's side of its writer: the process, and the files that it works on. */
+import * as Effect from "effect/Effect"
+import { readFileSync } from "node:fs"
+import { answers, type Options, type Task, tasks } from "../engine/Writer.ts"
+import { orUndefined } from "../model/Messages.ts"
+import type { Copy } from "./Copy.ts"
+import type { Files } from "./Files.ts"
+import type { Host, HostError, MakeHost } from "./Host.ts"
+
+const ends = ["", "-wal"]
+
+export class WriterFiles {
+  readonly #files: Files
+  readonly #host: Host<"Writers">
+  /** The name under which the writer opens the file. */
+  readonly #name: string
+  /** A writer that is `Worn` still ends its open transaction. */
+  state: "Closed" | "Fresh" | "Worn" = "Closed"
+
+  constructor(files: Files, makeHost: MakeHost) {
+    this.#files = files
+    this.#name = `${files.path}-writer`
+    this.#host = makeHost(() => ({ role: "Writers", options: { path: files.path } }))
+  }
+
+  /** Gives the writer the applied state: the main file, and a copy of the server's WAL. */
+  readonly open = Effect.fnUntraced(function*(this: WriterFiles, copy: Copy, options: Omit<Options, "path">) {
+    const [files, path, { file }] = [this.#files, this.#name, copy]
+    this.state = "Closed"
+    yield* this.#host.call("close", [])
+    yield* files.unlink(path, ends)
+    const copied = () => file.flush() ? files.fork(path, file.walBytes) : Effect.die(new Error(file.problem))
+    yield* Effect.acquireUseRelease(copy.hold, copied, Effect.sync)
+    yield* this.#host.call("open", [{ ...options, path }])
+    // Another program that opened these names would copy uncommitted pages into the main file.
+    yield* Effect.ignoreCause(files.unlink(path, ends))
+    this.state = "Fresh"
+  })
+
+  wear(): void {
+    if (this.state === "Fresh") this.state = "Worn"
+  }
+
+  /** Returns the answers to the first tasks. */
+  run(
+    all: ReadonlyArray<Task>,
+    limitMs: number
+  ): Effect.Effect<ReturnType<typeof answers.decode>["answers"], HostError> {
+    return Effect.map(this.#host.call("run", [tasks.encode(all)], { limitMs }), (encoded) => {
+      const ran = answers.decode(encoded)
+      if (ran.isWorn) this.wear()
+      return ran.answers
+    })
+  }
+
+  readonly next: Effect.Effect<{ readonly part: Uint8Array; readonly hasMore: boolean }, HostError> = Effect.suspend(
+    () => this.#host.call("next", [])
+  )
+
+  /** The position of the task during which `run` has failed. */
+  get position(): number {
+    return orUndefined(() => new Uint32Array(new Uint8Array(readFileSync(`${this.#name}-task`)).buffer)[0]) ?? 0
+  }
+
+  /** Ends the process, and with it all that the log lacks. */
+  readonly stop: Effect.Effect<void> = Effect.suspend(() => {
+    this.state = "Closed"
+    return Effect.andThen(this.#host.stop, Effect.ignoreCause(this.#files.unlink(this.#name, [...ends, "-task"])))
+  })
+}
