@@ -26,6 +26,7 @@ const callers: Readonly<Record<Operation, ReadonlyArray<number>>> = {
   insert: [1, 16, 64, 256],
   update: [1, 64],
   transaction: [1, 64],
+  hot: [16],
   select: [1, 64],
   range: [64],
   local: [64]

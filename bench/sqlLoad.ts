@@ -15,7 +15,7 @@ export type Setup =
   | { readonly endpoints: ReadonlyArray<string> }
   | { readonly id: string; readonly peers: Readonly<Record<string, string>>; readonly directory: string }
 
-export type Operation = "insert" | "update" | "transaction" | "select" | "range" | "local"
+export type Operation = "insert" | "update" | "transaction" | "hot" | "select" | "range" | "local"
 
 /** With `schema`, the round only creates the tables. */
 export type Round = Rounds.Timing & { readonly operation: Operation; readonly schema?: string }
@@ -25,6 +25,8 @@ type Run = (sql: string, values: Array<number | string>) => Effect.Effect<Readon
 interface System {
   readonly run: Run
   readonly runLocally: Run
+  /** Without it, transactions on one row would lose updates in PostgreSQL. */
+  readonly locking: string
   readonly script: (sql: string) => Effect.Effect<unknown, unknown>
   readonly transaction: (body: (run: Run) => Effect.Effect<unknown, unknown>) => Effect.Effect<unknown, unknown>
 }
@@ -32,17 +34,18 @@ interface System {
 const note = "x".repeat(100)
 const byId = "select id, balance, note from accounts where id = ?"
 
-const perform = ({ run, runLocally, transaction }: System, operation: Operation) => {
-  const id = 1 + Math.floor(Math.random() * 10_000)
+const perform = ({ locking, run, runLocally, transaction }: System, operation: Operation) => {
+  const id = operation === "hot" ? 1 : 1 + Math.floor(Math.random() * 10_000)
   switch (operation) {
     case "insert":
       return run("insert into orders (account, note) values (?, ?)", [id, note])
     case "update":
       return run("update accounts set balance = balance + 1 where id = ?", [id])
     case "transaction":
+    case "hot":
       return transaction((within) =>
         Effect.flatMap(
-          within("select balance from accounts where id = ?", [id]),
+          within(`select balance from accounts where id = ?${operation === "hot" ? locking : ""}`, [id]),
           ([row = {}]) => within("update accounts set balance = ? where id = ?", [Reflect.get(row, "balance") + 1, id])
         )
       )
@@ -58,6 +61,7 @@ const perform = ({ run, runLocally, transaction }: System, operation: Operation)
 const titan = Effect.map(Database.named("bench"), (database): System => ({
   run: (sql, values) => database.all(sql, values),
   runLocally: (sql, values) => database.all(sql, values, { consistency: "stale" }),
+  locking: "",
   script: (sql) => Effect.retry(database.migrate(sql), { while: ({ outcome }) => outcome === "not-applied", times: 5 }),
   transaction: (body) => database.transaction((tx) => body((sql, values) => tx.all(sql, values)))
 }))
@@ -72,6 +76,7 @@ const postgres = Effect.map(SqlClient, (client): System => {
   return {
     run,
     runLocally: run,
+    locking: " for update",
     script: (sql) => Effect.forEach(sql.split(";"), (one) => client.unsafe(one.replace("id integer", "id serial"))),
     transaction: (body) => client.withTransaction(body(run))
   }

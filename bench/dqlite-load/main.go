@@ -50,7 +50,10 @@ func run(db *sql.DB, operation string) error {
 	case "update":
 		_, err := db.Exec("update accounts set balance = balance + 1 where id = ?", id)
 		return err
-	case "transaction":
+	case "transaction", "hot":
+		if operation == "hot" {
+			id = 1
+		}
 		tx, err := db.Begin()
 		must(err)
 		must(tx.QueryRow("select balance from accounts where id = ?", id).Scan(&balance))
