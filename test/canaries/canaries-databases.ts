@@ -12,7 +12,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...simulated,
     id: "DB1",
     bug: "a row stays although the store has refused its key",
-    file: replica,
+    file: "src/layers/sql/server/StoreParts.ts",
     find: "|| result.result.succeeded)",
     replace: "|| true)",
     property: /One SQLite|Atomicity/

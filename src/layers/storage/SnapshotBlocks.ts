@@ -127,9 +127,10 @@ export class Blocks {
   }
 
   #verified(block: number): Effect.Effect<Uint8Array, StorageError> {
-    return Effect.flatMap(
+    return Effect.filterOrFail(
       this.intact(block),
-      (bytes) => bytes ? Effect.succeed(bytes) : Effect.fail(corrupt(this.#path, damageIn(block)))
+      (bytes) => bytes !== undefined,
+      () => corrupt(this.#path, damageIn(block))
     )
   }
 

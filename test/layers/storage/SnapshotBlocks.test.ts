@@ -1,4 +1,8 @@
-/** Tests a storage that verifies the blocks of its snapshot as they are read. */
+/**
+ * Tests a storage that verifies the blocks of its snapshot as they are read.
+ *
+ * @module-tag slow
+ */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -52,7 +52,7 @@ export class StorePart {
     return this.#operations.length
   }
 
-  /** Takes back the operations since `mark`. Conditions stay, because the program relies on them. */
+  /** Takes back the operations since `mark`. Conditions stay, as the program relies on them. */
   rollbackTo(mark: number): void {
     this.#operations.splice(mark)
   }

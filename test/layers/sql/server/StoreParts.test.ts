@@ -110,9 +110,10 @@ describe("precheck", () => {
   it.effect("sees the keys that a limited token only reads, and says nothing beside a foreign lease", () =>
     Effect.gen(function*() {
       const { apply, check, execute, run } = storeAt(4)
+      const { rights = [] } = holderOf("shop", "shop/", "read:bank/")
       const scoped = (condition: Txn.Condition, lease: number) =>
         Effect.map(partOf(requiring(condition), Txn.all(Txn.put("shop/b", "", { lease }))), (part) => {
-          const permitted = permit("command", part, holderOf("shop", "shop/", "read:bank/"), "write")
+          const permitted = permit("command", part, { name: "shop", rights }, "write")
           return permitted instanceof Uint8Array && permitted !== part ? permitted : assert.fail("it has no scope")
         })
       const [own, foreign] = [71, 72]
