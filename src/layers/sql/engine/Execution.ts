@@ -69,7 +69,9 @@ export abstract class Execution {
   }
 
   #recorded(prepared: Prepared, statement: Statement, budget: Budget): StatementResult {
-    const step = (): StatementResult => this.step(prepared, () => this.#perform(prepared, statement, budget))
+    const perform = (): StatementResult => this.#perform(prepared, statement, budget)
+    const step = (): StatementResult =>
+      this.step(prepared, () => this.#recorder?.follow(prepared, perform) ?? perform())
     if (changingSchema.has(prepared.keyword)) return this.#recorder?.changeSchema(prepared, step) ?? step()
     if (changingRows.has(prepared.keyword)) this.#recorder?.beforeChange(prepared)
     return step()

@@ -64,6 +64,8 @@ export class Sightings {
   /** The statement changes the table with the results of `analyze`. */
   changesStatistics = false
   usesTemporary = false
+  /** BEGIN, RELEASE or ROLLBACK, and the name of the savepoint in lower case. */
+  savepoint: readonly [string, string] | undefined
 }
 
 export const onlyInTransaction = (what: string): string =>
@@ -165,6 +167,9 @@ export class Guard {
     if (problem !== undefined) {
       this.refusal = problem
       return constants.SQLITE_DENY
+    }
+    if (action === constants.SQLITE_SAVEPOINT) {
+      seen.savepoint = [first ?? "", (second ?? "").replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase())]
     }
     seen.mayWrite ||= !reading.has(action)
     seen.isRecursive ||= action === constants.SQLITE_RECURSIVE

@@ -2,10 +2,10 @@
  * Records the rows that a command changes, with temporary triggers that call a function. SQLite's
  * session extension would skip rows without a primary key, and has no limit on its memory.
  *
- * A temporary table holds the length of the record. SQLite rolls it back together with the rows, so
- * the record follows savepoints and failed statements. When the record is full, the length becomes
- * negative. Triggers then only clear the bit of their table, because Node keeps the arguments of
- * each call in memory until the statement ends.
+ * Node keeps the arguments of each call in memory until the statement ends. So the number in a
+ * temporary table becomes negative when the record is full, and triggers then only clear the bit of
+ * their table in it. For a statement that may keep some rows when it fails, the number is the
+ * length of the record, which SQLite rolls back together with the rows.
  */
 import { Output } from "../../kv/v2/MessageBytes.ts"
 import { commandBytesMax, kinds, type Recorded, type Shape } from "../model/Changes.ts"
@@ -44,16 +44,19 @@ const bitOf = (id: number): bigint => 1n << BigInt(id % 50)
 const triggerOf = (id: number, { columns, table }: Shape, kind: number): string => {
   const of = (row: string): Array<string> => columns.map((name) => `${row}.${quoted(name)}`)
   const values = [...kinds[kind] === "insert" ? [] : of("old"), ...kinds[kind] === "delete" ? [] : of("new")]
-  let call = "length"
+  const calls: Array<string> = []
   for (let at = 0; at < values.length; at += valuesMax) {
-    call = `${recorderName}(${call}, ${4 * id + (at === 0 ? kind : continued)}, ${values.slice(at, at + valuesMax)})`
+    calls.push(`${recorderName}(${4 * id + (at === 0 ? kind : continued)}, ${values.slice(at, at + valuesMax)})`)
   }
   return `create temp trigger ${recorderName}_${id}_${kind} after ${kinds[kind]} on main.${quoted(table)}
+    when coalesce((select length & ${bitOf(id)} from ${recorderName} where id = 0 and length < 0), ${calls.join(" + ")})
     begin update ${recorderName} set length = case when length < 0 then length & ${~bitOf(id)}
-    else ${call} end where id = 0; end`
+    else ${recorderName}(${4 * id}) end where id = 0; end`
 }
 
 const plain = (text: string): string => text.toLowerCase().replaceAll(/["'`]/g, "")
+
+const failing = /\bfail\b/i
 
 const noRows = new Uint8Array()
 
@@ -65,10 +68,13 @@ export class Recorder {
   /** The positions of the shapes, by the definitions of their tables. */
   readonly #ids = new Map<string, number>()
   #out: Output | undefined
-  /** The length in the table at the beginning of the record. Not resetting it saves a statement. */
-  #base = 0
-  /** True if a rollback may have made the table's length differ from `#out`. */
-  #mustAsk = false
+  /** The open savepoints, with the length of the record at each. */
+  #savepoints: Array<readonly [name: string, length: number]> = []
+  #hasRoom = true
+  #hasSeveral = false
+  #mayKeepRows = false
+  /** True if the number in the table may differ from 0. */
+  #isNoted = false
   #spans: Array<Span> = []
   #arguments = 0
   /** The tables whose changes are incomplete. */
@@ -86,27 +92,25 @@ export class Recorder {
     database.function(
       recorderName,
       { varargs: true, useBigIntArguments: true },
-      (length, code, ...values) => this.#record(Number(length), Number(code), values as Array<Value>)
+      (code, ...values) =>
+        values.length === 0 ? this.#note(Number(code) >> 2) : this.#record(Number(code), values as Array<Value>)
     )
     for (const id of this.#tables().values()) this.#install(id)
   }
 
   /** Takes back the changes after `length`. */
-  #shorten(length: number): Span | undefined {
-    let last = this.#spans.at(-1)
-    for (; last !== undefined && last.start >= length; last = this.#spans.at(-1)) this.#spans.pop()
+  #shorten(length: number): void {
+    this.#spans.length = this.#spans.findLastIndex(({ start }) => start < length) + 1
+    const last = this.#spans.at(-1)
     if (last !== undefined && last.end > length) last.end = length
-    return last
   }
 
-  /** Returns the new length of the record. */
-  #record(length: number, code: number, values: ReadonlyArray<Value>): number {
-    if (length < 0) return length
+  /** Returns 1 if the trigger must change the number in the table. */
+  #record(code: number, values: ReadonlyArray<Value>): number {
     const [shape, kind] = [this.#shapes[code >> 2] as Shape, code & 3]
-    if (this.#out === undefined) this.#base = length
     const out = this.#out ??= new Output()
     const start = out.length
-    let span = this.#shorten(length - this.#base)
+    let span = this.#spans.at(-1)
     if (span?.shape !== shape || span.end !== start || (kind !== continued && start - span.start >= spanBytes)) {
       this.#spans.push(span = { shape, start, end: start })
     }
@@ -114,10 +118,19 @@ export class Recorder {
     for (const one of values) value.write(out, one)
     span.end = out.length
     this.#arguments += 2 + values.length
-    const hasRoom = this.#arguments <= argumentsMax && span.end - span.start <= spanBytesMax &&
+    this.#hasRoom = this.#arguments <= argumentsMax && span.end - span.start <= spanBytesMax &&
       span.end + spanCost * this.#spans.length <= commandBytesMax
-    this.#mustAsk ||= !hasRoom
-    return hasRoom ? this.#base + span.end : Number(~bitOf(code >> 2))
+    return Number(!this.#hasRoom || this.#mayKeepRows)
+  }
+
+  /** Returns the new number for the table, after a change of the shape `id`. */
+  #note(id: number): bigint {
+    this.#isNoted = true
+    return this.#hasRoom ? BigInt(this.#out?.length ?? 0) : ~bitOf(id)
+  }
+
+  #noted(): number {
+    return this.#isNoted ? Number(this.#connection.own(`select length from temp.${recorderName}`).get()?.["length"]) : 0
   }
 
   /** Returns the positions of the shapes of all tables that can be watched, by name. */
@@ -150,9 +163,11 @@ export class Recorder {
     }
   }
 
-  /** Called before each transaction. A single statement that succeeds takes nothing back. */
-  begin(mayTakeBack: boolean): void {
-    this.#mustAsk = mayTakeBack
+  /** Called before each transaction. One that has a single statement ends if that fails. */
+  begin(hasSeveral: boolean): void {
+    this.#hasSeveral = hasSeveral
+    this.#savepoints = []
+    this.#isNoted = false
     // Gives its memory to the next message.
     this.#out?.done()
     this.#out = undefined
@@ -164,6 +179,37 @@ export class Recorder {
   /** Called before a statement that may change rows. */
   beforeChange(prepared: Prepared): void {
     for (const table of this.#replacements.prepare(prepared)) this.#gaps.add(table)
+  }
+
+  /** `fail` is the only way to end a statement with an error and keep its rows. */
+  #mayFail({ compiled }: Prepared): boolean {
+    const definitions =
+      "select sql from sqlite_schema where sql like '%fail%' union all select sql from temp.sqlite_schema"
+    const inSchema = (): boolean => this.#connection.own(definitions).all().some(({ sql }) => failing.test(String(sql)))
+    return this.#connection.perSchema("fail", inSchema) || failing.test(compiled.sourceSQL)
+  }
+
+  /** Runs a statement, and takes back from the record what SQLite takes back. */
+  follow<A>(prepared: Prepared, run: () => A): A {
+    const start = this.#out?.length ?? 0
+    this.#mayKeepRows = prepared.mayWrite && this.#hasSeveral && this.#mayFail(prepared)
+    try {
+      const result = run()
+      if (prepared.savepoint !== undefined) this.#onSavepoint(...prepared.savepoint, start)
+      return result
+    } catch (error) {
+      const noted = this.#noted()
+      if (noted >= 0 && noted !== this.#out?.length) this.#shorten(start)
+      throw error
+    }
+  }
+
+  #onSavepoint(action: string, name: string, length: number): void {
+    if (action === "BEGIN") return void this.#savepoints.push([name, length])
+    const at = this.#savepoints.findLastIndex(([other]) => other === name)
+    if (at < 0) return
+    if (action === "ROLLBACK") this.#shorten(this.#savepoints[at]?.[1] ?? 0)
+    this.#savepoints.length = action === "ROLLBACK" ? at + 1 : at
   }
 
   /** Runs a statement that changes the schema, and adapts the triggers. */
@@ -200,17 +246,18 @@ export class Recorder {
     }
   }
 
-  /** Brings the record into line with the length in the table. */
+  /** Notes the tables that have changed since the record was full. */
   #settle(): void {
-    const length = Number(this.#connection.own(`select length from temp.${recorderName}`).get()?.["length"])
-    if (length >= 0) return void this.#shorten(length - this.#base)
-    for (const [id, { table }] of this.#shapes.entries()) if ((BigInt(length) & bitOf(id)) === 0n) this.#gaps.add(table)
+    const bits = BigInt(this.#noted())
+    for (const [id, { table }] of this.#shapes.entries()) {
+      if (bits < 0n && (bits & bitOf(id)) === 0n) this.#gaps.add(table)
+    }
     this.#connection.own(`update temp.${recorderName} set length = 0`).run()
   }
 
   /** Returns the changes since `begin`. The command must have succeeded. */
   end(): ReadonlyArray<Recorded> {
-    if (this.#out !== undefined && this.#mustAsk) this.#settle()
+    if (this.#isNoted) this.#settle()
     const gaps = [...this.#gaps].map((table): Recorded => ({ shape: { table, columns: [] }, rows: noRows }))
     const record = this.#out?.done() ?? noRows
     this.#out = undefined
