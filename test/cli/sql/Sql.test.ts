@@ -26,6 +26,8 @@ describe("titan sql", () => {
       assert.strictEqual((yield* sql("select * from t", "--csv")).stdout, `id,v\n1,"007,""\u001b\n"\n2,\n3,""\n4,00ff`)
       const { stdout } = yield* sql("select :a + 1", "--values", `{"a":{"integer":"9007199254740993"}}`, "--json")
       assert.deepStrictEqual(JSON.parse(stdout).rows, [[{ integer: "9007199254740994" }]])
+      const cut = yield* sql("select ? as v", "--values", String.raw`["a\ud83d"]`, "--csv")
+      assert.strictEqual(cut.stdout, "v\na\ufffd")
     }), { tags: "slow" })
 
   it.live("runs all statements of a file or none", () =>

@@ -13,10 +13,9 @@ import type { Changed, Result, Statements, Values } from "./Service.ts"
 
 const placeholders = new TextCache<Placeholders>()
 
-const halfPair = /\p{Surrogate}/u
-
-const valueProblem = (given: unknown): string | undefined => {
-  if (typeof given === "string") return halfPair.test(given) ? "has half of a surrogate pair" : undefined
+/** Accepts every string. Half of a surrogate pair is encoded as U+FFFD, as in `node:sqlite`. */
+export const valueProblem = (given: unknown, verb: "pass" | "return" = "pass"): string | undefined => {
+  if (typeof given === "string") return undefined
   if (typeof given === "number") return Number.isNaN(given) ? "is NaN" : undefined
   if (typeof given === "bigint") return BigInt.asIntN(64, given) === given ? undefined : "has more than 64 bits"
   if (given === null || typeof given === "boolean" || given instanceof Uint8Array) return undefined
@@ -24,12 +23,12 @@ const valueProblem = (given: unknown): string | undefined => {
     ? "date.toISOString() or date.getTime()"
     : given instanceof Promise
     ? "its result; an await is missing"
-    : Array.isArray(given)
+    : Array.isArray(given) && verb === "pass"
     ? "JSON.stringify(value); to match one of its items, write in (select value from json_each(?))"
     : typeof given === "object"
     ? "JSON.stringify(value)"
     : "null, a number, a string or a Uint8Array"
-  return `is ${shown(given)}; pass ${advice}`
+  return `is ${shown(given)}; ${verb} ${advice}`
 }
 
 const checked = (sql: string, given: ReadonlyArray<unknown>, names?: ReadonlyArray<string>) => {

@@ -41,6 +41,7 @@ describe("POST /v1/sql/NAME", { tags: "slow" }, () => {
       const path = `/v1/sql/shop?consistency=stale&min-index=${one.revision}`
       const stale = yield* ask({ sql: "select count(*) from t" }, {}, path)
       assert.deepStrictEqual([stale.rows, stale.headers["titan-applied-index"]], [[[10]], String(one.revision)])
+      assert.deepStrictEqual((yield* ask({ sql: "select ?", values: ["a\ud83d"] })).rows, [["a\ufffd"]])
     }))
 
   it.live("refuses bad requests, and changes nothing", () =>
