@@ -113,7 +113,11 @@ const serveCommand = (member: Member, { directory, members, semiSpace, values }:
   // Both formats are for people: in a terminal and in a file.
   "--log-format",
   process.stderr.isTTY ? "pretty" : "logfmt",
-  ...ServerFlags.toArguments({ ...values, databases: values.databases?.map(DatabaseSettings.withAbsolutePath) }),
+  ...ServerFlags.toArguments({
+    ...values,
+    databases: values.databases?.map(DatabaseSettings.withAbsolutePath),
+    databaseExtensions: values.databaseExtensions?.map((path) => resolve(path))
+  }),
   stopWithParent
 ]
 

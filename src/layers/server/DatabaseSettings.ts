@@ -11,7 +11,13 @@ import { invalid } from "./ServerError.ts"
 import { complete, type Values } from "./ServerSettings.ts"
 import { SettingNames } from "./SettingNames.ts"
 
-const optionNames: KnownOptions.Names<DatabaseOptions> = { migrations: true, bytesMax: true, statementMsMax: true }
+const optionNames: KnownOptions.Names<DatabaseOptions> = {
+  migrations: true,
+  bytesMax: true,
+  statementMsMax: true,
+  functions: true,
+  extensions: true
+}
 
 const isPlainObject = (value: unknown): value is object =>
   typeof value === "object" && value !== null && Symbol.iterator in value === false && "then" in value === false
@@ -31,6 +37,29 @@ const migrationsProblem = (given: unknown): string | undefined => {
   return name === undefined ? undefined : `migrations.${name}: expected SQL as text, but it is ${shown(text)}`
 }
 
+const functionProblem = (name: string, given: unknown): string | undefined => {
+  if (!/^[a-z]\w{0,99}$/i.test(name)) {
+    return `functions: ${
+      JSON.stringify(name)
+    } is no name of a function; use up to 100 of a-z A-Z 0-9 _, and begin with a letter`
+  }
+  if (typeof given === "function") return undefined
+  const { call, deterministic = false, ...others } = Object(given)
+  return typeof call === "function" && typeof deterministic === "boolean" && Object.keys(others).length === 0
+    ? undefined
+    : `functions.${name}: expected a function, or { deterministic: true, call } with a function as call`
+}
+
+/** Returns the reason why the options `functions` and `extensions` are invalid, if there is one. */
+export const additionsProblem = ({ extensions = [], functions = {} }: DatabaseOptions): string | undefined => {
+  if (!Array.isArray(extensions) || !extensions.every((path) => typeof path === "string")) {
+    return `extensions: expected a list of paths as strings, such as ["./vec0.so"], but it is ${shown(extensions)}`
+  }
+  return isPlainObject(functions)
+    ? Object.entries(functions).map(([name, given]) => functionProblem(name, given)).find(Boolean)
+    : `functions: expected an object with functions by name, but it is ${shown(functions)}`
+}
+
 const databaseProblem = (name: string, given: DatabaseOptions): string | undefined => {
   const wrongName = nameProblem(name)
   if (wrongName !== undefined) return `databases: ${wrongName}`
@@ -43,6 +72,7 @@ const databaseProblem = (name: string, given: DatabaseOptions): string | undefin
   const problem = migrationsProblem(given.migrations)
     ?? limitProblem("bytesMax", given.bytesMax, Number.MAX_SAFE_INTEGER)
     ?? limitProblem("statementMsMax", given.statementMsMax, statementMsLongest)
+    ?? additionsProblem(given)
   return unknown ?? (problem && `databases.${name}.${problem}`)
 }
 
@@ -130,25 +160,45 @@ const readMigrations = Effect.fnUntraced(function*(given: DatabaseOptions["migra
   })
 })
 
+const loadAdditions = Effect.fnUntraced(function*(options: DatabaseOptions, setting: string) {
+  if (options.functions === undefined && options.extensions === undefined) return {}
+  const { make } = yield* Effect.promise(() => import("../sql/server/Additions.ts"))
+  return yield* Effect.try({
+    try: () => ({ additions: make(options) }),
+    catch: (error) => invalid(`${setting}: ${Object(error).message}`)
+  })
+})
+
 /** Returns the databases with their limits and migrations. `given` has passed `problem`. */
 export const check = Effect.fnUntraced(function*(
   values: Values,
   given?: Databases
 ): Effect.fn.Return<ReadonlyArray<Described>, SettingsError> {
-  const { databaseBytesMax, databases = [], statementMsMax } = complete(values)
-  const setting = (yield* SettingNames)("databases")
+  const { databaseBytesMax, databaseExtensions, databases = [], statementMsMax } = complete(values)
+  const nameOf = yield* SettingNames
+  const setting = nameOf("databases")
   const all = Object.entries(given ?? (yield* fromList(databases)))
   const wrong = all.length === 0 ? undefined : runtimeProblem(process.versions) ?? processProblem()
   if (wrong !== undefined) return yield* invalid(`${setting}: ${wrong}`)
-  return yield* Effect.forEach(all, ([name, options]) =>
-    Effect.map(
-      readMigrations(options.migrations, given === undefined ? `${setting} ${name}` : `databases.${name}.migrations`),
-      (migrations) => ({
+  return yield* Effect.forEach(
+    all,
+    Effect.fnUntraced(function*([name, options]) {
+      const migrations = yield* readMigrations(
+        options.migrations,
+        given === undefined ? `${setting} ${name}` : `databases.${name}.migrations`
+      )
+      const loaded = yield* loadAdditions(
+        { ...options, extensions: options.extensions ?? databaseExtensions },
+        options.extensions === undefined ? nameOf("databaseExtensions") : `databases.${name}.extensions`
+      )
+      return {
         name,
         migrations,
+        ...loaded,
         ...(migrations.length === 0 && isDirectory(options.migrations) && { emptyDirectory: `${options.migrations}` }),
         bytesMax: options.bytesMax ?? databaseBytesMax,
         statementMsMax: options.statementMsMax ?? statementMsMax
-      })
-    ))
+      }
+    })
+  )
 })

@@ -175,6 +175,13 @@ const server = {
     meaning:
       "NAME of a SQL database, or NAME=DIR with the directory of its migrations; repeat it for each database, and give the same names to every server"
   },
+  databaseExtensions: {
+    flag: "database-extension",
+    plural: "database-extensions",
+    type: "list",
+    meaning:
+      "PATH of a SQLite extension that every SQL database loads; may be repeated, and every server needs the same extensions"
+  },
   databaseBytesMax: {
     flag: "database-bytes-max",
     type: "number",

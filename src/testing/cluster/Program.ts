@@ -9,6 +9,7 @@ import { join } from "node:path"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as Random from "../../domain/Random.ts"
 import * as Store from "../../layers/kv/Store.ts"
+import { additionsProblem } from "../../layers/server/DatabaseSettings.ts"
 import type { Client } from "../../layers/sql/client/Access.ts"
 import { machinePrefix, nameProblem } from "../../layers/sql/model/Limits.ts"
 import type { Databases } from "../../layers/sql/model/Options.ts"
@@ -40,7 +41,8 @@ const loadSql = Effect.promise(() =>
   Promise.all([
     import("../../layers/sql/server/Machine.ts"),
     import("../../layers/sql/server/Databases.ts"),
-    import("../../layers/sql/server/MigrationFiles.ts")
+    import("../../layers/sql/server/MigrationFiles.ts"),
+    import("../../layers/sql/server/Additions.ts")
   ])
 )
 
@@ -48,22 +50,26 @@ const loadSql = Effect.promise(() =>
 const migrationsMs = 30_000
 
 const withDatabases = Effect.fnUntraced(function*(databases: Databases, { machines, seed }: Options) {
-  const message = Object.keys(databases).map(nameProblem).find((problem) => problem !== undefined)
+  const message = Object.entries(databases).map(([name, options]) => nameProblem(name) ?? additionsProblem(options))
+    .find((problem) => problem !== undefined)
   if (message !== undefined) throw new SettingsError({ message })
-  const [Machine, Server, MigrationFiles] = yield* loadSql
+  const [Machine, Server, MigrationFiles, Additions] = yield* loadSql
   const directory = yield* temporaryDirectory
-  const described = Object.entries(databases).map(([name, { migrations = {} }]) => ({
+  const described = Object.entries(databases).map(([name, options]) => ({
     name,
-    migrations: MigrationFiles.read(migrations)
+    bytesMax: options.bytesMax,
+    statementMsMax: options.statementMsMax,
+    migrations: MigrationFiles.read(options.migrations ?? {}),
+    additions: Additions.make(options)
   }))
   const { migrate, own } = Server.make(described, directory)
   const databaseFile: Program["databaseFile"] = (id, name) =>
     Object.hasOwn(databases, name) ? join(directory, id, "sql", `${name}.db`) : noDatabase(name)
   const machinesOf = (id: NodeId): Store.Machines =>
     Object.fromEntries(
-      Object.entries(databases).map(([name, options]) => [
-        machinePrefix + name,
-        Machine.layer({ ...options, path: databaseFile(id, name), isInThread: true })
+      described.map((one) => [
+        machinePrefix + one.name,
+        Machine.layer({ ...one, path: databaseFile(id, one.name), isInThread: true })
       ])
     )
   let draw = { value: 0, state: seed >>> 0 }

@@ -60,6 +60,11 @@ describe("the databases of a server", () => {
         [{ databases: { shop: { migrations: "missing" } } }, /^databases.shop.migrations: \/.*missing is no directory/],
         [{ databases: { shop: { bytesMax: "1GB" } } }, /^databases.shop.bytesMax: expected a whole number/],
         [{ databases: { shop: { statementMsMax: Infinity } } }, /^databases.shop.statementMsMax: expected/],
+        [{ databases: { shop: { functions: [Math.abs] } } }, /^databases.shop.functions: expected an object/],
+        [{ databases: { shop: { functions: { "a b": Math.abs } } } }, /"a b" is no name of a function/],
+        [{ databases: { shop: { functions: { a: { run: Math.abs } } } } }, /^databases.shop.functions.a: expected/],
+        [{ databases: { shop: { extensions: "vec0" } } }, /^databases.shop.extensions: expected a list/],
+        [{ databases: { shop: { extensions: ["vec0"] } } }, /^databases.shop.extensions: cannot load .* \/.*vec0 /],
         [{ databases: { shop: {} }, stateMachine: Total.layer }, /^databases: not possible with stateMachine/],
         [{ databases: { shop: {} }, machines: { "sql.shop": Total } }, /needs the name sql.shop, which machines has/]
       ]
@@ -79,6 +84,7 @@ describe("the databases of a server", () => {
         [["--database", "shop="], /--database shop=: expected NAME or NAME=DIR/],
         [["--database", "shop", "--database", "shop"], /shop is given twice/],
         [["--database", "shop=missing"], /--database shop: \/.*missing is no directory/],
+        [["--database", "shop", "--database-extension", "package.json"], /--database-extension: cannot load the/],
         [["--statement-ms-max", "0"], /--statement-ms-max 0: expected 1 to/]
       ] as const
       for (const command of [["serve", "--id", "n1", "--peer", "n1=http://127.0.0.1:7101"], ["dev"]]) {
@@ -110,6 +116,7 @@ describe("the databases of a server", () => {
       const options = yield* oneServer
       const using = Effect.gen(function*() {
         yield* (yield* Database.named("shop")).run("create table a (b)")
+        assert.deepEqual(yield* (yield* Database.named("shop")).get("select twice(4) as n"), { n: 8 })
         const other = yield* Database.named("shpo")
         const error = yield* Effect.flip(other.all("select 1"))
         assert.deepInclude(error, { reason: "NoDatabase" })
@@ -117,7 +124,11 @@ describe("the databases of a server", () => {
       })
       yield* Effect.provide(
         using,
-        Server.layer({ ...options, databases: { shop: {} }, client: { deadlineMs: 30_000 } })
+        Server.layer({
+          ...options,
+          databases: { shop: { functions: { twice: (n) => 2 * n } } },
+          client: { deadlineMs: 30_000 }
+        })
       )
       const error = yield* Effect.flip(Effect.provide(Server.running, Server.layer(options)))
       assert.match(error.message, /has the database shop since entry \d+, .* --database shop, or shop in the option/)

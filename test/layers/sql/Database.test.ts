@@ -32,6 +32,22 @@ describe("a database", () => {
   )
 
   it.effect(
+    "stores half of a surrogate pair as U+FFFD",
+    withShop(Effect.fnUntraced(function*(shop) {
+      yield* shop.run("insert into t values (?)", ["a😴".slice(0, 2)])
+      assert.deepEqual(yield* shop.all("select v from t where v = ?", ["a\ud83d"]), [{ v: "a\ufffd" }])
+    }))
+  )
+
+  it.effect("has the functions of its options", () =>
+    Effect.gen(function*() {
+      const databases = { shop: { functions: { twice: (n: number) => 2 * n } } }
+      const { client } = yield* TestCluster.make({ size: 1, seed: 1, databases })
+      const row = yield* TestCluster.whileTimePasses(Database.make(client, "shop").get("select twice(4) as n"))
+      assert.deepEqual(row, { n: 8 })
+    }))
+
+  it.effect(
     "refuses values that don't fit the statement",
     withShop(Effect.fnUntraced(function*(shop) {
       const cases: ReadonlyArray<readonly [string, unknown, string]> = [

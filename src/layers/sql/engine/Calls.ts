@@ -17,6 +17,8 @@ export interface Trouble {
   readonly isDamaged?: boolean
   readonly isFailedSync?: boolean
   readonly isTimeout?: boolean
+  /** The process has ended by itself, perhaps during the call. */
+  readonly hasEnded?: boolean
   /** The call has not begun, and its caller should send it again. */
   readonly isPassedOver?: boolean
 }

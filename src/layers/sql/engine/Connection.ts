@@ -6,10 +6,11 @@ import type { Statement } from "../model/Messages.ts"
 import { firstOf, fromStatement, keywordOf } from "../model/SqlText.ts"
 import { TextCache } from "../model/TextCache.ts"
 import type { Value } from "../model/Values.ts"
+import { type Additions, openWith, toBound } from "./Additions.ts"
 import { type Cost, costOf, type Instruction } from "./Cost.ts"
 import { codeOf, Refusal } from "./Failures.ts"
 import { Guard, mentionsOwn, onOneServer, ownPrefix, recorderName } from "./Guard.ts"
-import { DatabaseSync } from "./Sqlite.ts"
+import type { DatabaseSync } from "./Sqlite.ts"
 
 /** A compiled statement. */
 export interface Prepared {
@@ -29,10 +30,8 @@ export interface Prepared {
 /** The room that is left for the rows of an answer. */
 export interface Budget {
   bytes: number
+  readonly rows?: number
 }
-
-/** Node binds every number as a real one, which a text column would store as "7.0". */
-const toBound = (value: Value): SQLInputValue => Number.isSafeInteger(value) ? BigInt(value as number) : value
 
 /** SQLite's own limit. Many more would overflow the stack. */
 const valuesMax = 32_766
@@ -80,8 +79,8 @@ export class Connection {
   /** Called before a statement of a program is compiled. */
   beforeCompile: (() => void) | undefined
 
-  constructor(path: string, isWriter: boolean) {
-    this.database = new DatabaseSync(path, { readOnly: !isWriter, timeout: busyMs })
+  constructor(path: string, isWriter: boolean, additions?: Additions) {
+    this.database = openWith(path, { readOnly: !isWriter, timeout: busyMs }, additions)
     this.guard = new Guard(isWriter)
     this.database.enableDefensive(true)
     this.database.limits.length = answerBytesMax
@@ -242,9 +241,24 @@ export class Connection {
     return prepared.cost = costOf(program, prepared.isRecursive, root)
   }
 
+  /**
+   * Returns all rows, in less than half the time of an iterator. Nothing can stop that early, so it
+   * fails and returns `undefined` if a value is longer than its share of the largest answer.
+   */
+  #allAtOnce(compiled: StatementSync, values: ReadonlyArray<SQLInputValue>, cells: number): Array<unknown> | undefined {
+    this.database.limits.length = Math.floor(answerBytesMax / cells)
+    try {
+      return compiled.all(...values)
+    } catch {
+      return undefined
+    } finally {
+      this.database.limits.length = answerBytesMax
+    }
+  }
+
   /** Runs a statement that has columns. */
-  rows({ columns, compiled }: Prepared, statement: Statement, budget: Budget): Array<Array<Value>> {
-    const bytesMax = budget.bytes
+  rows({ columns, compiled, cost }: Prepared, statement: Statement, budget: Budget): Array<Array<Value>> {
+    const { bytes: bytesMax, rows: rowsLimit = rowsMax } = budget
     for (const name of columns) budget.bytes -= sizeOf(name)
     if (budget.bytes < 0) throw tooMuch(`${bytesMax} bytes`)
     return this.guarded(() => {
@@ -252,12 +266,18 @@ export class Connection {
       const take = (row: Array<Value>): void => {
         for (const value of row) budget.bytes -= sizeOf(value)
         if (budget.bytes < 0) throw tooMuch(`${bytesMax} bytes`)
-        if (rows.push(row) > rowsMax) throw tooMuch(`${rowsMax} rows`)
+        if (rows.push(row) > rowsLimit) throw tooMuch(`${rowsLimit} rows`)
       }
       const values = argumentsOf(statement)
       if (statement.isFirst === true) {
         const row = compiled.get(...values)
         if (row !== undefined) take(row as never)
+        return rows
+      }
+      const limit = cost?.limit ?? Infinity
+      const all = limit <= (budget.rows ?? 0) ? this.#allAtOnce(compiled, values, limit * columns.length) : undefined
+      if (all !== undefined) {
+        for (const row of all) take(row as never)
         return rows
       }
       const iterator = compiled.iterate(...values)

@@ -23,6 +23,10 @@ export interface Cost {
   readonly isRecursive: boolean
   /** The statement returns at most one row. */
   readonly isSingle?: boolean
+  /** Each pass of the statement's only loop returns a row, so it is brief if its rows are few. */
+  readonly isRange?: boolean
+  /** The `limit` of a range, if it is a constant. */
+  readonly limit?: number | undefined
 }
 
 /** These jump back to the beginning of a loop over a cursor. */
@@ -117,11 +121,45 @@ const isBrief = (whole: Program, isWrite: boolean, sequenceRoot: number): boolea
   })
 }
 
+/** The second operand of these is no address. That of any other instruction may be one. */
+const neverJumps = /^(?:Column|Rowid|IdxRowid|DeferredSeek|S?Copy|Integer|String8|Null|Variable|Affinity)$/
+
+/** These leave the order of a program in ways that `isRange` doesn't follow, or do unknown work. */
+const obscure = /^(?:Yield|Gosub|RowSetRead|Jump|Function|PureFunc|Concat|Agg\w+)$/
+
+const isRange = (program: Program): boolean => {
+  const [end, ...others] = program.filter(({ opcode }) => opcode === "Next" || opcode === "Prev")
+  if (end === undefined || others.length > 0 || program[end.addr + 1]?.opcode !== "Halt") return false
+  if (program.some(({ opcode }) => obscure.test(opcode) || opcode === "SorterNext")) return false
+  const row = program.find(({ opcode }) => opcode === "ResultRow")
+  if (row === undefined || row.addr < end.p2 || row.addr > end.addr) return false
+  // A condition or an offset jumps past the row to the next pass.
+  const skipsRow = ({ opcode, p2 }: Instruction): boolean => !neverJumps.test(opcode) && p2 > row.addr && p2 <= end.addr
+  return !program.slice(end.p2, row.addr).some(skipsRow) && isBrief(program.filter((one) => one !== end), false, -1)
+}
+
+const limitOf = (program: Program): number | undefined => {
+  const counter = program[program.findIndex(({ opcode }) => opcode === "ResultRow") + 1]
+  // SQLite checks the type of every limit that is no constant.
+  if (counter?.opcode !== "DecrJumpZero" || program.some(({ opcode }) => opcode === "MustBeInt")) return undefined
+  return program.find(({ opcode, p1, p2 }) => opcode === "Integer" && p2 === counter.p1 && p1 > 0)?.p1
+}
+
+/** Returns the first pages of the tables and indexes that a program may read from end to end. */
+export const scannedBy = (program: Program): Array<number> => {
+  const scans = program.filter(({ opcode }) => loopEnds.has(opcode) || opcode === "Count")
+  const cursors = new Set(scans.map(({ p1 }) => p1))
+  // The flag 2 marks an index in which the program looks only for equal keys.
+  return program.filter(({ opcode, p1, p5 }) => opcode === "OpenRead" && cursors.has(p1) && (p5 & 2) === 0)
+    .map(({ p2 }) => p2)
+}
+
 /** `sequenceRoot` is the first page of the table for `autoincrement`, which has a row per table. */
 export const costOf = (program: Program, isRecursive: boolean, sequenceRoot: number): Cost => {
   const isWrite = program.some(({ opcode, p2 }) => opcode === "Transaction" && p2 !== 0)
   const brief = !isRecursive && isBrief(program, isWrite, sequenceRoot)
   const repeats = program.some(({ opcode }) => loopEnds.has(opcode) || /^(?:Yield|Gosub|RowSetRead)$/.test(opcode))
   const isSingle = brief && !repeats && program.filter(({ opcode }) => opcode === "ResultRow").length === 1
-  return { isWrite, isBrief: brief, isRecursive, isSingle }
+  const range = !isWrite && !isRecursive && isRange(program)
+  return { isWrite, isBrief: brief, isRecursive, isSingle, isRange: range, limit: range ? limitOf(program) : undefined }
 }

@@ -1,14 +1,15 @@
 /** Copies a database into a plain SQLite file, while other connections go on writing. */
+import { type Additions, openWith } from "./Additions.ts"
 import { Connection } from "./Connection.ts"
 import { ownPrefix } from "./Guard.ts"
 import { Journal } from "./Journal.ts"
-import { DatabaseSync } from "./Sqlite.ts"
+import type { DatabaseSync } from "./Sqlite.ts"
 
 export class Exporter {
   readonly #source: DatabaseSync
 
-  constructor({ path }: { readonly path: string }) {
-    this.#source = new DatabaseSync(path, { readOnly: true, timeout: 1000 })
+  constructor({ additions, path }: { readonly path: string; readonly additions?: Additions | undefined }) {
+    this.#source = openWith(path, { readOnly: true, timeout: 1000 }, additions)
   }
 
   /** Writes the state of one moment into the empty file `target`. Returns its revision. */

@@ -2,25 +2,66 @@
 import { answerBytesMax } from "../model/Limits.ts"
 import { type Outcome, replies, type Statement } from "../model/Messages.ts"
 import { wholeRealsOf } from "../model/Rows.ts"
+import { quoted } from "../model/SqlText.ts"
 import { narrowed } from "../model/Values.ts"
-import { Connection } from "./Connection.ts"
+import type { Additions } from "./Additions.ts"
+import { Connection, type Prepared } from "./Connection.ts"
+import { scannedBy } from "./Cost.ts"
 import { toFailure } from "./Failures.ts"
 import type { Head } from "./Journal.ts"
 
 export interface Answered {
   readonly reply: Uint8Array
-  /** See `Cost.isBrief`. */
+  /** The server may run the text in its own thread. See `Cost.isBrief` and `Cost.isRange`. */
   readonly isBrief: boolean
 }
 
+interface Options {
+  readonly path: string
+  readonly additions?: Additions | undefined
+  /** Set for the server's own thread. A range that isn't brief fails with the reason `Limit`. */
+  readonly isInServer?: boolean
+}
+
+/** The largest result with which a range is brief. */
+const briefRange = { rows: 100, bytes: 256 << 10 } as const
+
+/** `estimate` counts the rows of a table up to here. */
+const countedMax = 10_000
+
 export class Reader {
   readonly #connection: Connection
+  readonly #isInServer: boolean
   #schema: number | undefined
 
-  /** With `isInMemory`, SQLite needs no folder for temporary files. */
-  constructor({ isInMemory = false, path }: { readonly path: string; readonly isInMemory?: boolean }) {
-    this.#connection = new Connection(path, false)
-    if (isInMemory) this.#connection.database.exec("pragma temp_store = memory")
+  constructor({ additions, isInServer = false, path }: Options) {
+    this.#connection = new Connection(path, false, additions)
+    this.#isInServer = isInServer
+    // SQLite's temporary folder is a setting of the whole process, which may be the user's program.
+    if (isInServer) this.#connection.database.exec("pragma temp_store = memory")
+  }
+
+  #prepare(sql: string, schema: number): Prepared {
+    if (schema !== this.#schema) this.#connection.reload()
+    this.#schema = schema
+    return this.#connection.prepare(sql)
+  }
+
+  #count(root: number): number {
+    const connection = this.#connection
+    const table = connection.own("select tbl_name as name from sqlite_schema where rootpage = ?").get(root)
+    const rows = `select 1 from ${quoted(`${table?.["name"] ?? "sqlite_schema"}`)} limit ${countedMax}`
+    return Number(connection.own(`select count(*) as count from (${rows})`).get()?.["count"])
+  }
+
+  /** Guesses how many rows a statement visits, without running it. Throws if it is invalid. */
+  estimate(sql: string, schema: number): number {
+    const connection = this.#connection
+    const prepared = this.#prepare(sql, schema)
+    const { isBrief, isRange, isRecursive } = connection.costOf(prepared)
+    if (isBrief || isRange === true || prepared.keyword === "explain") return 0
+    const counts = scannedBy(connection.programOf(prepared)).map((root) => this.#count(root))
+    return counts.reduce((product, count) => product * Math.max(1, count), isRecursive ? countedMax : 1)
   }
 
   /**
@@ -30,21 +71,22 @@ export class Reader {
   run(statement: Statement, { revision, schema }: Head, isCurrent = false): readonly [Outcome, isBrief: boolean] {
     const connection = this.#connection
     try {
-      if (schema !== this.#schema) connection.reload()
-      this.#schema = schema
-      const prepared = connection.prepare(statement.sql)
-      const { isBrief, isSingle, isWrite } = connection.costOf(prepared)
+      const prepared = this.#prepare(statement.sql, schema)
+      const { isBrief, isRange = false, isSingle, isWrite } = connection.costOf(prepared)
       if (isWrite) return [{ _tag: "IsWrite" }, false]
       // Node needs less than half the time without an iterator.
       const asked = isSingle === true && isCurrent ? { ...statement, isFirst: true } : statement
-      const rows = connection.rows(prepared, asked, { bytes: answerBytesMax })
+      const budget = this.#isInServer && !isBrief ? { ...briefRange } : { bytes: answerBytesMax }
+      const bytesMax = budget.bytes
+      const rows = connection.rows(prepared, asked, budget)
+      const isSmall = rows.length <= briefRange.rows && bytesMax - budget.bytes <= briefRange.bytes
       // A later command may have changed the schema, and SQLite has then compiled the text again.
       const columns = isCurrent ? [...prepared.columns] : prepared.compiled.columns().map(({ name }) => name)
       const result = { columns, rows, changes: 0, lastInsertRowid: 0, ...wholeRealsOf(rows) }
       for (const row of rows) {
-        for (const [i, value] of row.entries()) if (typeof value === "bigint") row[i] = narrowed(value)
+        for (let i = 0; i < row.length; i++) if (typeof row[i] === "bigint") row[i] = narrowed(row[i] as bigint)
       }
-      return [{ _tag: "Done", revision, results: [result] }, isBrief]
+      return [{ _tag: "Done", revision, results: [result] }, isBrief || (isRange && isSmall)]
     } catch (error) {
       return [{ _tag: "Failed", ...toFailure(error, 0) }, false]
     }

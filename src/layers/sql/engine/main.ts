@@ -5,10 +5,11 @@
 import { Buffer } from "node:buffer"
 import { readSync, writeSync } from "node:fs"
 import { Worker } from "node:worker_threads"
+import { type Additions, type Returned, withCall } from "./Additions.ts"
 import { type Answer, type Call, Frames, holdUpMs, passedOver, perform, toFrame } from "./Calls.ts"
 import { open, type Opened, type Opening, type Role } from "./Roles.ts"
 
-const [input, output, lifeline] = [3, 4, 5]
+const [input, output, lifeline, callbacks] = [3, 4, 5, 6]
 
 // A terminal and systemd send these to all processes, and the server still needs this one to stop.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {})
@@ -19,6 +20,27 @@ new Worker(
   { eval: true, execArgv: [] }
 ).unref()
 
+const send = (pipe: number, message: unknown): void => {
+  const frame = toFrame(message)
+  for (let at = 0; at < frame.length;) at += writeSync(pipe, frame, at)
+}
+
+const piece = Buffer.allocUnsafe(256 << 10)
+
+/** Blocks until bytes arrive, and returns the messages that they complete. */
+const receive = <A>(pipe: number, frames: Frames<A>): Array<A> => {
+  const length = readSync(pipe, piece)
+  if (length === 0) process.kill(process.pid, "SIGKILL")
+  return frames.add(Buffer.from(piece.subarray(0, length)))
+}
+
+const results = new Frames<Returned>()
+
+const callServer: Additions["call"] = (...request) => {
+  send(callbacks, request)
+  for (;;) for (const returned of receive(callbacks, results)) return returned
+}
+
 let opening: Opening | undefined
 let opened: Opened<Role> | undefined
 
@@ -28,17 +50,14 @@ const timed = (call: Call): Answer => {
 }
 
 const frames = new Frames<Opening | Call>()
-const piece = Buffer.allocUnsafe(256 << 10)
-for (let length; (length = readSync(input, piece)) > 0;) {
+for (;;) {
   let spentMs = 0
-  for (const message of frames.add(Buffer.from(piece.subarray(0, length)))) {
-    if ("role" in message) opening = message
+  for (const message of receive(input, frames)) {
+    if ("role" in message) opening = withCall(message, callServer)
     else {
       const answer = message.canWait === true && spentMs > holdUpMs ? passedOver : timed(message)
       if (message.canWait === true) spentMs += answer.ms ?? 0
-      const frame = toFrame(answer)
-      for (let at = 0; at < frame.length;) at += writeSync(output, frame, at)
+      send(output, answer)
     }
   }
 }
-process.kill(process.pid, "SIGKILL")

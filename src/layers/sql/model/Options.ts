@@ -1,4 +1,14 @@
 /** The options of a server's databases. */
+import type { Value } from "./Values.ts"
+
+/**
+ * A function that statements can call. It runs in the server's thread, and must be synchronous.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+// oxlint-disable-next-line typescript/no-explicit-any
+export type SqlFunction = (...values: Array<any>) => Value | boolean
 
 /**
  * The options of one database.
@@ -16,6 +26,15 @@ export interface DatabaseOptions {
   readonly bytesMax?: number | undefined
   /** The longest time of a statement or transaction, in milliseconds. Default 5,000. */
   readonly statementMsMax?: number | undefined
+  /**
+   * Functions for statements, by name. Indexes and generated columns accept only those with
+   * `deterministic: true`, whose result must depend on nothing but their arguments.
+   */
+  readonly functions?:
+    | Readonly<Record<string, SqlFunction | { readonly call: SqlFunction; readonly deterministic?: boolean }>>
+    | undefined
+  /** The paths of SQLite extensions to load. Every server needs the same ones. */
+  readonly extensions?: ReadonlyArray<string> | undefined
 }
 
 /**

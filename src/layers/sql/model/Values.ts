@@ -14,6 +14,11 @@ const [nothing, positive, negative, real, large, text, blob] = [0, 1, 2, 3, 4, 5
 
 const eight = new DataView(new ArrayBuffer(8))
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true })
+const encoder = new TextEncoder()
+
+/** For texts of this length, encoding into `scratch` is several times faster than `Output.text`. */
+const [mediumMin, mediumMax] = [32, 2048]
+const scratch = new Uint8Array(3 * mediumMax)
 
 /** Returns an integer of SQLite as a number, if that is exact. */
 export const narrowed = (given: bigint): number | bigint => {
@@ -27,7 +32,8 @@ export const value: Format<Value> = {
     if (one === null) return out.byte(nothing)
     if (typeof one === "string") {
       out.byte(text)
-      return out.text(one)
+      if (one.length < mediumMin || one.length > mediumMax) return out.text(one)
+      return out.bytes(scratch.subarray(0, encoder.encodeInto(one, scratch).written))
     }
     if (typeof one === "object") {
       out.byte(blob)

@@ -4,6 +4,7 @@ import { resolve } from "node:path"
 import type { Machines } from "../../kv/Store.ts"
 import type { Client, OwnDatabase } from "../client/Access.ts"
 import * as Database from "../Database.ts"
+import type { Additions } from "../engine/Additions.ts"
 import { machinePrefix } from "../model/Limits.ts"
 import type { DatabaseOptions } from "../model/Options.ts"
 import type * as LocalReads from "./LocalReads.ts"
@@ -13,8 +14,9 @@ import { MigrationGate } from "./MigrationGate.ts"
 import * as Migrations from "./Migrations.ts"
 
 /** A database whose options are checked, and whose migrations are read. */
-export interface Described extends Omit<DatabaseOptions, "migrations"> {
+export interface Described extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax"> {
   readonly name: string
+  readonly additions?: Additions
   readonly migrations: ReadonlyArray<Migration>
   /** The directory of the migrations, if it has none. */
   readonly emptyDirectory?: string
@@ -56,9 +58,10 @@ export const make = (described: ReadonlyArray<Described>, directory: string): Da
   const all = described.map((one) => [one, new MigrationGate(one.name, one.migrations.length > 0)] as const)
   const localReads = new Map<string, LocalReads.Read>()
   return {
-    machines: Object.fromEntries(all.map(([{ bytesMax, name, statementMsMax }, gate]) => [
+    machines: Object.fromEntries(all.map(([{ additions, bytesMax, name, statementMsMax }, gate]) => [
       machinePrefix + name,
       Machine.layer({
+        additions,
         bytesMax,
         statementMsMax,
         gate,

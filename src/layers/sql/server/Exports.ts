@@ -75,7 +75,7 @@ export class Exports {
       io(() => open(this.#copyPath, "w+", 0o600)),
       (opened) => Effect.ignore(io(() => rm(this.#copyPath, { force: true }).finally(() => opened.close())))
     )
-    const host = inProcess(() => ({ role: "Exporter", options: { path: this.#path } }))
+    const host = inProcess(() => ({ role: "Exporter", options: { path: this.#path, additions: replica.additions } }))
     const revision = yield* Effect.ensuring(
       Effect.mapError(host.call("copyTo", [this.#copyPath]), cannotCopy),
       host.stop

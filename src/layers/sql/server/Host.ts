@@ -4,7 +4,8 @@ import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import { type ChildProcess, spawn } from "node:child_process"
 import { dirname } from "node:path"
-import type { Readable, Writable } from "node:stream"
+import type { Duplex, Readable, Writable } from "node:stream"
+import { type Additions, withCall, type WithOptions } from "../engine/Additions.ts"
 import {
   type Answer,
   type Call,
@@ -72,6 +73,14 @@ const idleMs = 60_000
 
 export const closed: Trouble = { message: "the database is closed", isFatal: false }
 
+/** Runs the program's functions for a process, which blocks until it has each result. */
+const answerCallbacks = (pipe: Duplex | undefined, { options: { additions } }: WithOptions): void => {
+  const requests = new Frames<Parameters<Additions["call"]>>()
+  pipe?.on("data", (piece: Buffer) => {
+    for (const request of requests.add(piece)) pipe.write(toFrame(additions?.call(...request)))
+  })
+}
+
 class Process {
   readonly #opening: () => Opening
   readonly waiting: Array<Waiting> = []
@@ -97,11 +106,12 @@ class Process {
     const child = spawn(process.execPath, ["--no-warnings", "-"], {
       cwd: folder,
       env,
-      stdio: ["pipe", "ignore", "inherit", "pipe", "pipe", "pipe"],
+      stdio: ["pipe", "ignore", "inherit", "pipe", "pipe", "pipe", "pipe"],
       windowsHide: true
     })
     const onEnd = (how: unknown): void => {
-      if (child === this.#child) this.end({ message: `the process of SQLite has ended (${how})`, isFatal: false })
+      if (child !== this.#child) return
+      this.end({ message: `the process of SQLite has ended (${how})`, isFatal: false, hasEnded: true })
     }
     child.on("error", onEnd).on("exit", (code, signal) => onEnd(signal ?? `exit code ${code}`))
     for (const pipe of child.stdio ?? []) pipe?.on("error", () => {})
@@ -109,8 +119,9 @@ class Process {
     ;(child.stdio?.[4] as Readable | undefined)?.on("data", (piece: Buffer) => {
       if (child === this.#child) this.#receive(frames.add(piece))
     })
+    answerCallbacks(child.stdio?.at(6) as Duplex | undefined, opening)
     child.stdin?.end(source)
-    this.#write(child, toFrame(opening))
+    this.#write(child, toFrame(withCall(opening, undefined)))
     // The time limit of the first call begins when the connection is open.
     this.waiting.unshift({ call: { method: "toString", values: [] }, resume: () => {} })
     return child

@@ -8,6 +8,7 @@ import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import { type ReadContext, StateMachine } from "../../../services/StateMachine.ts"
+import type { Additions } from "../engine/Additions.ts"
 import * as ComparisonCommands from "../model/Comparison.ts"
 import { migrationMsMax } from "../model/Limits.ts"
 import {
@@ -29,7 +30,8 @@ import { Replica } from "./Replica.ts"
 import { Tickets } from "./Tickets.ts"
 import { Usage } from "./Usage.ts"
 
-export interface Options extends Omit<DatabaseOptions, "migrations"> {
+export interface Options extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax"> {
+  readonly additions?: Additions | undefined
   /** The SQLite file. */
   readonly path: string
   /** Runs SQLite in this thread and without time limits, so that simulations repeat exactly. */
@@ -132,7 +134,7 @@ const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request)
 
 const make = Effect.fnUntraced(function*(options: Options) {
   mkdirSync(dirname(options.path), { recursive: true, mode: 0o700 })
-  const replica = new Replica(options.path, options.isInThread === true)
+  const replica = new Replica(options.path, options.isInThread === true, options.additions)
   const tickets = new Tickets()
   const usage = new Usage(replica, options.bytesMax ?? defaults.bytesMax)
   yield* Effect.addFinalizer(() => Effect.andThen(Effect.sync(() => tickets.close()), replica.close))

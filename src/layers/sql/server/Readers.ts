@@ -1,68 +1,65 @@
 /**
- * Answers reads. A statement without a loop runs in the server's own thread, once a process has
- * found out that it has none. All others run in processes, under the time limit.
+ * Answers reads. A brief statement runs in the server's own thread, once a process has found out
+ * that it is brief. All others run in processes, under the time limit.
  */
 import * as Effect from "effect/Effect"
 import type * as Latch from "effect/Latch"
+import type { Additions } from "../engine/Additions.ts"
 import type { Head } from "../engine/Journal.ts"
 import { Reader } from "../engine/Reader.ts"
 import type { Outcome, Statement } from "../model/Messages.ts"
 import { TextCache } from "../model/TextCache.ts"
 import type { Checkpoints } from "./Checkpoints.ts"
 import { closed, type Host, HostError, inThread, type MakeHost } from "./Host.ts"
-import { Scheduler } from "./Scheduler.ts"
-
-/** The most slow reads that run at the same time. Each process starts when it is needed. */
-const slowReadsMax = 3
+import { ReadQueue } from "./ReadQueue.ts"
 
 export class Readers {
-  readonly #path: string
+  readonly #options: { readonly path: string; readonly additions: Additions | undefined }
   readonly #isInThread: boolean
   /** Closed while there is no file to read. */
   readonly #present: Latch.Latch
-  readonly #hosts: ReadonlyArray<Host<"Reader">>
-  readonly #scheduler: Scheduler<Host<"Reader">>
+  readonly #queue: ReadQueue<Host<"Reader">>
   readonly #checkpoints: Checkpoints
-  readonly #brief = new TextCache<true>()
+  readonly #brief = new TextCache<boolean>()
   #schema = 0
   #own: Reader | undefined
 
-  constructor(path: string, makeHost: MakeHost, present: Latch.Latch, checkpoints: Checkpoints) {
+  constructor(path: string, makeHost: MakeHost, present: Latch.Latch, checkpoints: Checkpoints, additions?: Additions) {
     this.#checkpoints = checkpoints
     this.#present = present
-    this.#path = path
+    this.#options = { path, additions }
     this.#isInThread = makeHost === inThread
-    const open = (): Host<"Reader"> => makeHost(() => ({ role: "Reader", options: { path } }))
-    this.#hosts = Array.from({ length: slowReadsMax }, open)
-    const shared = open()
-    this.#scheduler = new Scheduler(shared, this.#hosts)
-    this.#hosts = [shared, ...this.#hosts]
+    this.#queue = new ReadQueue(() => makeHost(() => ({ role: "Reader", options: this.#options })))
   }
 
   /** Returns the outcome, if the statement is known to be brief. See `Reader.run`. */
   readAtOnce(statement: Statement, head: Head, isCurrent: boolean): Outcome | undefined {
     if (head.schema !== this.#schema) this.#brief.clear()
     this.#schema = head.schema
-    if (this.#brief.get(statement.sql) === undefined) return undefined
-    // SQLite's temporary folder is a setting of the whole process, which may be the user's program.
-    const reader = this.#own ??= new Reader({ path: this.#path, isInMemory: true })
+    if (this.#brief.get(statement.sql) !== true) return undefined
+    const reader = this.#own ??= new Reader({ ...this.#options, isInServer: true })
     if (!this.#isInThread) reader.holdForTick()
-    return reader.run(statement, head, isCurrent)[0]
+    const [outcome] = reader.run(statement, head, isCurrent)
+    if (outcome._tag !== "Failed" || outcome.reason !== "Limit") return outcome
+    this.#brief.set(statement.sql, false)
+    return undefined
+  }
+
+  #ifPresent<A>(call: () => Effect.Effect<A, HostError>): Effect.Effect<A, HostError> {
+    return Effect.suspend(() => this.#present.isOpen() ? call() : Effect.fail(new HostError(closed)))
   }
 
   read(statement: Statement, { revision, schema }: Head, limitMs: number): Effect.Effect<Uint8Array, HostError> {
-    const answered = this.#scheduler.run(
-      [statement],
+    const { sql } = statement
+    const answered = this.#queue.run({
+      sql,
       limitMs,
-      (host, timed) =>
-        this.#checkpoints.around(Effect.suspend(() =>
-          this.#present.isOpen()
-            ? host.call("read", [statement, revision, schema], timed)
-            : Effect.fail(new HostError(closed))
-        ))
-    )
+      run: (host, timed) =>
+        this.#checkpoints.around(this.#ifPresent(() => host.call("read", [statement, revision, schema], timed))),
+      estimate: (host, timed) => this.#ifPresent(() => host.call("estimate", [sql, schema], timed))
+    })
     return Effect.map(answered, ({ isBrief, reply }) => {
-      if (isBrief && schema === this.#schema) this.#brief.set(statement.sql, true)
+      if (isBrief && schema === this.#schema) this.#brief.set(sql, true)
       return reply
     })
   }
@@ -71,6 +68,6 @@ export class Readers {
     this.#own?.close()
     this.#own = undefined
     this.#brief.clear()
-    return Effect.forEach(this.#hosts, ({ stop }) => stop, { concurrency: "unbounded", discard: true })
+    return Effect.forEach(this.#queue.hosts, ({ stop }) => stop, { concurrency: "unbounded", discard: true })
   })
 }

@@ -15,6 +15,7 @@ import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
 import { StorageError } from "../../../services/Storage.ts"
 import { unwrap } from "../../kv/rights/Scope.ts"
 import { codecs, decoded } from "../../kv/v2/Messages.ts"
+import type { Additions } from "../engine/Additions.ts"
 import type { Position } from "../engine/Journal.ts"
 import type { State, StoreReply } from "../engine/Writer.ts"
 import { migrationMsMax } from "../model/Limits.ts"
@@ -54,6 +55,7 @@ const isMigration = (committed: Committed): boolean => {
 }
 
 export class Replica {
+  readonly additions: Additions | undefined
   readonly readers: Readers
   readonly watches: Watches
   readonly hasher: Host<"Hasher">
@@ -73,13 +75,14 @@ export class Replica {
   /** The positions of the last two snapshots. A restart may need the earlier one. */
   #snapshots: readonly [number, number] = [0, 0]
 
-  constructor(path: string, isInThread: boolean) {
+  constructor(path: string, isInThread: boolean, additions?: Additions) {
+    this.additions = additions
     const makeHost = isInThread ? inThread : inProcess
     this.#files = new Files(path, isInThread, (operation) => this.#persist(operation))
     // The log must grow while a snapshot copies the main file.
     const logBytes = (): number =>
       this.#copying === undefined ? orUndefined(() => statSync(`${path}-wal`).size) ?? 0 : 0
-    this.readers = new Readers(path, makeHost, this.present, new Checkpoints(logBytes, this.#checkpoint))
+    this.readers = new Readers(path, makeHost, this.present, new Checkpoints(logBytes, this.#checkpoint), additions)
     this.watches = new Watches(path, this.present)
     this.hasher = makeHost(() => ({ role: "Hasher", options: { path } }))
     this.writer = untilFailedSync(

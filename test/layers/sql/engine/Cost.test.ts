@@ -66,7 +66,7 @@ describe("the cost of a statement", () => {
     "insert into words (words) values ('rebuild')",
     "update pairs set v = replace(v, 'a', 'b') where k = 'a'",
     "select count(*) from people",
-    "select * from lines where parent = 1",
+    "select sum(id) from lines where parent = 1",
     "select * from json_each('[]')",
     "select * from (with recursive c (x) as (select 1 union all select x + 1 from c where x < 3) select x from c)",
     "select * from (values (1), (2)) a, (values (1), (2)) b",

@@ -1,0 +1,51 @@
+/** The functions and extensions that a server's program adds to every connection of a database. */
+import type { DatabaseSyncOptions, SQLInputValue } from "node:sqlite"
+import { narrowed, type Value } from "../model/Values.ts"
+import { Refusal } from "./Failures.ts"
+import { DatabaseSync } from "./Sqlite.ts"
+
+/** The result of a function, or the message with which its statement fails. */
+export type Returned = { readonly value: Value } | { readonly problem: string }
+
+export interface Additions {
+  /** Absolute paths. */
+  readonly extensions: ReadonlyArray<string>
+  readonly functions: ReadonlyArray<{ readonly name: string; readonly deterministic: boolean }>
+  /** Runs a function in the server's thread, and never throws. Other processes use a pipe. */
+  readonly call: (name: string, values: ReadonlyArray<Value>) => Returned
+}
+
+/** Node binds every number as a real one, which a text column would store as "7.0". */
+export const toBound = (value: Value): SQLInputValue => Number.isSafeInteger(value) ? BigInt(value as number) : value
+
+/** Opens a file with the additions. Throws if an extension can't be loaded. */
+export const openWith = (path: string, options: DatabaseSyncOptions, additions?: Additions): DatabaseSync => {
+  if (additions === undefined) return new DatabaseSync(path, options)
+  const { call, extensions, functions } = additions
+  const database = new DatabaseSync(path, { ...options, allowExtension: extensions.length > 0 })
+  try {
+    for (const extension of extensions) database.loadExtension(extension)
+  } catch (error) {
+    database.close()
+    throw error
+  }
+  database.enableLoadExtension(false)
+  for (const { deterministic, name } of functions) {
+    database.function(name, { deterministic, varargs: true, useBigIntArguments: true }, (...values) => {
+      const returned = call(name, values.map((one) => typeof one === "bigint" ? narrowed(one) : one))
+      if ("problem" in returned) throw new Refusal("Statement", returned.problem)
+      return toBound(returned.value)
+    })
+  }
+  return database
+}
+
+export interface WithOptions {
+  readonly options: { readonly path: string; readonly additions?: Additions | undefined }
+}
+
+/** Replaces `call` in an opening, because a message to another process can't have a function. */
+export const withCall = <O extends WithOptions>(opening: O, call: Additions["call"] | undefined): O => {
+  const { additions } = opening.options
+  return { ...opening, options: { ...opening.options, additions: additions && { ...additions, call } } }
+}

@@ -1,0 +1,168 @@
+/**
+ * Assigns reads to processes, so that slow reads hold up no quick ones.
+ *
+ * - Texts that were quick the last time share one process, in batches.
+ * - Other reads take turns in the processes for slow reads, in the order of their arrival.
+ * - A read that has to wait there gets a short trial in a further process, the smallest one first.
+ *
+ * Node can stop a statement only by ending its process. So a failed trial is costly, and the order
+ * of the trials decides how long a lookup waits.
+ */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import { TextCache } from "../model/TextCache.ts"
+import type { HostError, Timed } from "./Host.ts"
+
+/** The most slow reads that run at the same time. */
+const slowReadsMax = 3
+
+/** A text is quick if SQLite has needed at most so many milliseconds. */
+const quickMs = 10
+
+/** The time limit of a trial, and of a read in the shared process, in milliseconds. */
+export const trialMs = 200
+
+/** A read with fewer rows gets a second trial, because the machine may have stood still. */
+const smallRows = 1000
+
+/** The time limit of an estimate, in milliseconds. */
+const estimateMs = 1000
+
+/** A statement may be the reason why its process ends, so its attempts are limited. */
+const attemptsMax = 3
+
+type Use<H, A> = (host: H, timed: Timed) => Effect.Effect<A, HostError>
+
+export interface Read<H, A> {
+  readonly sql: string
+  readonly limitMs: number
+  readonly run: Use<H, A>
+  /** See `Reader.estimate`. */
+  readonly estimate: Use<H, number>
+}
+
+interface Waiter<H> {
+  readonly sql: string
+  /** Opens when `host` is set. */
+  readonly turn: Latch.Latch
+  host?: H | undefined
+  /** Decides the order of the trials. */
+  rows: number
+  isPutBack?: boolean
+}
+
+export class ReadQueue<H> {
+  /** Each process starts when it is needed. */
+  readonly hosts: ReadonlyArray<H>
+  readonly #shared: H
+  readonly #trial: H
+  #isTrialFree = true
+  /** The latest one is used first, so that the others need not start. */
+  readonly #free: Array<H>
+  readonly #waiting = new Set<Waiter<H>>()
+  /** The last one gets the next trial. Some may have stopped waiting. */
+  readonly #candidates: Array<Waiter<H>> = []
+  /** The milliseconds that each text has needed the last time. */
+  readonly #times = new TextCache<number>()
+
+  constructor(open: () => H) {
+    this.#shared = open()
+    this.#trial = open()
+    this.#free = Array.from({ length: slowReadsMax }, open)
+    this.hosts = [this.#shared, this.#trial, ...this.#free]
+  }
+
+  /** Returns `undefined` if the read has to run again, because it has reached a shorter limit. */
+  #runOn<A>(host: H, { limitMs, run, sql }: Read<H, A>): Effect.Effect<A | undefined, HostError> {
+    const onTime = (ms: number): void => void this.#times.set(sql, ms)
+    const isShort = limitMs > trialMs && (host === this.#shared || host === this.#trial)
+    return Effect.catchIf(
+      run(host, { limitMs: isShort ? trialMs : limitMs, onTime }),
+      ({ isPassedOver, isTimeout }) => isPassedOver === true || (isShort && isTimeout === true),
+      () => Effect.undefined
+    )
+  }
+
+  /** Among reads of one size the latest goes first, so that it doesn't wait for a backlog. */
+  #addCandidate(waiter: Waiter<H>, rows: number, isPutBack: boolean): void {
+    waiter.rows = rows
+    waiter.isPutBack = isPutBack
+    this.#candidates.splice(this.#candidates.findLastIndex((one) => one.rows >= rows) + 1, 0, waiter)
+  }
+
+  #assign(): void {
+    for (const waiter of this.#waiting) {
+      if (this.#free.length === 0) break
+      if (waiter.host !== undefined) continue
+      waiter.host = this.#free.pop()
+      waiter.turn.openUnsafe()
+    }
+    for (let waiter; this.#isTrialFree && (waiter = this.#candidates.pop()) !== undefined;) {
+      if (!this.#waiting.has(waiter) || waiter.host !== undefined) continue
+      // A text that was slow goes last. It still gets its trial, because it may have other values.
+      if (waiter.isPutBack !== true && (this.#times.get(waiter.sql) ?? 0) > trialMs) {
+        this.#addCandidate(waiter, Infinity, true)
+        continue
+      }
+      this.#isTrialFree = false
+      waiter.host = this.#trial
+      waiter.turn.openUnsafe()
+    }
+  }
+
+  #release(waiter: Waiter<H>): void {
+    if (waiter.host === this.#trial) this.#isTrialFree = true
+    else if (waiter.host !== undefined) this.#free.push(waiter.host)
+    waiter.host = undefined
+    waiter.turn.closeUnsafe()
+    this.#assign()
+  }
+
+  #requestTrial(waiter: Waiter<H>, { estimate }: Read<H, unknown>): Effect.Effect<void> {
+    const rows = estimate(this.#shared, { limitMs: estimateMs }).pipe(
+      Effect.retry({ while: ({ isPassedOver }) => isPassedOver === true }),
+      Effect.orElseSucceed(() => Infinity)
+    )
+    return Effect.map(rows, (estimated) => {
+      this.#addCandidate(waiter, estimated, false)
+      this.#assign()
+    })
+  }
+
+  #inTurn<A>(read: Read<H, A>): Effect.Effect<A, HostError> {
+    const waiter: Waiter<H> = { sql: read.sql, turn: Latch.makeUnsafe(), rows: 0 }
+    const inTurns = Effect.gen({ self: this }, function*() {
+      this.#waiting.add(waiter)
+      this.#assign()
+      if (waiter.host === undefined) yield* this.#requestTrial(waiter, read)
+      for (;;) {
+        yield* waiter.turn.await
+        // The process goes on even if the caller gives up.
+        const answer = yield* Effect.uninterruptible(this.#runOn(waiter.host as H, read))
+        if (answer !== undefined) return answer
+        if (waiter.rows < smallRows) this.#addCandidate(waiter, smallRows, true)
+        this.#release(waiter)
+      }
+    })
+    return Effect.ensuring(
+      inTurns,
+      Effect.sync(() => {
+        this.#waiting.delete(waiter)
+        this.#release(waiter)
+      })
+    )
+  }
+
+  /** Runs a read, and again if its process ends. */
+  run<A>(read: Read<H, A>, attempt = 1): Effect.Effect<A, HostError> {
+    // Later attempts run alone, so that a statement that ends its process fails no other one.
+    const answered = attempt === 1 && (this.#times.get(read.sql) ?? Infinity) <= quickMs
+      ? Effect.filterOrElse(this.#runOn(this.#shared, read), (answer) => answer !== undefined, () => this.run(read))
+      : this.#inTurn(read)
+    return Effect.catchIf(
+      answered,
+      ({ hasEnded }) => hasEnded === true && attempt < attemptsMax,
+      () => this.run(read, attempt + 1)
+    )
+  }
+}

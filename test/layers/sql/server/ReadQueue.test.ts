@@ -1,0 +1,120 @@
+/** The order of reads, with processes that the test ends by hand. */
+import { assert, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import type { Trouble } from "../../../../src/layers/sql/engine/Calls.ts"
+import { HostError } from "../../../../src/layers/sql/server/Host.ts"
+import { ReadQueue, trialMs } from "../../../../src/layers/sql/server/ReadQueue.ts"
+
+const limitMs = 5000
+const timeout = { isTimeout: true }
+
+/** The processes are numbered: 0 is the shared one, 1 is for trials, and the others are slow. */
+const make = () => {
+  let hosts = 0
+  const queue = new ReadQueue(() => hosts++)
+  const running: Array<{ sql: string; host: number; limitMs: number; end: (how: number | Partial<Trouble>) => void }> =
+    []
+  const read = (sql: string, rows = 1) =>
+    Effect.forkDetach(
+      queue.run({
+        sql,
+        limitMs,
+        estimate: () => Effect.succeed(rows),
+        run: (host, timed) =>
+          Effect.callback<string, HostError>((resume) => {
+            const end = (how: number | Partial<Trouble>): void => {
+              if (typeof how === "number" || how.isTimeout) timed.onTime?.(typeof how === "number" ? how : Infinity)
+              const failure = new HostError({ message: "failed", isFatal: false, ...Object(how) })
+              resume(typeof how === "number" ? Effect.succeed(sql) : Effect.fail(failure))
+            }
+            running.push({ sql, host, limitMs: timed.limitMs, end })
+          })
+      }),
+      { startImmediately: true }
+    )
+  /** Ends the first run of a text after so many milliseconds, or with an error. */
+  const end = (sql: string, how: number | Partial<Trouble>): void => {
+    const at = running.findIndex((one) => one.sql === sql)
+    assert.isAtLeast(at, 0, `${sql} is not running`)
+    running.splice(at, 1)[0]?.end(how)
+  }
+  const on = (host: number) => running.find((one) => one.host === host)
+  return { end, on, read, running, fill: Effect.forEach(["a", "b", "c"], (sql) => read(sql)) }
+}
+
+it.effect("the smallest waiting read gets the next trial, and the latest among equals", () =>
+  Effect.gen(function*() {
+    const { end, fill, on, read, running } = make()
+    yield* fill
+    yield* Effect.all([read("first", 1e9), read("old", 5), read("lookup", 5), read("report", 1e9)])
+    assert.lengthOf(running, 4)
+    assert.deepInclude(on(1), { sql: "first", limitMs: trialMs })
+    end("first", timeout)
+    for (const sql of ["lookup", "old", "report"]) end(sql, 1)
+    assert.isUndefined(on(1))
+  }))
+
+it.effect("a read keeps its place after a failed trial, and then gets its whole time", () =>
+  Effect.gen(function*() {
+    const { end, fill, read, running } = make()
+    yield* fill
+    const [first] = yield* Effect.all([read("first", 1e9), read("second", 1e9)])
+    for (const sql of ["first", "second"]) end(sql, timeout)
+    end("a", 1000)
+    assert.deepInclude(running.at(-1), { sql: "first", limitMs })
+    end("first", timeout)
+    assert.isTrue((yield* Effect.flip(Fiber.join(first))).isTimeout)
+  }))
+
+it.effect("a text that was slow gets its trial last", () =>
+  Effect.gen(function*() {
+    const { end, fill, on, read } = make()
+    yield* fill
+    yield* Effect.all([read("report"), read("lookup", 100), read("report")])
+    end("report", timeout)
+    end("lookup", 1)
+    assert.strictEqual(on(1)?.sql, "report")
+  }))
+
+it.effect("a small read gets a second trial before the large ones, but no third", () =>
+  Effect.gen(function*() {
+    const { end, fill, on, read } = make()
+    yield* fill
+    yield* Effect.all([read("lookup"), read("report", 1e9)])
+    for (let i = 0; i < 2; i++) end("lookup", timeout)
+    assert.strictEqual(on(1)?.sql, "report")
+  }))
+
+it.effect("a quick text leaves the shared process when it turns slow", () =>
+  Effect.gen(function*() {
+    const { end, on, read, running } = make()
+    yield* read("a")
+    end("a", 1)
+    const second = yield* read("a")
+    assert.deepInclude(on(0), { sql: "a", limitMs: trialMs })
+    end("a", timeout)
+    assert.deepInclude(running[0], { host: 4, limitMs })
+    end("a", 1000)
+    assert.strictEqual(yield* Fiber.join(second), "a")
+  }))
+
+it.effect("a read that gives up waiting takes no process", () =>
+  Effect.gen(function*() {
+    const { end, fill, read, running } = make()
+    yield* fill
+    yield* read("trial")
+    yield* Fiber.interrupt(yield* read("gone"))
+    for (const sql of ["trial", "a"]) end(sql, 1)
+    yield* Effect.all([read("d"), read("e")])
+    assert.deepEqual(running.map(({ sql }) => sql), ["b", "c", "d", "e"])
+  }))
+
+it.effect("a read that always ends its process fails after three attempts", () =>
+  Effect.gen(function*() {
+    const { end, read, running } = make()
+    const reading = yield* read("a")
+    for (let i = 0; i < 3; i++) end("a", { hasEnded: true })
+    assert.isEmpty(running)
+    assert.isTrue((yield* Effect.flip(Fiber.join(reading))).hasEnded)
+  }))
