@@ -15,6 +15,7 @@ import { lacksRoom, mayGrow } from "../model/Size.ts"
 import { codeOf, keywordOf } from "../model/SqlText.ts"
 import { pageBytes } from "../pages/Parts.ts"
 import { walBytes } from "../pages/Wal.ts"
+import type { Additions, WithOptions } from "./Additions.ts"
 import { Connection, tooMuch } from "./Connection.ts"
 import { Differences } from "./Differences.ts"
 import { Refusal, toFailure } from "./Failures.ts"
@@ -102,7 +103,7 @@ export class Writer {
   #more: Iterator<Uint8Array, Uint8Array> | undefined
   #freeBytes = 0
 
-  constructor(options: Options) {
+  constructor(options: Options, additions?: Additions) {
     this.#options = options
     const { freePages, isRecorded, isSeeded, path, size } = options
     // The readers have locks on the same file, and this connection needs none.
@@ -114,7 +115,8 @@ export class Writer {
       new Guard(true),
       `
       pragma locking_mode = exclusive; pragma synchronous = off; pragma wal_autocheckpoint = 0;
-      pragma cache_size = -32768; pragma temp.journal_mode = memory; pragma schema_version`
+      pragma cache_size = -32768; pragma temp.journal_mode = memory; pragma schema_version`,
+      additions
     )
     const committed = (): number => Number(connection.own("pragma wal_checkpoint(noop)").get()?.["log"])
     this.#differences = new Differences(path, size, freePages, committed)
@@ -277,12 +279,17 @@ export class Writer {
 
 /** Keeps one process for the writers of a leader, which follow each other. */
 export class Writers {
+  readonly #additions: Additions | undefined
   #present: Writer | undefined
+
+  constructor({ additions }: WithOptions["options"]) {
+    this.#additions = additions
+  }
 
   open(options: Options): void {
     this.close()
     try {
-      this.#present = new Writer(options)
+      this.#present = new Writer(options, this.#additions)
     } catch (error) {
       // The garbage collector closes the connection, which then must find nothing to copy.
       truncateSync(`${options.path}-wal`)

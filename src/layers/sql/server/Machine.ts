@@ -11,6 +11,7 @@ import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import { type ReadContext, StateMachine } from "../../../services/StateMachine.ts"
+import type { Additions } from "../engine/Additions.ts"
 import {
   failed,
   orUndefined,
@@ -32,7 +33,8 @@ import { Tickets } from "./Tickets.ts"
 import { Usage } from "./Usage.ts"
 import { Writes } from "./Writes.ts"
 
-export interface Options extends Omit<DatabaseOptions, "migrations"> {
+export interface Options extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax" | "recordsChanges"> {
+  readonly additions?: Additions | undefined
   /** The SQLite file. */
   readonly path: string
   /** Runs SQLite in this thread and without time limits, so that simulations repeat exactly. */
@@ -113,7 +115,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const tickets = new Tickets()
   // Finalizers run in reverse, so the background work ends before the files close.
   yield* Effect.addFinalizer(() => Effect.andThen(Effect.sync(() => tickets.close()), () => replica.close))
-  const replica: Replica = new Replica({ path, isInThread, fork: yield* FiberSet.makeRuntime<never, unknown, never>() })
+  const fork = yield* FiberSet.makeRuntime<never, unknown, never>()
+  const replica: Replica = new Replica({ path, isInThread, fork }, options.additions)
   const usage = new Usage(replica, options.bytesMax ?? defaults.bytesMax)
   const writes = new Writes({ path, isInThread, isRecorded: recordsChanges, statementMsMax, gate, replica, usage })
   return StateMachine.of({

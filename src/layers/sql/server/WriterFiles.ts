@@ -1,6 +1,7 @@
 /** The leader's side of its writer: the process, and the files that it works on. */
 import * as Effect from "effect/Effect"
 import { readFileSync } from "node:fs"
+import type { Additions } from "../engine/Additions.ts"
 import { answers, type Options, type Task, tasks } from "../engine/Writer.ts"
 import { orUndefined } from "../model/Messages.ts"
 import type { Copy } from "./Copy.ts"
@@ -17,10 +18,10 @@ export class WriterFiles {
   /** A writer that is `Worn` still ends its open transaction. */
   state: "Closed" | "Fresh" | "Worn" = "Closed"
 
-  constructor(files: Files, makeHost: MakeHost) {
+  constructor(files: Files, makeHost: MakeHost, additions: Additions | undefined) {
     this.#files = files
     this.#name = `${files.path}-writer`
-    this.#host = makeHost(() => ({ role: "Writers", options: { path: files.path } }))
+    this.#host = makeHost(() => ({ role: "Writers", options: { path: files.path, additions } }))
   }
 
   /** Gives the writer the applied state: the main file, and a copy of the server's WAL. */

@@ -1,5 +1,6 @@
 /** Changes settings of the writer's connection for some statements. */
-import { type Connection, toBound } from "../engine/Connection.ts"
+import { toBound } from "../engine/Additions.ts"
+import type { Connection } from "../engine/Connection.ts"
 import { answerBytesMax } from "../model/Limits.ts"
 
 /** Lets one of Titan's own statements use rows that are longer than those of programs. */
