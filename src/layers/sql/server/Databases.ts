@@ -14,7 +14,7 @@ import { MigrationGate } from "./MigrationGate.ts"
 import * as Migrations from "./Migrations.ts"
 
 /** A database whose options are checked, and whose migrations are read. */
-export interface Described extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax"> {
+export interface Described extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax" | "recordsChanges"> {
   readonly name: string
   readonly additions?: Additions
   readonly migrations: ReadonlyArray<Migration>
