@@ -84,24 +84,26 @@ const monitoring = Effect.acquireRelease(
   (monitor) => Effect.sync(() => void monitor.disable())
 )
 
-const warning = (node: string, seconds: number, electionMs: number) =>
-  Effect.annotateLogs(
-    Effect.logWarning(
-      `the event loop was blocked for ${
-        seconds.toFixed(1)
-      } s: during that time this server sent, received and answered nothing, and a leader may be replaced after ` +
-        `${electionMs} ms. Either an operation in this process took that long, such as a state machine's apply or query, or the process was ` +
-        "paused or got too little CPU time"
-    ),
-    { node, seconds }
-  )
+export interface Options {
+  readonly node: string
+  /** The shortest election timeout. */
+  readonly electionMs: number
+  /** Returns whether this server is the only member. It then logs only long pauses. */
+  readonly isAlone?: Effect.Effect<boolean>
+}
 
-/** Measures for as long as the scope lasts. `electionMs` is the shortest election timeout. */
-export const make = (
-  options: { readonly node: string; readonly electionMs: number }
-): Effect.Effect<EventLoop, never, Scope.Scope> =>
+const warning = ({ electionMs, node }: Options, seconds: number, isAlone: boolean) => {
+  const election = isAlone ? "" : `, and a leader may be replaced after ${electionMs} ms`
+  const text = `the event loop was blocked for ${seconds.toFixed(1)} s: ` +
+    `during that time this server sent, received and answered nothing${election}. ` +
+    "Either an operation in this process took that long, such as a state machine's apply or query, " +
+    "or the process was paused or got too little CPU time"
+  return Effect.annotateLogs(Effect.logWarning(text), { node, seconds })
+}
+
+/** Measures for as long as the scope lasts. */
+export const make = (options: Options): Effect.Effect<EventLoop, never, Scope.Scope> =>
   Effect.gen(function*() {
-    const { electionMs, node } = options
     const [recent, window] = [yield* monitoring, yield* monitoring]
     let [blocked, longPauses, saidMs, windowBeganMs] = [0, 0, -Infinity, yield* Clock.currentTimeMillis]
     let last = summarizeDelays(window)
@@ -116,12 +118,14 @@ export const make = (
         window.reset()
         windowBeganMs = nowMs
       }
-      if (seconds * 1000 <= electionMs) return
+      if (seconds * 1000 <= options.electionMs) return
       blocked++
       if (seconds > longPauseSeconds) longPauses++
       if (nowMs - saidMs < lineMs) return
+      const isAlone = yield* options.isAlone ?? Effect.succeed(false)
+      if (isAlone && seconds <= longPauseSeconds) return
       saidMs = nowMs
-      yield* warning(node, seconds, electionMs)
+      yield* warning(options, seconds, isAlone)
     })
     yield* Effect.forkScoped(Effect.forever(look))
     return { delay: () => worse(last, summarizeDelays(window)), blocked: () => blocked, longPauses: () => longPauses }

@@ -221,7 +221,8 @@ export const served = <E, R>(
       certificates: () => tls?.certificates()
     })
     const electionMs = options.settings.electionTimeoutMsMin ?? defaults.electionTimeoutMsMin
-    const eventLoop = yield* EventLoop.make({ node: id, electionMs })
+    const isAlone = Effect.map(limited.status, ({ configuration }) => Configuration.members(configuration).length === 1)
+    const eventLoop = yield* EventLoop.make({ node: id, electionMs, isAlone })
     const counted = yield* SymptomReport.watched(limited, {
       eventLoop,
       connectionsRefused: () => connections.counts.refused,

@@ -78,6 +78,26 @@ describe("a blocked event loop", () => {
     { tags: "slow" }
   )
 
+  it.effect(
+    "is logged by a single server only if the pause is long, and without a word about leaders",
+    () =>
+      withLog((lines) =>
+        Effect.gen(function*() {
+          const loop = yield* EventLoop.make({ node: "n1", electionMs: 100, isAlone: Effect.succeed(true) })
+          yield* block(200)
+          yield* TestClock.adjust(1000)
+          assert.strictEqual(loop.blocked(), 1)
+          // A pause of the test's machine may have made the block a long one.
+          assert.lengthOf(yield* said(lines), loop.longPauses())
+          yield* TestClock.adjust(5000)
+          yield* block(1200)
+          yield* TestClock.adjust(1000)
+          assert.match((yield* said(lines))[0]?.text ?? "", /answered nothing\. Either/)
+        })
+      ),
+    { tags: "slow" }
+  )
+
   it.effect("no longer appears in the delays after a while", () =>
     Effect.gen(function*() {
       const loop = yield* EventLoop.make({ node: "n1", electionMs: 100_000 })

@@ -45,7 +45,7 @@ export class WriteWatch {
       slowSinceStart: this.#slow
     }
     const text =
-      "the disk was slow to make a write of the log durable: other writes wait for it, and a leader may be replaced"
+      "the disk was slow to make a write of the log durable: other writes wait for it, and a cluster of several servers may replace its leader"
     return Effect.annotateLogs(Effect.logWarning(text), fields)
   }
 }
