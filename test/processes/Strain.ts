@@ -1,4 +1,4 @@
-/** The warnings about a cluster that a slow flush or a pause of the test's machine causes. */
+/** The warnings and log lines that a slow flush or a pause of the test's machine causes. */
 import { problems } from "../../src/services/health/Problems.ts"
 
 const { elections, pauses, slowDisk, slowNetwork } = problems
@@ -10,5 +10,25 @@ export const strain: string = [elections, pauses, slowDisk, slowNetwork].map(({ 
 
 const warnings = new RegExp(`\\n(?:${strain}).*`, "g")
 
-/** Removes these warnings from the output. Waiting does not help, because most last for minutes. */
-export const withoutStrain = (printed: string): string => printed.replaceAll(warnings, "")
+/** The first words of the warnings that a healthy server logs on such a machine. */
+export const loggedStrain: ReadonlyArray<string> = [
+  "the event loop was blocked for ",
+  "the disk was slow to make a write of the log durable",
+  "the state machine has stalled",
+  "the round trip to a peer is too long",
+  "no leader for ",
+  "a member stays far behind the leader",
+  "a learner has not caught up"
+]
+
+/** Returns whether the message of a log line is one of these warnings. */
+export const isStrain = (message: string): boolean => loggedStrain.some((words) => message.startsWith(words))
+
+/** Matches their lines in each format of `Logging.ts`. */
+const logLines = new RegExp(
+  `^(?:.*\\bWARN\\b.*?[ "]|.*"message":")(?:${loggedStrain.map(toPattern).join("|")}).*\\n?`,
+  "gm"
+)
+
+/** Removes all of these from the output. Waiting does not help, because most last for minutes. */
+export const withoutStrain = (printed: string): string => printed.replaceAll(logLines, "").replaceAll(warnings, "")

@@ -9,6 +9,7 @@ import { pathToFileURL } from "node:url"
 import * as StorageFile from "../../../src/layers/storage/StorageFile.ts"
 import { idOf, save } from "../../contracts/sentSnapshots.ts"
 import { entriesOf, session, writeOf } from "../../contracts/storage.ts"
+import { isStrain } from "../../processes/Strain.ts"
 import { withLog } from "../peerNode.ts"
 import { temporaryDirectory } from "../storageDirectory.ts"
 
@@ -43,7 +44,7 @@ describe("the data of a server", () => {
       Effect.gen(function*() {
         const directory = Path.join(yield* temporaryDirectory, "data")
         const warnings = Effect.map(Queue.clear(lines), (all) =>
-          all.filter(({ level }) => level === "Warn").map(({ text }) => text))
+          all.filter(({ level, text }) => level === "Warn" && !isStrain(text)).map(({ text }) => text))
         yield* used(directory)
         assert.deepStrictEqual(yield* warnings, [])
         Fs.chmodSync(directory, 0o750)
