@@ -5,7 +5,6 @@ const longest = [
   "test/installed.test.ts",
   "test/docs/pages.test.ts",
   "test/chaos/chaos.test.ts",
-  "test/processes/queueUpgrade.test.ts",
   "test/processes/rollingUpgrade.test.ts",
   "test/simulation/simulation.test.ts"
 ]

@@ -101,7 +101,7 @@ describe("npm run canaries", () => {
   // which takes half a minute.
   it(
     "catches a bug under vitest, and fails if the canary only changes a comment",
-    { tags: "slow", timeout: 120_000 },
+    { tags: "long/tools", timeout: 120_000 },
     () => {
       const { status, stderr, stdout } = run("--only", "V8a,innocent", "--json")
       assert.strictEqual(stderr, "")
@@ -115,7 +115,7 @@ describe("npm run canaries", () => {
     }
   )
 
-  it("loads a bug into the simulation and the model, which find it", { tags: "slow", timeout: 120_000 }, () => {
+  it("loads a bug into the simulation and the model, which find it", { tags: "long/tools", timeout: 120_000 }, () => {
     for (const names of [["simulation", "20"], ["model", "elections"]]) {
       const { findings, isLoaded } = hunt("L6a", ...names)
       assert.isTrue(isLoaded, names.join(" "))

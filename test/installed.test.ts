@@ -13,7 +13,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { execFile } from "node:child_process"
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join, resolve } from "node:path"
 import { promisify, stripVTControlCharacters } from "node:util"
@@ -164,16 +164,30 @@ const settingsFiles = {
 const readsSettings = Effect.fnUntraced(function*(folder: string) {
   for (const [name, text] of Object.entries(settingsFiles)) {
     writeFileSync(join(folder, name), text)
-    const printed = yield* run(folder, "npx", ["titan", "serve", "--print-config", "--config", name])
+    const printed = yield* run(folder, "node_modules/.bin/titan", ["serve", "--print-config", "--config", name])
     assert.match(printed, new RegExp(`^sessions = 5 +# ${name}$`, "m"))
   }
 })
 
 const servedUrl = Effect.map(LocalCluster.freePorts(1), (port) => ({ SERVED_URL: `http://127.0.0.1:${port}` }))
 
+/** Writes the examples into a project that has Titan and Effect, and runs them with a server. */
+const runsExamples = Effect.fnUntraced(function*(folder: string) {
+  const url = `http://127.0.0.1:${yield* LocalCluster.freePorts(1)}`
+  TypeScriptExamples.write(shown, folder, url)
+  cpSync(join(root, "examples"), folder, { recursive: true })
+  writeFileSync(join(folder, "everything.ts"), everything())
+  cpSync(join(root, "test/fixtures/together.ts"), join(folder, "together.ts"))
+  assert.strictEqual(yield* run(folder, "node", ["together.ts"], yield* servedUrl), "together: hello 5\n")
+
+  yield* serve(folder, url)
+  const said = yield* run(folder, "node", ["everything.ts"], { TITAN_ENDPOINTS: url })
+  for (const expected of printed) assert.match(said, expected)
+})
+
 describe("installed in an empty project", () => {
   it.live(
-    "without effect, programs with promises have types and stack traces, and the command line runs",
+    "programs with promises have types and stack traces without effect, and the examples run with it",
     () =>
       Effect.scoped(Effect.gen(function*() {
         const folder = yield* project
@@ -197,6 +211,13 @@ describe("installed in an empty project", () => {
         writeFileSync(join(hoisted, "package.json"), `{ "version": "3.0.0", "exports": { "./Duration": "./old.js" } }`)
         writeFileSync(join(hoisted, "old.d.ts"), "export type DurationInput = string")
         yield* run(folder, join(root, "node_modules/.bin/tsc"), ["--types", "node"])
+
+        // Links are enough here, because the long checks install these packages.
+        rmSync(hoisted, { recursive: true })
+        for (const name of ["effect", "@effect"]) {
+          symlinkSync(join(root, "node_modules", name), join(folder, "node_modules", name))
+        }
+        yield* runsExamples(folder)
       })),
     300_000
   )
@@ -227,17 +248,9 @@ describe("installed in an empty project", () => {
           // Some examples import this package themselves, as their tutorials say.
           yield* run(folder, "npm", [...npmInstall, `@effect/platform-node@${oldest}`])
 
-          const url = `http://127.0.0.1:${yield* LocalCluster.freePorts(1)}`
-          TypeScriptExamples.write(shown, folder, url)
-          cpSync(join(root, "examples"), folder, { recursive: true })
-          writeFileSync(join(folder, "everything.ts"), everything())
-          cpSync(join(root, "test/fixtures/together.ts"), join(folder, "together.ts"))
+          yield* runsExamples(folder)
           yield* run(folder, "npx", ["tsc"])
-          assert.strictEqual(yield* run(folder, "node", ["together.ts"], yield* servedUrl), "together: hello 5\n")
-
-          yield* serve(folder, url)
-          const said = yield* run(folder, "node", ["everything.ts"], { TITAN_ENDPOINTS: url })
-          for (const expected of printed) assert.match(said, expected)
+          assert.match(yield* run(folder, "npx", ["titan", "--version"]), /\d\.\d/)
           assert.match(yield* run(folder, "node", ["counter.ts"]), /^\{ total: 2, read: 2 \}$/m)
 
           // The test that the README copies from `examples/`; the others run in the project itself.
@@ -245,7 +258,7 @@ describe("installed in an empty project", () => {
           const tested = yield* run(folder, "npx", ["vitest", "run", "--no-isolate", "--testTimeout=60000", ...tests])
           assert.match(stripVTControlCharacters(tested), new RegExp(`Test Files +${tests.length} passed`))
         })),
-      { tags: effect === newest ? "slow" : "long/package", timeout: 300_000 }
+      { tags: "long/package", timeout: 300_000 }
     )
   }
 })

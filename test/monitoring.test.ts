@@ -76,7 +76,7 @@ describe("ops/prometheus/alerts.yaml", () => {
 })
 
 describeWith(["promtool"], "according to promtool", () => {
-  it("the alert rules fire when they should", { tags: "slow" }, () => {
+  it("the alert rules fire when they should", { tags: "long/tools" }, () => {
     const files = ["alerts.yaml", "alertsOverTime.yaml"].map((name) => join(import.meta.dirname, "ops", name))
     const { stderr, stdout } = spawnSync("promtool", ["test", "rules", ...files], { encoding: "utf8" })
     assert.notInclude(stdout + stderr, "FAILED")

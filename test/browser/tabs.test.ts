@@ -1,7 +1,7 @@
 /**
  * Opens more tabs of the dashboard than a browser has connections to one server.
  *
- * @module-tag slow
+ * @module-tag long/tools
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

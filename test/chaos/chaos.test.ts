@@ -1,8 +1,6 @@
 /**
- * Runs `npm run chaos` for one minute of faults on real processes. The seed is fixed, so only the
- * machine's timing differs between runs.
- *
- * @module-tag slow
+ * Runs `npm run chaos` on real processes. The seed is fixed, so only the machine's timing differs
+ * between runs.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { spawn } from "node:child_process"
@@ -13,11 +11,12 @@ import { join } from "node:path"
 import type { Summary } from "./Report.ts"
 
 const limitMs = 900_000
-const seconds = 60
 const seed = 7
 
-describe("five processes under a minute of faults", () => {
-  it("lose no acknowledged write, agree, and recover", { timeout: limitMs }, async () => {
+const runs = [{ seconds: 30, tags: "slow" }, { seconds: 60, tags: "long/faults" }]
+
+describe.for(runs)("five processes under $seconds seconds of faults", ({ seconds, tags }) => {
+  it("lose no acknowledged write, agree, and recover", { tags, timeout: limitMs }, async () => {
     const keep = mkdtempSync(join(tmpdir(), "titan-chaos-"))
     const args = ["--seconds", `${seconds}`, "--seed", `${seed}`, "--keep", keep, "--json"]
     const child = spawn(process.execPath, [join(import.meta.dirname, "main.ts"), ...args], {
@@ -33,7 +32,7 @@ describe("five processes under a minute of faults", () => {
     assert.isAbove(summary.operations.acknowledged, 0, output)
     assert.isAbove(Math.min(summary.transactions, summary.leases, summary.changes), 0, output)
     // On a busy machine, each fault waits until the cluster serves again, so there may be few.
-    assert.isAbove(summary.faults, 1, output)
+    assert.isAtLeast(summary.faults, seconds / 30, output)
     rmSync(keep, { recursive: true, force: true })
   })
 })

@@ -87,18 +87,25 @@ describe("the script for short commands", () => {
     for (const name of ShortCommands.names) assert.isTrue(Commands.isName(name), name)
   })
 
-  it.live("prints the same and exits with the same code as the whole program", () =>
+  /** Compares one of each `step` cases. */
+  const compare = (step: number) =>
     Effect.gen(function*() {
       const program = yield* wholeProgram
       const { nobody, url } = yield* server
       const folder = yield* Titan.directory
-      for (const { args, options } of casesFor(url, nobody, folder)) {
+      for (const { args, options } of casesFor(url, nobody, folder).filter((_, i) => i % step === 0)) {
         const both = [Titan.run(args, options), Titan.run(args, { ...options, program })] as const
         const [short, whole] = yield* Effect.all(both, { concurrency: 2 })
         assert.deepStrictEqual(short, whole, args.join(" "))
         assert.notStrictEqual(short.stdout + short.stderr, "", args.join(" "))
       }
-    }), { tags: "slow" })
+    })
+
+  it.live("prints the same and exits with the same code as the whole program", () => compare(1), {
+    tags: "long/package"
+  })
+
+  it.live("does so for a sample of the command lines", () => compare(9), { tags: "slow" })
 
   it.live(
     "keeps the compiled code of a command that succeeded, and replaces damaged code",

@@ -1,7 +1,7 @@
 /**
  * Uses the npm package `etcd3` with Titan.
  *
- * @module-tag slow
+ * @module-tag long/etcd
  */
 import { assert, layer } from "@effect/vitest"
 import * as Effect from "effect/Effect"

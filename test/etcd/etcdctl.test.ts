@@ -1,7 +1,7 @@
 /**
  * Runs a day's work with `etcdctl` on Titan and on etcd, and compares the outputs.
  *
- * @module-tag slow
+ * @module-tag long/etcd
  */
 import { assert, layer } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -109,5 +109,5 @@ describeWith(["etcd", "etcdctl"], "limited tokens", () => {
       const [reference, actual] = yield* Effect.all([run(etcd), run(titan)], { concurrency: 2 })
       assert.deepStrictEqual(actual, reference)
       assert.strictEqual(actual[0]?.output, "OK")
-    }), { timeout: 180_000 })
+    }), { tags: "long/etcd", timeout: 180_000 })
 })

@@ -53,5 +53,5 @@ it.effect(
         assert.strictEqual(yield* priceOfTea, 200)
       }).pipe(Effect.provideService(KeyValueClient.KeyValueClient, store))
     }).pipe(Effect.provide(PgliteClient.layer({}))),
-  { tags: "slow", timeout: 120_000 }
+  { tags: "long/tools", timeout: 120_000 }
 )

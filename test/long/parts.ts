@@ -41,13 +41,13 @@ export const parts: ReadonlyArray<Part> = [
   { name: "canaries", about: "all canaries", commands: [["test/canaries/main.ts"]] },
   {
     name: "etcd",
-    about: "etcd's own tests, and more comparisons with etcd",
-    needs: ["etcd", "Go", "etcd's sources"],
+    about: "etcd's own tests, its clients for Node and Python, and more comparisons with etcd",
+    needs: ["etcd", "etcdctl", "Python with etcd3", "Go", "etcd's sources"],
     commands: tagged("long/etcd")
   },
   {
     name: "upgrades",
-    about: "upgrades from the releases before the latest",
+    about: "upgrades from the releases before the latest, and of queues from all releases",
     needs: ["the git history"],
     commands: tagged("long/upgrades")
   },
@@ -56,5 +56,11 @@ export const parts: ReadonlyArray<Part> = [
     name: "package",
     about: "the types of the package and of the releases, its build, and the oldest Effect",
     commands: tagged("long/package")
+  },
+  {
+    name: "tools",
+    about: "Deno, Bun, Prometheus, PostgreSQL, many tabs of a browser, and the tools of the tests",
+    needs: ["Deno", "Bun", "promtool", "Chromium"],
+    commands: tagged("long/tools")
   }
 ]

@@ -1,7 +1,7 @@
 /**
  * Three processes with disks that stall, fail or are full (`faultyDisk.ts`).
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

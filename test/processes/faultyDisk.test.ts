@@ -2,7 +2,7 @@
  * Tests of the faulty disk, which fails on command and loses data that was not synced. The chaos
  * harness and the tests of failing disks rely on it.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

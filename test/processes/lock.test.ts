@@ -85,7 +85,7 @@ describe("titan lock", () => {
             assert.deepStrictEqual(series(), ["first", "next"])
           }))
         ),
-      waitMsMax
+      { tags: signal === "SIGKILL" ? "slow" : "long/faults", timeout: waitMsMax }
     )
   }
 
@@ -123,7 +123,7 @@ describe("titan lock", () => {
           assert.deepStrictEqual(series(), ["first", "next"])
         }))
       ),
-    waitMsMax
+    { tags: "long/faults", timeout: waitMsMax }
   )
 
   it.live(
@@ -183,6 +183,6 @@ describe("titan elect", () => {
           assert.deepStrictEqual(series(), ["first", "next"])
         }))
       ),
-    waitMsMax
+    { tags: "long/faults", timeout: waitMsMax }
   )
 })

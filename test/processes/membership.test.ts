@@ -117,7 +117,7 @@ describe("processes under load", () => {
           assert.isTrue(first.isRunning())
           yield* writtenOnce(cluster, written)
         })),
-    120_000
+    { tags: "long/faults", timeout: 120_000 }
   )
 
   it.live(

@@ -1,7 +1,7 @@
 /**
  * Runs Titan on other runtimes than Node.
  *
- * @module-tag slow
+ * @module-tag long/tools
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

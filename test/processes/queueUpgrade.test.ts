@@ -176,7 +176,7 @@ describeWith(["the git history"], "job queues in a rolling upgrade", () => {
           yield* Effect.promise(() => Promise.all([...clients, old, titan].map((client) => client.close())))
           yield* cluster.assertSameState
         }).pipe(Effect.scoped),
-      { tags: tagOf(release), timeout: 300_000 }
+      { tags: "long/upgrades", timeout: 300_000 }
     )
   }
 

@@ -1,7 +1,7 @@
 /**
  * Two of three real processes are lost for good. The third continues alone, then with new servers.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -285,6 +285,6 @@ describe("three processes with TLS and tokens", () => {
           })
         )
       })),
-    300_000
+    { tags: "long/faults", timeout: 300_000 }
   )
 })

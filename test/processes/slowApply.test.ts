@@ -2,7 +2,7 @@
  * The state machine of a leader blocks the event loop for two seconds. The leader must lose its
  * leadership, but no acknowledged write.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

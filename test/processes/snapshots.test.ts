@@ -2,7 +2,7 @@
  * One of three real processes is down until the entries that it lacks are compacted everywhere.
  * Then the server that sends it the snapshot is killed.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

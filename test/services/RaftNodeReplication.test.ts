@@ -117,7 +117,7 @@ describe("replication", () => {
       const applied = read._tag === "Success" ? read.success : []
       assert.strictEqual(new Set(applied).size, applied.length)
       assert.deepStrictEqual(acknowledged.filter((text) => !applied.includes(text)), [])
-    }), { tags: "slow", timeout: 60_000 })
+    }), { tags: "long/seeds", timeout: 60_000 })
 })
 
 describe("reads", () => {

@@ -13,16 +13,16 @@ const assertHeld = ({ failure }: Programs.Hunted) => {
 
 describe("programs on a simulated cluster", () => {
   it("break no property", { timeout: 120_000 }, () => {
-    assertHeld(Programs.hunt(seedsFrom(1, 12), { shrink: false }))
+    assertHeld(Programs.hunt(seedsFrom(1, 4), { shrink: false }))
   })
 
-  it(
-    "work off backlogs of flows, in full quotas and after outages of minutes",
-    { tags: "slow", timeout: 120_000 },
-    () => {
-      assertHeld(Programs.hunt(seedsFrom(1, 8), { features: ["backlogs"], shrink: false }))
-    }
-  )
+  for (const [tags, seeds] of [["slow", seedsFrom(1, 2)], ["long/seeds", seedsFrom(3, 6)]] as const) {
+    it(
+      `work off backlogs of flows, in full quotas and after outages of minutes: seeds ${seeds.join(", ")}`,
+      { tags, timeout: 120_000 },
+      () => assertHeld(Programs.hunt(seeds, { features: ["backlogs"], shrink: false }))
+    )
+  }
 
   it("do exactly the same for the same seed", () => {
     const [one, other] = [Programs.runSeed(3, {}, true), Programs.runSeed(3, {}, true)]

@@ -1,4 +1,4 @@
-/** @module-tag slow */
+/** @module-tag long/tools */
 import { assert, describe, it } from "@effect/vitest"
 import { spawnSync } from "node:child_process"
 import { root } from "./Tools.ts"

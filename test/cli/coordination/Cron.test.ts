@@ -64,7 +64,7 @@ describe("titan cron", () => {
         assert.includeMembers(times, finished)
         assert.isAtLeast(finished.length, all.length - 4)
       }).pipe(Effect.scoped),
-    60_000
+    { tags: "long/faults", timeout: 60_000 }
   )
 
   it.live("starts, pauses and resumes a job, and ends a command after its time limit", () =>

@@ -78,7 +78,7 @@ for (const [kind, layer] of layers) {
         yield* Effect.sleep(4000)
         const { role, term } = yield* leader.status
         assert.deepStrictEqual([role, term], ["Leader", first?.term])
-      }), 60_000)
+      }), { tags: "long/faults", timeout: 60_000 })
 
     it.live("a round trip that is too long for the election timeout is logged", () =>
       withLog((lines) =>

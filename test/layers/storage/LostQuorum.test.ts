@@ -198,7 +198,7 @@ describe("the directory of one of three servers", () => {
           }
           assert.sameMembers([...tags], ["Member", "Interrupted", "Alone"])
         }).pipe(quietly),
-      { tags: "slow", timeout: 120_000 }
+      { tags: "long/faults", timeout: 120_000 }
     )
   }
 

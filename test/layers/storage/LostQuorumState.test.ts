@@ -159,7 +159,7 @@ describe("a recovered server", () => {
           assert.isAbove(session, movesTo)
         }
       }).pipe(Effect.scoped, quietly),
-    { tags: "slow", timeout: 120_000 }
+    { tags: "long/faults", timeout: 120_000 }
   )
 
   for (const [what, hasSnapshot] of [["without", false], ["with", true]] as const) {

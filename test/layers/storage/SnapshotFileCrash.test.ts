@@ -263,5 +263,5 @@ describe("StorageFile, after a power loss", () => {
         }
       }
       assert.isAbove(resets, 10)
-    }).pipe(quietly), 120_000)
+    }).pipe(quietly), { tags: "long/faults", timeout: 120_000 })
 })

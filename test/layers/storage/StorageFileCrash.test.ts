@@ -183,7 +183,7 @@ describe("StorageFile, after a power loss", () => {
         assert.strictEqual(print(recovered), print(written), crash.what)
         assert.deepStrictEqual(recovered.configuration, initial)
       }
-    }).pipe(quietly), 120_000)
+    }).pipe(quietly), { tags: "long/faults", timeout: 120_000 })
 
   it.live(
     "and a second one while a torn tail is removed, still has every acknowledged write",

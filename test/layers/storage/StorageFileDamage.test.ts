@@ -150,7 +150,7 @@ describe("StorageFile, with damage to durable data", () => {
           assert.include(error.message, "never start it under its id with an empty directory")
         }
       }),
-    { tags: "slow", timeout: 120_000 }
+    { tags: "long/faults", timeout: 120_000 }
   )
 
   it.live("refuses an earlier record that is zeroed, partly or completely", () =>

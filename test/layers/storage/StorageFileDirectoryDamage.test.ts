@@ -161,7 +161,7 @@ describe("a directory with one wrong bit", () => {
         // In the unused part of a segment, a wrong bit does not matter, except where the next
         // record may begin.
         assert.deepStrictEqual(outcomes(".wal"), ["refused", "refused", "refused,whole"])
-      }).pipe(quietly), limitMs)
+      }).pipe(quietly), { tags: kind === "image" ? "slow" : "long/faults", timeout: limitMs })
   }
 })
 

@@ -81,7 +81,7 @@ describe("a cluster on busy machines", () => {
           }))
         }
       }),
-    { tags: "slow" }
+    { tags: "long/seeds" }
   )
 
   it.effect("needs one election if each leader pauses for a second every ten seconds", () =>

@@ -69,6 +69,6 @@ describe("sessions whose answers exceed the limit", () => {
         const [first, ...rest] = yield* counts
         assert.deepStrictEqual(rest, [first, first])
       }),
-    { tags: "slow" }
+    { tags: "long/faults" }
   )
 })

@@ -311,9 +311,9 @@ const isPossible = (left: ReadonlyArray<Recorded>, positionMax: number, steps: R
   })
 
 describe("the model", () => {
-  it("agrees with a brute-force search on 5,000 small histories, most of them damaged", { tags: "slow" }, () => {
+  const compareWithBruteForce = (firstSeed: number): void => {
     const counts = { good: 0, bad: 0 }
-    for (let seed = 0; seed < 5000; seed++) {
+    for (let seed = firstSeed; seed < firstSeed + 500; seed++) {
       const draw = drawing(seed)
       const values = seed % 3 === 0 ? 0 : 2
       const drawn = drawHistory(draw, { requests: 3 + draw(4), clients: 3, keys: 1, unknownPercent: 25, values })
@@ -328,9 +328,14 @@ describe("the model", () => {
       const names = namesOf(history).filter((name) => name !== "Revisions rise")
       assert.deepStrictEqual(names, expected ? [] : ["Linearizability (key k0)"], `seed ${seed}`)
     }
-    assert.isAbove(counts.good, 1000)
-    assert.isAbove(counts.bad, 1000)
-  })
+    assert.isAbove(counts.good, 100)
+    assert.isAbove(counts.bad, 100)
+  }
+
+  for (let seed = 0; seed < 5000; seed += 500) {
+    const title = `agrees with a brute-force search on 500 small histories from seed ${seed}, most of them damaged`
+    it(title, { tags: seed === 0 ? "slow" : "long/seeds" }, () => compareWithBruteForce(seed))
+  }
 
   it("gets only the records that carry information, key by key", () => {
     const history = timed([put("a", 1), openRead, { ...open("b"), ok: false }, missing(1, { key: "j" })])

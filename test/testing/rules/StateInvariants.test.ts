@@ -120,7 +120,7 @@ describe("an invariant", () => {
         const choosy = { initial, apply: () => 1, query: (_: object, key: number) => key === 1 ? 1 : broken() }
         yield* Simulation.check(choosy, { ...requests, query: (draws) => draws.between(1, 2) }, options)
       }),
-    { tags: "slow" }
+    { tags: "long/seeds" }
   )
 
   it("needs a state machine and both kinds of requests, and says so", () => {

@@ -162,7 +162,7 @@ describe("shard locks", () => {
           assert.strictEqual(fleet.owned, shards.length)
           yield* fleet.agrees(store)
         }).pipe(Effect.scoped), { discard: true }),
-    slow
+    { ...slow, tags: "long/seeds" }
   )
 })
 
