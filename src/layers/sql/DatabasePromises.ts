@@ -59,14 +59,14 @@ export interface Transaction extends Statements<never> {
 }
 
 /**
- * A transaction that its caller commits. It holds nothing on the servers, so dropping it is its
- * rollback.
+ * A transaction that its caller commits. Other writes wait for it, but at most for a second after
+ * each statement. Dropping it rolls it back.
  *
  * @category models
  * @since 0.2.0
  */
 export interface OpenTransaction extends Transaction {
-  /** Rejects with the reason `Conflict` if other writes have changed what it has read. */
+  /** Rejects with the reason `Conflict` if it has paused, and others have changed what it read. */
   readonly commit: () => Promise<void>
   /** Takes everything back, and lets other writes go on at once. It does nothing after `commit`. */
   readonly rollback: () => Promise<void>
@@ -92,7 +92,7 @@ export interface Database extends Statements<Reading & Abortable> {
    * again, so it must have no other effects. If it throws, nothing is changed.
    */
   readonly transaction: <A>(body: (tx: Transaction) => Promise<A> | A, options?: Abortable) => Promise<A>
-  /** Begins a transaction that is not run again after a conflict. */
+  /** Begins a transaction for which other writes wait. It is not run again after a conflict. */
   readonly begin: () => Promise<OpenTransaction>
   /**
    * Delivers the changed rows of a table in order, without gaps or repeats, beginning with the

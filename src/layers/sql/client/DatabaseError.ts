@@ -14,9 +14,9 @@ import { type Failure, reasons } from "../model/Messages.ts"
  *
  * - `Statement`: SQLite can't run it, for example because a table is missing.
  * - `Constraint`: a row would violate a constraint, such as `unique`.
- * - `Refused`: it could have different results on different servers, such as `attach`.
+ * - `Refused`: it needs another file, or a connection of its own, such as `attach`.
  * - `Limit`, `TimeLimit`: it returns too much, or takes too long.
- * - `Full`: the database has no room for it (`bytesMax`). Deletes and drops still work.
+ * - `Full`: the database (`bytesMax`) or the leader's disk has no room for it.
  * - `Migration`: a migration of the server has failed, or is not applied yet.
  * - `Conflict`: other writes changed what the transaction had read. Run it again.
  * - `Condition`: a condition of `require` is false.

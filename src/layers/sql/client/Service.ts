@@ -152,7 +152,7 @@ export interface Database extends Statements<Reading> {
   readonly transaction: <A, E, R>(
     body: (tx: Transaction) => Effect.Effect<A, E, R>
   ) => Effect.Effect<A, E | SqlFailure, R>
-  /** Begins a transaction that is not run again after a conflict. */
+  /** Begins a transaction for which other writes wait. It is not run again after a conflict. */
   readonly begin: Effect.Effect<OpenTransaction>
   /**
    * Returns the changed rows of a table in order, without gaps or repeats. It fails with

@@ -19,8 +19,8 @@ export interface TitanDialectConfig {
   /** The result of `titan.database(name)`. */
   readonly database: Database
   /**
-   * Reports `insertId` in transactions too. Kysely reads it after every insert, so these
-   * transactions then conflict with all other inserts into the same table. Default `false`.
+   * Reports `insertId` in transactions too. Kysely reads it after every insert, so
+   * `transaction(db, …)` then runs again more often. Default `false`.
    */
   readonly insertIdInTransactions?: boolean | undefined
 }
@@ -36,7 +36,7 @@ const withAdvice = (error: unknown): never => {
   throw error
 }
 
-/** Holds nothing on the servers, so every caller gets its own. */
+/** Has no socket of its own, so every caller gets a new one. */
 class Connection implements Kysely.DatabaseConnection {
   readonly config: TitanDialectConfig
   /** The attempt that `transaction` has begun, and will commit. */

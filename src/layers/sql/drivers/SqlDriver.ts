@@ -164,9 +164,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
  *
  * **Details**
  *
- * `withTransaction` holds no locks. If other writes change what its effect has read, the effect
- * runs again, so put other work into `sql.afterCommit`. The `reason.cause` of a `SqlError` is the
- * error of Titan.
+ * If other writes change what the effect of `withTransaction` has read, the effect runs again, so
+ * put other work into `sql.afterCommit`. The `reason.cause` of a `SqlError` is the error of Titan.
  *
  * **Example** (Counting orders)
  *
