@@ -124,7 +124,7 @@ export interface Transaction extends Statements<never> {
  * @since 0.2.0
  */
 export interface OpenTransaction extends Transaction {
-  /** Fails with the reason `Conflict` if it has paused, and others have changed what it has read. */
+  /** Fails with the reason `Conflict` if it has paused, and others have changed what it read. */
   readonly commit: Effect.Effect<void, SqlFailure>
   /** Takes everything back, and lets other writes go on at once. It does nothing after `commit`. */
   readonly rollback: Effect.Effect<void>

@@ -26,7 +26,7 @@ export interface DatabaseOptions {
   readonly bytesMax?: number | undefined
   /** The longest time of a statement or batch, in milliseconds. Default 5,000. */
   readonly statementMsMax?: number | undefined
-  /** Records changed rows for watches. Without it, writes are faster, and watches fail. Default true. */
+  /** Records changed rows, which watches need. `false` makes writes faster. Default `true`. */
   readonly recordsChanges?: boolean | undefined
   /**
    * Functions for statements, by name. Indexes and generated columns accept only those with
