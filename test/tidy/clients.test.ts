@@ -35,13 +35,14 @@ describe("clients load no server", () => {
   ])("%s", (entry) => assertNone(loadedWith(entry).filter(isOfServer)))
 })
 
-const isOfDatabases = (file: string): boolean => /^src\/layers\/sql\/(?:server|engine)\//.test(file)
+const isOfDatabases = (file: string): boolean =>
+  /^src\/layers\/sql\/(?:server\/|engine\/|statements\/|model\/Sqlite)/.test(file)
 
 describe("only servers with databases load SQLite", () => {
   it("the check finds its modules", () => {
     assert.include(
       loadedWith("src/layers/sql/server/Databases.ts").filter(isOfDatabases),
-      "src/layers/sql/engine/Sqlite.ts"
+      "src/layers/sql/model/Sqlite.ts"
     )
   })
 

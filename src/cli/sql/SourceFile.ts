@@ -1,7 +1,7 @@
 /** Reads a SQLite file, and returns the statements that rebuild it. */
 import type { SQLOutputValue } from "node:sqlite"
-import { DatabaseSync } from "../../layers/sql/engine/Sqlite.ts"
 import type { Statement } from "../../layers/sql/model/Messages.ts"
+import { DatabaseSync } from "../../layers/sql/model/Sqlite.ts"
 import { quoted } from "../../layers/sql/model/SqlText.ts"
 import type { Value } from "../../layers/sql/model/Values.ts"
 

@@ -1,8 +1,8 @@
 /** The functions and extensions that a server's program adds to every connection of a database. */
 import type { DatabaseSyncOptions, SQLInputValue } from "node:sqlite"
+import { DatabaseSync } from "../model/Sqlite.ts"
 import { narrowed, type Value } from "../model/Values.ts"
 import { Refusal } from "./Failures.ts"
-import { DatabaseSync } from "./Sqlite.ts"
 
 /** The result of a function, or the message with which its statement fails. */
 export type Returned = { readonly value: Value } | { readonly problem: string }

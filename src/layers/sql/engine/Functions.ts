@@ -1,17 +1,17 @@
 /**
- * Replaces the functions of SQLite that read a clock or random numbers, so that a second run has the
- * same results. Tests, clients of level 3 and old logs need that.
+ * Replaces the functions of SQLite that read a clock or random numbers, so that a second run has
+ * the same results. Tests, clients of level 3 and old logs need that.
  */
 import { Buffer } from "node:buffer"
 import { createHash } from "node:crypto"
 import type { SQLOutputValue, StatementSync } from "node:sqlite"
 import { answerBytesMax } from "../model/Limits.ts"
 import type { Work } from "../model/Messages.ts"
+import { DatabaseSync } from "../model/Sqlite.ts"
 import { codeOf } from "../model/SqlText.ts"
 import type { Connection, Prepared } from "./Connection.ts"
 import { calledBy } from "./Cost.ts"
 import { Refusal } from "./Failures.ts"
-import { DatabaseSync } from "./Sqlite.ts"
 
 /** The position of the time among the arguments of each function. */
 const timeFunctions = { date: 0, time: 0, datetime: 0, julianday: 0, unixepoch: 0, strftime: 1 } as const

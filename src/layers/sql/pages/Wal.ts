@@ -42,11 +42,13 @@ const aligned = (length: number): Buffer => Buffer.from(new ArrayBuffer(length))
 
 const isBigEndian = Number(endianness() === "BE")
 
-/** The index has a header, and blocks that each list 4,096 frames and a hash table of their pages. */
+/** The index has a header, and blocks with 4,096 frames and a hash table of their pages. */
 const [indexHeadBytes, blockBytes, blockFrames, slots] = [48, 32 << 10, 4096, 8192]
 
 /** The first block has room for so many fewer frames, because it begins with the header. */
 const skippedFrames = 34
+
+const blockOf = (frame: number): number => Math.floor((frame - 1 + skippedFrames) / blockFrames)
 
 /** The words of the index's header. */
 const word = { change: 2, frames: 4, size: 5, frameSum: 6, salt: 8, sum: 10 } as const
@@ -154,7 +156,6 @@ export class Wal {
 
   /** Shows all frames to new readers. The caller must hold SQLite's lock for writing. */
   publish(size: number): void {
-    const blockOf = (frame: number): number => Math.floor((frame - 1 + skippedFrames) / blockFrames)
     for (let block = blockOf(this.published + 1); block <= blockOf(this.frames); block++) this.#writeBlock(block)
     const head = this.#readIndex(indexHeadBytes, 0)
     const words = wordsOf(head)

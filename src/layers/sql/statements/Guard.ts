@@ -10,7 +10,7 @@ import {
   setOf,
   temporary
 } from "../engine/Guard.ts"
-import { constants } from "../engine/Sqlite.ts"
+import { constants } from "../model/Sqlite.ts"
 import { localFunctions, localTables, sharedFunctions, sharedModules } from "./Names.ts"
 
 /** These have the same result on every server. `alter table` uses the last one. */
