@@ -50,6 +50,6 @@ export interface NodeAccess {
   readonly readSnapshot: (
     read: (content: Stream.Stream<Uint8Array, StorageError>) => Effect.Effect<void, StorageError>
   ) => Effect.Effect<void, StorageError>
-  /** Returns the command of an entry, unless a snapshot has replaced it. */
+  /** Returns the machine's command in an entry, if the log still has one. */
   readonly commandAt: (index: LogIndex) => { readonly term: Term; readonly command: Uint8Array } | undefined
 }

@@ -20,7 +20,9 @@ const accessFor = (name: string, node: NodeAccess): NodeAccess => ({
     ),
   commandAt: (index) => {
     const entry = node.commandAt(index)
-    return entry && { term: entry.term, command: NamedRequests.decode(entry.command).request }
+    if (entry === undefined || !NamedRequests.isNamed(entry.command)) return undefined
+    const named = NamedRequests.decode(entry.command)
+    return named.name === name ? { term: entry.term, command: named.request } : undefined
   }
 })
 

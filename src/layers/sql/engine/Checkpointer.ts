@@ -1,13 +1,16 @@
 /** Lets SQLite copy the WAL of a server's file into the main file, and sync both. */
-import { DatabaseSync } from "./Sqlite.ts"
+import { closeSync, fsyncSync, openSync } from "node:fs"
+import { DatabaseSync } from "../model/Sqlite.ts"
 
 /** The longest wait for reads to end. Newer commits are hidden meanwhile. */
 const busyMs = 20
 
 export class Checkpointer {
   readonly #database: DatabaseSync
+  readonly #walPath: string
 
   constructor({ isInThread, path }: { readonly path: string; readonly isInThread: boolean }) {
+    this.#walPath = `${path}-wal`
     this.#database = new DatabaseSync(path, { timeout: isInThread ? 0 : busyMs })
     this.#database.exec("pragma synchronous = normal")
   }
@@ -15,6 +18,16 @@ export class Checkpointer {
   /** `truncate` also empties the WAL, unless a read needs it. */
   run(mode: "passive" | "truncate"): void {
     this.#database.exec(`pragma wal_checkpoint(${mode})`)
+    if (mode === "passive") return
+    // Otherwise a power loss could bring back the first frames of the old WAL, without the others.
+    const wal = openSync(this.#walPath, "r+")
+    try {
+      fsyncSync(wal)
+    } catch (error) {
+      throw Object.assign(Object(error), { name: "FailedSync" })
+    } finally {
+      closeSync(wal)
+    }
   }
 
   close(): void {

@@ -6,9 +6,9 @@
  * loss, so the stamp always tells where in the log the file is.
  */
 import type { Buffer } from "node:buffer"
-import { closeSync, openSync, readSync } from "node:fs"
-import { DatabaseSync } from "../engine/Sqlite.ts"
+import { closeSync, fstatSync, openSync, readSync, statSync } from "node:fs"
 import { orUndefined } from "../model/Messages.ts"
+import { DatabaseSync } from "../model/Sqlite.ts"
 import type { Ledger, Stamp } from "./Ledger.ts"
 import { Numbers } from "./Numbers.ts"
 import { applyPatch, checksumOf, newPage, pageBytes, type Patch, stampAt } from "./Parts.ts"
@@ -29,12 +29,21 @@ export const stamped = (first: Uint8Array, { index, sum, term }: Stamp): Buffer 
 /** The most pages in memory that are not written, and that are. */
 const [dirtyMax, cleanMax] = [512, 1024]
 
-/** The pages of one moment. No checkpoint may run while they are read. */
+const ends = ["", "-wal", "-shm"]
+
+/** The longest wait for the lock. A reader takes it briefly if it has seen the index change. */
+const busyMs = 20
+
+/** SQLite's codes for a damaged file. */
+const damagedCodes: ReadonlySet<number> = new Set([11, 26])
+
+/** The pages of one moment. The WAL must not be emptied while they are read. */
 export interface View {
   /** Returns a page, or `undefined` if the main file has it. */
   readonly recent: (number: number) => Buffer | undefined
   /** Returns the page at this position of the unfinished transaction. */
   readonly staged: (position: number, number: number) => Buffer
+  readonly close: () => void
 }
 
 export class PageFile {
@@ -64,14 +73,16 @@ export class PageFile {
   isPaused = false
   /** The error of the last attempt to write. */
   problem: string | undefined
+  /** True if a write has failed because SQLite can't read the file. */
+  isUnreadable = false
 
   constructor(path: string) {
     this.#path = path
-    this.#anchor = new DatabaseSync(path)
+    this.#anchor = new DatabaseSync(path, { timeout: busyMs })
     const opened: Array<number> = []
     try {
       this.schema = Number(this.#anchor.prepare("pragma schema_version").get()?.["schema_version"])
-      for (const end of ["", "-wal", "-shm"]) opened.push(openSync(path + end, "r+"))
+      for (const end of ends) opened.push(openSync(path + end, "r+"))
       const [main = 0, wal = 0, index = 0] = opened
       this.descriptors = { main, wal, index }
       this.#wal = new Wal(wal, index)
@@ -113,6 +124,13 @@ export class PageFile {
     return this.#wal.frames === this.#wal.published
   }
 
+  /** True if one of the files was deleted or replaced, so that new connections miss it. */
+  get isDeleted(): boolean {
+    return Object.values(this.descriptors).some((file, i) =>
+      statSync(this.#path + ends[i], { throwIfNoEntry: false })?.ino !== fstatSync(file).ino
+    )
+  }
+
   isInMain(number: number): boolean {
     return this.#frameOf.get(number) === 0 && !this.#dirty.has(number)
   }
@@ -120,8 +138,11 @@ export class PageFile {
   /** Reads a page from the disk. Throws `Damaged` if it is not the one of the ledger. */
   read(number: number, { checksums }: Ledger): Buffer {
     const page = this.#dirty.get(number) ?? readPage(this.descriptors, number, this.#frameOf.get(number))
-    if (checksumOf(page) !== checksums.get(number)) throw new Damaged(`page ${number} has a wrong checksum`)
-    return page
+    if (checksumOf(page) === checksums.get(number)) return page
+    // The checkpoint may have moved the page to the main file, and emptied the WAL.
+    const moved = this.isPaused ? readPage(this.descriptors, number, 0) : page
+    if (checksumOf(moved) !== checksums.get(number)) throw new Damaged(`page ${number} has a wrong checksum`)
+    return moved
   }
 
   /** Patches pages for the unfinished transaction. With `isLast`, `commit` must follow at once. */
@@ -184,6 +205,7 @@ export class PageFile {
       this.problem = undefined
     } catch (error) {
       this.problem = Object(error).message
+      this.isUnreadable ||= damagedCodes.has(Object(error).errcode & 0xff)
     }
     return this.problem === undefined
   }
@@ -210,15 +232,19 @@ export class PageFile {
       wal.publish(this.size)
       this.#isFlushed = true
     } finally {
-      this.#anchor.exec("rollback")
+      // SQLite would keep its first page, and call the file damaged once that has become shorter.
+      this.#anchor.exec("rollback; pragma shrink_memory")
     }
   }
 
   view(): View {
-    const copyOf = (pages: ReadonlyMap<number, Buffer>) => new Map([...pages].map(([at, page]) => [at, copied(page)]))
     const [frameOf, dirty, staged] = [this.#frameOf.copy(), copyOf(this.#dirty), copyOf(this.#staged)]
     const firstStaged = this.#wal.frames - this.#stagedFrames + 1
+    // A read keeps a checkpoint that is on its way from copying later commits into the main file.
+    const reader = orUndefined(() => new DatabaseSync(this.#path, { readOnly: true, timeout: busyMs }))
+    orUndefined(() => reader?.exec("begin; pragma schema_version"))
     return {
+      close: () => reader?.isOpen === true ? reader.close() : undefined,
       recent: (number) =>
         dirty.get(number) ??
           (frameOf.get(number) === 0 ? undefined : readPage(this.descriptors, number, frameOf.get(number))),
@@ -244,3 +270,6 @@ const copied = (page: Uint8Array): Buffer => {
   copy.set(page)
   return copy
 }
+
+const copyOf = (pages: ReadonlyMap<number, Buffer>): ReadonlyMap<number, Buffer> =>
+  new Map([...pages].map(([number, page]) => [number, copied(page)]))

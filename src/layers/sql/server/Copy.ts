@@ -8,7 +8,7 @@ import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import type { Ledger } from "../pages/Ledger.ts"
-import { Damaged, PageFile } from "../pages/PageFile.ts"
+import { Damaged, PageFile, type View } from "../pages/PageFile.ts"
 import { checksumOf, pageBytes, unstamp } from "../pages/Parts.ts"
 import type { Files } from "./Files.ts"
 import { type Host, type HostError, inProcess, inThread } from "./Host.ts"
@@ -24,6 +24,8 @@ function* slices(pages: number, from: number): Generator<readonly [number, numbe
   for (let done = 0; done < pages; done += slicePages) yield [from + done, Math.min(slicePages, pages - done)]
 }
 
+const deleted = Effect.die(new Damaged("one of its files was deleted"))
+
 const pageIn = (slice: Buffer, i: number): Buffer => slice.subarray(i * pageBytes, (i + 1) * pageBytes)
 
 export class Copy {
@@ -36,6 +38,8 @@ export class Copy {
   /** The number of those that read the files directly. No checkpoint begins meanwhile. */
   #holds = 0
   #isClosed = false
+  /** True from the end of the connections until the descriptors are closed. */
+  #mayCloseDescriptors = false
   /** The size of the WAL after the last checkpoint. */
   #checkedBytes = 0
 
@@ -53,13 +57,21 @@ export class Copy {
     return this.#holds > 0
   }
 
-  /** Keeps all frames and descriptors until the result is called. */
+  /** A second close would hit another file that has got the same number. */
+  #closeDescriptors(): void {
+    if (this.isHeld || !this.#mayCloseDescriptors) return
+    this.#mayCloseDescriptors = false
+    this.file.closeDescriptors()
+  }
+
+  /** Keeps all frames and descriptors until the result is called, unless the copy is closed. */
   readonly hold: Effect.Effect<() => void> = Effect.suspend(() => {
     if (this.file.isPaused) return Effect.andThen(this.unpaused.await, this.hold)
     let isHeld = ++this.#holds > 0
     return Effect.succeed(() => {
-      if (isHeld && --this.#holds === 0 && this.#isClosed) this.file.closeDescriptors()
+      if (isHeld) this.#holds--
       isHeld = false
+      this.#closeDescriptors()
     })
   })
 
@@ -72,22 +84,24 @@ export class Copy {
     if (this.#isClosed || this.isHeld || !this.file.isWalShown) return Effect.void
     this.file.isPaused = true
     this.unpaused.closeUnsafe()
-    return Effect.ensuring(
-      this.#checkpointer.call("run", ["truncate"]),
-      Effect.sync(() => {
-        if (!this.#isClosed) this.file.reload()
+    return this.#checkpointer.call("run", ["truncate"]).pipe(
+      Effect.ensuring(Effect.sync(() => this.#isClosed || this.file.reload())),
+      Effect.ensuring(Effect.sync(() => {
         this.file.isPaused = false
         this.unpaused.openUnsafe()
-      })
+      }))
     )
   }
 
   readonly checkpoint: Effect.Effect<void, HostError> = this.#checkpointing.withPermit(Effect.uninterruptible(
-    Effect.suspend(() => this.#isClosed || this.isHeld ? Effect.void : this.#checkpointer.call("run", ["passive"]))
-      .pipe(
-        Effect.andThen(() => this.#emptyWal()),
-        Effect.ensuring(Effect.sync(() => void (this.#checkedBytes = this.file.walBytes)))
-      )
+    Effect.suspend(() => {
+      if (this.#isClosed || this.isHeld) return Effect.void
+      // The checkpointer would create an empty file.
+      return this.file.isDeleted ? deleted : this.#checkpointer.call("run", ["passive"])
+    }).pipe(
+      Effect.andThen(() => this.#emptyWal()),
+      Effect.ensuring(Effect.sync(() => void (this.#checkedBytes = this.file.walBytes)))
+    )
   ))
 
   #readMain(first: number, count: number): Effect.Effect<Buffer> {
@@ -100,6 +114,7 @@ export class Copy {
 
   /** Compares all pages with their checksums. Dies with `Damaged` if one differs. */
   check(ledger: () => Ledger, pause: Effect.Effect<void>): Effect.Effect<void> {
+    if (this.file.isDeleted) return deleted
     const checkSlice = ([first, count]: readonly [number, number]): Effect.Effect<void> =>
       Effect.map(this.#readMain(first, count), (slice) => {
         const now = ledger()
@@ -122,8 +137,7 @@ export class Copy {
   }
 
   /** Returns the present pages, and then the staged ones. The caller must hold this copy. */
-  pages(ledger: Ledger): Stream.Stream<Uint8Array> {
-    const [view, { checksums, isShared, size, staged }] = [this.file.view(), ledger]
+  pages(view: View, { checksums, isShared, size, staged }: Ledger): Stream.Stream<Uint8Array> {
     const committed = Stream.mapEffect(
       Stream.fromIterable(slices(size, 1), { chunkSize: 1 }),
       ([first, count]) =>
@@ -157,7 +171,8 @@ export class Copy {
     this.#isClosed = true
     return Effect.map(this.#checkpointer.stop, () => {
       this.file.disconnect()
-      if (!this.isHeld) this.file.closeDescriptors()
+      this.#mayCloseDescriptors = true
+      this.#closeDescriptors()
     })
   })
 }

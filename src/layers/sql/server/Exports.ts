@@ -62,10 +62,12 @@ export class Exports {
 
   readonly #copy = Effect.fnUntraced(function*(this: Exports, minRevision: number) {
     const replica = this.#replica
-    for (let ms = 0; (replica.show()?.revision ?? -1) < minRevision; ms += pauseMs) {
+    let revision = -1
+    for (let ms = 0; (revision = replica.show()?.revision ?? -1) < minRevision; ms += pauseMs) {
       if (ms >= behindMsMax) return yield* unavailable("this server lacks the latest writes; try again later")
       yield* Effect.sleep(pauseMs)
     }
+    const { copy } = replica.pages
     const { bavail, bsize } = yield* io(() => statfs(this.#path))
     const neededBytes = replica.bytes + spareBytes
     if (bavail * bsize < neededBytes) {
@@ -76,9 +78,8 @@ export class Exports {
       (opened) => Effect.ignore(io(() => rm(this.#copyPath, { force: true }).finally(() => opened.close())))
     )
     const host = inProcess(() => ({ role: "Exporter", options: { path: this.#path, additions: replica.additions } }))
-    const revision = replica.show()?.revision
     yield* Effect.ensuring(Effect.mapError(host.call("copyTo", [this.#copyPath]), cannotCopy), host.stop)
-    if (revision === undefined || !replica.present.isOpen()) {
+    if (copy !== replica.pages.copy || !replica.present.isOpen()) {
       return yield* unavailable("this server is replacing its file; try again")
     }
     const { size } = yield* io(() => file.stat())

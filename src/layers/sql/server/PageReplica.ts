@@ -7,10 +7,12 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Latch from "effect/Latch"
+import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
+import { StorageError } from "../../../services/Storage.ts"
 import { keyOf } from "../model/Changes.ts"
 import { isDone, replies, storeCommandOf, type Version, withRevision } from "../model/Messages.ts"
 import { History } from "../pages/History.ts"
@@ -28,6 +30,8 @@ export interface Parts {
   readonly node: Deferred.Deferred<NodeAccess>
   /** Open while the file can be read. */
   readonly present: Latch.Latch
+  /** See `StateMachine.halted`. */
+  readonly halted: Deferred.Deferred<never>
   readonly stopReaders: Effect.Effect<void>
   /** Runs work until the machine closes. */
   readonly fork: (work: Effect.Effect<unknown>) => Fiber.Fiber<unknown>
@@ -43,6 +47,8 @@ export const again = replies.encode({ _tag: "Again" })
 
 /** Clients of level 3 send a write again after it. */
 const conflict = replies.encode({ _tag: "Conflict" })
+
+const foreign = new Damaged("the file is not that of this log")
 
 const received = Reply.success(new Uint8Array())
 
@@ -71,6 +77,7 @@ export class PageReplica {
   #applied: Array<number> = []
   #rebuilding: Fiber.Fiber<unknown> | undefined
   #checking: Fiber.Fiber<unknown> | undefined
+  readonly #dropping = Semaphore.makeUnsafe(1)
   #isTending = false
   #release: (() => void) | undefined
 
@@ -95,17 +102,21 @@ export class PageReplica {
     this.#parts.present.closeUnsafe()
     this.observer?.onLoss()
     const closing = [rebuilding && Fiber.interrupt(rebuilding), this.#parts.stopReaders, copy?.close]
-    return Effect.uninterruptible(Effect.all(closing.filter((one) => one !== undefined), { discard: true }))
+    const closed = Effect.all(closing.filter((one) => one !== undefined), { discard: true })
+    return Effect.uninterruptible(this.#dropping.withPermit(closed))
   })
 
   #attempt(node: NodeAccess): Effect.Effect<void, unknown> {
     let made: Copy | undefined
     const given = { node, files: this.#files, applied: () => this.#applied, open: () => made = this.openCopy() }
-    const rebuilt = rebuild(given, ({ revision, stamp }) => {
+    const rebuilt = rebuild(given, ({ revision, staged, stamp }) => {
       const { ledger } = this
-      if (revision !== ledger.revision || stamp.sum !== ledger.stamp.sum) throw new Error("the log lacks commands")
+      if (revision !== ledger.revision || stamp.sum !== ledger.stamp.sum || staged?.index !== ledger.staged?.index) {
+        throw new Error("the log lacks commands")
+      }
       this.copy = made
       this.problem = this.#rebuilding = undefined
+      this.#tend()
       this.#parts.present.openUnsafe()
     })
     return Effect.onError(rebuilt, () => made?.close ?? Effect.void)
@@ -113,23 +124,29 @@ export class PageReplica {
 
   /** Replaces the file in the background. `problem` is logged as its cause. */
   rebuild(problem?: string): void {
-    const { fork, node, path } = this.#parts
+    const { fork, halted, node, path } = this.#parts
     const log = (text: string, cause: string): Effect.Effect<void> => {
       this.problem = cause
       return Effect.annotateLogs(Effect.logError(text), { path, problem: cause })
     }
     const attempt = (count: number): Effect.Effect<void> =>
       Effect.catchCause(Effect.flatMap(Deferred.await(node), (access) => this.#attempt(access)), (cause) => {
+        const error = Cause.squash(cause)
+        // The next start has no file, so it verifies the snapshot, and then does without it.
+        if (error instanceof StorageError && error.reason === "Corrupt") {
+          return Effect.asVoid(Deferred.die(halted, error))
+        }
         const text =
           "cannot write a database, and tries again until it can: check the free space, the disk, and the rights to the file"
-        const line = count % attemptsPerLine === 0 ? log(text, Object(Cause.squash(cause)).message) : Effect.void
+        const line = count % attemptsPerLine === 0 ? log(text, Object(error).message) : Effect.void
         return line.pipe(Effect.andThen(Effect.sleep(pauseMs)), Effect.andThen(() => attempt(count + 1)))
       })
     const dropped = fork(this.drop)
     const text =
       "the file of a database is damaged, and this server rebuilds it from its snapshot and its log: check the disk"
-    const work = Effect.andThen(problem === undefined ? Effect.void : log(text, problem), Fiber.await(dropped))
-    const rebuilding = fork(Effect.andThen(work, attempt(0)))
+    // The command that has met the damage must end before the new file is compared with the ledger.
+    const reported = problem === undefined ? Effect.void : Effect.andThen(log(text, problem), Effect.yieldNow)
+    const rebuilding = fork(reported.pipe(Effect.andThen(Fiber.await(dropped)), Effect.andThen(attempt(0))))
     if (this.copy === undefined) this.#rebuilding = rebuilding
   }
 
@@ -160,23 +177,33 @@ export class PageReplica {
   /** A full disk only delays a checkpoint. After a failed sync, nothing in the file is certain. */
   readonly checkpoint: Effect.Effect<void> = Effect.suspend(() => {
     const { copy } = this
-    return Effect.catch(
-      copy?.checkpoint ?? Effect.void,
-      (error) => Effect.sync(() => copy !== undefined && error.isFatal ? this.#lose(copy, error) : undefined)
-    )
+    if (copy === undefined) return Effect.void
+    return Effect.catchCause(copy.checkpoint, (cause) =>
+      Effect.sync(() => {
+        const error = Cause.squash(cause)
+        if (Cause.hasDies(cause) || Object(error).isFatal === true) this.#lose(copy, error)
+      }))
   })
+
+  /** Returns false if readers don't see all commits yet. */
+  #flush(): boolean {
+    const file = this.copy?.file
+    if (file?.flush() !== false) return true
+    if (file.isUnreadable) this.rebuild(file.problem)
+    return false
+  }
 
   /** Shows the latest commits soon, and starts checkpoints. */
   #tend(): void {
     const { fork, isInThread } = this.#parts
-    if (isInThread) this.copy?.file.flush()
+    if (isInThread) this.#flush()
     if (this.#isTending || (isInThread && this.copy?.isCheckpointDue !== true)) return
     this.#isTending = true
     fork(Effect.gen({ self: this }, function*() {
       do {
         if (!isInThread) yield* Effect.sleep(flushMs)
         if (this.copy?.isCheckpointDue === true) yield* this.checkpoint
-      } while (!isInThread && this.copy?.file.flush() === false)
+      } while (!this.#parts.isInThread && !this.#flush())
       this.#isTending = false
     }))
   }
@@ -196,15 +223,12 @@ export class PageReplica {
     const { copy, ledger: { stamp } } = this
     if (copy === undefined || !this.ledger.isShared || copy.file.stamp.index > index) return
     const own = copy.file.stamp
-    if (own.index !== stamp.index || own.sum !== stamp.sum) {
-      this.#lose(copy, new Damaged("the file is not that of this log"))
-    }
+    if (own.index !== stamp.index || own.sum !== stamp.sum) this.#lose(copy, foreign)
   }
 
   #take(step: Step): Uint8Array {
     const { at: { index, term }, command: { serial }, part: { end } } = step
     const changes = applyStep(step, this.ledger, (change) => this.#withFile(index, change))
-    this.#compareStamps(index)
     this.#applied.push(index)
     this.observer?.onApplied({ term, serial })
     if (end === undefined) return received
@@ -223,11 +247,12 @@ export class PageReplica {
         if (misfit === "Damaged" && this.observer !== undefined) this.#parts.fork(this.suspect)
         if (step === undefined || misfit !== undefined) {
           results.push(step === undefined ? Reply.unreadable : step.command.isForLevel3 === true ? conflict : again)
-          continue
+        } else {
+          const command = storeCommandOf(committed.command)
+          const reply = command && (yield* applyPart(store, { ...committed, command }))
+          results.push(reply === undefined ? this.#take(step) : replies.encode({ _tag: "StoreRefused", reply }))
         }
-        const command = storeCommandOf(committed.command)
-        const reply = command && (yield* applyPart(store, { ...committed, command }))
-        results.push(reply === undefined ? this.#take(step) : replies.encode({ _tag: "StoreRefused", reply }))
+        this.#compareStamps(committed.index)
       }
       this.#tend()
       return results
@@ -239,14 +264,22 @@ export class PageReplica {
 
   /** See `StateMachine.snapshot`. It verifies each page, so that no damage gets into a snapshot. */
   readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>> = Effect.gen({ self: this }, function*() {
-    const { copy } = this
-    if (copy === undefined) return Stream.die(new Error("the file of a database is being rebuilt"))
     yield* this.endSnapshot
-    const release = this.#release = yield* copy.hold
     const node = yield* Deferred.await(this.#parts.node)
+    const { copy } = this
+    const unhold = yield* copy?.hold ?? Effect.succeed(() => {})
+    if (copy === undefined || copy !== this.copy) {
+      unhold()
+      return Stream.die(new Error("the file of a database is being rebuilt"))
+    }
+    const view = copy.file.view()
+    const release = this.#release = (): void => {
+      view.close()
+      unhold()
+    }
     this.#applied.splice(0, this.#applied.findLastIndex((index) => node.commandAt(index) === undefined) + 1)
     const ledger = this.ledger.copy()
-    const pages = Stream.tapCause(copy.pages(ledger), (cause) =>
+    const pages = Stream.tapCause(copy.pages(view, ledger), (cause) =>
       Effect.sync(() => {
         const error = Cause.squash(cause)
         if (Cause.hasDies(cause) && Object(error).name !== "Error") this.#lose(copy, error)
@@ -254,17 +287,28 @@ export class PageReplica {
     return Stream.ensuring(Content.write(ledger, this.history, pages), Effect.sync(release))
   })
 
-  /** Keeps the file if it has the state of `ledger`, or a later one that the log leads to. */
-  use(ledger: Ledger, isInLog: boolean): void {
-    this.ledger = ledger
-    this.#applied = []
+  /** Returns true if the file has the state of `ledger`, or a later one that the log leads to. */
+  fits(ledger: Ledger, isInLog: boolean): boolean {
     const own = this.copy?.file.stamp
     const isAhead = own !== undefined && isInLog && own.index > (ledger.staged?.index ?? ledger.revision)
     const isSame = ledger.staged === undefined && ledger.isShared && own?.index === ledger.stamp.index &&
       own.sum === ledger.stamp.sum
-    if (!isAhead && !isSame) return this.rebuild()
-    this.copy?.file.discard()
-    this.#parts.present.openUnsafe()
+    return isAhead || isSame
+  }
+
+  /** Goes on from `ledger`. The file is rebuilt unless it fits. */
+  use(ledger: Ledger, isInLog: boolean): void {
+    const [{ copy }, { fork, node, present }] = [this, this.#parts]
+    this.ledger = ledger
+    this.#applied = []
+    if (copy === undefined || !this.fits(ledger, isInLog)) return this.rebuild()
+    const { index } = copy.file.stamp
+    copy.file.discard()
+    present.openUnsafe()
+    // The stamp of another database's file names a command that this one never gets.
+    fork(Effect.map(Deferred.await(node), ({ commandAt }) => {
+      if (index > ledger.revision && commandAt(index) === undefined) this.#lose(copy, foreign)
+    }))
   }
 
   readonly close: Effect.Effect<void> = Effect.suspend(() => {

@@ -6,7 +6,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Semaphore from "effect/Semaphore"
-import type * as Stream from "effect/Stream"
+import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
@@ -60,12 +60,12 @@ export class Replica {
   constructor(given: Pick<Parts, "path" | "isInThread" | "fork">, additions?: Additions) {
     this.additions = additions
     const { isInThread, path } = given
-    const { node, present } = this
+    const { halted, node, present } = this
     const stopReaders = Effect.suspend(() => {
       if (this.statements !== undefined) this.watches.stop()
       return this.readers.stop
     })
-    this.#parts = { ...given, node, present, stopReaders }
+    this.#parts = { ...given, halted, node, present, stopReaders }
     this.pages = new PageReplica(this.#parts)
     // The WAL must grow while a snapshot copies the main file.
     const walBytes = (): number =>
@@ -126,7 +126,7 @@ export class Replica {
     const isOfPages = this.isOpen || this.pages.copy !== undefined
     yield* this.pages.drop
     this.watches.stop()
-    return this.statements = new StatementReplica(this.#parts, this.halted, isOfPages)
+    return this.statements = new StatementReplica(this.#parts, isOfPages)
   })
 
   readonly #withStatements: Effect.Effect<StatementReplica> = Effect.suspend(() =>
@@ -229,7 +229,10 @@ export class Replica {
       this.statements = undefined
       yield* statements?.close ?? Effect.void
       if (this.pages.copy === undefined) yield* this.pages.drop
-      this.pages.use(yield* Content.readState(whole, this.pages.history), this.#isInLog)
+      const ledger = yield* Content.readState(whole, this.pages.history)
+      // A start that needs the pages verifies them, while it can still do without this snapshot.
+      if (!this.isOpen && !this.pages.fits(ledger, this.#isInLog)) yield* Stream.runDrain(whole)
+      this.pages.use(ledger, this.#isInLog)
     })
     const restored = Content.byFormat(
       content,

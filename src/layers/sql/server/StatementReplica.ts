@@ -43,7 +43,6 @@ export class StatementReplica {
   /** Closed while commands are applied, because a checkpoint must not run between their calls. */
   readonly #idle = Latch.makeUnsafe(true)
   readonly #files: Files
-  readonly #halted: Deferred.Deferred<never>
   /** Reads the history. */
   #connection: Connection | undefined
   /** Holds the files that a snapshot is reading. */
@@ -53,10 +52,9 @@ export class StatementReplica {
   #snapshots: readonly [number, number] = [0, 0]
 
   /** With `isOfPages`, the file has to go. */
-  constructor(parts: Parts, halted: Deferred.Deferred<never>, isOfPages: boolean) {
+  constructor(parts: Parts, isOfPages: boolean) {
     const { isInThread, path } = this.#parts = parts
     addStatements(Writer)
-    this.#halted = halted
     this.#isOfPages = isOfPages
     this.#files = new Files(path, isInThread, (operation) => this.#persist(operation))
     this.writer = untilFailedSync(
@@ -79,7 +77,7 @@ export class StatementReplica {
       ? ". Delete the file and start the server again, which rebuilds it"
       : ""
     const error = new StorageError({ reason: "Corrupt", path, message: `${path}: ${cause.message}${advice}` })
-    Deferred.doneUnsafe(this.#halted, Effect.die(error))
+    Deferred.doneUnsafe(this.#parts.halted, Effect.die(error))
   }
 
   /** The errors of the operations that are waiting for their next attempt. */
@@ -93,7 +91,7 @@ export class StatementReplica {
       const { path } = this.#files
       if (error.isFatal) {
         this.#halt(error)
-        return Deferred.await(this.#halted)
+        return Deferred.await(this.#parts.halted)
       }
       const text =
         "cannot write a database, and tries again until it can: check the free space, the disk, and the rights to the file"
