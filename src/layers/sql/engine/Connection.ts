@@ -3,6 +3,7 @@ import { Buffer } from "node:buffer"
 import type { SQLInputValue, StatementSync } from "node:sqlite"
 import { answerBytesMax, rowsMax } from "../model/Limits.ts"
 import type { Statement } from "../model/Messages.ts"
+import type { DatabaseSync } from "../model/Sqlite.ts"
 import { firstOf, fromStatement, keywordOf } from "../model/SqlText.ts"
 import { TextCache } from "../model/TextCache.ts"
 import type { Value } from "../model/Values.ts"
@@ -10,7 +11,6 @@ import { type Additions, openWith, toBound } from "./Additions.ts"
 import { type Cost, costOf, type Instruction } from "./Cost.ts"
 import { codeOf, Refusal } from "./Failures.ts"
 import { type Guard, mentionsOwn, ownPrefix, recorderName, Sightings } from "./Guard.ts"
-import type { DatabaseSync } from "./Sqlite.ts"
 
 /** A compiled statement. */
 export interface Prepared extends Readonly<Sightings> {
@@ -53,7 +53,7 @@ const deniedCodes: ReadonlySet<number> = new Set([1, 23])
 const busyMs = 1000
 
 /** A temporary table of the writer, whose rows set `changes()` and `last_insert_rowid()`. */
-const countersTable = `${ownPrefix}_reset`
+export const countersTable = `${ownPrefix}_reset`
 
 const reserved = new RegExp(recorderName, "i")
 
@@ -147,6 +147,7 @@ export class Connection {
     const { seen } = this.guard
     this.guard.seen = new Sightings()
     if (reserved.test(compiled.sourceSQL)) throw new Refusal("Refused", `the name ${recorderName} belongs to Titan`)
+    if (keyword === "select") seen.mayWrite = false
     this.guard.afterCompile?.(seen, keyword)
     compiled.setReturnArrays(true)
     compiled.setReadBigInts(true)

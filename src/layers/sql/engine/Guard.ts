@@ -1,5 +1,5 @@
 /** Decides what the statements of programs may do. SQLite asks while it compiles them. */
-import { constants } from "./Sqlite.ts"
+import { constants } from "../model/Sqlite.ts"
 
 /** The names of Titan's own temporary tables and functions begin with this. */
 export const ownPrefix = "_titan"
@@ -57,8 +57,8 @@ const reading: ReadonlySet<number> = new Set([
 export class Sightings {
   /** The tables that the statement inserts into or updates, also by triggers. */
   readonly written = new Set<string>()
-  /** The functions that tell what the connection has done before. */
-  readonly counters = new Set<string>()
+  /** The statement, or one of its views or triggers, calls one of `counters`. */
+  readsCounter = false
   mayWrite = false
   isRecursive = false
   /** The statement changes the table with the results of `analyze`. */
@@ -70,6 +70,14 @@ export class Sightings {
 
 export const onlyInTransaction = (what: string): string =>
   `${what} belongs to one connection, and all programs share those of Titan; use it within one transaction or batch`
+
+/** These functions tell what the connection has done before. */
+export const counters = setOf("changes last_insert_rowid total_changes")
+
+export const otherFiles =
+  "attach and vacuum into need files that other servers don't have; use titan sql --export for a copy"
+
+export const totalChanges = "total_changes() counts the writes of all programs; use changes()"
 
 export class Guard {
   /** False while Titan runs its own statements. */
@@ -90,32 +98,30 @@ export class Guard {
     this.#isWriter = isWriter
   }
 
-  #pragma(name: string, argument: string | null): string | undefined {
-    this.seen.mayWrite ||= /^(?:optimize|incremental_vacuum)$/.test(name)
-      || (argument !== null && /^(?:user_version|application_id)$/.test(name))
+  #pragma(name: string, argument: string | null, isTemporary: boolean): string | undefined {
+    const isStored = argument !== null && /^(?:user_version|application_id)$/.test(name)
+    this.seen.mayWrite ||= isStored || /^(?:optimize|incremental_vacuum)$/.test(name)
     if (name === "defer_foreign_keys" && !this.#isWriter) this.seen.mayWrite ||= argument !== null
-    if (argument === null || pragmasOfDatabase.has(name) || name === "journal_mode") return undefined
+    const isOfDatabase = pragmasOfDatabase.has(name) && !(isStored && isTemporary)
+    if (argument === null || isOfDatabase || name === "journal_mode") return undefined
     return name === "foreign_keys"
       ? "foreign keys are always on; a migration runs without them, and checks them at its end"
       : `pragma ${name} would change the connection, which all programs share; leave it out`
   }
 
-  #function(name: string, context: string | null): string | undefined {
+  #function(name: string): string | undefined {
     if (name === "fts3_tokenizer" || name === "load_extension") {
       return `${name}() reaches into a server, so programs can't use it`
     }
-    if (name === "total_changes") return "total_changes() counts the writes of all programs; use changes()"
-    // A trigger runs within a write.
-    if ((name !== "changes" && name !== "last_insert_rowid") || (context !== null && this.seen.mayWrite)) {
-      return undefined
-    }
-    this.seen.counters.add(name)
-    return this.#isWriter ? undefined : onlyInTransaction(`${name}()`)
+    if (name === "total_changes") return totalChanges
+    this.seen.readsCounter ||= counters.has(name)
+    return undefined
   }
 
   /** Returns true for the parts of a statement that SQLite should leave out. */
   protected isSkipped(action: number, first: string | null, second: string | null): boolean {
     if (action === constants.SQLITE_TRANSACTION) return this.isMigration && first !== "ROLLBACK"
+    if (action === constants.SQLITE_ANALYZE) return first?.startsWith(ownPrefix) === true
     if (action !== constants.SQLITE_PRAGMA) return false
     const name = first?.toLowerCase() ?? ""
     if (name === "wal_checkpoint" || (this.isMigration && migrationPragmas.has(name))) return true
@@ -128,26 +134,32 @@ export class Guard {
     action: number,
     first: string | null,
     second: string | null,
-    database: string | null,
-    context: string | null
+    database: string | null
   ): string | undefined {
     switch (action) {
       case constants.SQLITE_ATTACH:
       case constants.SQLITE_DETACH:
-        return "attach and vacuum into need files that other servers don't have; use titan sql --export for a copy"
+        return otherFiles
       case constants.SQLITE_TRANSACTION:
         return "begin, commit and rollback are not possible as statements; use transaction or batch"
       case constants.SQLITE_PRAGMA:
-        return this.#pragma(first?.toLowerCase() ?? "", second)
+        return this.#pragma(first?.toLowerCase() ?? "", second, database === "temp")
       case constants.SQLITE_SAVEPOINT:
         // The connection would stay in that transaction, and never see a later write.
         return this.#isWriter ? undefined : "a savepoint is possible only in a transaction or batch"
       case constants.SQLITE_FUNCTION:
-        return this.#function(second?.toLowerCase() ?? "", context)
+        return this.#function(second?.toLowerCase() ?? "")
+      case constants.SQLITE_UPDATE:
+        return isOwn(first) ? ownNames : undefined
+      case constants.SQLITE_CREATE_TABLE:
+        // Nothing can drop that table, and it would hide the one of the database from all programs.
+        if (first === "sqlite_sequence" && database === "temp") {
+          return "a temporary table can't have autoincrement; leave that word out"
+        }
     }
     const isCreated = action === constants.SQLITE_INSERT && /^sqlite_(?:temp_)?master$/.test(first ?? "")
     this.seen.usesTemporary ||= temporary.has(action) || (isCreated && database === "temp")
-    if (reading.has(action) || action === constants.SQLITE_UPDATE) return undefined
+    if (reading.has(action)) return undefined
     if (/^pragma(?:_|$)/i.test(first ?? "")) return pragmaNames
     return isOwn(first) || isOwn(second) ? ownNames : undefined
   }
@@ -163,7 +175,7 @@ export class Guard {
     if (!this.isOn) return constants.SQLITE_OK
     if (this.isSkipped(action, first, second)) return constants.SQLITE_IGNORE
     const { seen } = this
-    const problem = this.problem(action, first, second, database, context)
+    const problem = this.problem(action, first, second, database)
     if (problem !== undefined) {
       this.refusal = problem
       return constants.SQLITE_DENY
@@ -171,7 +183,8 @@ export class Guard {
     if (action === constants.SQLITE_SAVEPOINT) {
       seen.savepoint = [first ?? "", (second ?? "").replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase())]
     }
-    seen.mayWrite ||= !reading.has(action)
+    // A virtual table compiles writes of its own when a statement first uses it.
+    seen.mayWrite ||= !reading.has(action) && !this.isPragma
     seen.isRecursive ||= action === constants.SQLITE_RECURSIVE
     const isWritten = action === constants.SQLITE_INSERT || action === constants.SQLITE_UPDATE
     if (isWritten && database === "main") seen.written.add(first ?? "")

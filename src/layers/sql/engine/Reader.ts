@@ -7,8 +7,8 @@ import { narrowed } from "../model/Values.ts"
 import type { Additions } from "./Additions.ts"
 import { Connection, type Prepared } from "./Connection.ts"
 import { scannedBy } from "./Cost.ts"
-import { toFailure } from "./Failures.ts"
-import { Guard } from "./Guard.ts"
+import { Refusal, toFailure } from "./Failures.ts"
+import { Guard, onlyInTransaction } from "./Guard.ts"
 
 /** The state of a server's file. */
 export interface Head {
@@ -67,8 +67,8 @@ export class Reader {
   estimate(sql: string, schema: number): number {
     const connection = this.#connection
     const prepared = this.#prepare(sql, schema)
-    const { isBrief, isRange, isRecursive } = connection.costOf(prepared)
-    if (isBrief || isRange === true || prepared.keyword === "explain") return 0
+    const { isBrief, isRange, isRecursive, isWrite } = connection.costOf(prepared)
+    if (isBrief || isWrite || isRange === true || prepared.keyword === "explain") return 0
     const counts = scannedBy(connection.programOf(prepared)).map((root) => this.#count(root))
     return counts.reduce((product, count) => product * Math.max(1, count), isRecursive ? countedMax : 1)
   }
@@ -84,6 +84,7 @@ export class Reader {
       if (prepared.keyword === "pragma" && prepared.mayWrite) return [{ _tag: "IsWrite" }, false]
       const { isBrief, isRange = false, isSingle, isWrite } = connection.costOf(prepared)
       if (isWrite) return [{ _tag: "IsWrite" }, false]
+      if (prepared.readsCounter) throw new Refusal("Refused", onlyInTransaction("last_insert_rowid() or changes()"))
       // Node needs less than half the time without an iterator.
       const asked = isSingle === true && isCurrent ? { ...statement, isFirst: true } : statement
       const budget = this.#isInServer && !isBrief ? { ...briefRange } : { bytes: answerBytesMax }

@@ -1,11 +1,21 @@
 /** One transaction of the leader's writer, from its first statement to its commit. */
 import type { Failure, StatementResult, Work } from "../model/Messages.ts"
 import { codeOf, quoted } from "../model/SqlText.ts"
-import type { Connection, Prepared } from "./Connection.ts"
-import { changingSchema, Execution } from "./Execution.ts"
+import { type Connection, countersTable, type Prepared } from "./Connection.ts"
+import { calledBy } from "./Cost.ts"
+import { changingRows, changingSchema, Execution } from "./Execution.ts"
 import { codeOf as errorCodeOf, exhausted, fullCode, Refusal, toFailure } from "./Failures.ts"
 import { checkClock, type Functions } from "./Functions.ts"
-import { mentionsOwn, onlyInTransaction, ownNames, ownPrefix, pragmaNames } from "./Guard.ts"
+import {
+  counters,
+  mentionsOwn,
+  onlyInTransaction,
+  otherFiles,
+  ownNames,
+  ownPrefix,
+  pragmaNames,
+  totalChanges
+} from "./Guard.ts"
 import type { Recorder } from "./Recorder.ts"
 
 export interface Parts {
@@ -22,6 +32,34 @@ const checkNewName = ({ compiled: { sourceSQL } }: Prepared): void => {
   if (!/\brename\s+to\b/i.test(codeOf(sourceSQL))) return
   if (mentionsOwn(name)) throw new Refusal("Refused", ownNames)
   if (/^\W?pragma_/i.test(name)) throw new Refusal("Refused", pragmaNames)
+}
+
+/** The guard doesn't see the functions in the default of a column. */
+const mayCountInDefault = (connection: Connection): boolean =>
+  connection.perSchema("counters in defaults", () => {
+    const definitions = "select sql from sqlite_schema union all select sql from temp.sqlite_schema"
+    const call = /^create\s[^]*\bdefault\b[^]*(?:changes|last_insert_rowid)\W*\(/i
+    return connection.own(definitions).all().some(({ sql }) => call.test(String(sql)))
+  })
+
+/** The functions of `counters` that a statement calls itself, and with its triggers. */
+interface Calls {
+  readonly own: ReadonlySet<string | undefined>
+  readonly all: ReadonlySet<string | undefined>
+}
+
+const knownCalls = new WeakMap<Prepared, Calls>()
+
+const callsOf = (connection: Connection, prepared: Prepared): Calls => {
+  const known = knownCalls.get(prepared)
+  if (known !== undefined) return known
+  const program = connection.programOf(prepared)
+  const names = program.map(calledBy).map((name) => counters.has(name ?? "") ? name : undefined)
+  // The programs of triggers follow that of the statement, and each counts from 0.
+  const end = program.findIndex(({ addr }, i) => addr < i)
+  const calls = { own: new Set(end < 0 ? names : names.slice(0, end)), all: new Set(names) }
+  knownCalls.set(prepared, calls)
+  return calls
 }
 
 export class Transaction extends Execution {
@@ -57,16 +95,29 @@ export class Transaction extends Execution {
   }
 
   #check(prepared: Prepared): void {
-    const { counters, keyword, usesTemporary } = prepared
+    const { keyword, readsCounter, usesTemporary } = prepared
     if (keyword === "alter") checkNewName(prepared)
+    if (keyword === "vacuum" && /\binto\b/i.test(prepared.compiled.sourceSQL)) throw new Refusal("Refused", otherFiles)
     if (usesTemporary && this.#isSingle) {
       throw new Refusal("Refused", onlyInTransaction("a temporary table, view or trigger"))
     }
-    if (counters.size === 0 || keyword === "create") return
-    if (counters.has("changes") && !this.#hasChanges) throw new Refusal("Refused", onlyInTransaction("changes()"))
-    if (counters.has("last_insert_rowid") && this.connection.counters().lastInsertRowid === 0n) {
+    if (keyword === "savepoint" && this.#isSingle) throw new Refusal("Refused", onlyInTransaction("a savepoint"))
+    if (keyword === "explain" || !(readsCounter || changingRows.has(keyword) && mayCountInDefault(this.connection))) {
+      return
+    }
+    this.#checkCounters(callsOf(this.connection, prepared))
+  }
+
+  /** Only a trigger may call a counter before a write. It gets 0, as on a new connection. */
+  #checkCounters({ all, own }: Calls): void {
+    const { connection } = this
+    if (all.has("total_changes")) throw new Refusal("Refused", totalChanges)
+    if (own.has("last_insert_rowid") && connection.counters().lastInsertRowid === 0n) {
       throw new Refusal("Refused", `${onlyInTransaction("last_insert_rowid()")}, after its insert`)
     }
+    if (this.#hasChanges || !all.has("changes")) return
+    if (own.has("changes")) throw new Refusal("Refused", onlyInTransaction("changes()"))
+    connection.own(`delete from temp.${countersTable} where 0`).run()
   }
 
   protected override step(prepared: Prepared, perform: () => StatementResult): StatementResult {
@@ -79,15 +130,17 @@ export class Transaction extends Execution {
     this.mayChangeSchema ||= changingSchema.has(keyword) || (mayWrite && /\brank\b/i.test(prepared.compiled.sourceSQL))
     functions?.clockReaders.clear()
     const result = perform()
-    this.#hasChanges ||= mayWrite && !changingSchema.has(keyword)
+    this.#hasChanges ||= mayWrite && changingRows.has(keyword)
     if (functions !== undefined) checkClock(this.connection, prepared, functions.clockReaders)
     return result
   }
 
   #dropTemporary(): void {
     const { connection } = this
+    // Triggers, views and virtual tables have no root page. The last take their own tables along.
     const own = `select type, name from temp.sqlite_schema where type <> 'index' and name not glob '${ownPrefix}*'
-      and name not glob 'sqlite_*' order by rowid desc`
+      order by rootpage > 0, rowid desc`
+    connection.database.exec("pragma defer_foreign_keys = on")
     for (const { name, type } of connection.own(own).all()) {
       connection.database.exec(`drop ${type} if exists temp.${quoted(String(name))}`)
     }
