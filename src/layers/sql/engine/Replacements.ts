@@ -3,9 +3,10 @@
  * `pragma recursive_triggers`, which also changes when the triggers of programs run. So the pragma
  * is on only for statements whose other triggers run just as they do without it.
  */
+import { constants } from "../model/Sqlite.ts"
 import { codeOf } from "../model/SqlText.ts"
 import type { Connection, Prepared } from "./Connection.ts"
-import { constants } from "./Sqlite.ts"
+import { ownPrefix } from "./Guard.ts"
 
 interface Plan {
   /** The value of the pragma, unless both have the same effect. */
@@ -87,7 +88,9 @@ export class Replacements {
   #definitions(): ReadonlyArray<Definition> {
     return this.#connection.perSchema("replacements", () =>
       this.#connection.own(
-        "select type, name, tbl_name as owner, sql from sqlite_schema where type = 'trigger' or (type = 'table' and sql like '%replace%')"
+        `select type, name, tbl_name as owner, sql
+         from (select * from sqlite_schema union all select * from temp.sqlite_schema where name not glob '${ownPrefix}*')
+         where type = 'trigger' or (type = 'table' and sql like '%replace%')`
       ).all() as unknown as Array<Definition>)
   }
 
