@@ -1,6 +1,6 @@
 /** Changes settings of the writer's connection for some statements. */
 import { toBound } from "../engine/Additions.ts"
-import type { Connection } from "../engine/Connection.ts"
+import { type Connection, countersTable } from "../engine/Connection.ts"
 import { answerBytesMax } from "../model/Limits.ts"
 
 /** Lets one of Titan's own statements use rows that are longer than those of programs. */
@@ -33,3 +33,7 @@ export const setInMemory = (connection: Connection, isOn: boolean): void => {
     }
   }
 }
+
+/** `pragma table_list` shows the order in which Titan has created its temporary tables. */
+export const listCountersLast = ({ database }: Connection): void =>
+  database.exec(`drop table temp.${countersTable}; create temp table ${countersTable} (id integer primary key)`)

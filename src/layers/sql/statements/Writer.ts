@@ -1,4 +1,4 @@
-/** Applies the commands of logs up to feature level 3, in which every server runs the statements. */
+/** Applies the commands of logs up to feature level 3, whose statements every server runs. */
 import { rmSync, statfsSync, statSync } from "node:fs"
 import type { Committed } from "../../../services/StateMachine.ts"
 import { Connection } from "../engine/Connection.ts"
@@ -24,7 +24,7 @@ import { StatementGuard } from "./Guard.ts"
 import { History } from "./History.ts"
 import { type Entry, Journal, nextSchema } from "./Journal.ts"
 import { checkLoss } from "./Rules.ts"
-import { setInMemory } from "./Settings.ts"
+import { listCountersLast, setInMemory } from "./Settings.ts"
 
 export interface State extends Head {
   /** The size of the pages in use, without journal and history, which users can't make smaller. */
@@ -121,6 +121,7 @@ export class Writer {
     this.#history = this.#syncing(() => new History(this.#connection))
     this.#recorder = new Recorder(this.#connection)
     this.#recorder.onLoss = (table) => checkLoss(this.#connection, table)
+    listCountersLast(this.#connection)
     this.#head = this.#journal.head()
   }
 
