@@ -1,5 +1,4 @@
 /** Reads from the program of a statement whether it writes, and how long it can take. */
-import { recorderName } from "./Guard.ts"
 import { linearFunctions } from "./Names.ts"
 
 /** An instruction, as `explain` lists it. */
@@ -17,7 +16,7 @@ type Program = ReadonlyArray<Instruction>
 
 export interface Cost {
   readonly isWrite: boolean
-  /** The time depends only on the values and rows that the statement names, not on its tables. */
+  /** The statement is a read whose time depends only on the values and rows that it names. */
   readonly isBrief: boolean
   /** The statement may never end. */
   readonly isRecursive: boolean
@@ -45,14 +44,8 @@ const unbounded: ReadonlySet<string> = new Set([
   "VUpdate"
 ])
 
-/** Each instruction can handle a value of 8 MiB. Reads get less, because they block a server. */
-const limits = {
-  read: { instructions: 400, calls: 16, columns: 100 },
-  write: { instructions: 50_000, calls: 64, columns: 100 }
-} as const
-
-/** Triggers that start each other multiply their work. */
-const triggersMax = 12
+/** Each instruction can handle a value of 8 MiB, and a brief read blocks its server. */
+const limits = { instructions: 400, calls: 16, columns: 100 } as const
 
 const opens = /^(?:Open|Reopen|SorterOpen)/
 
@@ -65,35 +58,14 @@ const isLinear = (instruction: Instruction): boolean => {
   return name === undefined || linearFunctions.has(name) || linearFunctions.has(instruction.p4 ?? "")
 }
 
-/** Each trigger and each action of a foreign key has a program of its own. */
-const split = (all: Program): Array<Program> => {
-  const programs: Array<Array<Instruction>> = []
-  for (const instruction of all) {
-    if (instruction.addr === 0) programs.push([])
-    programs.at(-1)?.push(instruction)
-  }
-  return programs
-}
-
-/**
- * A new row of a parent table looks for its children only while a foreign key is violated. That
- * needs an index to be brief, unless the statement can't violate one.
- */
-const isForOrphans = (program: Program, end: Instruction, mayViolate: boolean): boolean => {
-  const guard = program.findLast(({ addr, opcode }) => addr < end.addr && opcode === "FkIfZero")
-  if (guard === undefined || guard.p2 <= end.addr) return false
-  return !mayViolate || program.slice(guard.addr, end.addr).some(({ opcode }) => opcode === "SeekGE")
-}
-
 /** Returns the first and last address of each loop, or `undefined` if one is over a table. */
-const ownLoops = (program: Program, sequenceRoot: number, mayViolate: boolean): Array<[number, number]> | undefined => {
+const ownLoops = (program: Program, sequenceRoot: number): Array<[number, number]> | undefined => {
   const loops: Array<[number, number]> = []
-  for (const instruction of program) {
-    const { addr, opcode, p1, p2 } = instruction
+  for (const { addr, opcode, p1, p2 } of program) {
     if ((opcode === "Yield" && p2 !== 0) || opcode === "RowSetRead") loops.push([addr, Math.max(addr, p2 - 1)])
-    if (!loopEnds.has(opcode) || isForOrphans(program, instruction, mayViolate)) continue
+    if (!loopEnds.has(opcode)) continue
     const isOpening = (one: Instruction): boolean => one.p1 === p1 && opens.test(one.opcode)
-    // The table for `returning` is opened by the last instructions, which run first.
+    // The last instructions of a program run first.
     const opened = program.findLast((one) => one.addr < addr && isOpening(one)) ?? program.findLast(isOpening)
     if (opened?.opcode === "OpenEphemeral" || opened?.opcode === "SorterOpen") loops.push([p2, addr])
     else if (opened?.opcode !== "OpenRead" || opened.p2 !== sequenceRoot) return undefined
@@ -101,24 +73,14 @@ const ownLoops = (program: Program, sequenceRoot: number, mayViolate: boolean): 
   return loops
 }
 
-const isBrief = (whole: Program, isWrite: boolean, sequenceRoot: number): boolean => {
-  const programs = split(whole).filter((program) => program.every((one) => calledBy(one) !== recorderName))
-  const all = programs.flat()
-  const limit = isWrite ? limits.write : limits.read
-  const count = (...opcodes: ReadonlyArray<string>): number => all.filter((one) => opcodes.includes(one.opcode)).length
-  const calls = count("Function", "PureFunc", "Concat")
-  if (all.length > limit.instructions || calls > limit.calls || count("Program") > triggersMax) return false
-  const isWide = ({ opcode, p2 }: Instruction): boolean => opcode === "ResultRow" && p2 > limit.columns
-  if (all.some((one) => unbounded.has(one.opcode) || isWide(one) || !isLinear(one))) return false
-  const mayViolate = all.some(({ opcode, p2 }) => opcode === "FkCounter" && p2 > 0)
-  return programs.every((program, i) => {
-    // The actions of foreign keys can start themselves again.
-    if (i > 0 && program.some(({ opcode, p5 }) => opcode === "Program" && p5 === 0)) return false
-    const loops = ownLoops(program, sequenceRoot, mayViolate)?.toSorted(([a], [b]) => a - b)
-    if (loops === undefined) return false
-    if (loops.length > 0 && (i > 0 || (!isWrite && calls > 0))) return false
-    return loops.every(([first], k) => first > (loops[k - 1]?.[1] ?? -1))
-  })
+const isBrief = (program: Program, sequenceRoot: number): boolean => {
+  const calls = program.filter(({ opcode }) => ["Function", "PureFunc", "Concat"].includes(opcode)).length
+  if (program.length > limits.instructions || calls > limits.calls) return false
+  const isWide = ({ opcode, p2 }: Instruction): boolean => opcode === "ResultRow" && p2 > limits.columns
+  if (program.some((one) => unbounded.has(one.opcode) || isWide(one) || !isLinear(one))) return false
+  const loops = ownLoops(program, sequenceRoot)?.toSorted(([a], [b]) => a - b)
+  if (loops === undefined || (loops.length > 0 && calls > 0)) return false
+  return loops.every(([first], k) => first > (loops[k - 1]?.[1] ?? -1))
 }
 
 /** The second operand of these is no address. That of any other instruction may be one. */
@@ -135,7 +97,7 @@ const isRange = (program: Program): boolean => {
   if (row === undefined || row.addr < end.p2 || row.addr > end.addr) return false
   // A condition or an offset jumps past the row to the next pass.
   const skipsRow = ({ opcode, p2 }: Instruction): boolean => !neverJumps.test(opcode) && p2 > row.addr && p2 <= end.addr
-  return !program.slice(end.p2, row.addr).some(skipsRow) && isBrief(program.filter((one) => one !== end), false, -1)
+  return !program.slice(end.p2, row.addr).some(skipsRow) && isBrief(program.filter((one) => one !== end), -1)
 }
 
 const limitOf = (program: Program): number | undefined => {
@@ -157,7 +119,7 @@ export const scannedBy = (program: Program): Array<number> => {
 /** `sequenceRoot` is the first page of the table for `autoincrement`, which has a row per table. */
 export const costOf = (program: Program, isRecursive: boolean, sequenceRoot: number): Cost => {
   const isWrite = program.some(({ opcode, p2 }) => opcode === "Transaction" && p2 !== 0)
-  const brief = !isRecursive && isBrief(program, isWrite, sequenceRoot)
+  const brief = !isWrite && !isRecursive && isBrief(program, sequenceRoot)
   const repeats = program.some(({ opcode }) => loopEnds.has(opcode) || /^(?:Yield|Gosub|RowSetRead)$/.test(opcode))
   const isSingle = brief && !repeats && program.filter(({ opcode }) => opcode === "ResultRow").length === 1
   const range = !isWrite && !isRecursive && isRange(program)
