@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
 import { cpSync, rmSync } from "node:fs"
 import { join } from "node:path"
 import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
@@ -9,17 +10,23 @@ import { fileIn, startShop } from "../../fixtures/databases.ts"
 import { quietly, temporaryDirectory } from "../storageDirectory.ts"
 
 describe("a directory with a database", () => {
-  it.live.each(["with", "without"])(
-    "has the rows and keys of databases-1, %s its SQLite file",
-    (having) =>
+  it.live.each([[1, "with"], [1, "without"], [2, "with"], [2, "without"]] as const)(
+    "has the rows, keys and changes of databases-$0, $1 its SQLite file",
+    ([format, having]) =>
       Effect.gen(function*() {
         const directory = yield* temporaryDirectory
-        cpSync(join(import.meta.dirname, "../../fixtures/databases-1"), directory, { recursive: true })
+        cpSync(join(import.meta.dirname, `../../fixtures/databases-${format}`), directory, { recursive: true })
         if (having === "without") rmSync(fileIn(directory))
+        // The first start converts a database of statements. The second takes a snapshot of pages.
+        const order = (item: string) =>
+          Effect.tap(startShop(directory), ({ shop }) => shop.run("insert into orders (item) values (?)", [item]))
+        yield* Effect.scoped(order("rum"))
+        yield* Effect.scoped(Effect.flatMap(order("gin"), ({ server }) => server.node.takeSnapshot))
         const { client, shop } = yield* startShop(directory)
-        yield* shop.run("insert into orders (item) values ('rum')")
         const rows = yield* shop.all<{ item: string }>("select * from orders order by rowid")
-        assert.deepEqual(rows.map(({ item }) => item), ["tea", "milk", "rum"])
+        assert.deepEqual(rows.map(({ item }) => item), ["tea", "milk", "rum", "gin"])
+        const changes = yield* Stream.runCollect(Stream.take(shop.watch("orders", { from: 1 }), rows.length))
+        assert.deepEqual<unknown>(changes.map(({ after }) => after), rows)
         // Each key has the random number and the time that its row got at first.
         for (const { item, ...drawn } of rows.slice(0, 2)) {
           assert.deepEqual(Option.getOrThrow(yield* KeyValueClient.make(client).get(item)).json(), drawn)
