@@ -27,7 +27,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /One SQLite|Serializability/
   },
   {
-    ...tested("layers/sql/server/Replica"),
+    ...tested("layers/sql/server/StatementReplica"),
     id: "DB3",
     bug: "after a restart, the store misses its part of the commands that the file has",
     file: writer,
@@ -36,7 +36,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /the store gets its parts again/
   },
   {
-    ...tested("layers/sql/server/Replica"),
+    ...tested("layers/sql/server/StatementReplica"),
     id: "DB4",
     bug: "a file that is older than the snapshot stays",
     file: "src/layers/sql/server/Files.ts",
@@ -45,7 +45,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /older than the snapshot/
   },
   {
-    ...tested("layers/sql/server/Replica"),
+    ...tested("layers/sql/server/StatementReplica"),
     id: "DB5",
     bug: "a file stays although the log lacks its last command",
     file: replica,

@@ -40,7 +40,8 @@ const damaged = Effect.gen(function*() {
   yield* Effect.provide(Effect.andThen(filling, Effect.flatMap(RaftNode, (node) => node.takeSnapshot)), server)
   const path = join(directory, Fs.readdirSync(directory).findLast((name) => name.endsWith(".snapshot")) ?? "")
   const bytes = Fs.readFileSync(path)
-  const at = Math.floor(bytes.length / 4)
+  // Each database has its changes for watches, and then as many bytes of pages.
+  const at = Math.floor(bytes.length * 3 / 8)
   bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at)
   Fs.writeFileSync(path, bytes)
   const removeFiles = Effect.sync(() => Fs.rmSync(join(directory, "sql"), { recursive: true }))

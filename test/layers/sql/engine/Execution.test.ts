@@ -1,7 +1,9 @@
 import { describe, expect, it } from "vitest"
+import { digestOf } from "../../../../src/layers/sql/model/Digests.ts"
 import type { Statement } from "../../../../src/layers/sql/model/Messages.ts"
-import { brief, workOf } from "./copy.ts"
-import { opened } from "./opened.ts"
+import * as Statements from "../statements/opened.ts"
+import * as Pages from "./opened.ts"
+import { workOf } from "./work.ts"
 
 const family = `
   create table parents (id integer primary key autoincrement, name);
@@ -16,7 +18,9 @@ const rebuild = (separator: string): string =>
     "ALTER TABLE \"new_parents\" RENAME TO \"parents\""
   ].map((sql) => sql + separator).join("")
 
-describe("migrations", () => {
+const logs = [["pages", Pages.opened], ["statements", Statements.opened]] as const
+
+describe.each(logs)("migrations in a log of %s", (_log, opened) => {
   const breakpoint = ";--> statement-breakpoint\n"
   const prisma = `/*\n  Warnings: it's a test\n*/\nPRAGMA defer_foreign_keys=ON;\nPRAGMA foreign_keys=OFF;
     ${rebuild(";\r\n")}PRAGMA foreign_key_check("parents");\nPRAGMA foreign_keys=ON;\nPRAGMA defer_foreign_keys=OFF;`
@@ -68,7 +72,7 @@ describe("migrations", () => {
   })
 })
 
-describe("statements", () => {
+describe.each(logs)("statements in a log of %s", (_log, opened) => {
   it("change all rows although only the first is returned", () => {
     const copy = opened(family)
     const first = (sql: string): Statement => ({ sql, values: [], isFirst: true })
@@ -86,13 +90,14 @@ describe("statements", () => {
     expect([parse("{"), parse("1")]).toEqual(["Statement: malformed JSON", [["1"]]])
   })
 
-  it("see the changes of the one before, also at their first use and in a rehearsal", () => {
+  it("see the changes of the one before, also at their first use", () => {
     const copy = opened(family)
     const texts = [
       "insert into parents (name) values (date('now')), (2)",
       "update parents set name = changes() || last_insert_rowid() where id = 1 returning name"
     ]
-    expect([brief(copy.rehearse(...texts)), copy.write(...texts)]).toEqual([[["23"]], [["23"]]])
+    copy.write(...texts, "select nothing")
+    expect(copy.write(...texts)).toEqual([["23"]])
     expect(opened(family).write(...texts)).toEqual([["23"]])
   })
 
@@ -123,7 +128,7 @@ describe("statements", () => {
     ["Limit", { sql: "select length(zeroblob(3e9))", values: [] }],
     ["Limit", { sql: "select length(?)", values: [new Uint8Array(9 << 20)] }],
     ["Limit", { sql: "insert into parents (name) values (hex(zeroblob(5e6)))", values: [] }],
-    ["Limit", { sql: `select 1 as "${"x".repeat(2 << 20)}" where 0`, values: [] }],
+    ["Limit", { sql: `delete from parents where 0 returning 1 as "${"x".repeat(2 << 20)}"`, values: [] }],
     ["Limit", { sql: "insert into parents (name) values (?) returning name", values: ["€".repeat(500_000)] }]
   ])("have an error of the kind %s as their result (%#)", (reason, statement) => {
     const copy = opened(family)
@@ -141,8 +146,7 @@ describe("statements", () => {
   it("conflict in a transaction unless they have the results that the program saw", () => {
     const copy = opened(family)
     const sql = "select name from parents"
-    const rehearsed = copy.rehearse(sql)
-    const digest = (rehearsed._tag === "Rehearsed" && rehearsed.results[0]?.digest) || new Uint8Array()
+    const digest = digestOf(sql, [["a"]])
     const failing = { sql: "insert into children values (1, 1)", values: [], seen: { code: 1555 } }
     const steps = [{ sql, values: [], seen: { digest } }, failing, "update parents set name = 'b' returning name"]
     expect([copy.write(...steps), copy.write(...steps)]).toEqual([[["b"]], "Conflict"])

@@ -1,35 +1,19 @@
-import { mkdtempSync, rmSync } from "node:fs"
-import { tmpdir } from "node:os"
-import { join } from "node:path"
-import { expect, it, onTestFinished } from "vitest"
-import { passedOver, perform } from "../../../../src/layers/sql/engine/Calls.ts"
-import { Reader } from "../../../../src/layers/sql/engine/Reader.ts"
-import { Writer } from "../../../../src/layers/sql/engine/Writer.ts"
-import { encodeCommand } from "../../../../src/layers/sql/model/Messages.ts"
-
-const workOf = (sql: string) => ({ timeMs: 0, seed: new Uint8Array(16), statements: [{ sql, values: [] }] })
+import { expect, it } from "vitest"
+import { opened } from "./opened.ts"
 
 const open = () => {
-  const directory = mkdtempSync(join(tmpdir(), "titan-sql-"))
-  const path = join(directory, "shop.db")
-  const writer = new Writer({ path, isFrozen: false })
-  const apply = (sql: string, store?: Uint8Array) => {
-    const { revision, schema } = writer.state()
-    const command = encodeCommand({ _tag: "Write", work: workOf(sql), proof: { schema, sqlite: 0 } }, store)
-    return writer.apply([{ index: revision + 1, term: 1, command }], revision, 0)
+  const copy = opened("create table t (id integer primary key)")
+  const { file, reader } = copy
+  const apply = (sql: string): void => {
+    copy.write(sql)
+    file.flush()
   }
-  apply("create table t (id integer primary key)")
-  const reader = new Reader({ path })
-  onTestFinished(() => {
-    reader.close()
-    writer.close()
-    rmSync(directory, { recursive: true })
-  })
   const read = (sql: string) => {
-    const [outcome] = reader.run({ sql, values: [] }, writer.state(), true)
+    const [outcome] = reader.run({ sql, values: [] }, { revision: copy.after, schema: file.schema }, true)
     return outcome._tag === "Done" ? outcome.results[0]?.rows.flat() : outcome
   }
-  return { apply, read, reader, writer }
+  file.flush()
+  return { apply, read, reader }
 }
 
 it("a brief read returns all its rows", () => {
@@ -43,19 +27,10 @@ it("a brief read returns all its rows", () => {
 
 it("reads share a state only until the end of their tick", async () => {
   const { apply, read, reader } = open()
-  reader.holdForTick()
+  reader.holdForTick(1)
   expect(read("select id from t")).toEqual([])
   apply("insert into t values (1)")
   expect(read("select id from t")).toEqual([])
   await new Promise((resolve) => process.nextTick(resolve))
   expect(read("select id from t")).toEqual([1])
-})
-
-it("a row is there although a rehearsal arrived while its command waited for the store", () => {
-  const { apply, read, writer } = open()
-  expect(apply("insert into t values (1)", Uint8Array.of(0))._tag).toBe("Store")
-  const answer = perform(() => writer, { method: "rehearse", values: [workOf("select 1")] })
-  writer.resume({ isDone: true, reply: new Uint8Array() })
-  expect(read("select id from t")).toEqual([1])
-  expect(answer).toBe(passedOver)
 })

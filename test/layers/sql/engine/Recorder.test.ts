@@ -1,73 +1,24 @@
-import { mkdtempSync, rmSync } from "node:fs"
-import { tmpdir } from "node:os"
-import { join } from "node:path"
 import { DatabaseSync } from "node:sqlite"
-import { assert, describe, it, onTestFinished } from "vitest"
-import { Input } from "../../../../src/layers/kv/v2/MessageBytes.ts"
-import { Connection } from "../../../../src/layers/sql/engine/Connection.ts"
-import { chunksAfter, keyOf } from "../../../../src/layers/sql/engine/History.ts"
-import { Writer } from "../../../../src/layers/sql/engine/Writer.ts"
-import { historyBytesMax, kinds } from "../../../../src/layers/sql/model/Changes.ts"
-import { encodeCommand, replies, type Statement } from "../../../../src/layers/sql/model/Messages.ts"
-import { value } from "../../../../src/layers/sql/model/Values.ts"
+import { assert, describe, it } from "vitest"
+import { historyBytesMax, keyOf } from "../../../../src/layers/sql/model/Changes.ts"
+import * as Statements from "../statements/opened.ts"
+import { opened } from "./opened.ts"
+import { type Given, linesOf, numbers, workOf } from "./work.ts"
 
-type Given = string | Omit<Statement, "values">
-
-const open = (schema: string) => {
-  const directory = mkdtempSync(join(tmpdir(), "titan-recorder-"))
-  const path = join(directory, "shop.db")
-  const writer = new Writer({ path, isFrozen: false })
-  const reader = new Connection(path, false)
-  onTestFinished(() => {
-    reader.database.close()
-    writer.close()
-    rmSync(directory, { recursive: true })
-  })
-  const workOf = (given: ReadonlyArray<Given>) => ({
-    timeMs: 0,
-    seed: new Uint8Array(16),
-    statements: given.map((one) => ({ values: [], ...typeof one === "string" ? { sql: one } : one }))
-  })
-  /** Applies commands in one batch, and returns their outcomes. */
-  const apply = (...commands: ReadonlyArray<ReadonlyArray<Given>>) => {
-    const { revision, schema } = writer.state()
-    const committed = commands.map((given, i) => ({
-      index: revision + 1 + i,
-      term: 1,
-      command: encodeCommand({ _tag: "Write", work: workOf(given), proof: { schema, sqlite: 0 } })
-    }))
-    const progress = writer.apply(committed, revision, 0)
-    return progress._tag === "Applied" ? progress.replies.map(replies.decode) : []
+describe.each([["pages", opened], ["statements", Statements.opened]])("the recorder for a log of %s", (_, make) => {
+  const open = (schema: string) => {
+    const copy = make(schema)
+    const changesAfter = (revision: number): Array<string> => linesOf(copy.chunksAfter(keyOf(revision))[0])
+    /** Runs a transaction that must succeed, and returns its changes. */
+    const run = (...given: ReadonlyArray<Given>): Array<string> => {
+      const { after } = copy
+      const outcome = copy.commit(workOf(given))
+      assert.equal(outcome._tag, "Done", outcome._tag === "Failed" ? outcome.message : "")
+      return changesAfter(after)
+    }
+    return { changesAfter, copy, run }
   }
-  /** Returns the changes after a revision, such as "t update 1,a 1,b". */
-  const changesAfter = (revision: number): Array<string> =>
-    chunksAfter(reader, keyOf(revision), Infinity)[0].flatMap(({ sections }) => sections).flatMap((section) =>
-      section.runs.flatMap(({ rows }) => {
-        const input = new Input(rows, 0)
-        const row = (): string => section.columns.map(() => String(value.read(input))).join()
-        const lines = rows.length === 0 ? [`${section.table} gap`] : []
-        while (input.left > 0) {
-          const kind = kinds[input.byte()]
-          lines.push(`${section.table} ${kind} ${row()}${kind === "update" ? ` ${row()}` : ""}`)
-        }
-        return lines
-      })
-    )
-  /** Applies a command that must succeed, and returns its changes. */
-  const run = (...given: ReadonlyArray<Given>): Array<string> => {
-    const { revision } = writer.state()
-    const [outcome] = apply(given)
-    assert.equal(outcome?._tag, "Done", outcome?._tag === "Failed" ? outcome.message : "")
-    return changesAfter(revision)
-  }
-  run({ sql: schema, isScript: true })
-  return { apply, changesAfter, reader, run, workOf, writer }
-}
 
-const numbers = (count: number): string =>
-  `with recursive n(i) as (select 1 union all select i + 1 from n where i < ${count})`
-
-describe("the recorder", () => {
   it("records whole rows, with and without a primary key", () => {
     const { run } = open(`create table t (a, "b ""c"); create table w (k text primary key, v) without rowid`)
     assert.deepEqual(run("insert into t values (1, null), (9007199254740993, 1.5)", "update t set a = 2 where a = 1"), [
@@ -116,7 +67,7 @@ describe("the recorder", () => {
   )("leaves the effect of a trigger %s as it is", (trigger, hasGap) => {
     const schema = `create table t (id integer primary key, n); create table log (id unique);
       insert into t values (1, 0); create trigger mine ${trigger}`
-    const { reader, run } = open(schema)
+    const { copy, run } = open(schema)
     using plain = new DatabaseSync(":memory:")
     plain.exec(schema)
     const statements = ["update t set n = 7", "replace into t values (1, 3)", "update t set n = 8", "delete from t"]
@@ -124,7 +75,7 @@ describe("the recorder", () => {
       const changes = run(sql)
       plain.exec(sql)
       for (const all of ["select * from t", "select * from log"]) {
-        assert.deepEqual(reader.database.prepare(all).all(), plain.prepare(all).all())
+        assert.deepEqual(copy.read(all), plain.prepare(all).all().map(Object.values))
       }
       assert.equal(changes.includes("t gap"), hasGap && sql.startsWith("replace"))
       if (sql.startsWith("replace") && !hasGap) assert.match(changes.join(), /t delete 1,\d,t insert 1,3/)
@@ -133,7 +84,7 @@ describe("the recorder", () => {
 
   it("forgets what savepoints and failed statements take back", () => {
     const { run } = open("create table t (a unique)")
-    const failing = (sql: string): Given => ({ sql, seen: { code: 2067 } })
+    const failing = (sql: string): Given => ({ sql, values: [], seen: { code: 2067 } })
     assert.deepEqual(
       run(
         "insert into t values (1)",
@@ -148,15 +99,13 @@ describe("the recorder", () => {
     )
   })
 
-  it("forgets rehearsals and failed commands, also if they roll back the whole batch", () => {
-    const { apply, changesAfter, workOf, writer } = open("create table t (a unique)")
-    writer.rehearse(workOf(["insert into t values (9)", "alter table t add column b", "drop table t"]))
-    apply(
-      ["insert into t values (1)"],
-      ["insert into t values (2), (1)"],
-      ["insert or rollback into t values (3), (1)"],
-      ["insert into t values (4)"]
-    )
+  it("forgets failed transactions, also if SQLite has ended them", () => {
+    const { changesAfter, copy } = open("create table t (a unique)")
+    copy.write("insert into t values (9)", "alter table t add column b", "drop table t", "select nothing")
+    copy.write("insert into t values (1)")
+    copy.write("insert into t values (2), (1)")
+    copy.write("insert or rollback into t values (3), (1)")
+    copy.write("insert into t values (4)")
     assert.deepEqual(changesAfter(1), ["t insert 1", "t insert 4"])
   })
 
@@ -179,17 +128,17 @@ describe("the recorder", () => {
   })
 
   it("is out of the reach of programs", () => {
-    const { apply } = open("create table t (a)")
+    const { copy } = open("create table t (a)")
     const texts = [
       "select _titan_recorder(0, 0, 1)",
       "update _TITAN_recorder set length = 0",
-      "delete from _titan_history"
+      "delete from _titan_reset"
     ]
-    for (const sql of texts) assert.deepInclude(apply([sql])[0], { reason: "Refused" })
+    for (const sql of texts) assert.match(String(copy.write(sql)), /^Refused/)
   })
 
   it("marks a gap for too many changes, and keeps a history of limited size", { tags: "slow" }, () => {
-    const { apply, reader, run, writer } = open("create table t (a); create table other (a)")
+    const { copy, run } = open("create table t (a); create table other (a)")
     assert.deepEqual(run("insert into other values (1)", `${numbers(40)} insert into t select zeroblob(1e6) from n`), [
       "t gap",
       "other insert 1"
@@ -197,10 +146,10 @@ describe("the recorder", () => {
     const large = "insert into t values (zeroblob(8e6))"
     assert.sameMembers(run(large, "insert into other values (2)"), ["t gap", "other gap"])
     assert.deepEqual(run("savepoint s", large, "rollback to s", "insert into other values (3)"), ["other insert 3"])
-    for (let i = 0; i < 4; i++) apply(["update t set a = a where rowid <= 10"])
-    const [chunks, bytes] = chunksAfter(reader, 0n, Infinity)
+    for (let i = 0; i < 4; i++) copy.write("update t set a = a where rowid <= 10")
+    const [chunks, bytes] = copy.chunksAfter(0n)
     assert.closeTo(bytes, historyBytesMax, 2e6)
     assert.isTrue((chunks[0]?.previous ?? 0n) > keyOf(3))
-    assert.closeTo(writer.state().bytes, 48e6, 1e6)
+    assert.closeTo(copy.bytes, 48e6, 1e6)
   })
 })

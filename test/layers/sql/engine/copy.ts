@@ -1,96 +1,152 @@
-/** One server's copy of a database, driven as the client and the replica drive it. */
+/** A leader's writer and its file of pages, connected as in a server, but without waiting. */
+import * as Fs from "node:fs"
+import { Checkpointer } from "../../../../src/layers/sql/engine/Checkpointer.ts"
 import { Reader } from "../../../../src/layers/sql/engine/Reader.ts"
-import { type StoreReply, Writer } from "../../../../src/layers/sql/engine/Writer.ts"
-import { encodeCommand, replies } from "../../../../src/layers/sql/model/Messages.ts"
-import type { Outcome, Proof, Statement, Work } from "../../../../src/layers/sql/model/Messages.ts"
+import { answers, type Options, type Task, tasks, Writer } from "../../../../src/layers/sql/engine/Writer.ts"
+import { encodeCommand, encodeWork, replies } from "../../../../src/layers/sql/model/Messages.ts"
+import type { Outcome, Version, Work } from "../../../../src/layers/sql/model/Messages.ts"
 import type { Value } from "../../../../src/layers/sql/model/Values.ts"
+import { History } from "../../../../src/layers/sql/pages/History.ts"
+import { Ledger } from "../../../../src/layers/sql/pages/Ledger.ts"
+import { PageFile, stamped } from "../../../../src/layers/sql/pages/PageFile.ts"
+import { firstPage } from "../../../../src/layers/sql/pages/Parts.ts"
+import { applyStep, toStep } from "../../../../src/layers/sql/server/Rebuilding.ts"
 import type { Committed } from "../../../../src/services/StateMachine.ts"
+import { brief, type Given, workOf } from "./work.ts"
 
-export const timeMs = Date.UTC(2031, 0, 31, 23, 58, 59, 123)
-
-export type Given = string | Statement
-
-export const workOf = (given: ReadonlyArray<Given>, rest: Partial<Work> = {}): Work => ({
-  timeMs,
-  seed: Uint8Array.of(1),
-  statements: given.map((sql) => typeof sql === "string" ? { sql, values: [] } : sql),
-  ...rest
-})
-
-export const committedOf = (index: number, work: Work, proof: Proof, store?: Uint8Array): Committed => ({
-  index,
-  term: 1,
-  command: encodeCommand({ _tag: "Write", work, proof }, store)
-})
-
-/** Returns the rows of the last statement, or the reason and the message of a failure. */
-export const brief = (outcome: Outcome): unknown =>
-  outcome._tag === "Failed"
-    ? `${outcome.reason}: ${outcome.message}`
-    : outcome._tag === "Done" || outcome._tag === "Rehearsed"
-    ? outcome.results.at(-1)?.rows
-    : outcome._tag
+export type Chosen = Partial<Pick<Options, "isRecorded" | "isSeeded">>
 
 export class Copy {
   readonly path: string
-  writer: Writer
+  readonly ledger = new Ledger()
+  readonly history: History
+  /** The commands so far. The first has the index 1. */
+  readonly log: Array<Committed> = []
+  readonly #chosen: Chosen
+  file: PageFile
   reader: Reader
-  /** The index of the last command. */
-  after = 0
-  store: (index: number) => StoreReply = () => ({ isDone: true, reply: new Uint8Array() })
+  #writer: Writer | undefined
 
-  constructor(path: string) {
+  constructor(path: string, chosen: Chosen = {}) {
     this.path = path
-    this.writer = new Writer({ path, isFrozen: false })
+    this.#chosen = chosen
+    Fs.writeFileSync(path, stamped(firstPage(), this.ledger.stamp))
+    this.history = new History(`${path}-changes`)
+    this.file = new PageFile(path)
     this.reader = new Reader({ path })
   }
 
-  close(): void {
+  flush(): void {
+    if (!this.file.flush()) throw new Error(this.file.problem)
+  }
+
+  /** Ends the writer. The next write gets a new one. */
+  cut(): void {
+    this.#writer?.close()
+    this.#writer = undefined
+  }
+
+  #closeFiles(): void {
+    this.cut()
     this.reader.close()
-    this.writer.close()
+    this.file.disconnect()
+    this.file.closeDescriptors()
+  }
+
+  close(): void {
+    this.#closeFiles()
+    this.history.close()
   }
 
   restart(): void {
-    this.close()
-    this.writer = new Writer({ path: this.path, isFrozen: false })
+    this.flush()
+    this.#closeFiles()
+    this.file = new PageFile(this.path)
     this.reader = new Reader({ path: this.path })
   }
 
-  apply(commands: ReadonlyArray<Committed>, trimTo = 0): ReadonlyArray<Outcome> {
-    let progress = this.writer.apply(commands, this.after, trimTo)
-    while (progress._tag === "Store") progress = this.writer.resume(this.store(progress.index))
-    this.after = commands.at(-1)?.index ?? this.after
-    return progress.replies.map(replies.decode)
+  checkpoint(): void {
+    const checkpointer = new Checkpointer({ path: this.path, isInThread: true })
+    checkpointer.run("passive")
+    if (this.file.isWalShown) {
+      checkpointer.run("truncate")
+      this.file.reload()
+    }
+    checkpointer.close()
   }
 
-  /** Returns commands for the present schema. Like those of brief texts, they have no rehearsal. */
-  commands(...works: ReadonlyArray<Work>): Array<Committed> {
-    const { schema } = this.writer.state()
-    return works.map((work, i) => committedOf(this.after + 1 + i, work, { schema, sqlite: 0 }))
+  #openWriter(): Writer {
+    const [path, { freePages, size }] = [`${this.path}-writer`, this.ledger]
+    this.flush()
+    Fs.linkSync(this.path, path)
+    Fs.writeFileSync(`${path}-wal`, Fs.readFileSync(`${this.path}-wal`).subarray(0, this.file.walBytes))
+    const usual = { bytesMax: Infinity, isRecorded: true, isSeeded: false, isTimed: false }
+    const writer = new Writer({ ...usual, ...this.#chosen, path, size, freePages })
+    for (const end of ["", "-wal"]) Fs.rmSync(path + end)
+    return writer
+  }
+
+  /** Appends a part to the log and applies it. Returns the reply, if the part has one. */
+  #append(base: Version, part: Uint8Array): Uint8Array | undefined {
+    const index = this.log.length + 1
+    const committed = { index, term: 1, command: encodeCommand({ _tag: "Pages", base, serial: index, part }) }
+    const step = toStep(committed, committed.command)
+    const misfit = step && this.ledger.misfit(base, step.part, step.patches)
+    if (step === undefined || misfit !== undefined) throw new Error(`the part does not fit: ${misfit}`)
+    this.log.push(committed)
+    this.history.addAll(index, applyStep(step, this.ledger, (change) => change(this.file)))
+    return step.part.end?.reply
+  }
+
+  /** Runs a task. The leader gives up a transaction that has more than `partsMax` parts. */
+  run(work: Work, task: Omit<Task, "work"> = {}, partsMax = Infinity): Outcome {
+    const writer = this.#writer ??= this.#openWriter()
+    const [answer] = answers.decode(writer.run(tasks.encode([{ ...task, work: encodeWork(work) }]))).answers
+    if (answer?._tag !== "Committed") return replies.decode(answer?.reply ?? new Uint8Array())
+    let reply = this.#append(this.ledger.version, answer.part)
+    for (let count = 1; reply === undefined && count < partsMax; count++) {
+      reply = this.#append({ term: 1, serial: this.log.length }, writer.next().part)
+    }
+    if (reply === undefined) this.cut()
+    return reply === undefined ? { _tag: "Again" } : replies.decode(reply)
   }
 
   commit(work: Work): Outcome {
-    return this.apply(this.commands(work))[0] as Outcome
+    return this.run(work)
   }
 
   write(...given: ReadonlyArray<Given>): unknown {
-    return brief(this.commit(workOf(given)))
+    return brief(this.run(workOf(given)))
   }
 
   migrate(sql: string): unknown {
-    return brief(this.commit(workOf([{ sql, values: [], isScript: true }], { isMigration: true })))
+    return brief(this.run(workOf([{ sql, values: [], isScript: true }], { isMigration: true })))
   }
 
+  /** Runs statements for a client of level 3, and takes them back. */
   rehearse(...given: ReadonlyArray<Given>): Outcome {
-    return replies.decode(this.writer.rehearse(workOf(given)))
+    return this.run(workOf(given), { isRehearsal: true })
   }
 
   ask(sql: string, values: ReadonlyArray<Value> = []): ReturnType<Reader["read"]> {
-    const { revision, schema } = this.writer.state()
-    return this.reader.read({ sql, values }, revision, schema)
+    this.flush()
+    return this.reader.read({ sql, values }, this.ledger.revision, this.file.schema)
   }
 
   read(sql: string, values: ReadonlyArray<Value> = []): unknown {
     return brief(replies.decode(this.ask(sql, values).reply))
+  }
+
+  /** The index of the last command. */
+  get after(): number {
+    return this.log.length
+  }
+
+  get bytes(): number {
+    return this.ledger.usedBytes
+  }
+
+  chunksAfter(key: bigint): ReturnType<History["chunksAfter"]> {
+    return this.history.chunksAfter(key, Infinity)
   }
 }

@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { expect, onTestFinished } from "vitest"
-import { Copy } from "./copy.ts"
+import { type Chosen, Copy } from "./copy.ts"
 
-export const opened = (migration?: string): Copy => {
+export const opened = (migration?: string, chosen?: Chosen): Copy => {
   const directory = mkdtempSync(join(tmpdir(), "titan-sql-"))
-  const copy = new Copy(join(directory, "shop.sqlite"))
+  const copy = new Copy(join(directory, "shop.sqlite"), chosen)
   onTestFinished(() => {
     copy.close()
     rmSync(directory, { recursive: true })

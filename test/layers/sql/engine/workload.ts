@@ -1,6 +1,6 @@
 /** Draws commands that use most features of SQLite, and fail in most ways. */
 import type { Statement, Work } from "../../../../src/layers/sql/model/Messages.ts"
-import { timeMs } from "./copy.ts"
+import { timeMs } from "./work.ts"
 
 export const schema = `
   create table people (id integer primary key autoincrement, name text unique, age int check (age < 90), born text);

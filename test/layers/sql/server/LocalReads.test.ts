@@ -12,8 +12,7 @@ const sql = "select * from t where id = 1"
 
 it("a local read that was put off ends even if its fiber runs much later", async () => {
   const done = { _tag: "Done" }
-  const readers = { readAtOnce: () => done }
-  const replica = { isOpen: true, present: { isOpen: () => true }, state: { revision: 0 }, readers }
+  const replica = { present: { isOpen: () => true }, revision: 0, readAtOnce: () => done }
   const read = LocalReads.make(replica as never, { counts: { reads: 0 } } as never, () => Effect.never)
   const now = vi.spyOn(performance, "now").mockReturnValueOnce(0).mockReturnValueOnce(100)
   const [, late] = [read({ sql, values: [] }, 0), read({ sql, values: [] }, 0)]

@@ -5,8 +5,9 @@ import * as Stream from "effect/Stream"
 import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
-import * as Comparison from "../../../../src/layers/sql/model/Comparison.ts"
 import { machinePrefix } from "../../../../src/layers/sql/model/Limits.ts"
+import { encodeCommand } from "../../../../src/layers/sql/model/Messages.ts"
+import { emptyPart, parts } from "../../../../src/layers/sql/pages/Parts.ts"
 import * as NamedRequests from "../../../../src/services/machine/NamedRequests.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { as, outcomeOf } from "../../coordination/programs.ts"
@@ -61,8 +62,7 @@ it.effect("a right covers one database, and the role read changes nothing", () =
         bank.all("select * from orders", [], { consistency: "stale" }),
         shown.run(order),
         shown.all(`${order} returning item`),
-        shown.migrate("drop table orders"),
-        writer.client.propose(NamedRequests.encode(`${machinePrefix}shop`, Comparison.encode({ _tag: "Prepare" })))
+        shown.migrate("drop table orders")
       ]
       for (const request of refused) assert.strictEqual(yield* outcomeOf(request), "Unauthorized")
       assert.strictEqual(yield* outcomeOf(Stream.runHead(bank.watch("orders"))), "Unauthorized")
@@ -70,4 +70,17 @@ it.effect("a right covers one database, and the role read changes nothing", () =
       assert.propertyVal(yield* Effect.flip(attached), "reason", "Refused")
       assert.deepEqual(yield* shown.all("select * from orders"), [{ item: "tea" }])
       assert.lengthOf(yield* Stream.runCollect(Stream.take(shown.watch("orders", { from: revision }), 1)), 1)
+    }))))
+
+it.effect("no program can put pages into the log", () =>
+  Effect.flatMap(started, ({ cluster, program }) =>
+    whileTimePasses(Effect.gen(function*() {
+      const { client } = yield* program("a", "database:shop")
+      const part = parts.encode({ ...emptyPart, end: { reply: Uint8Array.of(0), size: 1 } })
+      const { term } = yield* cluster.node((yield* cluster.leader) ?? assert.fail()).status
+      for (let serial = 0; serial < 9; serial++) {
+        const command = encodeCommand({ _tag: "Pages", base: { term, serial }, serial: 99, part })
+        yield* Effect.ignore(client.propose(NamedRequests.encode(`${machinePrefix}shop`, command)))
+      }
+      assert.deepEqual(yield* Database.make(client, "shop").all("select * from orders"), [])
     }))))

@@ -141,7 +141,7 @@ const testFunctions = (makeHost: MakeHost) =>
       "later()": /^Statement: later\(\) returned a promise/,
       "forgets()": /^Statement: the result of forgets\(\) is undefined; return null/,
       "today()": /^Statement: the result of today\(\) .* return date.toISOString/,
-      "load_extension('vec0')": /^Statement: not authorized/
+      "load_extension('vec0')": /^Refused: load_extension/
     }
     for (const [call, message] of Object.entries(failures)) {
       assert.match(`${yield* read(`select ${call} from small`)}`, message)

@@ -1,16 +1,19 @@
-/** Tests nodes that start with a file which is ahead of their snapshot. */
+/** Tests nodes whose file is ahead of their snapshot, or damaged. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as References from "effect/References"
+import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import { statSync } from "node:fs"
-import { StatementSync } from "node:sqlite"
-import { vi } from "vitest"
+import { copyFileSync, mkdirSync, rmSync, statSync } from "node:fs"
+import { DatabaseSync } from "node:sqlite"
 import type { Settings } from "../../../../src/domain/Settings.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
 import { bound } from "../../../../src/services/BoundService.ts"
 import { Storage, StorageError } from "../../../../src/services/Storage.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import { contentOfFile } from "../engine/plain.ts"
+import { spoil } from "./rig.ts"
 
 const { whileTimePasses } = TestCluster
 
@@ -25,7 +28,13 @@ const start = Effect.fnUntraced(function*(size: number, settings: Partial<Settin
     }))
     return Layer.provide(Layer.effect(Storage, failing), memory)
   }
-  const cluster = yield* TestCluster.make({ size, seed: 1, databases: { shop: {} }, settings, storage })
+  const cluster = yield* TestCluster.make({
+    size,
+    seed: 1,
+    databases: { shop: {}, bank: { recordsChanges: false } },
+    settings,
+    storage
+  })
   const shop = Database.make(cluster.client, "shop")
   yield* whileTimePasses(shop.migrate("create table t (n)"))
   const insert = (count: number) =>
@@ -35,19 +44,6 @@ const start = Effect.fnUntraced(function*(size: number, settings: Partial<Settin
 })
 
 describe("a node with a database", () => {
-  it.effect("stops if a sync fails while it only rehearses a statement", () =>
-    Effect.gen(function*() {
-      const { cluster, shop } = yield* start(1)
-      const { halted } = cluster.node("n1")
-      const spy = vi.spyOn(StatementSync.prototype, "run").mockImplementationOnce(() => {
-        throw Object.assign(new Error("disk I/O error"), { errcode: 1034 })
-      })
-      yield* Effect.addFinalizer(() => Effect.sync(() => spy.mockRestore()))
-      yield* Effect.forkChild(Effect.ignore(shop.run("update t set n = 2")))
-      assert.include((yield* whileTimePasses(Effect.flip(halted))).message, "shop.db: a sync has failed")
-      yield* cluster.takeViolation
-    }))
-
   it.effect("takes no snapshot while its file is ahead, and takes one afterwards", () =>
     Effect.gen(function*() {
       const { cluster, followers: [follower = ""], insert, leader } = yield* start(3)
@@ -97,7 +93,98 @@ describe("a node with a database", () => {
       full.add("n1")
       const size = () => statSync(cluster.databaseFile("n1", "shop")).size
       yield* whileTimePasses(Effect.flip(cluster.node("n1").takeSnapshot))
-      yield* whileTimePasses(shop.run(`insert into t values ${Array(17).fill("(zeroblob(1e6))").join()}`))
-      assert.isAbove(size(), 17e6)
+      yield* whileTimePasses(shop.run(`insert into t values ${Array(9).fill("(zeroblob(1e6))").join()}`))
+      assert.isAbove(size(), 9e6)
     }), { tags: "slow" })
+})
+
+const silently = Effect.provideService(References.MinimumLogLevel, "None")
+
+describe("a damaged file", () => {
+  /** Returns a cluster whose nodes have their rows in their main files, and not in memory. */
+  const settled = Effect.fnUntraced(function*(size: number) {
+    const started = yield* start(size)
+    const { cluster, insert } = started
+    yield* Effect.andThen(insert(2), TestClock.adjust(200))
+    for (const id of cluster.ids) {
+      yield* cluster.crash(id)
+      using database = new DatabaseSync(cluster.databaseFile(id, "shop"))
+      database.exec("pragma wal_checkpoint(truncate)")
+    }
+    yield* Effect.forEach(cluster.ids, cluster.restart)
+    yield* whileTimePasses(started.shop.all("select 1"))
+    const leader = (yield* cluster.leader) ?? assert.fail()
+    return { ...started, leader, path: cluster.databaseFile(leader, "shop") }
+  })
+
+  it.effect("is repaired by a single server when a read meets it", () =>
+    Effect.gen(function*() {
+      const { path, shop } = yield* settled(1)
+      spoil(path, 2, 0)
+      assert.deepEqual(yield* whileTimePasses(shop.all("select n from t")), [{ n: 1 }, { n: 1 }])
+    }).pipe(silently))
+
+  it.effect.each(
+    [
+      [1, "the head of a page", 0],
+      [1, "a row", undefined],
+      [3, "the head of a page", 0],
+      [3, "a row", undefined]
+    ] as const
+  )("of the leader of $0 never spreads by a write that meets $1", ([size, , at]) =>
+    Effect.gen(function*() {
+      const { cluster, insert, path, shop } = yield* settled(size)
+      spoil(path, 2, at)
+      yield* Effect.andThen(insert(1), TestClock.adjust(1000))
+      assert.deepEqual(yield* whileTimePasses(shop.all("select n from t")), [{ n: 1 }, { n: 1 }, { n: 1 }])
+      for (const id of cluster.ids) {
+        assert.deepEqual(contentOfFile(cluster.databaseFile(id, "shop")), contentOfFile(path))
+      }
+    }).pipe(silently))
+
+  it.effect("that can't be rebuilt makes the leader hand over", () =>
+    Effect.gen(function*() {
+      const { cluster, insert, leader, path } = yield* settled(3)
+      mkdirSync(`${path}.new`)
+      spoil(path, 2, 0)
+      yield* insert(1)
+      assert.notStrictEqual(yield* cluster.leader, leader)
+      rmSync(`${path}.new`, { recursive: true })
+      yield* TestClock.adjust(2000)
+      assert.deepEqual(contentOfFile(path), contentOfFile(cluster.databaseFile((yield* cluster.leader) ?? "", "shop")))
+    }).pipe(silently))
+
+  it.effect("is replaced if it is the file of another database of the same log", () =>
+    Effect.gen(function*() {
+      const { cluster, insert, shop } = yield* start(1)
+      yield* insert(1)
+      yield* whileTimePasses(Database.make(cluster.client, "bank").migrate("create table t (n)"))
+      yield* cluster.crash("n1")
+      for (const end of ["", "-wal"]) {
+        copyFileSync(cluster.databaseFile("n1", "bank") + end, cluster.databaseFile("n1", "shop") + end)
+      }
+      yield* cluster.restart("n1")
+      assert.deepEqual(yield* whileTimePasses(shop.all("select n from t")), [{ n: 1 }])
+    }).pipe(silently))
+})
+
+describe("a watch", () => {
+  it.effect("gets the changes in the snapshot and in the log after a restart", () =>
+    Effect.gen(function*() {
+      const { cluster, insert, shop } = yield* start(1)
+      const before = yield* insert(2)
+      yield* whileTimePasses(cluster.node("n1").takeSnapshot)
+      const revisions = [...before, ...yield* insert(2)].map(({ revision }) => revision)
+      yield* Effect.andThen(cluster.crash("n1"), cluster.restart("n1"))
+      const changes = yield* whileTimePasses(Stream.runCollect(Stream.take(shop.watch("t", { from: revisions[0] }), 4)))
+      assert.deepEqual(changes.map(({ revision }) => revision), revisions)
+    }))
+
+  it.effect("fails for a database that records no changes", () =>
+    Effect.gen(function*() {
+      const bank = Database.make((yield* start(1)).cluster.client, "bank")
+      yield* whileTimePasses(bank.migrate("create table t (n); insert into t values (1)"))
+      const { message } = yield* whileTimePasses(Effect.flip(Stream.runHead(bank.watch("t"))))
+      assert.include(message, "set recordsChanges to true")
+    }))
 })

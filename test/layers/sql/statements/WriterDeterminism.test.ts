@@ -1,53 +1,17 @@
 import { DatabaseSync } from "node:sqlite"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
-import type { Outcome, Work } from "../../../../src/layers/sql/model/Messages.ts"
+import type { Outcome } from "../../../../src/layers/sql/model/Messages.ts"
 import type { Committed } from "../../../../src/services/StateMachine.ts"
 import { randomBelow } from "../../../domain/Given.ts"
-import { committedOf, type Copy, workOf } from "./copy.ts"
+import { asPlain, contentOf, contentOfFile, runPlain } from "../engine/plain.ts"
+import { workOf } from "../engine/work.ts"
+import { drawWork, schema } from "../engine/workload.ts"
+import { committedOf } from "./copy.ts"
 import { opened } from "./opened.ts"
-import { drawWork, schema } from "./workload.ts"
 
 const seeds = Array.from({ length: Number(process.env["SQL_SEEDS"] ?? 3) }, (_, i) => i + 1)
 
-const rowsOf = (database: DatabaseSync, sql: string): Array<unknown> =>
-  database.prepare(sql).all().map((row) => Object.values(row))
-
-/** Returns the schema, and the rows of all tables of the program. */
-const contentOf = (database: DatabaseSync, hasShadows: boolean): unknown => {
-  const mine = "name not like '\\_titan%' escape '\\'"
-  const kinds = `'table', 'virtual'${hasShadows ? ", 'shadow'" : ""}`
-  const tables = database.prepare(
-    `select name, wr from pragma_table_list where type in (${kinds}) and ${mine} and name not like '%_schema' order by 1`
-  ).all()
-  return [
-    rowsOf(database, `select name, sql from sqlite_schema where ${mine}`),
-    tables.map(({ name, wr }) => [name, rowsOf(database, `select ${wr ? "" : "rowid as _, "}* from ${name}`)])
-  ]
-}
-
-const contentOfCopy = ({ path }: Copy, hasShadows = true): unknown => {
-  using database = new DatabaseSync(path, { readOnly: true, readBigInts: hasShadows })
-  return contentOf(database, hasShadows)
-}
-
 const store = (index: number) => ({ isDone: index % 3 > 0, reply: Uint8Array.of(index % 256) })
-
-/** Runs statements in a transaction of their own. Returns their rows, or the error. */
-const runPlain = (database: DatabaseSync, { statements }: Work): unknown => {
-  database.exec("begin")
-  try {
-    const results = statements.map(({ isFirst, sql, values }) => {
-      const rows = database.prepare(sql).all(...values.map((one) => BigInt(one as number))).map(Object.values)
-      const changes = /^(?:insert|update|delete|replace|with)/.test(sql) ? rowsOf(database, "select changes()") : [[0]]
-      return [isFirst === true ? rows.slice(0, 1) : rows, changes]
-    })
-    database.exec("commit")
-    return results
-  } catch (error) {
-    if (database.isTransaction) database.exec("rollback")
-    return (error as Error).message
-  }
-}
 
 describe("replies and data", () => {
   it.each(seeds)("depend only on the commands, with seed %i", (seed) => {
@@ -65,7 +29,6 @@ describe("replies and data", () => {
     vi.stubEnv("TZ", "Pacific/Chatham")
     onTestFinished(() => void vi.unstubAllEnvs())
     for (let at = 0; at < log.length;) {
-      for (let n = below(6); n > 0; n--) busy.writer.rehearse(drawWork(below, false))
       if (below(4) === 0) {
         // The node begins again at its snapshot.
         busy.restart()
@@ -75,7 +38,7 @@ describe("replies and data", () => {
       const next = log.slice(at, at + 1 + below(25))
       expect(busy.apply(next)).toEqual(expected.slice(at, at += next.length))
     }
-    expect(contentOfCopy(busy)).toEqual(contentOfCopy(calm))
+    expect(contentOfFile(busy.path, true)).toEqual(contentOfFile(calm.path, true))
     expect(busy.read("pragma integrity_check")).toEqual([["ok"]])
     expect(new Set(expected.map(({ _tag }) => _tag))).toEqual(new Set(["Done", "Failed", "StoreRefused"]))
   })
@@ -87,13 +50,9 @@ describe("replies and data", () => {
     plain.exec(schema)
     for (let i = 0; i < 300; i++) {
       const work = drawWork(below, true)
-      const outcome = copy.commit(work)
-      const got = outcome._tag === "Done"
-        ? outcome.results.map(({ changes, rows }) => [rows, [[changes]]])
-        : outcome._tag === "Failed" && outcome.message
-      expect(got, JSON.stringify(work.statements)).toEqual(runPlain(plain, work))
+      expect(asPlain(copy.commit(work)), JSON.stringify(work.statements)).toEqual(runPlain(plain, work))
     }
-    expect(contentOfCopy(copy, false)).toEqual(contentOf(plain, false))
+    expect(contentOfFile(copy.path)).toEqual(contentOf(plain))
   })
 
   const skewed = `
@@ -107,7 +66,7 @@ describe("replies and data", () => {
   it("don't depend on the statistics of an analyze that was taken back", () => {
     const copy = opened(skewed)
     expect(copy.write(first)).toEqual([[1]])
-    expect(copy.rehearse("analyze")._tag).toBe("Rehearsed")
+    expect(copy.takeBack("analyze")).toMatch(/^Statement/)
     expect(copy.write(`${first} -- compiled anew`)).toEqual([[1]])
     const failing = workOf(["analyze", "select nothing"])
     expect(copy.apply(copy.commands(failing, workOf([first])))[1]).toMatchObject({ results: [{ rows: [[1]] }] })

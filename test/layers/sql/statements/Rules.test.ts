@@ -37,7 +37,6 @@ describe("the largest rowid", () => {
     const usedUp = expect.stringMatching(/^Limit: a table has used up its rowids/)
     expect(copy.write(`insert into counted values (${largest}), (null)`)).toEqual(usedUp)
     copy.write(`update sqlite_sequence set seq = ${largest}`)
-    expect(copy.rehearse("insert into counted values (null)")).toMatchObject({ _tag: "Failed", reason: "Limit" })
     expect(copy.write("insert into counted values (null)")).toEqual(usedUp)
     expect(copy.write("delete from sqlite_sequence", "insert into counted values (null) returning id")).toEqual([[2]])
   })

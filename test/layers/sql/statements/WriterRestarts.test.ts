@@ -1,14 +1,11 @@
 import { describe, expect, it } from "vitest"
-import { Connection } from "../../../../src/layers/sql/engine/Connection.ts"
-import { chunksAfter, keyOf } from "../../../../src/layers/sql/engine/History.ts"
+import { keyOf } from "../../../../src/layers/sql/model/Changes.ts"
 import type { Copy } from "./copy.ts"
 import { opened } from "./opened.ts"
 
 /** Returns the length of the changes that the last command has recorded. */
-const recordedBytes = ({ after, path }: Copy): number => {
-  const connection = new Connection(path, false)
-  const [chunks] = chunksAfter(connection, keyOf(after - 1), Infinity)
-  connection.database.close()
+const recordedBytes = (copy: Copy): number => {
+  const [chunks] = copy.chunksAfter(keyOf(copy.after - 1))
   return chunks.flatMap(({ sections }) => sections).flatMap(({ runs }) => runs).reduce(
     (sum, { rows }) => sum + rows.length,
     0
@@ -27,14 +24,14 @@ describe("a running server has the results of a restarted one", () => {
   it("after a replace in another table", () => {
     const copy = opened(`create table t (a unique); create table u (a unique);
       create trigger broken after delete on t begin insert into missing values (1); end`)
-    copy.rehearse("replace into u values (1)")
+    copy.takeBack("replace into u values (1)")
     expect(copy.write("replace into t values (1)")).toEqual([])
   })
 
   it("after an option of fts5 was taken back", () => {
     const copy = opened(`create virtual table notes using fts5 (a, b);
       insert into notes values ('x', 'y'), ('y', 'x'), ('z', 'z'), ('z', 'z'), ('z', 'z')`)
-    copy.rehearse("insert into notes (notes, rank) values ('rank', 'bm25(1, 100)')")
+    copy.takeBack("insert into notes (notes, rank) values ('rank', 'bm25(1, 100)')")
     expect(copy.write("select rowid from notes('x') order by rank, rowid")).toEqual([[1], [2]])
     copy.write("insert into notes (notes, rank) values ('secure-delete', 1)", "select nothing")
     expect(copy.write("delete from notes where rowid = 1")).toEqual([])

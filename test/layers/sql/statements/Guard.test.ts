@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs"
 import { DatabaseSync } from "node:sqlite"
 import { describe, expect, it } from "vitest"
-import { sharedFunctions, sharedModules } from "../../../../src/layers/sql/engine/Names.ts"
+import { sharedFunctions, sharedModules } from "../../../../src/layers/sql/statements/Names.ts"
 import { opened } from "./opened.ts"
 
 const refused = expect.stringMatching(/^Refused: /)
@@ -24,6 +24,7 @@ describe("the guard", () => {
     "pragma writable_schema = on",
     "pragma case_sensitive_like = on",
     "pragma optimize",
+    "select total_changes()",
     "select * from pragma_optimize",
     "delete from _titan_journal",
     "drop table _titan_journal"
@@ -33,7 +34,6 @@ describe("the guard", () => {
 
   it.each([
     "select sqlite_version()",
-    "select total_changes()",
     "select rtreedepth(x'0000')",
     "select count(*) from dbstat",
     "select * from pragma_page_count",
@@ -58,6 +58,11 @@ describe("the guard", () => {
     expect(copy.write("select rootpage from sqlite_schema where name = 't'")).toEqual([[null]])
     expect(copy.write("select t.ROOTPAGE from main.SQLITE_MASTER t where name = 't'")).toEqual([[null]])
     expect(copy.write("analyze", "select tbl from sqlite_stat1")).toEqual([["t"]])
+  })
+
+  it("lists the temporary tables in the order of released versions", () => {
+    const names = opened().write("select name from pragma_table_list where schema = 'temp'")
+    expect(names).toEqual([["_titan_reset"], ["_titan_recorder"], ["sqlite_temp_schema"]])
   })
 
   it("keeps a reader from opening a transaction, in which it would miss later writes", () => {

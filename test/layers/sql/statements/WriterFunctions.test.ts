@@ -1,6 +1,6 @@
 import { DatabaseSync } from "node:sqlite"
 import { describe, expect, it } from "vitest"
-import { brief, timeMs, workOf } from "./copy.ts"
+import { brief, timeMs, workOf } from "../engine/work.ts"
 import { opened } from "./opened.ts"
 
 const calls = ["date(", "time(", "datetime(", "julianday(", "unixepoch(", "strftime('%s %f %J %j', "]

@@ -1,7 +1,8 @@
 import { DatabaseSync } from "node:sqlite"
 import { describe, expect, it } from "vitest"
 import type { Statement } from "../../../../src/layers/sql/model/Messages.ts"
-import { brief, committedOf, workOf } from "./copy.ts"
+import { brief, workOf } from "../engine/work.ts"
+import { committedOf } from "./copy.ts"
 import { opened } from "./opened.ts"
 
 const schema = "create table t (a unique)"

@@ -1,0 +1,66 @@
+/** Runs a replica of pages as a node does, with a log and a snapshot that the test controls. */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
+import * as Logger from "effect/Logger"
+import * as Stream from "effect/Stream"
+import * as Fs from "node:fs"
+import { join } from "node:path"
+import { pagesLevel } from "../../../../src/layers/sql/model/Limits.ts"
+import { pageBytes } from "../../../../src/layers/sql/pages/Parts.ts"
+import { Replica } from "../../../../src/layers/sql/server/Replica.ts"
+import type { NodeAccess } from "../../../../src/services/machine/EarlyWork.ts"
+import type { Committed } from "../../../../src/services/StateMachine.ts"
+import type { StorageError } from "../../../../src/services/Storage.ts"
+import { memoryDirectory } from "../../storageDirectory.ts"
+
+export interface Snapshot {
+  readonly index: number
+  readonly content: Stream.Stream<Uint8Array, StorageError>
+}
+
+/** What a server has on its disk. The entry at position 0 has the index 1. */
+export interface Stored {
+  readonly path: string
+  readonly log: ReadonlyArray<Committed>
+  snapshot?: Snapshot | undefined
+}
+
+export const newPath = Effect.map(memoryDirectory, (directory) => join(directory, "shop.db"))
+
+/** Starts a replica, which has not applied the log yet. `errors` gets the lines that it logs. */
+export const start = Effect.fnUntraced(function*(stored: Stored, isInThread = true) {
+  const errors: Array<string> = []
+  const logger = Logger.layer([Logger.make(({ message }) => void errors.push(String(message)))])
+  yield* Effect.addFinalizer(() => replica.close)
+  const fork = yield* Effect.provide(FiberSet.makeRuntime<never, unknown, never>(), logger)
+  const replica: Replica = new Replica({ path: stored.path, isInThread, fork })
+  let applied = stored.snapshot?.index ?? 0
+  const commandAt = (index: number) => index > (stored.snapshot?.index ?? 0) ? stored.log[index - 1] : undefined
+  const aheadIndex = yield* replica.reopen(({ index, term }) => commandAt(index)?.term === term)
+  replica.onLevel(pagesLevel)
+  if (stored.snapshot !== undefined) yield* replica.restore(stored.snapshot.content)
+  const node: Pick<NodeAccess, "commandAt" | "readSnapshot"> = {
+    commandAt,
+    readSnapshot: (read) => Effect.suspend(() => stored.snapshot ? read(stored.snapshot.content) : Effect.void)
+  }
+  yield* Deferred.succeed(replica.node, node as NodeAccess)
+  const applyTo = (index: number) => Effect.suspend(() => replica.apply(stored.log.slice(applied, applied = index)))
+  /** Copies the state now. The result reads the copy, and makes it the server's snapshot. */
+  const capture = Effect.map(Effect.andThen(replica.canSnapshot, replica.snapshot), (content) => {
+    const index = applied
+    return Effect.map(
+      Stream.mkUint8Array(content),
+      (bytes) => stored.snapshot = { index, content: Stream.succeed(bytes) }
+    )
+  })
+  const catchUp = Effect.suspend(() => Effect.andThen(applyTo(stored.log.length), replica.shown))
+  return { replica, aheadIndex, errors, applyTo, catchUp, capture, takeSnapshot: Effect.flatten(capture) }
+})
+
+/** Changes bytes at the end of a page of the main file, where SQLite keeps rows. */
+export const spoil = (path: string, number: number, at = pageBytes - 8): void => {
+  const file = Fs.openSync(path, "r+")
+  Fs.writeSync(file, "spoiled!", (number - 1) * pageBytes + at)
+  Fs.closeSync(file)
+}
