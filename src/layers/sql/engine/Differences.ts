@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync } from "node:fs"
 import { Numbers } from "../pages/Numbers.ts"
-import { checksumOf, type End, newPage, PartWriter, unstamp, zeros } from "../pages/Parts.ts"
+import { checksumOf, type End, newPage, pageBytes, PartWriter, unstamp, zeros } from "../pages/Parts.ts"
 import { frameBytes, frameHeadBytes, readPage, walBytes } from "../pages/Wal.ts"
 
 /** Most transactions have at most so many frames, and need one read. */
@@ -29,7 +29,7 @@ export class Differences {
   readonly #window = Buffer.allocUnsafeSlow(windowFrames * frameBytes)
   #windowFirst = 0
   #windowCount = 0
-  frames = 0
+  #frames = 0
   size: number
   freePages: number
 
@@ -38,12 +38,20 @@ export class Differences {
     this.#committed = committed
     this.size = size
     this.freePages = freePages
-    for (const last = committed(); this.frames < last;) this.#frameOf.set(this.#pageIn(++this.frames), this.frames)
+    for (const last = committed(); this.#frames < last;) this.#frameOf.set(this.#pageIn(++this.#frames), this.#frames)
   }
 
   /** The size of the WAL, with the frames of open and abandoned transactions. */
   get walBytes(): number {
     return fstatSync(this.#files.wal).size
+  }
+
+  get uncommittedBytes(): number {
+    return this.walBytes - walBytes(this.#frames)
+  }
+
+  get usedBytes(): number {
+    return (this.size - this.freePages) * pageBytes
   }
 
   #load(first: number): void {
@@ -69,11 +77,11 @@ export class Differences {
 
   /** A rollback can leave frames behind the last commit, but none that ends a transaction. */
   #lastFrame(): number {
-    this.#load(this.frames + 1)
-    for (let frame = this.frames + 1; frame <= this.frames + this.#windowCount; frame++) {
+    this.#load(this.#frames + 1)
+    for (let frame = this.#frames + 1; frame <= this.#frames + this.#windowCount; frame++) {
       if (this.#sizeIn(frame) > 0) return frame
     }
-    return this.#windowCount < windowFrames ? this.frames : this.#committed()
+    return this.#windowCount < windowFrames ? this.#frames : this.#committed()
   }
 
   #before(number: number, frame: number): Known {
@@ -98,7 +106,7 @@ export class Differences {
 
   /** Yields the parts of the latest commit, and returns the last one. Call it after each commit. */
   *parts(changes: ReadonlyArray<Uint8Array>, end: End): Generator<Uint8Array, Uint8Array> {
-    const [first, last, sizeBefore, out] = [this.frames + 1, this.#lastFrame(), this.size, this.#out]
+    const [first, last, sizeBefore, out] = [this.#frames + 1, this.#lastFrame(), this.size, this.#out]
     if (last < first) return out.take(changes, end)
     const [numbers, framesBefore] = [new Numbers(), new Numbers()]
     for (let frame = first; frame <= last; frame++) {
@@ -110,7 +118,7 @@ export class Differences {
       }
       this.#frameOf.set(number, frame)
     }
-    this.frames = last
+    this.#frames = last
     const size = this.size = this.#sizeIn(last)
     for (const piece of changes.slice(0, -1)) yield out.take([piece])
     for (let i = 0; i < numbers.length; i++) {

@@ -15,7 +15,7 @@ export type Executed =
   | { readonly _tag: "Ran"; readonly results: ReadonlyArray<StatementResult>; readonly failure?: Failure }
   | { readonly _tag: "Conflict" }
 
-const noResult: StatementResult = { columns: [], rows: [], changes: 0, lastInsertRowid: 0 }
+export const noResult: StatementResult = { columns: [], rows: [], changes: 0, lastInsertRowid: 0 }
 
 export const changingRows: ReadonlySet<string> = new Set(["insert", "update", "delete", "replace", "with"])
 export const changingSchema: ReadonlySet<string> = new Set(["create", "alter", "drop", "analyze"])

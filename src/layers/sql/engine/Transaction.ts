@@ -4,7 +4,7 @@ import { codeOf, quoted } from "../model/SqlText.ts"
 import { type Connection, countersTable, type Prepared } from "./Connection.ts"
 import { calledBy } from "./Cost.ts"
 import { changingRows, changingSchema, Execution } from "./Execution.ts"
-import { codeOf as errorCodeOf, exhausted, fullCode, Refusal, toFailure } from "./Failures.ts"
+import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.ts"
 import { checkClock, type Functions } from "./Functions.ts"
 import {
   counters,
@@ -17,13 +17,14 @@ import {
   totalChanges
 } from "./Guard.ts"
 import type { Recorder } from "./Recorder.ts"
+import type { Room } from "./Room.ts"
 
 export interface Parts {
   readonly connection: Connection
   readonly recorder: Recorder | undefined
   /** Present if the time and the random numbers come from the request. */
   readonly functions: Functions | undefined
-  readonly isDiskFull: () => boolean
+  readonly room: Room
 }
 
 /** The guard doesn't see the new name of a table. */
@@ -89,9 +90,7 @@ export class Transaction extends Execution {
   }
 
   protected override failure(error: unknown, position: number): Failure {
-    if (errorCodeOf(error) !== fullCode) return toFailure(error, position)
-    if (this.#parts.isDiskFull()) throw error
-    return toFailure(new Refusal("Limit", exhausted), position)
+    return toFailure(errorCodeOf(error) === fullCode ? this.#parts.room.explainFull() : error, position)
   }
 
   #check(prepared: Prepared): void {

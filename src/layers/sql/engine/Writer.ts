@@ -3,25 +3,33 @@
  * so it has a WAL of its own, which no reader sees and no checkpoint copies. The server's own copy
  * gets the pages from the log, like all others.
  */
-import { closeSync, openSync, statfsSync, truncateSync, writeSync } from "node:fs"
+import { closeSync, openSync, truncateSync, writeSync } from "node:fs"
 import { dirname } from "node:path"
 import { pathToFileURL } from "node:url"
 import { bytes, count, flag, list, struct, type TypeOf, union } from "../../kv/v2/Encoding.ts"
 import { toPieces } from "../model/Changes.ts"
 import { digestOf } from "../model/Digests.ts"
 import { answerBytesMax, resultBytesMax } from "../model/Limits.ts"
-import { codecOf, decodeWork, type Outcome, replies, version, type Work } from "../model/Messages.ts"
-import { lacksRoom, mayGrow } from "../model/Size.ts"
+import {
+  codecOf,
+  decodeWork,
+  isCatchable,
+  type Outcome,
+  replies,
+  type StatementResult,
+  version,
+  type Work
+} from "../model/Messages.ts"
 import { codeOf, keywordOf } from "../model/SqlText.ts"
-import { pageBytes } from "../pages/Parts.ts"
-import { walBytes } from "../pages/Wal.ts"
 import type { Additions, WithOptions } from "./Additions.ts"
 import { Connection, tooMuch } from "./Connection.ts"
 import { Differences } from "./Differences.ts"
-import { Refusal, toFailure } from "./Failures.ts"
+import { type Executed, noResult } from "./Execution.ts"
+import { toFailure } from "./Failures.ts"
 import { Functions } from "./Functions.ts"
 import { Guard } from "./Guard.ts"
 import { Recorder } from "./Recorder.ts"
+import { Room } from "./Room.ts"
 import { type Parts, Transaction } from "./Transaction.ts"
 
 const task = struct({ work: bytes }, {
@@ -73,17 +81,6 @@ const slowMs = 100
 /** The WAL is replaced when it has grown by so much, or by an eighth of the free space. */
 const wornBytes = 128 << 20
 
-/** Writes leave so much of the disk to the server's copy and to the store. */
-const spareBytes = 8 << 20
-
-/** A transaction can't use so much room within `callMs`, so it needs no check. */
-const ampleBytes = 512 << 20
-
-/** The log, the server's WAL and its main file each get a changed page. */
-const copies = 3
-
-export const diskFull = "the leader's disk has no room for this write; free some space on every server"
-
 const unreadable = Uint8Array.of(1)
 
 const isVacuum = ({ statements: [first, second] }: Work): boolean =>
@@ -91,6 +88,10 @@ const isVacuum = ({ statements: [first, second] }: Work): boolean =>
   && /^[\s;]*vacuum(?:\s+main)?[\s;]*$/i.test(codeOf(first.sql))
 
 const unchanged = (outcome: Outcome): Answer => ({ _tag: "Unchanged", reply: replies.encode(outcome) })
+
+/** The revision is known only when the command is applied. */
+const done = (results: ReadonlyArray<StatementResult>): Uint8Array =>
+  replies.encode({ _tag: "Done", revision: 0, results })
 
 export class Writer {
   readonly #options: Options
@@ -101,11 +102,10 @@ export class Writer {
   readonly #firstBytes: number
   #open: Transaction | undefined
   #more: Iterator<Uint8Array, Uint8Array> | undefined
-  #freeBytes = 0
 
   constructor(options: Options, additions?: Additions) {
     this.#options = options
-    const { freePages, isRecorded, isSeeded, path, size } = options
+    const { bytesMax, freePages, isRecorded, isSeeded, path, size } = options
     // The readers have locks on the same file, and this connection needs none.
     const url = Object.assign(pathToFileURL(path), {
       search: `vfs=${process.platform === "win32" ? "win32" : "unix"}-none`
@@ -126,32 +126,8 @@ export class Writer {
       connection,
       functions: isSeeded ? new Functions(connection.database, true) : undefined,
       recorder: isRecorded ? new Recorder(connection) : undefined,
-      isDiskFull: () => this.#measureDisk() < spareBytes
+      room: new Room(dirname(path), bytesMax, connection, this.#differences)
     }
-  }
-
-  #measureDisk(): number {
-    const { bavail, bsize } = statfsSync(dirname(this.#options.path))
-    return this.#freeBytes = bavail * bsize
-  }
-
-  #pragma(name: string): number {
-    return Number(this.#parts.connection.own(`pragma ${name}`).get()?.[name])
-  }
-
-  /** Throws if the open transaction doesn't fit into the database's limit, or onto the disk. */
-  #checkRoom(work: Work, spentMs: number): void {
-    const { frames, freePages, size } = this.#differences
-    const roomBytes = this.#options.bytesMax - (size - freePages) * pageBytes
-    if (spentMs < callMs && Math.min(roomBytes, this.#freeBytes) > ampleBytes) return
-    const growth = (this.#pragma("page_count") - this.#pragma("freelist_count") - size + freePages) * pageBytes
-    // The client has the words for this failure, because it knows the name of the database.
-    if (lacksRoom(growth, roomBytes, work.isMigration !== true && mayGrow(work))) throw new Refusal("Full", "")
-    this.#checkDisk(Math.max(growth, this.#differences.walBytes - walBytes(frames)))
-  }
-
-  #checkDisk(changedBytes: number): void {
-    if (this.#measureDisk() < spareBytes + copies * changedBytes) throw new Refusal("Full", diskFull)
   }
 
   #end(): void {
@@ -159,37 +135,87 @@ export class Writer {
     this.#open = undefined
   }
 
-  #committed(changes: ReadonlyArray<Uint8Array>, outcome: Outcome): Answer {
-    const end = { reply: replies.encode(outcome), ...(this.#options.isRecorded ? {} : { isUnrecorded: true }) }
-    const parts = this.#differences.parts(changes, end)
-    const { done = false, value } = parts.next()
-    this.#more = done ? undefined : parts
-    return { _tag: "Committed", part: value, hasMore: !done }
+  #committed(changes: ReadonlyArray<Uint8Array>, results: ReadonlyArray<StatementResult>): Answer {
+    const end = { reply: done(results), ...(this.#options.isRecorded ? {} : { isUnrecorded: true }) }
+    this.#more = this.#differences.parts(changes, end)
+    return { _tag: "Committed", ...this.next() }
   }
 
   /** Runs outside of a transaction and of the guard, because it attaches a temporary file. */
   #vacuum(): Answer {
-    const { connection } = this.#parts
+    const { connection, room } = this.#parts
     try {
-      // The temporary file and the writer's WAL are two further copies.
-      this.#checkDisk(2 * (this.#differences.size - this.#differences.freePages) * pageBytes)
+      room.checkVacuum()
       connection.database.exec("vacuum")
     } catch (error) {
       return unchanged({ _tag: "Failed", ...toFailure(error, 0) })
     }
     connection.reload()
-    return this.#committed([], {
-      _tag: "Done",
-      revision: 0,
-      results: [{ columns: [], rows: [], changes: 0, lastInsertRowid: 0 }]
+    return this.#committed([], [noResult])
+  }
+
+  /** Runs statements in the open transaction, and then `finish` unless one has failed. */
+  #execute(transaction: Transaction, work: Work, skip = 0, finish?: (resultBytes: number) => void): Executed {
+    const beganMs = performance.now()
+    return transaction.run(work.statements.slice(skip), answerBytesMax, (resultBytes) => {
+      transaction.spentMs += performance.now() - beganMs
+      if (transaction.mayWrite) this.#parts.room.check(work, transaction.spentMs < callMs)
+      finish?.(resultBytes)
     })
   }
 
-  #perform({ hasStorePart = false, isRehearsal = false, open, skip }: Task, work: Work): Answer {
-    const isLast = open === undefined && !isRehearsal
+  /** Takes the transaction back, after a conflict or a failure. */
+  #abandon(executed: Executed): Answer {
+    this.#end()
+    const failure = executed._tag === "Ran" ? executed.failure : undefined
+    return unchanged(failure === undefined ? { _tag: "Conflict" } : { _tag: "Failed", ...failure })
+  }
+
+  #step(transaction: Transaction, work: Work, open: NonNullable<Task["open"]>, skip = 0): Answer {
+    const executed = this.#execute(transaction, work, skip)
+    if (executed._tag === "Conflict" || !this.#parts.connection.database.isTransaction) return this.#abandon(executed)
+    const { failure, results } = executed
+    // A program can catch the error of its last statement, and go on.
+    const isLast = failure?.position === work.statements.length - skip - 1
+    if (failure !== undefined && !(isLast && isCatchable(failure))) return this.#abandon(executed)
+    const isHeld = open.isHeld || (this.#options.isTimed && transaction.spentMs > slowMs)
+    const outcome = { ...open, isHeld, results, isWrite: transaction.mayWrite, ...(failure && { failure }) }
+    return { _tag: "Open", isHeld, reply: replies.encode({ _tag: "Open", ...outcome }) }
+  }
+
+  #rehearse(transaction: Transaction, work: Work): Answer {
+    const executed = this.#execute(transaction, work)
+    if (executed._tag === "Conflict" || executed.failure !== undefined) return this.#abandon(executed)
+    this.#end()
+    const results = executed.results.map((one, i) =>
+      one.columns.length === 0 ? one : { ...one, digest: digestOf(work.statements[i]?.sql ?? "", one.rows) }
+    )
+    const { mayChangeSchema, mayWrite: isWrite, spentMs } = transaction
+    const isBrief = isWrite && !mayChangeSchema && work.isMigration !== true &&
+      !(this.#options.isTimed && spentMs > callMs)
+    return unchanged({ _tag: "Rehearsed", results, proof: { schema: 0, sqlite: 0 }, isBrief, isWrite })
+  }
+
+  #commit(transaction: Transaction, work: Work, { hasStorePart = false, skip }: Task): Answer {
+    let changes: ReadonlyArray<Uint8Array> | undefined
+    const executed = this.#execute(transaction, work, skip, (resultBytes) => {
+      if (!transaction.mayWrite && !hasStorePart) return
+      if (resultBytes > resultBytesMax) throw tooMuch(`${resultBytesMax} bytes`)
+      changes = toPieces(this.#parts.recorder?.end() ?? [])
+      transaction.commit(work)
+    })
+    if (executed._tag === "Conflict" || executed.failure !== undefined) return this.#abandon(executed)
+    this.#end()
+    const { results } = executed
+    return changes === undefined ? { _tag: "Read", reply: done(results) } : this.#committed(changes, results)
+  }
+
+  #perform(task: Task, work: Work): Answer {
+    const { isRehearsal = false, open, skip } = task
     if (skip === undefined) {
       this.#end()
-      if (isLast && isVacuum(work)) return this.#vacuum()
+      const isLast = open === undefined && !isRehearsal
+      if (isLast && isVacuum(work) && task.hasStorePart !== true) return this.#vacuum()
       const [first, second] = work.statements
       const isSingle = isLast && second === undefined && first?.isScript !== true && first?.seen === undefined
       this.#open = new Transaction(this.#parts, work, isSingle)
@@ -197,54 +223,15 @@ export class Writer {
     }
     const transaction = this.#open
     if (transaction === undefined) return unchanged({ _tag: "Again" })
-    const [beganMs, statements] = [performance.now(), work.statements.slice(skip)]
-    let changes: ReadonlyArray<Uint8Array> = []
-    const executed = transaction.run(statements, answerBytesMax, (resultBytes) => {
-      transaction.spentMs += performance.now() - beganMs
-      if (open !== undefined) return
-      if (transaction.mayWrite) this.#checkRoom(work, transaction.spentMs)
-      if (isRehearsal || !(transaction.mayWrite || hasStorePart)) return
-      if (resultBytes > resultBytesMax) throw tooMuch(`${resultBytesMax} bytes`)
-      changes = toPieces(this.#parts.recorder?.end() ?? [])
-      transaction.commit(work)
-    })
-    const { isTransaction } = this.#parts.connection.database
-    const { failure, results = [] } = executed._tag === "Ran" ? executed : {}
-    // A program can catch the error of its last statement, and go on.
-    const isCaught = failure?.position === statements.length - 1 && /^(?:Constraint|Statement)$/.test(failure.reason)
-    if (open !== undefined && executed._tag === "Ran" && isTransaction && (failure === undefined || isCaught)) {
-      const isHeld = open.isHeld || (this.#options.isTimed && transaction.spentMs > slowMs)
-      const outcome = { ...open, isHeld, results, isWrite: transaction.mayWrite, ...(failure && { failure }) }
-      return { _tag: "Open", isHeld, reply: replies.encode({ _tag: "Open", ...outcome }) }
-    }
-    this.#end()
-    if (executed._tag === "Conflict") return unchanged(executed)
-    if (failure !== undefined) return unchanged({ _tag: "Failed", ...failure })
-    const done = { _tag: "Done", revision: 0, results } as const
-    if (isLast) {
-      return transaction.mayWrite || hasStorePart
-        ? this.#committed(changes, done)
-        : { _tag: "Read", reply: replies.encode(done) }
-    }
-    const hashed = results.map((one, i) =>
-      one.columns.length === 0 ? one : { ...one, digest: digestOf(statements[i]?.sql ?? "", one.rows) }
-    )
-    const isBrief = transaction.mayWrite && !transaction.mayChangeSchema && work.isMigration !== true &&
-      transaction.spentMs < callMs
-    return unchanged({
-      _tag: "Rehearsed",
-      results: hashed,
-      proof: { schema: 0, sqlite: 0 },
-      isBrief,
-      isWrite: transaction.mayWrite
-    })
+    if (open !== undefined) return this.#step(transaction, work, open, skip)
+    return isRehearsal ? this.#rehearse(transaction, work) : this.#commit(transaction, work, task)
   }
 
   /** Runs the first tasks, at least one. It stops after a task whose transaction others wait for. */
   run(encoded: Uint8Array): Uint8Array {
     const [all, endMs] = [[] as Array<Answer>, performance.now() + callMs]
     let size = 0
-    this.#measureDisk()
+    const freeBytes = this.#parts.room.measure()
     for (const one of tasks.decode(encoded)) {
       if (all.length > 0) writeSync(this.#progress, Uint32Array.of(all.length), 0, 4, 0)
       const work = decodeWork(one.work)
@@ -258,15 +245,15 @@ export class Writer {
     const growth = this.#differences.walBytes - this.#firstBytes
     return answers.encode({
       answers: all,
-      isWorn: growth > Math.min(wornBytes + this.#firstBytes, this.#freeBytes / 8)
+      isWorn: growth > Math.min(wornBytes + this.#firstBytes, freeBytes / 8)
     })
   }
 
   /** Returns the next part of a large transaction. */
   next(): { readonly part: Uint8Array; readonly hasMore: boolean } {
-    const { done = false, value } = this.#more?.next() ?? { value: new Uint8Array() }
-    if (done) this.#more = undefined
-    return { part: value, hasMore: !done }
+    const next = this.#more?.next()
+    if (next?.done !== false) this.#more = undefined
+    return { part: next?.value ?? new Uint8Array(), hasMore: this.#more !== undefined }
   }
 
   close(): void {

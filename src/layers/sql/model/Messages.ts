@@ -146,6 +146,9 @@ const fixedText: Format<string> = {
 const failure = struct({ reason: literals(...reasons), code: count, message: fixedText, position: count })
 export type Failure = TypeOf<typeof failure>
 
+/** Returns true if a transaction can go on after this failure, and would have it again. */
+export const isCatchable = ({ reason }: Failure): boolean => reason === "Constraint" || reason === "Statement"
+
 const results = list(result)
 
 const outcome = union({

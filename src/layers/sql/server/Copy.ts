@@ -16,6 +16,8 @@ import { type Host, type HostError, inProcess, inThread } from "./Host.ts"
 /** The WAL is copied into the main file each time it has grown by so much. */
 const checkpointBytes = 8 << 20
 
+const syncPauseMs = 10
+
 /** So many pages are read together. */
 const slicePages = 64
 
@@ -31,6 +33,7 @@ const pageIn = (slice: Buffer, i: number): Buffer => slice.subarray(i * pageByte
 export class Copy {
   readonly file: PageFile
   readonly #files: Files
+  readonly #isInThread: boolean
   readonly #checkpointer: Host<"Checkpointer">
   readonly #checkpointing = Semaphore.makeUnsafe(1)
   /** Closed while `file.isPaused`. */
@@ -47,6 +50,7 @@ export class Copy {
     const { path } = files
     this.file = new PageFile(path)
     this.#files = files
+    this.#isInThread = isInThread
     this.#checkpointer = (isInThread ? inThread : inProcess)(() => ({
       role: "Checkpointer",
       options: { path, isInThread }
@@ -79,6 +83,19 @@ export class Copy {
     return !this.isHeld && this.file.walBytes >= this.#checkedBytes + checkpointBytes
   }
 
+  /** One long sync at the end would delay those of the log, so a long WAL gets many short ones. */
+  #copyWal(): Effect.Effect<void, HostError> {
+    const copied = this.#checkpointer.call("run", ["passive"])
+    if (this.#isInThread || this.file.walBytes < 4 * checkpointBytes) return copied
+    const syncing = Effect.forever(Effect.delay(this.sync("main"), syncPauseMs))
+    return Effect.raceFirst(copied, Effect.interruptible(syncing))
+  }
+
+  sync(file: "main" | "wal"): Effect.Effect<unknown> {
+    const synced = () => this.#isClosed ? Effect.void : this.#files.sync(this.file.descriptors[file])
+    return Effect.acquireUseRelease(this.hold, synced, Effect.sync)
+  }
+
   /** Commits stay in memory meanwhile, so only few frames may be left to copy. */
   #emptyWal(): Effect.Effect<void, HostError> {
     if (this.#isClosed || this.isHeld || !this.file.isWalShown) return Effect.void
@@ -97,7 +114,7 @@ export class Copy {
     Effect.suspend(() => {
       if (this.#isClosed || this.isHeld) return Effect.void
       // The checkpointer would create an empty file.
-      return this.file.isDeleted ? deleted : this.#checkpointer.call("run", ["passive"])
+      return this.file.isDeleted ? deleted : this.#copyWal()
     }).pipe(
       Effect.andThen(() => this.#emptyWal()),
       Effect.ensuring(Effect.sync(() => void (this.#checkedBytes = this.file.walBytes)))

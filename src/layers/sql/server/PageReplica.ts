@@ -21,6 +21,7 @@ import { Damaged, type PageFile } from "../pages/PageFile.ts"
 import * as Content from "./Content.ts"
 import { Copy } from "./Copy.ts"
 import { Files } from "./Files.ts"
+import type { HostError } from "./Host.ts"
 import { applyStep, rebuild, type Step, toStep } from "./Rebuilding.ts"
 import { applyPart } from "./StoreParts.ts"
 
@@ -174,16 +175,22 @@ export class PageReplica {
     return Effect.map(Fiber.await(checking), () => copy === undefined || copy !== this.copy)
   })
 
-  /** A full disk only delays a checkpoint. After a failed sync, nothing in the file is certain. */
-  readonly checkpoint: Effect.Effect<void> = Effect.suspend(() => {
+  /** A full disk only delays such work. After a failed sync, nothing in the file is certain. */
+  #syncing(work: (copy: Copy) => Effect.Effect<unknown, HostError>): Effect.Effect<void> {
     const { copy } = this
     if (copy === undefined) return Effect.void
-    return Effect.catchCause(copy.checkpoint, (cause) =>
+    return Effect.catchCause(Effect.asVoid(work(copy)), (cause) =>
       Effect.sync(() => {
         const error = Cause.squash(cause)
         if (Cause.hasDies(cause) || Object(error).isFatal === true) this.#lose(copy, error)
       }))
-  })
+  }
+
+  readonly checkpoint: Effect.Effect<void> = Effect.suspend(() => this.#syncing((copy) => copy.checkpoint))
+
+  readonly checkpointIfDue: Effect.Effect<void> = Effect.suspend(() =>
+    this.copy?.isCheckpointDue === true ? this.checkpoint : Effect.void
+  )
 
   /** Returns false if readers don't see all commits yet. */
   #flush(): boolean {
@@ -202,7 +209,9 @@ export class PageReplica {
     fork(Effect.gen({ self: this }, function*() {
       do {
         if (!isInThread) yield* Effect.sleep(flushMs)
-        if (this.copy?.isCheckpointDue === true) yield* this.checkpoint
+        // The frames of a large transaction would otherwise all wait for the sync of its checkpoint.
+        if (this.ledger.staged !== undefined) yield* this.#syncing((copy) => copy.sync("wal"))
+        yield* this.checkpointIfDue
       } while (!this.#parts.isInThread && !this.#flush())
       this.#isTending = false
     }))
@@ -276,6 +285,7 @@ export class PageReplica {
     const release = this.#release = (): void => {
       view.close()
       unhold()
+      this.#tend()
     }
     this.#applied.splice(0, this.#applied.findLastIndex((index) => node.commandAt(index) === undefined) + 1)
     const ledger = this.ledger.copy()
@@ -305,6 +315,7 @@ export class PageReplica {
     const { index } = copy.file.stamp
     copy.file.discard()
     present.openUnsafe()
+    this.#tend()
     // The stamp of another database's file names a command that this one never gets.
     fork(Effect.map(Deferred.await(node), ({ commandAt }) => {
       if (index > ledger.revision && commandAt(index) === undefined) this.#lose(copy, foreign)

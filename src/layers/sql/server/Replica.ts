@@ -216,9 +216,10 @@ export class Replica {
       : Effect.flatMap(this.#withStatements, ({ snapshot }) => snapshot)
   )
 
+  /** No checkpoint runs during a snapshot, and the next one may follow at once. */
   readonly canSnapshot: Effect.Effect<void> = Effect.suspend(() =>
     this.hasPages.isOpen() && this.statements === undefined
-      ? Effect.andThen(this.open, this.present.await)
+      ? Effect.all([this.open, this.pages.checkpointIfDue, this.present.await], { discard: true })
       : Effect.void
   )
 
