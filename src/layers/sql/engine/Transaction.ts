@@ -43,6 +43,8 @@ export class Transaction extends Execution {
     this.#parts = parts
     this.#isSingle = isSingle
     this.#isMigration = connection.guard.isMigration = isMigration
+    // A migration commits even without a write, because its commit checks the foreign keys.
+    this.mayWrite = isMigration
     parts.recorder?.begin(!isSingle)
   }
 
