@@ -215,8 +215,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The database {{ $labels.database }} is full on {{ $labels.instance }}, or a write needed more room than is left"
-          action: "Reads, deletes and drops still work. titan status shows its size. Delete rows or drop tables, or raise --database-bytes-max (bytesMax) on every server."
+          summary: "The database {{ $labels.database }} is full on {{ $labels.instance }}, or its disk has no room for a write"
+          action: "Reads still work. titan status shows its size and the free space. Free disk space, delete rows or drop tables, or raise --database-bytes-max (bytesMax) on every server."
 
       - alert: TitanDatabaseStuck
         expr: titan_sql_write_stuck == 1
@@ -224,16 +224,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} cannot write the database {{ $labels.database }}"
-          action: "The server applies nothing meanwhile, also to the store. titan status and its log have the error. Free space or repair the disk; the server goes on by itself, without a restart."
-
-      - alert: TitanDatabaseDiffers
-        expr: titan_sql_differing_tables > 0
-        labels:
-          severity: critical
-        annotations:
-          summary: "The database {{ $labels.database }} differs between servers: {{ $labels.instance }} disagrees with the leader"
-          action: "titan doctor names the tables, and the server that differs from the majority, which may be the leader. Stop that server, and put a new one in its place with titan member replace."
+          summary: "{{ $labels.instance }} cannot use its file of the database {{ $labels.database }}"
+          action: "The file is damaged, or the disk refuses writes. titan status and the log have the error. Free space or repair the disk; the server rebuilds the file by itself, without a restart."
 
       - alert: TitanLimitNear
         # The other rules have the limits that are left out here. A full history is normal.

@@ -145,15 +145,12 @@ tests:
       - { series: 'titan_sql_write_stuck{instance="a", database="shop"}', values: "1x40" }
       - { series: 'titan_sql_write_stuck{instance="a", database="blog"}', values: "0x40" }
       - { series: 'titan_sql_failures_total{instance="a", database="shop", reason="Full"}', values: "0+1x40" }
-      - { series: 'titan_sql_differing_tables{instance="a", database="shop"}', values: "2x40" }
-      - { series: 'titan_sql_differing_tables{instance="a", database="blog"}', values: "0x40" }
       - { series: 'titan_sql_failures_total{instance="a", database="blog", reason="TimeLimit"}', values: "0+1x40" }
       - { series: 'titan_sql_failures_total{instance="a", database="blog", reason="Constraint"}', values: "0+9x40" }
     promql_expr_test:
       - expr: count by (alertname, database) (ALERTS{alertstate="firing"})
         eval_time: 6m
         exp_samples:
-          - { labels: '{alertname="TitanDatabaseDiffers", database="shop"}', value: 1 }
           - { labels: '{alertname="TitanDatabaseFillsUp", database="shop"}', value: 1 }
           - { labels: '{alertname="TitanDatabaseFull", database="shop"}', value: 1 }
           - { labels: '{alertname="TitanDatabaseStuck", database="shop"}', value: 1 }

@@ -24,8 +24,6 @@ const stall = (ms: number) => withLeader({ stalled: { work: "Apply", from: 5, to
 const store = (used: number) => withLeader({ limits: [{ name: "store-bytes", used, max: 100 }] })
 const expiring = (ms: number) => withLeader({ certificates: [{ name: "server", validUntilMs: timeMs + ms }] })
 const seeing = (fields: Parameters<typeof peer>[1]) => withLeader({ peers: [peer("n3", fields)] })
-const compared = (id: string, hash: string, ...differing: Array<string>) =>
-  up(id, { machines: [{ name: "sql.shop", bytes: 0, revision: 9, comparison: { revision: 9, hash, differing } }] })
 
 /** A cluster for each problem. */
 const clusters: Readonly<Record<Name, ClusterView>> = {
@@ -59,7 +57,6 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   limitReached: store(100),
   databaseMissing: withLeader({ machines: [{ name: "sql.shop", bytes: 0, revision: 0 }] }),
   databaseStuck: withLeader({ machines: [{ name: "sql.shop", bytes: 0, revision: 0, writeProblem: "disk is full" }] }),
-  databaseDiffers: view([compared("n1", "a"), compared("n2", "a"), compared("n3", "b", "orders")]),
   sessionsRefused: recently({ sessionsRefused: 12 }),
   certificateExpires: expiring(1),
   certificateExpired: expiring(0),

@@ -22,14 +22,14 @@ export const all: ReadonlyArray<Metric> = [
   ),
   gauge(
     "titan_sql_write_stuck",
-    "1 while this server cannot write the file of a database, and tries again",
+    "1 while this server cannot write the file of a database, or rebuilds a damaged one",
     ofDatabases(({ writeProblem }) => Number(writeProblem !== undefined)),
     "database"
   ),
   gauge(
     "titan_sql_differing_tables",
-    "Tables in which this server's copy differed from the leader's at the latest comparison",
-    ofDatabases(({ comparison }) => comparison?.differing.length),
+    "Deprecated, and always 0: all servers get the same pages, and `titan_sql_write_stuck` shows a damaged file",
+    ofDatabases(() => 0),
     "database"
   ),
   counter(

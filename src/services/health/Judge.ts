@@ -2,7 +2,6 @@
  * Judges a cluster by the answers of its servers. A server of an earlier version lacks some fields,
  * which is never a problem. `Problems.ts` has the thresholds and the words.
  */
-import { groupBy } from "effect/Array"
 import * as ClusterHealth from "../status/ClusterHealth.ts"
 import { measureLag } from "../status/FollowerLag.ts"
 import * as Limits from "../status/LimitAdvice.ts"
@@ -69,28 +68,6 @@ const missingDatabases = (statuses: Statuses): Findings =>
     const without = statuses.filter((status) => databasesIn(status).every(({ name }) => name !== database))
     return ifAny("databaseMissing", idsOf(without), { database })
   })
-
-/** Groups the servers of each comparison by their hash. A majority of them is probably right. */
-const differingDatabases = (statuses: Statuses): Findings => {
-  const results = statuses.flatMap((status) =>
-    databasesIn(status).flatMap(({ comparison, name }) => comparison ? { comparison, name, id: status.id } : [])
-  )
-  return Object.values(groupBy(results, (one) => `${one.name} ${one.comparison.revision}`)).flatMap((all) => {
-    const groups = Object.values(groupBy(all, ({ comparison }) => comparison.hash))
-    if (groups.length < 2) return []
-    const majority: typeof results = groups.find(({ length }) => 2 * length > all.length) ?? []
-    const odd = idsOf(all.filter((one) => !majority.includes(one)))
-    const tables = listed([...new Set(all.flatMap(({ comparison }) => comparison.differing))])
-    const hasMajority = majority.length > 0
-    const servers = hasMajority ? `${listed(odd)} and the majority (${listed(idsOf(majority))})` : listed(odd)
-    return finding("databaseDiffers", odd, {
-      database: all[0]?.name ?? "",
-      detail: `${servers} disagree about ${tables}`,
-      first: hasMajority ? "" : "no majority agrees, so compare the rows to find the right copy. Then ",
-      which: hasMajority && odd.length === 1 ? listed(odd) : "one wrong server at a time"
-    })
-  })
-}
 
 /** Certificates by their names in `ServerStatus`. */
 const certificateNames: Readonly<Record<string, string>> = { server: "certificate", ca: "CA" }
@@ -263,7 +240,6 @@ export const judge = (answers: Answers): Findings => {
     ...Availability.silence(answers),
     ...(leader === undefined ? [] : oldLeaders(statuses, leader)),
     ...statuses.flatMap(stuckDatabases),
-    ...differingDatabases(statuses),
     ...statuses.flatMap((status) => ownTrouble(status, leader !== undefined)),
     ...missingDatabases(statuses),
     ...limits(statuses),

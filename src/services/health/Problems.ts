@@ -213,22 +213,16 @@ export const problems = {
   },
   limitReached: { ...fail("limits", "limits"), ...limit, alerts: ["TitanStoreFull", "TitanDatabaseFull"] },
   databaseStuck: {
-    ...fail("database files", "disk-full"),
-    text: "{servers} cannot write the database {database}{detail}",
-    advice: "free some disk space, or check the disk. The server applies nothing meanwhile, and goes on by itself",
+    ...fail("database files", "database-files"),
+    text: "{servers} cannot use its file of the database {database}{detail}",
+    advice:
+      "check the disk and its free space. The server rebuilds a damaged file by itself, and its reads of this database wait or fail meanwhile",
     alerts: ["TitanDatabaseStuck"]
   },
   databaseMissing: {
     ...warn("databases", "versions"),
     text: "the database {database} is missing on {servers}, so it takes no writes",
     advice: "start every server with --database {database}, or with {database} in the option databases"
-  },
-  databaseDiffers: {
-    ...fail("database copies", "database-copies"),
-    text: "the database {database} differs between servers: {detail}",
-    advice:
-      "{first}stop {which}, and put a new server in its place with titan member replace. Don't reuse its directory or its backups, which may have the difference too (docs/how-to/sql.md)",
-    alerts: ["TitanDatabaseDiffers"]
   },
   sessionsRefused: {
     ...warn("sessions", "limits"),

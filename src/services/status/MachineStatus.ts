@@ -16,9 +16,9 @@ export const MachineStatus = Schema.Struct({
   bytes: Schema.Finite,
   /** The log index of its last command. */
   revision: Schema.Int,
-  /** The error of a write to its own files, while the server tries that write again. */
+  /** The error of its own file, while the server tries a write again or rebuilds the file. */
   writeProblem: Schema.optionalKey(Schema.String),
-  /** The latest comparison in which the server has taken part since it started. */
+  /** Only servers of feature level 3 compare their copies, and report the latest result. */
   comparison: Schema.optionalKey(Comparison),
   /** Counts of events since the server started, for metrics. */
   counts: Schema.optionalKey(Schema.Record(Schema.String, Schema.Finite))

@@ -112,11 +112,11 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     steps: ["Leave the original running. Never start the copy again, because it lacks the later writes."],
     page: "docs/how-to/members.md"
   },
-  "database-copies": {
-    title: "A database differs between servers",
+  "database-files": {
+    title: "A server cannot use the file of a database",
     meaning:
-      "The servers compare their copies of each database from time to time. One has other rows or another schema, because its file was changed or damaged. It gives wrong answers, and passes its copy on while it leads.",
-    steps: ["Stop the server that differs, and replace it by one with a new id and an empty directory."],
+      "The file is damaged or missing, or the disk refuses writes. The server rebuilds the file from its snapshot and its log, and a leader hands over first. No committed write is lost.",
+    steps: ["Free some space if the disk is full.", "Replace the disk if the damage comes back."],
     page: "docs/how-to/sql.md"
   },
   behind: {
