@@ -142,7 +142,7 @@ export const check = Effect.fnUntraced(function*(
   values: Values,
   given?: Databases
 ): Effect.fn.Return<ReadonlyArray<Described>, SettingsError> {
-  const { databaseBytesMax, databases = [], statementMsMax } = complete(values)
+  const { databaseBytesMax, databases = [], recordsChanges, statementMsMax } = complete(values)
   const setting = (yield* SettingNames)("databases")
   const all = Object.entries(given ?? (yield* fromList(databases)))
   const wrong = all.length === 0 ? undefined : runtimeProblem(process.versions) ?? processProblem()
@@ -156,7 +156,7 @@ export const check = Effect.fnUntraced(function*(
         ...(migrations.length === 0 && isDirectory(options.migrations) && { emptyDirectory: `${options.migrations}` }),
         bytesMax: options.bytesMax ?? databaseBytesMax,
         statementMsMax: options.statementMsMax ?? statementMsMax,
-        recordsChanges: options.recordsChanges
+        recordsChanges: options.recordsChanges ?? recordsChanges
       })
     ))
 })

@@ -188,7 +188,13 @@ const server = {
     default: Sql.defaults.statementMsMax,
     min: 1,
     max: Sql.statementMsLongest,
-    meaning: "Maximum time of a SQL statement or transaction"
+    meaning: "Maximum time of a SQL statement or batch"
+  },
+  recordsChanges: {
+    flag: "record-changes",
+    type: "switch",
+    default: true,
+    meaning: "Record the changed rows of SQL databases; with --no-record-changes, writes are faster, and watches fail"
   },
   peerProtocol: {
     flag: "peer-protocol",

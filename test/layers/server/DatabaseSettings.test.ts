@@ -34,14 +34,14 @@ const databasesOf = (options: Given, env: Record<string, string>) =>
 describe("the databases of a server", () => {
   it.effect("come from variables, unless the program has its own", () =>
     Effect.gen(function*() {
-      const env = { TITAN_DATABASES: "shop, logs", TITAN_STATEMENT_MS_MAX: "700" }
-      const limits = { migrations: [], bytesMax: 10 * 2 ** 30, statementMsMax: 700 }
+      const env = { TITAN_DATABASES: "shop, logs", TITAN_STATEMENT_MS_MAX: "700", TITAN_RECORD_CHANGES: "false" }
+      const limits = { migrations: [], bytesMax: 10 * 2 ** 30, statementMsMax: 700, recordsChanges: false }
       assert.deepStrictEqual(yield* databasesOf({}, env), { shop: limits, logs: limits })
       assert.deepStrictEqual(yield* databasesOf({ databases: {} }, env), {})
-      const databases = { a: {}, b: { bytesMax: 5, statementMsMax: 6 } }
+      const databases = { a: {}, b: { bytesMax: 5, statementMsMax: 6, recordsChanges: true } }
       assert.deepStrictEqual(yield* databasesOf({ databases, databaseBytesMax: 9 }, env), {
         a: { ...limits, bytesMax: 9 },
-        b: { ...limits, bytesMax: 5, statementMsMax: 6 }
+        b: { ...limits, bytesMax: 5, statementMsMax: 6, recordsChanges: true }
       })
     }))
 
