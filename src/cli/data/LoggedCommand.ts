@@ -7,7 +7,9 @@ import type { Compare, Keys, Operation } from "../../layers/kv/v2/Operations.ts"
 import { machinePrefix } from "../../layers/sql/model/Limits.ts"
 import * as Sql from "../../layers/sql/model/Messages.ts"
 import type { Value } from "../../layers/sql/model/Values.ts"
+import { parts, patchesOf } from "../../layers/sql/pages/Parts.ts"
 import * as NamedRequests from "../../services/machine/NamedRequests.ts"
+import { counted } from "../../services/text/Wording.ts"
 import { base64 } from "../Client.ts"
 
 export interface Described {
@@ -129,17 +131,33 @@ const statementText = ({ names, sql, values }: Sql.Statement): string => {
   return shown(Buffer.from(sql), sqlLengthMax) + (listed.length === 0 ? "" : ` [${listed.join(", ")}]`)
 }
 
-const describeSql = (database: string, command: Sql.Command, store: Uint8Array | undefined): Described => {
+/** The log has the effect of statements, and with the last part their reply. */
+const describePart = (encoded: Uint8Array): Described => {
+  const { end, pages } = parts.decode(encoded)
+  const outcome = end && Sql.orUndefined(() => Sql.replies.decode(end.reply))
+  const json = { pages: patchesOf(pages).length, bytes: encoded.length, isLast: end !== undefined }
+  if (outcome?._tag === "Failed") {
+    return {
+      json: { ...json, failure: outcome.message },
+      text: `failed write: ${shown(Buffer.from(outcome.message), sqlLengthMax)}`
+    }
+  }
+  const text = `${counted(json.pages, "page")} in ${json.bytes} bytes${end === undefined ? ", continued" : ""}`
+  if (outcome?._tag !== "Done") return { json, text }
+  return { json: { ...json, changes: outcome.results.map(({ changes }) => changes) }, text }
+}
+
+const describeSql = (
+  database: string,
+  command: Exclude<Sql.Command, { _tag: "Run" }>,
+  store: Uint8Array | undefined
+): Described => {
   const start = `database ${JSON.stringify(database)}:`
   const joint = store === undefined ? undefined : describeStore(store)
-  if (command._tag !== "Write") {
-    const bytes = (command._tag === "Pages" ? command.part : command.work).length
-    return {
-      json: { _tag: command._tag, database, bytes, ...(joint && { store: joint.json }) },
-      text: `${start} ${bytes} bytes of ${command._tag === "Pages" ? "changed pages" : "statements"}${
-        joint === undefined ? "" : ` with ${joint.text}`
-      }`
-    }
+  const [withJson, withText] = [joint && { store: joint.json }, joint === undefined ? "" : ` with ${joint.text}`]
+  if (command._tag === "Pages") {
+    const { json, text } = describePart(command.part)
+    return { json: { _tag: command._tag, database, ...json, ...withJson }, text: `${start} ${text}${withText}` }
   }
   const { statements, ...work } = command.work
   const listed = statements.map(({ names, sql, values }) => ({
@@ -148,10 +166,10 @@ const describeSql = (database: string, command: Sql.Command, store: Uint8Array |
     ...(names && { names })
   }))
   return {
-    json: { _tag: command._tag, database, ...toJson(work), statements: listed, ...(joint && { store: joint.json }) },
+    json: { _tag: command._tag, database, ...toJson(work), statements: listed, ...withJson },
     text: `${start} ${work.isMigration === true ? "migration " : ""}${
       firstOf(statements, statementsMax, statementText).join("; ")
-    }${joint === undefined ? "" : ` with ${joint.text}`}`
+    }${withText}`
   }
 }
 
@@ -166,7 +184,9 @@ const describeNamed = (bytes: Uint8Array): Described => {
   const { name, request } = NamedRequests.decode(bytes)
   if (request.length === 0) throw new RangeError("the command ends within the name of its machine")
   const sql = name.startsWith(machinePrefix) ? Sql.decodeCommand(request) : undefined
-  if (sql !== undefined) return describeSql(name.slice(machinePrefix.length), sql, Sql.storeCommandOf(request))
+  if (sql !== undefined && sql._tag !== "Run") {
+    return describeSql(name.slice(machinePrefix.length), sql, Sql.storeCommandOf(request))
+  }
   return {
     json: { machine: name, request: base64(request) },
     text: `machine ${JSON.stringify(name)}: ${opaque(request)}`

@@ -14,6 +14,7 @@ import type { Options } from "./Run.ts"
 import * as Script from "./Script.ts"
 
 const help = `End each statement with a semicolon. begin, commit and rollback make a transaction.
+Other writes go on while you type; if they change what it has read, it fails.
 .tables         list the tables and views
 .schema [NAME]  show how everything was created, or one table with its indexes and triggers
 .quit           leave, as does Ctrl-D
@@ -158,5 +159,6 @@ export const run = Effect.fnUntraced(function*(database: Database, options: Opti
   }
   if (isClosed) terminal.output.write("\n")
   if (session.pending !== "") yield* Console.error("the last statement had no semicolon, and was not run")
-  if (session.transaction !== undefined) yield* Console.error("the open transaction was rolled back")
+  if (session.transaction === undefined) return
+  yield* Effect.andThen(session.transaction.rollback, Console.error("the open transaction was rolled back"))
 }, Effect.scoped)

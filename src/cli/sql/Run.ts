@@ -2,17 +2,20 @@
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import type { Reading } from "../../layers/kv/Client.ts"
-import type { Database, SqlFailure, Values } from "../../layers/sql/Database.ts"
+import * as Access from "../../layers/sql/client/Access.ts"
+import { toStatement } from "../../layers/sql/client/Statements.ts"
+import * as Database from "../../layers/sql/Database.ts"
 import { codeOf, keywordOf } from "../../layers/sql/model/SqlText.ts"
 import { counted } from "../../services/text/Wording.ts"
 import { type CommandFailed, usageError } from "../Outcome.ts"
+import * as LongScript from "./LongScript.ts"
 import * as Results from "./Results.ts"
 import * as Script from "./Script.ts"
 
 export interface Options {
   readonly format: Results.Format
   readonly reading: Reading
-  readonly values?: Values | undefined
+  readonly values?: Database.Values | undefined
 }
 
 const readingWords: ReadonlySet<string> = new Set(["select", "values", "explain"])
@@ -42,12 +45,10 @@ export const parse = (text: string, name: string): Effect.Effect<ReadonlyArray<S
 }
 
 /** Names the line of the statement that has failed. */
-const located = (pieces: ReadonlyArray<Script.Piece>) => (error: SqlFailure): CommandFailed =>
+const located = (pieces: ReadonlyArray<Script.Piece>) => (error: Database.SqlFailure): CommandFailed =>
   Results.toFailed(error, (message) => {
-    if (
-      error._tag === "TooLarge" || (error._tag === "DatabaseError" && error.message.includes("a batch has at most"))
-    ) {
-      return `${message.split(";")[0]}; split the statements, or run them in sqlite3 and load its file with --import`
+    if (error._tag === "TooLarge") {
+      return `${message.split(";")[0]}; split the longest statement, or raise --value-bytes-max on every server`
     }
     return message.replace(
       /^(not applied: )statement (\d+)/,
@@ -55,11 +56,18 @@ const located = (pieces: ReadonlyArray<Script.Piece>) => (error: SqlFailure): Co
     )
   })
 
+const problemOf = ({ line, sql }: Script.Piece): string | undefined => {
+  const statement = toStatement(sql)
+  return typeof statement === "string" ? `line ${line}: ${statement}` : undefined
+}
+
 export const run = Effect.fnUntraced(function*(
-  database: Database,
+  client: Access.Client,
+  name: string,
   pieces: ReadonlyArray<Script.Piece>,
   { format, reading, values }: Options
 ) {
+  const database = Database.make(client, name)
   if (pieces.length > 1 && values !== undefined) {
     return yield* usageError(`values are for one statement, but there are ${pieces.length}`)
   }
@@ -77,10 +85,17 @@ export const run = Effect.fnUntraced(function*(
     return
   }
   if (reading.consistency !== "linearizable") return yield* usageError("--consistency: only for statements that read")
-  if (!pieces.some(turnsOffKeys)) {
-    const results = yield* Effect.mapError(database.batch(pieces.map(({ sql }) => ({ sql }))), located(pieces))
-    return yield* Results.print(format, results)
-  }
-  yield* Effect.mapError(database.migrate(pieces.map(({ sql }) => sql).join("\n;")), located(pieces))
-  if (format === "table") yield* Console.log(`ran ${counted(pieces.length, "statement")}`)
+  const isMigration = pieces.some(turnsOffKeys)
+  const requests = LongScript.toRequests(pieces.map(({ sql }) => ({ sql, values: [], isScript: isMigration })))
+  // SQLite would end a statement at a zero byte, and run a missing value as null.
+  const problem = requests.length > 1 ? pieces.map(problemOf).find(Boolean) : undefined
+  if (problem !== undefined) return yield* usageError(`${problem}; nothing was run`)
+  const ran = requests.length > 1
+    ? LongScript.run(Access.make(client, name), requests, isMigration)
+    : isMigration
+    ? Effect.as(database.migrate(pieces.map(({ sql }) => sql).join("\n;")), [])
+    : database.batch(pieces.map(({ sql }) => ({ sql })))
+  const results = yield* Effect.mapError(ran, located(pieces))
+  if (!isMigration) yield* Results.print(format, results)
+  else if (format === "table") yield* Console.log(`ran ${counted(pieces.length, "statement")}`)
 })

@@ -19,7 +19,10 @@ export const [insertBytes, insertValues] = [256 << 10, 8000]
 const moduleOf = ({ sql }: Definition): string | undefined =>
   /^create virtual table\s[^]*?\busing\s+["'`[]?(\w+)/i.exec(sql)?.[1]?.toLowerCase()
 
-const isFullText = (table: Definition): boolean => moduleOf(table) === "fts5"
+const isFullText = (table: Definition): boolean => /^fts[345]$/.test(moduleOf(table) ?? "")
+
+/** The modules whose tables only show other data. */
+const withoutRows = /^(?:fts5vocab|fts4aux|fts3tokenize|dbstat)$/
 
 /** Returns the table whose text a full-text table indexes without storing it, or "" for none. */
 const contentOf = (table: Definition): string | undefined =>
@@ -120,14 +123,18 @@ export class SourceFile {
   /** Returns the columns that hold a table's own data, with its rowid unless a column has it. */
   #columns(table: Definition): ReadonlyArray<string> {
     const module = moduleOf(table)
-    if (module === "fts5vocab" || contentOf(table) !== undefined) return []
+    if (withoutRows.test(module ?? "") || contentOf(table) !== undefined) return []
     const all = this.#all("select name, hidden, pk from pragma_table_xinfo(?)", table.name)
-    const stored = all.filter(([, hidden]) => hidden === 0n).map(([name]) => quoted(String(name)))
+    // The last hidden column of FTS4 has the language of each row.
+    const language = module === "fts4" && /\blanguageid\s*=/i.test(table.sql) ? all.at(-1)?.[0] : undefined
+    const stored = all.filter(([name, hidden]) => hidden === 0n || name === language).map(([name]) =>
+      quoted(String(name))
+    )
     const [[isWithoutRowid] = []] = this.#all("select wr from pragma_table_list(?)", table.name)
     // Every other primary key has an index.
     const hasAlias = all.some(([, , pk]) => pk !== 0n)
       && this.#all("select 1 from pragma_index_list(?) where origin = 'pk'", table.name).length === 0
-    if (module === undefined ? isWithoutRowid === 1n || hasAlias : !isFullText(table)) return stored
+    if (module === undefined ? isWithoutRowid === 1n || hasAlias : module.startsWith("rtree")) return stored
     const rowid = ["rowid", "_rowid_", "oid"].find((free) => all.every(([name]) => String(name).toLowerCase() !== free))
     return rowid === undefined ? stored : [rowid, ...stored]
   }
@@ -167,7 +174,7 @@ export class SourceFile {
   /** Returns the statements that set up a full-text table, and index its content. */
   fullText(table: Definition): ReadonlyArray<Statement> {
     const name = quoted(table.name)
-    const settings = isFullText(table)
+    const settings = moduleOf(table) === "fts5"
       ? this.#all(`select k, v from ${quoted(`${table.name}_config`)} where k != 'version'`)
       : []
     return [

@@ -128,7 +128,7 @@ const runStatements = Effect.fnUntraced(function*(flags: Flags, minIndex: { read
   const pieces = Option.isSome(sql) && sql.value !== "-"
     ? yield* Run.parse(sql.value, "SQL")
     : yield* readFile(Option.getOrElse(file, () => "-"))
-  yield* connected(flags, (client) => Run.run(Database.make(client, name), pieces, options))
+  yield* connected(flags, (client) => Run.run(client, name, pieces, options))
 })
 
 const exportTo = Effect.fnUntraced(function*(flags: Flags, file: string) {

@@ -5,7 +5,8 @@ import { resolve } from "node:path"
 import { describeCommand } from "../../../src/cli/data/LoggedCommand.ts"
 import { codecs, type StoreCommand } from "../../../src/layers/kv/v2/Messages.ts"
 import type { Operation } from "../../../src/layers/kv/v2/Operations.ts"
-import { encodeCommand } from "../../../src/layers/sql/model/Messages.ts"
+import { encodeCommand, type Outcome, replies } from "../../../src/layers/sql/model/Messages.ts"
+import { newPage, PartWriter } from "../../../src/layers/sql/pages/Parts.ts"
 import * as NamedRequests from "../../../src/services/machine/NamedRequests.ts"
 import * as Titan from "../titan.ts"
 
@@ -87,6 +88,23 @@ describe("titan inspect log", () => {
       "statements[0].values": ["tea", { integer: "1152921504606846976" }, { base64: "AQ==" }, null],
       "store.operation.key": "a"
     })
+  })
+
+  it("shows the pages of a database, and the failure of a write", () => {
+    const describePart = (count: number, outcome?: Outcome) => {
+      const out = new PartWriter()
+      for (let number = 1; number <= count; number++) out.add(number, newPage())
+      const part = out.take([], outcome && { reply: replies.encode(outcome) })
+      const command = encodeCommand({ _tag: "Pages", base: { term: 1, serial: 1 }, serial: 2, part })
+      return describeCommand(NamedRequests.encode("sql.shop", command))
+    }
+    assert.match(describePart(2).text, /^database "shop": 2 pages in \d+ bytes, continued$/)
+    const results = [{ columns: [], rows: [], changes: 3, lastInsertRowid: 0 }]
+    const { json, text } = describePart(1, { _tag: "Done", revision: 0, results })
+    assert.match(text, /^database "shop": 1 page in \d+ bytes$/)
+    assert.deepInclude(json, { _tag: "Pages", pages: 1, isLast: true, changes: [3] })
+    const failure = { _tag: "Failed", reason: "Statement", code: 1, message: "no such table: t", position: 0 } as const
+    assert.strictEqual(describePart(0, failure).text, `database "shop": failed write: "no such table: t"`)
   })
 
   it("shows a command that it cannot decode as text or by its length", () => {

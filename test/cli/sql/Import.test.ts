@@ -50,6 +50,23 @@ describe("titan sql --import and --export", { tags: "slow" }, () => {
       })
   )
 
+  it.live("keep the rowids and languages of the other modules", () =>
+    Effect.gen(function*() {
+      const { path, sql } = yield* start
+      const file = created(
+        path("in.db"),
+        `create virtual table a using fts4(v, languageid=lang); insert into a (rowid, v, lang) values (7, 'tee', 2);
+        create table texts (v); insert into texts (rowid, v) values (8, 'tea');
+        create virtual table b using fts4(v, content=texts); insert into b (b) values ('rebuild');
+        create virtual table terms using fts4aux(b);
+        create virtual table shapes using geopoly(); insert into shapes (rowid, _shape) values (9, '[[0,0],[1,0],[0,1],[0,0]]')`
+      )
+      assert.deepInclude(yield* sql("--import", file), { code: 0, stderr: "" })
+      const found = `select rowid as id from a where a match 'tee' and lang = 2
+        union all select rowid from b where b match 'tea' union all select rowid from shapes`
+      assert.strictEqual((yield* sql(found, "--csv")).stdout, "id\n7\n8\n9")
+    }))
+
   it.live("change nothing if a part of the file would be refused", () =>
     Effect.gen(function*() {
       const { path, sql } = yield* start

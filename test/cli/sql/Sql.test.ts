@@ -52,6 +52,26 @@ describe("titan sql", () => {
       })
     }), { tags: "slow" })
 
+  it.live("runs all statements of a file or none, also beyond the size of a request", () =>
+    Effect.gen(function*() {
+      const { path, sql } = yield* start
+      const inserts = Array.from({ length: 12_000 }, (_, i) => `insert into c values (${i}, '${"x".repeat(80)}');\n`)
+      const run = (first: string, last: string) => {
+        writeFileSync(path("a.sql"), `${first}\n${inserts.join("")}${last}`)
+        return sql("--file", path("a.sql"))
+      }
+      yield* sql("create table p (id integer primary key); create table c (id unique references p, text)")
+      const parents = "with n(i) as (select 0 union select i + 1 from n limit 12000) insert into p select i from n;"
+      assert.deepInclude(yield* run(parents, "insert into c values (7, '');"), {
+        code: 3,
+        stderr: "titan: not applied: line 12002: UNIQUE constraint failed: c.id"
+      })
+      assert.include((yield* run(parents, "select ?")).stderr, "line 12002: the statement needs 1 value")
+      assert.include((yield* run("pragma foreign_keys = off;", "")).stderr, "refers to a missing row of p")
+      assert.deepInclude(yield* run("pragma foreign_keys = off;", parents), { stdout: "ran 12002 statements" })
+      assert.match((yield* run("delete from c;", "")).stdout, /^24000 rows changed, revision [1-9]/)
+    }), { tags: "slow" })
+
   it.live.each(
     [
       [["Shop", "select 1"], "no name of a database"],

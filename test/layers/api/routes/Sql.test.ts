@@ -60,7 +60,7 @@ describe("POST /v1/sql/NAME", { tags: "slow" }, () => {
         [{ statements: [insert(1)] }, "shop?consistency=stale", 400, "only for one statement"],
         [insert(1), "shop?dry-run=true", 400, "no such parameter"],
         [insert(1), "Shop", 400, "no name of a database"],
-        [insert(1), "other", 404, "no database"]
+        [insert(1), "other", 404, `a database "other"`]
       ]
       for (const [body, path, status, message] of refusals) {
         const answer = yield* ask(body, {}, `/v1/sql/${path}`)
@@ -115,22 +115,21 @@ describe("POST /v1/sql/NAME", { tags: "slow" }, () => {
           "delete from t"
         ]
       ) {
-        // The server then knows the text, and would skip its rehearsal.
         assert.strictEqual((yield* ask({ sql }, writer)).status, 200)
         assert.deepInclude(yield* ask({ sql }, reader), { status: 403, role: "write" })
         assert.deepInclude(yield* ask({ sql }, { ...writer, "titan-read-only": "true" }), { status: 403 })
         assert.deepInclude(yield* ask({ statements: [{ sql }] }, reader), { status: 403 })
         assert.deepInclude(yield* Effect.promise(() => shop.run(sql).catch((error) => error)), { _tag: "Unauthorized" })
       }
-      const rehearsed = shop.begin().then((tx) => tx.run("insert into t (v) values (1)"))
-      assert.deepInclude(yield* Effect.promise(() => rehearsed.catch((error) => error)), { _tag: "Unauthorized" })
+      const begun = shop.begin().then((tx) => tx.run("insert into t (v) values (1)"))
+      assert.deepInclude(yield* Effect.promise(() => begun.catch((error) => error)), { _tag: "Unauthorized" })
       assert.deepStrictEqual(yield* rows, [])
     }))
 
   it.live("redirects reads and writes to the leader", () =>
     Effect.gen(function*() {
       const { node, url } = yield* HttpRequests.start({ urlOf: () => "http://leader:7102" })
-      node.onRead = Effect.fail(new NotLeader({ leader: "n2" }))
+      node.onRead = node.onPropose = Effect.fail(new NotLeader({ leader: "n2" }))
       for (const body of [{ sql: "select 1" }, insert(1), { statements: [insert(1)] }]) {
         const { headers, status } = yield* asking(url)(body)
         assert.deepStrictEqual([status, headers.location], [307, "http://leader:7102/v1/sql/shop"])

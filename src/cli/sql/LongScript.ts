@@ -1,0 +1,73 @@
+/** Runs more statements than one request can carry, as one transaction that holds the turn. */
+import * as Effect from "effect/Effect"
+import { type Access, unexpected } from "../../layers/sql/client/Access.ts"
+import { conflict, fromFailure, type SqlFailure } from "../../layers/sql/client/DatabaseError.ts"
+import { toResult } from "../../layers/sql/client/Statements.ts"
+import type { Result } from "../../layers/sql/Database.ts"
+import { encodeWork, type Statement, type StatementResult, type Version } from "../../layers/sql/model/Messages.ts"
+
+/** A request ends at this size or number of statements. */
+const [requestBytes, requestStatements] = [256 << 10, 5000]
+
+/** Other writes wait so many milliseconds for the next request. */
+const holdMs = 5000
+
+/** The leader takes the statements back when it changes, or when the next request is late. */
+const attemptsMax = 3
+
+export type Requests = ReadonlyArray<ReadonlyArray<Statement>>
+
+export const toRequests = (statements: ReadonlyArray<Statement>): Requests => {
+  const requests: Array<Array<Statement>> = []
+  let bytes = 0
+  for (const statement of statements) {
+    const [last, size] = [requests.at(-1), Buffer.byteLength(statement.sql)]
+    const hasRoom = last !== undefined && last.length < requestStatements && bytes + size <= requestBytes
+    if (hasRoom) last.push(statement)
+    else requests.push([statement])
+    bytes = hasRoom ? bytes + size : size
+  }
+  return requests
+}
+
+/** Returns `undefined` if the leader has taken the statements back. */
+const attempt = Effect.fnUntraced(function*(access: Access, requests: Requests, isMigration: boolean) {
+  const given = { ...yield* access.circumstances, isMigration }
+  const results: Array<StatementResult> = []
+  let turn: Version | undefined
+  yield* Effect.addFinalizer(() =>
+    turn === undefined ? Effect.void : Effect.ignore(access.run({ work: new Uint8Array(), turn }, "holder"))
+  )
+  for (const statements of requests) {
+    const sent = access.run(
+      { work: encodeWork({ ...given, statements }), holdMs, isLong: true, ...turn ? { turn } : { skip: 0 } },
+      turn ? "holder" : "waiter"
+    )
+    // Only the commit can have an effect.
+    const outcome = yield* Effect.catchTag(sent, "OutcomeUnknown", () => Effect.succeed({ _tag: "Again" as const }))
+    turn = outcome._tag === "Open" ? outcome.turn : undefined
+    const failure = outcome._tag === "Open" ? outcome.failure : outcome._tag === "Failed" ? outcome : undefined
+    if (failure) return yield* fromFailure({ ...failure, position: results.length + failure.position }, true)
+    if (outcome._tag !== "Open") return undefined
+    results.push(...outcome.results)
+  }
+  const commit = { work: encodeWork({ ...given, statements: [] }), isLong: true, ...turn && { turn } }
+  turn = undefined
+  const outcome = yield* access.run(commit, "holder")
+  if (outcome._tag === "Done") return results.map((one) => toResult(one, outcome.revision))
+  if (outcome._tag === "Failed") return yield* fromFailure(outcome)
+  return outcome._tag === "Again" ? undefined : yield* unexpected(outcome)
+}, Effect.scoped)
+
+/** The `position` of a failure counts the statements of all requests. */
+export const run = Effect.fnUntraced(function*(
+  access: Access,
+  requests: Requests,
+  isMigration: boolean
+): Effect.fn.Return<ReadonlyArray<Result>, SqlFailure> {
+  for (let count = 0; count < attemptsMax; count++) {
+    const results = yield* attempt(access, requests, isMigration)
+    if (results !== undefined) return results
+  }
+  return yield* conflict(1)
+})
