@@ -23,14 +23,14 @@ export const titan = Effect.fnUntraced(function*(...args: ReadonlyArray<string>)
 })
 
 interface Server {
-  readonly status?: { readonly role: string; readonly level?: number }
+  readonly status?: { readonly role: string; readonly commitIndex: number; readonly level?: number }
 }
 
 const flagsOf = (
   urls: ReadonlyArray<string>
 ) => ["--timeout-ms", "30000", ...urls.flatMap((url) => ["--endpoint", url])]
 
-const eventually = <A>(effect: Effect.Effect<A>, isDone: (value: A) => boolean): Effect.Effect<A> =>
+export const eventually = <A>(effect: Effect.Effect<A>, isDone: (value: A) => boolean): Effect.Effect<A> =>
   effect.pipe(
     Effect.filterOrFail(isDone, (value) => new Error(`still ${JSON.stringify(value)} after 300 attempts`)),
     Effect.retry({ schedule: Schedule.spaced(100), times: 300 }),
@@ -50,6 +50,10 @@ const survey = (urls: ReadonlyArray<string>) =>
 export const levels = (urls: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<number>> =>
   Effect.map(survey(urls), (all) => all.map((status) => status?.level ?? 0))
 
+/** Returns the status of the leader. */
+export const leading = (urls: ReadonlyArray<string>) =>
+  Effect.map(survey(urls), (all) => all.find((status) => status?.role === "Leader") ?? assert.fail())
+
 export const reachLevel = (urls: ReadonlyArray<string>, level: number): Effect.Effect<void> =>
   Effect.asVoid(eventually(levels(urls), (all) => all.every((one) => one === level)))
 
@@ -66,53 +70,67 @@ const stateIn = Effect.fnUntraced(
 )
 
 /** Starts the servers 0, 1 and 2, which are killed when the scope closes. */
-export const make = Effect.fnUntraced(function*(versions: readonly [Version, Version, Version]) {
-  const root = yield* temporaryDirectory
-  const port = yield* Titan.freePorts(3)
-  const urls = versions.map((_, i) => `http://127.0.0.1:${port + i}`)
-  const peers = urls.flatMap((url, i) => ["--peer", `n${i + 1}=${url}`])
-  const directoryOf = (i: number) => join(root, `n${i + 1}`)
-  // Without a tail of the log, a server that has missed a snapshot must receive it.
-  const launch = (i: number, version: Version) =>
-    Titan.start(["serve", "--id", `n${i + 1}`, "--data-dir", directoryOf(i), "--log-tail-entries", "0", ...peers], {
-      program: programOf(version)
+export const make = Effect.fnUntraced(
+  function*(versions: readonly [Version, Version, Version], flags: ReadonlyArray<string> = []) {
+    const root = yield* temporaryDirectory
+    const port = yield* Titan.freePorts(3)
+    const urls = versions.map((_, i) => `http://127.0.0.1:${port + i}`)
+    const peers = urls.flatMap((url, i) => ["--peer", `n${i + 1}=${url}`])
+    const directoryOf = (i: number) => join(root, `n${i + 1}`)
+    // Without a tail of the log, a server that has missed a snapshot must receive it.
+    const launch = (i: number, version: Version) =>
+      Titan.start([
+        "serve",
+        "--id",
+        `n${i + 1}`,
+        "--data-dir",
+        directoryOf(i),
+        "--log-tail-entries",
+        "0",
+        ...peers,
+        ...flags
+      ], {
+        program: programOf(version)
+      })
+    const servers = yield* Effect.forEach(versions, (version, i) => launch(i, version))
+    const stop = (i: number, signal: NodeJS.Signals = "SIGTERM") =>
+      Effect.suspend(() => {
+        const server = servers[i] ?? assert.fail(`no server ${i}`)
+        server.process.kill(signal)
+        return server.ended
+      })
+    const start = Effect.fnUntraced(function*(i: number, version: Version) {
+      const server = yield* launch(i, version)
+      servers[i] = server
+      yield* server.printed(isReady)
+      return server
     })
-  const servers = yield* Effect.forEach(versions, (version, i) => launch(i, version))
-  const stop = (i: number, signal: NodeJS.Signals = "SIGTERM") =>
-    Effect.suspend(() => {
-      const server = servers[i] ?? assert.fail(`no server ${i}`)
-      server.process.kill(signal)
-      return server.ended
-    })
-  const start = Effect.fnUntraced(function*(i: number, version: Version) {
-    const server = yield* launch(i, version)
-    servers[i] = server
-    yield* server.printed(isReady)
-    return server
-  })
-  const leader = Effect.map(survey(urls), (all) => all.findIndex((status) => status?.role === "Leader"))
-  const takeSnapshots = (...at: ReadonlyArray<number>) =>
-    titan("snapshot", "take", ...flagsOf(urls.filter((_, i) => at.includes(i))))
-  const states = Effect.andThen(takeSnapshots(0, 1, 2), Effect.forEach(urls, (_, i) => stateIn(directoryOf(i))))
-  return {
-    urls,
-    leader,
-    launch,
-    start,
-    stop,
-    takeSnapshots,
-    restart: (i: number, version: Version, signal?: NodeJS.Signals) =>
-      Effect.andThen(stop(i, signal), start(i, version)),
-    /** A transfer can fail on a busy machine, so it is repeated. */
-    lead: (i: number) =>
-      eventually(
-        Effect.andThen(Titan.runHere(["transfer-leader", `n${i + 1}`, ...flagsOf(urls)]), leader),
-        (found) => found === i
-      ),
-    /** Compares the snapshots of all servers byte by byte. No client may write meanwhile. */
-    assertSameState: Effect.map(
-      eventually(states, (all) => all.every(({ index }) => index === all[0]?.index)),
-      (all) => assert.deepStrictEqual(all, all.map(() => all[0]))
-    )
+    const leader = Effect.map(survey(urls), (all) => all.findIndex((status) => status?.role === "Leader"))
+    const takeSnapshots = (...at: ReadonlyArray<number>) =>
+      titan("snapshot", "take", ...flagsOf(urls.filter((_, i) => at.includes(i))))
+    const states = Effect.andThen(takeSnapshots(0, 1, 2), Effect.forEach(urls, (_, i) => stateIn(directoryOf(i))))
+    return {
+      urls,
+      peers,
+      directoryOf,
+      leader,
+      launch,
+      start,
+      stop,
+      takeSnapshots,
+      restart: (i: number, version: Version, signal?: NodeJS.Signals) =>
+        Effect.andThen(stop(i, signal), start(i, version)),
+      /** A transfer can fail on a busy machine, so it is repeated. */
+      lead: (i: number) =>
+        eventually(
+          Effect.andThen(Titan.runHere(["transfer-leader", `n${i + 1}`, ...flagsOf(urls)]), leader),
+          (found) => found === i
+        ),
+      /** Compares the snapshots of all servers byte by byte. No client may write meanwhile. */
+      assertSameState: Effect.map(
+        eventually(states, (all) => all.every(({ index }) => index === all[0]?.index)),
+        (all) => assert.deepStrictEqual(all, all.map(() => all[0]))
+      )
+    }
   }
-})
+)

@@ -4,11 +4,11 @@
  * @module-tag slow
  */
 import { assert, describe, it } from "@effect/vitest"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
-import { spawnSync } from "node:child_process"
 import * as Fs from "node:fs"
 import { join } from "node:path"
 import { DatabaseSync } from "node:sqlite"
@@ -16,6 +16,9 @@ import * as RaftClientHttp from "../../src/layers/client-protocol/RaftClientHttp
 import * as JobQueue from "../../src/layers/effect/queue/JobQueue.ts"
 import * as KeyValueClient from "../../src/layers/kv/Client.ts"
 import * as Database from "../../src/layers/sql/Database.ts"
+import { encodeCommand, replies } from "../../src/layers/sql/model/Messages.ts"
+import * as NamedRequests from "../../src/services/machine/NamedRequests.ts"
+import { RaftClient } from "../../src/services/RaftClient.ts"
 import * as Titan from "../cli/titan.ts"
 import * as LocalCluster from "./LocalCluster.ts"
 import { temporaryDirectory } from "./withCluster.ts"
@@ -73,6 +76,7 @@ const makeShop = Effect.fnUntraced(function*(nodes: ReadonlyArray<LocalCluster.L
     for (const node of servers) yield* patiently(Effect.filterOrFail(ordersIn(node), (own) => own === row?.["ids"]))
   })
   return {
+    context,
     shop,
     acknowledged,
     create,
@@ -90,10 +94,11 @@ const makeShop = Effect.fnUntraced(function*(nodes: ReadonlyArray<LocalCluster.L
   }
 })
 
-/** `flags` are those of the next start of each server. */
-const start = Effect.fnUntraced(function*(size: number, flags = { TITAN_DATABASES: "shop" } as Record<string, string>) {
+/** `given` has the variables of the next start of each server. */
+const start = Effect.fnUntraced(function*(size: number, given?: Record<string, string>) {
+  const flags = given ?? { TITAN_DATABASES: "shop", TITAN_STATEMENT_MS_MAX: "200000" }
   const root = yield* temporaryDirectory
-  const args = ["--snapshot-entries", "20", "--statement-ms-max", "200000", ...LocalCluster.patient]
+  const args = ["--snapshot-entries", "20", ...LocalCluster.patient]
   const cluster = yield* LocalCluster.make({ size, sizeMax: size + 1, root, args, envOf: () => flags })
   yield* patiently(cluster.leader)
   return { root, cluster, ...yield* makeShop(cluster.nodes) }
@@ -116,12 +121,16 @@ const statusOf = (pid: string) => {
   return { isAlive: !"XZ".includes(state), ticks: Number(numbers[10] ?? 0) }
 }
 
+const counting = "with recursive c(x) as (select 1 union all select x from c"
+
+const endless = `create table never as ${counting}) select count(*) from c`
+
 describe("three servers with a database", () => {
   it.live(
     "get it by a rolling restart, keep each order through kills, and pass it to a new server",
     () =>
       Effect.gen(function*() {
-        const flags: Record<string, string> = {}
+        const flags: Record<string, string> = { TITAN_STATEMENT_MS_MAX: "200000" }
         const { check, cluster, create, during, orders } = yield* start(3, flags)
         flags["TITAN_DATABASES"] = "shop"
         for (const [i, node] of cluster.nodes.entries()) {
@@ -142,6 +151,30 @@ describe("three servers with a database", () => {
         }))
         yield* cluster.join()
         yield* check(cluster.nodes)
+      }),
+    timeout
+  )
+
+  it.live(
+    "end a statement that never ends, also with a forged proof, and answer a put meanwhile",
+    () =>
+      Effect.gen(function*() {
+        const limited = { TITAN_DATABASES: "shop", TITAN_STATEMENT_MS_MAX: "1000" }
+        const { check, cluster, context, create, orders } = yield* start(3, limited)
+        yield* Effect.andThen(patiently(create), orders(1))
+        const work = { timeMs: 0, seed: new Uint8Array(16), statements: [{ sql: endless, values: [] }] }
+        const forged = encodeCommand({ _tag: "Write", work, proof: { schema: 1, sqlite: 3_053_000 } })
+        const { url } = yield* cluster.leader
+        const body = JSON.stringify({ sql: endless })
+        const request = { method: "POST", headers: { "content-type": "application/json" }, body }
+        const [reply, answer] = yield* Effect.all([
+          Context.get(context, RaftClient).propose(NamedRequests.encode("sql.shop", forged)),
+          Effect.promise(async () => (await fetch(`${url}/v1/sql/shop`, request)).json()),
+          Context.get(context, KeyValueClient.KeyValueClient).put("is", "up")
+        ], { concurrency: 3 })
+        assert.include(replies.decode(reply), { _tag: "Failed", reason: "TimeLimit" })
+        assert.include(answer, { reason: "TimeLimit", outcome: "not-applied" })
+        yield* Effect.andThen(orders(1), check(cluster.nodes))
       }),
     timeout
   )
@@ -177,28 +210,27 @@ describe("a server with a database", () => {
     }), timeout)
 
   it.live.skipIf(process.platform !== "linux")(
-    "waits while SQLite can't write, and leaves no process behind when it is killed",
+    "runs a write again if SQLite is killed, and leaves no process behind when it is killed itself",
     () =>
       Effect.gen(function*() {
         const { check, cluster, create, orders, shop } = yield* start(1)
         const node = yield* cluster.leader
         yield* Effect.andThen(patiently(create), orders(3))
-        const limit = (bytes: string): void => {
-          for (const pid of childrenOf(node)) spawnSync("prlimit", ["--pid", pid, `--fsize=${bytes}:`])
-        }
-        limit("1")
-        const waiting = yield* Effect.forkChild(orders(4))
-        yield* until("the line about the disk", () => node.output().includes("cannot write a database"))
-        limit("unlimited")
-        yield* Fiber.join(waiting)
+        const ticks = () => childrenOf(node).reduce((sum, pid) => sum + statusOf(pid).ticks, 0)
+        const running = Effect.suspend(() => {
+          const before = ticks()
+          return until("the slow statement", () => ticks() > before + 20)
+        })
+        const slow = yield* Effect.forkChild(
+          shop.run(`create table counted as ${counting} limit 5e6) select count(*) from c`)
+        )
+        yield* running
+        for (const pid of childrenOf(node)) process.kill(Number(pid), "SIGKILL")
+        yield* Effect.andThen(Fiber.join(slow), orders(4))
+        assert.deepStrictEqual((yield* shop.execute("select * from counted")).rows, [[5e6]])
         yield* check([node])
 
-        yield* Effect.forkChild(
-          shop.get("with recursive c(x) as (select 1 union all select x from c) select count(*) from c")
-        )
-        const ticks = () => childrenOf(node).reduce((sum, pid) => sum + statusOf(pid).ticks, 0)
-        const before = ticks()
-        yield* until("the endless statement", () => ticks() > before + 200)
+        yield* Effect.andThen(Effect.forkChild(shop.run(endless)), running)
         const children = childrenOf(node)
         yield* node.stop("SIGKILL")
         yield* until("the end of SQLite's processes", () => !children.some((pid) => statusOf(pid).isAlive))

@@ -17,7 +17,10 @@ const patienceMs = 60_000
 const pauseMs = 20
 
 /** Connects with the package of a release. Its client has only a part of today's members. */
-const connectAs = async ({ directory }: Release, options: Parameters<typeof Current.connect>[0]): Promise<Client> => {
+export const connectAs = async (
+  { directory }: Release,
+  options: Parameters<typeof Current.connect>[0]
+): Promise<Client> => {
   const released: typeof Current = await import(pathToFileURL(join(directory, "dist/promise.js")).href)
   return released.connect(options)
 }

@@ -35,7 +35,7 @@ describe("clients load no server", () => {
   ])("%s", (entry) => assertNone(loadedWith(entry).filter(isOfServer)))
 })
 
-const isOfDatabases = (file: string): boolean => /^src\/layers\/sql\/(?:server|engine)\//.test(file)
+const isOfDatabases = (file: string): boolean => /^src\/layers\/sql\/(?:server|engine|statements)\//.test(file)
 
 describe("only servers with databases load SQLite", () => {
   it("the check finds its modules", () => {
@@ -55,6 +55,10 @@ describe("only servers with databases load SQLite", () => {
     "%s",
     (entry) => assertNone(loadedWith(entry).filter(isOfDatabases))
   )
+
+  it("a server with databases loads the rules of old logs only on demand", () => {
+    assertNone(loadedWith("src/layers/sql/server/Databases.ts").filter((file) => file.includes("/sql/statements/")))
+  })
 
   it("no module imports values of node:sqlite, because bundlers would move that to the top", () => {
     assertNone(linesWhere(sources, (line) => /^(?!import type ).*from "node:sqlite"/.test(line)))
