@@ -21,7 +21,7 @@ export type Opened<R extends Role> = InstanceType<Roles[R]>
 /** The first message to a process. */
 export interface Opening<R extends Role = Role> {
   readonly role: R
-  readonly options: (ConstructorParameters<Roles[R]>[0] | {}) & { readonly path: string }
+  readonly options: ConstructorParameters<Roles[R]>[0]
 }
 
 export const open = ({ options, role }: Opening): Opened<Role> => new (roles[role] as Roles[Role])(options as never)

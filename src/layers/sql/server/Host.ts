@@ -4,17 +4,9 @@ import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
 import { type ChildProcess, spawn } from "node:child_process"
 import { dirname } from "node:path"
-import type { Readable, Writable } from "node:stream"
-import {
-  type Answer,
-  type Call,
-  Frames,
-  holdUpMs,
-  passedOver,
-  perform,
-  toFrame,
-  type Trouble
-} from "../engine/Calls.ts"
+import type { Duplex, Readable, Writable } from "node:stream"
+import { type Additions, withCall, type WithOptions } from "../engine/Additions.ts"
+import { type Answer, type Call, Frames, passedOver, perform, toFrame, type Trouble } from "../engine/Calls.ts"
 import { open, type Opened, type Opening, type Role } from "../process/Roles.ts"
 import { source } from "./ProgramSource.ts"
 
@@ -36,8 +28,6 @@ export interface Host<R extends Role> {
     values: Parameters<Method<R, M>>,
     timed?: Timed
   ) => Effect.Effect<ReturnType<Method<R, M>>, HostError>
-  /** Returns true if the present call is taking long. */
-  readonly isHeldUp: () => boolean
   /** Closes the connection, and fails the calls without an answer. */
   readonly stop: Effect.Effect<void>
 }
@@ -53,7 +43,6 @@ export const inThread: MakeHost = (opening) => {
   return {
     call: (method, values) =>
       Effect.suspend(() => toEffect(perform(() => opened ??= open(opening()), { method, values }))),
-    isHeldUp: () => false,
     stop: Effect.sync(() => {
       opened?.close()
       opened = undefined
@@ -67,10 +56,18 @@ interface Waiting {
   readonly resume: (result: Effect.Effect<never, HostError>) => void
 }
 
-/** A process for reads ends after so many milliseconds without one, which frees its memory. */
+/** A process for reads or checkpoints ends after so many idle milliseconds, which frees its memory. */
 const idleMs = 60_000
 
 export const closed: Trouble = { message: "the database is closed", isFatal: false }
+
+/** Runs the program's functions for a process, which blocks until it has each result. */
+const answerCallbacks = (pipe: Duplex | undefined, { options: { additions } }: WithOptions): void => {
+  const requests = new Frames<Parameters<Additions["call"]>>()
+  pipe?.on("data", (piece: Buffer) => {
+    for (const request of requests.add(piece)) pipe.write(toFrame(additions?.call(...request)))
+  })
+}
 
 class Process {
   readonly #opening: () => Opening
@@ -79,8 +76,6 @@ class Process {
   /** Resolves when the previous process has ended, and so has given up its locks. */
   #ended: Promise<unknown> = Promise.resolve()
   #sent = 0
-  /** The time at which the present call began. */
-  #sinceMs = 0
   #isFlushing = false
   #timer: NodeJS.Timeout | undefined
 
@@ -97,11 +92,12 @@ class Process {
     const child = spawn(process.execPath, ["--no-warnings", "-"], {
       cwd: folder,
       env,
-      stdio: ["pipe", "ignore", "inherit", "pipe", "pipe", "pipe"],
+      stdio: ["pipe", "ignore", "inherit", "pipe", "pipe", "pipe", "pipe"],
       windowsHide: true
     })
     const onEnd = (how: unknown): void => {
-      if (child === this.#child) this.end({ message: `the process of SQLite has ended (${how})`, isFatal: false })
+      if (child !== this.#child) return
+      this.end({ message: `the process of SQLite has ended (${how})`, isFatal: false, hasEnded: true })
     }
     child.on("error", onEnd).on("exit", (code, signal) => onEnd(signal ?? `exit code ${code}`))
     for (const pipe of child.stdio ?? []) pipe?.on("error", () => {})
@@ -109,8 +105,9 @@ class Process {
     ;(child.stdio?.[4] as Readable | undefined)?.on("data", (piece: Buffer) => {
       if (child === this.#child) this.#receive(frames.add(piece))
     })
+    answerCallbacks(child.stdio?.at(6) as Duplex | undefined, opening)
     child.stdin?.end(source)
-    this.#write(child, toFrame(opening))
+    this.#write(child, toFrame(withCall(opening, undefined)))
     // The time limit of the first call begins when the connection is open.
     this.waiting.unshift({ call: { method: "toString", values: [] }, resume: () => {} })
     return child
@@ -135,8 +132,7 @@ class Process {
   #watchFirst(): void {
     clearTimeout(this.#timer)
     const [first] = this.waiting
-    this.#sinceMs = performance.now()
-    if (first === undefined && this.#opening().role === "Reader") {
+    if (first === undefined && /^(?:Reader|Checkpointer)$/.test(this.#opening().role)) {
       this.#timer = setTimeout(() => this.waiting.length === 0 && this.end(closed), idleMs).unref()
     }
     if (this.#sent === 0 || first?.timed === undefined) return
@@ -148,10 +144,6 @@ class Process {
         }
       })
     this.#timer = setTimeout(expire, first.timed.limitMs)
-  }
-
-  isHeldUp(): boolean {
-    return this.#sent > 0 && this.waiting[0]?.timed !== undefined && performance.now() - this.#sinceMs > holdUpMs
   }
 
   /** Sends the calls of one tick together. */
@@ -209,7 +201,6 @@ export const inProcess: MakeHost = (opening) => {
       Effect.callback((resume) =>
         running.add({ call: { method, values, canWait: timed !== undefined }, timed, resume })
       ),
-    isHeldUp: () => running.isHeldUp(),
     // SQLite's files survive the end of a process at any moment.
     stop: Effect.asVoid(Effect.promise(() => running.end(closed)))
   }

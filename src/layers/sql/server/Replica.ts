@@ -11,6 +11,7 @@ import { Buffer } from "node:buffer"
 import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
+import type { Additions } from "../engine/Additions.ts"
 import type { Head } from "../engine/Reader.ts"
 import { chunks } from "../model/Changes.ts"
 import { pagesLevel } from "../model/Limits.ts"
@@ -37,6 +38,7 @@ const hasWal = (path: string): boolean => {
 
 export class Replica {
   readonly #parts: Parts
+  readonly additions: Additions | undefined
   readonly pages: PageReplica
   /** Present while the file is one that statements have made. */
   statements: StatementReplica | undefined
@@ -55,7 +57,8 @@ export class Replica {
   /** True if the log had the last command of the file at the start. */
   #isInLog = false
 
-  constructor(given: Pick<Parts, "path" | "isInThread" | "fork">) {
+  constructor(given: Pick<Parts, "path" | "isInThread" | "fork">, additions?: Additions) {
+    this.additions = additions
     const { isInThread, path } = given
     const { node, present } = this
     const stopReaders = Effect.suspend(() => {
@@ -68,7 +71,13 @@ export class Replica {
     const walBytes = (): number =>
       (this.statements ?? this.pages.copy)?.isHeld === false ? orUndefined(() => statSync(`${path}-wal`).size) ?? 0 : 0
     const checkpoint = Effect.suspend(() => (this.statements ?? this.pages).checkpoint)
-    this.readers = new Readers(path, isInThread ? inThread : inProcess, present, new Checkpoints(walBytes, checkpoint))
+    this.readers = new Readers(
+      path,
+      isInThread ? inThread : inProcess,
+      present,
+      new Checkpoints(walBytes, checkpoint),
+      additions
+    )
     this.watches = new Watches(() => this.statements ?? this.pages.history)
   }
 
