@@ -70,8 +70,8 @@ describe("titan sql", () => {
       })
       assert.include((yield* run(parents, "select ?")).stderr, "line 12002: the statement needs 1 value")
       assert.include((yield* run("pragma foreign_keys = off;", "")).stderr, "refers to a missing row of p")
-      assert.deepInclude(yield* run("pragma foreign_keys = off;", parents), { stdout: "ran 12002 statements" })
-      assert.match((yield* run("delete from c;", "")).stdout, /^24000 rows changed, revision [1-9]/)
+      assert.deepInclude(yield* run("pragma foreign_keys = off;", parents), { stdout: "ran 12,002 statements" })
+      assert.match((yield* run("delete from c;", "")).stdout, /^24,000 rows changed, revision [1-9]/)
     }), { tags: "slow" })
 
   it.live.each(

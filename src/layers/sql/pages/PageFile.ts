@@ -120,8 +120,11 @@ export class PageFile {
   /** Reads a page from the disk. Throws `Damaged` if it is not the one of the ledger. */
   read(number: number, { checksums }: Ledger): Buffer {
     const page = this.#dirty.get(number) ?? readPage(this.descriptors, number, this.#frameOf.get(number))
-    if (checksumOf(page) !== checksums.get(number)) throw new Damaged(`page ${number} has a wrong checksum`)
-    return page
+    if (checksumOf(page) === checksums.get(number)) return page
+    // The checkpoint may have moved the page to the main file, and emptied the WAL.
+    const moved = this.isPaused ? readPage(this.descriptors, number, 0) : page
+    if (checksumOf(moved) !== checksums.get(number)) throw new Damaged(`page ${number} has a wrong checksum`)
+    return moved
   }
 
   /** Patches pages for the unfinished transaction. With `isLast`, `commit` must follow at once. */
