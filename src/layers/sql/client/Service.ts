@@ -124,7 +124,7 @@ export interface Transaction extends Statements<never> {
  * @since 0.2.0
  */
 export interface OpenTransaction extends Transaction {
-  /** Fails with the reason `Conflict` if it has paused, and others have changed what it has read. */
+  /** Fails with the reason `Conflict` if it has paused, and others have changed what it read. */
   readonly commit: Effect.Effect<void, SqlFailure>
   /** Takes everything back, and lets other writes go on at once. It does nothing after `commit`. */
   readonly rollback: Effect.Effect<void>
@@ -152,7 +152,7 @@ export interface Database extends Statements<Reading> {
   readonly transaction: <A, E, R>(
     body: (tx: Transaction) => Effect.Effect<A, E, R>
   ) => Effect.Effect<A, E | SqlFailure, R>
-  /** Begins a transaction that is not run again after a conflict. */
+  /** Begins a transaction for which other writes wait. It is not run again after a conflict. */
   readonly begin: Effect.Effect<OpenTransaction>
   /**
    * Returns the changed rows of a table in order, without gaps or repeats. It fails with
