@@ -213,7 +213,8 @@ export class PageFile {
       wal.publish(this.size)
       this.#isFlushed = true
     } finally {
-      this.#anchor.exec("rollback")
+      // SQLite would keep its first page, and call the file damaged once that has become shorter.
+      this.#anchor.exec("rollback; pragma shrink_memory")
     }
   }
 
