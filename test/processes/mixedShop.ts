@@ -1,6 +1,7 @@
 /** Clients of the latest release and of this version that use the database `shop` together. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { readdirSync } from "node:fs"
 import { join } from "node:path"
 import { DatabaseSync } from "node:sqlite"
 import { setTimeout as sleep } from "node:timers/promises"
@@ -112,6 +113,7 @@ export const make = Effect.fnUntraced(function*(endpoints: ReadonlyArray<string>
       const expected = JSON.stringify({ ...row, integrity: "ok", version: 12, own: 0 })
       for (const directory of directories) {
         yield* eventually(Effect.sync(() => JSON.stringify(readFile(directory))), (own) => own === expected)
+        assert.notInclude(readdirSync(join(directory, "sql")), "shop.db-converted")
       }
     })
   }

@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
-import { closeSync, fstatSync, openSync } from "node:fs"
+import { closeSync, fstatSync, openSync, rmSync } from "node:fs"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { pageBytes, partPages, PartWriter } from "../pages/Parts.ts"
 import type { Chain } from "./Chain.ts"
@@ -21,9 +21,16 @@ const adapt = (first: Buffer): number => {
   return first.readUInt32BE(36)
 }
 
+const copyOf = (path: string): string => `${path}-converted`
+
+/** Removes the copy that a leader has left by a crash. */
+export const removeCopy = (path: string): void => {
+  for (const end of ["", "-journal"]) rmSync(copyOf(path) + end, { force: true })
+}
+
 /** Sends a copy without Titan's own tables, as one large transaction. */
 export const convert = Effect.fnUntraced(function*(files: Files, makeHost: MakeHost, chain: Chain) {
-  const name = `${files.path}-converted`
+  const name = copyOf(files.path)
   yield* Effect.acquireRelease(files.unlink(name, [""]), () => files.unlink(name, [""]))
   const host = makeHost(() => ({ role: "Exporter", options: { path: files.path } }))
   yield* Effect.ensuring(host.call("copyTo", [name]), host.stop)

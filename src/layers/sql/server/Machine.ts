@@ -25,6 +25,7 @@ import {
   withStoreCommand
 } from "../model/Messages.ts"
 import { type DatabaseOptions, defaults } from "../model/Options.ts"
+import { removeCopy } from "./Conversion.ts"
 import { Exports } from "./Exports.ts"
 import * as LocalReads from "./LocalReads.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
@@ -112,6 +113,7 @@ const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request)
 const make = Effect.fnUntraced(function*(options: Options) {
   const { gate, isInThread = false, path, recordsChanges = true, statementMsMax = defaults.statementMsMax } = options
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
+  removeCopy(path)
   const tickets = new Tickets()
   // Finalizers run in reverse, so the background work ends before the files close.
   yield* Effect.addFinalizer(() => Effect.andThen(Effect.sync(() => tickets.close()), () => replica.close))
