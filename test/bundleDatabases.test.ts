@@ -21,6 +21,11 @@ const root = resolve(import.meta.dirname, "..")
 const probe =
   `process.on("exit", () => console.log("sqlite:", process.moduleLoadList.some((one) => /sqlite/.test(one))))`
 
+/** Prints each module of databases that the process loads. */
+const loadProbe = `require("node:module").registerHooks({
+  load: (url, context, next) => (url.includes("/sql/") && console.log(url), next(url, context))
+})`
+
 /** With an argument, it removes Titan's code before it uses the database. */
 const withPromises = `
 import { rmSync } from "node:fs"
@@ -80,6 +85,17 @@ const withEffect = join(root, "test/fixtures/withDatabase.ts")
 
 describe("a server runs its databases, and loads no SQLite without any", { timeout: 300_000 }, () => {
   it.live("with the modules for Effect", () => Effect.flatMap(project, (one) => check(one, withEffect)))
+
+  it.live("and no rules for old logs, also after a restart", () =>
+    Effect.gen(function*() {
+      const { folder, start } = yield* project
+      writeFileSync(join(folder, "probe.cjs"), loadProbe)
+      for (let run = 0; run < 2; run++) {
+        const { stdout } = yield* Effect.promise((signal) => start([withEffect, "shop"], signal))
+        assert.include(stdout, "/sql/server/Replica.")
+        assert.notInclude(stdout, "/sql/statements/")
+      }
+    }))
 
   it.live("with titan-raft/promise, after its code was removed from the disk", () =>
     Effect.flatMap(project, (one) => check(one, "main.js")))

@@ -20,14 +20,14 @@ const timeout = 300_000
 const all = [0, 1, 2]
 
 /** The size of the database whose conversion is interrupted. */
-const megabytes = Number(process.env["MEGABYTES"] ?? 20)
+const largeMegabytes = Number(process.env["MEGABYTES"] ?? 20)
 
-const start = Effect.gen(function*() {
+const start = Effect.fnUntraced(function*(megabytes = 0) {
   yield* build(latest)
   const cluster = yield* VersionedCluster.make([latest, latest, latest], ["--database", "shop"])
   yield* VersionedCluster.reachLevel(cluster.urls, latest.level)
   const shop = yield* MixedShop.make(cluster.urls)
-  const revision = yield* shop.create
+  const revision = yield* shop.create(megabytes)
   yield* shop.order(shop.old)
   return {
     cluster,
@@ -56,7 +56,7 @@ describeWith(["the git history"], "a database of the latest release", () => {
     "keeps its rows, jobs and watches through a rolling upgrade, which can be undone",
     () =>
       Effect.gen(function*() {
-        const { check, cluster, from, reachPages, shop } = yield* start
+        const { check, cluster, from, reachPages, shop } = yield* start()
         const [first = "", , third = ""] = cluster.urls
         const watches = [shop.watch(shop.old, from), shop.watch(shop.current, from)]
         const others = yield* Effect.acquireRelease(
@@ -99,9 +99,7 @@ describeWith(["the git history"], "a database of the latest release", () => {
 
   it.live("is converted although servers are killed in the middle and at the end", () =>
     Effect.gen(function*() {
-      const { check, cluster, from, shop } = yield* start
-      const fill = () => shop.old.database("shop").run("insert into files values (randomblob(1000000))")
-      yield* Effect.replicateEffect(Effect.promise(fill), megabytes)
+      const { check, cluster, from, shop } = yield* start(largeMegabytes)
       yield* Effect.forEach(all, (i) => cluster.stop(i))
       const commitIndex = Effect.map(
         VersionedCluster.leading(cluster.urls),
@@ -121,7 +119,7 @@ describeWith(["the git history"], "a database of the latest release", () => {
 
   it.live("comes back from its backup, from a later backup, and by a recovery", () =>
     Effect.gen(function*() {
-      const { check, cluster, endpoints, reachPages, shop } = yield* start
+      const { check, cluster, endpoints, reachPages, shop } = yield* start()
       const folder = yield* temporaryDirectory
       const restore = Effect.fnUntraced(function*(name: string, version: Version) {
         const backup = join(folder, name)

@@ -86,10 +86,12 @@ export const make = Effect.fnUntraced(function*(endpoints: ReadonlyArray<string>
     current,
     acknowledged,
     watch,
-    create: Effect.promise(async () => {
-      await shop.migrate(schema)
-      return (await shop.run("insert into files values (null)")).revision
-    }),
+    create: (megabytes: number) =>
+      Effect.promise(async () => {
+        await shop.migrate(schema)
+        for (let i = 0; i < megabytes; i++) await shop.run("insert into files values (randomblob(1000000))")
+        return (await shop.run("insert into files values (null)")).revision
+      }),
     order: (client: Current.TitanClient) => Effect.promise(() => order(client)),
     /** Orders and reads with both clients until `work` ends. */
     during: <A, E, R>(work: Effect.Effect<A, E, R>) =>
@@ -102,7 +104,7 @@ export const make = Effect.fnUntraced(function*(endpoints: ReadonlyArray<string>
         const ended = Effect.ensuring(work, Effect.sync(() => isOver = true))
         return Effect.all([ended, Effect.promise(() => Promise.all([old, current].map(ordering)))], { concurrency: 2 })
       }),
-    /** Compares the orders with the clients' outcomes, with the jobs, and with each server's file. */
+    /** Compares the orders with the outcomes, the jobs, and each server's file. */
     check: Effect.fnUntraced(function*(directories: ReadonlyArray<string>) {
       for (const refusal of refusals) assert.match(refusal, /^not-applied .*feature level 4.*(?:upgrade|connect) n\d/)
       const rows = yield* Effect.promise(() => current.database("shop").all("select id from orders"))
