@@ -178,7 +178,7 @@ export class Steps {
     return conflict
   })
 
-  /** Runs a statement. The caller then adds it, unless the outcome is a failure that ends the turn. */
+  /** Runs a statement. The caller then adds it, unless it has failed and ended the turn. */
   run(statement: Statement): Effect.Effect<Outcome, SqlFailure> {
     if (this.#isHeld && this.#bytes > keptBytesMax) {
       this.#steps = this.#steps.slice(this.#ran)

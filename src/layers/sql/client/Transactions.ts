@@ -168,7 +168,7 @@ const [beginHoldMs, secondHoldMs] = [1000, 500]
 export const make = (access: Access): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
   const begin = (holdMs: number): Effect.Effect<Attempt> =>
     Effect.map(access.circumstances, (given) => new Attempt(new Steps(access, given, holdMs)))
-  /** The share of recent first attempts that have met a conflict. Above a half, all hold the turn. */
+  /** The share of recent first attempts with a conflict. Above a half, all hold the turn. */
   let contention = 0
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
     for (let count = 1; count <= attemptsMax; count++) {

@@ -1,4 +1,4 @@
-/** Reads the pages that the writer has committed from its WAL, and compares them with those before. */
+/** Reads the committed pages from the writer's WAL, and compares them with those before. */
 import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync } from "node:fs"
 import { Numbers } from "../pages/Numbers.ts"

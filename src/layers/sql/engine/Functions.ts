@@ -1,6 +1,6 @@
 /**
- * Replaces the functions of SQLite that read a clock or random numbers, so that a second run has the
- * same results. Tests, clients of level 3 and old logs need that.
+ * Replaces the functions of SQLite that read a clock or random numbers, so that a second run has
+ * the same results. Tests, clients of level 3 and old logs need that.
  */
 import { Buffer } from "node:buffer"
 import { createHash } from "node:crypto"

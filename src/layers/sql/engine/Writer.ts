@@ -240,7 +240,7 @@ export class Writer {
     })
   }
 
-  /** Runs the first tasks, at least one. It stops after a task whose transaction others wait for. */
+  /** Runs the first tasks, at least one. It stops after a task that holds the turn. */
   run(encoded: Uint8Array): Uint8Array {
     const [all, endMs] = [[] as Array<Answer>, performance.now() + callMs]
     let size = 0
@@ -307,7 +307,8 @@ export class Writers {
   }
 
   next(): ReturnType<Writer["next"]> {
-    return this.#writer().next()
+    const writer = this.#writer()
+    return writer.next()
   }
 
   close(): void {

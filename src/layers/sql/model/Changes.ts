@@ -69,7 +69,7 @@ export interface Chunk {
 /** The changes of a transaction travel in pieces of about this size. */
 const pieceBytes = 128 << 10
 
-/** Encodes the changes of a transaction as `chunks`. Their revision is 0, which is not known yet. */
+/** Encodes the changes of a transaction as `chunks`. Their revision is still 0. */
 export const toPieces = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Uint8Array> => {
   const pieces: Array<Array<Section>> = []
   let size = pieceBytes

@@ -79,7 +79,7 @@ const run = struct({ work: bytes }, {
   holdMs: count,
   /** The turn in which the earlier statements of the transaction have run. */
   turn: version,
-  /** `work` has all statements, and so many have run in `turn`. Without it, it has only new ones. */
+  /** `work` has all statements, of which so many ran in `turn`. Otherwise it has only new ones. */
   skip: count,
   /** A revision that the database has had since the transaction began. */
   revision: count,
@@ -169,9 +169,9 @@ const outcome = union({
   Slow: struct({ ticket: text }),
   /** The ticket is from another server, or has ended. */
   NoTicket: struct({}),
-  /** The transaction is open. With `isHeld`, others wait for it. The last statement may have failed. */
+  /** The transaction is open. With `isHeld`, others wait. Its last statement may have failed. */
   Open: struct({ turn: version, revision: count, results, isWrite: flag, isHeld: flag }, { failure }),
-  /** The leader has taken the statements back for no fault of theirs. The client sends all again. */
+  /** The leader has taken the statements back without a failure. The client sends all again. */
   Again: struct({})
 })
 export type Outcome = TypeOf<typeof outcome>

@@ -41,7 +41,7 @@ export const unstamp = (number: number, page: Uint8Array): void => {
 
 export const checksumOf = (page: Uint8Array): number => crc32(page)
 
-/** Returns the only page of an empty database in WAL mode. See https://sqlite.org/fileformat.html. */
+/** Returns the page of an empty database in WAL mode (https://sqlite.org/fileformat.html). */
 export const firstPage = (): Buffer => {
   const page = newPage()
   page.write("SQLite format 3\0")

@@ -42,7 +42,7 @@ const aligned = (length: number): Buffer => Buffer.from(new ArrayBuffer(length))
 
 const isBigEndian = Number(endianness() === "BE")
 
-/** The index has a header, and blocks that each list 4,096 frames and a hash table of their pages. */
+/** The index has a header, and blocks with 4,096 frames and a hash table of their pages. */
 const [indexHeadBytes, blockBytes, blockFrames, slots] = [48, 32 << 10, 4096, 8192]
 
 /** The first block has room for so many fewer frames, because it begins with the header. */

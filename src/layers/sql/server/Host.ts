@@ -56,7 +56,7 @@ interface Waiting {
   readonly resume: (result: Effect.Effect<never, HostError>) => void
 }
 
-/** A process for reads or checkpoints ends after so many idle milliseconds, which frees its memory. */
+/** A process for reads or checkpoints ends after so many idle milliseconds, to free memory. */
 const idleMs = 60_000
 
 export const closed: Trouble = { message: "the database is closed", isFatal: false }

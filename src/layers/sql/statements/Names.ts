@@ -1,6 +1,6 @@
 /**
- * The functions and modules that writes of old logs may use. Every supported version of Node has them, and
- * the lists never change.
+ * The functions and modules that writes of old logs may use. Every supported version of Node has
+ * them, and the lists never change.
  */
 
 import { setOf } from "../engine/Guard.ts"

@@ -1,4 +1,4 @@
-/** Applies the commands of logs up to feature level 3, in which every server runs the statements. */
+/** Applies the commands of logs up to feature level 3, whose statements every server runs. */
 import { rmSync, statfsSync, statSync } from "node:fs"
 import type { Committed } from "../../../services/StateMachine.ts"
 import { Connection } from "../engine/Connection.ts"
