@@ -47,7 +47,7 @@ export const parts: ReadonlyArray<Part> = [
   },
   {
     name: "upgrades",
-    about: "upgrades from the releases before the latest, and of queues from all releases",
+    about: "upgrades from the releases before the latest, and of queues and databases",
     needs: ["the git history"],
     commands: tagged("long/upgrades")
   },

@@ -5,7 +5,7 @@
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { renameSync } from "node:fs"
+import { renameSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import * as Titan from "../cli/titan.ts"
 import { describeWith } from "../tools/describeWith.ts"
@@ -24,7 +24,9 @@ const largeMegabytes = Number(process.env["MEGABYTES"] ?? 20)
 
 const start = Effect.fnUntraced(function*(megabytes = 0) {
   yield* build(latest)
-  const cluster = yield* VersionedCluster.make([latest, latest, latest], ["--database", "shop"])
+  const migrations = yield* temporaryDirectory
+  writeFileSync(join(migrations, "1.sql"), "create table stock (item)")
+  const cluster = yield* VersionedCluster.make([latest, latest, latest], ["--database", `shop=${migrations}`])
   yield* VersionedCluster.reachLevel(cluster.urls, latest.level)
   const shop = yield* MixedShop.make(cluster.urls)
   const revision = yield* shop.create(megabytes)
@@ -32,6 +34,7 @@ const start = Effect.fnUntraced(function*(megabytes = 0) {
   return {
     cluster,
     shop,
+    migrations,
     from: revision + 1,
     check: shop.check(all.map(cluster.directoryOf)),
     reachPages: VersionedCluster.reachLevel(cluster.urls, current.level),
@@ -57,8 +60,9 @@ describeWith(["the git history"], "a database of the latest release", () => {
     () =>
       Effect.gen(function*() {
         const { check, cluster, from, reachPages, shop } = yield* start()
-        const [first = "", , third = ""] = cluster.urls
+        const [atFirst = "", , atThird = ""] = cluster.urls
         const watches = [shop.watch(shop.old, from), shop.watch(shop.current, from)]
+        const first = yield* shop.nextOrder({ from })
         const others = yield* Effect.acquireRelease(
           Effect.promise(() => MixedClients.start(latest, cluster.urls, "others")),
           (clients) => Effect.promise(() => clients.close())
@@ -73,13 +77,13 @@ describeWith(["the git history"], "a database of the latest release", () => {
             startBehind(0, current)
           ])
           yield* Effect.all([cluster.lead(2), cluster.restart(1, current, "SIGKILL"), cluster.lead(2)])
-          const [overHttp, ofOld, ofCurrent] = yield* tryWrites(third, [latest, current])
+          const [overHttp, ofOld, ofCurrent] = yield* tryWrites(atThird, [latest, current])
           assert.match(`${overHttp} ${ofOld}`, /^200 .*\} $/)
           assert.match(ofCurrent ?? "", /not applied.*upgrade n3\b/)
 
           yield* Effect.all([cluster.lead(0), cluster.stop(2), Effect.promise(() => others.progress())])
           yield* Effect.all([cluster.takeSnapshots(0, 1), startBehind(2, latest)])
-          for (const answer of yield* tryWrites(first, [latest, current])) {
+          for (const answer of yield* tryWrites(atFirst, [latest, current])) {
             assert.match(answer, /not applied.*upgrade n3\b/)
           }
 
@@ -93,14 +97,17 @@ describeWith(["the git history"], "a database of the latest release", () => {
         yield* Effect.all([...watches, shop.watch(shop.old, from), shop.watch(shop.current, from)])
         yield* Effect.all([cluster.takeSnapshots(...all), ...all.map((i) => cluster.restart(i, current, "SIGKILL"))])
         yield* Effect.all([check, shop.watch(shop.old, from)])
+        const rows = yield* Effect.promise(() => shop.old.database("shop").all("select * from orders limit 2"))
+        assert.deepStrictEqual([first.after, (yield* shop.nextOrder({ after: first.position })).after], rows)
       }).pipe(Effect.scoped),
     timeout
   )
 
   it.live("is converted although servers are killed in the middle and at the end", () =>
     Effect.gen(function*() {
-      const { check, cluster, from, shop } = yield* start(largeMegabytes)
+      const { check, cluster, from, migrations, shop } = yield* start(largeMegabytes)
       yield* Effect.forEach(all, (i) => cluster.stop(i))
+      writeFileSync(join(migrations, "2.sql"), "insert into stock values ('tea')")
       const commitIndex = Effect.map(
         VersionedCluster.leading(cluster.urls),
         ({ commitIndex, level }) => level === current.level ? commitIndex : 0
@@ -115,6 +122,8 @@ describeWith(["the git history"], "a database of the latest release", () => {
       yield* Effect.forEach(all, (i) => cluster.start(i, current), { concurrency: 3 })
       yield* shop.during(Effect.all([progress, kill(0), progress, kill(1), shop.order(shop.current), kill(0), kill(1)]))
       yield* Effect.all([check, shop.watch(shop.current, from)])
+      const stock = Effect.promise(() => shop.current.database("shop").all("select * from stock"))
+      assert.lengthOf(yield* VersionedCluster.eventually(stock, ({ length }) => length > 0), 1)
     }).pipe(Effect.scoped), timeout)
 
   it.live("comes back from its backup, from a later backup, and by a recovery", () =>

@@ -86,6 +86,12 @@ export const make = Effect.fnUntraced(function*(endpoints: ReadonlyArray<string>
     current,
     acknowledged,
     watch,
+    /** Returns the first change that a watch of the old client delivers. */
+    nextOrder: (options: Parameters<typeof shop.watch>[1]) =>
+      Effect.promise(async () => {
+        for await (const change of shop.watch("orders", options)) return change
+        return assert.fail()
+      }),
     create: (megabytes: number) =>
       Effect.promise(async () => {
         await shop.migrate(schema)

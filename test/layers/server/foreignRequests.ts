@@ -92,7 +92,9 @@ export const messages = (lease: number) => {
       JobEnd: ["read", { key: keys.from }]
     }),
     ...encodeAll<Sql.Command>("command", toDatabase(Sql.encodeCommand), {
-      Write: ["write", { work, proof: { schema: 0, sqlite: 0 } }]
+      Write: ["write", { work, proof: { schema: 0, sqlite: 0 } }],
+      Run: ["write", { work: Sql.encodeWork(work), skip: 0 }],
+      Pages: ["write", { base: { term: 0, serial: 0 }, serial: 1, part: new Uint8Array() }]
     }),
     ...encodeAll<Sql.Query>("query", toDatabase(Sql.queries.encode), {
       Read: ["read", { statement }],
