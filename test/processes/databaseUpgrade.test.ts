@@ -112,7 +112,7 @@ describeWith(["the git history"], "a database of the latest release", () => {
         VersionedCluster.leading(cluster.urls),
         ({ commitIndex, level }) => level === current.level ? commitIndex : 0
       )
-      /** Waits for more parts of the conversion, of which a megabyte has four. */
+      /** Waits until the leader has sent another megabyte, in four parts. */
       const progress = Effect.gen(function*() {
         const before = yield* VersionedCluster.eventually(commitIndex, (index) => index > 0)
         yield* VersionedCluster.eventually(commitIndex, (index) => index > before + 4)

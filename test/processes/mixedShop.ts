@@ -102,12 +102,12 @@ export const make = Effect.fnUntraced(function*(endpoints: ReadonlyArray<string>
     /** Orders and reads with both clients until `work` ends. */
     during: <A, E, R>(work: Effect.Effect<A, E, R>) =>
       Effect.suspend(() => {
-        let isOver = false
+        const stopping = new AbortController()
         const ordering = async (client: Current.TitanClient): Promise<void> => {
           do await Promise.all([order(client), sleep(50)])
-          while (!isOver)
+          while (!stopping.signal.aborted)
         }
-        const ended = Effect.ensuring(work, Effect.sync(() => isOver = true))
+        const ended = Effect.ensuring(work, Effect.sync(() => stopping.abort()))
         return Effect.all([ended, Effect.promise(() => Promise.all([old, current].map(ordering)))], { concurrency: 2 })
       }),
     /** Compares the orders with the outcomes, the jobs, and each server's file. */

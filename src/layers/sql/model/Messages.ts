@@ -79,7 +79,7 @@ const run = struct({ work: bytes }, {
   holdMs: count,
   /** The turn in which the earlier statements of the transaction have run. */
   turn: version,
-  /** `work` has all statements, of which so many ran in `turn`. Otherwise it has only new ones. */
+  /** `work` has all statements, and so many ran in `turn`. Without it, it has only new ones. */
   skip: count,
   /** A revision that the database has had since the transaction began. */
   revision: count,
