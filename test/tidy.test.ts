@@ -137,7 +137,7 @@ describe("the tree is tidy", () => {
 
   it("a test skips itself only on other platforms; use `describeWith` if it needs a tool", () => {
     const tests = code.filter((file) => file.endsWith(".test.ts") && file !== "test/tidy.test.ts")
-    const skips = /\b(?:skipIf|runIf)\((?![pP]rocess\.platform |isCi \|\| )|\bskip(?:\(|: )/
+    const skips = /\b(?:skipIf|runIf)\((?![pP]rocess\.platform |isCi \|\| )|\bskip(?:\(|: (?!\d))/
     assertNone(linesWhere(tests, (line) => skips.test(line)))
   })
 

@@ -35,7 +35,8 @@ describe("clients load no server", () => {
   ])("%s", (entry) => assertNone(loadedWith(entry).filter(isOfServer)))
 })
 
-const isOfDatabases = (file: string): boolean => /^src\/layers\/sql\/(?:server|engine|statements)\//.test(file)
+const isOfDatabases = (file: string): boolean =>
+  /^src\/layers\/sql\/(?:server\/|engine\/|statements\/|model\/Sqlite)/.test(file)
 
 describe("only servers with databases load SQLite", () => {
   it("the check finds its modules", () => {
