@@ -42,7 +42,7 @@ describe("only servers with databases load SQLite", () => {
   it("the check finds its modules", () => {
     assert.include(
       loadedWith("src/layers/sql/server/Databases.ts").filter(isOfDatabases),
-      "src/layers/sql/engine/Sqlite.ts"
+      "src/layers/sql/model/Sqlite.ts"
     )
   })
 

@@ -7,11 +7,11 @@ import { createHash } from "node:crypto"
 import type { SQLOutputValue, StatementSync } from "node:sqlite"
 import { answerBytesMax } from "../model/Limits.ts"
 import type { Work } from "../model/Messages.ts"
+import { DatabaseSync } from "../model/Sqlite.ts"
 import { codeOf } from "../model/SqlText.ts"
 import type { Connection, Prepared } from "./Connection.ts"
 import { calledBy } from "./Cost.ts"
 import { Refusal } from "./Failures.ts"
-import { DatabaseSync } from "./Sqlite.ts"
 
 /** The position of the time among the arguments of each function. */
 const timeFunctions = { date: 0, time: 0, datetime: 0, julianday: 0, unixepoch: 0, strftime: 1 } as const

@@ -24,7 +24,7 @@ import { StatementGuard } from "./Guard.ts"
 import { History } from "./History.ts"
 import { type Entry, Journal, nextSchema } from "./Journal.ts"
 import { checkLoss } from "./Rules.ts"
-import { setInMemory } from "./Settings.ts"
+import { listCountersLast, setInMemory } from "./Settings.ts"
 
 export interface State extends Head {
   /** The size of the pages in use, without journal and history, which users can't make smaller. */
@@ -121,6 +121,7 @@ export class Writer {
     this.#history = this.#syncing(() => new History(this.#connection))
     this.#recorder = new Recorder(this.#connection)
     this.#recorder.onLoss = (table) => checkLoss(this.#connection, table)
+    listCountersLast(this.#connection)
     this.#head = this.#journal.head()
   }
 
