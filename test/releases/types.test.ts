@@ -25,6 +25,8 @@ const madeByTitan = new Set([
   "JobPromises.Queue",
   "Jobs.JobQueue",
   "Service.Service",
+  "Service.OpenTransaction",
+  "DatabasePromises.OpenTransaction",
   "Lease.Lease",
   "Txn.Condition",
   // Answers.
