@@ -57,6 +57,10 @@ describe("only servers with databases load SQLite", () => {
     (entry) => assertNone(loadedWith(entry).filter(isOfDatabases))
   )
 
+  it("a server with databases loads the rules of old logs only on demand", () => {
+    assertNone(loadedWith("src/layers/sql/server/Databases.ts").filter((file) => file.includes("/sql/statements/")))
+  })
+
   it("no module imports values of node:sqlite, because bundlers would move that to the top", () => {
     assertNone(linesWhere(sources, (line) => /^(?!import type ).*from "node:sqlite"/.test(line)))
   })

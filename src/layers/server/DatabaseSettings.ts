@@ -177,7 +177,7 @@ export const check = Effect.fnUntraced(function*(
   values: Values,
   given?: Databases
 ): Effect.fn.Return<ReadonlyArray<Described>, SettingsError> {
-  const { databaseBytesMax, databaseExtensions, databases = [], statementMsMax } = complete(values)
+  const { databaseBytesMax, databaseExtensions, databases = [], recordsChanges, statementMsMax } = complete(values)
   const nameOf = yield* SettingNames
   const setting = nameOf("databases")
   const all = Object.entries(given ?? (yield* fromList(databases)))
@@ -201,7 +201,7 @@ export const check = Effect.fnUntraced(function*(
         ...(migrations.length === 0 && isDirectory(options.migrations) && { emptyDirectory: `${options.migrations}` }),
         bytesMax: options.bytesMax ?? databaseBytesMax,
         statementMsMax: options.statementMsMax ?? statementMsMax,
-        recordsChanges: options.recordsChanges
+        recordsChanges: options.recordsChanges ?? recordsChanges
       }
     })
   )

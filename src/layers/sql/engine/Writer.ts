@@ -227,7 +227,7 @@ export class Writer {
     return isRehearsal ? this.#rehearse(transaction, work) : this.#commit(transaction, work, task)
   }
 
-  /** Runs the first tasks, at least one. It stops after a task whose transaction others wait for. */
+  /** Runs the first tasks, at least one. It stops after a task that holds the turn. */
   run(encoded: Uint8Array): Uint8Array {
     const [all, endMs] = [[] as Array<Answer>, performance.now() + callMs]
     let size = 0
@@ -294,7 +294,8 @@ export class Writers {
   }
 
   next(): ReturnType<Writer["next"]> {
-    return this.#writer().next()
+    const writer = this.#writer()
+    return writer.next()
   }
 
   close(): void {
