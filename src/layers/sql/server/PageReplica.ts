@@ -18,6 +18,7 @@ import { isDone, replies, storeCommandOf, type Version, withRevision } from "../
 import { History } from "../pages/History.ts"
 import { Ledger } from "../pages/Ledger.ts"
 import { Damaged, type PageFile } from "../pages/PageFile.ts"
+import { partPages } from "../pages/Parts.ts"
 import * as Content from "./Content.ts"
 import { Copy } from "./Copy.ts"
 import { Files } from "./Files.ts"
@@ -250,6 +251,7 @@ export class PageReplica {
   readonly apply = Effect.fnUntraced(
     function*(this: PageReplica, commands: ReadonlyArray<Committed>, store?: ApplyToStore) {
       const results: Array<Uint8Array> = []
+      let pages = 0
       for (const committed of commands) {
         const step = toStep(committed, committed.command)
         const misfit = step && this.ledger.misfit(step.command.base, step.part, step.patches)
@@ -262,6 +264,10 @@ export class PageReplica {
           results.push(reply === undefined ? this.#take(step) : replies.encode({ _tag: "StoreRefused", reply }))
         }
         this.#compareStamps(committed.index)
+        // A few bytes of the log can change many pages.
+        if ((pages += step?.patches.length ?? 0) < partPages) continue
+        pages = 0
+        yield* Effect.yieldNow
       }
       this.#tend()
       return results
