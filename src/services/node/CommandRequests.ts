@@ -237,9 +237,13 @@ const runningEarly = ({ applier, requests, turns: { state } }: Parts, early: Ear
     if (!NodeState.isLeader(state())) {
       const leader = NodeState.knownLeader(state())
       caller(Exit.fail(requests.counts.refuse(new NotLeader(leader === undefined ? {} : { leader }))))
-    } else if (ifUnreadable !== undefined || (sequenced !== undefined && !applier.sessions().isNew(sequenced))) {
-      return false
-    } else early.run(work, { command: copy(command), sequenced }, team, caller, release)
+    } else if (ifUnreadable !== undefined) return false
+    else if (!isSettled(state())) {
+      // A new leader may not know the session yet, nor an earlier attempt.
+      release?.()
+      caller(Exit.fail(new Overloaded()))
+    } else if (sequenced !== undefined && !applier.sessions().isNew(sequenced)) return false
+    else early.run(work, { command: copy(command), sequenced }, team, caller, release)
     return true
   }
 }

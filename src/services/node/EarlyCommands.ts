@@ -19,7 +19,7 @@ import type { Asked, NodeRequests, Parts } from "./NodeRequests.ts"
 import { noQuery } from "./NoQuery.ts"
 import * as SessionContent from "./SessionContent.ts"
 
-/** The memory for commands that are running or waiting, and the cost of one besides its bytes. */
+/** The memory for commands and their kept answers, and the cost of one besides its bytes. */
 const [bytesMax, overheadBytes] = [128 << 20, 1024]
 
 /** A client that polls hears within twice this time that its command is still running. */
@@ -39,7 +39,8 @@ interface Running {
   waitMs: number
   /** The time at which the first of the callers came, or the answer. */
   sinceMs: number
-  kept?: Ending
+  /** An answer that waits for the next poll, and the function that frees its memory. */
+  kept?: { readonly answer: Uint8Array; readonly forget: () => void }
 }
 
 const keyOf = ({ sequence, session }: Sequenced): string => `${session} ${sequence}`
@@ -69,8 +70,8 @@ export class EarlyCommands {
 
   #answerPolls(): void {
     const nowMs = this.#parts.now()
-    for (const [key, one] of this.#inSessions) {
-      if (one.kept !== undefined && nowMs - one.sinceMs >= keptMs) this.#inSessions.delete(key)
+    for (const one of this.#inSessions.values()) {
+      if (one.kept !== undefined && nowMs - one.sinceMs >= keptMs) one.kept.forget()
       if (nowMs - one.sinceMs >= one.waitMs) { for (const caller of one.callers.splice(0)) caller(running) }
     }
     if (this.#inSessions.size > 0) this.timer.arm(nowMs + pollMs)
@@ -82,8 +83,8 @@ export class EarlyCommands {
     const earlier = this.#inSessions.get(key)
     if (earlier === undefined) return false
     if (earlier.kept !== undefined) {
-      this.#inSessions.delete(key)
-      caller(earlier.kept)
+      earlier.kept.forget()
+      caller(Exit.succeed(earlier.kept.answer))
     } else if (earlier.callers.push(caller) === 1) earlier.sinceMs = this.#parts.now()
     return true
   }
@@ -91,6 +92,17 @@ export class EarlyCommands {
   #count(team: Team, bytes: number): void {
     this.#bytes += bytes
     this.#shares.add(team, bytes)
+  }
+
+  #keep(key: string, one: Running, team: Team, answer: Uint8Array): void {
+    const bytes = answer.length + overheadBytes
+    const forget = (): void => {
+      this.#inSessions.delete(key)
+      this.#count(team, -bytes)
+    }
+    this.#count(team, bytes)
+    one.kept = { answer, forget }
+    one.sinceMs = this.#parts.now()
   }
 
   /** `release` frees the room that a quota has reserved for the command. */
@@ -107,10 +119,10 @@ export class EarlyCommands {
     if (key !== undefined && this.#inSessions.set(key, one).size === 1) this.timer.arm(one.sinceMs + pollMs)
     const end = (ending: Ending, isInLog: boolean): void => {
       this.#count(team, -bytes)
-      if (!isInLog && Exit.isSuccess(ending) && one.callers.length === 0) {
-        one.kept = ending
-        one.sinceMs = now()
-      } else if (key !== undefined) this.#inSessions.delete(key)
+      if (key !== undefined && !isInLog && Exit.isSuccess(ending) && one.callers.length === 0) {
+        return this.#keep(key, one, team, ending.value)
+      }
+      if (key !== undefined) this.#inSessions.delete(key)
       for (const waiting of one.callers.splice(0)) waiting(ending)
     }
     work.run({

@@ -3,6 +3,7 @@
  * must hold between nodes. The first finding is kept, and is a defect of the node that caused it.
  */
 import * as Cause from "effect/Cause"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Stream from "effect/Stream"
@@ -32,6 +33,8 @@ const checkStepped = ({ after, before, commands, event }: Observed): void => {
   const [first, ...more] = new Set(found)
   if (first !== undefined) throw broken(first, [`${before.id} after ${event._tag}`, ...more].join("; "))
 }
+
+const IsRebuilding = Context.Reference("titan/testing/IsRebuilding", { defaultValue: () => false })
 
 /** All checks of one cluster. */
 export class Watch {
@@ -180,7 +183,7 @@ export class Watch {
 
   /**
    * Wraps a node's storage. Only the state machine reads the content of a snapshot, so a read means
-   * that it restores one.
+   * that it restores one, unless a database rebuilds its file.
    */
   readonly storage = (id: NodeId) => (inner: Storage["Service"]) =>
     Storage.of({
@@ -190,8 +193,8 @@ export class Watch {
           this.guard(() => this.figure3.sessions.sawTable(id, of.last.index, saved), id)
         return inner.saveSnapshot(of, watched(content, saw))
       },
-      openSnapshot: Effect.map(inner.openSnapshot, (reader) =>
-        reader === undefined ? undefined : {
+      openSnapshot: Effect.zipWith(inner.openSnapshot, IsRebuilding, (reader, isRebuilding) =>
+        reader === undefined || isRebuilding ? reader : {
           ...reader,
           content: Stream.suspend(() => {
             this.#recorder?.restores(id)
@@ -217,6 +220,8 @@ export class Watch {
     return StateMachine.of({
       ...inner,
       apply,
+      attach: (node) =>
+        inner.attach?.({ ...node, readSnapshot: (read) => Effect.provideService(node.readSnapshot(read), IsRebuilding, true) }),
       ...(format === undefined ? {} : { format: { ...format, apply } }),
       ...(inner.whileLeading === undefined ? {} : { whileLeading: this.#leading(id, inner.whileLeading) })
     })

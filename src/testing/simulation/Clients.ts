@@ -82,6 +82,7 @@ type Options = Clients & {
   /** The time that a client with a session waits if it does not give up early, in milliseconds. */
   readonly untilAnsweredMs: number
   readonly sessionCounts: SessionClient.Counts
+  readonly needsNoEntry?: ((command: Uint8Array) => boolean) | undefined
 }
 
 /** A client that gives up early does not learn the outcome of its request. */
@@ -118,7 +119,8 @@ const makeWaysOfSession = (cluster: TestCluster, options: Options, draws: Draws)
     choose,
     attemptMs: draws.pick([20, 100, 300]),
     pauseMsMax: draws.pick([5, 50]),
-    counts: options.sessionCounts
+    counts: options.sessionCounts,
+    needsNoEntry: options.needsNoEntry
   })
   const through = (patienceMs: () => number): Client["ask"] => (request) =>
     Effect.flatMap(choose, (id) =>

@@ -119,7 +119,8 @@ const scenario = Effect.fnUntraced(function*(
       untilMs: faultyMs,
       nowMs: () => simulator.nowMs,
       untilAnsweredMs: computeEndMs(plan),
-      sessionCounts: sessions
+      sessionCounts: sessions,
+      needsNoEntry: session.needsNoEntry
     },
     draws.fork(),
     (client) => session.request(client, !client.isBurst && client.draws.happens(clients.readRatio))

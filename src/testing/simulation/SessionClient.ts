@@ -33,6 +33,7 @@ interface Parts {
   /** The longest pause after the first attempt, in milliseconds. */
   readonly pauseMsMax: number
   readonly counts: Counts
+  readonly needsNoEntry?: ((command: Uint8Array) => boolean) | undefined
 }
 
 /** The result of one attempt: an answer, or an error that states the outcome. */
@@ -124,6 +125,11 @@ export class SessionClient {
       )
     })
 
+  #checkAnswer(command: Uint8Array, sequenced: Sequenced, answer: Uint8Array): void {
+    const { cluster, needsNoEntry } = this.#parts
+    if (needsNoEntry?.(command) !== true) cluster.guard(() => cluster.figure3.sessions.answered(sequenced, answer))
+  }
+
   /**
    * Sends a late copy of the command, when its client may have had the answer for long and moved
    * on. No client waits for the result, but it is checked.
@@ -134,7 +140,7 @@ export class SessionClient {
     return Effect.gen({ self: this }, function*() {
       yield* Effect.sleep(draws.between(1, stragglerMsMax))
       const attempt = yield* this.#attempt(0, (node) => node.proposeInSession(command, sequenced))
-      if ("value" in attempt) cluster.guard(() => sessions.answered(sequenced, attempt.value))
+      if ("value" in attempt) this.#checkAnswer(command, sequenced, attempt.value)
       else if (attempt._tag === "SessionExpired") cluster.guard(() => sessions.expired(sequenced))
     })
   }
@@ -160,7 +166,7 @@ export class SessionClient {
           (node) => node.proposeInSession(command, sequenced)
         )
         if ("value" in attempt) {
-          cluster.guard(() => sessions.answered(numbered, attempt.value))
+          this.#checkAnswer(command, sequenced, attempt.value)
           return attempt.value
         }
         if (attempt._tag === "SessionExpired") {

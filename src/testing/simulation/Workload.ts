@@ -25,6 +25,8 @@ export interface Session {
    * nodes restart with `stateMachine` one by one while the faults go on.
    */
   readonly earlierStateMachine?: Layer.Layer<StateMachine>
+  /** Returns true for a command that the leader may answer without an entry, as a database does. */
+  readonly needsNoEntry?: (command: Uint8Array) => boolean
   /** Makes one request for a client, a read or a write. */
   readonly request: (client: Client, isRead: boolean) => Effect.Effect<Outcome<unknown>>
   /**

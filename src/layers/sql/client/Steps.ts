@@ -15,8 +15,8 @@ import {
   type Work
 } from "../model/Messages.ts"
 import { keywordOf } from "../model/SqlText.ts"
-import { type Access, unexpected } from "./Access.ts"
-import type { SqlFailure } from "./DatabaseError.ts"
+import type { Access } from "./Access.ts"
+import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 import { attemptsMax } from "./Writes.ts"
 
 /** A statement that has run. `rowid` is its latest `lastInsertRowid`. */
@@ -25,6 +25,18 @@ export interface Step {
   readonly bytes: number
   seen: Seen
   rowid?: StatementResult["lastInsertRowid"]
+}
+
+/** The request of the program: its next statement, or the commit. */
+type End =
+  | { readonly _tag: "Statement"; readonly statement: Statement }
+  | { readonly _tag: "Commit"; readonly store: Uint8Array | undefined }
+
+/** The positions of the steps of one request. The last one also has the `End`. */
+interface Piece {
+  readonly from: number
+  readonly to: number
+  readonly isLast: boolean
 }
 
 /** A short transaction holds no turn, and sends all its statements each time. */
@@ -52,6 +64,16 @@ const sizeOf = ({ sql, values }: Statement): number =>
 const withSeen = ({ seen, statement }: Step): Statement => ({ ...statement, seen })
 
 const conflict: Outcome = { _tag: "Conflict" }
+const again: Outcome = { _tag: "Again" }
+
+/** A statement fails when so many requests have got no answer until their deadline. */
+const lossesMax = 3
+
+const unanswered = (): DatabaseError =>
+  new DatabaseError({
+    reason: "TimeLimit",
+    message: `not applied: the leader did not answer this statement in ${lossesMax} attempts; try again, or raise deadlineMs`
+  })
 
 export class Steps {
   readonly #access: Access
@@ -67,6 +89,8 @@ export class Steps {
   #revision: number | undefined
   #isRepeatable = true
   #isWrite = false
+  /** The requests of the present statement that have got no answer. */
+  #losses = 0
 
   constructor(access: Access, circumstances: Pick<Work, "timeMs" | "seed">, holdMs: number) {
     this.#access = access
@@ -102,34 +126,36 @@ export class Steps {
     })
   }
 
-  /** Returns the end of the steps that fit into a request with those from `#ran` on. */
-  #pieceEnd(room: number): number {
-    let end = this.#ran
-    for (let bytes = 0; end < this.#steps.length && end < this.#ran + repeatedSteps; end++) {
-      if ((bytes += this.#steps[end]?.bytes ?? 0) > room && end > this.#ran) break
+  /** Returns the steps of the next request. Without a held turn, it begins with the first one. */
+  #nextPiece(endBytes: number): Piece {
+    const from = this.#isHeld ? this.#ran : 0
+    let [to, bytes] = [from, 0]
+    for (let step; (step = this.#steps[to]) !== undefined; to++) {
+      const isFull = to - this.#ran >= repeatedSteps || bytes + step.bytes > repeatedBytes
+      if (isFull && to > this.#ran) break
+      bytes += step.bytes
     }
-    return end
+    return { from, to, isLast: to === this.#steps.length && (bytes === 0 || bytes + endBytes <= repeatedBytes) }
   }
 
-  #request(end: number, next: Statement | undefined, isCommit: boolean, store?: Uint8Array) {
-    const isWhole = !this.#isHeld
-    const statements = this.#steps.slice(isWhole ? 0 : this.#ran, end).map(withSeen)
+  /** Sends steps, and then the statement or the commit of `end`. */
+  #request({ from, to }: Piece, end: End | undefined): Effect.Effect<Outcome, SqlFailure> {
+    const statements = this.#steps.slice(from, to).map(withSeen)
+    if (end?._tag === "Statement") statements.push(end.statement)
     const run = {
-      work: encodeWork({ ...this.#circumstances, statements: next === undefined ? statements : [...statements, next] }),
-      ...(!isCommit && { holdMs: this.#holdMs }),
+      work: encodeWork({ ...this.#circumstances, statements }),
       ...(this.#turn && { turn: this.#turn }),
-      ...(isWhole && { skip: this.#ran }),
+      ...(!this.#isHeld && { skip: this.#ran }),
       ...(this.#revision !== undefined && { revision: this.#revision })
     }
-    const sent = this.#access.run(
-      run,
-      this.#isHeld ? "holder" : this.#holdMs > 0 && !isCommit ? "waiter" : "shared",
-      store
-    )
+    if (end?._tag === "Commit") return this.#access.run(run, this.#isHeld ? "holder" : "shared", end.store)
+    const way = this.#isHeld ? "holder" : this.#holdMs > 0 ? "waiter" : "shared"
     // Only a commit can have an effect, so the loss of another request costs just the turn.
-    return isCommit
-      ? sent
-      : Effect.catchTag(sent, ["OutcomeUnknown", "SessionExpired"], () => Effect.succeed<Outcome>({ _tag: "Again" }))
+    return Effect.catchTag(
+      this.#access.run({ ...run, holdMs: this.#holdMs }, way),
+      ["OutcomeUnknown", "SessionExpired"],
+      () => ++this.#losses >= lossesMax ? Effect.fail(unanswered()) : Effect.succeed(again)
+    )
   }
 
   #lose(): void {
@@ -138,42 +164,36 @@ export class Steps {
     this.#isHeld = false
   }
 
-  /** Runs the steps that the leader lacks, and then `next` or the commit. */
-  readonly #send = Effect.fnUntraced(function*(this: Steps, next: Statement | undefined, store?: Uint8Array) {
-    const nextBytes = next === undefined ? store?.length ?? 0 : sizeOf(next)
-    const isLong = this.#steps.length >= shortSteps || this.#bytes + nextBytes > shortBytes
-    if (isLong && this.#holdMs === 0) this.#holdMs = longHoldMs
-    for (let attempt = 1; attempt <= attemptsMax;) {
-      if (!this.#isHeld && !this.#isRepeatable) break
-      const end = this.#pieceEnd(repeatedBytes)
-      const sentBytes = this.#steps.slice(this.#isHeld ? this.#ran : 0, end).reduce((sum, { bytes }) => sum + bytes, 0)
-      const isLast = end === this.#steps.length && (sentBytes === 0 || sentBytes + nextBytes <= repeatedBytes)
-      const outcome: Outcome = yield* isLast
-        ? this.#request(end, next, next === undefined, store)
-        : this.#request(end, undefined, false)
-      const count = end + Number(isLast && next !== undefined)
-      if (outcome._tag === "Open" || outcome._tag === "Done") {
-        const failures = Number(outcome._tag === "Open" && outcome.failure !== undefined)
-        if (
-          !this.#updateRowids(count - failures - outcome.results.length, outcome.results) && outcome._tag === "Open"
-        ) {
-          this.#turn = outcome.turn
-          break
-        }
-      }
-      if (outcome._tag !== "Open") this.#lose()
-      else {
-        this.#turn = outcome.turn
-        this.#ran = count
-        this.#isHeld = outcome.isHeld
-        this.#revision = outcome.revision
-        this.#isWrite ||= outcome.isWrite
-        if (outcome.isHeld) this.#holdMs ||= longHoldMs
-      }
+  /** Notes the state of the leader's transaction, which has run `count` statements. */
+  #note(outcome: Outcome, count: number): Outcome {
+    if (outcome._tag !== "Open") {
+      if (outcome._tag === "Done") this.#updateRowids(count - outcome.results.length, outcome.results)
+      this.#lose()
+      return outcome
+    }
+    const { failure, isHeld, isWrite, results, revision, turn } = outcome
+    this.#turn = turn
+    this.#ran = count
+    this.#isHeld = isHeld
+    this.#revision = revision
+    this.#isWrite ||= isWrite
+    if (isHeld) this.#holdMs ||= longHoldMs
+    const succeeded = failure === undefined ? count : count - 1
+    return this.#updateRowids(succeeded - results.length, results) ? outcome : conflict
+  }
+
+  /** Runs the steps that the leader lacks, in as many requests as they need, and then `end`. */
+  readonly #send = Effect.fnUntraced(function*(this: Steps, end: End) {
+    this.#losses = 0
+    const endBytes = end._tag === "Statement" ? sizeOf(end.statement) : end.store?.length ?? 0
+    if (this.#steps.length >= shortSteps || this.#bytes + endBytes > shortBytes) this.#holdMs ||= longHoldMs
+    for (let attempt = 1; attempt <= attemptsMax && (this.#isHeld || this.#isRepeatable);) {
+      const piece = this.#nextPiece(endBytes)
+      const count = piece.to + Number(piece.isLast && end._tag === "Statement")
+      const outcome = this.#note(yield* this.#request(piece, piece.isLast ? end : undefined), count)
       if (outcome._tag === "Again") attempt++
-      else if (isLast || outcome._tag !== "Open" || outcome.failure !== undefined) {
-        return isLast || outcome._tag !== "Open" ? outcome : conflict
-      }
+      else if (piece.isLast || outcome._tag !== "Open") return outcome
+      else if (outcome.failure !== undefined) break
     }
     return conflict
   })
@@ -185,27 +205,24 @@ export class Steps {
       this.#bytes = this.#ran = 0
       this.#isRepeatable = false
     }
-    const isUnrepeatable = unrepeatable.test(statement.sql)
-    if (isUnrepeatable) this.#holdMs ||= longHoldMs
-    if (this.#holdMs > 0 || this.#steps.length > 0 || keywordOf(statement.sql) !== "select") {
-      return this.#sendOrLose(statement)
-    }
+    if (unrepeatable.test(statement.sql)) this.#holdMs ||= longHoldMs
+    const atWriter = this.#sendOrLose({ _tag: "Statement", statement })
+    if (this.#holdMs > 0 || this.#steps.length > 0 || keywordOf(statement.sql) !== "select") return atWriter
     // The first read needs no writer.
     return Effect.flatMap(this.#access.ask({ _tag: "Read", statement }), (outcome) => {
-      if (outcome._tag === "Failed") return this.#sendOrLose(statement)
-      if (outcome._tag !== "Done") return unexpected(outcome)
+      if (outcome._tag !== "Done") return atWriter
       this.#revision = outcome.revision
       return Effect.succeed(outcome)
     })
   }
 
   /** After an error or an interruption, the leader may have run a statement that is no step. */
-  #sendOrLose(next: Statement | undefined, store?: Uint8Array): Effect.Effect<Outcome, SqlFailure> {
-    return Effect.onError(this.#send(next, store), () => this.release)
+  #sendOrLose(end: End): Effect.Effect<Outcome, SqlFailure> {
+    return Effect.onError(this.#send(end), () => this.release)
   }
 
   commit(store: Uint8Array | undefined): Effect.Effect<Outcome, SqlFailure> {
-    return this.#sendOrLose(undefined, store)
+    return this.#sendOrLose({ _tag: "Commit", store })
   }
 
   /** Gives up the turn, without waiting for the leader. */

@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import { OutcomeUnknown } from "../../../services/RaftErrors.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type { Statement, StatementResult } from "../model/Messages.ts"
@@ -14,7 +15,6 @@ import type * as Service from "./Service.ts"
 import * as Statements from "./Statements.ts"
 import { Steps } from "./Steps.ts"
 import { StorePart, storeRefusal, toStorePart } from "./StorePart.ts"
-import { attemptsMax } from "./Writes.ts"
 
 const ended = "this transaction has ended; await all its statements before its function returns"
 
@@ -131,7 +131,7 @@ class Attempt {
         this.#isOver = true
         return Effect.onExit(this.#commit(this.#store.command()), (exit) =>
           Effect.sync(() => {
-            if (!Exit.hasInterrupts(exit)) this.#committed = exit
+            this.#committed = Exit.hasInterrupts(exit) ? Exit.fail(new OutcomeUnknown()) : exit
           }))
       }))
   )
@@ -164,6 +164,9 @@ const toTransaction = (attempt: Attempt): Service.OpenTransaction => ({
 
 /** Others wait so long for the next statement of `begin`, and of a function's second attempt. */
 const [beginHoldMs, secondHoldMs] = [1000, 500]
+
+/** Further attempts would not help, and each can make others wait for seconds. */
+const attemptsMax = 10
 
 export const make = (access: Access): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
   const begin = (holdMs: number): Effect.Effect<Attempt> =>

@@ -7,7 +7,7 @@ import { conflict, fromFailure, type SqlFailure } from "./DatabaseError.ts"
 import type { Result } from "./Service.ts"
 import { toResult } from "./Statements.ts"
 
-/** The most attempts of a write that the leader takes back, and of a transaction's function. */
+/** The most attempts of a request that the leader takes back. */
 export const attemptsMax = 100
 
 export type Write = (

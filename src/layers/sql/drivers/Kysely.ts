@@ -18,10 +18,7 @@ import { checkDatabase } from "./Checks.ts"
 export interface TitanDialectConfig {
   /** The result of `titan.database(name)`. */
   readonly database: Database
-  /**
-   * Reports `insertId` in transactions too. Kysely reads it after every insert, so these
-   * transactions then conflict with all other inserts into the same table. Default `false`.
-   */
+  /** Has no effect, because transactions always report `insertId`. */
   readonly insertIdInTransactions?: boolean | undefined
 }
 
@@ -36,7 +33,7 @@ const withAdvice = (error: unknown): never => {
   throw error
 }
 
-/** Holds nothing on the servers, so every caller gets its own. */
+/** Costs nothing outside of a transaction, so every caller gets its own. */
 class Connection implements Kysely.DatabaseConnection {
   readonly config: TitanDialectConfig
   /** The attempt that `transaction` has begun, and will commit. */
@@ -58,8 +55,7 @@ class Connection implements Kysely.DatabaseConnection {
     const result = await (open ?? config.database).execute(sql, parameters as ReadonlyArray<Value>).catch(withAdvice)
     const rows = result.rows.map((row) => toRow(result.columns, row) as R)
     if (result.columns.length > 0) return { rows }
-    const hasId = open === undefined || config.insertIdInTransactions === true
-    return { rows, numAffectedRows: BigInt(result.changes), ...(hasId && { insertId: BigInt(result.lastInsertRowid) }) }
+    return { rows, numAffectedRows: BigInt(result.changes), insertId: BigInt(result.lastInsertRowid) }
   }
 
   async *streamQuery<R>(query: Kysely.CompiledQuery): AsyncIterableIterator<Kysely.QueryResult<R>> {

@@ -7,18 +7,19 @@ import * as Latch from "effect/Latch"
 import type { EarlyCommand, NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import { encodeCommand, type Version } from "../model/Messages.ts"
 
-/** The pause before a part is offered again to a full log. */
-const pauseMs = 20
+/** A part is offered again to a full log after this pause, and at most so often. */
+const [pauseMs, offersMax] = [20, 500]
 
 /** A reply that has seen the commands up to `serial`. */
 interface Held {
   readonly serial: number
-  readonly release: (isValid: boolean) => void
+  readonly release: (isCommitted: boolean) => void
 }
 
 export class Chain {
   readonly #node: NodeAccess
   readonly #newVersion: () => Version
+  readonly #onBreak: () => void
   readonly #first: Version
   #last: Version
   /** The serials of the latest command that was appended, and of the latest that was applied. */
@@ -30,7 +31,8 @@ export class Chain {
   readonly settled = Latch.makeUnsafe(true)
   isBroken = false
 
-  constructor(node: NodeAccess, base: Version, newVersion: () => Version) {
+  constructor(node: NodeAccess, base: Version, newVersion: () => Version, onBreak: () => void) {
+    this.#onBreak = onBreak
     this.#node = node
     this.#last = base
     this.#newVersion = newVersion
@@ -38,8 +40,11 @@ export class Chain {
   }
 
   break(): void {
+    if (this.isBroken) return
     this.isBroken = true
-    for (const { release } of this.#held.splice(0)) release(false)
+    this.#onBreak()
+    // Each goes back to the front of the queue, so the latest is first.
+    for (const { release } of this.#held.splice(0).toReversed()) release(false)
   }
 
   /** Called for each command that takes effect. It may be a late one of an earlier chain. */
@@ -78,12 +83,13 @@ export class Chain {
   send(part: Uint8Array): Effect.Effect<void> {
     return Effect.suspend(() => {
       const [command, onEnd] = this.#next(part)
-      const attempt: Effect.Effect<unknown, unknown> = Effect.catchTag(
-        this.#node.append(command),
-        "Overloaded",
-        () => Effect.delay(Effect.suspend(() => attempt), pauseMs)
-      )
-      return Effect.ensuring(Effect.ignore(attempt), Effect.sync(onEnd))
+      const offer = (count: number): Effect.Effect<unknown, unknown> =>
+        Effect.catchIf(
+          this.#node.append(command),
+          ({ _tag }) => _tag === "Overloaded" && count < offersMax && !this.isBroken,
+          () => Effect.andThen(Effect.sleep(pauseMs), () => offer(count + 1))
+        )
+      return Effect.ensuring(Effect.ignore(offer(1)), Effect.sync(onEnd))
     })
   }
 }

@@ -4,7 +4,6 @@
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
@@ -15,13 +14,14 @@ import { failed, replies, timeLimit, type Version } from "../model/Messages.ts"
 import { emptyPart, parts } from "../pages/Parts.ts"
 import { Chain } from "./Chain.ts"
 import { convert } from "./Conversion.ts"
+import { Endings } from "./Endings.ts"
 import { Files } from "./Files.ts"
 import { type HostError, inProcess, inThread, type MakeHost } from "./Host.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
 import { again } from "./PageReplica.ts"
 import type { Replica } from "./Replica.ts"
 import { precheck } from "./StoreParts.ts"
-import { type Request, Turns } from "./Turns.ts"
+import { type Batch, hasOnlyNewStatements, type Request, Turns } from "./Turns.ts"
 import type { Usage } from "./Usage.ts"
 import { WriterFiles } from "./WriterFiles.ts"
 
@@ -40,7 +40,7 @@ export interface Parts {
   readonly fork: (work: Effect.Effect<unknown>) => Fiber.Fiber<unknown>
 }
 
-/** A request fails if the writer has failed so often while it ran. */
+/** A request fails if the writer or the log has failed so often while it ran. */
 const failuresMax = 3
 
 /** A leader whose file is not usable tries this often to hand over, in milliseconds. */
@@ -53,16 +53,13 @@ type Committed = Extract<Answer, { readonly _tag: "Committed" }>
 
 const withoutPages = (reply: Uint8Array): Uint8Array => parts.encode({ ...emptyPart, end: { reply } })
 
-const isAlone = ({ reply, run }: Request): boolean => reply !== undefined || run.isLong === true
-
 export class Lead {
   readonly #parts: Parts
   readonly #files: Files
   readonly #makeHost: MakeHost
   readonly #writer: WriterFiles
   readonly #turns: Turns
-  /** The requests that have neither an entry nor an answer. */
-  readonly #unanswered = new Set<Request>()
+  readonly #endings: Endings
   #chain: Chain | undefined
   #isSeeded: boolean
   /** True while requests would wait in vain. */
@@ -76,25 +73,18 @@ export class Lead {
     this.#makeHost = isInThread ? inThread : inProcess
     this.#writer = new WriterFiles(this.#files, this.#makeHost)
     this.#turns = new Turns(now)
+    this.#endings = new Endings(given, this.#turns)
     this.#isSeeded = isInThread
-  }
-
-  #answer(request: Request, reply: Uint8Array): void {
-    if (this.#unanswered.delete(request)) request.answer(Exit.succeed(reply))
-  }
-
-  #refuse(requests: Iterable<Request>, error: NotLeader | Overloaded): void {
-    for (const request of requests) if (this.#unanswered.delete(request)) request.answer(Exit.fail(error))
   }
 
   add(request: Request): void {
     const { fork, node } = this.#parts
-    this.#unanswered.add(request)
-    if (this.#isTroubled) return this.#refuse([request], new Overloaded())
+    this.#endings.open.add(request)
+    if (this.#isTroubled) return this.#endings.refuse([request], new Overloaded())
     // A request without work ends its transaction.
     if (request.run.work.length === 0) {
       if (this.#turns.continues(request)) this.#turns.release()
-      return this.#answer(request, again)
+      return this.#endings.answer(request, again)
     }
     if (request.store === undefined) return this.#turns.add(request)
     // A refusal by the store would cost the writer its WAL, and the later requests a second run.
@@ -111,8 +101,7 @@ export class Lead {
     yield* this.#chain?.settled.await ?? Effect.void
     this.#chain?.break()
     this.#writer.state = "Closed"
-    this.#turns.release()
-    return this.#chain = new Chain(node, replica.pages.ledger.version, newVersion)
+    return this.#chain = new Chain(node, replica.pages.ledger.version, newVersion, () => this.#turns.release())
   })
 
   readonly #open = Effect.gen({ self: this }, function*() {
@@ -126,56 +115,32 @@ export class Lead {
     this.#failures = 0
   })
 
-  /** Answers without the log, once the reply is known to show only committed and current rows. */
-  #answerAfterCommit(
-    chain: Chain,
-    request: Request,
-    reply: Uint8Array,
-    isCurrent: boolean,
-    onReply?: () => void
-  ): void {
-    const { fork, node, usage } = this.#parts
-    let missing = isCurrent ? 1 : 2
-    const release = (isValid: boolean): void => {
-      if (!isValid && missing > 0) this.#turns.putBack([request])
-      missing = isValid ? missing - 1 : -1
-      if (missing !== 0) return
-      onReply?.()
-      this.#answer(request, usage.count(reply, "reads"))
-    }
-    chain.afterCommit(release)
-    if (isCurrent) return
-    fork(Effect.match(node.confirm, {
-      onSuccess: () => release(true),
-      onFailure: () => {
-        onReply?.()
-        this.#refuse([request], new NotLeader({}))
-      }
-    }))
+  /**
+   * A request that could have committed gets an entry all the same. Its session then decides
+   * between its copies, of which another leader may have got one.
+   */
+  #endUnchanged(chain: Chain, request: Request, reply: Uint8Array, isCurrent: boolean): void {
+    const canCommit = request.run.holdMs === undefined && request.old !== "Rehearsal"
+    if (canCommit) this.#endings.append(chain, request, withoutPages(reply))
+    else this.#endings.answerAfterCommit(chain, request, reply, isCurrent)
   }
 
-  /** The log gets the failure of a commit too, so that a late copy of the request can't succeed. */
-  #endUnchanged(chain: Chain, request: Request, given: Uint8Array, isCurrent: boolean): void {
-    const { fork, gate } = this.#parts
-    const isConcerned = gate !== undefined && request.run.isLong !== true && gate.concerns(given)
-    if (isConcerned && request.hasAwaitedMigrations !== true && request.run.skip !== undefined) {
-      request.hasAwaitedMigrations = true
-      return void fork(Effect.map(gate.settled, () => this.#turns.add(request)))
-    }
-    const reply = isConcerned ? gate.explain(given) : given
-    if (request.run.holdMs !== undefined || request.old === "Rehearsal") {
-      this.#answerAfterCommit(chain, request, reply, isCurrent)
-    } else if (this.#unanswered.delete(request)) {
-      chain.end(request.append, withoutPages(reply), undefined, request.old !== undefined)
-    }
+  /** A statement that has missed a table runs once more after the migrations. */
+  #endAtGate(chain: Chain, request: Request, gate: MigrationGate, reply: Uint8Array, isCurrent: boolean): void {
+    if (request.hasAwaitedMigrations === true) return this.#endUnchanged(chain, request, gate.explain(reply), isCurrent)
+    request.hasAwaitedMigrations = true
+    this.#parts.fork(Effect.map(gate.settled, () => this.#turns.add(request)))
   }
 
   /** Sends the parts of a large transaction. Returns the last one. */
-  readonly #sendParts = Effect.fnUntraced(function*(this: Lead, chain: Chain, first: Committed) {
+  readonly #sendParts = Effect.fnUntraced(function*(this: Lead, chain: Chain, request: Request, first: Committed) {
     let next: Omit<Committed, "_tag"> = first
     while (next.hasMore && !chain.isBroken) {
-      next = (yield* Effect.all([chain.send(next.part), this.#writer.next], { concurrency: 2 }))[1]
+      // A failure of the writer must not interrupt `send`, because that would break the chain.
+      const [, read] = yield* Effect.all([chain.send(next.part), Effect.exit(this.#writer.next)], { concurrency: 2 })
+      next = yield* read
     }
+    if (chain.isBroken && ++request.failures >= failuresMax) this.#endings.refuse([request], new Overloaded())
     return { ...first, ...next }
   })
 
@@ -191,23 +156,19 @@ export class Lead {
     }
   }
 
+  /** Only the transaction of the writer's last answer is still open. */
   #conclude(chain: Chain, request: Request, { open, skip }: Task, answer: Answer, isLast: boolean): void {
-    const { old, run: { holdMs = 0, revision = Infinity }, store } = request
+    const { gate, replica } = this.#parts
+    const { old, run: { holdMs = 0, isLong, revision = Infinity }, store } = request
+    if (answer._tag === "Committed") return this.#endings.append(chain, request, answer.part, store)
+    const { reply } = answer
     // A deposed leader has old rows, unless the transaction has read a revision that it has too.
-    const isCurrent = skip !== undefined || old === "Rehearsal" || revision <= this.#parts.replica.revision
-    if (answer._tag === "Unchanged") return this.#endUnchanged(chain, request, answer.reply, isCurrent)
-    if (answer._tag === "Committed") {
-      this.#unanswered.delete(request)
-      return chain.end(request.append, answer.part, store, old !== undefined)
-    }
+    const isCurrent = skip !== undefined || old === "Rehearsal" || revision <= replica.revision
+    if (isLong !== true && gate?.concerns(reply) === true) return this.#endAtGate(chain, request, gate, reply, isCurrent)
+    if (answer._tag === "Unchanged") return this.#endUnchanged(chain, request, reply, isCurrent)
     const isOpen = answer._tag === "Open" && open !== undefined && isLast
-    this.#answerAfterCommit(
-      chain,
-      request,
-      answer.reply,
-      isCurrent,
-      isOpen ? this.#turns.open(open.turn, answer.isHeld, holdMs) : undefined
-    )
+    const beginWait = isOpen ? this.#turns.open(open.turn, answer.isHeld, holdMs) : undefined
+    this.#endings.answerAfterCommit(chain, request, reply, isCurrent, beginWait)
   }
 
   /** Decides about the request that was running when the writer failed. The others run again. */
@@ -220,40 +181,49 @@ export class Lead {
     else request.reply = failed("Limit", `SQLite has failed ${failuresMax} times on the leader: ${message}`)
   })
 
-  readonly #runNext = Effect.fnUntraced(function*(this: Lead, chain: Chain, first: Request) {
-    const isContinued = this.#turns.continues(first)
-    const requests = this.#turns.take(isAlone).filter((request) => {
-      const isLost = request.run.skip === undefined && request.reply === undefined &&
-        !(request === first && isContinued)
-      if (isLost) this.#answer(request, again)
-      return !isLost
-    })
-    if (first.reply !== undefined) return this.#endUnchanged(chain, first, first.reply, true)
-    if (requests.length === 0) return
-    const all = requests.map((request) => this.#toTask(request, request === first && isContinued))
-    const limitMs = first.run.isLong === true ? migrationMsMax : this.#parts.statementMsMax
-    let count = 0
+  /** Lets the writer run the first requests. Puts the others back. */
+  readonly #runAll = Effect.fnUntraced(function*(this: Lead, chain: Chain, batch: Batch) {
+    const { isContinued, requests } = batch
+    const all = requests.map((request, i) => this.#toTask(request, i === 0 && isContinued))
+    const limitMs = requests[0]?.run.isLong === true ? migrationMsMax : this.#parts.statementMsMax
+    let ended = 0
     const running = Effect.gen({ self: this }, function*() {
       const answers = yield* this.#writer.run(all, limitMs)
-      for (const answer of answers) {
-        const last = answer._tag === "Committed" && answer.hasMore ? yield* this.#sendParts(chain, answer) : answer
+      for (const [i, answer] of answers.entries()) {
+        const request = requests[i] as Request
+        const isLarge = answer._tag === "Committed" && answer.hasMore
+        const last = isLarge ? yield* this.#sendParts(chain, request, answer) : answer
         if (chain.isBroken) return
-        this.#conclude(chain, requests[count] as Request, all[count] as Task, last, ++count === answers.length)
+        ended++
+        this.#conclude(chain, request, all[i] as Task, last, ended === answers.length)
       }
     })
-    yield* Effect.catch(running, (error) => {
-      const request = requests[count || this.#writer.position] ?? first
+    const failing = (error: HostError): Effect.Effect<void> => {
+      const request = requests[ended || this.#writer.position] ?? requests[0] as Request
       return Effect.andThen(this.#writer.stop, chain.isBroken ? Effect.void : this.#blame(request, error, limitMs))
-    })
-    this.#turns.putBack(requests.slice(count))
+    }
+    const refusing = (defect: unknown): Effect.Effect<never> => {
+      this.#endings.refuse(requests.slice(ended), new Overloaded())
+      return Effect.die(defect)
+    }
+    yield* running.pipe(Effect.catch(failing), Effect.catchDefect(refusing))
+    this.#turns.putBack(requests.slice(ended).filter((request) => this.#endings.open.has(request)))
   })
+
+  #runNext(chain: Chain, first: Request): Effect.Effect<void> {
+    const batch = this.#turns.take()
+    const reply = first.reply ?? (hasOnlyNewStatements(first) && !batch.isContinued ? again : undefined)
+    if (reply === undefined) return this.#runAll(chain, batch)
+    this.#turns.putBack(batch.requests.slice(1))
+    return Effect.sync(() => this.#endUnchanged(chain, first, reply, true))
+  }
 
   /** Lets another server lead, or refuses requests unless `repaired` ends soon. */
   readonly #giveWay = Effect.fnUntraced(function*(this: Lead, repaired: Effect.Effect<void>) {
     yield* this.#parts.node.handOver
     if ((yield* Effect.timeoutOption(repaired, handOverMs))._tag === "Some") return
     this.#isTroubled = true
-    this.#refuse(this.#turns.takeAll(), new Overloaded())
+    this.#endings.refuse(this.#turns.takeAll(), new Overloaded())
   })
 
   /** Sends a transaction of the leader itself. */
@@ -275,9 +245,8 @@ export class Lead {
       return this.#sendOwn((chain) => convert(this.#files, this.#makeHost, chain))
     }
     // Frees the room of a transaction that will never end.
-    if (ledger.staged !== undefined && (this.#chain?.isBroken !== false || this.#writer.state === "Closed")) {
-      return this.#sendOwn((chain) => chain.send(withoutPages(again)))
-    }
+    const hasWriter = this.#chain?.isBroken === false && this.#writer.state !== "Closed"
+    if (ledger.staged !== undefined && !hasWriter) return this.#sendOwn((chain) => chain.send(withoutPages(again)))
     return Effect.flatMap(this.#turns.next, (first): Effect.Effect<void, unknown> => {
       if (first === undefined) return Effect.void
       const [chain, { state }] = [this.#chain, this.#writer]
@@ -314,14 +283,14 @@ export class Lead {
       onApplied: (version) => this.#chain?.onApplied(version),
       onLoss: () => {
         this.#chain?.break()
-        this.#turns.release()
+        this.#turns.wake()
       }
     }
     const step = Effect.catchCause(Effect.suspend(() => this.#step()), (cause) => this.#recover(cause))
     const end = Effect.suspend(() => {
       onEnd()
       replica.pages.observer = undefined
-      this.#refuse([...this.#unanswered], new NotLeader({}))
+      this.#endings.refuse([...this.#endings.open], new NotLeader({}))
       return this.#writer.stop
     })
     return replica.hasPages.await.pipe(

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { DeadlineExceeded } from "../../../services/client/ClientErrors.ts"
 import { DatabaseError } from "../client/DatabaseError.ts"
-import { type Failure, orUndefined, replies } from "../model/Messages.ts"
+import { type Failure, kindOf, orUndefined, replies } from "../model/Messages.ts"
 
 /** The longest wait of other clients, in milliseconds. The server doesn't know their deadlines. */
 const waitMs = 5000
@@ -14,9 +14,13 @@ const waitMs = 5000
 /** Failures have a fixed size below this, so longer replies need not be decoded. */
 const failureBytesMax = 512
 
+/** An open transaction reports its failure after the results of earlier statements. */
+const open = kindOf({ _tag: "Open", turn: { term: 0, serial: 0 }, revision: 0, results: [], isWrite: false, isHeld: false })
+
 const missingIn = (reply: Uint8Array): Failure | undefined => {
-  const outcome = reply.length > failureBytesMax ? undefined : orUndefined(() => replies.decode(reply))
-  return outcome?._tag === "Failed" && /no such |has no column named /.test(outcome.message) ? outcome : undefined
+  const outcome = reply.length > failureBytesMax && reply[1] !== open ? undefined : orUndefined(() => replies.decode(reply))
+  const failure = outcome?._tag === "Open" ? outcome.failure : outcome?._tag === "Failed" ? outcome : undefined
+  return /no such |has no column named /.test(failure?.message ?? "") ? failure : undefined
 }
 
 export class MigrationGate {

@@ -15,15 +15,25 @@ export interface Request extends Pick<EarlyCommand, "append" | "answer"> {
   readonly old?: "Write" | "Rehearsal"
   /** Its reply, if that is decided without the writer. */
   reply?: Uint8Array
-  /** The attempts that a failure of the writer has ended. */
+  /** The attempts that a failure of the writer or of the log has ended. */
   failures: number
   hasAwaitedMigrations?: boolean
 }
 
+export interface Batch {
+  readonly requests: ReadonlyArray<Request>
+  /** The first request continues the open transaction. */
+  readonly isContinued: boolean
+}
+
+/** Such a request can run only in the turn of its transaction. */
+export const hasOnlyNewStatements = ({ run }: Request): boolean => run.skip === undefined
+
+const isAlone = ({ reply, run }: Request): boolean => reply !== undefined || run.isLong === true
+
 /** The transaction that is open in the writer. */
 interface Holder {
   readonly turn: Version
-  readonly sinceMs: number
   /** Others wait until then. */
   untilMs: number
 }
@@ -38,7 +48,7 @@ export class Turns {
   readonly #changed = Latch.makeUnsafe()
   #waiting: Array<Request> = []
   #holder: Holder | undefined
-  /** The beginning of the turn whose statement is running. */
+  /** The beginning of the latest turn. */
   #sinceMs = 0
 
   constructor(now: () => number) {
@@ -76,11 +86,11 @@ export class Turns {
 
   /** Notes the open transaction. Call the result when its client gets the reply. */
   open(turn: Version, isHeld: boolean, holdMs: number): () => void {
-    const holder = this.#holder = { turn, sinceMs: this.#sinceMs, untilMs: isHeld ? Infinity : 0 }
+    const holder = this.#holder = { turn, untilMs: isHeld ? Infinity : 0 }
     return () => {
       if (!isHeld) return
       const waitMs = Math.min(Math.max(holdMs, holdMsMin), holdMsMax)
-      holder.untilMs = Math.min(this.#now() + waitMs, holder.sinceMs + migrationMsMax)
+      holder.untilMs = Math.min(this.#now() + waitMs, this.#sinceMs + migrationMsMax)
       if (this.#waiting.length > 0) this.wake()
     }
   }
@@ -102,17 +112,18 @@ export class Turns {
   })
 
   /** Takes the first request and those that can run with it. The open transaction is theirs now. */
-  take(isAlone: (request: Request) => boolean): ReadonlyArray<Request> {
+  take(): Batch {
     const [first] = this.#waiting
-    this.#sinceMs = first !== undefined && this.continues(first) ? this.#holder?.sinceMs ?? 0 : this.#now()
+    const isContinued = first !== undefined && this.continues(first)
+    if (!isContinued) this.#sinceMs = this.#now()
     this.#holder = undefined
     let [count, bytes] = [0, 0]
     for (const request of this.#waiting) {
-      if (count > 0 && isAlone(request)) break
+      if (count > 0 && (isAlone(request) || hasOnlyNewStatements(request))) break
       bytes += request.run.work.length
       if (++count >= batchMax || bytes >= batchBytesMax || isAlone(request) || (request.run.holdMs ?? 0) > 0) break
     }
-    return this.#waiting.splice(0, count)
+    return { requests: this.#waiting.splice(0, count), isContinued }
   }
 
   takeAll(): ReadonlyArray<Request> {
