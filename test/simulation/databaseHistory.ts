@@ -1,25 +1,70 @@
 /** Compares what the clients and servers of a database have seen with one plain SQLite. */
 import { Buffer } from "node:buffer"
 import { isDeepStrictEqual } from "node:util"
-import { orUndefined, replies } from "../../src/layers/sql/model/Messages.ts"
+import { decodeCommand, orUndefined, replies, storeCommandOf } from "../../src/layers/sql/model/Messages.ts"
+import { parts } from "../../src/layers/sql/pages/Parts.ts"
+import * as NamedRequests from "../../src/services/machine/NamedRequests.ts"
 import type { Committed } from "../../src/services/StateMachine.ts"
 import type { Outcome } from "../../src/testing/history/Outcome.ts"
 import { allEvents, Plain, reads, type Row, setUp, type Write } from "./databaseModel.ts"
+
+/** The situations that a campaign must reach. */
+export const noCoverage = () => ({
+  newLeaderDuringCommit: 0,
+  newLeaderDuringParts: 0,
+  largeCommits: 0,
+  refusedBeforeSql: 0,
+  refusedAfterSql: 0,
+  misfitsAfterRefusal: 0,
+  failuresInLog: 0,
+  conflicts: 0,
+  commitsWithTurn: 0,
+  commitsWithoutTurn: 0,
+  commitsAfterLostTurn: 0,
+  commitsOfLevel3: 0,
+  caughtErrors: 0,
+  dropped: 0,
+  readOnly: 0,
+  watched: 0,
+  forged: 0,
+  restarts: 0,
+  restoredSnapshots: 0
+})
+
+export type Coverage = ReturnType<typeof noCoverage>
 
 interface Span {
   readonly callNs: number
   readonly returnNs: number
 }
 
-/** A write's value is `undefined` if a constraint or a condition has refused it. */
+/** A write's value is `undefined` if a constraint or the store has refused it. */
 export type Ended = Span & { readonly write: Write; readonly outcome: Outcome<Row | undefined> }
 
 /** `n` is the number of the last event that a request has seen, or made. */
 type Seen = Span & { readonly n: number; readonly isWrite: boolean }
 
+export interface Event {
+  readonly revision: number
+  readonly n: unknown
+  readonly tag: unknown
+}
+
+interface Applied {
+  readonly committed: Committed
+  readonly reply: Uint8Array
+  /** The time at which the first server has applied it. */
+  readonly ns: number
+}
+
 const text = (value: unknown): string => JSON.stringify(value) ?? "nothing"
 
-const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex")
+const keyOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1")
+
+const outcomeOf = (reply: Uint8Array) => orUndefined(() => replies.decode(reply))?._tag
+
+export const commandOf = (named: Uint8Array) =>
+  NamedRequests.isNamed(named) ? decodeCommand(NamedRequests.decode(named).request) : undefined
 
 /** Returns the requests that have missed an event which was known before their call. */
 const staleOnes = (all: ReadonlyArray<Seen>): ReadonlyArray<string> => {
@@ -34,52 +79,121 @@ const staleOnes = (all: ReadonlyArray<Seen>): ReadonlyArray<string> => {
   })
 }
 
+const countEntries = (coverage: Coverage, log: ReadonlyArray<Applied>): void => {
+  let partTerm: number | undefined
+  let isAfterRefusal = false
+  for (const { committed: { command: named, term }, reply } of log) {
+    const [command, outcome] = [commandOf(named), outcomeOf(reply)]
+    if (command?._tag !== "Pages") continue
+    const { end } = parts.decode(command.part)
+    const hasStorePart = storeCommandOf(NamedRequests.decode(named).request) !== undefined
+    if (partTerm !== undefined && partTerm !== term) coverage.newLeaderDuringParts++
+    if (partTerm === term && outcome === "Done") coverage.largeCommits++
+    if (outcome === "StoreRefused") coverage[hasStorePart ? "refusedAfterSql" : "refusedBeforeSql"]++
+    if (outcome === "Again" && isAfterRefusal && end?.size !== undefined) coverage.misfitsAfterRefusal++
+    if (outcome === "Failed") coverage.failuresInLog++
+    if (outcome === "Done" && command.isForLevel3 === true) coverage.commitsOfLevel3++
+    partTerm = end === undefined && outcome !== "Again" ? term : undefined
+    if (outcome !== "Again") isAfterRefusal = outcome === "StoreRefused" && hasStorePart
+  }
+}
+
 export class DatabaseHistory {
   readonly writes: Array<Ended> = []
   readonly reads: Array<Span & { readonly row: Row; readonly isStale: boolean }> = []
+  /** With `isWhole`, the watch has begun after the last write. */
+  readonly watches: Array<{ readonly from: number; readonly events: Array<Event>; readonly isWhole: boolean }> = []
   readonly problems: Array<string> = []
+  readonly coverage: Coverage
   /** The events, balances and keys that a server had last. */
   last: unknown
-  readonly #sent = new Map<string, Write>()
-  readonly #applied = new Map<number, { readonly command: string; readonly reply: Uint8Array }>()
+  /** The index of the latest entry, and the version that the next command of pages must build on. */
+  latest = { index: 0, version: { term: 0, serial: 0 } }
+  readonly #writeOf = new Map<string, Write | "forged">()
+  readonly #applied = new Map<number, Applied>()
+  readonly #nowNs: () => number
 
-  sent(command: Uint8Array, write: Write): void {
-    this.#sent.set(hex(command), write)
+  constructor(nowNs: () => number, coverage: Coverage) {
+    this.#nowNs = nowNs
+    this.coverage = coverage
   }
 
-  applied({ command, index }: Committed, reply: Uint8Array): void {
+  sent(command: Uint8Array, write: Write | "forged"): void {
+    this.#writeOf.set(keyOf(command), write)
+  }
+
+  writeOf(command: Uint8Array): Write | "forged" | undefined {
+    return this.#writeOf.get(keyOf(command))
+  }
+
+  /** A leader has appended `entry` in the place of a client's command. */
+  appended(command: Uint8Array, entry: Uint8Array): void {
+    const write = this.writeOf(command)
+    if (write !== undefined) this.sent(entry, write)
+  }
+
+  applied(committed: Committed, reply: Uint8Array): void {
+    const { command, index, term } = committed
     const first = this.#applied.get(index)
-    if (first === undefined) this.#applied.set(index, { command: hex(command), reply: reply.slice() })
-    else if (Buffer.compare(first.reply, reply) !== 0) {
-      this.problems.push(`Equal servers: entry ${index} has two replies`)
+    if (first !== undefined) {
+      if (Buffer.compare(first.reply, reply) !== 0) this.problems.push(`Equal servers: entry ${index} has two replies`)
+      return
+    }
+    const own = { ...committed, command: command.slice() }
+    this.#applied.set(index, { committed: own, reply: reply.slice(), ns: this.#nowNs() })
+    const pages = commandOf(command)
+    if (pages?._tag === "Pages" && outcomeOf(reply) === "Done") {
+      this.latest = { index, version: { term, serial: pages.serial } }
     }
   }
 
-  /** Runs the committed writes. Returns their results, and the balances after each event. */
-  #replay(plain: Plain, findings: Array<string>) {
+  /** The leader checks conditions when a request arrives, so an overlapping put may come too late. */
+  #overlaps(write: Write, put: Write | undefined): boolean {
+    const [own, other] = [write, put].map((one) => this.writes.find((ended) => ended.write === one))
+    return own === undefined || other?.outcome._tag !== "Done" || other.returnNs > own.callNs
+  }
+
+  /** Runs the committed writes. Returns their results, and the state after each event. */
+  #replay(plain: Plain, log: ReadonlyArray<Applied>, findings: Array<string>) {
     const results = new Map<Write, { readonly row: Row; readonly n: number }>()
-    const balances = new Map<unknown, unknown>()
-    for (const [index, { command, reply }] of [...this.#applied].toSorted(([a], [b]) => a - b)) {
-      const write = this.#sent.get(command)
-      const outcome = write?.kind === "store" ? "Done" : orUndefined(() => replies.decode(reply))?._tag
+    const states = new Map<unknown, { readonly state: unknown; readonly ns: number }>()
+    const events: Array<Event> = []
+    let opener: Write | undefined
+    for (const { committed: { command, index }, ns, reply } of log) {
+      const write = this.writeOf(command)
+      const outcome = write !== "forged" && write?.kind === "store" ? "Done" : outcomeOf(reply)
       // A leader with the earlier program appends commands that no server can read.
-      if (write === undefined || outcome === undefined || outcome === "Conflict") continue
-      const row = plain.run(write.program)
-      if ((row !== undefined) !== (outcome === "Done")) {
+      if (write === undefined || outcome === undefined) continue
+      if (write === "forged") findings.push(`Forgery: entry ${index} has pages from a client`)
+      if (write === "forged" || outcome === "Conflict" || outcome === "Again") continue
+      if (write.kind === "store" && !plain.keys.has("open")) opener = write
+      const row = plain.run(write.program, outcome === "Done")
+      const isExcused = outcome === "StoreRefused" && this.#overlaps(write, opener)
+      if ((row !== undefined) !== (outcome === "Done") && !isExcused) {
         findings.push(`One SQLite: entry ${index} (${write.tag}) has the reply ${outcome}, instead of ${text(row)}`)
       }
-      if (row === undefined || write.kind === "store") continue
+      if (row === undefined || outcome !== "Done" || write.kind === "store") continue
       if (results.has(write) && write !== setUp) findings.push(`Exactly once: entry ${index} repeats ${write.tag}`)
-      const state = plain.get(reads[0])
-      results.set(write, { row, n: Number(state["n"]) })
-      balances.set(state["n"], state["balances"])
+      const { n, state } = plain.get(reads[0])
+      results.set(write, { row, n: Number(n) })
+      if (!states.has(n)) states.set(n, { state, ns })
+      if (write !== setUp) events.push({ revision: index, n, tag: write.tag })
     }
-    return { results, balances }
+    return { results, states, events }
+  }
+
+  #watchFindings(all: ReadonlyArray<Event>): ReadonlyArray<string> {
+    return this.watches.flatMap(({ events, from, isWhole }) => {
+      const real = all.filter(({ revision }) => revision >= from).slice(0, isWhole ? Infinity : events.length)
+      return isDeepStrictEqual(events, real) ? [] : [`Watches: a watch got ${text(events)}, instead of ${text(real)}`]
+    })
   }
 
   findings(): ReadonlyArray<string> {
     const [plain, findings, seen] = [new Plain(), [...this.problems], new Array<Seen>()]
-    const { balances, results } = this.#replay(plain, findings)
+    const log = [...this.#applied].toSorted(([a], [b]) => a - b).map(([, one]) => one)
+    countEntries(this.coverage, log)
+    const { events, results, states } = this.#replay(plain, log, findings)
     for (const { outcome, write, ...span } of this.writes) {
       if (outcome._tag === "Unknown" || write.kind === "store" || write === setUp) continue
       const [told, real] = [outcome._tag === "Done" ? outcome.value : undefined, results.get(write)]
@@ -91,15 +205,20 @@ export class DatabaseHistory {
       if (real !== undefined) seen.push({ ...span, n: real.n, isWrite: true })
     }
     for (const { isStale, row, ...span } of this.reads) {
-      const real = balances.get(row["n"])
-      if (row["balances"] !== real) findings.push(`One SQLite: a read got ${text(row)}, instead of ${text(real)}`)
+      const real = states.get(row["n"])
+      if (real === undefined || real.ns > span.returnNs) {
+        findings.push(`Reply before commit: a read got ${text(row)} before any server had applied it`)
+      } else if (row["state"] !== real.state) {
+        findings.push(`One SQLite: a read got ${text(row)}, instead of ${text(real.state)}`)
+      }
       if (!isStale) seen.push({ ...span, n: Number(row["n"]), isWrite: false })
     }
-    const real = [plain.get(allEvents), plain.get(reads[0]), Object.fromEntries(plain.keys)]
+    const stored = states.size === 0 ? [undefined, undefined] : [plain.get(allEvents), plain.get(reads[0])]
+    const real = [...stored, Object.fromEntries(plain.keys)]
     if (!isDeepStrictEqual(this.last, real)) {
       findings.push(`One SQLite: the servers end with ${text(this.last)}, instead of ${text(real)}`)
     }
     plain.close()
-    return [...findings, ...staleOnes(seen)]
+    return [...findings, ...staleOnes(seen), ...this.#watchFindings(events)]
   }
 }

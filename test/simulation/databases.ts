@@ -1,92 +1,36 @@
-/**
- * Clients of a SQL database and of the store beside it. SQLite runs in this thread, on temporary
- * files. When a node starts, its file is sometimes missing, older or damaged.
- */
-import * as Context from "effect/Context"
+/** Clients of a SQL database and of the store beside it. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as Fs from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { isDeepStrictEqual } from "node:util"
 import * as KeyValueClient from "../../src/layers/kv/Client.ts"
-import * as Txn from "../../src/layers/kv/client/Txn.ts"
-import * as Store from "../../src/layers/kv/Store.ts"
+import type * as Access from "../../src/layers/sql/client/Access.ts"
 import * as Database from "../../src/layers/sql/Database.ts"
-import * as Machine from "../../src/layers/sql/server/Machine.ts"
+import { encodeCommand, orUndefined, replies } from "../../src/layers/sql/model/Messages.ts"
+import { emptyPart, parts } from "../../src/layers/sql/pages/Parts.ts"
+import * as NamedRequests from "../../src/services/machine/NamedRequests.ts"
 import type { RaftClient } from "../../src/services/RaftClient.ts"
-import { StateMachine } from "../../src/services/StateMachine.ts"
-import { StartingNode } from "../../src/testing/cluster/Nodes.ts"
+import type { StateMachine } from "../../src/services/StateMachine.ts"
 import type { Outcome } from "../../src/testing/history/Outcome.ts"
 import { type Client, drawMode } from "../../src/testing/simulation/Clients.ts"
 import type { Draws } from "../../src/testing/simulation/Draws.ts"
 import type { RequestFailure } from "../../src/testing/simulation/SessionClient.ts"
 import type { Overrides } from "../../src/testing/simulation/Swarm.ts"
 import type { Session, Workload } from "../../src/testing/simulation/Workload.ts"
-import { DatabaseHistory } from "./databaseHistory.ts"
-import { allEvents, drawWrite, reads, type Row, setUp, type Statement, type Step, type Write } from "./databaseModel.ts"
+import { type Clients, isRefusal, perform, performAtLevel3, readTwice } from "./databaseClients.ts"
+import { commandOf, type Coverage, DatabaseHistory, type Event, noCoverage } from "./databaseHistory.ts"
+import { allEvents, drawWrite, reads, type Row, setUp, type Write } from "./databaseModel.ts"
+import { programsOf, shrinkParts } from "./databaseServers.ts"
 
 /** A snapshot has at least 16 KiB, which would take too long in the usual pieces. */
-export const overrides: Overrides = { settings: { snapshotChunkBytes: 8192, snapshotBytesPerSecondMax: 1 << 20 } }
+export const overrides: Overrides = { settings: { snapshotChunkBytes: 16_384, snapshotBytesPerSecondMax: 16 << 20 } }
 
-type Target = Pick<RaftClient["Service"], "propose" | "read" | "readStale">
-
-/** The way of the present request. Requests share a `Database`, and with it its proofs. */
-class Way extends Context.Service<Way, Target>()("test/Way") {}
-
-const clientsOf = (draws: Draws) => {
-  const through = <A, E>(use: (way: Target) => Effect.Effect<A, E>) => Way.use(use) as Effect.Effect<A, E>
-  const client = {
-    propose: (command) => through((way) => way.propose(command)),
-    read: (query, options) => through((way) => way.read(query, options)),
-    readStale: (query, options) => through((way) => way.readStale(query, options)),
-    subscribe: () => Stream.never
-  } satisfies Partial<RaftClient["Service"]>
-  const seeds = (length: number) => Uint8Array.from({ length }, () => draws.below(256))
-  return {
-    shop: Database.make({ ...client, seeds }, "shop"),
-    store: KeyValueClient.make(client as unknown as RaftClient["Service"])
-  }
-}
-
-type Clients = ReturnType<typeof clientsOf>
-
-/** Only for programs that ignore the rows of their statements. */
-const stepsOf = ({ program }: Write): Array<Step> => [...program() as Iterable<Step>]
-
-const inTransaction = ({ program }: Write) =>
-  Effect.fnUntraced(function*(tx: Database.Transaction) {
-    const running = program()
-    let next = running.next({})
-    while (next.done !== true) {
-      const step = next.value
-      if ("put" in step) yield* tx.store(Txn.put(step.put, step.value))
-      if ("require" in step) yield* tx.require(Txn.exists(step.require))
-      next = running.next("sql" in step ? (yield* tx.get(step.sql, step.values)) ?? {} : {})
-    }
-    return next.value
-  })
-
-const perform = Effect.fnUntraced(function*({ shop, store }: Clients, write: Write) {
-  if (write.kind === "transaction" || write.kind === "order") return yield* shop.transaction(inTransaction(write))
-  if (write.kind === "store") {
-    const [step = { remove: "" }] = stepsOf(write)
-    if ("put" in step) yield* store.put(step.put, step.value)
-    if ("remove" in step) yield* store.delete(step.remove)
-    return {}
-  }
-  const statements = stepsOf(write) as Array<Statement>
-  const { sql = "", values } = statements.at(-1) ?? {}
-  if (write.kind === "single") return yield* shop.get(sql, values)
-  if (write.kind === "migration") return yield* Effect.as(shop.migrate(sql, statements.slice(0, -1)), {})
-  return { n: (yield* shop.batch(statements))[0]?.rows[0]?.[0] }
-})
-
-const isRefusal = (error: unknown): boolean =>
-  error instanceof Database.DatabaseError && (error.reason === "Constraint" || error.reason === "Condition")
+type Propose = Access.Client["propose"]
 
 /** Reads one side of an order, and then the other. Returns the side that is missing. */
 const missingSide = Effect.fnUntraced(function*({ shop, store }: Clients, tag: string, isRowFirst: boolean) {
@@ -96,116 +40,169 @@ const missingSide = Effect.fnUntraced(function*({ shop, store }: Clients, tag: s
   return latest !== undefined && !(yield* hasRow(latest)) ? `row ${latest}` : ""
 })
 
-const fileEnds = ["", "-wal", "-shm"]
+class Requests {
+  readonly history: DatabaseHistory
+  readonly #seeds: Draws
+  readonly #nowNs: () => number
+  #isSetUp = false
+  #tags = 0
+  #order = ""
 
-/** Does to the file of a starting node what a power loss, a disk or an operator may do. */
-const disturb = (path: string, draws: Draws): void => {
-  const replace = (from: string, to: string): void => {
-    for (const end of fileEnds) {
-      Fs.rmSync(to + end, { force: true })
-      if (Fs.existsSync(from + end)) Fs.copyFileSync(from + end, to + end)
+  constructor(history: DatabaseHistory, seeds: Draws, nowNs: () => number) {
+    this.history = history
+    this.#seeds = seeds
+    this.#nowNs = nowNs
+  }
+
+  /** Notes the commands of a write, and the ways in which transactions commit. */
+  #noting(write: Write | "forged" | undefined): (propose: Propose) => Propose {
+    const { coverage } = this.history
+    let hasLostTurn = false
+    return (propose) => (named) => {
+      if (write !== undefined) this.history.sent(named, write)
+      const run = commandOf(named)
+      return Effect.tap(propose(named), (reply) =>
+        Effect.sync(() => {
+          const outcome = orUndefined(() => replies.decode(reply))?._tag
+          if (run?._tag !== "Run" || run.turn === undefined || run.work.length === 0) return
+          hasLostTurn ||= outcome === "Again" && run.skip === undefined
+          if (outcome === "Conflict") coverage.conflicts++
+          if (outcome === "Done") coverage[run.skip === undefined ? "commitsWithTurn" : "commitsWithoutTurn"]++
+          if (outcome === "Done" && hasLostTurn) coverage.commitsAfterLostTurn++
+        }))
     }
   }
-  const luck = draws.below(12)
-  if (!Fs.existsSync(path)) return
-  if (luck === 0) Fs.rmSync(path)
-  else if (luck === 1) replace(`${path}.old`, path)
-  else if (luck === 2) Fs.rmSync(`${path}-wal`, { force: true })
-  else if (luck === 3) {
-    Fs.rmSync(`${path}-wal`, { force: true })
-    Fs.writeFileSync(path, "damaged".repeat(999))
-  } else replace(path, `${path}.old`)
-}
 
-/** Returns the programs of the nodes: with the database, and before it was added. */
-const programsOf = (history: DatabaseHistory, draws: Draws, directory: string, files: Scope.Scope) => {
-  const recording = Layer.effect(
-    StateMachine,
-    StateMachine.useSync((machine): StateMachine["Service"] => ({
-      ...machine,
-      apply: (commands) =>
-        Effect.tap(
-          machine.apply(commands),
-          (replies) =>
-            Effect.sync(() => commands.forEach((one, i) => history.applied(one, replies[i] ?? new Uint8Array())))
-        )
-    }))
-  )
-  // A run never closes its scopes, so `files` ends the connections that are left.
-  const database = Layer.effectContext(Effect.gen(function*() {
-    const path = join(directory, `${yield* StartingNode}.db`)
-    disturb(path, draws)
-    const scope = yield* Effect.acquireRelease(Scope.fork(files), (own) => Scope.close(own, Exit.void))
-    return yield* Layer.buildWithScope(Machine.layer({ path, isInThread: true }), scope)
-  }))
-  return {
-    stateMachine: Layer.provide(recording, Store.layerWithMachines({ "sql.shop": database })),
-    ...(draws.happens(0.2) ? { earlierStateMachine: Layer.provide(recording, Store.layer) } : {})
+  #clientsOf(target: Access.Client, write?: Write | "forged"): Clients {
+    const [noting, callNs, { coverage, reads: all }] = [this.#noting(write), this.#nowNs(), this.history]
+    const { lane } = target
+    const client: Access.Client = {
+      ...target,
+      propose: noting(target.propose),
+      ...(lane && { lane: (...given) => noting(lane(...given)) }),
+      status: Effect.succeed([]),
+      seeds: (length) => Uint8Array.from({ length }, () => this.#seeds.below(256))
+    }
+    const [shop, store] = [Database.make(client, "shop"), KeyValueClient.make(client as RaftClient["Service"])]
+    const onRead = (row: Row): void => void all.push({ row, isStale: false, callNs, returnNs: this.#nowNs() })
+    return { client, shop, store, coverage, onRead }
   }
-}
 
-const contentsOf = Effect.fnUntraced(function*({ shop, store }: Clients, history: DatabaseHistory) {
-  const get = (sql: string) => Effect.orElseSucceed(shop.get(sql), () => undefined)
-  const entries = yield* Stream.runCollect(store.scan(""))
-  const keys = Object.fromEntries(entries.map((entry) => [entry.key, entry.text()]))
-  history.last = [yield* get(allEvents), yield* get(reads[0]), keys]
-  return JSON.stringify([history.last, entries, yield* get("select group_concat(token || at) from events")])
-})
+  #ask<A>(client: Client, request: (clients: Clients) => Effect.Effect<A, unknown>, write?: Write | "forged") {
+    return client.ask((asked) =>
+      request(this.#clientsOf(asked as Access.Client, write)) as Effect.Effect<A, RequestFailure>
+    )
+  }
 
-const start = ({ draws, nowNs }: Parameters<Workload["start"]>[0], directory: string, files: Scope.Scope): Session => {
-  const history = new DatabaseHistory()
-  const counts = { done: 0, notApplied: 0, unknown: 0 }
-  const seeds = draws.fork()
-  const programs = [clientsOf(seeds), clientsOf(seeds)]
-  let [isSetUp, tags, order] = [false, 0, ""]
-
-  const ask = <A>(client: Client, request: (clients: Clients) => Effect.Effect<A, unknown>, write?: Write) =>
-    client.ask((asked) => {
-      const propose = (command: Uint8Array) => {
-        if (write !== undefined) history.sent(command, write)
-        return asked.propose(command)
-      }
-      const asking = Effect.provideService(request(client.draws.pick(programs)), Way, { ...asked, propose } as Target)
-      return asking as Effect.Effect<A, RequestFailure>
-    })
-
-  const change = Effect.fnUntraced(function*(client: Client, write: Write) {
-    const callNs = nowNs()
-    if (write.kind === "order") order = write.tag
-    const request = (clients: Clients) => Effect.catchIf(perform(clients, write), isRefusal, () => Effect.undefined)
-    const outcome: Outcome<Row | undefined> = yield* ask(client, request, write)
-    history.writes.push({ write, outcome, callNs, returnNs: nowNs() })
-    isSetUp ||= outcome._tag === "Done"
+  readonly #change = Effect.fnUntraced(function*(this: Requests, client: Client, write: Write) {
+    const callNs = this.#nowNs()
+    if (write.isOrder === true) this.#order = write.tag
+    const isAtLevel3 = ["single", "batch", "transaction"].includes(write.kind) && client.draws.happens(0.15)
+    const request = (clients: Clients) => {
+      const performed: Effect.Effect<Row | undefined, unknown> = (isAtLevel3 ? performAtLevel3 : perform)(clients, write)
+      return Effect.catchIf(performed, isRefusal, () => Effect.undefined)
+    }
+    const outcome: Outcome<Row | undefined> = yield* this.#ask(client, request, write)
+    this.history.writes.push({ write, outcome, callNs, returnNs: this.#nowNs() })
+    this.#isSetUp ||= outcome._tag === "Done"
     return outcome
   })
 
-  const read = Effect.fnUntraced(function*(client: Client) {
-    if (client.draws.happens(0.3)) {
-      const outcome = yield* ask(client, (clients) => missingSide(clients, order, client.draws.happens(0.5)))
-      if (outcome._tag === "Done" && outcome.value !== "") history.problems.push(`Atomicity: no ${outcome.value}`)
-      return outcome
-    }
-    const [callNs, consistency, sql] = [nowNs(), drawMode(client.draws), client.draws.pick(reads)]
-    const outcome = yield* ask(client, ({ shop }) => shop.get(sql, [], { consistency }))
-    if (outcome._tag === "Done") {
-      history.reads.push({ row: outcome.value ?? {}, isStale: consistency === "stale", callNs, returnNs: nowNs() })
-    }
-    return outcome
-  })
+  /** Sends pages that would fit, as only a leader may. */
+  #forge(client: Client): Effect.Effect<Outcome<unknown>> {
+    const part = parts.encode({ ...emptyPart, end: { reply: replies.encode({ _tag: "IsWrite" }) } })
+    const command = encodeCommand({ _tag: "Pages", base: this.history.latest.version, serial: 1 << 30, part })
+    const named = NamedRequests.encode("sql.shop", command)
+    const count = Effect.sync(() => this.history.coverage.forged++)
+    return this.#ask(client, (clients) => Effect.andThen(clients.client.propose(named), count), "forged")
+  }
 
-  return {
-    ...programsOf(history, draws.fork(), directory, files),
-    request: Effect.fnUntraced(function*(client, isRead) {
-      const outcome = yield* isSetUp && isRead
-        ? read(client)
-        : change(client, isSetUp ? drawWrite(client.draws, `t${++tags}`) : setUp)
-      counts[outcome._tag === "Done" ? "done" : outcome._tag === "Unknown" ? "unknown" : "notApplied"]++
-      return outcome
-    }),
-    contents: ({ query }) =>
-      Effect.orDie(contentsOf(clientsOf(seeds), history)).pipe(
-        Effect.provideService(Way, { propose: () => Effect.never, read: query, readStale: () => Effect.never })
+  #watch({ shop }: Clients, from: number, count: number, isWhole: boolean): Effect.Effect<unknown, unknown> {
+    const events: Array<Event> = []
+    this.history.watches.push({ from, events, isWhole })
+    return Stream.take(shop.watch("events", { from }), count).pipe(
+      Stream.runForEach(({ after, revision }) =>
+        Effect.sync(() => {
+          events.push({ revision, n: after?.["n"], tag: after?.["tag"] })
+          if (!isWhole) this.history.coverage.watched++
+        })
       ),
+      Effect.catchTag("Compacted", ({ message }) => Effect.sync(() => this.history.problems.push(`Watches: ${message}`))),
+      Effect.timeoutOption(200)
+    )
+  }
+
+  readonly #read = Effect.fnUntraced(function*(this: Requests, client: Client) {
+    const { draws } = client
+    const { coverage, latest, problems } = this.history
+    const kind = draws.pick(["sides", "sides", "twice", "twice", "twice", "twice", "plain", "plain", "plain", "watch"])
+    if (kind === "watch") {
+      const from = Math.max(1, latest.index - draws.below(20))
+      return yield* this.#ask(client, (clients) => this.#watch(clients, from, 10, false))
+    }
+    if (kind === "sides") {
+      const outcome = yield* this.#ask(client, (clients) => missingSide(clients, this.#order, draws.happens(0.5)))
+      if (outcome._tag === "Done" && outcome.value !== "") problems.push(`Atomicity: no ${outcome.value}`)
+      return outcome
+    }
+    if (kind === "twice") {
+      const [way, pauseMs] = [draws.pick(["batch", "transaction", "begun"]), draws.pick([0, 0, 20])]
+      const outcome = yield* this.#ask(client, (clients) => readTwice(clients, way, pauseMs))
+      if (outcome._tag !== "Done") return outcome
+      coverage.readOnly++
+      const [first, second] = outcome.value
+      if (!isDeepStrictEqual(first, second)) problems.push(`Serializability: one read ${JSON.stringify(outcome.value)}`)
+      return outcome
+    }
+    const [callNs, consistency, sql] = [this.#nowNs(), drawMode(draws), draws.pick(reads)]
+    const outcome = yield* this.#ask(client, ({ shop }) => shop.get(sql, [], { consistency }))
+    if (outcome._tag === "Done") {
+      const isStale = consistency === "stale"
+      this.history.reads.push({ row: outcome.value ?? {}, isStale, callNs, returnNs: this.#nowNs() })
+    }
+    return outcome
+  })
+
+  next(client: Client, isRead: boolean): Effect.Effect<Outcome<unknown>> {
+    if (!this.#isSetUp) return this.#change(client, setUp)
+    if (client.draws.happens(0.02)) return this.#forge(client)
+    return isRead ? this.#read(client) : this.#change(client, drawWrite(client.draws, `t${++this.#tags}`, client.isBurst))
+  }
+
+  /** Only a command that could commit needs an entry. The others are those of no write. */
+  readonly needsNoEntry = (named: Uint8Array): boolean => {
+    const [command, write] = [commandOf(named), this.history.writeOf(named)]
+    if (write === undefined || write === "forged") return true
+    return command?._tag === "Run" && (command.holdMs !== undefined || command.work.length === 0)
+  }
+
+  readonly contents = Effect.fnUntraced(function*(this: Requests, { query, subscribe }: StateMachine["Service"]) {
+    const clients = this.#clientsOf({
+      propose: () => Effect.never,
+      read: (bytes) => query(bytes),
+      readStale: () => Effect.never,
+      subscribe: (bytes) => subscribe?.(bytes, { clusterId: "" }) ?? Stream.empty
+    })
+    const get = (sql: string) => Effect.orElseSucceed(clients.shop.get(sql), () => undefined)
+    const entries = yield* Stream.runCollect(clients.store.scan(""))
+    const [state, keys] = [yield* get(reads[0]), Object.fromEntries(entries.map((one) => [one.key, one.text()]))]
+    const last = this.history.last = [yield* get(allEvents), state, keys]
+    if (Number(state?.["n"]) > 0) yield* this.#watch(clients, 1, Number(state?.["n"]), true)
+    return JSON.stringify([last, entries, yield* get("select group_concat(token || at) from events")])
+  }, Effect.orDie)
+}
+
+const sessionOf = (requests: Requests): Omit<Session, "stateMachine"> => {
+  const { history, needsNoEntry } = requests
+  const counts = { done: 0, notApplied: 0, unknown: 0 }
+  return {
+    needsNoEntry,
+    request: (client, isRead) =>
+      Effect.map(requests.next(client, isRead), (outcome) => {
+        counts[outcome._tag === "Done" ? "done" : outcome._tag === "Unknown" ? "unknown" : "notApplied"]++
+        return outcome
+      }),
+    contents: (machine) => requests.contents(machine),
     findings: () => history.findings(),
     counts: () => counts,
     history: () => [...history.writes, ...history.reads].map((one) => `${JSON.stringify(one)}\n`).join("")
@@ -213,20 +210,26 @@ const start = ({ draws, nowNs }: Parameters<Workload["start"]>[0], directory: st
 }
 
 /** Calls `use` with the workload. The files of a run are removed when the next one starts. */
-export const withDatabases = <A>(use: (workload: Workload) => A): A => {
+export const withDatabases = <A>(use: (workload: Workload, coverage: Coverage) => A): A => {
+  const coverage = noCoverage()
   let end = (): void => {}
+  const start: Workload["start"] = ({ draws, nowNs }) => {
+    end()
+    const [directory, files] = [Fs.mkdtempSync(join(tmpdir(), "titan-simulation-")), Scope.makeUnsafe()]
+    const restoreParts = shrinkParts(draws.pick([1, 3, 3, 256]))
+    end = () => {
+      restoreParts()
+      Effect.runSync(Scope.close(files, Exit.void))
+      Fs.rmSync(directory, { recursive: true })
+    }
+    const history = new DatabaseHistory(nowNs, coverage)
+    return {
+      ...programsOf(history, draws.fork(), directory, files),
+      ...sessionOf(new Requests(history, draws.fork(), nowNs))
+    }
+  }
   try {
-    return use({
-      start: (options) => {
-        end()
-        const [directory, files] = [Fs.mkdtempSync(join(tmpdir(), "titan-simulation-")), Scope.makeUnsafe()]
-        end = () => {
-          Effect.runSync(Scope.close(files, Exit.void))
-          Fs.rmSync(directory, { recursive: true })
-        }
-        return start(options, directory, files)
-      }
-    })
+    return use({ start }, coverage)
   } finally {
     end()
   }

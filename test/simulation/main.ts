@@ -219,7 +219,7 @@ const simulate = async (flags: Flags): Promise<number> => {
   const coverage = noCoverage()
   if (!flags.databases) return run({ workload: workloadWith(coverage), overrides: {}, coverage })
   const { overrides, withDatabases } = await import("./databases.ts")
-  return withDatabases((clients) => run({ workload: clients, overrides, coverage: {} }))
+  return withDatabases((clients, reached) => run({ workload: clients, overrides, coverage: reached }))
 }
 
 try {

@@ -1,0 +1,151 @@
+/** Runs the programs of `databaseModel.ts`, with this version's client or as one of level 3 does. */
+import * as Effect from "effect/Effect"
+import * as Txn from "../../src/layers/kv/client/Txn.ts"
+import type * as KeyValueClient from "../../src/layers/kv/Client.ts"
+import * as Access from "../../src/layers/sql/client/Access.ts"
+import { conflict, fromFailure } from "../../src/layers/sql/client/DatabaseError.ts"
+import { toStatement } from "../../src/layers/sql/client/Statements.ts"
+import { StorePart, storeRefusal, toStorePart } from "../../src/layers/sql/client/StorePart.ts"
+import * as Database from "../../src/layers/sql/Database.ts"
+import * as Messages from "../../src/layers/sql/model/Messages.ts"
+import { toRow } from "../../src/layers/sql/model/Rows.ts"
+import * as NamedRequests from "../../src/services/machine/NamedRequests.ts"
+import type { Coverage } from "./databaseHistory.ts"
+import { reads, type Row, type Statement, type Step, type Write } from "./databaseModel.ts"
+
+export interface Clients {
+  readonly client: Access.Client
+  readonly shop: Database.Database
+  readonly store: KeyValueClient.Service
+  readonly coverage: Coverage
+  /** Gets each state that a transaction has read before its first write. */
+  readonly onRead: (row: Row) => void
+}
+
+type Transaction = Pick<Database.Transaction, "execute" | "store" | "require" | "savepoint">
+
+/** Only for programs that ignore the rows of their statements. */
+const stepsOf = ({ program }: Write): Array<Step> => [...program() as Iterable<Step>]
+
+const firstRow = ({ columns, rows: [row] }: Pick<Database.Result, "columns" | "rows">): Row =>
+  row === undefined ? {} : { ...toRow(columns, row) }
+
+const hasReason = (...reasons: ReadonlyArray<string>) => (error: unknown): boolean =>
+  error instanceof Database.DatabaseError && reasons.includes(error.reason)
+
+export const isRefusal = (error: unknown): boolean =>
+  hasReason("Constraint", "Condition")(error) || Object(error)._tag === "LeaseNotFound"
+
+const runStep = Effect.fnUntraced(function*({ coverage }: Clients, tx: Transaction, step: Step) {
+  if ("put" in step) yield* tx.store(Txn.put(step.put, step.value, step.lease ? { lease: step.lease } : {}))
+  if ("require" in step) yield* tx.require(Txn.exists(step.require))
+  if ("pauseMs" in step) yield* Effect.sleep(step.pauseMs)
+  if ("undone" in step) {
+    const { rollback } = yield* tx.savepoint
+    yield* Effect.andThen(tx.execute(step.undone.sql, step.undone.values), rollback)
+  }
+  if (!("sql" in step)) return {}
+  return yield* tx.execute(step.sql, step.values).pipe(
+    Effect.map((result) => step.takes === "rowid" ? { rowid: result.lastInsertRowid } : firstRow(result)),
+    Effect.catchIf((error) => step.takes === "error" && isRefusal(error), () => {
+      coverage.caughtErrors++
+      return Effect.succeed({ failed: true })
+    })
+  )
+})
+
+const runProgram = Effect.fnUntraced(function*(clients: Clients, { program }: Write, tx: Transaction) {
+  const running = program()
+  let [next, hasWritten] = [running.next({}), false]
+  while (next.done !== true) {
+    const step = next.value
+    const row: Row = yield* runStep(clients, tx, step)
+    if ("sql" in step) {
+      hasWritten ||= !step.sql.startsWith("select")
+      if (!hasWritten && reads.some((sql) => sql === step.sql)) clients.onRead(row)
+    }
+    next = running.next(row)
+  }
+  return next.value
+})
+
+/** Returns `undefined` for a transaction that is not committed. */
+export const perform = Effect.fnUntraced(function*(clients: Clients, write: Write) {
+  const { coverage, shop, store } = clients
+  if (write.kind === "transaction") return yield* shop.transaction((tx) => runProgram(clients, write, tx))
+  if (write.kind === "begun" || write.kind === "dropped" || write.kind === "rolledBack") {
+    const tx = yield* shop.begin
+    const row = yield* Effect.onError(runProgram(clients, write, tx), () => tx.rollback)
+    if (write.kind === "begun") return yield* Effect.as(tx.commit, row)
+    if (write.kind === "dropped") coverage.dropped++
+    else yield* tx.rollback
+    return undefined
+  }
+  if (write.kind === "store") {
+    const [step = { remove: "" }] = stepsOf(write)
+    if ("put" in step) yield* store.put(step.put, step.value)
+    if ("remove" in step) yield* store.delete(step.remove)
+    return {}
+  }
+  const statements = stepsOf(write) as Array<Statement>
+  const { sql = "", values } = statements.at(-1) ?? {}
+  if (write.kind === "single") return yield* shop.get(sql, values)
+  if (write.kind === "migration") return yield* Effect.as(shop.migrate(sql, statements.slice(0, -1)), {})
+  return { n: (yield* shop.batch(statements))[0]?.rows[0]?.[0] }
+})
+
+/** Rehearses all statements so far for each one, and then sends them with their results. */
+export const performAtLevel3 = Effect.fnUntraced(function*(clients: Clients, write: Write) {
+  const access = Access.make(clients.client, "shop")
+  const circumstances = yield* access.circumstances
+  const [steps, part] = [new Array<Messages.Statement>(), new StorePart()]
+  const encoded = ({ sql, values }: Statement) => toStatement(sql, values) as Messages.Statement
+  const failure = (outcome: Messages.Outcome | undefined) =>
+    outcome?._tag === "StoreRefused"
+      ? storeRefusal(outcome.reply)
+      : Effect.fail(outcome?._tag === "Failed" ? fromFailure(outcome) : conflict(1))
+  const execute = Effect.fnUntraced(function*(sql: string, values?: Database.Values) {
+    const statement = encoded({ sql, values } as Statement)
+    const outcome = yield* access.ask({ _tag: "Rehearse", work: { ...circumstances, statements: [...steps, statement] } })
+    if (outcome._tag === "Failed") steps.push({ ...statement, seen: { code: outcome.code } })
+    const result = outcome._tag === "Rehearsed" ? outcome.results.at(-1) : undefined
+    if (result === undefined) return yield* failure(outcome)
+    const { changes, digest, lastInsertRowid } = result
+    steps.push({ ...statement, seen: { changes, lastInsertRowid, ...(digest && { digest }) } })
+    return { ...result, revision: 0 }
+  })
+  const append = (sql: string) => Effect.sync(() => void steps.push({ sql, values: [], seen: {} }))
+  const include = (txn: Txn.Operation<unknown>) => Effect.map(toStorePart(txn), (one) => part.include(one))
+  const tx: Transaction = {
+    execute,
+    store: (operation) => include(Txn.all(operation)),
+    require: (condition) => include(Txn.if(condition).then()),
+    savepoint: Effect.as(append("savepoint one"), { rollback: append("rollback to one") })
+  }
+  const row = write.kind === "transaction" ? yield* runProgram(clients, write, tx) : undefined
+  const statements = row === undefined ? (stepsOf(write) as Array<Statement>).map(encoded) : steps
+  const command = { _tag: "Write", work: { ...circumstances, statements }, proof: { schema: 0, sqlite: 0 } } as const
+  const reply = yield* clients.client.propose(
+    NamedRequests.encode("sql.shop", Messages.encodeCommand(command, part.command()))
+  )
+  const outcome = Messages.orUndefined(() => Messages.replies.decode(reply))
+  if (outcome?._tag === "Again") return yield* Effect.die(new Error("a client of level 3 can't read Again"))
+  return outcome?._tag === "Done" ? row ?? { n: outcome.results[0]?.rows[0]?.[0] } : yield* failure(outcome)
+})
+
+/** Reads the state twice at the leader's writer, in one transaction. */
+export const readTwice = (
+  { onRead, shop }: Clients,
+  way: "batch" | "transaction" | "begun",
+  pauseMs: number
+): Effect.Effect<ReadonlyArray<Row>, Database.SqlFailure> => {
+  const noted = (result: Database.Result): Row => {
+    onRead(firstRow(result))
+    return firstRow(result)
+  }
+  const both = (tx: Transaction) =>
+    Effect.forEach(reads, (sql, i) => Effect.map(Effect.delay(tx.execute(sql), i * pauseMs), noted))
+  if (way === "batch") return Effect.map(shop.batch(reads.map((sql) => ({ sql }))), (all) => all.map(noted))
+  if (way === "transaction") return shop.transaction(both)
+  return Effect.flatMap(shop.begin, (tx) => Effect.ensuring(Effect.tap(both(tx), tx.commit), tx.rollback))
+}

@@ -1,0 +1,106 @@
+/**
+ * The programs of simulated nodes with a database. SQLite runs in this thread, on temporary files.
+ * When a node starts, its file is sometimes missing, older or damaged.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Layer from "effect/Layer"
+import * as Scope from "effect/Scope"
+import * as Fs from "node:fs"
+import { join } from "node:path"
+import * as Store from "../../src/layers/kv/Store.ts"
+import { PartWriter } from "../../src/layers/sql/pages/Parts.ts"
+import * as Machine from "../../src/layers/sql/server/Machine.ts"
+import type { EarlyCommand, NodeAccess } from "../../src/services/machine/EarlyWork.ts"
+import { StateMachine } from "../../src/services/StateMachine.ts"
+import { StartingNode } from "../../src/testing/cluster/Nodes.ts"
+import type { Draws } from "../../src/testing/simulation/Draws.ts"
+import type { DatabaseHistory } from "./databaseHistory.ts"
+
+/** Ends parts after a few pages, so that small writes are large. Returns the function that undoes it. */
+export const shrinkParts = (pagesMax: number): () => void => {
+  const { prototype } = PartWriter
+  const [original, { add, take }] = [Object.getOwnPropertyDescriptors(prototype), prototype]
+  const pages = new WeakMap<PartWriter, number>()
+  prototype.add = function(...given) {
+    pages.set(this, (pages.get(this) ?? 0) + 1)
+    return add.apply(this, given)
+  }
+  prototype.take = function(...given) {
+    pages.delete(this)
+    return take.apply(this, given)
+  }
+  Object.defineProperty(prototype, "isFull", {
+    get(this: PartWriter) {
+      return (pages.get(this) ?? 0) >= pagesMax
+    }
+  })
+  return () => void Object.defineProperties(prototype, original)
+}
+
+const fileEnds = ["", "-wal", "-shm"]
+
+/** Does to the file of a starting node what a power loss, a disk or an operator may do. */
+const disturb = (path: string, draws: Draws): void => {
+  const replace = (from: string, to: string): void => {
+    for (const end of fileEnds) {
+      Fs.rmSync(to + end, { force: true })
+      if (Fs.existsSync(from + end)) Fs.copyFileSync(from + end, to + end)
+    }
+  }
+  const luck = draws.below(12)
+  if (luck === 0) Fs.rmSync(path)
+  else if (luck === 1) replace(`${path}.old`, path)
+  else if (luck === 2) Fs.rmSync(`${path}-wal`, { force: true })
+  else if (luck === 3) {
+    Fs.rmSync(`${path}-wal`, { force: true })
+    Fs.writeFileSync(path, "damaged".repeat(999))
+  } else replace(path, `${path}.old`)
+}
+
+/** Tells the history what a node appends and applies. */
+const recorded = (history: DatabaseHistory, machine: StateMachine["Service"]): StateMachine["Service"] => {
+  const { attach, early } = machine
+  let node: NodeAccess | undefined
+  const appending = ({ append, command }: EarlyCommand): EarlyCommand["append"] => (entry, onEnd) => {
+    const term = node?.term()
+    history.appended(command, entry)
+    append(entry, () => {
+      if (node?.term() !== term) history.coverage.newLeaderDuringCommit++
+      onEnd()
+    })
+  }
+  return {
+    ...machine,
+    ...(early && { early: { ...early, run: (given) => early.run({ ...given, append: appending(given) }) } }),
+    attach: (given) => attach?.(node = given),
+    restore: (...given) => {
+      history.coverage.restoredSnapshots++
+      return machine.restore(...given)
+    },
+    apply: (commands) =>
+      Effect.tap(
+        machine.apply(commands),
+        (replies) => Effect.sync(() => commands.forEach((one, i) => history.applied(one, replies[i] ?? new Uint8Array())))
+      )
+  }
+}
+
+/** Returns the programs of the nodes: with the database, and before it was added. */
+export const programsOf = (history: DatabaseHistory, draws: Draws, directory: string, files: Scope.Scope) => {
+  const recording = Layer.effect(StateMachine, StateMachine.useSync((machine) => recorded(history, machine)))
+  // A run never closes its scopes, so `files` ends the connections that are left.
+  const database = Layer.effectContext(Effect.gen(function*() {
+    const path = join(directory, `${yield* StartingNode}.db`)
+    if (Fs.existsSync(path)) {
+      history.coverage.restarts++
+      disturb(path, draws)
+    }
+    const scope = yield* Effect.acquireRelease(Scope.fork(files), (own) => Scope.close(own, Exit.void))
+    return yield* Layer.buildWithScope(Machine.layer({ path, isInThread: true }), scope)
+  }))
+  return {
+    stateMachine: Layer.provide(recording, Store.layerWithMachines({ "sql.shop": database })),
+    ...(draws.happens(0.2) ? { earlierStateMachine: Layer.provide(recording, Store.layer) } : {})
+  }
+}
