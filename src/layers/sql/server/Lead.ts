@@ -71,7 +71,7 @@ export class Lead {
     const { isInThread, now, path } = this.#parts = given
     this.#files = new Files(path, isInThread, Effect.orDie)
     this.#makeHost = isInThread ? inThread : inProcess
-    this.#writer = new WriterFiles(this.#files, this.#makeHost)
+    this.#writer = new WriterFiles(this.#files, this.#makeHost, given.replica.additions)
     this.#turns = new Turns(now)
     this.#endings = new Endings(given, this.#turns)
     this.#isSeeded = isInThread
