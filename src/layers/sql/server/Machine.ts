@@ -113,10 +113,12 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const { gate, isInThread = false, path, recordsChanges = true, statementMsMax = defaults.statementMsMax } = options
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
   const tickets = new Tickets()
+  let close = Effect.void
   // Finalizers run in reverse, so the background work ends before the files close.
-  yield* Effect.addFinalizer(() => Effect.andThen(Effect.sync(() => tickets.close()), () => replica.close))
+  yield* Effect.addFinalizer(() => Effect.andThen(Effect.sync(() => tickets.close()), () => close))
   const fork = yield* FiberSet.makeRuntime<never, unknown, never>()
   const replica: Replica = new Replica({ path, isInThread, fork }, options.additions)
+  close = replica.close
   const usage = new Usage(replica, options.bytesMax ?? defaults.bytesMax)
   const writes = new Writes({ path, isInThread, isRecorded: recordsChanges, statementMsMax, gate, replica, usage })
   return StateMachine.of({

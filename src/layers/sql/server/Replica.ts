@@ -36,6 +36,11 @@ const hasWal = (path: string): boolean => {
   }
 }
 
+/** Loads the code for old logs. A simulation runs it first, because it can't wait for a promise. */
+export const loadStatements = Effect.runSync(
+  Effect.cached(Effect.uninterruptible(Effect.promise(() => import("./StatementReplica.ts"))))
+)
+
 export class Replica {
   readonly #parts: Parts
   readonly additions: Additions | undefined
@@ -119,10 +124,10 @@ export class Replica {
       : Effect.succeed(this.problem ?? "")
   })
 
-  /** Loads the code for old logs. A file of pages lacks the results that their commands need. */
+  /** A file of pages lacks the results that their commands need. */
   readonly #useStatements: Effect.Effect<StatementReplica> = Effect.gen({ self: this }, function*() {
     if (this.statements !== undefined) return this.statements
-    const { StatementReplica } = yield* Effect.promise(() => import("./StatementReplica.ts"))
+    const { StatementReplica } = yield* loadStatements
     const isOfPages = this.isOpen || this.pages.copy !== undefined
     yield* this.pages.drop
     this.watches.stop()
