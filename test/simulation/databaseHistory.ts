@@ -53,8 +53,8 @@ export interface Event {
 interface Applied {
   readonly committed: Committed
   readonly reply: Uint8Array
-  /** The time at which the first server has applied it. */
-  readonly ns: number
+  /** The time at which the first server has begun to apply it. */
+  ns: number
 }
 
 const text = (value: unknown): string => JSON.stringify(value) ?? "nothing"
@@ -101,8 +101,8 @@ const countEntries = (coverage: Coverage, log: ReadonlyArray<Applied>): void => 
 export class DatabaseHistory {
   readonly writes: Array<Ended> = []
   readonly reads: Array<Span & { readonly row: Row; readonly isStale: boolean }> = []
-  /** With `isWhole`, the watch has begun after the last write. */
-  readonly watches: Array<{ readonly from: number; readonly events: Array<Event>; readonly isWhole: boolean }> = []
+  /** `countMin` is the number of events that a watch must deliver. */
+  readonly watches: Array<{ readonly from: number; readonly events: Array<Event>; readonly countMin: number }> = []
   readonly problems: Array<string> = []
   readonly coverage: Coverage
   /** The events, balances and keys that a server had last. */
@@ -132,15 +132,22 @@ export class DatabaseHistory {
     if (write !== undefined) this.sent(entry, write)
   }
 
-  applied(committed: Committed, reply: Uint8Array): void {
+  /** A server begins to apply commands. Returns the function that takes their replies. */
+  applying(commands: ReadonlyArray<Committed>): (all: ReadonlyArray<Uint8Array>) => void {
+    const ns = this.#nowNs()
+    return (all) => commands.forEach((one, i) => this.#noteReply(one, all[i] ?? new Uint8Array(), ns))
+  }
+
+  #noteReply(committed: Committed, reply: Uint8Array, ns: number): void {
     const { command, index, term } = committed
     const first = this.#applied.get(index)
     if (first !== undefined) {
+      first.ns = Math.min(first.ns, ns)
       if (Buffer.compare(first.reply, reply) !== 0) this.problems.push(`Equal servers: entry ${index} has two replies`)
       return
     }
     const own = { ...committed, command: command.slice() }
-    this.#applied.set(index, { committed: own, reply: reply.slice(), ns: this.#nowNs() })
+    this.#applied.set(index, { committed: own, reply: reply.slice(), ns })
     const pages = commandOf(command)
     if (pages?._tag === "Pages" && outcomeOf(reply) === "Done") {
       this.latest = { index, version: { term, serial: pages.serial } }
@@ -183,8 +190,8 @@ export class DatabaseHistory {
   }
 
   #watchFindings(all: ReadonlyArray<Event>): ReadonlyArray<string> {
-    return this.watches.flatMap(({ events, from, isWhole }) => {
-      const real = all.filter(({ revision }) => revision >= from).slice(0, isWhole ? Infinity : events.length)
+    return this.watches.flatMap(({ countMin, events, from }) => {
+      const real = all.filter(({ revision }) => revision >= from).slice(0, Math.max(countMin, events.length))
       return isDeepStrictEqual(events, real) ? [] : [`Watches: a watch got ${text(events)}, instead of ${text(real)}`]
     })
   }

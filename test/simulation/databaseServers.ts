@@ -11,11 +11,15 @@ import { join } from "node:path"
 import * as Store from "../../src/layers/kv/Store.ts"
 import { PartWriter } from "../../src/layers/sql/pages/Parts.ts"
 import * as Machine from "../../src/layers/sql/server/Machine.ts"
+import { loadStatements } from "../../src/layers/sql/server/Replica.ts"
 import type { EarlyCommand, NodeAccess } from "../../src/services/machine/EarlyWork.ts"
 import { StateMachine } from "../../src/services/StateMachine.ts"
 import { StartingNode } from "../../src/testing/cluster/Nodes.ts"
 import type { Draws } from "../../src/testing/simulation/Draws.ts"
 import type { DatabaseHistory } from "./databaseHistory.ts"
+
+// A node with a damaged file looks for the tables of level 3 in it.
+await Effect.runPromise(loadStatements)
 
 /** Ends parts after a few pages, so that small writes are large. Returns the function that undoes it. */
 export const shrinkParts = (pagesMax: number): () => void => {
@@ -79,10 +83,10 @@ const recorded = (history: DatabaseHistory, machine: StateMachine["Service"]): S
       return machine.restore(...given)
     },
     apply: (commands) =>
-      Effect.tap(
-        machine.apply(commands),
-        (replies) => Effect.sync(() => commands.forEach((one, i) => history.applied(one, replies[i] ?? new Uint8Array())))
-      )
+      Effect.suspend(() => {
+        const note = history.applying(commands)
+        return Effect.tap(machine.apply(commands), (replies) => Effect.sync(() => note(replies)))
+      })
   }
 }
 

@@ -119,7 +119,7 @@ class Requests {
 
   #watch({ shop }: Clients, from: number, count: number, isWhole: boolean): Effect.Effect<unknown, unknown> {
     const events: Array<Event> = []
-    this.history.watches.push({ from, events, isWhole })
+    this.history.watches.push({ from, events, countMin: isWhole ? count : 0 })
     return Stream.take(shop.watch("events", { from }), count).pipe(
       Stream.runForEach(({ after, revision }) =>
         Effect.sync(() => {
