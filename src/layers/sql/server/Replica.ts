@@ -167,7 +167,7 @@ export class Replica {
   /** Keeps the file of statements until the leader's pages have replaced all of its own. */
   readonly #takeOver = Effect.fnUntraced(function*(this: Replica, statements: StatementReplica) {
     const { history } = this.pages
-    yield* statements.open
+    yield* this.open
     const { revision } = statements.state
     for (
       let [some] = statements.chunksAfter(0n, 1 << 20);
