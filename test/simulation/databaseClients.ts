@@ -1,7 +1,7 @@
 /** Runs the programs of `databaseModel.ts`, with this version's client or as one of level 3 does. */
 import * as Effect from "effect/Effect"
-import * as Txn from "../../src/layers/kv/client/Txn.ts"
 import type * as KeyValueClient from "../../src/layers/kv/Client.ts"
+import * as Txn from "../../src/layers/kv/client/Txn.ts"
 import * as Access from "../../src/layers/sql/client/Access.ts"
 import { conflict, fromFailure } from "../../src/layers/sql/client/DatabaseError.ts"
 import { toStatement } from "../../src/layers/sql/client/Statements.ts"
@@ -106,7 +106,10 @@ export const performAtLevel3 = Effect.fnUntraced(function*(clients: Clients, wri
       : Effect.fail(outcome?._tag === "Failed" ? fromFailure(outcome) : conflict(1))
   const execute = Effect.fnUntraced(function*(sql: string, values?: Database.Values) {
     const statement = encoded({ sql, values } as Statement)
-    const outcome = yield* access.ask({ _tag: "Rehearse", work: { ...circumstances, statements: [...steps, statement] } })
+    const outcome = yield* access.ask({
+      _tag: "Rehearse",
+      work: { ...circumstances, statements: [...steps, statement] }
+    })
     if (outcome._tag === "Failed") steps.push({ ...statement, seen: { code: outcome.code } })
     const result = outcome._tag === "Rehearsed" ? outcome.results.at(-1) : undefined
     if (result === undefined) return yield* failure(outcome)

@@ -99,7 +99,10 @@ class Requests {
     if (write.isOrder === true) this.#order = write.tag
     const isAtLevel3 = ["single", "batch", "transaction"].includes(write.kind) && client.draws.happens(0.15)
     const request = (clients: Clients) => {
-      const performed: Effect.Effect<Row | undefined, unknown> = (isAtLevel3 ? performAtLevel3 : perform)(clients, write)
+      const performed: Effect.Effect<Row | undefined, unknown> = (isAtLevel3 ? performAtLevel3 : perform)(
+        clients,
+        write
+      )
       return Effect.catchIf(performed, isRefusal, () => Effect.undefined)
     }
     const outcome: Outcome<Row | undefined> = yield* this.#ask(client, request, write)
@@ -127,7 +130,10 @@ class Requests {
           if (!isWhole) this.history.coverage.watched++
         })
       ),
-      Effect.catchTag("Compacted", ({ message }) => Effect.sync(() => this.history.problems.push(`Watches: ${message}`))),
+      Effect.catchTag(
+        "Compacted",
+        ({ message }) => Effect.sync(() => this.history.problems.push(`Watches: ${message}`))
+      ),
       Effect.timeoutOption(200)
     )
   }
@@ -166,7 +172,9 @@ class Requests {
   next(client: Client, isRead: boolean): Effect.Effect<Outcome<unknown>> {
     if (!this.#isSetUp) return this.#change(client, setUp)
     if (client.draws.happens(0.02)) return this.#forge(client)
-    return isRead ? this.#read(client) : this.#change(client, drawWrite(client.draws, `t${++this.#tags}`, client.isBurst))
+    return isRead
+      ? this.#read(client)
+      : this.#change(client, drawWrite(client.draws, `t${++this.#tags}`, client.isBurst))
   }
 
   /** Only a command that could commit needs an entry. The others are those of no write. */

@@ -16,6 +16,8 @@ export interface EarlyCommand {
   readonly command: Uint8Array
   /** Tells the node that the client understands `Reply.running`. */
   readonly allowPolling: () => void
+  /** Returns false if the client has not asked for so long that it has probably given up. */
+  readonly isAwaited: () => boolean
   /**
    * Appends `entry` in the place of the command, with its session. The result of the entry is the
    * client's answer. Entries reach the log in the order of these calls.

@@ -31,6 +31,9 @@ const [bytesPerMs, longerMsMax] = [2000, 500]
 /** The time for which an answer that is not in the log waits for the next poll. */
 const keptMs = 10_000
 
+/** The default deadline of clients. */
+const awaitedMs = 5000
+
 type Caller = (ending: Ending) => void
 
 interface Running {
@@ -128,6 +131,7 @@ export class EarlyCommands {
     work.run({
       command,
       allowPolling: () => void (one.waitMs = pollMs + Math.min(command.length / bytesPerMs, longerMsMax)),
+      isAwaited: () => now() - one.sinceMs < awaitedMs,
       append: (entry, onEnd) =>
         append(this.#parts, { command: entry, sequenced }, (ending) => {
           onEnd()

@@ -198,7 +198,8 @@ export class Watch {
           ...reader,
           content: Stream.suspend(() => {
             this.#recorder?.restores(id)
-            this.guard(() => this.figure3.restored(id, reader.snapshot.last.index), id)
+            this.guard(() =>
+              this.figure3.restored(id, reader.snapshot.last.index), id)
             return reader.content
           })
         })
@@ -221,7 +222,10 @@ export class Watch {
       ...inner,
       apply,
       attach: (node) =>
-        inner.attach?.({ ...node, readSnapshot: (read) => Effect.provideService(node.readSnapshot(read), IsRebuilding, true) }),
+        inner.attach?.({
+          ...node,
+          readSnapshot: (read) => Effect.provideService(node.readSnapshot(read), IsRebuilding, true)
+        }),
       ...(format === undefined ? {} : { format: { ...format, apply } }),
       ...(inner.whileLeading === undefined ? {} : { whileLeading: this.#leading(id, inner.whileLeading) })
     })

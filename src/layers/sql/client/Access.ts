@@ -1,6 +1,7 @@
 /** Sends the requests of one database, and decodes their replies. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import { randomFillSync } from "node:crypto"
 import * as NamedRequests from "../../../services/machine/NamedRequests.ts"
@@ -21,6 +22,7 @@ import {
   type Statement,
   type Subscription,
   subscriptions,
+  type Version,
   type Work
 } from "../model/Messages.ts"
 import { DatabaseError, full, type SqlFailure } from "./DatabaseError.ts"
@@ -84,6 +86,20 @@ export interface Access {
   ) => Stream.Stream<Uint8Array, SubscriptionFailed | DatabaseError>
 }
 
+const atOnce = { startImmediately: true }
+
+/** Ends the transaction that holds `turn`, without waiting for the leader. */
+export const release = ({ run }: Pick<Access, "run">, turn: Version): Effect.Effect<void> =>
+  Effect.asVoid(Effect.forkDetach(Effect.ignore(run({ work: new Uint8Array(), turn }, "holder")), atOnce))
+
+/** An interrupted request may still get the turn, which others would then wait for in vain. */
+const releasingIfInterrupted = (access: Pick<Access, "run">, sent: ReturnType<Access["run"]>): typeof sent =>
+  Effect.flatMap(Effect.forkDetach(sent, atOnce), (fiber) => {
+    const answer = Fiber.join(fiber)
+    const released = Effect.flatMap(answer, (one) => one._tag === "Open" ? release(access, one.turn) : Effect.void)
+    return Effect.onInterrupt(answer, () => Effect.forkDetach(Effect.ignore(released)))
+  })
+
 const direct = (client: Client, name: string): Access => {
   const machine = machinePrefix + name
   const own = client.ownDatabases?.get(name)
@@ -102,6 +118,20 @@ const direct = (client: Client, name: string): Access => {
     )
   const read = (query: Query, reading: Reading): Effect.Effect<Outcome, SqlFailure> =>
     Effect.flatMap(readWith(client, NamedRequests.encode(machine, queries.encode(query)), reading), decode)
+  const run: Access["run"] = (given, way, store) => {
+    const lane = client.lane?.(`${way} ${name}`, way !== "shared")
+    const command = encodeCommand({ _tag: "Run", ...given, ...(lane && { isPolled: true }) }, store)
+    const sent = Effect.flatMap(
+      Effect.suspend(() => (lane ?? client.propose)(NamedRequests.encode(machine, command))),
+      (reply) =>
+        reply[0] === Reply.unreadable[0]
+          ? Effect.catchTag(decode(reply), "Malformed", (error) => explainUnreadable(client, error))
+          : decode(reply)
+    )
+    if ((given.holdMs ?? 0) === 0) return sent
+    const asked = releasingIfInterrupted({ run }, sent)
+    return way === "waiter" ? waiters.run(asked) : asked
+  }
   return {
     circumstances: Effect.withFiber((fiber) =>
       Effect.succeed({
@@ -117,18 +147,7 @@ const direct = (client: Client, name: string): Access => {
         ? SlowQueries.ask((one) => read(one, reading), query)
         : Effect.flatMapEager(local, (answer) => answer instanceof Uint8Array ? decode(answer) : Effect.succeed(answer))
     },
-    run: (run, way, store) => {
-      const lane = client.lane?.(`${way} ${name}`, way !== "shared")
-      const command = encodeCommand({ _tag: "Run", ...run, ...(lane && { isPolled: true }) }, store)
-      const sent = Effect.flatMap(
-        Effect.suspend(() => (lane ?? client.propose)(NamedRequests.encode(machine, command))),
-        (reply) =>
-          reply[0] === Reply.unreadable[0]
-            ? Effect.catchTag(decode(reply), "Malformed", (error) => explainUnreadable(client, error))
-            : decode(reply)
-      )
-      return way === "waiter" ? waiters.run(sent) : sent
-    },
+    run,
     subscribe: (subscription, options) =>
       Stream.mapError(
         subscribe(client, NamedRequests.encode(machine, subscriptions.encode(subscription)), options),

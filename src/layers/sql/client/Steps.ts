@@ -15,7 +15,7 @@ import {
   type Work
 } from "../model/Messages.ts"
 import { keywordOf } from "../model/SqlText.ts"
-import type { Access } from "./Access.ts"
+import { type Access, release } from "./Access.ts"
 import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
 import { attemptsMax } from "./Writes.ts"
 
@@ -72,7 +72,8 @@ const lossesMax = 3
 const unanswered = (): DatabaseError =>
   new DatabaseError({
     reason: "TimeLimit",
-    message: `not applied: the leader did not answer this statement in ${lossesMax} attempts; try again, or raise deadlineMs`
+    message:
+      `not applied: the leader did not answer this statement in ${lossesMax} attempts; try again, or raise deadlineMs`
   })
 
 export class Steps {
@@ -229,8 +230,6 @@ export class Steps {
   readonly release: Effect.Effect<void> = Effect.suspend(() => {
     const turn = this.#isHeld ? this.#turn : undefined
     this.#lose()
-    if (turn === undefined) return Effect.void
-    const ended = Effect.ignore(this.#access.run({ work: new Uint8Array(), turn }, "holder"))
-    return Effect.asVoid(Effect.forkDetach(ended, { startImmediately: true }))
+    return turn === undefined ? Effect.void : release(this.#access, turn)
   })
 }

@@ -147,10 +147,12 @@ export class Lead {
   #toTask(request: Request, isContinued: boolean): Task {
     const { old, run: { holdMs, skip = 0, work }, store } = request
     const { newVersion, replica } = this.#parts
+    // Clients that have given up would otherwise hold one turn each, while further ones give up.
+    const isHeld = (holdMs ?? 0) > 0 && request.isAwaited()
     return {
       work,
       ...(isContinued && { skip }),
-      ...(holdMs !== undefined && { open: { turn: newVersion(), revision: replica.revision, isHeld: holdMs > 0 } }),
+      ...(holdMs !== undefined && { open: { turn: newVersion(), revision: replica.revision, isHeld } }),
       ...(old === "Rehearsal" && { isRehearsal: true }),
       ...(store !== undefined && { hasStorePart: true })
     }
@@ -164,7 +166,9 @@ export class Lead {
     const { reply } = answer
     // A deposed leader has old rows, unless the transaction has read a revision that it has too.
     const isCurrent = skip !== undefined || old === "Rehearsal" || revision <= replica.revision
-    if (isLong !== true && gate?.concerns(reply) === true) return this.#endAtGate(chain, request, gate, reply, isCurrent)
+    if (isLong !== true && gate?.concerns(reply) === true) {
+      return this.#endAtGate(chain, request, gate, reply, isCurrent)
+    }
     if (answer._tag === "Unchanged") return this.#endUnchanged(chain, request, reply, isCurrent)
     const isOpen = answer._tag === "Open" && open !== undefined && isLast
     const beginWait = isOpen ? this.#turns.open(open.turn, answer.isHeld, holdMs) : undefined

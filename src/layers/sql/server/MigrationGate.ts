@@ -15,10 +15,19 @@ const waitMs = 5000
 const failureBytesMax = 512
 
 /** An open transaction reports its failure after the results of earlier statements. */
-const open = kindOf({ _tag: "Open", turn: { term: 0, serial: 0 }, revision: 0, results: [], isWrite: false, isHeld: false })
+const open = kindOf({
+  _tag: "Open",
+  turn: { term: 0, serial: 0 },
+  revision: 0,
+  results: [],
+  isWrite: false,
+  isHeld: false
+})
 
 const missingIn = (reply: Uint8Array): Failure | undefined => {
-  const outcome = reply.length > failureBytesMax && reply[1] !== open ? undefined : orUndefined(() => replies.decode(reply))
+  const outcome = reply.length > failureBytesMax && reply[1] !== open
+    ? undefined
+    : orUndefined(() => replies.decode(reply))
   const failure = outcome?._tag === "Open" ? outcome.failure : outcome?._tag === "Failed" ? outcome : undefined
   return /no such |has no column named /.test(failure?.message ?? "") ? failure : undefined
 }

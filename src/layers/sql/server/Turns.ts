@@ -8,7 +8,7 @@ import type { EarlyCommand } from "../../../services/machine/EarlyWork.ts"
 import { migrationMsMax } from "../model/Limits.ts"
 import { isSame, type Run, type Version } from "../model/Messages.ts"
 
-export interface Request extends Pick<EarlyCommand, "append" | "answer"> {
+export interface Request extends Pick<EarlyCommand, "append" | "answer" | "isAwaited"> {
   readonly run: Run
   readonly store?: Uint8Array | undefined
   /** Set if a client of level 3 has sent it. */

@@ -35,17 +35,17 @@ export class Writes implements EarlyWork {
 
   readonly voided = (): Uint8Array => voided
 
-  readonly run = ({ allowPolling, answer, append, command: bytes }: EarlyCommand): void => {
+  readonly run = ({ allowPolling, answer, append, command: bytes, isAwaited }: EarlyCommand): void => {
     const [command, store, lead] = [decodeCommand(bytes), storeCommandOf(bytes), this.#lead]
     if (command === undefined || command._tag === "Pages") return answer(Exit.succeed(Reply.unreadable))
     if (lead === undefined) return answer(Exit.fail(new Overloaded()))
     if (command._tag === "Run") {
       if (command.isPolled === true) allowPolling()
-      return lead.add({ run: command, store, answer, append, failures: 0 })
+      return lead.add({ run: command, store, answer, append, isAwaited, failures: 0 })
     }
     if (command.proof.schema === noSchema) return answer(Exit.succeed(replies.encode({ _tag: "Conflict" })))
     if (command.work.statements.some(({ seen }) => seen !== undefined)) lead.useSeeds()
-    lead.add({ run: toRun(command.work), store, old: "Write", answer, append, failures: 0 })
+    lead.add({ run: toRun(command.work), store, old: "Write", answer, append, isAwaited, failures: 0 })
   }
 
   /** Answers the query with which a client of level 3 begins a write, or runs a transaction. */
@@ -59,7 +59,14 @@ export class Writes implements EarlyWork {
           resume(Exit.isSuccess(ending) ? Effect.succeed(ending.value) : Effect.delay(Effect.succeed(noTicket), 100))
         if (this.#lead === undefined) return answer(Exit.fail(new Overloaded()))
         this.#lead.useSeeds()
-        this.#lead.add({ run: toRun(work), old: "Rehearsal", answer, append: () => {}, failures: 0 })
+        this.#lead.add({
+          run: toRun(work),
+          old: "Rehearsal",
+          answer,
+          append: () => {},
+          isAwaited: () => true,
+          failures: 0
+        })
       }))
   }
 
