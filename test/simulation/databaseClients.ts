@@ -4,7 +4,7 @@ import type * as KeyValueClient from "../../src/layers/kv/Client.ts"
 import * as Txn from "../../src/layers/kv/client/Txn.ts"
 import * as Access from "../../src/layers/sql/client/Access.ts"
 import { conflict, fromFailure } from "../../src/layers/sql/client/DatabaseError.ts"
-import { toStatement } from "../../src/layers/sql/client/Statements.ts"
+import { toResult, toStatement } from "../../src/layers/sql/client/Statements.ts"
 import { StorePart, storeRefusal, toStorePart } from "../../src/layers/sql/client/StorePart.ts"
 import * as Database from "../../src/layers/sql/Database.ts"
 import * as Messages from "../../src/layers/sql/model/Messages.ts"
@@ -115,7 +115,7 @@ export const performAtLevel3 = Effect.fnUntraced(function*(clients: Clients, wri
     if (result === undefined) return yield* failure(outcome)
     const { changes, digest, lastInsertRowid } = result
     steps.push({ ...statement, seen: { changes, lastInsertRowid, ...(digest && { digest }) } })
-    return { ...result, revision: 0 }
+    return toResult(result, 0)
   })
   const append = (sql: string) => Effect.sync(() => void steps.push({ sql, values: [], seen: {} }))
   const include = (txn: Txn.Operation<unknown>) => Effect.map(toStorePart(txn), (one) => part.include(one))

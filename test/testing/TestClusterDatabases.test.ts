@@ -1,5 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { existsSync } from "node:fs"
 import * as Store from "../../src/layers/kv/Store.ts"
@@ -37,6 +38,16 @@ describe("a test cluster with databases", () => {
         )
       assert.deepEqual(yield* token(1), yield* token(1))
       assert.notDeepEqual(yield* token(1), yield* token(2))
+    }))
+
+  it.effect("takes the time from the test's clock", () =>
+    Effect.gen(function*() {
+      const { shop } = yield* start(1)
+      yield* TestCluster.whileTimePasses(Effect.sleep(3000))
+      const seconds = Math.floor((yield* Clock.currentTimeMillis) / 1000)
+      const now = "insert into orders (item) values ('jam') returning unixepoch('now') seconds"
+      const both = Effect.all([shop.get(now), shop.transaction((tx) => tx.get(now))])
+      assert.deepEqual(yield* TestCluster.whileTimePasses(both), [{ seconds }, { seconds }])
     }))
 
   it.effect("refuses another state machine, and a name that servers refuse", () =>

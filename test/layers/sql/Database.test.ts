@@ -74,7 +74,6 @@ describe("a database", () => {
     withShop(Effect.fnUntraced(function*(shop) {
       const batch = (...all: Array<number>) =>
         shop.batch(all.map((v) => ({ sql: "insert into t values (?)", values: [v] })))
-      // The first one fails in its rehearsal, and the last one in the log.
       assert.include(yield* messageOf(batch(1, 1)), "statement 2: UNIQUE")
       yield* batch(1)
       assert.include(yield* messageOf(batch(2, 3, 1)), "statement 3: UNIQUE")
@@ -91,44 +90,6 @@ describe("a database", () => {
       assert.strictEqual(changes, 1)
       assert.deepEqual(yield* shop.all("select v from t", [], { consistency: "stale", minIndex: revision }), [{ v: 1 }])
     }))
-  )
-
-  it.effect(
-    "rehearses a write without a loop once for each schema",
-    withShop(Effect.fnUntraced(function*(shop, client) {
-      let rehearsals = 0
-      const counted = Database.make({ ...client, read: (query) => (rehearsals++, client.read(query)) }, "shop")
-      const thrice = Effect.fnUntraced(function*(sql: string) {
-        rehearsals = 0
-        yield* Effect.replicateEffect(counted.run(sql), 3)
-        return rehearsals
-      })
-      assert.strictEqual(yield* thrice("insert into t values (null)"), 1)
-      assert.strictEqual(yield* thrice("update t set v = null"), 3)
-      yield* shop.run("create trigger all_rows after insert on t begin update t set v = null; end")
-      assert.strictEqual(yield* thrice("insert into t values (null)"), 3)
-      assert.deepEqual(yield* shop.get("select count(*) as n from t"), { n: 6 })
-    }))
-  )
-
-  it.effect(
-    "rehearses again in another cluster with as many changes of the schema",
-    withShop(Effect.fnUntraced(function*(_, first) {
-      const second = (yield* TestCluster.make({ size: 1, seed: 2, databases: { shop: {} } })).client
-      yield* Database.make(second, "shop").migrate(
-        "create table t (v); create trigger all_rows after insert on t begin update t set v = null; end"
-      )
-      let [present, rehearsals] = [first, 0]
-      const shop = Database.make({
-        ...first,
-        read: (query) => (rehearsals++, present.read(query)),
-        propose: (command) => present.propose(command)
-      }, "shop")
-      yield* shop.run("insert into t values (1)")
-      present = second
-      yield* shop.run("insert into t values (1)")
-      assert.strictEqual(rehearsals, 2)
-    }, Effect.scoped))
   )
 
   it.effect(

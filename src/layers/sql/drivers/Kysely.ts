@@ -18,7 +18,10 @@ import { checkDatabase } from "./Checks.ts"
 export interface TitanDialectConfig {
   /** The result of `titan.database(name)`. */
   readonly database: Database
-  /** Has no effect, because transactions always report `insertId`. */
+  /**
+   * With `false`, transactions report no `insertId`. Kysely reads it after every insert, so a
+   * transaction that has lost its turn otherwise conflicts with other inserts. Default `true`.
+   */
   readonly insertIdInTransactions?: boolean | undefined
 }
 
@@ -33,7 +36,7 @@ const withAdvice = (error: unknown): never => {
   throw error
 }
 
-/** Costs nothing outside of a transaction, so every caller gets its own. */
+/** Has no socket of its own, so every caller gets a new one. */
 class Connection implements Kysely.DatabaseConnection {
   readonly config: TitanDialectConfig
   /** The attempt that `transaction` has begun, and will commit. */
@@ -55,7 +58,8 @@ class Connection implements Kysely.DatabaseConnection {
     const result = await (open ?? config.database).execute(sql, parameters as ReadonlyArray<Value>).catch(withAdvice)
     const rows = result.rows.map((row) => toRow(result.columns, row) as R)
     if (result.columns.length > 0) return { rows }
-    return { rows, numAffectedRows: BigInt(result.changes), insertId: BigInt(result.lastInsertRowid) }
+    const hasId = open === undefined || config.insertIdInTransactions !== false
+    return { rows, numAffectedRows: BigInt(result.changes), ...(hasId && { insertId: BigInt(result.lastInsertRowid) }) }
   }
 
   async *streamQuery<R>(query: Kysely.CompiledQuery): AsyncIterableIterator<Kysely.QueryResult<R>> {

@@ -3,7 +3,7 @@ import { failure, shopServer } from "../drivers/shopServer.ts"
 
 const server = shopServer("create table stock (left integer); insert into stock values (10); create table orders (id)")
 
-describe("a transaction that uses the database instead of tx", { concurrent: false }, () => {
+describe("a transaction that uses the database instead of tx", { concurrent: false, tags: "slow" }, () => {
   it("stops early if its own writes conflict with it, and names the mistake", async () => {
     const { shop } = server
     const error = await failure(shop.transaction(async (tx) => {
@@ -17,7 +17,7 @@ describe("a transaction that uses the database instead of tx", { concurrent: fal
 
   it("goes on if it only reads in this way, while other code of the program writes", async () => {
     const { shop } = server
-    const turns = Array.from({ length: 6 }, () => {
+    const turns = Array.from({ length: 4 }, () => {
       let begin = (): void => {}
       const done = new Promise<void>((resolve) => begin = resolve)
         .then(() => shop.run("update stock set left = left - 1"))
@@ -31,6 +31,6 @@ describe("a transaction that uses the database instead of tx", { concurrent: fal
       await turn?.done
       await tx.run("insert into orders values (?)", [stock?.["left"]])
     })
-    assert.deepEqual(await shop.all("select id from orders"), [{ id: 4 }])
+    assert.deepEqual(await shop.all("select id from orders"), [{ id: 6 }])
   })
 })

@@ -99,6 +99,17 @@ describe("the driver of Drizzle", { concurrent: false }, () => {
     assert.deepEqual(await names(), ["outside"])
   })
 
+  it("commits all of ten transactions that need their ids at once", async () => {
+    const db = open()
+    await Promise.all([..."abcdefghij"].map((name) =>
+      db.transaction(async (tx) => {
+        const id = Number((await tx.insert(users).values({ name })).lastInsertRowid)
+        await tx.update(users).set({ name: `${id}` }).where(eq(users.id, id))
+      })
+    ))
+    assert.sameMembers(await names(), Array.from({ length: 10 }, (_, i) => `${i + 1}`))
+  })
+
   it.each([[false, 1], [true, 2]])(
     "if it reads lastInsertRowid (%s), runs a transaction %i times",
     async (reads, runs) => {

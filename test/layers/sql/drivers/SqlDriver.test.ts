@@ -246,14 +246,29 @@ describe("withTransaction", () => {
     })
   )
 
+  test(
+    "commits all of ten that need their ids at once",
+    Effect.fn(function*(sql) {
+      const signUp = (name: string) =>
+        sql.withTransaction(Effect.gen(function*() {
+          const [{ id } = { id: 0 }] = yield* sql<{ id: number }>`insert into users (name) values (${name}) returning id`
+          yield* Effect.delay(sql`update users set name = id where id = ${id}`, 5)
+        }))
+      yield* Effect.forEach("abcdefghij", signUp, { concurrency: "unbounded" })
+      assert.deepEqual(yield* names(sql), Arr.makeBy(10, (i) => `${i + 1}`))
+    })
+  )
+
   it.effect("fails without being retryable if the outcome of its commit is unknown", () =>
     Effect.gen(function*() {
       const cluster = yield* TestCluster.make({ size: 1, seed: 1, databases: { shop: {} } })
       const lost = { _tag: "OutcomeUnknown", outcome: "unknown", message: "unknown" } as never
+      let requests = 0
+      const lane = () => (command: Uint8Array) => ++requests > 1 ? Effect.fail(lost) : cluster.client.propose(command)
       const error = yield* Effect.flatMap(SqlClient.SqlClient, (sql) => sql.withTransaction(sql`create table a (b)`))
         .pipe(
           Effect.provide(SqlDriver.layer({ database: "shop" })),
-          Effect.provideService(RaftClient, { ...cluster.client, propose: () => Effect.fail(lost) }),
+          Effect.provideService(RaftClient, { ...cluster.client, lane }),
           Effect.flip,
           TestCluster.whileTimePasses
         )
