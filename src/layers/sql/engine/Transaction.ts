@@ -73,7 +73,8 @@ export class Transaction extends Execution {
     this.#check(prepared)
     const { keyword, mayWrite, usesTemporary } = prepared
     const { functions } = this.#parts
-    this.mayWrite ||= mayWrite
+    // `drop … if exists` may find nothing now, but a late copy of its request could.
+    this.mayWrite ||= mayWrite || changingSchema.has(keyword)
     this.#usesTemporary ||= usesTemporary
     // Virtual tables keep options in memory after a rollback, until the schema is loaded again.
     this.mayChangeSchema ||= changingSchema.has(keyword) || (mayWrite && /\brank\b/i.test(prepared.compiled.sourceSQL))
