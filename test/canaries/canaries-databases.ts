@@ -1,8 +1,10 @@
-/** Bugs in a server's copy of a database, and in the parts of the core that it uses. */
+/** Bugs in the leader and the copies of a database, and in the parts of the core that it uses. */
 import type { Canary } from "./canaries.ts"
 
-const replica = "src/layers/sql/server/Replica.ts"
-const writer = "src/layers/sql/engine/Writer.ts"
+const chain = "src/layers/sql/server/Chain.ts"
+const lead = "src/layers/sql/server/Lead.ts"
+const replica = "src/layers/sql/server/StatementReplica.ts"
+const writer = "src/layers/sql/statements/Writer.ts"
 
 const simulated = { rule: "databases", caughtBy: "simulation", clients: "databases" } as const
 const tested = (name: string) => ({ rule: "databases", caughtBy: "tests", tests: [`test/${name}.test.ts`] } as const)
@@ -13,8 +15,8 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "DB1",
     bug: "a row stays although the store has refused its key",
     file: "src/layers/sql/server/StoreParts.ts",
-    find: "|| result.result.succeeded)",
-    replace: "|| true)",
+    find: "return isDone ? undefined : reply",
+    replace: "return undefined",
     property: /One SQLite|Atomicity/
   },
   {
@@ -25,6 +27,82 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "seen.digest === undefined ||",
     replace: "true ||",
     property: /One SQLite|Serializability/
+  },
+  {
+    ...simulated,
+    id: "DB9",
+    bug: "a reply leaves before the log has committed the rows that it shows",
+    file: chain,
+    find: "if (this.isBroken || this.#applied === this.#appended) release(",
+    replace: "if (true) release(",
+    property: /Reply before commit/
+  },
+  {
+    ...simulated,
+    id: "DB10",
+    bug: "the writer keeps its WAL after a command of its chain has taken no effect",
+    file: lead,
+    find: "    yield* this.#writer.open(copy,",
+    replace:
+      "    if (this.#chain !== undefined && Reflect.get(this, \"hasWal\")) return void (this.#writer.state = \"Fresh\")\n"
+      + "    Reflect.set(this, \"hasWal\", true)\n    yield* this.#writer.open(copy,",
+    property: /One SQLite|Reply before commit|Serializability/
+  },
+  {
+    ...simulated,
+    id: "DB11",
+    bug: "the entry of a write has no session, so a retry runs twice",
+    file: "src/services/node/EarlyCommands.ts",
+    find: "{ command: entry, sequenced }",
+    replace: "{ command: entry, sequenced: undefined }",
+    property: /Exactly once|a retry gets the first answer/
+  },
+  {
+    ...simulated,
+    id: "DB12",
+    bug: "the log gets the pages that a client has sent",
+    file: "src/layers/sql/server/Writes.ts",
+    find: "    if (command === undefined || command._tag === \"Pages\") return",
+    replace:
+      "    if (command?._tag === \"Pages\") return append(bytes, () => {})\n    if (command === undefined) return",
+    property: /Forgery/
+  },
+  {
+    ...simulated,
+    clients: "databases/deposing",
+    id: "DB13",
+    bug: "a deposed leader answers the reads of a transaction without a quorum",
+    file: "src/layers/sql/server/Endings.ts",
+    find: "Effect.match(node.confirm,",
+    replace: "Effect.match(Effect.void,",
+    property: /Linearizability/
+  },
+  {
+    ...tested("layers/sql/server/Lead"),
+    id: "DB14",
+    bug: "a deposed leader takes back a commit without an entry, so its client commits twice",
+    file: lead,
+    find: "if (canCommit) this",
+    replace: "if (reply === again) this.#endings.answer(request, reply)\n    else if (canCommit) this",
+    property: /not taken back by a deposed leader/
+  },
+  {
+    ...tested("layers/sql/server/Lead"),
+    id: "DB15",
+    bug: "a transaction whose chain has broken keeps the turn for ever",
+    file: chain,
+    find: "    this.#onBreak()\n",
+    replace: "",
+    property: /run again without its rows/
+  },
+  {
+    ...tested("layers/sql/server/Lead"),
+    id: "DB16",
+    bug: "the log gets a client's pages if their session seems to have expired",
+    file: "src/services/node/CommandRequests.ts",
+    find: "isEarly ? work.voided(command) : command",
+    replace: "command",
+    property: /never reach the log/
   },
   {
     ...tested("layers/sql/server/Replica"),

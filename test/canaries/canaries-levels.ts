@@ -86,8 +86,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "levels",
     bug: "the leader appends commands that some members don't support",
     file: "src/services/node/FeatureLevels.ts",
-    find: "if (needed <= inForce) return undefined",
-    replace: "if (needed >= 0) return undefined",
+    find: "if (needed <= inForce ||",
+    replace: "if (needed >= 0 ||",
     caughtBy: "tests",
     tests: upgrades,
     property: /keep a new command out of the log, and name the servers to upgrade/

@@ -171,8 +171,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "commands of a session are proposed without their session",
     file: "src/services/node/CommandRequests.ts",
-    find: "bytes: command, sequenced }",
-    replace: "bytes: command, sequenced: undefined }",
+    find: "(command) : command, sequenced }",
+    replace: "(command) : command, sequenced: undefined }",
     caughtBy: "simulation",
     property: /^a retry gets the first answer \(R4\)/
   },

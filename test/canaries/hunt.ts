@@ -57,8 +57,8 @@ const tests = async (files: ReadonlyArray<string>): Promise<Found> => {
 /** The most seeds with programs. Each takes longer than one of the core. */
 const programSeedsMax = 150
 
-/** A run with SQLite takes seconds. */
-const databaseSeedsMax = 12
+/** A run with SQLite takes about half a second. */
+const databaseSeedsMax = 60
 
 const programs = async (feature: string, fault: string | undefined): Promise<Found> => {
   const { hunt } = await import("../simulation/programs/campaign.ts")
@@ -77,7 +77,7 @@ const simulation = async (count: string | undefined, clients: string | undefined
   const [kind, feature, fault] = clients?.split("/") ?? []
   if (kind === "programs" && feature !== undefined) return await programs(feature, fault)
   const { hunt } = await import("../simulation/hunt.ts")
-  const seeds = Math.min(Number(count), clients === "databases" ? databaseSeedsMax : Infinity)
+  const seeds = Math.min(Number(count), kind === "databases" ? databaseSeedsMax : Infinity)
   return search(seeds, chosen?.property, (firstSeed) => hunt({ firstSeed, seeds: seeds - firstSeed + 1, clients }))
 }
 

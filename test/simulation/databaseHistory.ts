@@ -28,7 +28,8 @@ export const noCoverage = () => ({
   watched: 0,
   forged: 0,
   restarts: 0,
-  restoredSnapshots: 0
+  restoredSnapshots: 0,
+  readsAtDeposedLeader: 0
 })
 
 export type Coverage = ReturnType<typeof noCoverage>

@@ -62,8 +62,26 @@ const disturb = (path: string, draws: Draws): void => {
   } else replace(path, `${path}.old`)
 }
 
+/** Lets a leader hand over between two parts of a transaction, at most three times in a run. */
+const handingOver = (draws: Draws): (node: NodeAccess) => NodeAccess => {
+  let left = 3
+  return (node) => ({
+    ...node,
+    append: (entry) =>
+      Effect.suspend(() =>
+        draws.happens(0.1) && left-- > 0
+          ? Effect.tap(node.append(entry), Effect.forkDetach(node.handOver, { startImmediately: true }))
+          : node.append(entry)
+      )
+  })
+}
+
 /** Tells the history what a node appends and applies. */
-const recorded = (history: DatabaseHistory, machine: StateMachine["Service"]): StateMachine["Service"] => {
+const recorded = (
+  history: DatabaseHistory,
+  machine: StateMachine["Service"],
+  wrap: (node: NodeAccess) => NodeAccess
+): StateMachine["Service"] => {
   const { attach, early } = machine
   let node: NodeAccess | undefined
   const appending = ({ append, command }: EarlyCommand): EarlyCommand["append"] => (entry, onEnd) => {
@@ -77,7 +95,7 @@ const recorded = (history: DatabaseHistory, machine: StateMachine["Service"]): S
   return {
     ...machine,
     ...(early && { early: { ...early, run: (given) => early.run({ ...given, append: appending(given) }) } }),
-    attach: (given) => attach?.(node = given),
+    attach: (given) => attach?.(node = wrap(given)),
     restore: (...given) => {
       history.coverage.restoredSnapshots++
       return machine.restore(...given)
@@ -92,7 +110,8 @@ const recorded = (history: DatabaseHistory, machine: StateMachine["Service"]): S
 
 /** Returns the programs of the nodes: with the database, and before it was added. */
 export const programsOf = (history: DatabaseHistory, draws: Draws, directory: string, files: Scope.Scope) => {
-  const recording = Layer.effect(StateMachine, StateMachine.useSync((machine) => recorded(history, machine)))
+  const wrap = handingOver(draws.fork())
+  const recording = Layer.effect(StateMachine, StateMachine.useSync((machine) => recorded(history, machine, wrap)))
   // A run never closes its scopes, so `files` ends the connections that are left.
   const database = Layer.effectContext(Effect.gen(function*() {
     const path = join(directory, `${yield* StartingNode}.db`)

@@ -1,24 +1,29 @@
-/** Runs a few seeds of `npm run simulate -- --databases`. */
+/** Runs a few seeds of the simulation with a database. `npm run simulate -- --databases` runs more. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Simulation from "../../src/testing/Simulation.ts"
 import * as Run from "../../src/testing/simulation/Run.ts"
 import * as Swarm from "../../src/testing/simulation/Swarm.ts"
-import { overrides, withDatabases } from "./databases.ts"
+import { deposing, withDatabases } from "./databases.ts"
+
+/** The first four reach all situations. The others run only if a change of the code has altered that. */
+const seeds = [9, 15, 18, 25, ...Array.from({ length: 60 }, (_, i) => 100 + i)]
 
 describe("simulated clusters with a database", { tags: "slow", timeout: 600_000 }, () => {
-  it("agree with one plain SQLite", () => {
-    const seeds = [1, 21, 22]
-    const { failure, totals } = withDatabases((clients) =>
-      Simulation.hunt(clients, { seeds, overrides, shrink: false })
-    )
-    if (failure !== undefined) {
-      assert.fail(Simulation.format(failure, { replay: `npm run simulate -- --databases --seed ${failure.seed}` }))
-    }
-    assert.isAbove(totals.done, 100)
-  })
+  it("agree with one plain SQLite, in every situation of their coverage", () =>
+    withDatabases((clients, coverage) => {
+      const missing = () => Object.entries(coverage).flatMap(([name, count]) => count === 0 ? [name] : [])
+      for (const seed of seeds) {
+        const { failure } = Simulation.hunt(clients, { seeds: [seed], overrides: deposing, shrink: false })
+        if (failure !== undefined) {
+          assert.fail(Simulation.format(failure, { replay: `this test, with the seed ${seed}` }))
+        }
+        if (missing().length === 0) return
+      }
+      assert.deepEqual(missing(), [])
+    }))
 
   it("repeat exactly for the same seed", () => {
-    const plan = Swarm.plan(17, overrides)
+    const plan = Swarm.plan(20, deposing)
     const run = () => withDatabases((clients) => Run.run(plan, clients, { trace: true }))
     const [one, other] = [run(), run()]
     assert.isNotEmpty(one.history)

@@ -15,6 +15,7 @@ import { encodeCommand, orUndefined, replies } from "../../src/layers/sql/model/
 import { emptyPart, parts } from "../../src/layers/sql/pages/Parts.ts"
 import * as NamedRequests from "../../src/services/machine/NamedRequests.ts"
 import type { RaftClient } from "../../src/services/RaftClient.ts"
+import type { RaftNode } from "../../src/services/RaftNode.ts"
 import type { StateMachine } from "../../src/services/StateMachine.ts"
 import type { Outcome } from "../../src/testing/history/Outcome.ts"
 import { type Client, drawMode } from "../../src/testing/simulation/Clients.ts"
@@ -29,6 +30,15 @@ import { programsOf, shrinkParts } from "./databaseServers.ts"
 
 /** A snapshot has at least 16 KiB, which would take too long in the usual pieces. */
 export const overrides: Overrides = { settings: { snapshotChunkBytes: 16_384, snapshotBytesPerSecondMax: 16 << 20 } }
+
+/** Leaders lose their followers often, and go on leading without them. */
+export const deposing: Overrides = {
+  size: 3,
+  kinds: ["Isolate", "Crash"],
+  faultyMs: 4000,
+  operator: false,
+  settings: { ...overrides.settings, checkQuorum: false }
+}
 
 type Propose = Access.Client["propose"]
 
@@ -47,6 +57,8 @@ class Requests {
   #isSetUp = false
   #tags = 0
   #order = ""
+  /** The nodes that clients have asked directly. */
+  readonly #nodes = new Map<unknown, RaftNode["Service"]>()
 
   constructor(history: DatabaseHistory, seeds: Draws, nowNs: () => number) {
     this.history = history
@@ -89,10 +101,22 @@ class Requests {
   }
 
   #ask<A>(client: Client, request: (clients: Clients) => Effect.Effect<A, unknown>, write?: Write | "forged") {
-    return client.ask((asked) =>
-      request(this.#clientsOf(asked as Access.Client, write)) as Effect.Effect<A, RequestFailure>
-    )
+    return client.ask((asked) => {
+      const node = asked as RaftNode["Service"]
+      if (node.proposeAll !== undefined) this.#nodes.set(node.proposeAll, node)
+      return request(this.#clientsOf(asked as Access.Client, write)) as Effect.Effect<A, RequestFailure>
+    })
   }
+
+  /** Reads at a node if it still leads, although a later leader has committed a write. */
+  readonly #probe = Effect.fnUntraced(function*(this: Requests, node: RaftNode["Service"]) {
+    const { role, term } = yield* node.status
+    if (role !== "Leader" || term >= this.history.latest.version.term) return
+    const propose = (command: Uint8Array) =>
+      Effect.flatMap(node.proposeAll([{ command, sequenced: undefined }]), ([exit]) => exit ?? Effect.never)
+    this.history.coverage.readsAtDeposedLeader++
+    yield* readTwice(this.#clientsOf({ ...node, propose } as unknown as Access.Client), "batch", 0)
+  }, Effect.ignore)
 
   readonly #change = Effect.fnUntraced(function*(this: Requests, client: Client, write: Write) {
     const callNs = this.#nowNs()
@@ -108,6 +132,8 @@ class Requests {
     const outcome: Outcome<Row | undefined> = yield* this.#ask(client, request, write)
     this.history.writes.push({ write, outcome, callNs, returnNs: this.#nowNs() })
     this.#isSetUp ||= outcome._tag === "Done"
+    const nodes = outcome._tag === "Done" ? [...this.#nodes.values()].slice(-10) : []
+    for (const node of nodes) yield* Effect.forkDetach(this.#probe(node))
     return outcome
   })
 

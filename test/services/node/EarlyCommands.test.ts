@@ -12,7 +12,10 @@ const done = Exit.succeed(Uint8Array.of(0, 7))
 
 const start = Effect.gen(function*() {
   const clock = yield* Effect.clockWith(Effect.succeed)
-  const parts = { now: () => clock.currentTimeMillisUnsafe(), requests: { counts: { refuse: (error: Error) => error } } }
+  const parts = {
+    now: () => clock.currentTimeMillisUnsafe(),
+    requests: { counts: { refuse: (error: Error) => error } }
+  }
   const early = new EarlyCommands(parts as never)
   yield* Effect.forkScoped(early.timer.run)
   const [running, endings, released] = [new Array<EarlyCommand>(), new Array<Ending>(), new Array<number>()]

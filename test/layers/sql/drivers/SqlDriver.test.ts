@@ -251,7 +251,9 @@ describe("withTransaction", () => {
     Effect.fn(function*(sql) {
       const signUp = (name: string) =>
         sql.withTransaction(Effect.gen(function*() {
-          const [{ id } = { id: 0 }] = yield* sql<{ id: number }>`insert into users (name) values (${name}) returning id`
+          const [{ id } = { id: 0 }] = yield* sql<
+            { id: number }
+          >`insert into users (name) values (${name}) returning id`
           yield* Effect.delay(sql`update users set name = id where id = ${id}`, 5)
         }))
       yield* Effect.forEach("abcdefghij", signUp, { concurrency: "unbounded" })
