@@ -106,8 +106,8 @@ export class DatabaseHistory {
   readonly watches: Array<{ readonly from: number; readonly events: Array<Event>; readonly countMin: number }> = []
   readonly problems: Array<string> = []
   readonly coverage: Coverage
-  /** The events, balances and keys that a server had last. */
-  last: unknown
+  /** The events, balances and keys that a server had last. Writes without a waiting client may follow. */
+  last: { readonly contents: unknown; readonly ns: number } | undefined
   /** The index of the latest entry, and the version that the next command of pages must build on. */
   latest = { index: 0, version: { term: 0, serial: 0 } }
   readonly #writeOf = new Map<string, Write | "forged">()
@@ -190,6 +190,16 @@ export class DatabaseHistory {
     return { results, states, events }
   }
 
+  #endFindings(log: ReadonlyArray<Applied>): ReadonlyArray<string> {
+    const [plain, { contents, ns = 0 } = {}] = [new Plain(), this.last]
+    const { states } = this.#replay(plain, log.filter((one) => one.ns < ns), [])
+    const rows = [allEvents, reads[0]].map((sql) => states.size === 0 ? undefined : plain.get(sql))
+    const real = [...rows, Object.fromEntries(plain.keys)]
+    plain.close()
+    if (isDeepStrictEqual(contents, real)) return []
+    return [`One SQLite: the servers end with ${text(contents)}, instead of ${text(real)}`]
+  }
+
   #watchFindings(all: ReadonlyArray<Event>): ReadonlyArray<string> {
     return this.watches.flatMap(({ countMin, events, from }) => {
       const real = all.filter(({ revision }) => revision >= from).slice(0, Math.max(countMin, events.length))
@@ -221,12 +231,7 @@ export class DatabaseHistory {
       }
       if (!isStale) seen.push({ ...span, n: Number(row["n"]), isWrite: false })
     }
-    const stored = states.size === 0 ? [undefined, undefined] : [plain.get(allEvents), plain.get(reads[0])]
-    const real = [...stored, Object.fromEntries(plain.keys)]
-    if (!isDeepStrictEqual(this.last, real)) {
-      findings.push(`One SQLite: the servers end with ${text(this.last)}, instead of ${text(real)}`)
-    }
     plain.close()
-    return [...findings, ...staleOnes(seen), ...this.#watchFindings(events)]
+    return [...findings, ...this.#endFindings(log), ...staleOnes(seen), ...this.#watchFindings(events)]
   }
 }

@@ -36,8 +36,9 @@ export const deposing: Overrides = {
   size: 3,
   kinds: ["Isolate", "Crash"],
   faultyMs: 4000,
+  requestTimeoutMs: 100,
   operator: false,
-  settings: { ...overrides.settings, checkQuorum: false }
+  settings: { ...overrides.settings, checkQuorum: false, snapshotEntries: 30 }
 }
 
 type Propose = Access.Client["propose"]
@@ -220,7 +221,8 @@ class Requests {
     const get = (sql: string) => Effect.orElseSucceed(clients.shop.get(sql), () => undefined)
     const entries = yield* Stream.runCollect(clients.store.scan(""))
     const [state, keys] = [yield* get(reads[0]), Object.fromEntries(entries.map((one) => [one.key, one.text()]))]
-    const last = this.history.last = [yield* get(allEvents), state, keys]
+    const last = [yield* get(allEvents), state, keys]
+    this.history.last = { contents: last, ns: this.#nowNs() }
     if (Number(state?.["n"]) > 0) yield* this.#watch(clients, 1, Number(state?.["n"]), true)
     return JSON.stringify([last, entries, yield* get("select group_concat(token || at) from events")])
   }, Effect.orDie)

@@ -86,6 +86,8 @@ export interface Overrides {
    * election timeouts.
    */
   readonly faultyMs?: number
+  /** The time after which a node gives up a request, in milliseconds. Default: 200, 1,000 or 5,000. */
+  readonly requestTimeoutMs?: number
   /** The kinds of faults that may happen. Default: all. */
   readonly kinds?: ReadonlyArray<Kind>
   /** Keeps only the faults and operator actions with these numbers. */
@@ -487,7 +489,7 @@ export const plan = (seed: number, overrides: Overrides = {}): Plan => {
     seed,
     size,
     settings,
-    requestTimeoutMs: draws.pick([200, 1000, 5000]),
+    requestTimeoutMs: overrides.requestTimeoutMs ?? draws.pick([200, 1000, 5000]),
     waitingRequestsMax: draws.pick([2, 1000, 1000]),
     yieldEveryOps: draws.pick([0, 20, 100, 500]),
     calm: drawCalm(draws, size + spares, electionTimeoutMsMin),

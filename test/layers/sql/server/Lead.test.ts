@@ -15,6 +15,7 @@ import { MigrationGate } from "../../../../src/layers/sql/server/MigrationGate.t
 import * as NamedRequests from "../../../../src/services/machine/NamedRequests.ts"
 import * as Reply from "../../../../src/services/machine/Reply.ts"
 import { commandIn } from "../../../../src/services/machine/SchemaNotes.ts"
+import type * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { directory } from "../../../cli/titan.ts"
 import { order, type Shop, shopTest, timeOf } from "../shopCluster.ts"
 
@@ -221,6 +222,11 @@ describe("a transaction that misses a table", () => {
 })
 
 describe("pages from a client", () => {
+  const logged: Array<string | undefined> = []
+  const observe: TestCluster.Options["observe"] = ({ commands }) => {
+    const entries = commands.flatMap((command) => command._tag === "Persist" ? command.write.entries : [])
+    logged.push(...entries.map((entry) => commandIn(entry)?.join()))
+  }
   shopTest(
     "never reach the log, with or without a session",
     Effect.fn(function*({ cluster }) {
@@ -234,10 +240,9 @@ describe("pages from a client", () => {
       yield* node.proposeInSession(request([tea], { skip: 0 }), sequenced)
       yield* node.proposeInSession(forged, sequenced)
       yield* Effect.flip(node.proposeInSession(forged, { ...sequenced, session: sequenced.session + 99 }))
-      const log = cluster.figure3.committed.flatMap(({ entry }) => commandIn(entry) ?? []).map((bytes) => bytes.join())
-      assert.include(log, NamedRequests.encode("sql.shop", Uint8Array.of(255)).join())
-      assert.notInclude(log, forged.join())
+      assert.include(logged, NamedRequests.encode("sql.shop", Uint8Array.of(255)).join())
+      assert.notInclude(logged, forged.join())
     }),
-    single
+    { ...single, observe }
   )
 })
