@@ -105,7 +105,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /never reach the log/
   },
   {
-    ...tested("layers/sql/server/Replica"),
+    ...tested("layers/sql/server/StatementReplica"),
     id: "DB3",
     bug: "after a restart, the store misses its part of the commands that the file has",
     file: writer,
@@ -114,7 +114,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /the store gets its parts again/
   },
   {
-    ...tested("layers/sql/server/Replica"),
+    ...tested("layers/sql/server/StatementReplica"),
     id: "DB4",
     bug: "a file that is older than the snapshot stays",
     file: "src/layers/sql/server/Files.ts",
@@ -123,7 +123,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /older than the snapshot/
   },
   {
-    ...tested("layers/sql/server/Replica"),
+    ...tested("layers/sql/server/StatementReplica"),
     id: "DB5",
     bug: "a file stays although the log lacks its last command",
     file: replica,
