@@ -76,6 +76,7 @@ const overrideNames: KnownOptions.Names<Swarm.Overrides> = {
   size: true,
   settings: true,
   faultyMs: true,
+  requestTimeoutMs: true,
   kinds: true,
   keep: true,
   operator: true,

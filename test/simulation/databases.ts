@@ -231,13 +231,18 @@ class Requests {
 const sessionOf = (requests: Requests): Omit<Session, "stateMachine"> => {
   const { history, needsNoEntry } = requests
   const counts = { done: 0, notApplied: 0, unknown: 0 }
+  let open = 0
   return {
     needsNoEntry,
-    request: (client, isRead) =>
-      Effect.map(requests.next(client, isRead), (outcome) => {
-        counts[outcome._tag === "Done" ? "done" : outcome._tag === "Unknown" ? "unknown" : "notApplied"]++
-        return outcome
-      }),
+    request: Effect.fnUntraced(function*(client, isRead) {
+      // The check of the recovery allows no time for transactions that keep the turn for a second.
+      for (let i = 0; client.number === 0 && i < 100; i++) if (open > 0) yield* Effect.sleep(100)
+      open++
+      const outcome = yield* requests.next(client, isRead)
+      open--
+      counts[outcome._tag === "Done" ? "done" : outcome._tag === "Unknown" ? "unknown" : "notApplied"]++
+      return outcome
+    }),
     contents: (machine) => requests.contents(machine),
     findings: () => history.findings(),
     counts: () => counts,
