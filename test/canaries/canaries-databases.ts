@@ -89,7 +89,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     ...tested("layers/sql/server/Lead"),
     id: "DB15",
-    bug: "a transaction whose chain has broken keeps the turn for ever",
+    bug: "a transaction whose chain has broken keeps the turn",
     file: chain,
     find: "    this.#onBreak()\n",
     replace: "",

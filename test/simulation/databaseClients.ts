@@ -1,4 +1,4 @@
-/** Runs the programs of `databaseModel.ts`, with this version's client or as one of level 3 does. */
+/** Runs the programs of `databaseModel.ts`, with this version's client or as one of level 3. */
 import * as Effect from "effect/Effect"
 import type * as KeyValueClient from "../../src/layers/kv/Client.ts"
 import * as Txn from "../../src/layers/kv/client/Txn.ts"

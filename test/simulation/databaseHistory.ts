@@ -106,9 +106,9 @@ export class DatabaseHistory {
   readonly watches: Array<{ readonly from: number; readonly events: Array<Event>; readonly countMin: number }> = []
   readonly problems: Array<string> = []
   readonly coverage: Coverage
-  /** The events, balances and keys that a server had last. Writes without a waiting client may follow. */
+  /** The rows and keys that a server had last. Writes without a waiting client may follow. */
   last: { readonly contents: unknown; readonly ns: number } | undefined
-  /** The index of the latest entry, and the version that the next command of pages must build on. */
+  /** The index of the latest entry, and the version that the next pages must build on. */
   latest = { index: 0, version: { term: 0, serial: 0 } }
   readonly #writeOf = new Map<string, Write | "forged">()
   readonly #applied = new Map<number, Applied>()
@@ -155,7 +155,7 @@ export class DatabaseHistory {
     }
   }
 
-  /** The leader checks conditions when a request arrives, so an overlapping put may come too late. */
+  /** The leader checks conditions when a request arrives, so an overlapping put may be too late. */
   #overlaps(write: Write, put: Write | undefined): boolean {
     const [own, other] = [write, put].map((one) => this.writes.find((ended) => ended.write === one))
     return own === undefined || other?.outcome._tag !== "Done" || other.returnNs > own.callNs

@@ -13,7 +13,7 @@ export interface Statement {
 }
 
 export type Step =
-  /** The program gets the first row, `{ rowid }`, or `{ failed: true }` after a constraint's error. */
+  /** Yields the first row, `{ rowid }`, or `{ failed: true }` after a constraint's error. */
   | Statement & { readonly takes?: "rowid" | "error" }
   /** No lease exists, which the store notices only after the SQL has run. */
   | { readonly put: string; readonly value: string; readonly lease?: number }

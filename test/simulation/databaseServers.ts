@@ -21,7 +21,7 @@ import type { DatabaseHistory } from "./databaseHistory.ts"
 // A node with a damaged file looks for the tables of level 3 in it.
 await Effect.runPromise(loadStatements)
 
-/** Ends parts after a few pages, so that small writes are large. Returns the function that undoes it. */
+/** Ends parts after a few pages, so that small writes are large. Call the result to undo it. */
 export const shrinkParts = (pagesMax: number): () => void => {
   const { prototype } = PartWriter
   const [original, { add, take }] = [Object.getOwnPropertyDescriptors(prototype), prototype]

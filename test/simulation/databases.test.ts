@@ -1,11 +1,11 @@
-/** Runs a few seeds of the simulation with a database. `npm run simulate -- --databases` runs more. */
+/** Simulates a few runs with a database. `npm run simulate -- --databases` runs more. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Simulation from "../../src/testing/Simulation.ts"
 import * as Run from "../../src/testing/simulation/Run.ts"
 import * as Swarm from "../../src/testing/simulation/Swarm.ts"
 import { deposing, withDatabases } from "./databases.ts"
 
-/** The first four reach all situations. The others run only if a change of the code has altered that. */
+/** The first four reach all situations. The others run only if the code has changed that. */
 const seeds = [3, 5, 25, 39, ...Array.from({ length: 60 }, (_, i) => 100 + i)]
 
 describe("simulated clusters with a database", { tags: "slow", timeout: 600_000 }, () => {

@@ -1,4 +1,4 @@
-/** Connects the machines that run commands before the log (`machine/EarlyWork.ts`) to their node. */
+/** Connects the machines that run commands before the log (`EarlyWork.ts`) to their node. */
 import * as Effect from "effect/Effect"
 import type { EarlyWork, NodeAccess } from "../machine/EarlyWork.ts"
 import type { StateMachine } from "../machine/Machine.ts"

@@ -86,7 +86,7 @@ export interface Overrides {
    * election timeouts.
    */
   readonly faultyMs?: number
-  /** The time after which a node gives up a request, in milliseconds. Default: 200, 1,000 or 5,000. */
+  /** A node's time limit for a request, in milliseconds. Default: 200, 1,000 or 5,000. */
   readonly requestTimeoutMs?: number
   /** The kinds of faults that may happen. Default: all. */
   readonly kinds?: ReadonlyArray<Kind>

@@ -188,7 +188,9 @@ export class Steps {
     this.#losses = 0
     const endBytes = end._tag === "Statement" ? sizeOf(end.statement) : end.store?.length ?? 0
     if (this.#steps.length >= shortSteps || this.#bytes + endBytes > shortBytes) this.#holdMs ||= longHoldMs
-    for (let attempt = 1; attempt <= attemptsMax && (this.#isHeld || this.#isRepeatable);) {
+    let attempt = 1
+    while (attempt <= attemptsMax) {
+      if (!this.#isHeld && !this.#isRepeatable) break
       const piece = this.#nextPiece(endBytes)
       const count = piece.to + Number(piece.isLast && end._tag === "Statement")
       const outcome = this.#note(yield* this.#request(piece, piece.isLast ? end : undefined), count)
@@ -199,7 +201,7 @@ export class Steps {
     return conflict
   })
 
-  /** Runs a statement. The caller then adds it, unless the outcome is a failure that ends the turn. */
+  /** Runs a statement. The caller then adds it, unless its failure has ended the turn. */
   run(statement: Statement): Effect.Effect<Outcome, SqlFailure> {
     if (this.#isHeld && this.#bytes > keptBytesMax) {
       this.#steps = this.#steps.slice(this.#ran)

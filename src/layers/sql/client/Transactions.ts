@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Struct from "effect/Struct"
 import { OutcomeUnknown } from "../../../services/RaftErrors.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
@@ -171,7 +172,7 @@ const attemptsMax = 10
 export const make = (access: Access): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
   const begin = (holdMs: number): Effect.Effect<Attempt> =>
     Effect.map(access.circumstances, (given) => new Attempt(new Steps(access, given, holdMs)))
-  /** The share of recent first attempts that have met a conflict. Above a half, all hold the turn. */
+  /** The share of recent first attempts with a conflict. Above a half, all hold the turn. */
   let contention = 0
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
     for (let count = 1; count <= attemptsMax; count++) {
@@ -193,7 +194,7 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
   })
   return {
     attempts,
-    transaction: (body) => attempts(({ commit, rollback: _, ...tx }) => Effect.tap(body(tx), commit)),
+    transaction: (body) => attempts((open) => Effect.tap(body(Struct.omit(open, ["commit", "rollback"])), open.commit)),
     begin: Effect.map(begin(beginHoldMs), toTransaction)
   }
 }

@@ -39,7 +39,7 @@ export class Endings {
 
   /**
    * Answers without the log, once the reply is known to show only committed rows. Unless
-   * `isCurrent`, a quorum must also confirm the leader. If the chain breaks, the request runs again.
+   * `isCurrent`, a quorum must also confirm the leader. After a break, the request runs again.
    */
   answerAfterCommit(chain: Chain, request: Request, reply: Uint8Array, isCurrent: boolean, onEnd?: () => void): void {
     const { fork, node, usage } = this.#parts

@@ -1,4 +1,4 @@
-/** Takes the writes of clients, also in the form of level 3, and passes them to the present `Lead`. */
+/** Takes the writes of clients, also in the form of level 3, and passes them to the `Lead`. */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -30,6 +30,9 @@ const request = (texts: ReadonlyArray<string>, run: Omit<Messages.Run, "work">):
   return named({ _tag: "Run", work: Messages.encodeWork({ timeMs: 0, seed: new Uint8Array(16), statements }), ...run })
 }
 
+/** The request has all statements of its transaction. */
+const skip = 0
+
 const tea = "insert into orders (item) values ('tea')"
 
 const slowDisks = ({ cluster }: Shop, syncMs: number): void => {
@@ -65,7 +68,7 @@ describe("a request that arrives twice", () => {
     Effect.fn(function*(given) {
       const node = given.cluster.node("n1")
       const sequenced = { session: yield* node.openSession, sequence: 1, firstUnanswered: 1 }
-      const send = node.proposeInSession(request([tea], { skip: 0 }), sequenced)
+      const send = node.proposeInSession(request([tea], { skip }), sequenced)
       slowDisks(given, 50)
       const [first, second] = yield* Effect.all([send, Effect.delay(send, 10)], together)
       assert.deepEqual([second, yield* send], [first, first])
@@ -82,15 +85,13 @@ describe("a request that arrives twice", () => {
       yield* cluster.isolate(leader)
       yield* given.shop.run(order, ["jam"])
       const node = cluster.node(String(yield* cluster.leader))
-      const open = Messages.replies.decode(yield* node.propose(request([tea], { skip: 0, holdMs: 1000 })))
+      const open = Messages.replies.decode(yield* node.propose(request([tea], { skip, holdMs: 1000 })))
       const commit = request([], { turn: open._tag === "Open" ? open.turn : assert.fail() })
       const sequenced = { session, sequence: 1, firstUnanswered: 1 }
       yield* node.proposeInSession(commit, sequenced)
       assert.strictEqual((yield* cluster.node(leader).status).role, "Leader")
-      assert.strictEqual(
-        (yield* Effect.flip(cluster.node(leader).proposeInSession(commit, sequenced))).outcome,
-        "unknown"
-      )
+      const second = yield* Effect.result(cluster.node(leader).proposeInSession(commit, sequenced))
+      assert.nestedPropertyVal(second, "failure.outcome", "unknown")
       assert.deepEqual(yield* items, ["jam", "tea"])
     }),
     { settings: { checkQuorum: false }, requestTimeoutMs: 500 }
@@ -101,7 +102,7 @@ describe("a request that arrives twice", () => {
     Effect.fn(function*({ cluster, shop }) {
       const node = cluster.node("n1")
       const sequenced = { session: yield* node.openSession, sequence: 1, firstUnanswered: 1 }
-      const drop = node.proposeInSession(request(["drop table if exists later"], { skip: 0 }), sequenced)
+      const drop = node.proposeInSession(request(["drop table if exists later"], { skip }), sequenced)
       yield* Effect.all([drop, shop.run("create table later (a)"), drop, shop.all("select * from later")])
     }),
     single
@@ -115,7 +116,7 @@ describe("a reply without an entry", () => {
       slowDisks(given, 300)
       yield* Effect.forkChild(given.shop.run(order, ["tea"]))
       const read = given.cluster.node("n1").propose(
-        request(["select * from orders"], { skip: 0, holdMs: 0, revision: 0 })
+        request(["select * from orders"], { skip, holdMs: 0, revision: 0 })
       )
       assert.isAbove(yield* Effect.delay(timeOf(read), 10), 250)
     }),
@@ -126,7 +127,7 @@ describe("a reply without an entry", () => {
     "doesn't come from a deposed leader",
     Effect.fn(function*({ cluster, leader, shop }) {
       yield* Effect.andThen(cluster.isolate(leader), shop.run(order, ["tea"]))
-      for (const run of [{ skip: 0 }, { skip: 0, holdMs: 0 }, { skip: 0, holdMs: 1000 }]) {
+      for (const run of [{ skip }, { skip, holdMs: 0 }, { skip, holdMs: 1000 }]) {
         const error = yield* Effect.flip(cluster.node(leader).propose(request(["select * from orders"], run)))
         assert.strictEqual(error._tag, "NotLeader")
       }
@@ -144,9 +145,9 @@ describe("after a refusal by the store", () => {
       slowDisks(given, 100)
       const refused = yield* Effect.forkChild(refusedOrder(shop))
       yield* Effect.sleep(30)
-      const write = yield* Effect.forkChild(cluster.node("n1").propose(request([tea], { skip: 0 })))
-      const open = cluster.node("n1").propose(request(["select item from orders"], { skip: 0, holdMs: 1000 }))
-      assert.deepNestedInclude(Messages.replies.decode(yield* Effect.timeout(Effect.delay(open, 10), 2000)), {
+      const write = yield* Effect.forkChild(cluster.node("n1").propose(request([tea], { skip })))
+      const open = cluster.node("n1").propose(request(["select item from orders"], { skip, holdMs: 1000 }))
+      assert.deepNestedInclude(Messages.replies.decode(yield* Effect.timeout(Effect.delay(open, 10), 700)), {
         "results[0].rows": []
       })
       assert.strictEqual(Messages.replies.decode(yield* Fiber.join(write))._tag, "Again")
@@ -237,7 +238,7 @@ describe("pages from a client", () => {
       assert.deepEqual(yield* node.propose(forged), Reply.unreadable)
       assert.deepEqual(yield* node.proposeInSession(forged, sequenced), Reply.unreadable)
       // The log decides about these: a number that has an answer, and a session that doesn't exist.
-      yield* node.proposeInSession(request([tea], { skip: 0 }), sequenced)
+      yield* node.proposeInSession(request([tea], { skip }), sequenced)
       yield* node.proposeInSession(forged, sequenced)
       yield* Effect.flip(node.proposeInSession(forged, { ...sequenced, session: sequenced.session + 99 }))
       assert.include(logged, NamedRequests.encode("sql.shop", Uint8Array.of(255)).join())

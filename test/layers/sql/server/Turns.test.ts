@@ -5,7 +5,10 @@ import { type Request, Turns } from "../../../../src/layers/sql/server/Turns.ts"
 
 const turn = { term: 1, serial: 1 }
 
-const request = (run: Partial<Run> = { skip: 0 }): Request => ({
+/** The request has all statements of its transaction. */
+const skip = 0
+
+const request = (run: Partial<Run> = { skip }): Request => ({
   run: { work: Uint8Array.of(1), ...run },
   append: () => {},
   answer: () => {},
@@ -33,8 +36,8 @@ const held = (holdMs: number) => {
 describe("turns", () => {
   it("end a batch after a request for the turn, and keep long and incomplete ones out of it", () => {
     const turns = new Turns(() => 0)
-    const runs = [{ skip: 0 }, { skip: 0, holdMs: 0 }, { skip: 0, holdMs: 1 }, { skip: 0 }, { skip: 0, isLong: true }]
-    for (const run of [...runs, { skip: 0 }, { turn }]) turns.add(request(run))
+    const runs = [{ skip }, { skip, holdMs: 0 }, { skip, holdMs: 1 }, { skip }, { skip, isLong: true }]
+    for (const run of [...runs, { skip }, { turn }]) turns.add(request(run))
     assert.deepEqual(Array.from({ length: 5 }, () => turns.take().requests.length), [3, 1, 1, 1, 1])
   })
 

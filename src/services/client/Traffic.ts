@@ -1,0 +1,68 @@
+/** The requests of a `RequestBatcher`, and the rules that differ between their kinds. */
+import type * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import type { Lost } from "./ClientErrors.ts"
+import type { Failure } from "./ClientRoute.ts"
+import type { Answers, Connection } from "./Connection.ts"
+
+/** One request, until its caller has an answer. */
+export interface Item<E, P> {
+  /** Ascends with the deadline. */
+  number: number
+  readonly bytes: Uint8Array
+  deadlineMs: number
+  readonly resume: (exit: Exit.Exit<Uint8Array, E>) => void
+  isSettled: boolean
+  /** Sent, and not answered yet. */
+  isSent: boolean
+  /** Refused at least once, since a server last worked on it. */
+  wasRefused: boolean
+  /** A server has refused it, or the whole client, because of the token or the certificate. */
+  isForbidden: boolean
+  /** An attempt ended without an answer, so the request may have been applied. */
+  isUnknown: boolean
+  /** How often a server has begun to work on it after a refusal. */
+  beginnings: number
+  /** Data that `Traffic` keeps for the request, such as its number in a session. */
+  place: P
+}
+
+/** The next step after a failure: the request waits again, or its caller gets this error. */
+export type Verdict<E> = "again" | Exit.Exit<never, E>
+
+/** Rules for one kind of request, such as writes in a session. */
+export interface Traffic<E, P, F extends Failure> {
+  /**
+   * Returns the effect that must run before anything else is sent, or `undefined` if nothing must.
+   */
+  readonly first: (connection: Connection) => Effect.Effect<unknown, Failure> | undefined
+  /**
+   * Returns the requests from the front of `waiting` that form the next batch, and may prepare them
+   * for it.
+   */
+  readonly take: (waiting: ReadonlyArray<Item<E, P>>) => ReadonlyArray<Item<E, P>>
+  readonly send: (connection: Connection, items: ReadonlyArray<Item<E, P>>) => Effect.Effect<Answers<F>, Lost>
+  /**
+   * The time limit for the answers to a batch, in milliseconds. After that, its requests may be
+   * sent elsewhere. It grows for slow servers. `undefined` stands for the batch's last deadline.
+   */
+  readonly attemptMs: number | undefined
+  /**
+   * True if a batch has at most half of the requests without an answer. The server then works on
+   * one half while the client handles the answers to the other.
+   */
+  readonly alternates?: boolean
+  /** True if each request travels alone and at once, so that it waits for no other one. */
+  readonly isEager?: boolean
+  /** Returns true if the server is still working on the request, which then asks again. */
+  readonly isRunning?: (answer: Uint8Array) => boolean
+  readonly onFailure: (item: Item<E, P>, failure: F | Lost) => Verdict<E>
+  /**
+   * Returns the result for a caller whose request caused a defect on the server. Other requests are
+   * not affected.
+   */
+  readonly onDefect: (defect: unknown) => Exit.Exit<never, E>
+  /** Returns the error at the deadline. `unanswered` says why no server has answered. */
+  readonly onExpired: (item: Item<E, P>, unanswered: () => E) => E
+  readonly onSettled: (item: Item<E, P>) => void
+}
