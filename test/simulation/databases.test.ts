@@ -6,7 +6,7 @@ import * as Swarm from "../../src/testing/simulation/Swarm.ts"
 import { deposing, withDatabases } from "./databases.ts"
 
 /** The first four reach all situations. The others run only if the code has changed that. */
-const seeds = [3, 5, 25, 39, ...Array.from({ length: 60 }, (_, i) => 100 + i)]
+const seeds = [3, 5, 13, 25, ...Array.from({ length: 60 }, (_, i) => 100 + i)]
 
 describe("simulated clusters with a database", { tags: "slow", timeout: 600_000 }, () => {
   it("agree with one plain SQLite, in every situation of their coverage", () =>

@@ -71,7 +71,7 @@ const failed = 2
 /** The reply to a request of a limited token that the state does not permit. */
 export const denied: Uint8Array = Uint8Array.of(4)
 
-/** The reply to a command that is still running. Its client sends it again, with the same number. */
+/** The reply to a command that is still running. Its client repeats it with the same number. */
 export const running: Uint8Array = Uint8Array.of(5)
 
 export const isRunning = (reply: Uint8Array): boolean => reply.length === 1 && reply[0] === running[0]

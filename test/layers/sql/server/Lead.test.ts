@@ -147,9 +147,12 @@ describe("after a refusal by the store", () => {
       yield* Effect.sleep(30)
       const write = yield* Effect.forkChild(cluster.node("n1").propose(request([tea], { skip })))
       const open = cluster.node("n1").propose(request(["select item from orders"], { skip, holdMs: 1000 }))
-      assert.deepNestedInclude(Messages.replies.decode(yield* Effect.timeout(Effect.delay(open, 10), 700)), {
-        "results[0].rows": []
-      })
+      assert.isBelow(
+        yield* timeOf(Effect.map(Effect.delay(open, 10), (reply) => {
+          assert.deepNestedInclude(Messages.replies.decode(reply), { "results[0].rows": [] })
+        })),
+        700
+      )
       assert.strictEqual(Messages.replies.decode(yield* Fiber.join(write))._tag, "Again")
       assert.propertyVal(yield* Fiber.join(refused), "_tag", "LeaseNotFound")
       assert.deepEqual(yield* items, [])
