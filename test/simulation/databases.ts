@@ -11,7 +11,7 @@ import { isDeepStrictEqual } from "node:util"
 import * as KeyValueClient from "../../src/layers/kv/Client.ts"
 import type * as Access from "../../src/layers/sql/client/Access.ts"
 import * as Database from "../../src/layers/sql/Database.ts"
-import { encodeCommand, orUndefined, replies } from "../../src/layers/sql/model/Messages.ts"
+import { encodeCommand, orUndefined, replies, type Version } from "../../src/layers/sql/model/Messages.ts"
 import { emptyPart, parts } from "../../src/layers/sql/pages/Parts.ts"
 import * as NamedRequests from "../../src/services/machine/NamedRequests.ts"
 import type { RaftClient } from "../../src/services/RaftClient.ts"
@@ -51,6 +51,10 @@ const missingSide = Effect.fnUntraced(function*({ shop, store }: Clients, tag: s
   return latest !== undefined && !(yield* hasRow(latest)) ? `row ${latest}` : ""
 })
 
+/** Ends a turn as a long pause would, but without its time. */
+const takingTurn = (turn: Version): Uint8Array =>
+  NamedRequests.encode("sql.shop", encodeCommand({ _tag: "Run", work: new Uint8Array(), turn }))
+
 class Requests {
   readonly history: DatabaseHistory
   readonly #seeds: Draws
@@ -67,14 +71,16 @@ class Requests {
     this.#nowNs = nowNs
   }
 
-  /** Notes the commands of a write, and the ways in which transactions commit. */
+  /** Notes the commands of a write, and how transactions commit. Sometimes takes their turn. */
   #noting(write: Write | "forged" | undefined): (propose: Propose) => Propose {
     const { coverage } = this.history
     let hasLostTurn = false
     return (propose) => (named) => {
       if (write !== undefined) this.history.sent(named, write)
       const run = commandOf(named)
-      return Effect.tap(propose(named), (reply) =>
+      const turn = run?._tag === "Run" && run.skip === undefined ? run.turn : undefined
+      const before = turn !== undefined && this.#seeds.happens(0.05) ? propose(takingTurn(turn)) : Effect.void
+      return Effect.tap(Effect.andThen(Effect.ignore(before), () => propose(named)), (reply) =>
         Effect.sync(() => {
           const outcome = orUndefined(() => replies.decode(reply))?._tag
           if (run?._tag !== "Run" || run.turn === undefined || run.work.length === 0) return
