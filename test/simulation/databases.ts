@@ -123,7 +123,7 @@ class Requests {
       Effect.flatMap(node.proposeAll([{ command, sequenced: undefined }]), ([exit]) => exit ?? Effect.never)
     this.history.coverage.readsAtDeposedLeader++
     yield* readTwice(this.#clientsOf({ ...node, propose } as unknown as Access.Client), "batch", 0)
-  }, Effect.ignore)
+  }, (probe) => Effect.ignore(probe))
 
   readonly #change = Effect.fnUntraced(function*(this: Requests, client: Client, write: Write) {
     const callNs = this.#nowNs()

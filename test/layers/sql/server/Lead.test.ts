@@ -170,7 +170,7 @@ describe("after a refusal by the store", () => {
       const isTrue = Txn.isMissing("never")
       assert.propertyVal(yield* Effect.flip(place("shop/a", Txn.exists("never"))), "reason", "Condition")
       assert.propertyVal(yield* Effect.flip(place("shop/b", isTrue, { lease: 7 })), "_tag", "LeaseNotFound")
-      const both = yield* Effect.all([place("shop/c", isTrue), place("shop/d", isTrue)].map(Effect.result), together)
+      const both = yield* Effect.forEach(["shop/c", "shop/d"], (key) => Effect.result(place(key, isTrue)), together)
       assert.deepEqual(both.map((one) => one._tag === "Failure" && one.failure._tag), [false, "DiskFull"])
       assert.deepEqual([yield* items, (yield* store.range("shop/")).items.length], [["shop/c"], 1])
     }),
