@@ -1,4 +1,5 @@
 /** Clients of a SQL database and of the store beside it. */
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
@@ -237,15 +238,18 @@ class Requests {
 const sessionOf = (requests: Requests): Omit<Session, "stateMachine"> => {
   const { history, needsNoEntry } = requests
   const counts = { done: 0, notApplied: 0, unknown: 0 }
-  let open = 0
+  let [open, quietMs] = [0, 0]
   return {
     needsNoEntry,
     request: Effect.fnUntraced(function*(client, isRead) {
       // The check of the recovery allows no time for transactions that keep the turn for a second.
       for (let i = 0; client.number === 0 && i < 100; i++) if (open > 0) yield* Effect.sleep(100)
+      if (client.number === 0) yield* Effect.sleep(Math.max(0, quietMs - (yield* Clock.currentTimeMillis)))
       open++
       const outcome = yield* requests.next(client, isRead)
       open--
+      // A request whose client has given up can get the turn for five seconds.
+      if (outcome._tag === "Unknown") quietMs = (yield* Clock.currentTimeMillis) + 5000
       counts[outcome._tag === "Done" ? "done" : outcome._tag === "Unknown" ? "unknown" : "notApplied"]++
       return outcome
     }),
