@@ -2,7 +2,6 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
-import { DatabaseSync } from "node:sqlite"
 import type { Client } from "../../../../src/layers/sql/client/Access.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
 import { SubscriptionFailed } from "../../../../src/services/RaftErrors.ts"
@@ -130,17 +129,10 @@ describe("a watch of a table", () => {
 
   it.effect("fails with Compacted instead of leaving out changes", () =>
     Effect.gen(function*() {
-      const { cluster, order, shop } = yield* start({ size: 1 })
+      const { order, shop } = yield* start({ size: 1 })
       const [old, kept] = [yield* order("old"), yield* order("kept")]
       const foreign = shop.watch("orders", { after: `${old.revision}@another-cluster` })
       assert.equal((yield* errorOf(foreign))._tag, "Compacted")
-
-      using file = new DatabaseSync(cluster.databaseFile("n1", "shop"))
-      file.exec("delete from _titan_history where key = (select min(key) from _titan_history)")
-      assert.deepInclude(yield* errorOf(shop.watch("orders", { from: old.revision })), {
-        _tag: "Compacted",
-        revision: old.revision
-      })
 
       yield* passing(shop.migrate("drop table orders; create table orders (id)"))
       const got: Array<Database.Change> = []

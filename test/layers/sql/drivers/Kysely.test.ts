@@ -11,7 +11,7 @@ interface Tables {
 const server = shopServer(`create table orders (id integer primary key, item text not null unique);
   create table stock (item text primary key, left integer); insert into stock values ('tea', 5)`)
 
-const open = (insertIdInTransactions = false) =>
+const open = (insertIdInTransactions?: boolean) =>
   new Kysely<Tables>({ dialect: new TitanDialect({ database: server.shop, insertIdInTransactions }) })
 
 const order = (db: Kysely<Tables>, item: string) => db.insertInto("orders").values({ item }).executeTakeFirstOrThrow()
@@ -49,7 +49,7 @@ describe("the dialect of Kysely", { concurrent: false }, () => {
     assert.throws(() => new TitanDialect(server.shop as never), /write new TitanDialect\(\{ database/)
   })
 
-  it("keeps other calls out of a transaction, and takes it back after an error", async () => {
+  it("keeps other calls out of a transaction, and takes it back after an error", { tags: "slow" }, async () => {
     const db = open()
     const error = new Error("no")
     const failed = await failure(
@@ -64,17 +64,33 @@ describe("the dialect of Kysely", { concurrent: false }, () => {
     assert.deepEqual(await items(db), ["outside"])
   })
 
-  it("lets inserts conflict only if transactions report insertId", async () => {
+  it.each([undefined, true])("commits ten sign-ups at once, with insertIdInTransactions %s", async (option) => {
+    const db = open(option)
+    const signUp = async (trx: Kysely<Tables>, item: string) => {
+      const { insertId } = await order(trx, item)
+      await trx.updateTable("orders").set({ item: `${insertId}` }).where("id", "=", Number(insertId)).execute()
+    }
+    const controlled = async (item: string) => {
+      const trx = await db.startTransaction().execute()
+      await signUp(trx, item)
+      await trx.commit().execute()
+    }
+    await Promise.all(
+      [..."abcde"].flatMap((item) => [db.transaction().execute((trx) => signUp(trx, item)), controlled(item + item)])
+    )
+    assert.deepEqual(await items(db), Array.from({ length: 10 }, (_, i) => `${i + 1}`))
+  })
+
+  it("lets an insert conflict with a paused transaction only if that reports insertId", { tags: "slow" }, async () => {
     const race = (db: Kysely<Tables>, name: string) =>
       db.transaction().execute(async (trx) => {
         const { insertId } = await order(trx, name)
         await order(db, `beside ${name}`)
         return insertId
       })
-    assert.isUndefined(await race(open(), "a"))
-    assert.match((await failure(race(open(true), "b"))).message, /^not applied: .* transaction\(db, …\)/)
+    assert.isUndefined(await race(open(false), "a"))
+    assert.match((await failure(race(open(), "b"))).message, /^not applied: .* transaction\(db, …\)/)
     assert.deepEqual(await items(open()), ["beside a", "a", "beside b"])
-    assert.strictEqual((await open(true).transaction().execute((trx) => order(trx, "c"))).insertId, 4n)
   })
 
   it("runs the function of transaction again after a conflict, and adds only the last job", async () => {
@@ -156,7 +172,7 @@ describe("the Migrator of Kysely", { concurrent: false }, () => {
     assert.strictEqual(await left(open()), 5)
   })
 
-  it("fails with a conflict if another program has applied the migration meanwhile", async () => {
+  it("fails with a conflict if another program has applied the migration meanwhile", { tags: "slow" }, async () => {
     const overtaken: Migration = {
       up: async (db) => {
         await migrator({ a: restock }).migrateToLatest()

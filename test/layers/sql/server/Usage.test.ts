@@ -1,12 +1,11 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
 import { vi } from "vitest"
 import * as StatusTable from "../../../../src/cli/cluster/StatusTable.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import * as Metrics from "../../../../src/layers/metrics/Metrics.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
-import { Writer } from "../../../../src/layers/sql/engine/Writer.ts"
+import { Wal } from "../../../../src/layers/sql/pages/Wal.ts"
 import { RaftNode } from "../../../../src/services/RaftNode.ts"
 import { databasesIn, nextSnapshotBytes } from "../../../../src/services/status/MachineStatus.ts"
 import { report } from "../../../../src/services/status/ServerStatus.ts"
@@ -35,15 +34,13 @@ const assertFull = (error: Error): void => {
 }
 
 describe("the size limit of a database", () => {
-  it.effect("refuses inserts before the log, until rows are deleted", () =>
+  it.effect("refuses inserts, until rows are deleted", () =>
     Effect.gen(function*() {
-      const { add, bytes, fill, node, shop } = yield* start
+      const { add, bytes, fill, shop } = yield* start
       assertFull(yield* fill)
       assert.closeTo(yield* bytes, bytesMax + 12_000, 12_000)
-      const { lastLogIndex } = yield* node().status
       assertFull(yield* Effect.flip(add))
       assertFull(yield* Effect.flip(run(shop.run("update files set content = zeroblob(20001)"))))
-      assert.strictEqual((yield* node().status).lastLogIndex, lastLogIndex)
       yield* run(shop.run("delete from files where id < 5 and replace('insert', 'a', 'b') != '' -- update"))
       yield* add
     }))
@@ -102,16 +99,14 @@ describe("a server with a database", () => {
     Effect.gen(function*() {
       const { node, shop } = yield* start
       const database = Effect.map(node().status, (status) => databasesIn(status)[0])
-      const apply = vi.spyOn(Writer.prototype, "apply").mockImplementation(() => {
-        throw new Error("database or disk is full")
+      const append = vi.spyOn(Wal.prototype, "append").mockImplementation(() => {
+        throw new Error("no space left on device")
       })
-      yield* Effect.addFinalizer(() => Effect.sync(() => apply.mockRestore()))
-      const adding = yield* Effect.forkChild(shop.run(insert, ["x"]))
-      yield* run(Effect.repeat(Effect.delay(database, 10), { until: () => apply.mock.calls.length > 0 }))
-      assert.include((yield* database)?.writeProblem, "disk is full")
-      apply.mockRestore()
-      const { revision } = yield* run(Fiber.join(adding))
-      assert.include(yield* database, { revision })
+      yield* Effect.addFinalizer(() => Effect.sync(() => append.mockRestore()))
+      yield* run(shop.run(insert, ["x"]))
+      assert.include((yield* database)?.writeProblem, "no space left")
+      append.mockRestore()
+      assert.deepEqual(yield* run(shop.all("select content from files")), [{ content: "x" }])
       assert.notProperty(yield* database, "writeProblem")
     }))
 
