@@ -317,6 +317,7 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
   const parts: Parts = { ...given, long, turns, sessions: () => sessions }
   const waiting = new WaitingReads((id) => parts.requests.queryOf(id) !== undefined)
   const renumber = Renumbering.make(parts)
+  const { canSnapshot = Effect.void, onSnapshotFailed = Effect.void } = parts.stateMachine
 
   const applyUpTo = Effect.fnUntraced(function*(to: LogIndex) {
     while (last.index < to) {
@@ -370,12 +371,9 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
     restore: (to) => Queue.offerUnsafe(tasks, { _tag: "Restore", last: to }),
     serve: (...read) => Queue.offerUnsafe(tasks, toRead(...read)),
     lastApplied: () => last.index,
-    onSnapshotFailed: parts.stateMachine.onSnapshotFailed ?? Effect.void,
+    onSnapshotFailed,
     sessions: () => sessions,
-    capture: Effect.andThen(
-      parts.stateMachine.canSnapshot ?? Effect.void,
-      asked<Captured>((captured) => Queue.offerUnsafe(tasks, { _tag: "Capture", captured }))
-    ),
+    capture: Effect.andThen(canSnapshot, asked((captured) => Queue.offerUnsafe(tasks, { _tag: "Capture", captured }))),
     renumber: (renumbering) => asked((done) => Queue.offerUnsafe(tasks, { _tag: "Renumber", renumbering, done })),
     run: refusing(Effect.forever(round(), { disableYield: true }))
   }

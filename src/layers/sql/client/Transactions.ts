@@ -8,7 +8,7 @@ import * as Struct from "effect/Struct"
 import { OutcomeUnknown } from "../../../services/RaftErrors.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
-import type { Statement, StatementResult } from "../model/Messages.ts"
+import { isCatchable, type Statement, type StatementResult } from "../model/Messages.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
 import { conflict, type DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
@@ -66,8 +66,7 @@ class Attempt {
         const failure = outcome._tag === "Failed" ? outcome : outcome._tag === "Open" ? outcome.failure : undefined
         if (failure !== undefined) {
           // The program may go on, and then depends on this failure.
-          const isRepeatable = failure.reason === "Constraint" || failure.reason === "Statement"
-          if (isRepeatable) this.#steps.add(statement, { code: failure.code })
+          if (isCatchable(failure)) this.#steps.add(statement, { code: failure.code })
           return Effect.fail(fromFailure(failure))
         }
         const result = outcome._tag === "Open" || outcome._tag === "Done" ? outcome.results.at(-1) : undefined

@@ -188,7 +188,7 @@ export class Writer {
     if (executed._tag === "Conflict" || executed.failure !== undefined) return this.#abandon(executed)
     this.#end()
     const results = executed.results.map((one, i) =>
-      one.columns.length === 0 ? one : { ...one, digest: digestOf(work.statements[i]?.sql ?? "", one.rows) }
+      one.columns.length === 0 ? one : Object.assign(one, { digest: digestOf(work.statements[i]?.sql ?? "", one.rows) })
     )
     const { mayChangeSchema, mayWrite: isWrite, spentMs } = transaction
     const isBrief = isWrite && !mayChangeSchema && work.isMigration !== true &&

@@ -210,7 +210,7 @@ export class PageReplica {
     fork(Effect.gen({ self: this }, function*() {
       do {
         if (!isInThread) yield* Effect.sleep(flushMs)
-        // The frames of a large transaction would otherwise all wait for the sync of its checkpoint.
+        // Otherwise one long sync would write all frames of a large transaction.
         if (this.ledger.staged !== undefined) yield* this.#syncing((copy) => copy.sync("wal"))
         yield* this.checkpointIfDue
       } while (!this.#parts.isInThread && !this.#flush())

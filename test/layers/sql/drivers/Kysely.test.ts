@@ -64,8 +64,8 @@ describe("the dialect of Kysely", { concurrent: false }, () => {
     assert.deepEqual(await items(db), ["outside"])
   })
 
-  it.each([undefined, true])("commits ten sign-ups at once, with insertIdInTransactions %s", async (option) => {
-    const db = open(option)
+  it("commits ten sign-ups at once", async () => {
+    const db = open(true)
     const signUp = async (trx: Kysely<Tables>, item: string) => {
       const { insertId } = await order(trx, item)
       await trx.updateTable("orders").set({ item: `${insertId}` }).where("id", "=", Number(insertId)).execute()
@@ -88,8 +88,8 @@ describe("the dialect of Kysely", { concurrent: false }, () => {
         await order(db, `beside ${name}`)
         return insertId
       })
-    assert.isUndefined(await race(open(false), "a"))
-    assert.match((await failure(race(open(), "b"))).message, /^not applied: .* transaction\(db, …\)/)
+    assert.isUndefined(await race(open(), "a"))
+    assert.match((await failure(race(open(true), "b"))).message, /^not applied: .* transaction\(db, …\)/)
     assert.deepEqual(await items(open()), ["beside a", "a", "beside b"])
   })
 
