@@ -318,6 +318,7 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
   const waiting = new WaitingReads((id) => parts.requests.queryOf(id) !== undefined)
   const renumber = Renumbering.make(parts)
   const { canSnapshot = Effect.void, onSnapshotFailed = Effect.void } = parts.stateMachine
+  const capturing = asked<Captured>((captured) => Queue.offerUnsafe(tasks, { _tag: "Capture", captured }))
 
   const applyUpTo = Effect.fnUntraced(function*(to: LogIndex) {
     while (last.index < to) {
@@ -373,7 +374,7 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
     lastApplied: () => last.index,
     onSnapshotFailed,
     sessions: () => sessions,
-    capture: Effect.andThen(canSnapshot, asked((captured) => Queue.offerUnsafe(tasks, { _tag: "Capture", captured }))),
+    capture: Effect.andThen(canSnapshot, capturing),
     renumber: (renumbering) => asked((done) => Queue.offerUnsafe(tasks, { _tag: "Renumber", renumbering, done })),
     run: refusing(Effect.forever(round(), { disableYield: true }))
   }
