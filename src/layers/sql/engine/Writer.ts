@@ -241,7 +241,7 @@ export class Writer {
       if (last._tag === "Open" ? last.isHeld : this.#more !== undefined) break
       if (size > callBytes || (this.#options.isTimed && performance.now() > endMs)) break
     }
-    writeSync(this.#progress, Uint32Array.of(0), 0, 4, 0)
+    if (all.length > 1) writeSync(this.#progress, Uint32Array.of(0), 0, 4, 0)
     const growth = this.#differences.walBytes - this.#firstBytes
     return answers.encode({
       answers: all,

@@ -57,7 +57,10 @@ export const wordsOf = ({ buffer, byteOffset, length }: Uint8Array): Int32Array 
 /** A part ends at so many bytes or pages, which take a server a few milliseconds to apply. */
 export const [partBytes, partPages] = [256 << 10, 256]
 
-const headBytes = 9
+const [headBytes, pageWords] = [9, pageBytes / 4]
+
+/** A loop copies so many words faster than a call of Node. */
+const shortWords = 32
 
 /** Collects the pages of one part. Pages must begin at a multiple of four bytes in their memory. */
 export class PartWriter {
@@ -72,13 +75,14 @@ export class PartWriter {
 
   #addRanges(a: Int32Array, b: Int32Array, page: Buffer): void {
     const out = this.#out
-    for (let i = 0; i < b.length; i++) {
+    for (let i = 0; i < pageWords; i++) {
       if (a[i] === b[i]) continue
       let end = i + 1
       // One equal word costs as much as the head of another range.
-      while (end < b.length && (a[end] !== b[end] || a[end + 1] !== b[end + 1])) end++
+      while (end < pageWords && (a[end] !== b[end] || (end + 1 < pageWords && a[end + 1] !== b[end + 1]))) end++
       this.#at = out.writeUInt16LE(4 * i, out.writeUInt16LE(4 * (end - i), this.#at))
-      this.#at += page.copy(out, this.#at, 4 * i, 4 * end)
+      if (end - i > shortWords) this.#at += page.copy(out, this.#at, 4 * i, 4 * end)
+      else for (let at = 4 * i; at < 4 * end; at++) out[this.#at++] = page[at] as number
       i = end
     }
   }

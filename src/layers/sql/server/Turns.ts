@@ -105,10 +105,10 @@ export class Turns {
     if (first !== undefined && (this.continues(first) || !this.#isHeld())) return Effect.succeed(first)
     this.#changed.closeUnsafe()
     const leftMs = first === undefined ? Infinity : (this.#holder?.untilMs ?? 0) - this.#now()
-    return Effect.as(
-      leftMs === Infinity ? this.#changed.await : Effect.timeoutOption(this.#changed.await, Math.ceil(leftMs)),
-      undefined
-    )
+    const changed = this.#changed.await
+    const waited = leftMs === Infinity ? changed : Effect.timeoutOption(changed, Math.ceil(leftMs))
+    // The other requests of the same message then share the call of the writer.
+    return Effect.as(Effect.andThen(waited, Effect.yieldNow), undefined)
   })
 
   /** Takes the first request and those that can run with it. The open transaction is theirs now. */
