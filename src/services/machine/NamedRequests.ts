@@ -40,24 +40,37 @@ export const isNamed = (bytes: Uint8Array): boolean => bytes[0] === requestKind 
 
 export const isOpening = (bytes: Uint8Array): boolean => bytes[0] === openingKind
 
-const encoder = new TextEncoder()
+const [encoder, decoder] = [new TextEncoder(), new TextDecoder()]
+
+/** Most requests are for the same machine as the last one, and converting its name is slow. */
+let latest = { name: "", encoded: new Uint8Array() }
 
 /** Addresses a request to the machine `name`. */
 export const encode = (name: string, request: Uint8Array): Uint8Array => {
-  const encoded = encoder.encode(name)
+  const encoded = name === latest.name ? latest.encoded : encoder.encode(name)
   const bytes = new Uint8Array(2 + encoded.length + request.length)
-  bytes.set([requestKind, encoded.length])
+  bytes[0] = requestKind
+  bytes[1] = encoded.length
   bytes.set(encoded, 2)
   bytes.set(request, 2 + encoded.length)
   return bytes
 }
 
-const decoder = new TextDecoder()
+const nameIn = (bytes: Uint8Array, end: number): string => {
+  const { encoded } = latest
+  let isSame = end === 2 + encoded.length
+  for (let at = 2; isSame && at < end; at++) isSame = bytes[at] === encoded[at - 2]
+  if (isSame) return latest.name
+  const name = decoder.decode(bytes.subarray(2, end))
+  // Only these names are sure to be encoded as the same bytes again.
+  if (/^[\w.-]+$/.test(name)) latest = { name, encoded: encoder.encode(name) }
+  return name
+}
 
 /** Decodes a request to a machine. Never fails: damaged bytes only have another name. */
 export const decode = (bytes: Uint8Array): Request => {
   const end = 2 + (bytes[1] ?? 0)
-  return { name: decoder.decode(bytes.subarray(2, end)), request: bytes.subarray(end) }
+  return { name: nameIn(bytes, end), request: bytes.subarray(end) }
 }
 
 export const encodeOpening = (opening: Opening): Uint8Array => {
