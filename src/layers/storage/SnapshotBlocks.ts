@@ -68,7 +68,7 @@ const decode = (bytes: Buffer, sizeBytes: number): Checksums | undefined => {
   return checksums
 }
 
-/** Returns the name or path of the checksums for that of a snapshot. */
+/** Returns the name or path of a snapshot's checksums. */
 export const pathOf = (snapshot: string): string => snapshot.replace(/\.snapshot$/, ".checksums")
 
 /** Reads the checksums of the snapshot at `snapshot`, if there are intact ones for its size. */

@@ -55,7 +55,7 @@ export const check = Effect.fnUntraced(function*(
   return checker.end()
 })
 
-/** What a server needs to verify the blocks of a snapshot as it reads them. */
+/** The data with which a server verifies the blocks of a snapshot as it reads them. */
 export interface Layout {
   readonly checksums: SnapshotBlocks.Checksums
   /** The offset of the content. */

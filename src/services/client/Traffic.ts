@@ -21,7 +21,7 @@ export interface Item<E, P> {
   isForbidden: boolean
   /** An attempt ended without an answer, so the request may have been applied. */
   isUnknown: boolean
-  /** How often a server has begun to work on it after a refusal. */
+  /** The number of times that a server has begun to work on it after a refusal. */
   beginnings: number
   /** Data that `Traffic` keeps for the request, such as its number in a session. */
   place: P

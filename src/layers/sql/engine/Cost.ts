@@ -83,7 +83,7 @@ const isBrief = (program: Program, sequenceRoot: number): boolean => {
   return loops.every(([first], k) => first > (loops[k - 1]?.[1] ?? -1))
 }
 
-/** The second operand of these is no address. That of any other instruction may be one. */
+/** In these instructions, the second operand is no address. In all others it may be one. */
 const neverJumps = /^(?:Column|Rowid|IdxRowid|DeferredSeek|S?Copy|Integer|String8|Null|Variable|Affinity)$/
 
 /** These leave the order of a program in ways that `isRange` doesn't follow, or do unknown work. */

@@ -26,6 +26,7 @@ export class Differences {
   /** The latest frame of each page, or 0 if the main file has it. */
   readonly #frameOf = new Numbers()
   readonly #known = new Map<number, Known>()
+  readonly #spare: Array<Buffer> = []
   readonly #window = Buffer.allocUnsafeSlow(windowFrames * frameBytes)
   #windowFirst = 0
   #windowCount = 0
@@ -84,10 +85,19 @@ export class Differences {
     return this.#windowCount < windowFrames ? this.#frames : this.#committed()
   }
 
+  /** Returns a page of zeros. It uses old ones again, so that no transaction needs much memory. */
+  #blank(): Buffer {
+    if (this.#known.size >= knownMax) {
+      for (const { page } of this.#known.values()) this.#spare.push(page)
+      this.#known.clear()
+    }
+    return this.#spare.pop()?.fill(0) ?? newPage()
+  }
+
   #before(number: number, frame: number): Known {
     const known = this.#known.get(number)
     if (known !== undefined) return known
-    const page = frame === hole ? newPage() : readPage(this.#files, number, frame)
+    const page = frame === hole ? this.#blank() : readPage(this.#files, number, frame, this.#blank())
     return { page, checksum: checksumOf(page) }
   }
 
@@ -97,10 +107,9 @@ export class Differences {
     unstamp(number, page)
     if (number === 1) this.freePages = page.readUInt32BE(36)
     const before = isNew ? undefined : this.#before(number, frameBefore)
-    const known = before ?? { page: newPage(), checksum: 0 }
+    const known = before ?? { page: this.#blank(), checksum: 0 }
     known.checksum = this.#out.add(number, page, before)
     known.page.set(page)
-    if (this.#known.size >= knownMax) this.#known.clear()
     this.#known.set(number, known)
   }
 

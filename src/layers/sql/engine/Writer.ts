@@ -115,7 +115,7 @@ export class Writer {
       new Guard(true),
       `
       pragma locking_mode = exclusive; pragma synchronous = off; pragma wal_autocheckpoint = 0;
-      pragma cache_size = -32768; pragma temp.journal_mode = memory; pragma schema_version`,
+      pragma cache_size = -16384; pragma temp.journal_mode = memory; pragma schema_version`,
       additions
     )
     const committed = (): number => Number(connection.own("pragma wal_checkpoint(noop)").get()?.["log"])

@@ -15,8 +15,12 @@ export const frameBytes = frameHeadBytes + pageBytes
 export const walBytes = (frames: number): number => walHeadBytes + frames * frameBytes
 
 /** Reads a page from a frame, or from the main file if `frame` is 0. Missing bytes are zeros. */
-export const readPage = (files: { main: number; wal: number }, number: number, frame: number): Buffer => {
-  const page = newPage()
+export const readPage = (
+  files: { main: number; wal: number },
+  number: number,
+  frame: number,
+  page = newPage()
+): Buffer => {
   if (frame === 0) readSync(files.main, page, 0, pageBytes, (number - 1) * pageBytes)
   else readSync(files.wal, page, 0, pageBytes, walBytes(frame) - pageBytes)
   unstamp(number, page)

@@ -11,7 +11,7 @@ import type { Chain } from "./Chain.ts"
 import type { Files } from "./Files.ts"
 import type { MakeHost } from "./Host.ts"
 
-/** Readers notice the new schema only if its number differs from that of their own file. */
+/** Readers notice the new schema only if it has another number than their old one. */
 const schemaStep = 1 << 20
 
 /** Puts a first page into WAL mode. Returns the number of free pages. */
