@@ -36,10 +36,10 @@ const refusal = (file: string, problem: string): CommandFailed =>
   })
 
 /** Opens and checks a file, which stays open until the scope closes. */
-export const open = Effect.fnUntraced(function*(file: string) {
+export const open = Effect.fnUntraced(function*(file: string, extensions: ReadonlyArray<string>) {
   if (!(yield* reading(file, () => statSync(file).isFile()))) return yield* usageError(`${file} is no regular file`)
   const source = yield* Effect.acquireRelease(
-    reading(file, () => new SourceFile(file)),
+    reading(file, () => new SourceFile(file, extensions)),
     (opened) => Effect.sync(() => opened.close())
   )
   const problem = yield* reading(file, () => source.problem())

@@ -23,7 +23,8 @@ const readingWords: ReadonlySet<string> = new Set(["select", "values", "explain"
 const isRead = ({ sql }: Script.Piece): boolean => readingWords.has(keywordOf(sql))
 
 /** Dumps of `sqlite3` have this statement, and so have scripts that rebuild a table. */
-const turnsOffKeys = ({ sql }: Script.Piece): boolean => /^pragma\s+foreign_keys\s*=\s*(?:off|0|false|no)\b/i.test(sql)
+const turnsOffKeys = ({ sql }: Script.Piece): boolean =>
+  /^pragma\s+(?:main\.)?foreign_keys\s*[=(]\s*['"]?(?:off|0|false|no)\b/i.test(sql)
 
 /** Returns the statements without `begin` and `commit`, because they all run as one transaction. */
 export const parse = (text: string, name: string): Effect.Effect<ReadonlyArray<Script.Piece>, CommandFailed> => {

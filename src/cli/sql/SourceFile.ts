@@ -1,7 +1,7 @@
 /** Reads a SQLite file, and returns the statements that rebuild it. */
-import type { SQLOutputValue } from "node:sqlite"
+import type { DatabaseSync, DatabaseSyncOptions, SQLOutputValue } from "node:sqlite"
+import { openWith } from "../../layers/sql/engine/Additions.ts"
 import type { Statement } from "../../layers/sql/model/Messages.ts"
-import { DatabaseSync } from "../../layers/sql/model/Sqlite.ts"
 import { quoted } from "../../layers/sql/model/SqlText.ts"
 import type { Value } from "../../layers/sql/model/Values.ts"
 
@@ -33,6 +33,24 @@ const sumOf = (terms: ReadonlyArray<string>): string =>
   terms.length < 2
     ? terms[0] ?? "0"
     : `(${sumOf(terms.slice(0, terms.length >> 1))} + ${sumOf(terms.slice(terms.length >> 1))})`
+
+const opened = (path: string, options: DatabaseSyncOptions, extensions: ReadonlyArray<string>): DatabaseSync =>
+  openWith(path, options, { extensions, functions: [], call: () => ({ value: null }) })
+
+const namesOf = (database: DatabaseSync, table: string): ReadonlyArray<unknown> =>
+  database.prepare(`select lower(name) as name from ${table}`).all().map(({ name }) => name)
+
+/** Leaves out the tables that the modules of extensions create, because some don't declare them. */
+const withoutShadows = (all: ReadonlyArray<Definition>, extensions: ReadonlyArray<string>) => {
+  using plainSqlite = opened(":memory:", {}, [])
+  using scratch = opened(":memory:", {}, extensions)
+  const builtIn = namesOf(plainSqlite, "pragma_module_list")
+  const added = namesOf(scratch, "pragma_module_list").filter((module) => !builtIn.includes(module))
+  const tables = all.filter((one) => added.includes(moduleOf(one)))
+  for (const { sql } of tables) scratch.prepare(sql).run()
+  const created = namesOf(scratch, "sqlite_schema")
+  return all.filter((one) => tables.includes(one) || !created.includes(one.name.toLowerCase()))
+}
 
 /** Collects rows for one `insert`. */
 class Insert {
@@ -71,14 +89,15 @@ export class SourceFile {
   readonly definitions: ReadonlyArray<Definition>
 
   /** Throws if the file is no database. All later calls see the state of this moment. */
-  constructor(path: string) {
-    this.#database = new DatabaseSync(path, { readOnly: true, timeout: 5000 })
+  constructor(path: string, extensions: ReadonlyArray<string>) {
+    this.#database = opened(path, { readOnly: true, timeout: 5000 }, extensions)
     try {
       this.#database.exec("pragma temp_store = memory; begin")
-      this.definitions = this.#database.prepare(
+      const all = this.#database.prepare(
         `select type, name, sql from sqlite_schema where sql is not null and name not glob 'sqlite_*' and name not glob '_titan*'
         and name not in (select name from pragma_table_list where type = 'shadow') order by rowid`
-      ).all() as never
+      ).all()
+      this.definitions = withoutShadows(all as never, extensions)
       this.#isSwapped = this.#all("pragma encoding")[0]?.[0] === "UTF-8"
     } catch (error) {
       this.close()
@@ -108,6 +127,11 @@ export class SourceFile {
   /** Returns why the file can't be imported. It reads the whole file. */
   problem(): string | undefined {
     if (this.definitions.length === 0) return "it has no tables"
+    const modules = [undefined, ...namesOf(this.#database, "pragma_module_list")]
+    const unknown = this.definitions.find((one) => !modules.includes(moduleOf(one)))
+    if (unknown !== undefined) {
+      return `the table ${unknown.name} needs the module ${moduleOf(unknown)}; load it with --database-extension PATH`
+    }
     const contentless = this.definitions.find((one) => contentOf(one) === "")
     if (contentless !== undefined) {
       return `the full-text table ${contentless.name} stores no text from which to build it again; drop it in a copy`
@@ -134,7 +158,7 @@ export class SourceFile {
     // Every other primary key has an index.
     const hasAlias = all.some(([, , pk]) => pk !== 0n)
       && this.#all("select 1 from pragma_index_list(?) where origin = 'pk'", table.name).length === 0
-    if (module === undefined ? isWithoutRowid === 1n || hasAlias : module.startsWith("rtree")) return stored
+    if (isWithoutRowid === 1n || (module === undefined ? hasAlias : module.startsWith("rtree"))) return stored
     const rowid = ["rowid", "_rowid_", "oid"].find((free) => all.every(([name]) => String(name).toLowerCase() !== free))
     return rowid === undefined ? stored : [rowid, ...stored]
   }

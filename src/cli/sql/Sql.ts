@@ -1,9 +1,11 @@
 /** `titan sql NAME`: runs statements in a database, or imports or exports it. */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
+import { resolve } from "node:path"
 import * as SqlJson from "../../layers/api/sql/SqlJson.ts"
 import * as Database from "../../layers/sql/Database.ts"
 import { nameProblem } from "../../layers/sql/model/Limits.ts"
@@ -39,6 +41,10 @@ const parameters = {
   import: PlainFlag.optionalText(
     "import",
     "Copy the tables, indexes, views and triggers of this SQLite file into the database"
+  ),
+  extensions: Flag.String("database-extension").pipe(
+    Flag.atLeast(0),
+    Flag.withDescription("With --import: PATH of a SQLite extension that the file's tables need; may be repeated")
   ),
   export: PlainFlag.optionalText(
     "export",
@@ -85,6 +91,9 @@ const usageProblem = (flags: Flags): string | undefined => {
   if (flags.texts.length > 0 && Option.isSome(flags.values)) return "VALUE and --values: give only one of them"
   const isCopy = Option.isSome(flags.import) || Option.isSome(flags.export)
   if (flags.overwrite && !isCopy) return "--overwrite: only with --import or --export"
+  if (flags.extensions.length > 0 && Option.isNone(flags.import)) {
+    return "--database-extension: only with --import; statements use the extensions of the servers"
+  }
   if (isCopy && (flags.csv || Option.isSome(flags.values) || flags.consistency !== "linearizable")) {
     return `--csv, --values and --consistency: not with ${given[0]}, which copies a whole SQLite file`
   }
@@ -139,7 +148,7 @@ const exportTo = Effect.fnUntraced(function*(flags: Flags, file: string) {
 const importFrom = Effect.fnUntraced(function*(flags: Flags, file: string) {
   // Only an import needs SQLite in this process.
   const { Import, open } = yield* Effect.promise(() => import("./Import.ts"))
-  const source = yield* open(file)
+  const source = yield* open(file, flags.extensions.map((path) => resolve(path)))
   return yield* connected(flags, (client) => new Import(client, flags.name, file, source).run(flags.overwrite))
 }, Effect.scoped)
 

@@ -9,6 +9,7 @@ import { start } from "./shopServer.ts"
 
 const created = (path: string, script: string): string => {
   using database = new DatabaseSync(path, { enableForeignKeyConstraints: false })
+  database.enableDefensive(false)
   database.exec(`begin; ${script}; commit`)
   return path
 }
@@ -33,6 +34,9 @@ const contentOf = (path: string) => {
 /** The times in `log` are fixed, because the script runs twice, perhaps in different seconds. */
 const shopSql = `${readFileSync(join(import.meta.dirname, "shop.sql"), "utf8")}
 update log set at = '2020-01-01 00:00:00';`
+
+/** The definition of a table whose module is part of an extension. */
+const vectors = "'table', 'b', 'b', 0, 'create virtual table b using vec0(v float[2])'"
 
 describe("titan sql --import and --export", { tags: "slow" }, () => {
   it.live.each(["UTF-8", "UTF-16le"])(
@@ -77,6 +81,7 @@ describe("titan sql --import and --export", { tags: "slow" }, () => {
           ["create table b (v references a); insert into b values (9)", "a row of b refers to a missing row of a"],
           ["create table b (v); insert into b values (zeroblob(1200000))", "a row of b needs"],
           ["create virtual table b using fts5(v, content='')", "stores no text"],
+          [`pragma writable_schema = on; insert into sqlite_schema values (${vectors})`, "needs the module vec0"],
           ["create index taken on a (id)", "index taken: there is already a table"]
         ].entries()
       ) {

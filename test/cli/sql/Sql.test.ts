@@ -47,6 +47,7 @@ describe("titan sql", () => {
       assert.deepInclude(done, { code: 0, stdout: "v\né;" })
       const dump = "create table c (p references t (v));\ninsert into c values (2); -- first\ninsert into t values (2);"
       assert.deepInclude(yield* run(`PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n${dump}\nCOMMIT;`), { code: 0 })
+      assert.deepInclude(yield* run("pragma main.foreign_keys('off');\ncreate table e (v)"), { code: 0 })
       assert.deepInclude(yield* run("select * from c;\nselect * from d"), {
         code: 3,
         stdout: "p\n2",
