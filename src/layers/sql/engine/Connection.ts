@@ -147,7 +147,7 @@ export class Connection {
     const { seen } = this.guard
     this.guard.seen = new Sightings()
     if (reserved.test(compiled.sourceSQL)) throw new Refusal("Refused", `the name ${recorderName} belongs to Titan`)
-    if (keyword === "select") seen.mayWrite = false
+    if (keyword === "select") seen.mayWrite = seen.callsOptimize
     this.guard.afterCompile?.(seen, keyword)
     compiled.setReturnArrays(true)
     compiled.setReadBigInts(true)

@@ -34,6 +34,24 @@ const tuningPragmas = setOf(`
   checkpoint_fullfsync fullfsync journal_mode journal_size_limit locking_mode mmap_size
   soft_heap_limit synchronous temp_store threads wal_autocheckpoint`)
 
+const offPragmas = setOf(`
+  case_sensitive_like count_changes ignore_check_constraints legacy_alter_table query_only
+  read_uncommitted recursive_triggers reverse_unordered_selects secure_delete writable_schema`)
+
+/** These describe the format of the file. The patterns match Titan's values. */
+const formatPragmas: ReadonlyMap<string, RegExp> = new Map([
+  ["auto_vacuum", /^(?:0|none)$/i],
+  ["encoding", /^utf-?8$/i],
+  ["page_size", /^4096$/]
+])
+
+/** Returns true if a pragma sets the value that it has in Titan anyway. */
+const isSetAlready = (name: string, value: string): boolean => {
+  if (name === "foreign_keys") return /^(?:1|on|true|yes)$/i.test(value)
+  if (offPragmas.has(name)) return /^(?:0|off|false|no)$/i.test(value)
+  return formatPragmas.get(name)?.test(value) === true
+}
+
 /** Tools write these into their migrations, where they do nothing. */
 export const migrationPragmas = setOf("foreign_keys defer_foreign_keys writable_schema")
 
@@ -59,6 +77,8 @@ export class Sightings {
   readonly written = new Set<string>()
   /** The statement, or one of its views or triggers, calls one of `counters`. */
   readsCounter = false
+  /** The statement calls `optimize()` of FTS3 or FTS4, which writes even in a `select`. */
+  callsOptimize = false
   mayWrite = false
   isRecursive = false
   /** The statement changes the table with the results of `analyze`. */
@@ -104,6 +124,9 @@ export class Guard {
     if (name === "defer_foreign_keys" && !this.#isWriter) this.seen.mayWrite ||= argument !== null
     const isOfDatabase = pragmasOfDatabase.has(name) && !(isStored && isTemporary)
     if (argument === null || isOfDatabase || name === "journal_mode") return undefined
+    if (formatPragmas.has(name)) {
+      return `pragma ${name} would change the format of the file, which is fixed; leave it out`
+    }
     return name === "foreign_keys"
       ? "foreign keys are always on; a migration runs without them, and checks them at its end"
       : `pragma ${name} would change the connection, which all programs share; leave it out`
@@ -115,6 +138,7 @@ export class Guard {
     }
     if (name === "total_changes") return totalChanges
     this.seen.readsCounter ||= counters.has(name)
+    this.seen.callsOptimize ||= name === "optimize"
     return undefined
   }
 
@@ -126,8 +150,7 @@ export class Guard {
     const name = first?.toLowerCase() ?? ""
     if (name === "wal_checkpoint" || (this.isMigration && migrationPragmas.has(name))) return true
     if (name === "journal_mode" && second?.toLowerCase() === "wal") return false
-    return second !== null &&
-      (tuningPragmas.has(name) || (name === "foreign_keys" && /^(?:1|on|true|yes)$/i.test(second)))
+    return second !== null && (tuningPragmas.has(name) || isSetAlready(name, second))
   }
 
   protected problem(

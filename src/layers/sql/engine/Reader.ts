@@ -81,7 +81,10 @@ export class Reader {
     const connection = this.#connection
     try {
       const prepared = this.#prepare(statement.sql, schema)
-      if (prepared.keyword === "pragma" && prepared.mayWrite) return [{ _tag: "IsWrite" }, false]
+      // The program of such a statement doesn't show its write.
+      if (prepared.mayWrite && (prepared.keyword === "pragma" || prepared.keyword === "select")) {
+        return [{ _tag: "IsWrite" }, false]
+      }
       const { isBrief, isRange = false, isSingle, isWrite } = connection.costOf(prepared)
       if (isWrite) return [{ _tag: "IsWrite" }, false]
       if (prepared.readsCounter) throw new Refusal("Refused", onlyInTransaction("last_insert_rowid() or changes()"))

@@ -66,6 +66,14 @@ describe("it is SQLite", () => {
     expect([copy.write(sql), copy.after]).toEqual([expect.any(Array), 1])
   })
 
+  it("stores the work of optimize(), although a select calls it", () => {
+    const copy = opened("create virtual table notes using fts4 (a)")
+    for (const word of ["tea", "coffee"]) copy.write(`insert into notes values ('${word}')`)
+    const sql = "select optimize(notes) from notes limit 1"
+    expect([copy.read(sql), copy.write(sql)]).toEqual(["IsWrite", [["Index optimized"]]])
+    expect(copy.read("select count(*) from notes_segdir")).toEqual([[1]])
+  })
+
   it("shows the pages of the file", () => {
     const copy = opened("create table t (a); create virtual table pages using dbstat")
     expect(copy.write("insert into t select count(*) from pages returning a")).toEqual([[2]])
@@ -95,6 +103,11 @@ describe("it is SQLite", () => {
     "journal_mode = delete",
     "synchronous = NORMAL",
     "foreign_keys = ON",
+    "encoding = 'UTF-8'",
+    "page_size = 4096",
+    "auto_vacuum = NONE",
+    "legacy_alter_table = OFF",
+    "recursive_triggers(0)",
     "busy_timeout = 5000",
     "cache_size = -64000",
     "temp_store = memory",
@@ -231,6 +244,8 @@ describe("the guard refuses", () => {
     ["pragma recursive_triggers = on", "all programs share"],
     ["pragma writable_schema = on", "all programs share"],
     ["pragma query_only = on", "all programs share"],
+    ["pragma page_size = 8192", "format of the file"],
+    ["pragma auto_vacuum = full", "format of the file"],
     ["pragma max_page_count = 2", "all programs share"],
     ["pragma temp.user_version = 1", "all programs share"],
     ["create table _titan_x (a)", "belong to Titan"],
