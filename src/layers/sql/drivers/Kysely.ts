@@ -58,7 +58,8 @@ class Connection implements Kysely.DatabaseConnection {
     const result = await (open ?? config.database).execute(sql, parameters as ReadonlyArray<Value>).catch(withAdvice)
     const rows = result.rows.map((row) => toRow(result.columns, row) as R)
     if (result.columns.length > 0) return { rows }
-    const hasId = open === undefined || config.insertIdInTransactions === true
+    // An insert that adds no row, such as an upsert that updates, has the rowid 0.
+    const hasId = (open === undefined || config.insertIdInTransactions === true) && result.lastInsertRowid !== 0
     return { rows, numAffectedRows: BigInt(result.changes), ...(hasId && { insertId: BigInt(result.lastInsertRowid) }) }
   }
 

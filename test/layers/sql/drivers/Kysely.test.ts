@@ -64,6 +64,15 @@ describe("the dialect of Kysely", { concurrent: false }, () => {
     assert.deepEqual(await items(db), ["outside"])
   })
 
+  it("reports no insertId for an insert that adds no row", async () => {
+    const db = open()
+    await order(db, "tea")
+    const again = db.insertInto("orders").values({ item: "tea" })
+    const ignored = await again.onConflict((on) => on.doNothing()).executeTakeFirst()
+    const updated = await again.onConflict((on) => on.column("item").doUpdateSet({ item: "b" })).executeTakeFirst()
+    assert.deepEqual([ignored.insertId, updated.insertId, updated.numInsertedOrUpdatedRows], [undefined, undefined, 1n])
+  })
+
   it("commits ten sign-ups at once", async () => {
     const db = open(true)
     const signUp = async (trx: Kysely<Tables>, item: string) => {
