@@ -115,7 +115,7 @@ export class TooLarge extends Schema.TaggedError<TooLarge>()("TooLarge", {
 }) {
   override get message(): string {
     return `not applied: the whole command has ${this.sizeBytes} bytes, and ${this.limitBytes} are allowed; `
-      + "in the key-value store, that is --value-bytes-max (valueBytesMax) of the servers, and room for a key"
+      + "for the store and for databases, that is a little more than --value-bytes-max (valueBytesMax) of the servers"
   }
 
   [ErrorResponse.symbol]() {

@@ -25,6 +25,8 @@ export interface Asked {
 
 type Results = Effect.Effect<ReadonlyArray<Database.Result>, Database.SqlFailure>
 
+const bodyForms = `This route takes {"sql":"select ?","values":[7]}, or {"statements":[…]} with such objects`
+
 const parseStatements = ({ sql, statements, values }: typeof Body.Type) => {
   const given = sql === undefined ? statements : [{ sql, values }]
   if (given === undefined || (statements !== undefined && (sql !== undefined || values !== undefined))) {
@@ -73,7 +75,11 @@ const once = (target: Target): Target => {
 
 const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Asked) {
   const { headers, params: { name }, query, request } = asked
-  const body = yield* JsonBody.readLong(request, Body, bodyBytesMax(options))
+  const body = yield* Effect.catchTag(
+    JsonBody.readLong(request, Body, bodyBytesMax(options)),
+    "BadRequest",
+    ({ message }) => bad(`${message}. ${bodyForms}`)
+  )
   const problem = nameProblem(name)
   if (problem !== undefined) return yield* bad(`name: ${problem}`)
   const statements = yield* parseStatements(body)

@@ -52,9 +52,20 @@ export type SqlFailure = DatabaseError | ProposeError | ReadError | Malformed | 
 /** Web pages and word processors insert these. SQLite takes them as letters of a name. */
 const lookalike = /[\u00a0\u200b\u202f\u2018\u2019\u201c\u201d]/
 
+/** Advice for those messages of SQLite whose remedy is another one in Titan. */
+const remedies: ReadonlyArray<readonly [RegExp, string]> = [
+  [/^cannot VACUUM from within/, "run vacuum alone, because a batch, migration or file is one transaction"],
+  [/^string or blob too big/, "a text, blob or row has at most 8 MiB"],
+  [/^no such module: /, "check the name, or give every server the extension (extensions, --database-extension)"],
+  [/^(?:no such|unknown) function: /, "check the name, or give every server the function or its extension"]
+]
+
 const withHint = ({ message, reason }: Failure): string => {
   const found = reason === "Statement" ? lookalike.exec(message)?.[0] : undefined
-  if (found === undefined) return message
+  if (found === undefined) {
+    const remedy = remedies.find(([pattern]) => pattern.test(message))
+    return remedy === undefined ? message : `${message}; ${remedy[1]}`
+  }
   const code = found.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")
   return `${message}; replace the character U+${code} with a plain space or quote`
 }

@@ -23,6 +23,10 @@ export const valueProblem = (given: unknown, verb: "pass" | "return" = "pass"): 
     ? "date.toISOString() or date.getTime()"
     : given instanceof Promise
     ? "its result; an await is missing"
+    : ArrayBuffer.isView(given)
+    ? "its bytes: new Uint8Array(value.buffer, value.byteOffset, value.byteLength)"
+    : given instanceof ArrayBuffer
+    ? "its bytes: new Uint8Array(value)"
     : Array.isArray(given) && verb === "pass"
     ? "JSON.stringify(value); to match one of its items, write in (select value from json_each(?))"
     : typeof given === "object"
@@ -38,7 +42,7 @@ const checked = (sql: string, given: ReadonlyArray<unknown>, names?: ReadonlyArr
     if (problem !== undefined) {
       return `the value ${names?.[values.length] ?? `at position ${values.length + 1}`} ${problem}`
     }
-    // The program may reuse a buffer between the rehearsal and the commit.
+    // The program may reuse a buffer before a transaction sends its statements again.
     if (one instanceof Uint8Array) values.push(new Uint8Array(one))
     else values.push(typeof one === "boolean" ? Number(one) : one as Value)
   }

@@ -224,7 +224,7 @@ export const failed = (reason: Failure["reason"], message: string): Uint8Array =
 export const timeLimit = (limitMs: number): Uint8Array =>
   failed(
     "TimeLimit",
-    `the statement took longer than ${limitMs} ms; add an index, change fewer rows at once, or raise statementMsMax`
+    `the statement took longer than ${limitMs} ms; add an index, use fewer rows at once, or raise statementMsMax`
   )
 
 /** Returns the kind of a reply's outcome, which is its second byte. */

@@ -102,7 +102,9 @@ const subscribing = (replica: Replica, copies: Exports, options: Options): Subsc
   return Stream.unwrap(Effect.map(Effect.andThen(options.gate?.settled ?? Effect.void, replica.open), () => {
     if (subscription._tag === "Export") return copies.send(subscription.revision)
     return options.recordsChanges === false
-      ? refuse("this database records no changes, so it has no watches; set recordsChanges to true on every server")
+      ? refuse(
+        "this database records no changes, so it has no watches; set recordsChanges to true (--record-changes) on every server"
+      )
       : replica.watches.watch(subscription, clusterId, () => replica.revision)
   }))
 }

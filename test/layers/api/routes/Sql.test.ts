@@ -55,6 +55,7 @@ describe("POST /v1/sql/NAME", { tags: "slow" }, () => {
         [{ statements: [insert(1), insert({ base64: "?" })] }, "shop", 400, "statements.1.values.0: must be"],
         [insert({ integer: "9223372036854775808" }), "shop", 400, "more than 64 bits"],
         [insert(), "shop", 400, "needs 1 value"],
+        [["select 1"], "shop", 400, "This route takes"],
         [{ sql: "selec" }, "shop", 400, "syntax error"],
         [insert("x".repeat(3 << 19)), "shop", 413, "bytes"],
         [insert(1), "shop?consistency=stale", 400, "no read"],
