@@ -51,7 +51,7 @@ const typeOf = ({ type }: Setting.Setting): string =>
     ]
 
 const defaultOf = (setting: Setting.Setting): string => {
-  if (setting.type.kind === "switch") return "off"
+  if (setting.type.kind === "switch") return setting.default === true ? "on" : "off"
   return setting.otherwise === undefined ? code(String(setting.default ?? "")) : cell(setting.otherwise)
 }
 
