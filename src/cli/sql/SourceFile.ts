@@ -37,19 +37,19 @@ const sumOf = (terms: ReadonlyArray<string>): string =>
 const opened = (path: string, options: DatabaseSyncOptions, extensions: ReadonlyArray<string>): DatabaseSync =>
   openWith(path, options, { extensions, functions: [], call: () => ({ value: null }) })
 
-const namesOf = (database: DatabaseSync, table: string): ReadonlyArray<unknown> =>
-  database.prepare(`select lower(name) as name from ${table}`).all().map(({ name }) => name)
+const namesOf = (database: DatabaseSync, table: string): ReadonlySet<unknown> =>
+  new Set(database.prepare(`select lower(name) as name from ${table}`).all().map(({ name }) => name))
 
 /** Leaves out the tables that the modules of extensions create, because some don't declare them. */
 const withoutShadows = (all: ReadonlyArray<Definition>, extensions: ReadonlyArray<string>) => {
   using plainSqlite = opened(":memory:", {}, [])
   using scratch = opened(":memory:", {}, extensions)
   const builtIn = namesOf(plainSqlite, "pragma_module_list")
-  const added = namesOf(scratch, "pragma_module_list").filter((module) => !builtIn.includes(module))
-  const tables = all.filter((one) => added.includes(moduleOf(one)))
+  const loaded = namesOf(scratch, "pragma_module_list")
+  const tables = all.filter((one) => loaded.has(moduleOf(one)) && !builtIn.has(moduleOf(one)))
   for (const { sql } of tables) scratch.prepare(sql).run()
   const created = namesOf(scratch, "sqlite_schema")
-  return all.filter((one) => tables.includes(one) || !created.includes(one.name.toLowerCase()))
+  return all.filter((one) => tables.includes(one) || !created.has(one.name.toLowerCase()))
 }
 
 /** Collects rows for one `insert`. */
@@ -127,8 +127,8 @@ export class SourceFile {
   /** Returns why the file can't be imported. It reads the whole file. */
   problem(): string | undefined {
     if (this.definitions.length === 0) return "it has no tables"
-    const modules = [undefined, ...namesOf(this.#database, "pragma_module_list")]
-    const unknown = this.definitions.find((one) => !modules.includes(moduleOf(one)))
+    const modules = namesOf(this.#database, "pragma_module_list")
+    const unknown = this.definitions.find((one) => moduleOf(one) !== undefined && !modules.has(moduleOf(one)))
     if (unknown !== undefined) {
       return `the table ${unknown.name} needs the module ${moduleOf(unknown)}; load it with --database-extension PATH`
     }
