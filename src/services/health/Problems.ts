@@ -302,8 +302,7 @@ export const problems = {
   snapshotFailed: {
     ...warn("snapshots", "strain"),
     text: `a snapshot of {servers} has failed ${lately("snapshotsFailed")}`,
-    advice:
-      "the log grows until one succeeds, and the server tries again by itself: its log says whether the disk lacks room or the state can't be encoded",
+    advice: "the log grows until one succeeds, and the server tries again by itself: its log names the cause",
     alerts: ["TitanSnapshotsFail"]
   },
   outcomesUnknown: {

@@ -15,6 +15,7 @@ import type { Event } from "../../domain/Event.ts"
 import { configurationAt, isRecovering, mustMove, type NodeState } from "../../domain/NodeState.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import * as Histogram from "../Histogram.ts"
+import { SnapshotPostponed } from "../machine/SnapshotPostponed.ts"
 import type { Counts } from "../Measures.ts"
 import { SnapshotFailed } from "../RaftErrors.ts"
 import type { Storage, StorageError } from "../Storage.ts"
@@ -34,15 +35,17 @@ const saving = (save: Storage["Service"]["saveSnapshot"]) =>
   of: Pick<Snapshot, "last" | "configuration" | "level">,
   content: Stream.Stream<Uint8Array>
 ): Effect.Effect<Snapshot, StorageError | SnapshotFailed> => {
-  let problem: string | undefined
+  let failure: SnapshotFailed | undefined
   const watched = Stream.tapCause(content, (cause) =>
     Effect.sync(() => {
-      if (Cause.hasDies(cause)) problem = String(Cause.squash(cause))
+      if (!Cause.hasDies(cause)) return
+      const defect = Cause.squash(cause)
+      failure = defect instanceof SnapshotPostponed ? defect : new SnapshotFailed({ message: String(defect) })
     }))
   return Effect.catchCause(
     save(of, watched),
     (cause): Effect.Effect<never, StorageError | SnapshotFailed> =>
-      problem === undefined ? Effect.failCause(cause) : Effect.fail(new SnapshotFailed({ message: problem }))
+      failure === undefined ? Effect.failCause(cause) : Effect.fail(failure)
   )
 }
 
@@ -80,6 +83,8 @@ const reports = {
     + "restart this server, which then applies its log again"
 }
 
+const postponed = "a database cannot be copied into a snapshot at the moment, and this server tries again by itself"
+
 const stillRecovering = "this server was recovered, and is still saving the recovered state: try again later"
 
 /** The same for a recovered server, whose log must move first (`domain/Beginning.ts`). */
@@ -100,18 +105,18 @@ const handleFailure =
   (error: StorageError | SnapshotFailed): Effect.Effect<void, StorageError> => {
     if (error._tag === "StorageError" && error.reason !== "DiskFull") return Effect.fail(error)
     counts.snapshotsFailed++
-    const line = Effect.annotateLogs(
-      Effect.logError((isRecovering(state()) ? reportsOfRecovered : reports)[error._tag]),
-      {
-        node: state().id,
-        problem: error.message
-      }
-    )
+    const isPostponed = error instanceof SnapshotPostponed
+    const line = isPostponed
+      ? Effect.logWarning(postponed)
+      : Effect.logError((isRecovering(state()) ? reportsOfRecovered : reports)[error._tag])
     return line.pipe(
+      Effect.annotateLogs({ node: state().id, problem: error.message }),
       Effect.andThen(applier.onSnapshotFailed),
       Effect.andThen(Effect.sleep(failedPauseMs)),
       Effect.ensuring(
-        Effect.sync(() => offer({ _tag: "SnapshotFailed", isUnwritable: error._tag === "SnapshotFailed" }))
+        Effect.sync(() =>
+          offer({ _tag: "SnapshotFailed", isUnwritable: error._tag === "SnapshotFailed" && !isPostponed })
+        )
       )
     )
   }

@@ -6,6 +6,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { ofVoters } from "../../../src/domain/Configuration.ts"
@@ -13,6 +14,7 @@ import type { EntryId } from "../../../src/domain/Entry.ts"
 import type { Event } from "../../../src/domain/Event.ts"
 import type { NodeState } from "../../../src/domain/NodeState.ts"
 import * as StorageMemory from "../../../src/layers/storage/StorageMemory.ts"
+import { SnapshotPostponed } from "../../../src/services/machine/SnapshotPostponed.ts"
 import { Counts } from "../../../src/services/Measures.ts"
 import * as Compactor from "../../../src/services/node/Compactor.ts"
 import { Storage } from "../../../src/services/Storage.ts"
@@ -28,6 +30,7 @@ const syncMs = 50
  * `capture` returns.
  */
 const compacting = Effect.gen(function*() {
+  let defect: Error | undefined
   const disk = StorageMemory.makeDisk({ clusterId: "c1", nodeId: "n1" })
   const storage = Context.get(yield* Layer.build(StorageMemory.layer({ disk })), Storage)
   yield* storage.recover(configuration)
@@ -42,6 +45,7 @@ const compacting = Effect.gen(function*() {
     applier: {
       capture: Effect.sync(() => {
         onCapture()
+        if (defect !== undefined) return { last, content: Stream.die(defect) }
         return { last, content: Stream.ensuring(streamOf(`state at ${last.index}`), Effect.sync(() => released++)) }
       }),
       renumber: () => Effect.void,
@@ -59,6 +63,7 @@ const compacting = Effect.gen(function*() {
     storage,
     applied: (index: number) => void (last = idOf(1, index)),
     released: () => released,
+    failWith: (error: Error) => void (defect = error),
     /** Lets a leader's snapshot replace the log while the state is being captured. */
     replacedBy: (at: EntryId) =>
       void (onCapture = () => {
@@ -123,6 +128,19 @@ describe("the compact loop", () => {
       assert.strictEqual(exit?._tag === "Success" ? exit.value.last.index : exit, 9)
       assert.deepStrictEqual([taken(), failed(), released(), disk.durable().snapshot.last.index], [[], 1, 1, 0])
     }))
+
+  it.effect("blames the state's schema only if the machine can't remove the cause", () => {
+    const lines: Array<string> = []
+    return Effect.gen(function*() {
+      const { compactor, failWith } = yield* compacting
+      for (const error of [new SnapshotPostponed({ message: "rebuilding" }), new Error("invalid")]) {
+        failWith(error)
+        compactor.offer({ _tag: "TakeSnapshot" })
+        yield* TestClock.adjust("10 seconds")
+      }
+      assert.deepStrictEqual(lines.map((line) => line.includes("Make apply")), [false, true])
+    }).pipe(Effect.provide(Logger.layer([Logger.make(({ message }) => void lines.push(String(message)))])))
+  })
 
   it.effect("continues when there is no room for a snapshot, logs that, and takes one when there is", () =>
     Effect.gen(function*() {

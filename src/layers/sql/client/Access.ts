@@ -22,6 +22,7 @@ import {
   type Statement,
   type Subscription,
   subscriptions,
+  unusableFile,
   type Version,
   type Work
 } from "../model/Messages.ts"
@@ -143,9 +144,15 @@ const direct = (client: Client, name: string): Access => {
       const local = query._tag === "Read" && reading.consistency === "stale"
         ? own?.readStale(query.statement, reading.minIndex ?? 0)
         : undefined
-      return local === undefined
+      const asked = local === undefined
         ? SlowQueries.ask((one) => read(one, reading), query)
         : Effect.flatMapEager(local, (answer) => answer instanceof Uint8Array ? decode(answer) : Effect.succeed(answer))
+      // The leader's answer satisfies every consistency, and a leader with a full disk hands over.
+      return Effect.catchEager(
+        asked,
+        (error) =>
+          error.message.includes(unusableFile) ? SlowQueries.ask((one) => read(one, {}), query) : Effect.fail(error)
+      )
     },
     run,
     subscribe: (subscription, options) =>

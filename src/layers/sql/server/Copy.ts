@@ -18,6 +18,9 @@ const checkpointBytes = 8 << 20
 
 const syncPauseMs = 10
 
+/** A process that stands still is ended after so long, and a further second for each MB of WAL. */
+const checkpointMsMin = 10_000
+
 /** So many pages are read together. */
 const slicePages = 64
 
@@ -26,7 +29,9 @@ function* slices(pages: number, from: number): Generator<readonly [number, numbe
   for (let done = 0; done < pages; done += slicePages) yield [from + done, Math.min(slicePages, pages - done)]
 }
 
-const deleted = Effect.die(new Damaged("one of its files was deleted"))
+export const deletion = "one of its files was deleted"
+
+const deleted = Effect.die(new Damaged(deletion))
 
 const pageIn = (slice: Buffer, i: number): Buffer => slice.subarray(i * pageBytes, (i + 1) * pageBytes)
 
@@ -83,9 +88,15 @@ export class Copy {
     return !this.isHeld && this.file.walBytes >= this.#checkedBytes + checkpointBytes
   }
 
+  /** After a failure, it waits for the end of the process, which may still change the WAL. */
+  #run(mode: "passive" | "truncate"): Effect.Effect<void, HostError> {
+    const limitMs = checkpointMsMin + this.file.walBytes / 1000
+    return Effect.tapError(this.#checkpointer.call("run", [mode], { limitMs }), () => this.#checkpointer.stop)
+  }
+
   /** One long sync at the end would delay those of the log, so a long WAL gets many short ones. */
   #copyWal(): Effect.Effect<void, HostError> {
-    const copied = this.#checkpointer.call("run", ["passive"])
+    const copied = this.#run("passive")
     if (this.#isInThread || this.file.walBytes < 4 * checkpointBytes) return copied
     const syncing = Effect.forever(Effect.delay(this.sync("main"), syncPauseMs))
     return Effect.raceFirst(copied, Effect.interruptible(syncing))
@@ -101,7 +112,7 @@ export class Copy {
     if (this.#isClosed || this.isHeld || !this.file.isWalShown) return Effect.void
     this.file.isPaused = true
     this.unpaused.closeUnsafe()
-    return this.#checkpointer.call("run", ["truncate"]).pipe(
+    return this.#run("truncate").pipe(
       Effect.ensuring(Effect.sync(() => this.#isClosed || this.file.reload())),
       Effect.ensuring(Effect.sync(() => {
         this.file.isPaused = false

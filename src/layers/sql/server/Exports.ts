@@ -79,6 +79,7 @@ export class Exports {
     )
     const host = inProcess(() => ({ role: "Exporter", options: { path: this.#path, additions: replica.additions } }))
     yield* Effect.ensuring(Effect.mapError(host.call("copyTo", [this.#copyPath]), cannotCopy), host.stop)
+    replica.pages.rebuildIfDeleted()
     if (copy !== replica.pages.copy || !replica.present.isOpen()) {
       return yield* unavailable("this server is replacing its file; try again")
     }

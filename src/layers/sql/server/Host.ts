@@ -59,6 +59,9 @@ interface Waiting {
 /** A process for reads or checkpoints ends after so many idle milliseconds, to free memory. */
 const idleMs = 60_000
 
+/** A process that needs longer to start counts as ended. */
+const startMs = 10_000
+
 export const closed: Trouble = { message: "the database is closed", isFatal: false }
 
 /** Runs the program's functions for a process, which blocks until it has each result. */
@@ -109,7 +112,9 @@ class Process {
     child.stdin?.end(source)
     this.#write(child, toFrame(withCall(opening, undefined)))
     // The time limit of the first call begins when the connection is open.
-    this.waiting.unshift({ call: { method: "toString", values: [] }, resume: () => {} })
+    // The writer for old logs may have to recover a long WAL first.
+    const late = opening.role === "Statements" ? undefined : setTimeout(onEnd, startMs, "it did not start in time")
+    this.waiting.unshift({ call: { method: "toString", values: [] }, resume: () => clearTimeout(late) })
     return child
   }
 

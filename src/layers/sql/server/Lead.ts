@@ -4,7 +4,7 @@
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import type * as Fiber from "effect/Fiber"
+import * as Fiber from "effect/Fiber"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { NotLeader, Overloaded } from "../../../services/RaftErrors.ts"
@@ -35,6 +35,7 @@ export interface Parts {
   readonly replica: Replica
   readonly usage: Usage
   readonly node: NodeAccess
+  readonly handOver: Effect.Effect<void>
   readonly now: () => number
   readonly newVersion: () => Version
   /** Runs work until the end of the term. */
@@ -50,6 +51,8 @@ const handOverMs = 2000
 /** The pause after a transaction of the leader has failed, and after repeated errors. */
 const [retryMs, troubleMs] = [100, 10_000]
 
+export const lacksRoom = (problem: string): boolean => /disk is full|ENOSPC|EDQUOT/.test(problem)
+
 type Committed = Extract<Answer, { readonly _tag: "Committed" }>
 
 const withoutPages = (reply: Uint8Array): Uint8Array => parts.encode({ ...emptyPart, end: { reply } })
@@ -62,11 +65,14 @@ export class Lead {
   readonly #turns: Turns
   readonly #endings: Endings
   #chain: Chain | undefined
+  #resigning: Fiber.Fiber<unknown> | undefined
   #isSeeded: boolean
   /** True while requests would wait in vain. */
   #isTroubled = false
   /** The number of steps in a row that have failed. */
   #failures = 0
+  /** The error that keeps the writer from opening. */
+  problem: string | undefined
 
   constructor(given: Parts) {
     const { isInThread, now, path } = this.#parts = given
@@ -111,9 +117,19 @@ export class Lead {
     const { copy, ledger: { freePages, size } } = pages
     if (copy === undefined) return chain.break()
     const isSeeded = this.#isSeeded
-    yield* this.#writer.open(copy, { size, freePages, bytesMax, isRecorded, isSeeded, isTimed: !isInThread })
+    const options = { size, freePages, bytesMax, isRecorded, isSeeded, isTimed: !isInThread }
+    // The deadlines of clients stand still while their requests wait here.
+    const impatience = this.#parts.fork(Effect.delay(Effect.sync(() => this.#refuseAll()), handOverMs))
+    yield* Effect.ensuring(
+      this.#writer.open(copy, options),
+      Effect.sync(() => {
+        impatience.interruptUnsafe()
+        pages.rebuildIfDeleted()
+      })
+    )
     if (isSeeded !== this.#isSeeded) this.#writer.wear()
     this.#failures = 0
+    this.problem = undefined
   })
 
   /**
@@ -182,7 +198,7 @@ export class Lead {
     if (isTimeout) request.reply = timeLimit(limitMs)
     else if (isDamaged && !(yield* this.#parts.replica.pages.suspect)) request.reply = failed("Statement", message)
     else if (++request.failures < failuresMax) return
-    else if (/disk is full|ENOSPC|EDQUOT/.test(message)) request.reply = failed("Full", diskFull)
+    else if (lacksRoom(message)) request.reply = failed("Full", diskFull)
     else request.reply = failed("Limit", `SQLite has failed ${failuresMax} times on the leader: ${message}`)
   })
 
@@ -223,12 +239,20 @@ export class Lead {
     return Effect.sync(() => this.#endUnchanged(chain, first, reply, true))
   }
 
-  /** Lets another server lead, or refuses requests unless `repaired` ends soon. */
-  readonly #giveWay = Effect.fnUntraced(function*(this: Lead, repaired: Effect.Effect<void>) {
-    yield* this.#parts.node.handOver
-    if ((yield* Effect.timeoutOption(repaired, handOverMs))._tag === "Some") return
+  /** Tries once in this term to hand over. */
+  readonly resign: Effect.Effect<unknown> = Effect.suspend(() =>
+    Fiber.await(this.#resigning ??= this.#parts.fork(this.#parts.handOver))
+  )
+
+  #refuseAll(): void {
     this.#isTroubled = true
     this.#endings.refuse(this.#turns.takeAll(), new Overloaded())
+  }
+
+  /** Lets another server lead, or refuses requests unless `repaired` ends soon. */
+  readonly #giveWay = Effect.fnUntraced(function*(this: Lead, repaired: Effect.Effect<void>) {
+    yield* this.#parts.handOver
+    if ((yield* Effect.timeoutOption(repaired, handOverMs))._tag === "None") this.#refuseAll()
   })
 
   /** Sends a transaction of the leader itself. */
@@ -242,16 +266,23 @@ export class Lead {
   #step(): Effect.Effect<void, unknown> {
     const { pages: { ledger, problem }, present, statements } = this.#parts.replica
     if (!present.isOpen()) {
+      // The writer would keep the room of the old file.
+      if (this.#writer.state !== "Closed") return this.#writer.stop
       const waited = Effect.timeoutOption(present.await, problem === undefined ? handOverMs : 0)
       return Effect.andThen(waited, () => present.isOpen() ? Effect.void : this.#giveWay(present.await))
     }
-    this.#isTroubled = false
+    if (this.#failures === 0) this.#isTroubled = false
     if (statements !== undefined || !ledger.isShared) {
       return this.#sendOwn((chain) => convert(this.#files, this.#makeHost, chain))
     }
     // Frees the room of a transaction that will never end.
     const hasWriter = this.#chain?.isBroken === false && this.#writer.state !== "Closed"
     if (ledger.staged !== undefined && !hasWriter) return this.#sendOwn((chain) => chain.send(withoutPages(again)))
+    if (this.#failures > 0) return this.#open
+    // The WAL of a refused write can fill the disk, and then no further request would arrive.
+    if (this.#writer.state === "Worn" && !this.#turns.hasOpenTransaction) {
+      return Effect.andThen(this.#newChain, this.#writer.close)
+    }
     return Effect.flatMap(this.#turns.next, (first): Effect.Effect<void, unknown> => {
       if (first === undefined) return Effect.void
       const [chain, { state }] = [this.#chain, this.#writer]
@@ -267,8 +298,9 @@ export class Lead {
     this.#chain?.break()
     yield* this.#writer.stop
     if ((isDamaged === true && (yield* replica.pages.suspect)) || ++this.#failures < failuresMax) return
+    this.problem = problem
     const line = Effect.logError(
-      "cannot run the writes of a database, and tries again: check the free space and the disk"
+      "cannot run the writes of a database, and tries again: check the free space, the disk and the memory"
     )
     yield* Effect.annotateLogs(line, { path, problem })
     yield* this.#giveWay(Effect.never)

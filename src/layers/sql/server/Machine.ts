@@ -22,11 +22,13 @@ import {
   storeCommandOf,
   subscriptions,
   timeLimit,
+  unusableFile,
   withStoreCommand
 } from "../model/Messages.ts"
 import { type DatabaseOptions, defaults } from "../model/Options.ts"
 import { removeCopy } from "./Conversion.ts"
 import { Exports } from "./Exports.ts"
+import { lacksRoom } from "./Lead.ts"
 import * as LocalReads from "./LocalReads.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
 import { Replica } from "./Replica.ts"
@@ -46,17 +48,20 @@ export interface Options extends Pick<DatabaseOptions, "bytesMax" | "statementMs
   readonly onLocalReads?: ((read: LocalReads.Read) => void) | undefined
 }
 
-const unusable = (problem: string): Uint8Array => Reply.failure(`this server cannot use its database: ${problem}`)
+const unusable = (problem: string): Uint8Array => Reply.failure(`${unusableFile}: ${problem}`)
 
 /** Answers a read, however long it takes. It waits while the file is rebuilt. */
-const reading = (replica: Replica, limitMs: number) => {
+const reading = (replica: Replica, { resign }: Writes, limitMs: number) => {
   const read = (statement: Statement): Effect.Effect<Uint8Array> =>
     Effect.flatMap(replica.shown, (head) => {
-      if (typeof head === "string") return Effect.succeed(unusable(head))
+      if (typeof head === "string") return Effect.as(lacksRoom(head) ? resign : Effect.void, unusable(head))
       const { copy } = replica.pages
-      return Effect.catch(replica.readers.read(statement, head, limitMs), ({ isDamaged, isTimeout, message }) => {
-        if (isTimeout === true) return Effect.succeed(timeLimit(limitMs))
+      return Effect.flatMap(Effect.result(replica.readers.read(statement, head, limitMs)), (result) => {
+        replica.pages.rebuildIfDeleted()
         if (!replica.present.isOpen() || copy !== replica.pages.copy) return read(statement)
+        if (result._tag === "Success") return Effect.succeed(result.success)
+        const { isDamaged, isTimeout, message } = result.failure
+        if (isTimeout === true) return Effect.succeed(timeLimit(limitMs))
         if (isDamaged !== true || copy === undefined) return Effect.succeed(unusable(message))
         return Effect.flatMap(replica.pages.suspect, (isRebuilt) =>
           isRebuilt ? read(statement) : Effect.succeed(failed("Statement", message)))
@@ -67,7 +72,7 @@ const reading = (replica: Replica, limitMs: number) => {
 
 const answering = (replica: Replica, writes: Writes, tickets: Tickets, usage: Usage, options: Options) => {
   const { gate, onLocalReads, statementMsMax = defaults.statementMsMax } = options
-  const read = reading(replica, statementMsMax)
+  const read = reading(replica, writes, statementMsMax)
   const counted = (statement: Statement): Effect.Effect<Uint8Array> =>
     Effect.map(gate?.around(() => read(statement)) ?? read(statement), (reply) => usage.count(reply, "reads"))
   const ask = (query: Query, context: ReadContext | undefined): Effect.Effect<Uint8Array> => {
@@ -139,7 +144,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
     halted: Deferred.await(replica.halted),
     limits: usage.limits,
     status: () => {
-      const { bytes, problem: writeProblem, revision } = replica
+      const { bytes, problem: writeProblem = writes.problem, revision } = replica
       return { bytes, revision, counts: { ...usage.counts }, ...(writeProblem === undefined ? {} : { writeProblem }) }
     },
     patienceMs: () => replica.statements?.patienceMs ?? 0,

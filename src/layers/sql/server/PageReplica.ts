@@ -11,6 +11,7 @@ import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
+import { SnapshotPostponed } from "../../../services/machine/SnapshotPostponed.ts"
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
 import { StorageError } from "../../../services/Storage.ts"
 import { keyOf } from "../model/Changes.ts"
@@ -20,7 +21,7 @@ import { Ledger } from "../pages/Ledger.ts"
 import { Damaged, type PageFile } from "../pages/PageFile.ts"
 import { partPages } from "../pages/Parts.ts"
 import * as Content from "./Content.ts"
-import { Copy } from "./Copy.ts"
+import { Copy, deletion } from "./Copy.ts"
 import { Files } from "./Files.ts"
 import type { HostError } from "./Host.ts"
 import { applyStep, rebuild, type Step, toStep } from "./Rebuilding.ts"
@@ -157,6 +158,11 @@ export class PageReplica {
     if (copy === this.copy) this.rebuild(Object(error).message)
   }
 
+  /** Call it after a new connection was used: without one of the files, it may see old rows. */
+  rebuildIfDeleted(): void {
+    if (this.copy?.file.isDeleted === true) this.rebuild(deletion)
+  }
+
   #check(pause: Effect.Effect<void>): Effect.Effect<void> {
     const { copy, ledger } = this
     if (copy === undefined || !ledger.isShared || copy.file.stamp.index !== ledger.stamp.index) return Effect.void
@@ -281,11 +287,12 @@ export class PageReplica {
   readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>> = Effect.gen({ self: this }, function*() {
     yield* this.endSnapshot
     const node = yield* Deferred.await(this.#parts.node)
-    const { copy } = this
+    const [{ copy }, { path }] = [this, this.#parts]
     const unhold = yield* copy?.hold ?? Effect.succeed(() => {})
+    const postponed = (problem: string) => Stream.die(new SnapshotPostponed({ message: `${path}: ${problem}` }))
     if (copy === undefined || copy !== this.copy) {
       unhold()
-      return Stream.die(new Error("the file of a database is being rebuilt"))
+      return postponed("the file is being rebuilt")
     }
     const view = copy.file.view()
     const release = this.#release = (): void => {
@@ -295,11 +302,12 @@ export class PageReplica {
     }
     this.#applied.splice(0, this.#applied.findLastIndex((index) => node.commandAt(index) === undefined) + 1)
     const ledger = this.ledger.copy()
-    const pages = Stream.tapCause(copy.pages(view, ledger), (cause) =>
-      Effect.sync(() => {
-        const error = Cause.squash(cause)
-        if (Cause.hasDies(cause) && Object(error).name !== "Error") this.#lose(copy, error)
-      }))
+    const pages = Stream.catchCause(copy.pages(view, ledger), (cause) => {
+      if (!Cause.hasDies(cause)) return Stream.failCause(cause)
+      const error = Object(Cause.squash(cause))
+      if (error.name !== "Error") this.#lose(copy, error)
+      return postponed(error.message)
+    })
     return Stream.ensuring(Content.write(ledger, this.history, pages), Effect.sync(release))
   })
 

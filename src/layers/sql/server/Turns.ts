@@ -55,6 +55,10 @@ export class Turns {
     this.#now = now
   }
 
+  get hasOpenTransaction(): boolean {
+    return this.#holder !== undefined
+  }
+
   /** Returns true for the next statements of the open transaction. */
   continues({ run: { turn } }: Request): boolean {
     return turn !== undefined && isSame(turn, this.#holder?.turn)

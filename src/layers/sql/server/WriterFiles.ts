@@ -10,6 +10,9 @@ import type { Host, HostError, MakeHost } from "./Host.ts"
 
 const ends = ["", "-wal"]
 
+/** The limit of calls without statements. Opening gets a further second for each MB of WAL. */
+const briefMs = 10_000
+
 export class WriterFiles {
   readonly #files: Files
   readonly #host: Host<"Writers">
@@ -27,15 +30,21 @@ export class WriterFiles {
   /** Gives the writer the applied state: the main file, and a copy of the server's WAL. */
   readonly open = Effect.fnUntraced(function*(this: WriterFiles, copy: Copy, options: Omit<Options, "path">) {
     const [files, path, { file }] = [this.#files, this.#name, copy]
-    this.state = "Closed"
-    yield* this.#host.call("close", [])
+    yield* this.close
     yield* files.unlink(path, ends)
-    const copied = () => file.flush() ? files.fork(path, file.walBytes) : Effect.die(new Error(file.problem))
+    let walBytes = 0
+    const copied = () => file.flush() ? files.fork(path, walBytes = file.walBytes) : Effect.die(new Error(file.problem))
     yield* Effect.acquireUseRelease(copy.hold, copied, Effect.sync)
-    yield* this.#host.call("open", [{ ...options, path }])
+    yield* this.#host.call("open", [{ ...options, path }], { limitMs: briefMs + walBytes / 1000 })
     // Another program that opened these names would copy uncommitted pages into the main file.
     yield* Effect.ignoreCause(files.unlink(path, ends))
     this.state = "Fresh"
+  })
+
+  /** Frees the room of the writer's WAL, and keeps the process. */
+  readonly close: Effect.Effect<void, HostError> = Effect.suspend(() => {
+    this.state = "Closed"
+    return this.#host.call("close", [], { limitMs: briefMs })
   })
 
   wear(): void {
@@ -55,7 +64,7 @@ export class WriterFiles {
   }
 
   readonly next: Effect.Effect<{ readonly part: Uint8Array; readonly hasMore: boolean }, HostError> = Effect.suspend(
-    () => this.#host.call("next", [])
+    () => this.#host.call("next", [], { limitMs: briefMs })
   )
 
   /** The position of the task during which `run` has failed. */

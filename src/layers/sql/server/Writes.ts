@@ -8,7 +8,15 @@ import * as Reply from "../../../services/machine/Reply.ts"
 import { Overloaded } from "../../../services/RaftErrors.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
 import { pagesLevel } from "../model/Limits.ts"
-import { decodeCommand, encodeWork, replies, type Run, storeCommandOf, type Work } from "../model/Messages.ts"
+import {
+  decodeCommand,
+  encodeWork,
+  replies,
+  type Run,
+  storeCommandOf,
+  type Version,
+  type Work
+} from "../model/Messages.ts"
 import { Lead, type Parts } from "./Lead.ts"
 
 /** No version reads a command with this first byte. */
@@ -22,14 +30,27 @@ const noTicket = replies.encode({ _tag: "NoTicket" })
 
 const toRun = (work: Work): Run => ({ work: encodeWork(work), skip: 0, isLong: work.isMigration === true })
 
+/** A server that has handed over keeps the leadership if it gets it back within this time. */
+const returnMs = 30_000
+
+type Lasting = Omit<Parts, "node" | "now" | "newVersion" | "fork" | "handOver">
+
 export class Writes implements EarlyWork {
-  readonly #parts: Omit<Parts, "node" | "now" | "newVersion" | "fork">
+  readonly #parts: Lasting
   #lead: Lead | undefined
   #serial = 0
+  #handedOver = { term: 0, atMs: -Infinity }
 
-  constructor(parts: Omit<Parts, "node" | "now" | "newVersion" | "fork">) {
+  constructor(parts: Lasting) {
     this.#parts = parts
   }
+
+  get problem(): string | undefined {
+    return this.#lead?.problem
+  }
+
+  /** Lets another server lead, because this one can't show its latest commits. */
+  readonly resign: Effect.Effect<unknown> = Effect.suspend(() => this.#lead?.resign ?? Effect.void)
 
   readonly levelFor = (): number => pagesLevel
 
@@ -74,7 +95,14 @@ export class Writes implements EarlyWork {
     return Effect.scoped(Effect.gen({ self: this }, function*() {
       const node = yield* Deferred.await(this.#parts.replica.node)
       const [term, fork] = [node.term(), yield* FiberSet.makeRuntime<never, unknown, never>()]
-      const lead = new Lead({ ...this.#parts, node, now, fork, newVersion: () => ({ term, serial: ++this.#serial }) })
+      // Servers with the same trouble would otherwise pass the leadership around without end.
+      const handOver = Effect.suspend(() => {
+        if (term !== this.#handedOver.term && now() < this.#handedOver.atMs + returnMs) return Effect.void
+        this.#handedOver = { term, atMs: now() }
+        return node.handOver
+      })
+      const newVersion = (): Version => ({ term, serial: ++this.#serial })
+      const lead = new Lead({ ...this.#parts, node, now, fork, handOver, newVersion })
       this.#lead = lead
       return yield* lead.run(() => this.#lead = undefined)
     }))

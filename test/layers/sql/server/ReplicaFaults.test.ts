@@ -8,6 +8,7 @@ import Fs from "node:fs"
 import { syncBuiltinESMExports } from "node:module"
 import { onTestFinished, vi } from "vitest"
 import { Checkpointer } from "../../../../src/layers/sql/engine/Checkpointer.ts"
+import { SnapshotPostponed } from "../../../../src/services/machine/SnapshotPostponed.ts"
 import { contentOfFile } from "../engine/plain.ts"
 import { large, marked, running } from "./follower.ts"
 import { newPath, spoil, start } from "./rig.ts"
@@ -65,7 +66,9 @@ describe("a damaged file is rebuilt", () => {
     Effect.gen(function*() {
       const { errors, isRight, path, takeSnapshot } = yield* running
       spoil(path, 3)
-      assert.include(Cause.pretty(yield* Effect.flip(Effect.sandbox(takeSnapshot))), "page 3 has a wrong checksum")
+      const cause = yield* Effect.flip(Effect.sandbox(takeSnapshot))
+      assert.instanceOf(Cause.squash(cause), SnapshotPostponed)
+      assert.include(Cause.pretty(cause), "page 3 has a wrong checksum")
       yield* Effect.andThen(takeSnapshot, isRight)
       wasDamaged(errors)
     }))
