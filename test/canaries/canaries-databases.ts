@@ -42,10 +42,10 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "DB10",
     bug: "the writer keeps its WAL after a command of its chain has taken no effect",
     file: lead,
-    find: "    yield* this.#writer.open(copy,",
+    find: "    const options = { size, freePages,",
     replace:
       "    if (this.#chain !== undefined && Reflect.get(this, \"hasWal\")) return void (this.#writer.state = \"Fresh\")\n"
-      + "    Reflect.set(this, \"hasWal\", true)\n    yield* this.#writer.open(copy,",
+      + "    Reflect.set(this, \"hasWal\", true)\n    const options = { size, freePages,",
     property: /One SQLite|Reply before commit|Serializability/
   },
   {
