@@ -82,10 +82,12 @@ export class Room {
     if (this.measure() < spareBytes + neededBytes) throw new Refusal("Full", diskFull)
   }
 
-  /** Returns the cause of SQLite's error "database or disk is full". */
+  /** Explains SQLite's error "database or disk is full", after which temporary files are gone. */
   readonly explainFull = (): Refusal => {
-    if (this.measure() < spareBytes) return new Refusal("Full", diskFull)
-    if (this.#differences.uncommittedBytes < overrunBytes / 4) return new Refusal("Limit", exhausted)
-    return this.#isDiskTighter ? new Refusal("Full", diskFull) : overLimit()
+    const isOverrun = this.#differences.uncommittedBytes >= overrunBytes / 4
+    if (isOverrun && !this.#isDiskTighter && this.measure() >= ampleBytes) return overLimit()
+    return isOverrun || this.measure() < ampleBytes
+      ? new Refusal("Full", diskFull)
+      : new Refusal("Limit", `temporary files have filled the leader's disk, or ${exhausted}`)
   }
 }
