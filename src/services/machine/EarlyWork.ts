@@ -41,7 +41,7 @@ export interface NodeAccess {
   readonly term: () => Term
   /** Returns the reply that names the members without this feature level, if there are any. */
   readonly tooNew: (level: number) => Uint8Array | undefined
-  /** Appends a command of the machine itself. */
+  /** Appends a command of the machine itself. It waits while the log is nearly full. */
   readonly append: (entry: Uint8Array) => Effect.Effect<Uint8Array, ProposeError | SessionExpired>
   /** Succeeds when a majority has confirmed that this server leads. */
   readonly confirm: Effect.Effect<unknown, ReadError>

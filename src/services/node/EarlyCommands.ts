@@ -145,6 +145,14 @@ export class EarlyCommands {
   }
 }
 
+/** A large transaction leaves a quarter of the log to others while a snapshot makes room. */
+export const untilRoomInLog = (parts: Pick<Parts, "turns">): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    const { isTakingSnapshot, log, settings } = parts.turns.state()
+    const isCrowded = isTakingSnapshot && 4 * log.bytes >= 3 * settings.logBytesMax
+    return isCrowded ? Effect.delay(untilRoomInLog(parts), pollMs) : Effect.void
+  })
+
 export const accessTo = (
   parts: Appending,
   requests: Pick<NodeRequests, "handOver" | "read" | "readStale">,
@@ -157,8 +165,11 @@ export const accessTo = (
     return refusal === "Soon" ? undefined : refusal
   },
   append: (command) =>
-    Effect.callback<Uint8Array, ProposeError | SessionExpired>((resume) =>
-      append(parts, { command, sequenced: undefined }, resume)
+    Effect.andThen(
+      untilRoomInLog(parts),
+      Effect.callback<Uint8Array, ProposeError | SessionExpired>((resume) =>
+        append(parts, { command, sequenced: undefined }, resume)
+      )
     ),
   confirm: requests.read(noQuery),
   askStore: (query) => Effect.map(requests.readStale(query), ({ answer }) => answer),

@@ -4,7 +4,7 @@ import * as Exit from "effect/Exit"
 import * as TestClock from "effect/testing/TestClock"
 import type { EarlyCommand, EarlyWork, Ending } from "../../../src/services/machine/EarlyWork.ts"
 import * as Reply from "../../../src/services/machine/Reply.ts"
-import { EarlyCommands } from "../../../src/services/node/EarlyCommands.ts"
+import { EarlyCommands, untilRoomInLog } from "../../../src/services/node/EarlyCommands.ts"
 
 const sequenced = (sequence: number) => ({ session: 1, sequence, firstUnanswered: 1 })
 
@@ -77,5 +77,18 @@ describe("a command that runs before the log", () => {
       yield* TestClock.adjust(10_100)
       ask(4)
       assert.lengthOf(running, 2)
+    }))
+})
+
+describe("a command of the machine itself", () => {
+  it.effect("waits while a snapshot makes room in a log that is three quarters full", () =>
+    Effect.gen(function*() {
+      const state = { isTakingSnapshot: true, log: { bytes: 75 }, settings: { logBytesMax: 100 } }
+      const waiting = yield* Effect.forkChild(untilRoomInLog({ turns: { state: () => state } } as never))
+      yield* TestClock.adjust(10_000)
+      assert.isUndefined(waiting.pollUnsafe())
+      state.log.bytes = 74
+      yield* TestClock.adjust(100)
+      assert.deepEqual(waiting.pollUnsafe(), Exit.void)
     }))
 })

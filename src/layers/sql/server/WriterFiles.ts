@@ -1,6 +1,8 @@
 /** The leader's side of its writer: the process, and the files that it works on. */
 import * as Effect from "effect/Effect"
 import { readFileSync } from "node:fs"
+import { type FileHandle, open } from "node:fs/promises"
+import { setTimeout as sleep } from "node:timers/promises"
 import type { Additions } from "../engine/Additions.ts"
 import { answers, type Options, type Task, tasks } from "../engine/Writer.ts"
 import { orUndefined } from "../model/Messages.ts"
@@ -13,11 +15,16 @@ const ends = ["", "-wal"]
 /** The limit of calls without statements. Opening gets a further second for each MB of WAL. */
 const briefMs = 10_000
 
+/** The WAL is synced once a call has taken so long, and then after each of these pauses. */
+const [longMs, syncPauseMs] = [100, 10]
+
 export class WriterFiles {
   readonly #files: Files
   readonly #host: Host<"Writers">
   /** The name under which the writer opens the file. */
   readonly #name: string
+  /** Absent in simulations. */
+  #wal: FileHandle | undefined
   /** A writer that is `Worn` still ends its open transaction. */
   state: "Closed" | "Fresh" | "Worn" = "Closed"
 
@@ -36,6 +43,7 @@ export class WriterFiles {
     const copied = () => file.flush() ? files.fork(path, walBytes = file.walBytes) : Effect.die(new Error(file.problem))
     yield* Effect.acquireUseRelease(copy.hold, copied, Effect.sync)
     yield* this.#host.call("open", [{ ...options, path }], { limitMs: briefMs + walBytes / 1000 })
+    if (options.isTimed) this.#wal = yield* Effect.promise(() => open(`${path}-wal`, "r+"))
     // Another program that opened these names would copy uncommitted pages into the main file.
     yield* Effect.ignoreCause(files.unlink(path, ends))
     this.state = "Fresh"
@@ -43,9 +51,35 @@ export class WriterFiles {
 
   /** Frees the room of the writer's WAL, and keeps the process. */
   readonly close: Effect.Effect<void, HostError> = Effect.suspend(() => {
-    this.state = "Closed"
+    this.#forget()
     return this.#host.call("close", [], { limitMs: briefMs })
   })
+
+  #forget(): void {
+    this.state = "Closed"
+    this.#wal?.close().catch(() => {})
+    this.#wal = undefined
+  }
+
+  /**
+   * Nothing needs the WAL after a power loss. But the system would write gigabytes of it at once,
+   * and the log would wait for that. Returns the function that ends the syncs.
+   */
+  #syncSteadily(): () => void {
+    const wal = this.#wal
+    if (wal === undefined) return () => {}
+    let isRunning = true
+    const sync = async (): Promise<void> => {
+      const isWanted = (): boolean => isRunning && wal === this.#wal
+      while (isWanted()) await wal.datasync().then(() => sleep(syncPauseMs))
+    }
+    // After a failed sync, the writer could read wrong pages. Its request then runs again.
+    const timer = setTimeout(() => sync().catch(() => wal === this.#wal && Effect.runFork(this.stop)), longMs)
+    return () => {
+      isRunning = false
+      clearTimeout(timer)
+    }
+  }
 
   wear(): void {
     if (this.state === "Fresh") this.state = "Worn"
@@ -56,7 +90,9 @@ export class WriterFiles {
     all: ReadonlyArray<Task>,
     limitMs: number
   ): Effect.Effect<ReturnType<typeof answers.decode>["answers"], HostError> {
-    return Effect.map(this.#host.call("run", [tasks.encode(all)], { limitMs }), (encoded) => {
+    const call = this.#host.call("run", [tasks.encode(all)], { limitMs })
+    const synced = Effect.acquireUseRelease(Effect.sync(() => this.#syncSteadily()), () => call, Effect.sync)
+    return Effect.map(synced, (encoded) => {
       const ran = answers.decode(encoded)
       if (ran.isWorn) this.wear()
       return ran.answers
@@ -74,7 +110,7 @@ export class WriterFiles {
 
   /** Ends the process, and with it all that the log lacks. */
   readonly stop: Effect.Effect<void> = Effect.suspend(() => {
-    this.state = "Closed"
+    this.#forget()
     return Effect.andThen(this.#host.stop, Effect.ignoreCause(this.#files.unlink(this.#name, [...ends, "-task"])))
   })
 }
