@@ -219,7 +219,7 @@ describe("installed in an empty project", () => {
         }
         yield* runsExamples(folder)
       })),
-    300_000
+    { tags: "long/package", timeout: 300_000 }
   )
 
   it.live("without effect, Kysely and Drizzle have types and run", () =>

@@ -180,7 +180,7 @@ describe("three servers with a database", () => {
   )
 })
 
-describe("a server with a database", () => {
+describe("a server with a database", { tags: "long/faults" }, () => {
   it.live("has its orders after a recovery, and those of a backup after a restore", () =>
     Effect.gen(function*() {
       const { acknowledged, check, cluster, create, orders, root } = yield* start(3)

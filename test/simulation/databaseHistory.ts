@@ -100,6 +100,8 @@ const countEntries = (coverage: Coverage, log: ReadonlyArray<Applied>): void => 
 }
 
 export class DatabaseHistory {
+  /** The terms of the commits that are appended, and that no node has applied, by their bytes. */
+  readonly underWay = new Map<string, number>()
   readonly writes: Array<Ended> = []
   readonly reads: Array<Span & { readonly row: Row; readonly isStale: boolean }> = []
   /** `countMin` is the number of events that a watch must deliver. */

@@ -13,7 +13,7 @@ import { PartWriter } from "../../src/layers/sql/pages/Parts.ts"
 import * as Machine from "../../src/layers/sql/server/Machine.ts"
 import { loadStatements } from "../../src/layers/sql/server/Replica.ts"
 import type { EarlyCommand, NodeAccess } from "../../src/services/machine/EarlyWork.ts"
-import { StateMachine } from "../../src/services/StateMachine.ts"
+import { type Committed, StateMachine } from "../../src/services/StateMachine.ts"
 import { StartingNode } from "../../src/testing/cluster/Nodes.ts"
 import type { Draws } from "../../src/testing/simulation/Draws.ts"
 import type { DatabaseHistory } from "./databaseHistory.ts"
@@ -76,6 +76,14 @@ const handingOver = (draws: Draws): (node: NodeAccess) => NodeAccess => {
   })
 }
 
+/** Counts the commits that no node had applied when a command of a later leader took effect. */
+const noteNewLeader = ({ coverage, underWay }: DatabaseHistory, { command, term }: Committed): void => {
+  underWay.delete(command.join())
+  for (const [entry, appendedTerm] of underWay) {
+    if (appendedTerm < term && underWay.delete(entry)) coverage.newLeaderDuringCommit++
+  }
+}
+
 /** Tells the history what a node appends and applies. */
 const recorded = (
   history: DatabaseHistory,
@@ -85,12 +93,9 @@ const recorded = (
   const { attach, early } = machine
   let node: NodeAccess | undefined
   const appending = ({ append, command }: EarlyCommand): EarlyCommand["append"] => (entry, onEnd) => {
-    const term = node?.term()
     history.appended(command, entry)
-    append(entry, () => {
-      if (node?.term() !== term) history.coverage.newLeaderDuringCommit++
-      onEnd()
-    })
+    history.underWay.set(entry.join(), node?.term() ?? 0)
+    append(entry, onEnd)
   }
   return {
     ...machine,
@@ -103,6 +108,7 @@ const recorded = (
     apply: (commands) =>
       Effect.suspend(() => {
         const note = history.applying(commands)
+        for (const one of commands) noteNewLeader(history, one)
         return Effect.tap(machine.apply(commands), (replies) => Effect.sync(() => note(replies)))
       })
   }

@@ -5,7 +5,7 @@ import * as Run from "../../src/testing/simulation/Run.ts"
 import * as Swarm from "../../src/testing/simulation/Swarm.ts"
 import { deposing, withDatabases } from "./databases.ts"
 
-/** The first three reach all situations. The others run only if the code has changed that. */
+/** The first six reach all situations. The others run only if the code has changed that. */
 const seeds = [15, 26, 61, 4, 13, ...Array.from({ length: 60 }, (_, i) => 100 + i)]
 
 describe("simulated clusters with a database", { tags: "slow", timeout: 600_000 }, () => {

@@ -128,7 +128,7 @@ describe("a program that is asked to stop", () => {
     }).pipe(Effect.scoped), 120_000)
 })
 
-describe("a command with a time to finish", () => {
+describe("a command with a time to finish", { tags: "long/faults" }, () => {
   /** Ends by itself when the file exists, and after a signal. */
   const script =
     "trap 'echo asked; exit 3' TERM INT; echo begun; while test ! -e \"$0\"; do sleep 0.05; done; echo done"
