@@ -6,7 +6,7 @@
  * checksums = format u8 · size of the snapshot u48 · CRC u32 × blocks · CRC u32 of the other bytes     (big-endian)
  * ```
  *
- * That file is never synced. If it is missing, damaged or belongs to another snapshot, the server
+ * The checksum file gets no sync. If it is missing, damaged or of another snapshot, the server
  * verifies the whole snapshot instead.
  */
 import * as Context from "effect/Context"
@@ -19,7 +19,7 @@ import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import * as File from "./wal/File.ts"
 
 /**
- * How a storage verifies its snapshot:
+ * The ways in which a storage verifies its snapshot:
  *
  * - `Whole`: all of it, at the start and before each use. The storage keeps no checksums of blocks.
  * - `Blocks`: each block when it is read. `recover` then misses most damage, and a restore fails.

@@ -175,7 +175,7 @@ export class Guard {
       case constants.SQLITE_UPDATE:
         return isOwn(first) ? ownNames : undefined
       case constants.SQLITE_CREATE_TABLE:
-        // Nothing can drop that table, and it would hide the one of the database from all programs.
+        // SQLite can't drop this temporary table, which would hide the database's own.
         if (first === "sqlite_sequence" && database === "temp") {
           return "a temporary table can't have autoincrement; leave that word out"
         }

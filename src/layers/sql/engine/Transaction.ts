@@ -56,7 +56,7 @@ const callsOf = (connection: Connection, prepared: Prepared): Calls => {
   if (known !== undefined) return known
   const program = connection.programOf(prepared)
   const names = program.map(calledBy).map((name) => counters.has(name ?? "") ? name : undefined)
-  // The programs of triggers follow that of the statement, and each counts from 0.
+  // The statement's program comes first. Each trigger's program counts from 0 again.
   const end = program.findIndex(({ addr }, i) => addr < i)
   const calls = { own: new Set(end < 0 ? names : names.slice(0, end)), all: new Set(names) }
   knownCalls.set(prepared, calls)

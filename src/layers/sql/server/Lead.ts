@@ -134,7 +134,7 @@ export class Lead {
 
   /**
    * A request that could have committed gets an entry all the same. Its session then decides
-   * between its copies, of which another leader may have got one.
+   * between its copies. Another leader may have received one.
    */
   #endUnchanged(chain: Chain, request: Request, reply: Uint8Array, isCurrent: boolean): void {
     const canCommit = request.run.holdMs === undefined && request.old !== "Rehearsal"

@@ -62,7 +62,7 @@ export class WriterFiles {
   }
 
   /**
-   * Nothing needs the WAL after a power loss. But the system would write gigabytes of it at once,
+   * Syncs the WAL in small steps. The system would otherwise write gigabytes of it at once,
    * and the log would wait for that. Returns the function that ends the syncs.
    */
   #syncSteadily(): () => void {

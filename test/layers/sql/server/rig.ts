@@ -19,7 +19,7 @@ export interface Snapshot {
   readonly content: Stream.Stream<Uint8Array, StorageError>
 }
 
-/** What a server has on its disk. The entry at position 0 has the index 1. */
+/** The contents of a server's disk. The entry at position 0 has the index 1. */
 export interface Stored {
   readonly path: string
   readonly log: ReadonlyArray<Committed>
