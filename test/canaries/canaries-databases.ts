@@ -21,6 +21,15 @@ export const canaries: ReadonlyArray<Canary> = [
   },
   {
     ...simulated,
+    id: "DB17",
+    bug: "the log gets only the pages of a group's first write",
+    file: "src/layers/sql/engine/Differences.ts",
+    find: "if (hasSeveral) return this.#committed()",
+    replace: "",
+    property: /One SQLite|Serializability|Reply before commit|Linearizability/
+  },
+  {
+    ...simulated,
     id: "DB2",
     bug: "a transaction commits although its rows have changed",
     file: "src/layers/sql/engine/Execution.ts",

@@ -91,6 +91,10 @@ export const perform = Effect.fnUntraced(function*(clients: Clients, write: Writ
   const { sql = "", values } = statements.at(-1) ?? {}
   if (write.kind === "single") return yield* shop.get(sql, values)
   if (write.kind === "migration") return yield* Effect.as(shop.migrate(sql, statements.slice(0, -1)), {})
+  if (write.kind === "member") {
+    const [first] = yield* shop.batch(statements.map((one) => ({ sql: one.sql, values: one.values })))
+    return { rowid: first?.lastInsertRowid }
+  }
   return { n: (yield* shop.batch(statements))[0]?.rows[0]?.[0] }
 })
 

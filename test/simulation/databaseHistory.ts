@@ -22,6 +22,7 @@ export const noCoverage = () => ({
   commitsWithoutTurn: 0,
   commitsAfterLostTurn: 0,
   commitsOfLevel3: 0,
+  groups: 0,
   caughtErrors: 0,
   dropped: 0,
   readOnly: 0,
@@ -64,6 +65,15 @@ const keyOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1
 
 const outcomeOf = (reply: Uint8Array) => orUndefined(() => replies.decode(reply))?._tag
 
+/** Returns the outcome of each write in an entry. */
+const outcomesOf = (reply: Uint8Array) => {
+  const outcome = orUndefined(() => replies.decode(reply))
+  return outcome?._tag === "Several" ? outcome.replies.map(outcomeOf) : [outcome?._tag]
+}
+
+/** The writes of a request. Only a group has several. */
+export type Sent = ReadonlyArray<Write> | "forged"
+
 export const commandOf = (named: Uint8Array) =>
   NamedRequests.isNamed(named) ? decodeCommand(NamedRequests.decode(named).request) : undefined
 
@@ -92,6 +102,7 @@ const countEntries = (coverage: Coverage, log: ReadonlyArray<Applied>): void => 
     if (partTerm === term && outcome === "Done") coverage.largeCommits++
     if (outcome === "StoreRefused") coverage[hasStorePart ? "refusedAfterSql" : "refusedBeforeSql"]++
     if (outcome === "Again" && isAfterRefusal && end?.size !== undefined) coverage.misfitsAfterRefusal++
+    if (outcome === "Several") coverage.groups++
     if (outcome === "Failed") coverage.failuresInLog++
     if (outcome === "Done" && command.isForLevel3 === true) coverage.commitsOfLevel3++
     partTerm = end === undefined && outcome !== "Again" ? term : undefined
@@ -112,7 +123,7 @@ export class DatabaseHistory {
   last: { readonly contents: unknown; readonly ns: number } | undefined
   /** The index of the latest entry, and the version that the next pages must build on. */
   latest = { index: 0, version: { term: 0, serial: 0 } }
-  readonly #writeOf = new Map<string, Write | "forged">()
+  readonly #writeOf = new Map<string, Sent>()
   readonly #applied = new Map<number, Applied>()
   readonly #nowNs: () => number
 
@@ -121,18 +132,23 @@ export class DatabaseHistory {
     this.coverage = coverage
   }
 
-  sent(command: Uint8Array, write: Write | "forged"): void {
-    this.#writeOf.set(keyOf(command), write)
+  /** The members of a group may also travel alone, so their tags tell which a command has. */
+  sent(command: Uint8Array, all: Sent): void {
+    const key = keyOf(command)
+    const inOrder = (writes: ReadonlyArray<Write>): ReadonlyArray<Write> =>
+      writes.filter(({ kind, tag }) => kind !== "member" || key.includes(tag))
+        .toSorted((a, b) => key.indexOf(a.tag) - key.indexOf(b.tag))
+    this.#writeOf.set(key, all === "forged" ? all : inOrder(all))
   }
 
-  writeOf(command: Uint8Array): Write | "forged" | undefined {
+  writeOf(command: Uint8Array): Sent | undefined {
     return this.#writeOf.get(keyOf(command))
   }
 
   /** A leader has appended `entry` in the place of a client's command. */
   appended(command: Uint8Array, entry: Uint8Array): void {
     const write = this.writeOf(command)
-    if (write !== undefined) this.sent(entry, write)
+    if (write !== undefined) this.#writeOf.set(keyOf(entry), write)
   }
 
   /** A server begins to apply commands. Returns the function that takes their replies. */
@@ -152,7 +168,7 @@ export class DatabaseHistory {
     const own = { ...committed, command: command.slice() }
     this.#applied.set(index, { committed: own, reply: reply.slice(), ns })
     const pages = commandOf(command)
-    if (pages?._tag === "Pages" && outcomeOf(reply) === "Done") {
+    if (pages?._tag === "Pages" && ["Done", "Several"].includes(outcomeOf(reply) ?? "")) {
       this.latest = { index, version: { term, serial: pages.serial } }
     }
   }
@@ -169,13 +185,16 @@ export class DatabaseHistory {
     const states = new Map<unknown, { readonly state: unknown; readonly ns: number }>()
     const events: Array<Event> = []
     let opener: Write | undefined
-    for (const { committed: { command, index }, ns, reply } of log) {
-      const write = this.writeOf(command)
-      const outcome = write !== "forged" && write?.kind === "store" ? "Done" : outcomeOf(reply)
+    const all = log.flatMap(({ committed: { command, index }, ns, reply }) => {
+      const [writes = [], outcomes] = [this.writeOf(command), outcomesOf(reply)]
+      if (writes !== "forged") return writes.map((write, i) => ({ write, told: outcomes[i], index, ns }))
+      if (outcomes[0] !== undefined) findings.push(`Forgery: entry ${index} has pages from a client`)
+      return []
+    })
+    for (const { index, ns, told, write } of all) {
+      const outcome = write.kind === "store" ? "Done" : told
       // A leader with the earlier program appends commands that no server can read.
-      if (write === undefined || outcome === undefined) continue
-      if (write === "forged") findings.push(`Forgery: entry ${index} has pages from a client`)
-      if (write === "forged" || outcome === "Conflict" || outcome === "Again") continue
+      if (outcome === undefined || outcome === "Conflict" || outcome === "Again") continue
       if (write.kind === "store" && !plain.keys.has("open")) opener = write
       const row = plain.run(write.program, outcome === "Done")
       const isExcused = outcome === "StoreRefused" && this.#overlaps(write, opener)

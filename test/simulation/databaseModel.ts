@@ -27,8 +27,17 @@ export type Program = () => Generator<Step, Row, Row>
 
 export interface Write {
   readonly tag: string
-  /** `begun`, `dropped` and `rolledBack` use `begin`. */
-  readonly kind: "single" | "batch" | "migration" | "store" | "transaction" | "begun" | "dropped" | "rolledBack"
+  /** `begun`, `dropped` and `rolledBack` use `begin`. A `member` may share its command. */
+  readonly kind:
+    | "single"
+    | "batch"
+    | "member"
+    | "migration"
+    | "store"
+    | "transaction"
+    | "begun"
+    | "dropped"
+    | "rolledBack"
   readonly program: Program
   /** It also puts keys into the store. */
   readonly isOrder?: boolean
@@ -128,6 +137,15 @@ const drawBetween = (draws: Draws, tag: string, isBurst: boolean): ReadonlyArray
   ...draws.happens(0.2) ? [{ undone: insert(`undone ${tag}`) }] : [],
   ...draws.happens(0.1) ? noting(tag, draws.below(2000)) : []
 ]
+
+/** Returns writes that one client sends in the same tick. */
+export const drawGroup = (draws: Draws, tag: string): ReadonlyArray<Write> =>
+  Array.from({ length: draws.between(2, 4) }, (_, i) => {
+    const [own, amount, conflict] = [`${tag}.${i}`, draws.between(1, 25), draws.pick(["", "or rollback"])]
+    const transfer = [add(amount, draws.between(1, 3), conflict), add(-amount, draws.between(1, 3), conflict)]
+    const rest = draws.happens(0.3) ? noting(own, draws.below(4000)) : transfer
+    return { tag: own, kind: "member", program: inOrder({ ...insert(own), takes: "rowid" }, ...rest) }
+  })
 
 export const drawWrite = (draws: Draws, tag: string, isBurst: boolean): Write => {
   const [from, to, amount] = [draws.between(1, 3), draws.between(1, 3), draws.between(1, 25)]

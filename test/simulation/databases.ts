@@ -25,8 +25,8 @@ import type { RequestFailure } from "../../src/testing/simulation/SessionClient.
 import type { Overrides } from "../../src/testing/simulation/Swarm.ts"
 import type { Session, Workload } from "../../src/testing/simulation/Workload.ts"
 import { type Clients, isRefusal, perform, performAtLevel3, readTwice } from "./databaseClients.ts"
-import { commandOf, type Coverage, DatabaseHistory, type Event, noCoverage } from "./databaseHistory.ts"
-import { allEvents, drawWrite, reads, type Row, setUp, type Write } from "./databaseModel.ts"
+import { commandOf, type Coverage, DatabaseHistory, type Event, noCoverage, type Sent } from "./databaseHistory.ts"
+import { allEvents, drawGroup, drawWrite, reads, type Row, setUp, type Write } from "./databaseModel.ts"
 import { programsOf, shrinkParts } from "./databaseServers.ts"
 
 /** A snapshot has at least 16 KiB, which would take too long in the usual pieces. */
@@ -73,7 +73,7 @@ class Requests {
   }
 
   /** Notes the commands of a write, and how transactions commit. Sometimes takes their turn. */
-  #noting(write: Write | "forged" | undefined): (propose: Propose) => Propose {
+  #noting(write: Sent | undefined): (propose: Propose) => Propose {
     const { coverage } = this.history
     let hasLostTurn = false
     return (propose) => (named) => {
@@ -93,7 +93,7 @@ class Requests {
     }
   }
 
-  #clientsOf(target: Access.Client, write?: Write | "forged"): Clients {
+  #clientsOf(target: Access.Client, write?: Sent): Clients {
     const [noting, callNs, { coverage, reads: all }] = [this.#noting(write), this.#nowNs(), this.history]
     const { lane } = target
     const client: Access.Client = {
@@ -108,7 +108,7 @@ class Requests {
     return { client, shop, store, coverage, onRead }
   }
 
-  #ask<A>(client: Client, request: (clients: Clients) => Effect.Effect<A, unknown>, write?: Write | "forged") {
+  #ask<A>(client: Client, request: (clients: Clients) => Effect.Effect<A, unknown>, write?: Sent) {
     return client.ask((asked) => {
       const node = asked as RaftNode["Service"]
       if (node.proposeAll !== undefined) this.#nodes.set(node.proposeAll, node)
@@ -137,12 +137,27 @@ class Requests {
       )
       return Effect.catchIf(performed, isRefusal, () => Effect.undefined)
     }
-    const outcome: Outcome<Row | undefined> = yield* this.#ask(client, request, write)
+    const outcome: Outcome<Row | undefined> = yield* this.#ask(client, request, [write])
     this.history.writes.push({ write, outcome, callNs, returnNs: this.#nowNs() })
     this.#isSetUp ||= outcome._tag === "Done"
     const nodes = outcome._tag === "Done" ? [...this.#nodes.values()].slice(-10) : []
     for (const node of nodes) yield* Effect.forkDetach(this.#probe(node))
     return outcome
+  })
+
+  /** After a failure, the outcomes of the other members are unknown. */
+  readonly #changeTogether = Effect.fnUntraced(function*(this: Requests, client: Client, all: ReadonlyArray<Write>) {
+    const callNs = this.#nowNs()
+    const request = (clients: Clients) =>
+      Effect.forEach(all, (write) => Effect.catchIf(perform(clients, write), isRefusal, () => Effect.undefined), {
+        concurrency: "unbounded"
+      })
+    const whole = yield* this.#ask(client, request, all)
+    for (const [i, write] of all.entries()) {
+      const outcome = whole._tag === "Done" ? { ...whole, value: whole.value[i] } : { _tag: "Unknown" } as const
+      this.history.writes.push({ write, outcome, callNs, returnNs: this.#nowNs() })
+    }
+    return whole
   })
 
   /** Sends pages that would fit, as only a leader may. */
@@ -206,9 +221,11 @@ class Requests {
   next(client: Client, isRead: boolean): Effect.Effect<Outcome<unknown>> {
     if (!this.#isSetUp) return this.#change(client, setUp)
     if (client.draws.happens(0.02)) return this.#forge(client)
-    return isRead
-      ? this.#read(client)
-      : this.#change(client, drawWrite(client.draws, `t${++this.#tags}`, client.isBurst))
+    if (isRead) return this.#read(client)
+    const tag = `t${++this.#tags}`
+    return client.draws.happens(0.1)
+      ? this.#changeTogether(client, drawGroup(client.draws, tag))
+      : this.#change(client, drawWrite(client.draws, tag, client.isBurst))
   }
 
   /** Only a command that could commit needs an entry. The others are those of no write. */

@@ -27,6 +27,7 @@ import {
   type Work
 } from "../model/Messages.ts"
 import { DatabaseError, full, type SqlFailure } from "./DatabaseError.ts"
+import { Groups } from "./Groups.ts"
 import * as SlowQueries from "./SlowQueries.ts"
 import { Waiters } from "./Waiters.ts"
 
@@ -58,9 +59,10 @@ const secureSeed = (): Uint8Array => {
 
 /**
  * Most requests share batches. The holder of a turn must wait for no other request, because that
- * may be waiting for the turn. A request for a turn must get its answer at once.
+ * may be waiting for the turn. A request for a turn must get its answer at once. A write whose
+ * result has no rows may also share its command and its revision (`Groups.ts`).
  */
-export type Way = "shared" | "holder" | "waiter"
+export type Way = "grouped" | "shared" | "holder" | "waiter"
 
 /** Names the servers to upgrade, if the leader is too old to do so. */
 const explainUnreadable = (
@@ -119,16 +121,22 @@ const direct = (client: Client, name: string): Access => {
     )
   const read = (query: Query, reading: Reading): Effect.Effect<Outcome, SqlFailure> =>
     Effect.flatMap(readWith(client, NamedRequests.encode(machine, queries.encode(query)), reading), decode)
-  const run: Access["run"] = (given, way, store) => {
+  const send = (given: Run, way: Way, store?: Uint8Array): Effect.Effect<Outcome, SqlFailure> => {
     const lane = client.lane?.(`${way} ${name}`, way !== "shared")
     const command = encodeCommand({ _tag: "Run", ...given, ...(lane && { isPolled: true }) }, store)
-    const sent = Effect.flatMap(
+    return Effect.flatMap(
       Effect.suspend(() => (lane ?? client.propose)(NamedRequests.encode(machine, command))),
       (reply) =>
         reply[0] === Reply.unreadable[0]
           ? Effect.catchTag(decode(reply), "Malformed", (error) => explainUnreadable(client, error))
           : decode(reply)
     )
+  }
+  const groups = new Groups((given) => send(given, "shared"))
+  const run: Access["run"] = (given, way, store) => {
+    const isWrite = given.holdMs === undefined && store === undefined
+    if (isWrite && (way === "grouped" || way === "shared")) return groups.run(given, way === "grouped")
+    const sent = send(given, way === "grouped" ? "shared" : way, store)
     if ((given.holdMs ?? 0) === 0) return sent
     const asked = releasingIfInterrupted({ run }, sent)
     return way === "waiter" ? waiters.run(asked) : asked

@@ -149,7 +149,7 @@ export class Steps {
       ...(!this.#isHeld && { skip: this.#ran }),
       ...(this.#revision !== undefined && { revision: this.#revision })
     }
-    if (end?._tag === "Commit") return this.#access.run(run, this.#isHeld ? "holder" : "shared", end.store)
+    if (end?._tag === "Commit") return this.#access.run(run, this.#isHeld ? "holder" : "grouped", end.store)
     const way = this.#isHeld ? "holder" : this.#holdMs > 0 ? "waiter" : "shared"
     // Only a commit can have an effect, so the loss of another request costs just the turn.
     return Effect.catchTag(

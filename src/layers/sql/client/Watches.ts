@@ -27,11 +27,11 @@ import { DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
  */
 export type Change<R = Record<string, Value>> =
   & {
-    /** The revision of the write. All changes of a transaction have the same one. */
+    /** The revision of the write. All changes of a transaction have it, and maybe others. */
     readonly revision: number
     /**
      * Pass it as `after` to go on behind this change. A watch that goes on in the middle of a
-     * revision repeats that revision.
+     * transaction repeats that transaction.
      */
     readonly position: string
   }
@@ -70,7 +70,7 @@ const watchProblem = (table: unknown, options: WatchOptions): string | undefined
     ?? KnownOptions.problem<WatchOptions>(options, { from: true, after: true, atLeader: true }, "a watch")
     ?? Arguments.wholeNumber("from", options.from)
     ?? (options.from !== undefined && options.after !== undefined ? "give either from or after, not both" : undefined)
-    ?? (options.after !== undefined && startAfter(String(options.after)) === undefined
+    ?? (options.after !== undefined && beginningAfter(String(options.after)) === undefined
       ? `after must be the position of an earlier change, such as "42@…", but is ${JSON.stringify(options.after)}`
       : undefined)
 
@@ -78,6 +78,25 @@ interface Piece extends Run {
   readonly columns: ReadonlyArray<string>
   /** True if no further piece has this revision. */
   isLast: boolean
+  /** True if it is the last piece of a transaction that shares its revision. */
+  isEnd: boolean
+  /** The number of earlier transactions in this revision that have changed the table. */
+  readonly ended: number
+}
+
+/** A position within a revision also has the number of its transactions that are delivered. */
+const withinRevision = /^(?:(\d{1,4}):)?([^]*)$/
+
+interface Beginning {
+  readonly from: number
+  readonly clusterId?: string | undefined
+  readonly ended?: number
+}
+
+const beginningAfter = (position: string): Beginning | undefined => {
+  const [, ended = "0", rest = ""] = withinRevision.exec(position) ?? []
+  const start = startAfter(rest)
+  return start && { from: start.from ?? 0, clusterId: start.clusterId, ended: Number(ended) }
 }
 
 /** The progress of one watch, over all its connections. */
@@ -87,10 +106,26 @@ class Cursor {
   clusterId: string | undefined
   /** Holds a revision until it is complete, because another server may order its rows otherwise. */
   #held: Array<Piece> = []
+  readonly #beginning: Beginning
 
-  constructor(from: number, clusterId: string | undefined) {
-    this.from = from
-    this.clusterId = clusterId
+  constructor(beginning: Beginning) {
+    this.#beginning = beginning
+    this.from = beginning.from
+    this.clusterId = beginning.clusterId
+  }
+
+  #hold(run: Run, columns: ReadonlyArray<string>): void {
+    const last = this.#held.at(-1)
+    const previous = last?.revision === run.revision ? last : undefined
+    if (previous !== undefined) previous.isLast = false
+    const ended = previous === undefined ? 0 : previous.ended + Number(previous.isEnd)
+    this.#held.push({ ...run, columns, ended, isLast: true, isEnd: false })
+  }
+
+  #positionAfter({ ended, isEnd, isLast, revision }: Piece, isLastRow: boolean): string {
+    if (isLast && isLastRow) return positionAfter(revision, this.clusterId)
+    const count = ended + Number(isEnd && isLastRow)
+    return (count === 0 ? "" : `${count}:`) + positionAfter(revision - 1, this.clusterId)
   }
 
   /** Returns the pieces that an event completes. */
@@ -102,19 +137,20 @@ class Cursor {
       return []
     }
     for (const { columns, runs } of event.sections) {
-      for (const run of runs) {
-        if (run.revision < this.from) continue
-        const previous = this.#held.at(-1)
-        if (previous?.revision === run.revision) previous.isLast = false
-        this.#held.push({ ...run, columns, isLast: true })
-      }
+      const last = this.#held.at(-1)
+      if (runs.length === 0 && last !== undefined) last.isEnd = true
+      for (const run of runs) if (run.revision >= this.from) this.#hold(run, columns)
     }
     this.from = Math.max(this.from, event.reached + 1)
     const complete = this.#held.splice(0, this.#held.findLastIndex(({ revision }) => revision < this.from) + 1)
-    return complete.map((piece) => piece.rows.length === 0 ? new Compacted({ revision: piece.revision }) : piece)
+    const { ended = 0, from } = this.#beginning
+    return complete.filter((piece) => piece.revision > from || piece.ended >= ended).map((piece) =>
+      piece.rows.length === 0 ? new Compacted({ revision: piece.revision }) : piece
+    )
   }
 
-  changesOf({ columns, isLast, revision, rows }: Piece): Array<Change> {
+  changesOf(piece: Piece): Array<Change> {
+    const { columns, revision, rows } = piece
     const input = new Input(rows, 0)
     const row = (): Record<string, Value> => Object.fromEntries(columns.map((name) => [name, value.read(input)]))
     const changes: Array<Change> = []
@@ -122,14 +158,14 @@ class Cursor {
       const type = kinds[input.byte()]
       const before = type === "insert" ? undefined : row()
       const after = type === "delete" ? undefined : row()
-      const position = positionAfter(isLast && input.left === 0 ? revision : revision - 1, this.clusterId)
+      const position = this.#positionAfter(piece, input.left === 0)
       changes.push({ type, revision, before, after, position } as Change)
     }
     return changes
   }
 }
 
-const ended = new SubscriptionFailed({ reason: "Interrupted", message: "the server ended the watch" })
+const serverEnded = new SubscriptionFailed({ reason: "Interrupted", message: "the server ended the watch" })
 
 /** The pause before a watch connects again grows from 50 ms to 2 s. */
 const pauses = Schedule.jittered(Pauses.growing({ firstMs: 50, longestMs: 2000 }))
@@ -143,7 +179,7 @@ const follow = (access: Access, table: string, cursor: Cursor, { atLeader }: Wat
       atLeader
     })
   }).pipe(
-    Stream.concat(Stream.fail(ended)),
+    Stream.concat(Stream.fail(serverEnded)),
     Stream.retry(($) => $(pauses).pipe(Schedule.while(({ input }) => canRetry(input)))),
     Stream.flatMap((message) => decoded(cursor, cursor.accept(events.decode(message))))
   )
@@ -208,8 +244,8 @@ export const make = (access: Access) => {
     Stream.unwrap(Effect.map(waitFor(table), ([name, type]): Stream.Stream<Change, WatchError> => {
       if (type !== "table" || /^(?:sqlite_|_titan)/.test(String(name))) return Stream.fail(noTable(table, type))
       const { after, from = start.from ?? 0 } = options
-      const position = after === undefined ? undefined : startAfter(after)
-      return follow(access, String(name), new Cursor(position?.from ?? from, position?.clusterId), options)
+      const position = after === undefined ? undefined : beginningAfter(after)
+      return follow(access, String(name), new Cursor(position ?? { from }), options)
     }))
   const startWatch = <R>(table: string, options: WatchOptions = {}) =>
     Effect.suspend((): Effect.Effect<Stream.Stream<Change<R>, WatchError>> => {

@@ -15,13 +15,19 @@ export type Write = (
   options?: Pick<Work, "isMigration" | "isUnchecked">
 ) => Effect.Effect<ReadonlyArray<Result>, SqlFailure>
 
+const changing: ReadonlySet<string> = new Set(["insert", "update", "delete", "replace"])
+
+/** Other statements get a revision alone, because a watch may begin behind their rows. */
+const hasNoRows = ({ sql }: Statement): boolean => changing.has(keywordOf(sql)) && !/\breturning\b/i.test(sql)
+
 export const make = (access: Access): Write => (statements, options) =>
   Effect.flatMap(access.circumstances, ({ seed, timeMs }) => {
     const isLong = options?.isMigration === true ||
       (statements.length === 1 && keywordOf(statements[0]?.sql ?? "") === "vacuum")
     const run = { work: encodeWork({ timeMs, seed, statements, ...options }), skip: 0, ...(isLong && { isLong }) }
+    const way = options === undefined && statements.every(hasNoRows) ? "grouped" : "shared"
     const send = (attempt: number): ReturnType<Write> =>
-      Effect.flatMap(access.run(run, "shared"), (outcome) => {
+      Effect.flatMap(access.run(run, way), (outcome) => {
         if (outcome._tag === "Done") {
           return Effect.succeed(outcome.results.map((one) => toResult(one, outcome.revision)))
         }

@@ -77,8 +77,9 @@ export class Differences {
   }
 
   /** A rollback can leave frames behind the last commit, but none that ends a transaction. */
-  #lastFrame(): number {
+  #lastFrame(hasSeveral: boolean): number {
     this.#load(this.#frames + 1)
+    if (hasSeveral) return this.#committed()
     for (let frame = this.#frames + 1; frame <= this.#frames + this.#windowCount; frame++) {
       if (this.#sizeIn(frame) > 0) return frame
     }
@@ -113,9 +114,9 @@ export class Differences {
     this.#known.set(number, known)
   }
 
-  /** Yields the parts of the latest commit, and returns the last one. Call it after each commit. */
-  *parts(changes: ReadonlyArray<Uint8Array>, end: End): Generator<Uint8Array, Uint8Array> {
-    const [first, last, sizeBefore, out] = [this.#frames + 1, this.#lastFrame(), this.size, this.#out]
+  /** Yields the parts of the commits since the previous call, and returns the last part. */
+  *parts(changes: ReadonlyArray<Uint8Array>, end: End, hasSeveral: boolean): Generator<Uint8Array, Uint8Array> {
+    const [first, last, sizeBefore, out] = [this.#frames + 1, this.#lastFrame(hasSeveral), this.size, this.#out]
     if (last < first) return out.take(changes, end)
     const [numbers, framesBefore] = [new Numbers(), new Numbers()]
     for (let frame = first; frame <= last; frame++) {

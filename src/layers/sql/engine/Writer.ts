@@ -7,16 +7,17 @@ import { closeSync, openSync, truncateSync, writeSync } from "node:fs"
 import { dirname } from "node:path"
 import { pathToFileURL } from "node:url"
 import { bytes, count, flag, list, struct, type TypeOf, union } from "../../kv/v2/Encoding.ts"
-import { toPieces } from "../model/Changes.ts"
+import { endsOf, type Recorded, toPieces } from "../model/Changes.ts"
 import { digestOf } from "../model/Digests.ts"
 import { answerBytesMax, resultBytesMax } from "../model/Limits.ts"
 import {
   codecOf,
   decodeWork,
+  groups,
   isCatchable,
+  orUndefined,
   type Outcome,
   replies,
-  type StatementResult,
   version,
   type Work
 } from "../model/Messages.ts"
@@ -39,7 +40,8 @@ const task = struct({ work: bytes }, {
   open: struct({ turn: version, revision: count, isHeld: flag }),
   /** Takes the statements back, and replies as servers of level 3 do. */
   isRehearsal: flag,
-  hasStorePart: flag
+  hasStorePart: flag,
+  isGroup: flag
 })
 export type Task = TypeOf<typeof task>
 
@@ -81,6 +83,9 @@ const slowMs = 100
 /** The WAL is replaced when it has grown by so much, or by an eighth of the free space. */
 const wornBytes = 128 << 20
 
+/** Keeps the pieces of a group's changes within the keys of one revision. */
+const groupChangesMax = 1024
+
 const unreadable = Uint8Array.of(1)
 
 const isVacuum = ({ statements: [first, second] }: Work): boolean =>
@@ -89,9 +94,17 @@ const isVacuum = ({ statements: [first, second] }: Work): boolean =>
 
 const unchanged = (outcome: Outcome): Answer => ({ _tag: "Unchanged", reply: replies.encode(outcome) })
 
-/** The revision is known only when the command is applied. */
-const done = (results: ReadonlyArray<StatementResult>): Uint8Array =>
-  replies.encode({ _tag: "Done", revision: 0, results })
+const toOutcome = (executed: Executed): Outcome => {
+  if (executed._tag === "Conflict") return executed
+  const { failure, results } = executed
+  return failure === undefined ? { _tag: "Done", revision: 0, results } : { _tag: "Failed", ...failure }
+}
+
+/** The revision of `Done` is 0, because it is known only when the command is applied. */
+interface Ended {
+  readonly outcome: Outcome
+  readonly changes: ReadonlyArray<Recorded> | undefined
+}
 
 export class Writer {
   readonly #options: Options
@@ -135,15 +148,16 @@ export class Writer {
     this.#open = undefined
   }
 
-  #committed(changes: ReadonlyArray<Uint8Array>, results: ReadonlyArray<StatementResult>): Answer {
-    const end = { reply: done(results), ...(this.#options.isRecorded ? {} : { isUnrecorded: true }) }
-    this.#more = this.#differences.parts(changes, end)
+  #committed(changes: ReadonlyArray<Recorded>, reply: Uint8Array, hasSeveral = false): Answer {
+    const end = { reply, ...(this.#options.isRecorded ? {} : { isUnrecorded: true }) }
+    this.#more = this.#differences.parts(toPieces(changes), end, hasSeveral)
     return { _tag: "Committed", ...this.next() }
   }
 
   /** Runs outside of a transaction and of the guard, because it attaches a temporary file. */
   #vacuum(): Answer {
     const { connection, room } = this.#parts
+    this.#end()
     try {
       room.checkVacuum()
       connection.database.exec("vacuum")
@@ -151,7 +165,7 @@ export class Writer {
       return unchanged({ _tag: "Failed", ...toFailure(error, 0) })
     }
     connection.reload()
-    return this.#committed([], [noResult])
+    return this.#committed([], replies.encode({ _tag: "Done", revision: 0, results: [noResult] }))
   }
 
   /** Runs statements in the open transaction, and then `finish` unless one has failed. */
@@ -167,8 +181,7 @@ export class Writer {
   /** Takes the transaction back, after a conflict or a failure. */
   #abandon(executed: Executed): Answer {
     this.#end()
-    const failure = executed._tag === "Ran" ? executed.failure : undefined
-    return unchanged(failure === undefined ? { _tag: "Conflict" } : { _tag: "Failed", ...failure })
+    return unchanged(toOutcome(executed))
   }
 
   #step(transaction: Transaction, work: Work, open: NonNullable<Task["open"]>, skip = 0): Answer {
@@ -196,35 +209,64 @@ export class Writer {
     return unchanged({ _tag: "Rehearsed", results, proof: { schema: 0, sqlite: 0 }, isBrief, isWrite })
   }
 
-  #commit(transaction: Transaction, work: Work, { hasStorePart = false, skip }: Task): Answer {
-    let changes: ReadonlyArray<Uint8Array> | undefined
+  /** Ends the transaction. It has `changes` if it has committed. */
+  #commit(transaction: Transaction, work: Work, { hasStorePart = false, skip }: Partial<Task> = {}): Ended {
+    let changes: Ended["changes"]
     const executed = this.#execute(transaction, work, skip, (resultBytes) => {
       if (!transaction.mayWrite && !hasStorePart) return
       if (resultBytes > resultBytesMax) throw tooMuch(`${resultBytesMax} bytes`)
-      changes = toPieces(this.#parts.recorder?.end() ?? [])
+      const recorded = this.#parts.recorder?.end() ?? []
       transaction.commit(work)
+      changes = recorded
     })
-    if (executed._tag === "Conflict" || executed.failure !== undefined) return this.#abandon(executed)
     this.#end()
-    const { results } = executed
-    return changes === undefined ? { _tag: "Read", reply: done(results) } : this.#committed(changes, results)
+    return { outcome: toOutcome(executed), changes }
   }
 
-  #perform(task: Task, work: Work): Answer {
-    const { isRehearsal = false, open, skip } = task
-    if (skip === undefined) {
-      this.#end()
-      const isLast = open === undefined && !isRehearsal
-      if (isLast && isVacuum(work) && task.hasStorePart !== true) return this.#vacuum()
-      const [first, second] = work.statements
-      const isSingle = isLast && second === undefined && first?.isScript !== true && first?.seen === undefined
-      this.#open = new Transaction(this.#parts, work, isSingle)
-      this.#parts.functions?.begin(work)
+  #begin(work: Work, isLast: boolean): Transaction {
+    this.#end()
+    const [first, second] = work.statements
+    const isSingle = isLast && second === undefined && first?.isScript !== true && first?.seen === undefined
+    this.#open = new Transaction(this.#parts, work, isSingle)
+    this.#parts.functions?.begin(work)
+    return this.#open
+  }
+
+  /** Commits each write of a group by itself. The log then gets their pages together. */
+  #performGroup(works: ReadonlyArray<Uint8Array>): Answer {
+    const endMs = this.#options.isTimed ? performance.now() + slowMs : Infinity
+    const all: Array<Uint8Array> = []
+    const changes: Array<Recorded> = []
+    for (const encoded of works) {
+      const work = decodeWork(encoded)
+      if (work === undefined || changes.length > groupChangesMax || performance.now() > endMs) break
+      const { changes: own = [], outcome } = this.#commit(this.#begin(work, true), work)
+      for (const one of [...own, ...endsOf(own)]) changes.push(one)
+      // Other failures may depend on the group, or make the write wait for migrations.
+      const isFinal = outcome._tag !== "Failed" || outcome.reason === "Constraint"
+      all.push(isFinal ? replies.encode(outcome) : new Uint8Array())
     }
-    const transaction = this.#open
+    return this.#committed(changes, replies.encode({ _tag: "Several", revision: 0, replies: all }), true)
+  }
+
+  #perform(task: Task): Answer {
+    const { isGroup = false, isRehearsal = false, open, skip } = task
+    if (isGroup) {
+      this.#end()
+      return this.#performGroup(orUndefined(() => groups.decode(task.work)) ?? [])
+    }
+    const work = decodeWork(task.work)
+    if (work === undefined) return { _tag: "Unchanged", reply: unreadable }
+    const isLast = open === undefined && !isRehearsal
+    if (skip === undefined && isLast && isVacuum(work) && task.hasStorePart !== true) return this.#vacuum()
+    const transaction = skip === undefined ? this.#begin(work, isLast) : this.#open
     if (transaction === undefined) return unchanged({ _tag: "Again" })
     if (open !== undefined) return this.#step(transaction, work, open, skip)
-    return isRehearsal ? this.#rehearse(transaction, work) : this.#commit(transaction, work, task)
+    if (isRehearsal) return this.#rehearse(transaction, work)
+    const { changes, outcome } = this.#commit(transaction, work, task)
+    if (outcome._tag !== "Done") return unchanged(outcome)
+    const reply = replies.encode(outcome)
+    return changes === undefined ? { _tag: "Read", reply } : this.#committed(changes, reply)
   }
 
   /** Runs the first tasks, at least one. It stops after a task that holds the turn. */
@@ -234,8 +276,7 @@ export class Writer {
     const freeBytes = this.#parts.room.measure()
     for (const one of tasks.decode(encoded)) {
       if (all.length > 0) writeSync(this.#progress, Uint32Array.of(all.length), 0, 4, 0)
-      const work = decodeWork(one.work)
-      const last: Answer = work === undefined ? { _tag: "Unchanged", reply: unreadable } : this.#perform(one, work)
+      const last = this.#perform(one)
       all.push(last)
       size += last._tag === "Committed" ? last.part.length : last.reply.length
       if (last._tag === "Open" ? last.isHeld : this.#more !== undefined) break

@@ -15,7 +15,10 @@ export const kinds = ["insert", "update", "delete"] as const
 const run = struct({ revision: count, rows: bytes })
 export type Run = TypeOf<typeof run>
 
-/** Changes of one table with the same columns, in order. */
+/**
+ * Changes of one table with the same columns, in order. A section without runs ends a transaction
+ * that shares its revision with others.
+ */
 const section = struct({ table: text, columns: list(text), runs: list(run) })
 export type Section = TypeOf<typeof section>
 
@@ -58,7 +61,16 @@ export interface Shape {
 export interface Recorded {
   readonly shape: Shape
   readonly rows: Uint8Array
+  /** Stands for the end of a transaction in a group. */
+  readonly isEnd?: boolean
 }
+
+/** Returns the ends for all tables that a transaction has changed. */
+export const endsOf = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Recorded> =>
+  Array.from(
+    new Set(recorded.map(({ shape }) => shape.table)),
+    (table) => ({ shape: { table, columns: [] }, rows: new Uint8Array(), isEnd: true })
+  )
 
 export interface Chunk {
   readonly key: bigint
@@ -73,12 +85,12 @@ const pieceBytes = 128 << 10
 export const toPieces = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Uint8Array> => {
   const pieces: Array<Array<Section>> = []
   let size = pieceBytes
-  for (const { rows, shape } of recorded) {
+  for (const { isEnd, rows, shape } of recorded) {
     if (size >= pieceBytes) {
       pieces.push([])
       size = 0
     }
-    pieces.at(-1)?.push({ ...shape, runs: [{ revision: 0, rows }] })
+    pieces.at(-1)?.push({ ...shape, runs: isEnd === true ? [] : [{ revision: 0, rows }] })
     size += shape.columns.reduce((sum, name) => sum + name.length, shape.table.length + rows.length)
   }
   return pieces.map(chunks.encode)

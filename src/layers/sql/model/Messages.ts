@@ -86,7 +86,9 @@ const run = struct({ work: bytes }, {
   /** The statements get the time of a migration. */
   isLong: flag,
   /** The client understands `Reply.running`. */
-  isPolled: flag
+  isPolled: flag,
+  /** `work` has several independent transactions (`groups`), and the reply is `Several`. */
+  isGroup: flag
 })
 export type Run = TypeOf<typeof run>
 
@@ -175,7 +177,9 @@ const outcome = union({
   /** The transaction is open. With `isHeld`, others wait. Its last statement may have failed. */
   Open: struct({ turn: version, revision: count, results, isWrite: flag, isHeld: flag }, { failure }),
   /** The leader has taken the statements back without a failure. The client sends all again. */
-  Again: struct({})
+  Again: struct({}),
+  /** The replies to a group. A transaction whose reply is empty or missing has had no effect. */
+  Several: struct({ revision: count, replies: list(bytes) })
 })
 export type Outcome = TypeOf<typeof outcome>
 
@@ -208,6 +212,7 @@ export const queries = codecOf(plainKind, query)
 export const subscriptions = codecOf(plainKind, subscription)
 export const exportHeads = codecOf(understood, struct({ revision: count, bytes: count }))
 export const replies = codecOf(understood, outcome)
+export const groups = codecOf(1, list(bytes))
 
 export const encodeWork = (given: Work): Uint8Array => {
   const out = new Output()
@@ -230,15 +235,16 @@ export const timeLimit = (limitMs: number): Uint8Array =>
 /** Returns the kind of a reply's outcome, which is its second byte. */
 export const kindOf = (given: Outcome): number | undefined => replies.encode(given)[1]
 
-const doneKind = kindOf({ _tag: "Done", revision: 0, results: [] })
+export const doneKind = kindOf({ _tag: "Done", revision: 0, results: [] })
+export const severalKind = kindOf({ _tag: "Several", revision: 0, replies: [] })
 
-export const isDone = (reply: Uint8Array): boolean => reply[0] === understood && reply[1] === doneKind
-
-/** Puts the revision into a reply `Done` that has the revision 0, without decoding its rows. */
+/** Fills in the revision of a reply that has 0 in its place, without decoding its rows. */
 export const withRevision = (reply: Uint8Array, revision: number): Uint8Array => {
+  if (reply[0] !== understood || (reply[1] !== doneKind && reply[1] !== severalKind)) return reply
   const head = replies.encode({ _tag: "Done", revision, results: [] })
   const whole = new Uint8Array(head.length + reply.length - 4)
   whole.set(head)
+  whole.set(reply.subarray(0, 2))
   whole.set(reply.subarray(3), head.length - 1)
   return whole
 }

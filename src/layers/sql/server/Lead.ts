@@ -162,12 +162,13 @@ export class Lead {
   })
 
   #toTask(request: Request, isContinued: boolean): Task {
-    const { old, run: { holdMs, skip = 0, work }, store } = request
+    const { old, run: { holdMs, isGroup, skip = 0, work }, store } = request
     const { newVersion, replica } = this.#parts
     // Clients that have given up would otherwise hold one turn each, while further ones give up.
     const isHeld = (holdMs ?? 0) > 0 && request.isAwaited()
     return {
       work,
+      ...(isGroup && { isGroup }),
       ...(isContinued && { skip }),
       ...(holdMs !== undefined && { open: { turn: newVersion(), revision: replica.revision, isHeld } }),
       ...(old === "Rehearsal" && { isRehearsal: true }),
@@ -195,7 +196,9 @@ export class Lead {
   /** Decides about the request that was running when the writer failed. The others run again. */
   readonly #blame = Effect.fnUntraced(function*(this: Lead, request: Request, error: HostError, limitMs: number) {
     const { isDamaged = false, isTimeout = false, message } = error
-    if (isTimeout) request.reply = timeLimit(limitMs)
+    // The client then sends each write alone, which shows the one to blame.
+    if (request.run.isGroup === true) request.reply = again
+    else if (isTimeout) request.reply = timeLimit(limitMs)
     else if (isDamaged && !(yield* this.#parts.replica.pages.suspect)) request.reply = failed("Statement", message)
     else if (++request.failures < failuresMax) return
     else if (lacksRoom(message)) request.reply = failed("Full", diskFull)

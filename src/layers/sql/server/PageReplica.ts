@@ -15,7 +15,7 @@ import { SnapshotPostponed } from "../../../services/machine/SnapshotPostponed.t
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
 import { StorageError } from "../../../services/Storage.ts"
 import { keyOf } from "../model/Changes.ts"
-import { isDone, replies, storeCommandOf, type Version, withRevision } from "../model/Messages.ts"
+import { replies, storeCommandOf, type Version, withRevision } from "../model/Messages.ts"
 import { History } from "../pages/History.ts"
 import { Ledger } from "../pages/Ledger.ts"
 import { Damaged, type PageFile } from "../pages/PageFile.ts"
@@ -250,7 +250,7 @@ export class PageReplica {
     if (end === undefined) return received
     if (end.isUnrecorded === true && end.size !== undefined) this.history.clear(keyOf(index))
     else this.history.addAll(index, changes)
-    return isDone(end.reply) ? withRevision(end.reply, index) : end.reply
+    return withRevision(end.reply, index)
   }
 
   /** Runs no SQL, and waits for no disk. */

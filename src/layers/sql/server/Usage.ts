@@ -1,12 +1,11 @@
 /** The size limit of a database on one server, and its figures for the status and the metrics. */
 import * as Reply from "../../../services/machine/Reply.ts"
 import type { StateMachine } from "../../../services/StateMachine.ts"
-import { kindOf, reasons, replies } from "../model/Messages.ts"
+import { doneKind, kindOf, reasons, replies, severalKind } from "../model/Messages.ts"
 import type { Replica } from "./Replica.ts"
 
 type Machine = StateMachine["Service"]
 
-const done = kindOf({ _tag: "Done", revision: 0, results: [] })
 const conflict = kindOf({ _tag: "Conflict" })
 const failed = kindOf({ _tag: "Failed", reason: "Full", code: 0, message: "", position: 0 })
 
@@ -34,10 +33,11 @@ export class Usage {
   readonly count = (reply: Uint8Array, success: "reads" | "writes"): Uint8Array => {
     if (reply[0] !== Reply.understood) {
       if (reply.length > Reply.unreadable.length) this.#fail("Server")
-    } else if (reply[1] === done) this.counts[success]++
+    } else if (reply[1] === doneKind) this.counts[success]++
     else if (reply[1] === conflict) this.counts.conflicts++
-    else if (reply[1] === failed) {
+    else if (reply[1] === failed || reply[1] === severalKind) {
       const outcome = replies.decode(reply)
+      if (outcome._tag === "Several") { for (const one of outcome.replies) this.count(one, success) }
       if (outcome._tag === "Failed") this.#fail(outcome.reason)
     }
     return reply

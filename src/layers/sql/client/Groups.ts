@@ -1,0 +1,80 @@
+/**
+ * Sends the small writes of one tick as one command, because a command costs the servers more than
+ * a small write. Each write stays a transaction of its own, and they keep their order.
+ */
+import type * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { groups, type Outcome, replies, type Run } from "../model/Messages.ts"
+import type { SqlFailure } from "./DatabaseError.ts"
+
+/** Without an outcome, the write has not run, and its caller sends it alone. */
+type Answer = Effect.Effect<Outcome | undefined, SqlFailure>
+
+interface Member {
+  readonly work: Uint8Array
+  readonly mayShare: boolean
+  readonly resume: (answer: Answer) => void
+}
+
+/** Larger groups would leave the writer idle while the log commits them. */
+const membersMax = 32
+
+const memberBytesMax = 16 << 10
+
+const outcomeAt = (outcome: Outcome, position: number): Outcome | undefined => {
+  if (outcome._tag !== "Several") return undefined
+  const reply = outcome.replies[position]
+  if (reply === undefined || reply.length === 0) return undefined
+  const own = replies.decode(reply)
+  return own._tag === "Done" ? { ...own, revision: outcome.revision } : own
+}
+
+export class Groups {
+  readonly #send: (run: Run) => Effect.Effect<Outcome, SqlFailure>
+  readonly #waiting = new Set<Member>()
+
+  constructor(send: (run: Run) => Effect.Effect<Outcome, SqlFailure>) {
+    this.#send = send
+  }
+
+  #sendTogether(members: ReadonlyArray<Member>): Effect.Effect<unknown> {
+    if (members.length <= 1) return Effect.sync(() => members[0]?.resume(Effect.undefined))
+    const sent = this.#send({ work: groups.encode(members.map(({ work }) => work)), skip: 0, isGroup: true })
+    const answered = Effect.map(Effect.exit(sent), (exit) => {
+      for (const [i, { resume }] of members.entries()) resume(Exit.map(exit, (outcome) => outcomeAt(outcome, i)))
+    })
+    return Effect.forkDetach(answered, { startImmediately: true })
+  }
+
+  readonly #flush: Effect.Effect<void> = Effect.suspend(() => {
+    const all: Array<Array<Member>> = []
+    for (const member of this.#waiting) {
+      const last = all.at(-1) ?? []
+      if (member.mayShare && last[0]?.mayShare === true && last.length < membersMax) last.push(member)
+      else all.push([member])
+    }
+    this.#waiting.clear()
+    return Effect.forEach(all, (members) => this.#sendTogether(members), { discard: true })
+  })
+
+  /** Joins and starts the flush in one step, because a fiber can pause between two steps. */
+  #join(work: Uint8Array, mayShare: boolean, context: Context.Context<never>): Answer {
+    return Effect.callback((resume) => {
+      if (this.#waiting.size === 0 && !mayShare) return resume(Effect.undefined)
+      const member = { work, mayShare, resume }
+      if (this.#waiting.add(member).size === 1) {
+        Effect.runForkWith(context)(Effect.andThen(Effect.yieldNow, this.#flush))
+      }
+      return Effect.sync(() => this.#waiting.delete(member))
+    })
+  }
+
+  /** Sends `run` by the end of this tick, after all earlier ones. */
+  run(run: Run, mayShare: boolean): Effect.Effect<Outcome, SqlFailure> {
+    return Effect.flatMap(
+      Effect.withFiber(({ context }) => this.#join(run.work, mayShare && run.work.length <= memberBytesMax, context)),
+      (outcome) => outcome === undefined ? this.#send(run) : Effect.succeed(outcome)
+    )
+  }
+}

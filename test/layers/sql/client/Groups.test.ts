@@ -1,0 +1,72 @@
+import { assert, describe } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Stream from "effect/Stream"
+import type * as Database from "../../../../src/layers/sql/Database.ts"
+import { order, shopTest, upTo } from "../shopCluster.ts"
+
+const together = <A, E>(all: ReadonlyArray<Effect.Effect<A, E>>) => Effect.all(all, { concurrency: "unbounded" })
+
+const reasonOf = (write: Effect.Effect<unknown, Database.SqlFailure>) =>
+  Effect.match(write, { onSuccess: () => "done", onFailure: (error) => Object(error).reason })
+
+describe("writes of one tick", () => {
+  shopTest("share revisions, and keep their order and their own results", ({ items, shop }) =>
+    Effect.gen(function*() {
+      const all = yield* together(upTo(40).map((n) => shop.run(order, [n])))
+      assert.deepEqual(
+        all.map(({ changes, lastInsertRowid }) => [changes, lastInsertRowid]),
+        upTo(40).map((n) => [1, n])
+      )
+      const revisions = all.map(({ revision }) => revision - (all[0]?.revision ?? 0))
+      assert.deepEqual(revisions, upTo(40).map((n) => n <= 32 ? 0 : 1))
+      assert.deepEqual(yield* items, upTo(40))
+    }))
+
+  shopTest(
+    "give a write that returns rows its own revision, in its place",
+    ({ items, shop }) =>
+      Effect.gen(function*() {
+        const all = yield* together(upTo(5).map((n) => shop.execute(n === 3 ? `${order} returning id` : order, [n])))
+        assert.deepEqual(all.map(({ revision }) => revision - (all[0]?.revision ?? 0)), [0, 0, 1, 2, 2])
+        assert.deepEqual(yield* items, upTo(5))
+      })
+  )
+
+  shopTest("fail one by one", ({ items, shop }) =>
+    Effect.gen(function*() {
+      yield* shop.migrate("create table lines (id references orders deferrable initially deferred)")
+      const reasons = yield* together([
+        shop.run(order, ["tea"]),
+        shop.batch([{ sql: order, values: ["lost"] }, { sql: "insert or rollback into orders values (1, 'twice')" }]),
+        shop.run("insert into lines values (2)"),
+        shop.run("insert into nowhere values (1)"),
+        shop.run(order, ["milk"])
+      ].map(reasonOf))
+      assert.deepEqual(reasons, ["done", "Constraint", "Constraint", "Statement", "done"])
+      assert.deepEqual(yield* items, ["tea", "milk"])
+    }))
+
+  shopTest("leave out a write that is interrupted before it is sent", ({ items, shop }) =>
+    Effect.gen(function*() {
+      const start = (item: string) => Effect.forkChild(shop.run(order, [item]), { startImmediately: true })
+      const [first, second] = [yield* start("tea"), yield* start("milk")]
+      yield* Fiber.interrupt(first)
+      yield* Fiber.join(second)
+      assert.deepEqual(yield* items, ["milk"])
+    }))
+
+  shopTest("let a watch go on behind each of them", ({ shop }) =>
+    Effect.gen(function*() {
+      const changes = yield* shop.startWatch("orders")
+      const two = shop.run("insert into orders (item) values ('b'), ('c')")
+      yield* together([shop.run(order, ["a"]), two, shop.run(order, ["d"])])
+      yield* shop.run(order, ["e"])
+      const all = yield* Stream.runCollect(Stream.take(changes, 4))
+      assert.equal(new Set(all.map(({ revision }) => revision)).size, 1)
+      const next = ({ position }: Database.Change) =>
+        Effect.map(Stream.runCollect(Stream.take(shop.watch("orders", { after: position }), 1)), ([one]) => one?.after)
+      const following = yield* Effect.forEach(all, next)
+      assert.deepEqual(following.map((row) => row?.["item"]), ["b", "b", "d", "e"])
+    }))
+})
