@@ -46,7 +46,8 @@ const triggerOf = (id: number, { columns, table }: Shape, kind: number): string 
   const values = [...kinds[kind] === "insert" ? [] : of("old"), ...kinds[kind] === "delete" ? [] : of("new")]
   const calls: Array<string> = []
   for (let at = 0; at < values.length; at += valuesMax) {
-    calls.push(`${recorderName}(${4 * id + (at === 0 ? kind : continued)}, ${values.slice(at, at + valuesMax)})`)
+    // A real arrives as a number, which needs no memory, unlike a `bigint`.
+    calls.push(`${recorderName}(${4 * id + (at === 0 ? kind : continued)}.0, ${values.slice(at, at + valuesMax)})`)
   }
   return `create temp trigger ${recorderName}_${id}_${kind} after ${kinds[kind]} on main.${quoted(table)}
     when coalesce((select length & ${bitOf(id)} from ${recorderName} where id = 0 and length < 0), ${calls.join(" + ")})
@@ -259,9 +260,9 @@ export class Recorder {
   end(): ReadonlyArray<Recorded> {
     if (this.#isNoted) this.#settle()
     const gaps = [...this.#gaps].map((table): Recorded => ({ shape: { table, columns: [] }, rows: noRows }))
-    const record = this.#out?.done() ?? noRows
-    this.#out = undefined
     const complete = this.#spans.splice(0).filter(({ shape }) => !this.#gaps.has(shape.table))
+    const record = complete.length > 0 ? this.#out?.done() ?? noRows : noRows
+    this.#out = undefined
     return gaps.concat(complete.map(({ end, shape, start }) => ({ shape, rows: record.subarray(start, end) })))
   }
 }

@@ -29,6 +29,8 @@ addStatements(Writer)
 const send = (pipe: number, message: unknown): void => {
   const frame = toFrame(message)
   for (let at = 0; at < frame.length;) at += writeSync(pipe, frame, at)
+  // Each part of a large transaction leaves copies, of which V8 would keep 64 MiB.
+  if (frame.length > 64 << 10) globalThis.gc?.({ type: "minor" })
 }
 
 const piece = Buffer.allocUnsafe(256 << 10)
@@ -64,6 +66,8 @@ for (;;) {
       const answer = message.canWait === true && spentMs > holdUpMs ? passedOver : timed(message)
       if (message.canWait === true) spentMs += answer.ms ?? 0
       send(output, answer)
+      // Frees the rows that a large statement has passed to the recorder.
+      if ((answer.ms ?? 0) > 500) globalThis.gc?.()
     }
   }
 }

@@ -92,7 +92,9 @@ class Process {
     const folder = dirname(opening.options.path)
     // The server's options, such as a debugger's port or preloaded modules, are not for SQLite.
     const env = { ...process.env, NODE_OPTIONS: "", SQLITE_TMPDIR: folder }
-    const child = spawn(process.execPath, ["--no-warnings", "-"], {
+    // The rows of a large statement would make V8 reserve 128 MiB for new objects.
+    const flags = opening.role === "Writers" ? ["--max-semi-space-size=8", "--expose-gc"] : []
+    const child = spawn(process.execPath, [...flags, "--no-warnings", "-"], {
       cwd: folder,
       env,
       stdio: ["pipe", "ignore", "inherit", "pipe", "pipe", "pipe", "pipe"],
