@@ -4,20 +4,34 @@
  */
 import * as Effect from "effect/Effect"
 import { CallOrder } from "./CallOrder.ts"
+import type { SqlFailure } from "./DatabaseError.ts"
+
+/** The errors with which a request ends at its deadline, whichever statements it has. */
+const outages: ReadonlySet<string> = new Set([
+  "NoLeader",
+  "DeadlineExceeded",
+  "Overloaded",
+  "DiskFull",
+  "OutcomeUnknown"
+])
 
 export class Waiters {
   readonly #order = new CallOrder()
-  #failures = 0
+  #asked = 0
+  #outage: { readonly asked: number; readonly error: SqlFailure } | undefined
 
-  /** After a failure, all who were waiting ask at once, so that their deadlines run together. */
-  run<A, E>(ask: Effect.Effect<A, E>): Effect.Effect<A, E> {
-    return Effect.suspend(() => {
-      const failures = this.#failures
-      const counted = Effect.tapError(ask, () => Effect.sync(() => this.#failures++))
-      const inOrder = this.#order.run((turn) =>
-        Effect.flatMap(turn, () => failures === this.#failures ? Effect.asSome(counted) : Effect.succeedNone)
-      )
-      return Effect.flatMap(inOrder, (answer) => answer._tag === "Some" ? Effect.succeed(answer.value) : ask)
+  /** A transaction that has waited through a whole request without an answer shares its error. */
+  run<A>(ask: Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> {
+    return this.#order.run((turn) => {
+      const before = this.#asked
+      return Effect.andThen(turn, () => {
+        if (this.#outage !== undefined && this.#outage.asked > before) return Effect.fail(this.#outage.error)
+        const asked = ++this.#asked
+        return Effect.tapError(
+          ask,
+          (error) => Effect.sync(() => outages.has(error._tag) && (this.#outage = { asked, error }))
+        )
+      })
     })
   }
 }

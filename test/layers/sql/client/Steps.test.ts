@@ -192,6 +192,36 @@ describe("a transaction without an answer", () => {
   )
 
   shopTest(
+    "lets the waiting ones go on asking one at a time",
+    Effect.fn(function*({ cluster, items }) {
+      let [losses, asking, askingMax] = [2, 0, 0]
+      const lane: NonNullable<typeof cluster.client.lane> = (name, isEager) => (command) => {
+        const sent = cluster.client.lane?.(name, isEager)(command) ?? assert.fail()
+        if (!name.startsWith("waiter")) return sent
+        askingMax = Math.max(askingMax, ++asking)
+        const answer = losses-- > 0 ? Effect.delay(Effect.fail(new OutcomeUnknown()), 100) : sent
+        return Effect.ensuring(answer, Effect.sync(() => asking--))
+      }
+      const shop = Database.make({ ...cluster.client, lane }, "shop")
+      yield* Effect.forEach(upTo(10), (i) => signUp(shop, i), together)
+      assert.strictEqual(askingMax, 1)
+      assert.sameMembers(yield* items, upTo(10).map((i) => 10 * i))
+    }),
+    single
+  )
+
+  shopTest(
+    "fails within two deadlines if no server answers, however many wait",
+    Effect.fn(function*(given) {
+      const shop = Database.make(yield* clientOf(given, { deadlineMs: 300 }), "shop")
+      yield* given.cluster.crash(given.leader)
+      const failed = Effect.map(Effect.flip(signUp(shop, 1)), ({ _tag }) => assert.strictEqual(_tag, "NoLeader"))
+      assert.isBelow(yield* timeOf(Effect.replicateEffect(failed, 10, together)), 700)
+    }),
+    single
+  )
+
+  shopTest(
     "has an unknown outcome after an interrupted commit",
     Effect.fn(function*({ cluster, items, shop }) {
       const tx = yield* shop.begin
