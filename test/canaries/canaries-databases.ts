@@ -138,7 +138,7 @@ export const canaries: ReadonlyArray<Canary> = [
     file: "src/domain/Compaction.ts",
     find: "&& state.commitIndex >= state.aheadIndex",
     replace: "",
-    property: /takes entries into a full log/
+    property: /accepts entries despite a full log/
   },
   {
     ...tested("layers/sql/server/ReplicaInCluster"),
@@ -147,7 +147,7 @@ export const canaries: ReadonlyArray<Canary> = [
     file: "src/services/node/Compactor.ts",
     find: "Math.max(1, state().aheadIndex)",
     replace: "1",
-    property: /takes no snapshot while its file is ahead/
+    property: /takes no snapshot until it has applied/
   },
   {
     ...tested("services/machines/CombinedJoint"),

@@ -48,7 +48,7 @@ export class Copy {
   #isClosed = false
   /** True from the end of the connections until the descriptors are closed. */
   #mayCloseDescriptors = false
-  /** The size of the WAL after the last checkpoint. */
+  /** The size of the WAL after the last checkpoint, or 0 if a hold has prevented that one. */
   #checkedBytes = 0
 
   constructor(files: Files, isInThread: boolean) {
@@ -84,6 +84,10 @@ export class Copy {
     })
   })
 
+  get isWalLong(): boolean {
+    return this.file.walBytes >= 4 * checkpointBytes
+  }
+
   get isCheckpointDue(): boolean {
     return !this.isHeld && this.file.walBytes >= this.#checkedBytes + checkpointBytes
   }
@@ -97,7 +101,7 @@ export class Copy {
   /** One long sync at the end would delay those of the log, so a long WAL gets many short ones. */
   #copyWal(): Effect.Effect<void, HostError> {
     const copied = this.#run("passive")
-    if (this.#isInThread || this.file.walBytes < 4 * checkpointBytes) return copied
+    if (this.#isInThread || !this.isWalLong) return copied
     const syncing = Effect.forever(Effect.delay(this.sync("main"), syncPauseMs))
     return Effect.raceFirst(copied, Effect.interruptible(syncing))
   }
@@ -128,7 +132,7 @@ export class Copy {
       return this.file.isDeleted ? deleted : this.#copyWal()
     }).pipe(
       Effect.andThen(() => this.#emptyWal()),
-      Effect.ensuring(Effect.sync(() => void (this.#checkedBytes = this.file.walBytes)))
+      Effect.ensuring(Effect.sync(() => void (this.#checkedBytes = this.isHeld ? 0 : this.file.walBytes)))
     )
   ))
 

@@ -121,7 +121,7 @@ export class Lead {
     // The deadlines of clients stand still while their requests wait here.
     const impatience = this.#parts.fork(Effect.delay(Effect.sync(() => this.#refuseAll()), handOverMs))
     yield* Effect.ensuring(
-      this.#writer.open(copy, options),
+      this.#writer.open(copy, options, this.#parts.replica.shortenWal),
       Effect.sync(() => {
         impatience.interruptUnsafe()
         pages.rebuildIfDeleted()

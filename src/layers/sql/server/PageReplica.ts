@@ -51,7 +51,7 @@ export const again = replies.encode({ _tag: "Again" })
 /** Clients of level 3 send a write again after it. */
 const conflict = replies.encode({ _tag: "Conflict" })
 
-const foreign = new Damaged("the file is not that of this log")
+const foreign = new Damaged("the file does not match this server's log; it may belong to another database or cluster")
 
 const received = Reply.success(new Uint8Array())
 

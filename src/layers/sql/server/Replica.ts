@@ -41,6 +41,9 @@ export const loadStatements = Effect.runSync(
   Effect.cached(Effect.uninterruptible(Effect.promise(() => import("./StatementReplica.ts"))))
 )
 
+/** A checkpoint can't empty the WAL during a read, so a long WAL gets another one this often. */
+const shortenMs = 2000
+
 export class Replica {
   readonly #parts: Parts
   readonly additions: Additions | undefined
@@ -84,7 +87,13 @@ export class Replica {
       additions
     )
     this.watches = new Watches(() => this.statements ?? this.pages.history)
+    if (!isInThread) given.fork(Effect.forever(Effect.delay(this.shortenWal, shortenMs)))
   }
+
+  /** Empties a long WAL, because a start reads all of it, and a new writer copies it. */
+  readonly shortenWal: Effect.Effect<void> = Effect.suspend(() =>
+    this.pages.copy?.isWalLong === true ? this.pages.checkpoint : Effect.void
+  )
 
   get revision(): number {
     return this.statements?.state.revision ?? this.pages.ledger.revision

@@ -2,7 +2,6 @@
 import * as Effect from "effect/Effect"
 import { readFileSync } from "node:fs"
 import { type FileHandle, open } from "node:fs/promises"
-import { setTimeout as sleep } from "node:timers/promises"
 import type { Additions } from "../engine/Additions.ts"
 import { answers, type Options, type Task, tasks } from "../engine/Writer.ts"
 import { orUndefined } from "../model/Messages.ts"
@@ -35,19 +34,23 @@ export class WriterFiles {
   }
 
   /** Gives the writer the applied state: the main file, and a copy of the server's WAL. */
-  readonly open = Effect.fnUntraced(function*(this: WriterFiles, copy: Copy, options: Omit<Options, "path">) {
-    const [files, path, { file }] = [this.#files, this.#name, copy]
-    yield* this.close
-    yield* files.unlink(path, ends)
-    let walBytes = 0
-    const copied = () => file.flush() ? files.fork(path, walBytes = file.walBytes) : Effect.die(new Error(file.problem))
-    yield* Effect.acquireUseRelease(copy.hold, copied, Effect.sync)
-    yield* this.#host.call("open", [{ ...options, path }], { limitMs: briefMs + walBytes / 1000 })
-    if (options.isTimed) this.#wal = yield* Effect.promise(() => open(`${path}-wal`, "r+"))
-    // Another program that opened these names would copy uncommitted pages into the main file.
-    yield* Effect.ignoreCause(files.unlink(path, ends))
-    this.state = "Fresh"
-  })
+  readonly open = Effect.fnUntraced(
+    function*(this: WriterFiles, copy: Copy, options: Omit<Options, "path">, shortenWal: Effect.Effect<void>) {
+      const [files, path, { file }] = [this.#files, this.#name, copy]
+      yield* this.close
+      yield* files.unlink(path, ends)
+      yield* shortenWal
+      let walBytes = 0
+      const copied = () =>
+        file.flush() ? files.fork(path, walBytes = file.walBytes) : Effect.die(new Error(file.problem))
+      yield* Effect.acquireUseRelease(copy.hold, copied, Effect.sync)
+      yield* this.#host.call("open", [{ ...options, path }], { limitMs: briefMs + walBytes / 1000 })
+      if (options.isTimed) this.#wal = yield* Effect.promise(() => open(`${path}-wal`, "r+"))
+      // Another program that opened these names would copy uncommitted pages into the main file.
+      yield* Effect.ignoreCause(files.unlink(path, ends))
+      this.state = "Fresh"
+    }
+  )
 
   /** Frees the room of the writer's WAL, and keeps the process. */
   readonly close: Effect.Effect<void, HostError> = Effect.suspend(() => {
@@ -69,12 +72,12 @@ export class WriterFiles {
     const wal = this.#wal
     if (wal === undefined) return () => {}
     let isRunning = true
-    const sync = async (): Promise<void> => {
-      const isWanted = (): boolean => isRunning && wal === this.#wal
-      while (isWanted()) await wal.datasync().then(() => sleep(syncPauseMs))
-    }
     // After a failed sync, the writer could read wrong pages. Its request then runs again.
-    const timer = setTimeout(() => sync().catch(() => wal === this.#wal && Effect.runFork(this.stop)), longMs)
+    const onFailure = () => wal === this.#wal && Effect.runFork(this.stop)
+    const sync = (): void => {
+      if (isRunning && wal === this.#wal) wal.datasync().then(() => setTimeout(sync, syncPauseMs), onFailure)
+    }
+    const timer = setTimeout(sync, longMs)
     return () => {
       isRunning = false
       clearTimeout(timer)

@@ -6,11 +6,12 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import Fs from "node:fs"
 import { syncBuiltinESMExports } from "node:module"
+import { DatabaseSync } from "node:sqlite"
 import { onTestFinished, vi } from "vitest"
 import { Checkpointer } from "../../../../src/layers/sql/engine/Checkpointer.ts"
 import { SnapshotPostponed } from "../../../../src/services/machine/SnapshotPostponed.ts"
 import { contentOfFile } from "../engine/plain.ts"
-import { large, marked, running } from "./follower.ts"
+import { large, marked, prepared, running } from "./follower.ts"
 import { newPath, spoil, start } from "./rig.ts"
 
 /** Lets a call of node:fs fail until the result is called. */
@@ -33,7 +34,7 @@ const wasDamaged = (errors: ReadonlyArray<string>): void => {
   assert.include(errors[0], "is damaged, and this server rebuilds it")
 }
 
-describe("a damaged file is rebuilt", () => {
+describe("a server rebuilds its file", () => {
   const restarted = (isInThread = true) =>
     Effect.gen(function*() {
       const before = yield* running
@@ -43,7 +44,7 @@ describe("a damaged file is rebuilt", () => {
       return { ...before, ...server }
     })
 
-  it.effect.each([1, 3])("when a command needs its page %i", (number) =>
+  it.effect.each([1, 3])("when a command finds page %i damaged", (number) =>
     Effect.gen(function*() {
       const { catchUp, errors, isRight, leader, path } = yield* restarted()
       spoil(path, number)
@@ -52,7 +53,7 @@ describe("a damaged file is rebuilt", () => {
       wasDamaged(errors)
     }))
 
-  it.effect("when SQLite can't read its header any more", () =>
+  it.effect("when SQLite can't read the header", () =>
     Effect.gen(function*() {
       const { applyTo, errors, isRight, leader, path, replica } = yield* running
       spoil(path, 1, 0)
@@ -62,7 +63,7 @@ describe("a damaged file is rebuilt", () => {
       wasDamaged(errors)
     }))
 
-  it.effect("when a snapshot copies the page, which then fails", () =>
+  it.effect("when a snapshot finds a damaged page, and postpones that snapshot", () =>
     Effect.gen(function*() {
       const { errors, isRight, path, takeSnapshot } = yield* running
       spoil(path, 3)
@@ -73,16 +74,19 @@ describe("a damaged file is rebuilt", () => {
       wasDamaged(errors)
     }))
 
-  it.effect.each(["suspect", "checkpoint"] as const)("if it was deleted, by %s", (work) =>
-    Effect.gen(function*() {
-      const { errors, isRight, path, replica } = yield* running
-      Fs.rmSync(path)
-      yield* replica.pages[work]
-      yield* Effect.andThen(replica.shown, isRight)
-      wasDamaged(errors)
-    }))
+  it.effect.each(["suspect", "checkpoint"] as const)(
+    "when `%s` finds that the file was deleted",
+    (work) =>
+      Effect.gen(function*() {
+        const { errors, isRight, path, replica } = yield* running
+        Fs.rmSync(path)
+        yield* replica.pages[work]
+        yield* Effect.andThen(replica.shown, isRight)
+        wasDamaged(errors)
+      })
+  )
 
-  it.effect("by the periodic check", () =>
+  it.effect("when the periodic check finds a damaged page", () =>
     Effect.gen(function*() {
       const { errors, isRight, path, replica } = yield* restarted(false)
       spoil(path, 3)
@@ -93,7 +97,7 @@ describe("a damaged file is rebuilt", () => {
       wasDamaged(errors)
     }))
 
-  it.effect("during a check, which then closes no descriptor of the new file", () =>
+  it.effect("during a check, and the end of that check leaves the new file open", () =>
     Effect.gen(function*() {
       const { catchUp, errors, isRight, leader, replica, takeSnapshot } = yield* running
       leader.write(large("x"))
@@ -128,35 +132,67 @@ it.effect("a command finds its pages while a checkpoint empties the WAL", () =>
     assert.deepEqual(errors, [])
   }))
 
+it.effect("a checkpoint that a snapshot has prevented follows that snapshot", () =>
+  Effect.gen(function*() {
+    const { capture, catchUp, leader, replica } = yield* running
+    const finish = yield* capture
+    leader.write("insert into t values (zeroblob(5e6)), (zeroblob(5e6))")
+    yield* Effect.andThen(catchUp, replica.pages.checkpoint)
+    assert.isAbove(replica.pages.copy?.file.walBytes ?? 0, 1e7)
+    yield* finish
+    assert.strictEqual(replica.pages.copy?.file.walBytes, 0)
+  }), { tags: "slow" })
+
+it.effect("a long WAL that a read has kept is emptied without a further write", () =>
+  Effect.gen(function*() {
+    const { path, stored, leader } = yield* prepared
+    const { catchUp, replica } = yield* start(stored, false)
+    yield* catchUp
+    vi.spyOn(replica.pages.copy ?? assert.fail(), "isWalLong", "get").mockReturnValue(true)
+    leader.write(large("x"))
+    yield* catchUp
+    using reader = new DatabaseSync(path, { readOnly: true })
+    reader.exec("begin; select count(*) from t")
+    yield* replica.pages.checkpoint
+    const walBytes = (): number => Fs.statSync(`${path}-wal`).size
+    assert.isAbove(walBytes(), 0)
+    reader.exec("rollback")
+    yield* TestClock.adjust("2 seconds")
+    yield* Effect.promise(() => vi.waitUntil(() => walBytes() === 0, { timeout: 30_000, interval: 5 }))
+  }), { tags: "slow" })
+
 describe("a failed sync", () => {
   const occasions: Readonly<Record<string, (server: Effect.Success<typeof running>) => Effect.Effect<unknown>>> = {
-    "of SQLite's checkpoint": ({ replica }) => {
+    "in a checkpoint": ({ replica }) => {
       vi.spyOn(Checkpointer.prototype, "run").mockImplementationOnce(() => {
         throw Object.assign(new Error("disk I/O error"), { errcode: 1034 })
       })
       return replica.pages.checkpoint
     },
-    "of the emptied WAL": ({ replica }) => {
+    "after emptying the WAL": ({ replica }) => {
       failing("fsyncSync", "EIO", 1)
       return replica.pages.checkpoint
     },
-    "for a snapshot": ({ takeSnapshot }) => {
+    "before a snapshot": ({ takeSnapshot }) => {
       failing("fsyncSync", "EIO", 1)
       return Effect.exit(takeSnapshot)
     }
   }
 
-  it.effect.each(Object.entries(occasions))("$0 ends the use of the file", ([, sync]) =>
-    Effect.gen(function*() {
-      const server = yield* running
-      const isKept = marked(server.path)
-      yield* sync(server)
-      yield* Effect.andThen(server.replica.shown, server.isRight)
-      assert.isFalse(isKept())
-      wasDamaged(server.errors)
-    }))
+  it.effect.each(Object.entries(occasions))(
+    "$0 makes the server rebuild its file",
+    ([, sync]) =>
+      Effect.gen(function*() {
+        const server = yield* running
+        const isKept = marked(server.path)
+        yield* sync(server)
+        yield* Effect.andThen(server.replica.shown, server.isRight)
+        assert.isFalse(isKept())
+        wasDamaged(server.errors)
+      })
+  )
 
-  it.effect("of a rebuild makes it begin again", () =>
+  it.effect("during a rebuild restarts the rebuild", () =>
     Effect.gen(function*() {
       const { errors, isRight, replica } = yield* running
       failing("fsyncSync", "EIO", 1)

@@ -44,7 +44,7 @@ const start = Effect.fnUntraced(function*(size: number, settings: Partial<Settin
 })
 
 describe("a node with a database", () => {
-  it.effect("takes no snapshot while its file is ahead, and takes one afterwards", () =>
+  it.effect("takes no snapshot until it has applied all entries that its file contains", () =>
     Effect.gen(function*() {
       const { cluster, followers: [follower = ""], insert, leader } = yield* start(3)
       const { lastApplied } = yield* cluster.node(leader).status
@@ -65,7 +65,7 @@ describe("a node with a database", () => {
       assert.isAtLeast((yield* whileTimePasses(node.takeSnapshot)).last.index, last.revision)
     }))
 
-  it.effect("takes entries into a full log if it needs them to catch up with its file", () =>
+  it.effect("accepts entries despite a full log while its file is ahead of the commit index", () =>
     Effect.gen(function*() {
       const settings = { logEntriesMax: 20, snapshotEntries: 10, appendEntriesMax: 1, inflightMessagesMax: 1 }
       const { cluster, followers: [follower = "", other = ""], full, insert, leader, shop } = yield* start(3, {
@@ -87,7 +87,7 @@ describe("a node with a database", () => {
       assert.lengthOf(yield* whileTimePasses(shop.all("select n from t where n = 2")), 1)
     }))
 
-  it.effect("copies its write-ahead log into the file again after a snapshot has failed", () =>
+  it.effect("resumes checkpoints after a failed snapshot", () =>
     Effect.gen(function*() {
       const { cluster, full, shop } = yield* start(1)
       full.add("n1")
@@ -117,7 +117,7 @@ describe("a damaged file", () => {
     return { ...started, leader, path: cluster.databaseFile(leader, "shop") }
   })
 
-  it.effect("is repaired by a single server when a read meets it", () =>
+  it.effect("is rebuilt when a read finds the damage, even without other servers", () =>
     Effect.gen(function*() {
       const { path, shop } = yield* settled(1)
       spoil(path, 2, 0)
@@ -131,7 +131,7 @@ describe("a damaged file", () => {
       [3, "the head of a page", 0],
       [3, "a row", undefined]
     ] as const
-  )("of the leader of $0 never spreads by a write that meets $1", ([size, , at]) =>
+  )("on the leader spoils no write (servers: $0, damage in $1)", ([size, , at]) =>
     Effect.gen(function*() {
       const { cluster, insert, path, shop } = yield* settled(size)
       spoil(path, 2, at)
@@ -142,7 +142,7 @@ describe("a damaged file", () => {
       }
     }).pipe(silently))
 
-  it.effect("that can't be rebuilt makes the leader hand over", () =>
+  it.effect("makes the leader hand over if the rebuild fails", () =>
     Effect.gen(function*() {
       const { cluster, insert, leader, path } = yield* settled(3)
       mkdirSync(`${path}.new`)
@@ -154,7 +154,7 @@ describe("a damaged file", () => {
       assert.deepEqual(contentOfFile(path), contentOfFile(cluster.databaseFile((yield* cluster.leader) ?? "", "shop")))
     }).pipe(silently))
 
-  it.effect("is replaced if it is the file of another database of the same log", () =>
+  it.effect("is rebuilt if it belongs to another database of the same cluster", () =>
     Effect.gen(function*() {
       const { cluster, insert, shop } = yield* start(1)
       yield* insert(1)
