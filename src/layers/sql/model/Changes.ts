@@ -65,12 +65,12 @@ export interface Recorded {
   readonly isEnd?: boolean
 }
 
-/** Returns the ends for all tables that a transaction has changed. */
+const noRows = new Uint8Array()
+
+/** Returns the ends for all tables that a transaction has changed. A repeated one does no harm. */
 export const endsOf = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Recorded> =>
-  Array.from(
-    new Set(recorded.map(({ shape }) => shape.table)),
-    (table) => ({ shape: { table, columns: [] }, rows: new Uint8Array(), isEnd: true })
-  )
+  recorded.filter(({ shape }, i) => shape.table !== recorded[i + 1]?.shape.table)
+    .map(({ shape: { table } }) => ({ shape: { table, columns: [] }, rows: noRows, isEnd: true }))
 
 export interface Chunk {
   readonly key: bigint

@@ -29,7 +29,8 @@ export interface Batch {
 /** Such a request can run only in the turn of its transaction. */
 export const hasOnlyNewStatements = ({ run }: Request): boolean => run.skip === undefined
 
-const isAlone = ({ reply, run }: Request): boolean => reply !== undefined || run.isLong === true
+/** The log commits one group while the writer runs the next. */
+const isAlone = ({ reply, run }: Request): boolean => reply !== undefined || run.isLong === true || run.isGroup === true
 
 /** The transaction that is open in the writer. */
 interface Holder {
