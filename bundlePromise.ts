@@ -30,9 +30,9 @@ const sourceMaps: Plugin = {
  * SQL. Another version may have replaced the package by then. The databases themselves load at the
  * start of a server that has some.
  */
-const serverParts = /[\\/](?:ServerPromises|Dashboard|WorkloadReader|routes[\\/]Sql)\.js$/
+const serverParts = /[\\/](?:promise[\\/]Serve|Dashboard|WorkloadReader|routes[\\/]Sql)\.js$/
 
-rmSync(folder, { recursive: true, force: true })
+for (const name of ["chunks", "effect"]) rmSync(join(folder, name), { recursive: true, force: true })
 
 await build({
   input: join(dist, "promise.js"),

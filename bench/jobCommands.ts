@@ -6,12 +6,10 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import { GCProfiler, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
-import { jobsOf } from "../src/layers/effect/queue/QueueWorker.ts"
-import { childKeepMs, flowPartMax } from "../src/layers/kv/jobs/FlowRecords.ts"
-import { execute, keysIn } from "../src/layers/kv/jobs/JobExecution.ts"
-import { keysOf } from "../src/layers/kv/jobs/QueueKeys.ts"
-import { decodeTicket, encodeTicket, type Terms } from "../src/layers/kv/jobs/QueueRecords.ts"
 import { LocalStore } from "../src/layers/kv/store/LocalStore.ts"
+import { codecs, levelMax } from "../src/layers/kv/v2/Messages.ts"
+import { jobsOf } from "../src/layers/queue/client/QueueWorker.ts"
+import { childKeepMs, flowPartMax } from "../src/layers/queue/model/FlowRecords.ts"
 import {
   type Action,
   type Given,
@@ -19,8 +17,10 @@ import {
   type Outcome,
   toCommands,
   weightOf
-} from "../src/layers/kv/v2/JobCommands.ts"
-import { codecs, levelMax } from "../src/layers/kv/v2/Messages.ts"
+} from "../src/layers/queue/model/JobCommands.ts"
+import { keysOf } from "../src/layers/queue/model/QueueKeys.ts"
+import { decodeTicket, encodeTicket, type Terms } from "../src/layers/queue/model/QueueRecords.ts"
+import { execute, keysIn } from "../src/layers/queue/server/JobExecution.ts"
 
 const many = 200_000
 const hourMs = 3_600_000

@@ -5,7 +5,7 @@
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Lock from "../src/layers/coordination/Lock.ts"
-import { KeyValueClient } from "../src/layers/kv/Client.ts"
+import { KeyValueClient } from "../src/layers/kv/KeyValueClient.ts"
 import * as LocalCluster from "../test/processes/LocalCluster.ts"
 import * as Directory from "./directory.ts"
 import * as Leases from "./leases.ts"

@@ -8,8 +8,8 @@ import * as PersistedQueue from "effect/persistence/PersistedQueue"
 import * as References from "effect/References"
 import * as Schema from "effect/Schema"
 import * as RaftClientHttp from "../src/layers/client-protocol/RaftClientHttp.ts"
-import { layerPersistedQueueStore } from "../src/layers/effect/queue/Queue.ts"
-import * as KeyValueClient from "../src/layers/kv/Client.ts"
+import * as KeyValueClient from "../src/layers/kv/KeyValueClient.ts"
+import { layerPersistedQueueStore } from "../src/layers/queue/PersistedQueueStore.ts"
 import * as Rounds from "./rounds.ts"
 
 /** Provides queues on the cluster with these URLs. */

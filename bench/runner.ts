@@ -21,8 +21,8 @@ import * as References from "effect/References"
 import * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import * as RaftClientHttp from "../src/layers/client-protocol/RaftClientHttp.ts"
-import * as EffectCluster from "../src/layers/effect/cluster/EffectCluster.ts"
-import { KeyValueClient } from "../src/layers/kv/Client.ts"
+import * as EffectCluster from "../src/layers/effect-cluster/EffectCluster.ts"
+import { KeyValueClient } from "../src/layers/kv/KeyValueClient.ts"
 import * as Rounds from "./rounds.ts"
 
 export type Setup = { readonly port: number } & Place

@@ -87,7 +87,7 @@ if (major < 22 || (major === 22 && minor < 19)) {
   process.exitCode = 2
 } else if (process.argv[2] === "--guard-command") {
   // The guard of a command that runs under a lock starts fast, because it loads nothing else.
-  const { run } = await import("./cli/coordination/Guard.ts")
+  const { run } = await import("./cli/coordination/Watchdog.ts")
   run()
 } else {
   // A server must survive SIGHUP, which `systemctl reload` may send before the modules below are

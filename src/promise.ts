@@ -11,27 +11,23 @@
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as RaftClientHttp from "./layers/client-protocol/RaftClientHttp.ts"
-import * as CronPromises from "./layers/coordination/cron/CronPromises.ts"
-import * as PromiseLocks from "./layers/coordination/PromiseLocks.ts"
-import * as CachePromises from "./layers/effect/CachePromises.ts"
-import * as CircuitBreakerPromises from "./layers/effect/CircuitBreakerPromises.ts"
-import * as JobPromises from "./layers/effect/queue/JobPromises.ts"
-import * as RateLimitPromises from "./layers/effect/RateLimitPromises.ts"
-import { KeyValueClient } from "./layers/kv/Client.ts"
-import * as MachinePromises from "./layers/kv/promise/MachinePromises.ts"
-import { callSite, forCaller } from "./layers/kv/promise/PromiseErrors.ts"
-import * as Promises from "./layers/kv/promise/Promises.ts"
-import * as PromiseStore from "./layers/kv/promise/PromiseStore.ts"
-import type * as ServerPromises from "./layers/server/ServerPromises.ts"
-import * as DatabasePromises from "./layers/sql/DatabasePromises.ts"
+import { KeyValueClient } from "./layers/kv/KeyValueClient.ts"
+import * as CachePromises from "./promise/Cache.ts"
+import * as CircuitBreakerPromises from "./promise/CircuitBreaker.ts"
+import * as CronPromises from "./promise/Cron.ts"
+import { callSite, forCaller } from "./promise/Errors.ts"
+import * as PromiseLocks from "./promise/Locks.ts"
+import * as JobPromises from "./promise/Queue.ts"
+import * as RateLimitPromises from "./promise/RateLimit.ts"
+import * as Promises from "./promise/Runner.ts"
+import type * as ServerPromises from "./promise/Serve.ts"
+import * as DatabasePromises from "./promise/sql/Database.ts"
+import * as MachinePromises from "./promise/StateMachines.ts"
+import * as PromiseStore from "./promise/Store.ts"
 import type { PlainMachine } from "./services/machines/PlainMachine.ts"
 import type { RaftClient } from "./services/RaftClient.ts"
 
-export type { CronPromises, ScheduledRun } from "./layers/coordination/cron/CronPromises.ts"
-export type { AcquiredLock, HeldLock, PromiseLocks, WorkOptions } from "./layers/coordination/PromiseLocks.ts"
-export type { Cache, CacheOptions } from "./layers/effect/CachePromises.ts"
-export { type CircuitBreaker, type CircuitBreakerOptions, CircuitOpen } from "./layers/effect/CircuitBreakerPromises.ts"
-export type { Queue, QueueOptions, RunningJob } from "./layers/effect/queue/JobPromises.ts"
+export * as Txn from "./layers/kv/client/Txn.ts"
 export {
   type Added,
   type AddOptions,
@@ -49,17 +45,21 @@ export {
   QueueBusy,
   RetryLater,
   Unrecoverable
-} from "./layers/effect/queue/JobQueue.ts"
-export type { RateLimit, RateLimitOptions, RateLimitResult } from "./layers/effect/RateLimitPromises.ts"
-export * as Txn from "./layers/kv/client/Txn.ts"
-export type { MachineClient } from "./layers/kv/promise/MachinePromises.ts"
-export { Closed } from "./layers/kv/promise/PromiseErrors.ts"
-export type { Abortable, CloseOptions, HeldLease } from "./layers/kv/promise/Promises.ts"
-export type { PromiseStore } from "./layers/kv/promise/PromiseStore.ts"
-export type { PromiseTypedStore, StandardSchema } from "./layers/kv/promise/PromiseTyped.ts"
-export type { EmbeddedServer, LogLine, ServeOptions } from "./layers/server/ServerPromises.ts"
+} from "./layers/queue/JobQueue.ts"
 export { DatabaseError } from "./layers/sql/client/DatabaseError.ts"
-export type { Database, OpenTransaction, Transaction } from "./layers/sql/DatabasePromises.ts"
+export type { Cache, CacheOptions } from "./promise/Cache.ts"
+export { type CircuitBreaker, type CircuitBreakerOptions, CircuitOpen } from "./promise/CircuitBreaker.ts"
+export type { CronPromises, ScheduledRun } from "./promise/Cron.ts"
+export { Closed } from "./promise/Errors.ts"
+export type { AcquiredLock, HeldLock, PromiseLocks, WorkOptions } from "./promise/Locks.ts"
+export type { Queue, QueueOptions, RunningJob } from "./promise/Queue.ts"
+export type { RateLimit, RateLimitOptions, RateLimitResult } from "./promise/RateLimit.ts"
+export type { Abortable, CloseOptions, HeldLease } from "./promise/Runner.ts"
+export type { EmbeddedServer, LogLine, ServeOptions } from "./promise/Serve.ts"
+export type { Database, OpenTransaction, Transaction } from "./promise/sql/Database.ts"
+export type { MachineClient } from "./promise/StateMachines.ts"
+export type { PromiseStore } from "./promise/Store.ts"
+export type { PromiseTypedStore, StandardSchema } from "./promise/TypedValues.ts"
 export type { PlainMachine } from "./services/machines/PlainMachine.ts"
 
 /**
@@ -238,7 +238,7 @@ export const serve = async (
 ): Promise<TitanServer> => {
   const site = callSite()
   // Clients load faster without the server.
-  const { start } = await import("./layers/server/ServerPromises.ts")
+  const { start } = await import("./promise/Serve.ts")
   const fail = (error: unknown): never => {
     throw options?.signal?.aborted === true && error === options.signal.reason ? error : forCaller(error, site)
   }

@@ -202,7 +202,7 @@ describe("installed in an empty project", () => {
         yield* run(folder, join(root, "node_modules/.bin/tsc"), ["--types", "node"])
         const stack = yield* run(folder, "node", ["--enable-source-maps", "plain.ts"], yield* servedUrl)
         assert.match(stack, /^RevisionMismatch: not applied: /)
-        assert.match(stack, /\(.*\/titan-raft\/src\/layers\/kv\/promise\/\w+\.ts:\d+/)
+        assert.match(stack, /\(.*\/titan-raft\/src\/promise\/\w+\.ts:\d+/)
         assert.match(stack, /at async overwrite \(.*\/plain\.ts:\d+/)
 
         // pnpm and Yarn hoist the Effect 3 of another package, which exports each module by name.

@@ -16,19 +16,19 @@ import {
   withoutDocstrings
 } from "./tidy/tree.ts"
 
-const floors = ["domain", "services", "layers", "testing", "cli", "ui"] as const
+const floors = ["support", "domain", "services", "layers", "promise", "testing", "cli", "ui"] as const
 
 const floorOf = (file: string): number => {
   const folder = file.split("/")[1] ?? ""
   return file === "src/main.ts"
     ? floors.length
     : ["src/index.ts", "src/testing.ts", "src/promise.ts"].includes(file)
-    ? 3
+    ? floors.indexOf("testing")
     : floors.findIndex((floor) => floor === folder)
 }
 
-/** Returns the layer of a file: `src/layers/api/Http.ts` belongs to the layer `api`. */
-const layerOf = (file: string): string | undefined => /^src\/layers\/([^/]+)\//.exec(file)?.[1]
+/** Returns the layer of a file: `src/layers/api/KeyValueHttp.ts` belongs to the layer `api`. */
+const layerOf = (file: string): string | undefined => /^src\/layers\/([^/]+)/.exec(file)?.[1]
 
 /** The encodings and the HTTP server, which all other layers may import. */
 const foundations = new Set(["wire", "http"])
@@ -36,13 +36,21 @@ const foundations = new Set(["wire", "http"])
 /** The layers that are built on others, and which ones they may import. */
 const builtOn: Readonly<Record<string, ReadonlyArray<string>>> = {
   coordination: ["kv"],
-  effect: ["kv", "coordination"],
-  sql: ["kv"],
+  cron: ["coordination", "kv"],
+  queue: ["coordination", "expiring-state", "kv"],
+  "expiring-state": ["kv"],
+  cache: ["coordination", "expiring-state", "kv"],
+  "circuit-breaker": ["coordination", "expiring-state", "kv"],
+  "rate-limit": ["coordination", "expiring-state", "kv"],
+  persistence: ["cache", "circuit-breaker", "expiring-state", "kv", "queue", "rate-limit"],
+  "effect-cluster": ["coordination", "kv"],
+  "KeyValueStore.ts": ["kv", "queue"],
+  sql: ["KeyValueStore.ts", "kv"],
   api: ["kv", "sql"],
   etcd: ["http2", "kv"],
-  metrics: ["coordination", "effect", "kv", "sql"],
-  ui: ["api", "coordination", "effect", "kv", "sql"],
-  server: ["api", "client-protocol", "etcd", "kv", "metrics", "peer", "sql", "storage", "ui"]
+  metrics: ["coordination", "cron", "kv", "queue", "sql"],
+  ui: ["api", "coordination", "cron", "kv", "queue", "sql"],
+  server: ["api", "client-protocol", "etcd", "KeyValueStore.ts", "kv", "metrics", "peer", "sql", "storage", "ui"]
 }
 
 describe("the tree is tidy", () => {
@@ -55,7 +63,7 @@ describe("the tree is tidy", () => {
     assertNone(code.filter((file) => withoutDocstrings(file).split("\n").length > 401))
   })
 
-  it("imports go downward only: main, cli, layers, services, domain", () => {
+  it("imports go downward only: main, cli, promise, layers, services, domain, support", () => {
     assertNone(sources.flatMap((file) =>
       importsOf(file)
         .filter((specifier) => specifier.startsWith(".") && floorOf(targetOf(file, specifier)) > floorOf(file))
@@ -76,7 +84,9 @@ describe("the tree is tidy", () => {
   })
 
   it("a test has the name of its module, and the same folder below test", () => {
-    const mirrored = code.filter((file) => /^test\/(?:domain|services|layers|testing|cli)\/.*\.test\.ts$/.test(file))
+    const mirrored = code.filter((file) =>
+      /^test\/(?:support|domain|services|layers|promise|testing|cli)\/.*\.test\.ts$/.test(file)
+    )
     assertNone(mirrored.filter((file) => {
       const [folder, name] = [dirname(file).replace(/^test/, "src"), basename(file)]
       return !sources.some((source) => dirname(source) === folder && name.startsWith(basename(source, ".ts")))
@@ -84,13 +94,13 @@ describe("the tree is tidy", () => {
   })
 
   it("the core uses no effects, clock, randomness, input or output", () => {
-    const core = sources.filter((file) => file.startsWith("src/domain/"))
+    const core = sources.filter((file) => /^src\/(?:domain|support)\//.test(file))
     const banned =
       /\b(?:Math\.random|Date|performance|setTimeout|setInterval|setImmediate|console|process|async|await|Promise)\b/
     assertNone(linesWhere(core, (line) => !/^\s*(?:\*|\/\/|\/\*)/.test(line) && banned.test(line)))
     assertNone(
       core.flatMap((file) =>
-        importsOf(file).filter((name) => !name.startsWith("./") && name !== "effect/Schema").map((name) =>
+        importsOf(file).filter((name) => !/^\.(?:\.\/support)?\//.test(name) && name !== "effect/Schema").map((name) =>
           `${file} imports ${name}`
         )
       )

@@ -76,7 +76,7 @@ export const isMakingRoom = (state: NodeState): boolean =>
 
 /**
  * Requests a snapshot, unless one is in progress or there is nothing new to save. The first one of
- * a new or recovered cluster is that with which its log moves (`Beginning.ts`).
+ * a new or recovered cluster is that with which its log moves (`Bootstrap.ts`).
  */
 export const takeSnapshot = <S extends NodeState>(state: S, turn: Turn.Turn): S => {
   if (state.isTakingSnapshot || mustMove(state) || state.lastApplied === state.snapshot.last.index) return state

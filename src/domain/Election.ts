@@ -94,7 +94,7 @@ export const becomeCandidate = (state: NodeState, isTransfer: boolean, turn: Tur
 /**
  * Returns true if a candidate whose log ends with `last` has all entries that this server knows to
  * be committed (paper §5.4.1). In a new cluster, a log that has begun is ahead of all that have
- * not, whatever their terms (`Beginning.ts`).
+ * not, whatever their terms (`Bootstrap.ts`).
  */
 const mayLead = (state: NodeState, last: EntryId): boolean => {
   if (last.index < state.log.prev.index) return false

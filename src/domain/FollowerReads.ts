@@ -77,7 +77,7 @@ export const onRequestReadIndex = (
 }
 
 /**
- * Returns true if the log of this server has begun and the leader's has not (`Beginning.ts`). The
+ * Returns true if the log of this server has begun and the leader's has not (`Bootstrap.ts`). The
  * read index then counts other entries than this server's log, which may lack them.
  */
 const isBeforeBeginning = ({ log, numbering }: NodeState, readIndex: LogIndex): boolean =>

@@ -27,7 +27,7 @@ export interface NodeState {
   readonly numbering: Numbering
   /**
    * The first index of a recovered cluster, or 0. A log that begins before this index must move
-   * there (`Beginning.ts`).
+   * there (`Bootstrap.ts`).
    */
   readonly movesTo: LogIndex
   /**
@@ -132,14 +132,14 @@ export const listPeers = (state: NodeState): ReadonlyArray<NodeId> =>
 export const needsSnapshot = (state: NodeState): boolean => state.log.prev.index > state.snapshot.last.index
 
 /**
- * Returns true for a new cluster whose log has not moved to its first index yet (`Beginning.ts`).
+ * Returns true for a new cluster whose log has not moved to its first index yet (`Bootstrap.ts`).
  */
 export const isBeginning = ({ log, numbering, term }: NodeState): boolean =>
   term >= numbering.clockTermMin && Log.isBlank(log)
 
 /**
  * Returns true for a recovered cluster whose log has not moved to its first index yet
- * (`Beginning.ts`).
+ * (`Bootstrap.ts`).
  */
 export const isRecovering = ({ log, movesTo }: NodeState): boolean => log.prev.index < movesTo
 

@@ -5,7 +5,7 @@
  * Clients may keep numbers for longer than a cluster exists: the id of a session and a revision of
  * the key-value store are indices of entries, and a term is a fencing token. If a data directory
  * was deleted, a new cluster may answer at the old address. Its first term therefore comes from the
- * clock, and its log begins at an index that follows from that term (`Beginning.ts`):
+ * clock, and its log begins at an index that follows from that term (`Bootstrap.ts`):
  *
  * ```
  *   term   quarters of a second since 2026-01-01, then + 1 with every election

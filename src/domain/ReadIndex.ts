@@ -46,7 +46,7 @@ export const onAsk = (state: LeaderState, ask: Ask, turn: Turn.Turn): LeaderStat
 /**
  * Returns the index that a new read must see. Before its no-op is committed, a leader does not know
  * what earlier leaders committed, but all of that lies before the no-op (rule R1). In a recovered
- * cluster, reads wait until the log has moved, with the no-op that follows (`Beginning.ts`).
+ * cluster, reads wait until the log has moved, with the no-op that follows (`Bootstrap.ts`).
  */
 const chooseReadIndex = (state: LeaderState): LogIndex =>
   isRecovering(state) ? state.movesTo + 1 : Math.max(state.commitIndex, state.role.termStartIndex)

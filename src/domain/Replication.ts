@@ -1,7 +1,7 @@
 /**
  * Log replication (paper §5.3, §5.4.2): AppendEntries, its answers, and the commit index.
  */
-import * as Beginning from "./Beginning.ts"
+import * as Beginning from "./Bootstrap.ts"
 import * as Compaction from "./Compaction.ts"
 import * as Configuration from "./Configuration.ts"
 import type { Entry, LogIndex } from "./Entry.ts"

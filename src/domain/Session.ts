@@ -30,9 +30,9 @@
  * applies entries, and no other code sees it. A session that a snapshot has captured does not
  * change: the first use after the capture copies it.
  */
+import { LinkedMap } from "../support/LinkedMap.ts"
+import { NumberedMap } from "../support/NumberedMap.ts"
 import type { LogIndex, Payload, Sequenced, SessionId } from "./Entry.ts"
-import { LinkedMap } from "./Linked.ts"
-import { NumberedMap } from "./Numbered.ts"
 
 /**
  * The answer to a command. It has no result until the state machine has executed the command, which

@@ -4,7 +4,7 @@
  *
  * @since 0.1.0
  */
-import * as KnownOptions from "./KnownOptions.ts"
+import * as KnownOptions from "../support/KnownOptions.ts"
 import { sequenceMax } from "./Session.ts"
 
 /**

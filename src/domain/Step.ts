@@ -11,7 +11,7 @@
  */
 
 // Start reading here: this file calls all other files of the core.
-import * as Beginning from "./Beginning.ts"
+import * as Beginning from "./Bootstrap.ts"
 import { type Command, isEmptyWrite, type Write } from "./Command.ts"
 import * as Compaction from "./Compaction.ts"
 import * as Configuration from "./Configuration.ts"
@@ -197,7 +197,7 @@ export const isBelievable = (state: NodeState, term: Term): boolean => term <= s
 
 /**
  * Handles a snapshot that could not be written. A leader needs one to begin the log of a new
- * cluster (`Beginning.ts`), so it steps down if another server may have more room.
+ * cluster (`Bootstrap.ts`), so it steps down if another server may have more room.
  */
 const onSnapshotFailed = (state: NodeState, turn: Turn.Turn): NodeState => {
   const failed = Compaction.onSnapshotFailed(state, turn)
@@ -207,7 +207,7 @@ const onSnapshotFailed = (state: NodeState, turn: Turn.Turn): NodeState => {
 /**
  * Handles a snapshot that arrives from a leader (InstallSnapshot, Figure 13), as reported by the
  * driver. The term rule applies as for any other message. A snapshot from this server itself is the
- * one that a new cluster begins with (`Beginning.ts`).
+ * one that a new cluster begins with (`Bootstrap.ts`).
  */
 const onInstallSnapshot = (
   state: NodeState,

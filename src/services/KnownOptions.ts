@@ -1,9 +1,9 @@
 /** Refuses unknown options where a function has no typed error for them. */
 import * as Effect from "effect/Effect"
-import { type Names, problem } from "../domain/KnownOptions.ts"
+import { type Names, problem } from "../support/KnownOptions.ts"
 import { SettingsError } from "./RaftErrors.ts"
 
-export { type Names, problem } from "../domain/KnownOptions.ts"
+export { type Names, problem } from "../support/KnownOptions.ts"
 
 /**
  * Returns a defect with a `SettingsError` if an option has none of the names, and otherwise

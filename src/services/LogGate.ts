@@ -1,4 +1,4 @@
-import { LinkedMap } from "../domain/Linked.ts"
+import { LinkedMap } from "../support/LinkedMap.ts"
 
 const repeatAfterMs = 60_000
 const gateKeysMax = 64

@@ -1,5 +1,5 @@
 import * as Effect from "effect/Effect"
-import { LinkedSet } from "../domain/Linked.ts"
+import { LinkedSet } from "../support/LinkedMap.ts"
 
 /**
  * Calls `slice` until it returns false, and lets the process do other work in between. A leader

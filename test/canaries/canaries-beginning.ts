@@ -4,10 +4,10 @@
  */
 import type { Canary } from "./canaries.ts"
 
-const beginning = "src/domain/Beginning.ts"
+const beginning = "src/domain/Bootstrap.ts"
 const recovery = "src/layers/storage/LostQuorum.ts"
-const directed = ["test/domain/Beginning.test.ts"]
-const crashes = ["test/domain/BeginningCrashes.test.ts"]
+const directed = ["test/domain/Bootstrap.test.ts"]
+const crashes = ["test/domain/BootstrapCrashes.test.ts"]
 const walks = /keeps every property of Figure 3 while its log moves/
 
 export const canaries: ReadonlyArray<Canary> = [
@@ -151,7 +151,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "(!isRecovering(state) || state.lastApplied === state.log.lastIndex)",
     replace: "state.term > 0",
     caughtBy: "tests",
-    tests: ["test/domain/BeginningRecovered.test.ts"],
+    tests: ["test/domain/BootstrapRecovered.test.ts"],
     property: /applies its old entries at their old indices/
   },
   {
@@ -162,7 +162,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "isRecovering(state) || isBeginning(state)",
     replace: "isBeginning(state)",
     caughtBy: "tests",
-    tests: ["test/domain/BeginningRecovered.test.ts"],
+    tests: ["test/domain/BootstrapRecovered.test.ts"],
     property: /takes no command and no member before its log has moved/
   },
   {
@@ -195,7 +195,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "state.isTakingSnapshot || mustMove(state)",
     replace: "state.isTakingSnapshot || isBeginning(state)",
     caughtBy: "tests",
-    tests: ["test/domain/BeginningRecovered.test.ts"],
+    tests: ["test/domain/BootstrapRecovered.test.ts"],
     property: /takes no other snapshot before its log has moved/
   }
 ]

@@ -122,11 +122,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "LK11",
     rule: "locks",
     bug: "two copies of a program start the same scheduled run",
-    file: "src/layers/coordination/cron/CronChanges.ts",
+    file: "src/layers/cron/CronChanges.ts",
     find: "Txn.if(Txn.revision(key).is(this.#view.jobRevision))",
     replace: "Txn.if()",
     caughtBy: "tests",
-    tests: ["test/layers/coordination/cron/CronJobFaults.test.ts"],
+    tests: ["test/layers/cron/CronJobFaults.test.ts"],
     property: /starts each run once/
   },
   {

@@ -7,11 +7,11 @@ const simulated = { rule: "programs", caughtBy: "simulation", clients: "programs
 
 const inBacklogs = { ...simulated, clients: "programs/backlogs" } as const
 
-const flows = "src/layers/kv/jobs/FlowRules.ts"
+const flows = "src/layers/queue/model/FlowRules.ts"
 
 const reserves = "src/layers/kv/machine/Reserves.ts"
 
-const rules = "src/layers/kv/jobs/JobRules.ts"
+const rules = "src/layers/queue/model/JobRules.ts"
 
 export const canaries: ReadonlyArray<Canary> = [
   {
@@ -53,7 +53,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ5",
     bug: "the servers wake no idle worker",
-    file: "src/layers/kv/jobs/WorkerConnections.ts",
+    file: "src/layers/queue/server/WorkerConnections.ts",
     find: "this.#send(subscriber, [], true)",
     replace: "",
     ...simulated,
@@ -62,7 +62,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ6",
     bug: "the record of a child expires before its parent has the result",
-    file: "src/layers/kv/jobs/JobExecution.ts",
+    file: "src/layers/queue/server/JobExecution.ts",
     find: "{ ...given, follow: followEnd }",
     replace: "given",
     ...inBacklogs,
@@ -116,7 +116,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ12",
     bug: "a report without room fails its job",
-    file: "src/layers/effect/queue/JobWork.ts",
+    file: "src/layers/queue/client/JobWork.ts",
     find: "Effect.catchIf(report, isFull,",
     replace: "Effect.catchIf(report, () => false,",
     ...inBacklogs,

@@ -292,7 +292,7 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "  if (response.status !== 503 || response.body._tag !== \"Empty\") return Effect.succeed(response)",
     replace: "  if (response.status !== 0) return Effect.succeed(response)",
     caughtBy: "tests",
-    tests: ["test/layers/api/HttpStopping.test.ts"],
+    tests: ["test/layers/api/KeyValueHttpStopping.test.ts"],
     property: /is answered 504 OutcomeUnknown/
   },
   {

@@ -14,7 +14,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "ST1a",
     rule: "limits",
     bug: "each small piece of an incomplete frame stays in memory as an object of its own",
-    file: "src/layers/wire/Pieces.ts",
+    file: "src/layers/wire/ChunkBuffer.ts",
     find: "piece.length >= largeBytes && ",
     replace: "",
     caughtBy: "tests",

@@ -108,6 +108,6 @@ const publicSource = [
     .filter((file) => file.endsWith(".ts"))
     .map((file) => `src/services/${file}`),
   "src/layers/api/Errors.ts",
-  "src/layers/kv/Client.ts",
+  "src/layers/kv/KeyValueClient.ts",
   "src/promise.ts"
 ].map((file) => readFileSync(join(root, file), "utf8")).join("\n")

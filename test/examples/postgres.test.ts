@@ -11,8 +11,8 @@ import * as Option from "effect/Option"
 import * as SqlClient from "effect/sql/SqlClient"
 import { copyPrice, copyPrices, createTables } from "../../examples/postgres.ts"
 import * as Election from "../../src/layers/coordination/Election.ts"
-import * as KeyValueClient from "../../src/layers/kv/Client.ts"
-import * as KeyValueStore from "../../src/layers/kv/Store.ts"
+import * as KeyValueStore from "../../src/layers/KeyValueStore.ts"
+import * as KeyValueClient from "../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 
 const { whileTimePasses } = TestCluster

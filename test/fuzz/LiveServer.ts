@@ -28,7 +28,7 @@ export interface LiveServer {
 
 /**
  * The first index of a new cluster's log, which starts that high before the first command
- * (`domain/Beginning.ts`).
+ * (`domain/Bootstrap.ts`).
  */
 const firstIndexMin = 2 ** 16
 

@@ -4,7 +4,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Http from "node:http"
-import * as KvHttp from "../../src/layers/api/Http.ts"
+import * as KvHttp from "../../src/layers/api/KeyValueHttp.ts"
 import * as ClientHttp from "../../src/layers/client-protocol/ClientHttp.ts"
 import * as FakeNode from "./fakeNode.ts"
 

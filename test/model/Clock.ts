@@ -1,6 +1,6 @@
 /**
  * New clusters that take their first term from the clock, so that their log begins at a high index
- * (`src/domain/Beginning.ts`). The numbers are small here: the first term is 3, and a log whose
+ * (`src/domain/Bootstrap.ts`). The numbers are small here: the first term is 3, and a log whose
  * first no-op has term t begins after index t. A log of one or two no-ops is therefore blank.
  *
  * The log of such a cluster must equal an ordinary Raft log that starts at the beginning. So the

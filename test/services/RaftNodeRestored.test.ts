@@ -4,7 +4,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import * as KeyValueClient from "../../src/layers/kv/Client.ts"
+import * as KeyValueClient from "../../src/layers/kv/KeyValueClient.ts"
 import { during } from "./cluster.ts"
 import { replaceable } from "./replaceable.ts"
 import { supporting } from "./storeVersions.ts"

@@ -1,7 +1,7 @@
 /** The key-value store as an earlier version of the program runs it. */
 import * as Layer from "effect/Layer"
+import { historyBytesMaxDefault, layer } from "../../src/layers/KeyValueStore.ts"
 import * as Machine from "../../src/layers/kv/machine/Machine.ts"
-import { historyBytesMaxDefault, layer } from "../../src/layers/kv/Store.ts"
 import { LocalStore } from "../../src/layers/kv/store/LocalStore.ts"
 import { StateMachine } from "../../src/services/StateMachine.ts"
 

@@ -1,7 +1,7 @@
 /** Runs the programs of `databaseModel.ts`, with this version's client or as one of level 3. */
 import * as Effect from "effect/Effect"
-import type * as KeyValueClient from "../../src/layers/kv/Client.ts"
 import * as Txn from "../../src/layers/kv/client/Txn.ts"
+import type * as KeyValueClient from "../../src/layers/kv/KeyValueClient.ts"
 import * as Access from "../../src/layers/sql/client/Access.ts"
 import { conflict, fromFailure } from "../../src/layers/sql/client/DatabaseError.ts"
 import { toResult, toStatement } from "../../src/layers/sql/client/Statements.ts"

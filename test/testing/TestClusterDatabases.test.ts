@@ -3,7 +3,7 @@ import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { existsSync } from "node:fs"
-import * as Store from "../../src/layers/kv/Store.ts"
+import * as Store from "../../src/layers/KeyValueStore.ts"
 import * as Database from "../../src/layers/sql/Database.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 

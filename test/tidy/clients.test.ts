@@ -27,9 +27,9 @@ describe("clients load no server", () => {
   it.each([
     "src/services/RaftClient.ts",
     "src/layers/client-protocol/RaftClientHttp.ts",
-    "src/layers/kv/Client.ts",
+    "src/layers/kv/KeyValueClient.ts",
     "src/layers/coordination/Lock.ts",
-    "src/layers/effect/queue/JobQueue.ts",
+    "src/layers/queue/JobQueue.ts",
     "src/layers/sql/Database.ts",
     "src/promise.ts"
   ])("%s", (entry) => assertNone(loadedWith(entry).filter(isOfServer)))
@@ -51,7 +51,7 @@ describe("only servers with databases load SQLite", () => {
     "src/promise.ts",
     "src/testing.ts",
     "src/cli/server/Serve.ts",
-    "src/layers/server/ServerPromises.ts"
+    "src/promise/Serve.ts"
   ])(
     "%s",
     (entry) => assertNone(loadedWith(entry).filter(isOfDatabases))

@@ -4,7 +4,7 @@ import * as Options from "../../src/layers/kv/model/OperationOptions.ts"
 import { importsWithin, sources, withoutDocstrings } from "./tree.ts"
 
 /** These files use an option for their own purpose, as a user's program would. */
-const callers = new Set(["src/layers/effect/cluster/RunnerRegistry.ts", "src/ui/dashboard/keys/StoreRequests.ts"])
+const callers = new Set(["src/layers/effect-cluster/RunnerRegistry.ts", "src/ui/dashboard/keys/StoreRequests.ts"])
 
 const texts = sources.filter((file) => !callers.has(file)).map((file) => ({ file, text: withoutDocstrings(file) }))
 

@@ -11,7 +11,7 @@ const copies = (pattern: RegExp, ...allowed: ReadonlyArray<string>) =>
 describe("`Wording.ts` alone", () => {
   it("writes \"a, b and c\"", () => {
     // The core imports nothing from outside of its folder.
-    assertNone(copies(/\.slice\(0, -1\)\.join\(", "\)|\bIntl\.ListFormat\b/, "src/domain/KnownOptions.ts"))
+    assertNone(copies(/\.slice\(0, -1\)\.join\(", "\)|\bIntl\.ListFormat\b/, "src/support/KnownOptions.ts"))
   })
 
   it("writes durations in minutes and hours", () => {
@@ -25,7 +25,8 @@ describe("`Wording.ts` alone", () => {
 })
 
 it("state machines don't import `Wording.ts`, because their results must be the same in all releases", () => {
-  const machines = /^src\/(?:layers\/kv\/(?:jobs|leases|machine|model|store|v1|v2|watches)|services\/machines?)\//
+  const machines =
+    /^src\/(?:layers\/queue\/(?:model|server)|layers\/kv\/(?:leases|machine|model|store|v1|v2|watches)|services\/machines?)\//
   const graph = importsWithin(sources.filter((file) => machines.test(file)))
   assertNone([...graph].filter(([, targets]) => targets.includes(wording)).map(([file]) => file))
 })

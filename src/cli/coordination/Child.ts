@@ -5,10 +5,10 @@ import { type ChildProcess, spawn } from "node:child_process"
 import { closeSync, openSync } from "node:fs"
 import { constants } from "node:os"
 import { sameSignalMs } from "../Signals.ts"
-import type * as Guard from "./Guard.ts"
-import * as Guards from "./Guards.ts"
 import * as Processes from "./Processes.ts"
 import * as Relay from "./Relay.ts"
+import type * as Guard from "./Watchdog.ts"
+import * as Guards from "./WatchdogStarter.ts"
 
 /** Returns whether this process belongs to a terminal, even if its input and output don't. */
 const hasTerminal = (): boolean => {

@@ -1,7 +1,7 @@
 /** Prints who holds a lock or leads, and who waits. */
 import * as Effect from "effect/Effect"
 import type { Contender, Standing } from "../../layers/coordination/Contender.ts"
-import { KeyValueClient, type RangeError } from "../../layers/kv/Client.ts"
+import { KeyValueClient, type RangeError } from "../../layers/kv/KeyValueClient.ts"
 import * as Client from "../Client.ts"
 import { usageError } from "../Outcome.ts"
 import * as Shown from "../store/Shown.ts"

@@ -5,7 +5,7 @@
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import { type Held, LockTimeout } from "../../layers/coordination/Lock.ts"
-import { KeyValueClient, make } from "../../layers/kv/Client.ts"
+import { KeyValueClient, make } from "../../layers/kv/KeyValueClient.ts"
 import { bootTimeMs } from "../../services/BootTime.ts"
 import { NoLeader, RaftClient } from "../../services/RaftClient.ts"
 import * as Client from "../Client.ts"

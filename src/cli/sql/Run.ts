@@ -1,7 +1,7 @@
 /** Runs the statements of an argument or a file, all or none. */
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
-import type { Reading } from "../../layers/kv/Client.ts"
+import type { Reading } from "../../layers/kv/KeyValueClient.ts"
 import * as Access from "../../layers/sql/client/Access.ts"
 import { toStatement } from "../../layers/sql/client/Statements.ts"
 import * as Database from "../../layers/sql/Database.ts"

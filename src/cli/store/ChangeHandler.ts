@@ -4,7 +4,7 @@ import type { PlatformError } from "effect/PlatformError"
 import * as ChildProcess from "effect/process/ChildProcess"
 import * as Stream from "effect/Stream"
 import { keyJson } from "../../layers/api/store/KeyRanges.ts"
-import type { Change } from "../../layers/kv/Client.ts"
+import type { Change } from "../../layers/kv/KeyValueClient.ts"
 import { CommandFailed, failed } from "../Outcome.ts"
 import * as Shown from "./Shown.ts"
 

@@ -13,9 +13,9 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { describeSchemaError } from "../../layers/api/SchemaProblem.ts"
 import { Base64, decodeBase64, encodeBase64, keyJson } from "../../layers/api/store/KeyRanges.ts"
-import type { Entry, Key } from "../../layers/kv/Client.ts"
 import { decodeKey } from "../../layers/kv/client/KeyRange.ts"
 import * as Arguments from "../../layers/kv/client/StoreArguments.ts"
+import type { Entry, Key } from "../../layers/kv/KeyValueClient.ts"
 import * as JsonText from "../text/JsonText.ts"
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true })

@@ -2,8 +2,8 @@
  * Writes the keys of `titan import` in transactions, and leaves those alone that need no change.
  */
 import * as Effect from "effect/Effect"
-import type { KeyValueClient } from "../../layers/kv/Client.ts"
 import * as Txn from "../../layers/kv/client/Txn.ts"
+import type { KeyValueClient } from "../../layers/kv/KeyValueClient.ts"
 import type { Item } from "./ImportFile.ts"
 
 type Store = KeyValueClient["Service"]

@@ -1,5 +1,5 @@
 /** Formats keys and values for people. */
-import type { Entry } from "../../layers/kv/Client.ts"
+import type { Entry } from "../../layers/kv/KeyValueClient.ts"
 import * as Client from "../Client.ts"
 
 const shownMax = 60

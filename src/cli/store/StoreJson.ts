@@ -1,7 +1,7 @@
 /** Keys, values and changes as JSON, in the format of the HTTP API. */
 import { type Item, toItem } from "../../layers/api/store/Items.ts"
 import { keyJson } from "../../layers/api/store/KeyRanges.ts"
-import type { Change, Entry } from "../../layers/kv/Client.ts"
+import type { Change, Entry } from "../../layers/kv/KeyValueClient.ts"
 
 /** `keysOnly` leaves out the value. */
 export const entry = ({ keyBytes, ...others }: Entry, keysOnly = false): Item =>

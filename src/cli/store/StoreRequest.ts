@@ -5,7 +5,7 @@
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { type KeyValueClient, make, type Reading } from "../../layers/kv/Client.ts"
+import { type KeyValueClient, make, type Reading } from "../../layers/kv/KeyValueClient.ts"
 import { range } from "../../layers/kv/model/OperationOptions.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import * as Client from "../Client.ts"

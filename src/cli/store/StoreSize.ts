@@ -1,7 +1,7 @@
 /** `titan store`: prints the size of the store and how far its history goes back. */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import type { Description } from "../../layers/kv/Client.ts"
+import type { Description } from "../../layers/kv/KeyValueClient.ts"
 import { byteSize } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import * as StoreRequest from "./StoreRequest.ts"

@@ -1,6 +1,6 @@
 /**
  * Declares the HTTP API: the content of `/openapi.json`, and the schemas that decode requests.
- * `Http.ts` implements it.
+ * `KeyValueHttp.ts` implements it.
  */
 import * as HttpApi from "effect/http-api/HttpApi"
 import * as HttpApiEndpoint from "effect/http-api/HttpApiEndpoint"

@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as ErrorIdentity from "../../services/ErrorIdentity.ts"
-import type { Service } from "../kv/Client.ts"
+import type { Service } from "../kv/KeyValueClient.ts"
 import type { RequestError } from "./PassingFailures.ts"
 import { areMissing } from "./QueuePlace.ts"
 

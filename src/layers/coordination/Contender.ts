@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { Entry, RangeError, Service } from "../kv/Client.ts"
+import type { Entry, RangeError, Service } from "../kv/KeyValueClient.ts"
 import { prefixOf } from "../kv/Names.ts"
 
 /**

@@ -4,9 +4,9 @@
  * @since 0.2.0
  */
 import * as Effect from "effect/Effect"
-import { KeyValueClient } from "../kv/Client.ts"
 import { malformed, refuseIf } from "../kv/client/StoreAccess.ts"
 import * as Txn from "../kv/client/Txn.ts"
+import { KeyValueClient } from "../kv/KeyValueClient.ts"
 import { prefixOf } from "../kv/Names.ts"
 import { nameProblem } from "./LockOptions.ts"
 import type { RequestError } from "./PassingFailures.ts"

@@ -6,9 +6,9 @@ import type * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
 import * as Arguments from "../kv/Arguments.ts"
-import type { Service } from "../kv/Client.ts"
 import { malformed } from "../kv/client/StoreAccess.ts"
 import type * as Txn from "../kv/client/Txn.ts"
+import type { Service } from "../kv/KeyValueClient.ts"
 import { type Area, prefixOf } from "../kv/Names.ts"
 
 /**

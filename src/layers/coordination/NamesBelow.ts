@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
-import type { Key, RangeError, Service } from "../kv/Client.ts"
+import type { Key, RangeError, Service } from "../kv/KeyValueClient.ts"
 import { escape, nameIn } from "../kv/Names.ts"
 
 /** Returns the first key behind everything that begins with `prefix`, which ends with "/". */

@@ -5,8 +5,8 @@ import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import { untilLevelPart } from "../../services/Refusal.ts"
 import * as Pauses from "../../services/RestartPauses.ts"
-import type { RangeError, WriteError } from "../kv/Client.ts"
 import { passing } from "../kv/client/PassingErrors.ts"
+import type { RangeError, WriteError } from "../kv/KeyValueClient.ts"
 
 export type RequestError = RangeError | WriteError
 

@@ -4,8 +4,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import type { KeyRange, Lease, Service } from "../kv/Client.ts"
 import * as Txn from "../kv/client/Txn.ts"
+import type { KeyRange, Lease, Service } from "../kv/KeyValueClient.ts"
 import { prefixOf } from "../kv/Names.ts"
 import type { Request } from "./LockOptions.ts"
 import { type RequestError, untilAnswered } from "./PassingFailures.ts"

@@ -5,8 +5,8 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { KeyValueClient, type RangeError } from "../kv/Client.ts"
 import { refuseIf } from "../kv/client/StoreAccess.ts"
+import { KeyValueClient, type RangeError } from "../kv/KeyValueClient.ts"
 import { prefixOf } from "../kv/Names.ts"
 import { holdSeat } from "./Acquisition.ts"
 import { type SizeMismatch, sizeProblem } from "./AgreedSize.ts"
@@ -17,7 +17,7 @@ import * as Request from "./LockOptions.ts"
 import { Seats } from "./Permits.ts"
 import { isHolder } from "./SeatKeys.ts"
 
-export { LockLost } from "../kv/Client.ts"
+export { LockLost } from "../kv/KeyValueClient.ts"
 export { LockTimeout } from "./Acquisition.ts"
 export { SizeMismatch } from "./AgreedSize.ts"
 export type { Contender, Standing } from "./Contender.ts"

@@ -14,8 +14,8 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
-import { type Lease, LeaseLost, type Service } from "../kv/Client.ts"
 import { setResting } from "../kv/client/Lease.ts"
+import { type Lease, LeaseLost, type Service } from "../kv/KeyValueClient.ts"
 
 type GrantError = Effect.Error<ReturnType<Service["lease"]>>
 

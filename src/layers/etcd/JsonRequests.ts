@@ -1,7 +1,7 @@
 /** Reads the requests of the JSON gateway from the body of an HTTP request. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { Pieces } from "../wire/Pieces.ts"
+import { Pieces } from "../wire/ChunkBuffer.ts"
 import { codes, EtcdError } from "./Errors.ts"
 import { messageBytesMax } from "./GrpcMessages.ts"
 import type { JsonValue } from "./Protobuf.ts"

@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import type * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as Stream from "effect/Stream"
-import { Pieces } from "../wire/Pieces.ts"
+import { Pieces } from "../wire/ChunkBuffer.ts"
 
 /** A body longer than this, in bytes, is not read to its end: the connection closes. */
 const drainBytesMax = 64 << 20

@@ -27,7 +27,7 @@ import * as Socket from "effect/socket/Socket"
 import type { Socket as Stream } from "node:net"
 import type { Duplex } from "node:stream"
 import * as NodeWS from "ws"
-import { LinkedSet } from "../../domain/Linked.ts"
+import { LinkedSet } from "../../support/LinkedMap.ts"
 import * as NodeHttpServerRequest from "./platform/NodeHttpServerRequest.ts"
 
 const unreadBytesMax = 1 << 20

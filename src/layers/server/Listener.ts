@@ -5,7 +5,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer } from "node:https"
 import type { TLSSocket } from "node:tls"
 import * as ErrorTable from "../../services/ErrorTable.ts"
-import * as KvHttp from "../api/Http.ts"
+import * as KvHttp from "../api/KeyValueHttp.ts"
 import * as Connections from "../http/Connections.ts"
 import * as NodeHttpServer from "../http/platform/NodeHttpServer.ts"
 import * as RaftHttp from "../peer/RaftHttp.ts"

@@ -18,7 +18,7 @@
  * ```
  *
  * This command can't write the snapshot that ends at S, because it does not know the state machine.
- * The server does so when it starts, before it takes any request (`domain/Beginning.ts`). Until
+ * The server does so when it starts, before it takes any request (`domain/Bootstrap.ts`). Until
  * then, S is in the header of the log's last file (`wal/Segment.ts`).
  *
  * The new directory is written beside the old one, and replaces it only once it is complete and
@@ -273,7 +273,7 @@ interface Beginning {
  * the other.
  *
  * There is room before the first index, because the last old entries get numbers halfway there
- * (`domain/Beginning.ts`). These must be far from both sides: a state whose last revision is close
+ * (`domain/Bootstrap.ts`). These must be far from both sides: a state whose last revision is close
  * to the end of the log counts as one without losses (`kv/store/Timeline.ts`).
  */
 export const firstIndexAfter = (lastIndex: LogIndex, nowMs: number): LogIndex => {

@@ -10,7 +10,7 @@ import * as RcMap from "effect/RcMap"
 import type * as Scope from "effect/Scope"
 import type { RaftClient } from "../../services/RaftClient.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
-import { KeyValueClient } from "../kv/Client.ts"
+import { KeyValueClient } from "../kv/KeyValueClient.ts"
 
 /** The time after which a client without requests is closed. */
 const idleTimeToLive = "1 minute"

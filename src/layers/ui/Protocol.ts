@@ -7,7 +7,7 @@
 import type { Role } from "../../services/RaftErrors.ts"
 import type { ServerEvent } from "../../services/status/ServerEvent.ts"
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
-import type { Description } from "../kv/Client.ts"
+import type { Description } from "../kv/KeyValueClient.ts"
 
 /** The data for which a limited token has a role. */
 export interface Reach {

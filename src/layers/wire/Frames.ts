@@ -7,7 +7,7 @@
  */
 import { Buffer } from "node:buffer"
 import { readU32 } from "./Bytes.ts"
-import { Pieces } from "./Pieces.ts"
+import { Pieces } from "./ChunkBuffer.ts"
 
 export interface Frame {
   readonly kind: number

@@ -8,7 +8,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
-import * as Beginning from "../../domain/Beginning.ts"
+import * as Beginning from "../../domain/Bootstrap.ts"
 import type { Command } from "../../domain/Command.ts"
 import type { EntryId } from "../../domain/Entry.ts"
 import type { Event } from "../../domain/Event.ts"
@@ -87,7 +87,7 @@ const postponed = "a database cannot be copied into a snapshot at the moment, an
 
 const stillRecovering = "this server was recovered, and is still saving the recovered state: try again later"
 
-/** The same for a recovered server, whose log must move first (`domain/Beginning.ts`). */
+/** The same for a recovered server, whose log must move first (`domain/Bootstrap.ts`). */
 const reportsOfRecovered = {
   StorageError:
     "no room for a snapshot of the recovered state, so this server takes no requests yet: free some disk space",

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import type { LogIndex } from "../../domain/Entry.ts"
-import { LinkedMap, LinkedSet } from "../../domain/Linked.ts"
+import { LinkedMap, LinkedSet } from "../../support/LinkedMap.ts"
 import { CurrentTeam, Shares, type Team } from "../Teams.ts"
 
 /** The most queries of each kind, brief or not, that go on at the same time. */

@@ -8,7 +8,7 @@ import type { Refusal } from "../../domain/Command.ts"
 import type { EntryId, LogIndex, SessionId, Term } from "../../domain/Entry.ts"
 import type { RequestId } from "../../domain/Event.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
-import { NumberedMap } from "../../domain/Numbered.ts"
+import { NumberedMap } from "../../support/NumberedMap.ts"
 import * as Histogram from "../Histogram.ts"
 import { Counts } from "../Measures.ts"
 import {

@@ -5,7 +5,7 @@
  * those took, because reads would otherwise starve.
  */
 import type { RequestId } from "../../domain/Event.ts"
-import { LinkedSet } from "../../domain/Linked.ts"
+import { LinkedSet } from "../../support/LinkedMap.ts"
 import type { ReadContext } from "../machine/Machine.ts"
 import type { Team } from "../Teams.ts"
 

@@ -1,5 +1,5 @@
 /**
- * Gives the last entries of a recovered log other numbers in the state (`domain/Beginning.ts`).
+ * Gives the last entries of a recovered log other numbers in the state (`domain/Bootstrap.ts`).
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../domain/Entry.ts"

@@ -11,7 +11,7 @@
  * between distant servers, several batches should be in flight.
  *
  * The first leader of a new or recovered cluster takes no commands until its log has moved to where
- * its entries begin (`domain/Beginning.ts`). Until then, proposals and requests for sessions wait.
+ * its entries begin (`domain/Bootstrap.ts`). Until then, proposals and requests for sessions wait.
  * If the proposals reach `heldBytesMax`, they go to the core, which refuses them.
  */
 import * as Effect from "effect/Effect"

@@ -131,7 +131,7 @@ export class Figure3 {
   readonly #diskOf: DiskOf
   /**
    * The last entries of the snapshots with which new and recovered clusters begin. No log holds
-   * such an entry (`domain/Beginning.ts`).
+   * such an entry (`domain/Bootstrap.ts`).
    */
   readonly #beginnings = new Set<string>()
   /** The candidate that got the vote, by voter and term. */

@@ -92,7 +92,7 @@ export class ReadRules {
 
   /**
    * Checks that a leader's answer is used. The leader may leave the cluster, and answers until
-   * then. In a new cluster, a server whose log has begun (`domain/Beginning.ts`) uses no index from
+   * then. In a new cluster, a server whose log has begun (`domain/Bootstrap.ts`) uses no index from
    * before the beginning.
    */
   #answers({ before, commands }: Observed, from: NodeId, { ask, readIndex, term }: RequestReadIndexResponse): void {

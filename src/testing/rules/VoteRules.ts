@@ -29,7 +29,7 @@ const isLoyal = (state: NodeState, told: Told, nowMs: number): boolean =>
 
 /**
  * Returns true if the log of `voter` allows a candidate whose log ends with `last`. In a new
- * cluster, a log that has begun (`domain/Beginning.ts`) is ahead of one that has not. Otherwise the
+ * cluster, a log that has begun (`domain/Bootstrap.ts`) is ahead of one that has not. Otherwise the
  * rule of §5.4.1 decides.
  */
 const mayLead = ({ log, numbering: { clockTermMin, indicesPerTerm } }: NodeState, last: EntryId): boolean => {

@@ -4,9 +4,9 @@
  * @since 0.1.0
  */
 import * as Effect from "effect/Effect"
+import * as Store from "../../layers/KeyValueStore.ts"
 import { type KeyAnswer, type KeyResult, textKeys } from "../../layers/kv/client/StoreAccess.ts"
 import * as Limits from "../../layers/kv/model/Limits.ts"
-import * as Store from "../../layers/kv/Store.ts"
 import type { Stale } from "../../services/StateMachine.ts"
 import * as History from "../history/History.ts"
 import * as KeyValueModel from "../history/KeyValueModel.ts"

@@ -4,7 +4,7 @@
  * @since 0.2.0
  */
 import * as Effect from "effect/Effect"
-import * as Store from "../../layers/kv/Store.ts"
+import * as Store from "../../layers/KeyValueStore.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import { SettingsError } from "../../services/RaftErrors.ts"
 import { requestTo, type StateMachine } from "../../services/StateMachine.ts"

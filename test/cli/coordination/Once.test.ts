@@ -7,12 +7,12 @@ import * as TestClock from "effect/testing/TestClock"
 import * as TestConsole from "effect/testing/TestConsole"
 import { type Call, formatRecord, isSamePeriod, oncePer, runIn } from "../../../src/cli/coordination/Once.ts"
 import * as Lock from "../../../src/layers/coordination/Lock.ts"
-import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
+import * as KeyValueStore from "../../../src/layers/KeyValueStore.ts"
+import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import { prefixOf } from "../../../src/layers/kv/Names.ts"
-import * as KeyValueStore from "../../../src/layers/kv/Store.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
-import * as Copies from "../../layers/coordination/cronCopies.ts"
 import { as, cuttable, started } from "../../layers/coordination/programs.ts"
+import * as Copies from "../../layers/cron/cronCopies.ts"
 
 const { whileTimePasses } = TestCluster
 

@@ -5,9 +5,9 @@ import * as Effect from "effect/Effect"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
 import * as ChangeHandler from "../../../src/cli/store/ChangeHandler.ts"
-import type { Change } from "../../../src/layers/kv/Client.ts"
 import { encodeKey } from "../../../src/layers/kv/client/KeyRange.ts"
 import { readable } from "../../../src/layers/kv/client/ReadableValue.ts"
+import type { Change } from "../../../src/layers/kv/KeyValueClient.ts"
 import { directory } from "../titan.ts"
 
 const put: Change = readable({

@@ -10,8 +10,8 @@ import { PlaceLost, repeated } from "../../../src/layers/coordination/Acquisitio
 import * as Election from "../../../src/layers/coordination/Election.ts"
 import * as Lock from "../../../src/layers/coordination/Lock.ts"
 import type { Request } from "../../../src/layers/coordination/LockOptions.ts"
-import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
-import * as KeyValueStore from "../../../src/layers/kv/Store.ts"
+import * as KeyValueStore from "../../../src/layers/KeyValueStore.ts"
+import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { as, cuttable, started } from "./programs.ts"
 

@@ -9,7 +9,7 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as Election from "../../../src/layers/coordination/Election.ts"
-import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
+import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { as, cuttable, started } from "./programs.ts"
 

@@ -3,9 +3,9 @@ import { chunksOf } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { namesBelow } from "../../../src/layers/coordination/NamesBelow.ts"
-import type { Service } from "../../../src/layers/kv/Client.ts"
 import * as Txn from "../../../src/layers/kv/client/Txn.ts"
-import { startCluster } from "../effect/QueueProcesses.ts"
+import type { Service } from "../../../src/layers/kv/KeyValueClient.ts"
+import { startCluster } from "../queue/QueueProcesses.ts"
 
 it.effect("lists many names once each in few reads, and skips most keys of a large one", () =>
   Effect.gen(function*() {

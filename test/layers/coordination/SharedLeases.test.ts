@@ -5,7 +5,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import { enter } from "../../../src/layers/coordination/SharedLeases.ts"
-import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
+import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import type { RaftClient } from "../../../src/services/RaftClient.ts"
 
 /** A program whose cluster never answers. */

@@ -4,8 +4,8 @@
  */
 import * as Commands from "../../../src/layers/kv/v1/Commands.ts"
 import * as Wire from "../../../src/layers/kv/v1/Wire.ts"
-import type { Action } from "../../../src/layers/kv/v2/JobCommands.ts"
 import * as Messages from "../../../src/layers/kv/v2/Messages.ts"
+import type { Action } from "../../../src/layers/queue/model/JobCommands.ts"
 import * as Sql from "../../../src/layers/sql/model/Messages.ts"
 import type { RequestKind } from "../../../src/services/machine/Machine.ts"
 import * as NamedRequests from "../../../src/services/machine/NamedRequests.ts"

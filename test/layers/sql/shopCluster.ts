@@ -3,7 +3,7 @@ import { it } from "@effect/vitest"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as Client from "../../../src/layers/kv/Client.ts"
+import * as Client from "../../../src/layers/kv/KeyValueClient.ts"
 import * as Database from "../../../src/layers/sql/Database.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 

@@ -5,7 +5,7 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { cpSync, rmSync } from "node:fs"
 import { join } from "node:path"
-import * as KeyValueClient from "../../../src/layers/kv/Client.ts"
+import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import { fileIn, startShop } from "../../fixtures/databases.ts"
 import { quietly, temporaryDirectory } from "../storageDirectory.ts"
 

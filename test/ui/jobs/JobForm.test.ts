@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
-import type { AddOptions } from "../../../src/layers/effect/queue/JobOptions.ts"
-import { toTerms } from "../../../src/layers/effect/queue/JobTerms.ts"
-import type { Terms } from "../../../src/layers/kv/jobs/QueueRecords.ts"
+import { toTerms } from "../../../src/layers/queue/client/JobTerms.ts"
+import type { AddOptions } from "../../../src/layers/queue/model/JobOptions.ts"
+import type { Terms } from "../../../src/layers/queue/model/QueueRecords.ts"
 import { copyOf, toRequest } from "../../../src/ui/dashboard/queues/JobForm.ts"
 
 describe("the form for a new job", () => {

@@ -18,7 +18,7 @@ import {
 import type { Reading } from "../Arguments.ts"
 import { keyBytesMax } from "../model/Limits.ts"
 import type { Failure } from "../store/Results.ts"
-import * as Protocol from "../v1/Protocol.ts"
+import * as Protocol from "../v1/KeyValueProtocol.ts"
 import {
   type BasicCommand,
   type BasicQuery,
@@ -154,7 +154,7 @@ export const conditional = <A>(key: string, change: Txn.Operation<A>, ifRevision
 
 /** A put or a delete of a text key. A put may attach the key to a lease. */
 export type KeyCommand = Protocol.Command & Pick<Txn.PutOptions, "lease">
-export type { Answer as KeyAnswer, Query as KeyQuery, Result as KeyResult } from "../v1/Protocol.ts"
+export type { Answer as KeyAnswer, Query as KeyQuery, Result as KeyResult } from "../v1/KeyValueProtocol.ts"
 
 /** Puts, deletes, gets and lists text keys. `writes` sends the puts that have a lease. */
 export const textKeys = <E1, E2, E3>(target: Target<E1, E2> & StaleTarget<E3>, writes?: Writes<E1>) => {

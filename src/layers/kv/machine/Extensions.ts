@@ -8,14 +8,14 @@ import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
-import { keepFlows } from "../jobs/FlowKeeper.ts"
-import { keepJobs } from "../jobs/JobKeeper.ts"
-import { WorkerConnections } from "../jobs/WorkerConnections.ts"
+import { jobsKind } from "../../queue/model/JobCommands.ts"
+import { keepFlows } from "../../queue/server/FlowMaintenance.ts"
+import { keepJobs } from "../../queue/server/QueueMaintenance.ts"
+import { WorkerConnections } from "../../queue/server/WorkerConnections.ts"
 import * as LeaseKeeper from "../leases/LeaseKeeper.ts"
 import { unwrap } from "../rights/Scope.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import type { Extension, Replica } from "../store/Replica.ts"
-import { jobsKind } from "../v2/JobCommands.ts"
 import {
   codecs,
   decoded,

@@ -1,15 +1,6 @@
 /** Estimates how a command changes the sizes of keys, before it is in the log. */
 import * as Result from "effect/Result"
-import { childKey, decodeMember, encodeChild, flowKeysOf, type Member } from "../jobs/FlowRecords.ts"
-import { keysIn } from "../jobs/JobExecution.ts"
-import { keysOf, longestKey, splitKey } from "../jobs/QueueKeys.ts"
-import { allMarks, allQueues, unescape } from "../Names.ts"
-import { unwrap } from "../rights/Scope.ts"
-import * as ByteKeys from "../store/ByteKeys.ts"
-import type { ByteKey } from "../store/ChangeLog.ts"
-import { sizeOf, storedSize } from "../store/PartSizes.ts"
-import type { State } from "../store/State.ts"
-import * as Protocol from "../v1/Protocol.ts"
+import { childKey, decodeMember, encodeChild, flowKeysOf, type Member } from "../../queue/model/FlowRecords.ts"
 import {
   type AttemptEnd,
   type JobCommand,
@@ -17,7 +8,16 @@ import {
   type NewJob,
   shortTextMax,
   textSize
-} from "../v2/JobCommands.ts"
+} from "../../queue/model/JobCommands.ts"
+import { keysOf, longestKey, splitKey } from "../../queue/model/QueueKeys.ts"
+import { keysIn } from "../../queue/server/JobExecution.ts"
+import { allMarks, allQueues, unescape } from "../Names.ts"
+import { unwrap } from "../rights/Scope.ts"
+import * as ByteKeys from "../store/ByteKeys.ts"
+import type { ByteKey } from "../store/ChangeLog.ts"
+import { sizeOf, storedSize } from "../store/PartSizes.ts"
+import type { State } from "../store/State.ts"
+import * as Protocol from "../v1/KeyValueProtocol.ts"
 import { codecs, decoded, isNew, type StoreCommand } from "../v2/Messages.ts"
 import type { Operation } from "../v2/Operations.ts"
 

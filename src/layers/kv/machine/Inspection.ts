@@ -5,7 +5,7 @@ import { unwrap } from "../rights/Scope.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import * as StoredValue from "../store/StoredValue.ts"
-import * as Protocol from "../v1/Protocol.ts"
+import * as Protocol from "../v1/KeyValueProtocol.ts"
 import { codecs, isNew } from "../v2/Messages.ts"
 
 /** The most keys that are shown. */

@@ -2,13 +2,14 @@
  * Executes the commands of the coordination store, and answers its queries.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
+import { copied, type Steps } from "../../../services/SlicedWork.ts"
 import type { ReadContext } from "../../../services/StateMachine.ts"
-import * as Jobs from "../jobs/JobExecution.ts"
-import { withoutElement } from "../jobs/QueueRecords.ts"
+import { grows } from "../../queue/model/JobCommands.ts"
+import { withoutElement } from "../../queue/model/QueueRecords.ts"
+import * as Jobs from "../../queue/server/JobExecution.ts"
 import { allQueues } from "../Names.ts"
 import type { Scope } from "../rights/Scope.ts"
 import { restrict } from "../rights/VisibleKeys.ts"
-import { copied, type Steps } from "../Steps.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { contains, copyReadable, type Readable, toRange } from "../store/Reads.ts"
@@ -18,7 +19,6 @@ import type { State } from "../store/State.ts"
 import * as Timeline from "../store/Timeline.ts"
 import { deleteAttached, runOperation, runQuery } from "../store/Transactions.ts"
 import { briefQueryKeysMax, shortQueryKeysMax, tooManyKeys } from "../store/Visits.ts"
-import { grows } from "../v2/JobCommands.ts"
 import type {
   BasicCommand,
   BasicQuery,

@@ -2,7 +2,7 @@
  * The roles that the store's requests need beyond the usual ones.
  */
 import type { StateMachine } from "../../../services/StateMachine.ts"
-import { jobsKind } from "../v2/JobCommands.ts"
+import { jobsKind } from "../../queue/model/JobCommands.ts"
 import { codecs, decoded, isNew } from "../v2/Messages.ts"
 import { isScoped } from "../v2/Scoped.ts"
 

@@ -2,10 +2,10 @@
  * The room beyond a limit, of the store or of a quota, for the commands that lead out of a full
  * queue. New jobs get none of it.
  */
+import { shortTextMax } from "../../queue/model/JobCommands.ts"
 import { allQueues } from "../Names.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { isWorkerKey } from "../store/JobIndex.ts"
-import { shortTextMax } from "../v2/JobCommands.ts"
 import { type Change, type Changes, flatten, growthOf, most } from "./Growth.ts"
 
 const inQueue = (rest: string): RegExp => new RegExp(`^${allQueues}[^/]*/(?:${rest})`)

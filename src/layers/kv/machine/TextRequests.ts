@@ -3,9 +3,9 @@
  * of keys as that version did.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
+import { copied, finish, type Steps } from "../../../services/SlicedWork.ts"
 import type { KeySet } from "../rights/KeySet.ts"
 import { restrict } from "../rights/VisibleKeys.ts"
-import { copied, finish, type Steps } from "../Steps.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import { copyReadable, type Found, type Readable } from "../store/Reads.ts"
 import type { State } from "../store/State.ts"
@@ -13,7 +13,7 @@ import * as StoredValue from "../store/StoredValue.ts"
 import { hasLongCharacter, inTextOrder } from "../store/TextOrder.ts"
 import { write } from "../store/Transactions.ts"
 import { shortQueryKeysMax, Visits } from "../store/Visits.ts"
-import * as Protocol from "../v1/Protocol.ts"
+import * as Protocol from "../v1/KeyValueProtocol.ts"
 import { ofFixedSize } from "../v2/FixedText.ts"
 
 const commandProblem = (command: Protocol.Command): string | undefined =>

@@ -2,7 +2,7 @@
  * Tells operators how full the store of this server is, and the leader which commands to refuse.
  */
 import type { Limit } from "../../../services/status/LimitAdvice.ts"
-import { allFlows } from "../jobs/FlowRecords.ts"
+import { allFlows } from "../../queue/model/FlowRecords.ts"
 import { allQueues } from "../Names.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import { grantBytes } from "../store/Grants.ts"

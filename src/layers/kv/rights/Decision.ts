@@ -8,14 +8,14 @@
 import type { RequestKind } from "../../../services/machine/Machine.ts"
 import * as Rights from "../../../services/machine/Rights.ts"
 import { Forbidden, type Role } from "../../../services/RaftErrors.ts"
-import { keysOf as queueKeys } from "../jobs/QueueKeys.ts"
+import { type JobCommand, jobsKind } from "../../queue/model/JobCommands.ts"
+import { keysOf as queueKeys } from "../../queue/model/QueueKeys.ts"
 import { allMarks } from "../Names.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { type Range, toRange } from "../store/Reads.ts"
 import * as Commands from "../v1/Commands.ts"
 import * as Wire from "../v1/Wire.ts"
-import { type JobCommand, jobsKind } from "../v2/JobCommands.ts"
 import {
   codecs,
   decoded,

@@ -28,7 +28,9 @@ const ownPrefixes = ({ isPrefix, kind, name }: Part): ReadonlyArray<string> =>
     ? [name]
     : places[kind].map((place) => `${place}${escape(name)}${isPrefix ? "" : "/"}`)
 
-/** Programs take turns when they update the same key in these places (`effect/Updates.ts`). */
+/**
+ * Programs take turns when they update the same key in these places (`expiring-state/Updates.ts`).
+ */
 const updated = [...places["rate-limit"], ...places.breaker, ...places.values]
 
 const withTurns = (prefix: string): ReadonlyArray<string> =>

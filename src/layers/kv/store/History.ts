@@ -3,7 +3,7 @@
  * had, so a change costs little more than the value that it replaced.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
-import type { Pace, Steps } from "../Steps.ts"
+import type { Pace, Steps } from "../../../services/SlicedWork.ts"
 import type { ByteKey, KeyChange } from "./ChangeLog.ts"
 import type { KeyTable } from "./KeyTable.ts"
 import type { StoredValue } from "./StoredValue.ts"

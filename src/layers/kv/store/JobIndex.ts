@@ -1,8 +1,8 @@
 /**
  * The index that one server derives from the keys of queues. Commands depend only on `find`.
  */
+import type { Given } from "../../queue/model/JobCommands.ts"
 import { allQueues } from "../Names.ts"
-import type { Given } from "../v2/JobCommands.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 
 /**

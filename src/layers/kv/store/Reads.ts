@@ -3,7 +3,7 @@
  * read has ended, so long reads use a copy.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
-import { Pace, sorted, type Steps } from "../Steps.ts"
+import { Pace, sorted, type Steps } from "../../../services/SlicedWork.ts"
 import type { Keys, KeyValue, Operation, OperationResult } from "../v2/Operations.ts"
 import * as ByteKeys from "./ByteKeys.ts"
 import type { ByteKey } from "./ChangeLog.ts"

@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
-import * as Steps from "../Steps.ts"
+import * as Steps from "../../../services/SlicedWork.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 import * as Content from "./Content.ts"
 import type { CountedPart } from "./PartSizes.ts"

@@ -9,7 +9,7 @@
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { lostIndicesMax } from "../../../domain/Numbering.ts"
-import type { Steps } from "../Steps.ts"
+import type { Steps } from "../../../services/SlicedWork.ts"
 import type { Timeline } from "../v2/Messages.ts"
 import type { State } from "./State.ts"
 

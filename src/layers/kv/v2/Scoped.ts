@@ -7,7 +7,7 @@
  * scoped = 9 · Scoped
  * ```
  */
-import { bytes, list, positive, struct, text, type TypeOf } from "./Encoding.ts"
+import { bytes, list, positive, struct, text, type TypeOf } from "../../wire/Encoding.ts"
 
 export const scopedKind = 9
 

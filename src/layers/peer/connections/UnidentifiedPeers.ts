@@ -14,7 +14,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { Socket } from "node:net"
-import { LinkedSet } from "../../../domain/Linked.ts"
+import { LinkedSet } from "../../../support/LinkedMap.ts"
 import * as WebSocketRoute from "../../http/WebSocketRoute.ts"
 import * as PeerFrames from "./PeerFrames.ts"
 

@@ -1,7 +1,7 @@
 /** Counts the traffic on the connections to other servers. */
-import { LinkedMap } from "../../../domain/Linked.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { Traffic } from "../../../services/Measures.ts"
+import { LinkedMap } from "../../../support/LinkedMap.ts"
 
 /** More than the members of any cluster. Beyond this number, the oldest peers are forgotten. */
 const peersMax = 256

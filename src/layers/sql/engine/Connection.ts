@@ -8,9 +8,9 @@ import { firstOf, fromStatement, keywordOf } from "../model/SqlText.ts"
 import { TextCache } from "../model/TextCache.ts"
 import type { Value } from "../model/Values.ts"
 import { type Additions, openWith, toBound } from "./Additions.ts"
+import { type Guard, mentionsOwn, ownPrefix, recorderName, Sightings } from "./Authorizer.ts"
 import { type Cost, costOf, type Instruction } from "./Cost.ts"
 import { codeOf, Refusal } from "./Failures.ts"
-import { type Guard, mentionsOwn, ownPrefix, recorderName, Sightings } from "./Guard.ts"
 
 /** A compiled statement. */
 export interface Prepared extends Readonly<Sightings> {

@@ -1,5 +1,5 @@
 /** Reads from the program of a statement whether it writes, and how long it can take. */
-import { linearFunctions } from "./Names.ts"
+import { linearFunctions } from "./BriefFunctions.ts"
 
 /** An instruction, as `explain` lists it. */
 export interface Instruction {

@@ -5,10 +5,10 @@ import { wholeRealsOf } from "../model/Rows.ts"
 import { quoted } from "../model/SqlText.ts"
 import { narrowed } from "../model/Values.ts"
 import type { Additions } from "./Additions.ts"
+import { Guard, onlyInTransaction } from "./Authorizer.ts"
 import { Connection, type Prepared } from "./Connection.ts"
 import { scannedBy } from "./Cost.ts"
 import { Refusal, toFailure } from "./Failures.ts"
-import { Guard, onlyInTransaction } from "./Guard.ts"
 
 /** The state of a server's file. */
 export interface Head {

@@ -7,13 +7,13 @@
  * their table in it. For a statement that may keep some rows when it fails, the number is the
  * length of the record, which SQLite rolls back together with the rows.
  */
-import { Output } from "../../kv/v2/MessageBytes.ts"
+import { Output } from "../../wire/MessageBytes.ts"
 import { commandBytesMax, kinds, type Recorded, type Shape } from "../model/Changes.ts"
 import { answerBytesMax } from "../model/Limits.ts"
 import { quoted } from "../model/SqlText.ts"
 import { type Value, value } from "../model/Values.ts"
+import { ownPrefix, recorderName } from "./Authorizer.ts"
 import type { Connection, Prepared } from "./Connection.ts"
-import { ownPrefix, recorderName } from "./Guard.ts"
 import { Replacements } from "./Replacements.ts"
 
 /** Changes of one table that follow each other in the record. */

@@ -5,8 +5,8 @@
  */
 import { constants } from "../model/Sqlite.ts"
 import { codeOf } from "../model/SqlText.ts"
+import { ownPrefix } from "./Authorizer.ts"
 import type { Connection, Prepared } from "./Connection.ts"
-import { ownPrefix } from "./Guard.ts"
 
 interface Plan {
   /** The value of the pragma, unless both have the same effect. */

@@ -1,11 +1,6 @@
 /** One transaction of the leader's writer, from its first statement to its commit. */
 import type { Failure, StatementResult, Work } from "../model/Messages.ts"
 import { codeOf, quoted } from "../model/SqlText.ts"
-import { type Connection, countersTable, type Prepared } from "./Connection.ts"
-import { calledBy } from "./Cost.ts"
-import { changingRows, changingSchema, Execution } from "./Execution.ts"
-import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.ts"
-import { checkClock, type Functions } from "./Functions.ts"
 import {
   counters,
   mentionsOwn,
@@ -15,9 +10,14 @@ import {
   ownPrefix,
   pragmaNames,
   totalChanges
-} from "./Guard.ts"
+} from "./Authorizer.ts"
+import { type Connection, countersTable, type Prepared } from "./Connection.ts"
+import { calledBy } from "./Cost.ts"
+import { changingRows, changingSchema, Execution } from "./Execution.ts"
+import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.ts"
 import type { Recorder } from "./Recorder.ts"
 import type { Room } from "./Room.ts"
+import { checkClock, type Functions } from "./SeededFunctions.ts"
 
 export interface Parts {
   readonly connection: Connection

@@ -5,7 +5,7 @@
  * rows = (kind u8 · the values before, unless it is an insert · those after, unless a delete)…
  * ```
  */
-import { bytes, count, list, struct, text, type TypeOf, union } from "../../kv/v2/Encoding.ts"
+import { bytes, count, list, struct, text, type TypeOf, union } from "../../wire/Encoding.ts"
 import { codecOf } from "./Messages.ts"
 
 /** The kinds of changes, by their byte. */

@@ -1,7 +1,7 @@
 /** Hashes the rows that a transaction has read, so that a second run can be compared with them. */
 import { Buffer } from "node:buffer"
 import { createHash } from "node:crypto"
-import { Output } from "../../kv/v2/MessageBytes.ts"
+import { Output } from "../../wire/MessageBytes.ts"
 import { codeOf } from "./SqlText.ts"
 import { type Value, value } from "./Values.ts"
 

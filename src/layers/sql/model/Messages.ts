@@ -1,5 +1,5 @@
 /**
- * The messages of a database. Each format declares a type and its encoding (`kv/v2/Encoding.ts`).
+ * The messages of a database. Each format declares a type and its bytes (`layers/wire/Encoding.ts`).
  *
  * ```
  * command = 16 · Command | 17 · a command of the store, as bytes · Command
@@ -21,8 +21,8 @@ import {
   text,
   type TypeOf,
   union
-} from "../../kv/v2/Encoding.ts"
-import { Input, malformed, Output } from "../../kv/v2/MessageBytes.ts"
+} from "../../wire/Encoding.ts"
+import { Input, malformed, Output } from "../../wire/MessageBytes.ts"
 import { value } from "./Values.ts"
 
 /** The result that the function of a transaction has got. The statement must have it again. */

@@ -1,6 +1,6 @@
 /** The values of SQLite, and their encoding. */
-import type { Format } from "../../kv/v2/Encoding.ts"
-import { malformed } from "../../kv/v2/MessageBytes.ts"
+import type { Format } from "../../wire/Encoding.ts"
+import { malformed } from "../../wire/MessageBytes.ts"
 
 /**
  * A value of a column. Integers are numbers, or `bigint` if a number can't hold them exactly.

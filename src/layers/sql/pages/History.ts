@@ -9,7 +9,7 @@
 import { Buffer } from "node:buffer"
 import { closeSync, openSync, readSync, rmSync } from "node:fs"
 import { crc32 } from "node:zlib"
-import { Input, Output } from "../../kv/v2/MessageBytes.ts"
+import { Input, Output } from "../../wire/MessageBytes.ts"
 import { type Chunk, chunks, historyBytesMax, keyOf, reachedBy, type Section } from "../model/Changes.ts"
 import { orUndefined } from "../model/Messages.ts"
 import { writeAll } from "./Wal.ts"

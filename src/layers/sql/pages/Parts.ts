@@ -10,7 +10,7 @@
  */
 import { Buffer } from "node:buffer"
 import { crc32 } from "node:zlib"
-import { bytes, count, flag, list, struct, type TypeOf } from "../../kv/v2/Encoding.ts"
+import { bytes, count, flag, list, struct, type TypeOf } from "../../wire/Encoding.ts"
 import { codecOf } from "../model/Messages.ts"
 
 export const pageBytes = 4096

@@ -1,7 +1,7 @@
 /** The databases of one server. Only a server that has some loads this module, and SQLite. */
 import * as Effect from "effect/Effect"
 import { resolve } from "node:path"
-import type { Machines } from "../../kv/Store.ts"
+import type { Machines } from "../../KeyValueStore.ts"
 import type { Client, OwnDatabase } from "../client/Access.ts"
 import * as Database from "../Database.ts"
 import type { Additions } from "../engine/Additions.ts"

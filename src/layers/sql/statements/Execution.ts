@@ -1,10 +1,10 @@
 /** Runs the statements of one command under the rules that make all servers compute the same. */
+import { ownPrefix } from "../engine/Authorizer.ts"
 import type { Connection, Prepared } from "../engine/Connection.ts"
 import { changingRows, changingSchema, type Executed, Execution } from "../engine/Execution.ts"
 import { codeOf, exhausted, fullCode, Refusal, toFailure } from "../engine/Failures.ts"
-import { checkClock, type Functions } from "../engine/Functions.ts"
-import { ownPrefix } from "../engine/Guard.ts"
 import type { Recorder } from "../engine/Recorder.ts"
+import { checkClock, type Functions } from "../engine/SeededFunctions.ts"
 import { resultBytesMax } from "../model/Limits.ts"
 import type { Failure, Statement, StatementResult, Work } from "../model/Messages.ts"
 import { checkDefinition, checkReads, checkRowids, checkSchema, configuresIndex, writesVirtualTable } from "./Rules.ts"

@@ -2,8 +2,8 @@
  * The recent changes of rows, in a table of the database itself. So they survive restarts and
  * travel in snapshots. Servers have the same changes, but split them into different chunks.
  */
+import { ownPrefix } from "../engine/Authorizer.ts"
 import type { Connection } from "../engine/Connection.ts"
-import { ownPrefix } from "../engine/Guard.ts"
 import { type Chunk, chunks, historyBytesMax, keyOf, type Recorded, type Run, type Section } from "../model/Changes.ts"
 import { unlimited } from "./Settings.ts"
 

@@ -3,9 +3,9 @@
  * ahead of the node, which applies its log from the latest snapshot. The journal then answers the
  * commands that the file has already, so that sessions and the store get the same results again.
  */
-import { bytes, count, flag, list, struct, type TypeOf } from "../../kv/v2/Encoding.ts"
+import { bytes, count, flag, list, struct, type TypeOf } from "../../wire/Encoding.ts"
+import { ownPrefix } from "../engine/Authorizer.ts"
 import type { Connection } from "../engine/Connection.ts"
-import { ownPrefix } from "../engine/Guard.ts"
 import type { Head } from "../engine/Reader.ts"
 import { codecOf, orUndefined, type Work } from "../model/Messages.ts"
 import type { Position } from "../pages/Ledger.ts"

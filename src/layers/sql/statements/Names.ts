@@ -3,8 +3,8 @@
  * them, and the lists never change.
  */
 
-import { setOf } from "../engine/Guard.ts"
-import { linear } from "../engine/Names.ts"
+import { setOf } from "../engine/Authorizer.ts"
+import { linear } from "../engine/BriefFunctions.ts"
 
 export const sharedFunctions = setOf(`${linear}
   format glob instr like ltrim printf replace rtrim trim unhex

@@ -1,8 +1,8 @@
 /** The rules for writes that the guard can't check while SQLite compiles a statement. */
 import type { StatementSync } from "node:sqlite"
+import { mentionsOwn, ownNames, ownPrefix, pragmaNames } from "../engine/Authorizer.ts"
 import type { Connection, Prepared } from "../engine/Connection.ts"
 import { Refusal, toFailure } from "../engine/Failures.ts"
-import { mentionsOwn, ownNames, ownPrefix, pragmaNames } from "../engine/Guard.ts"
 import { codeOf, quoted } from "../model/SqlText.ts"
 
 /** After this rowid, SQLite chooses new ones with random numbers that no seed controls. */

@@ -1,13 +1,13 @@
 /** Applies the commands of logs up to feature level 3, whose statements every server runs. */
 import { rmSync, statfsSync, statSync } from "node:fs"
 import type { Committed } from "../../../services/StateMachine.ts"
+import { Guard, ownPrefix } from "../engine/Authorizer.ts"
 import { Connection } from "../engine/Connection.ts"
 import type { Executed } from "../engine/Execution.ts"
 import { codeOf, fullCode, syncCodes } from "../engine/Failures.ts"
-import { Functions } from "../engine/Functions.ts"
-import { Guard, ownPrefix } from "../engine/Guard.ts"
 import type { Head } from "../engine/Reader.ts"
 import { Recorder } from "../engine/Recorder.ts"
+import { Functions } from "../engine/SeededFunctions.ts"
 import { resultBytesMax } from "../model/Limits.ts"
 import {
   type Command,
@@ -19,8 +19,8 @@ import {
   type Work
 } from "../model/Messages.ts"
 import type { Position } from "../pages/Ledger.ts"
+import { StatementGuard } from "./Authorizer.ts"
 import { CommandExecution } from "./Execution.ts"
-import { StatementGuard } from "./Guard.ts"
 import { History } from "./History.ts"
 import { type Entry, Journal, nextSchema } from "./Journal.ts"
 import { checkLoss } from "./Rules.ts"

@@ -1,11 +1,11 @@
 /** The route for the flow and the log of a job. */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import * as Flows from "../../effect/queue/Flows.ts"
-import * as JobLogs from "../../effect/queue/JobLogs.ts"
-import * as States from "../../effect/queue/JobStates.ts"
-import { makeKeys } from "../../effect/queue/QueueAccess.ts"
-import { KeyValueClient } from "../../kv/Client.ts"
+import { KeyValueClient } from "../../kv/KeyValueClient.ts"
+import * as Flows from "../../queue/client/Flows.ts"
+import * as JobLogs from "../../queue/client/JobLogs.ts"
+import * as States from "../../queue/client/JobStates.ts"
+import { makeKeys } from "../../queue/client/QueueAccess.ts"
 import { answer, live, query } from "./JobAnswers.ts"
 
 /** The number of children in one answer. */

@@ -11,7 +11,7 @@ import { statusOf } from "../../../services/ErrorResponse.ts"
 import { BadRequest } from "../../api/Errors.ts"
 import { describeSchemaError } from "../../api/SchemaProblem.ts"
 import * as RequestBody from "../../http/RequestBody.ts"
-import { KeyValueClient } from "../../kv/Client.ts"
+import { KeyValueClient } from "../../kv/KeyValueClient.ts"
 
 const decode = <S extends Schema.Codec<unknown, unknown>>(
   schema: S,

@@ -2,9 +2,9 @@
  * The answers of the routes for scheduled jobs and queues, as JSON. Times are in milliseconds since
  * 1970.
  */
-import type { Counts } from "../../effect/queue/JobQueue.ts"
-import type { Relatives, StoredJob } from "../../effect/queue/JobStates.ts"
-import type { Terms } from "../../kv/jobs/QueueRecords.ts"
+import type { Relatives, StoredJob } from "../../queue/client/JobStates.ts"
+import type { Counts } from "../../queue/JobQueue.ts"
+import type { Terms } from "../../queue/model/QueueRecords.ts"
 
 /** The answer if nothing has changed since the answer with the `tag` that the page sends. */
 export interface Unchanged {

@@ -2,9 +2,9 @@
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { NotFound } from "../../api/Errors.ts"
-import * as History from "../../coordination/cron/CronHistory.ts"
-import * as CronJob from "../../coordination/cron/CronJob.ts"
-import { KeyValueClient } from "../../kv/Client.ts"
+import * as History from "../../cron/CronHistory.ts"
+import * as CronJob from "../../cron/CronJob.ts"
+import { KeyValueClient } from "../../kv/KeyValueClient.ts"
 import { answer, body, live, query } from "./JobAnswers.ts"
 import type { RunView, ScheduledJobView } from "./Messages.ts"
 

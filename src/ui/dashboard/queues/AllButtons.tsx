@@ -1,6 +1,6 @@
 /** Buttons that change all jobs of a queue in one state, step by step. */
 import type { VNode } from "preact"
-import type { JobState } from "../../../layers/effect/queue/JobQueue.ts"
+import type { JobState } from "../../../layers/queue/JobQueue.ts"
 import type { JobsChanged, QueueView } from "../../../layers/ui/jobs/Messages.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import { ActionButton, type Actions, ConfirmedButton } from "../jobs/Actions.tsx"

@@ -1,7 +1,7 @@
 /** All that is known about one job of a queue. */
 import type { VNode } from "preact"
-import { shownOptions } from "../../../layers/effect/queue/JobOptions.ts"
-import { describeWorker } from "../../../layers/effect/queue/JobWorker.ts"
+import { shownOptions } from "../../../layers/queue/model/JobOptions.ts"
+import { describeWorker } from "../../../layers/queue/model/WorkerName.ts"
 import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
 import { Fact } from "../jobs/Fact.tsx"
 import { Time } from "../jobs/Times.tsx"

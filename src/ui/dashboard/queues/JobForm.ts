@@ -1,6 +1,6 @@
 /** The fields of a new job as text, and the request that they stand for. */
-import { type Row, table } from "../../../layers/effect/queue/JobOptions.ts"
-import type { Backoff } from "../../../layers/kv/jobs/QueueRecords.ts"
+import { type Row, table } from "../../../layers/queue/model/JobOptions.ts"
+import type { Backoff } from "../../../layers/queue/model/QueueRecords.ts"
 import type { NewJob, QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
 
 /** The names are those of the options in programs, because the server's errors use them. */

@@ -1,6 +1,6 @@
 /** The states of jobs as the page shows them, and links to their lists. */
-import type { JobState } from "../../../layers/effect/queue/JobQueue.ts"
 import { escape, unescape } from "../../../layers/kv/Names.ts"
+import type { JobState } from "../../../layers/queue/JobQueue.ts"
 import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
 import { linkTo } from "../state/Route.ts"
 

@@ -10,9 +10,9 @@ import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
+import * as KeyValueStore from "../../../../src/layers/KeyValueStore.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
-import * as KeyValueStore from "../../../../src/layers/kv/Store.ts"
+import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 
 const text = (value: Uint8Array | undefined): string => new TextDecoder().decode(value)

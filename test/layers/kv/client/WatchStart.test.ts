@@ -3,8 +3,8 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import type { Service } from "../../../../src/layers/kv/Client.ts"
 import * as WatchStart from "../../../../src/layers/kv/client/WatchStart.ts"
+import type { Service } from "../../../../src/layers/kv/KeyValueClient.ts"
 import { NoLeader, type RaftClient } from "../../../../src/services/RaftClient.ts"
 
 const deadlineMs = 5000

@@ -1,7 +1,7 @@
 /** Programs with limited tokens, in simulated time. */
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import * as KeyValueClient from "../../../../src/layers/kv/Client.ts"
+import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import { Unreachable } from "../../../../src/services/client/ClientErrors.ts"
 import { ofNode } from "../../../../src/services/client/Connection.ts"
 import * as GuardedNode from "../../../../src/services/client/GuardedNode.ts"

@@ -5,7 +5,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
-import { queueOver, startCluster } from "../../effect/QueueProcesses.ts"
+import { queueOver, startCluster } from "../../queue/QueueProcesses.ts"
 
 it.effect("a client finds, starts and removes one of many jobs without reading the others", () =>
   Effect.gen(function*() {

@@ -4,10 +4,10 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Buffer } from "node:buffer"
+import * as Store from "../../../../src/layers/KeyValueStore.ts"
 import * as Machine from "../../../../src/layers/kv/machine/Machine.ts"
-import * as Store from "../../../../src/layers/kv/Store.ts"
 import { LocalStore } from "../../../../src/layers/kv/store/LocalStore.ts"
-import * as Protocol from "../../../../src/layers/kv/v1/Protocol.ts"
+import * as Protocol from "../../../../src/layers/kv/v1/KeyValueProtocol.ts"
 import type {
   BasicCommand,
   StoreAnswer,

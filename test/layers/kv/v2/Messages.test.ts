@@ -1,7 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import { Pace, run } from "../../../../src/layers/kv/Steps.ts"
 import {
   codecs,
   isNew,
@@ -11,6 +10,7 @@ import {
   type StoreResult
 } from "../../../../src/layers/kv/v2/Messages.ts"
 import type { Operation } from "../../../../src/layers/kv/v2/Operations.ts"
+import { Pace, run } from "../../../../src/services/SlicedWork.ts"
 import type { Codec } from "../../../../src/services/StateMachine.ts"
 
 const largest = Number.MAX_SAFE_INTEGER

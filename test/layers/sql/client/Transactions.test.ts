@@ -1,8 +1,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
-import * as Client from "../../../../src/layers/kv/Client.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
+import * as Client from "../../../../src/layers/kv/KeyValueClient.ts"
+import * as JobQueue from "../../../../src/layers/queue/JobQueue.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 // `serve` would load these within the time limit of a hook, which is too short on a busy machine.
-import "../../../../src/layers/server/ServerPromises.ts"
+import "../../../../src/promise/Serve.ts"
 import "../../../../src/layers/sql/server/Databases.ts"
 import { type Database, serve, type TitanServer } from "../../../../src/promise.ts"
 import { freePorts } from "../../../processes/LocalCluster.ts"

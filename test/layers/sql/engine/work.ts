@@ -1,8 +1,8 @@
 /** Writes down the work of clients, and shortens the outcomes. */
-import { Input } from "../../../../src/layers/kv/v2/MessageBytes.ts"
 import { type Chunk, kinds } from "../../../../src/layers/sql/model/Changes.ts"
 import type { Outcome, Statement, Work } from "../../../../src/layers/sql/model/Messages.ts"
 import { value } from "../../../../src/layers/sql/model/Values.ts"
+import { Input } from "../../../../src/layers/wire/MessageBytes.ts"
 
 export const timeMs = Date.UTC(2031, 0, 31, 23, 58, 59, 123)
 

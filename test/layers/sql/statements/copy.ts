@@ -1,6 +1,6 @@
 /** One server's database up to feature level 3, driven as the replica drives it. */
+import { Guard } from "../../../../src/layers/sql/engine/Authorizer.ts"
 import { Connection } from "../../../../src/layers/sql/engine/Connection.ts"
-import { Guard } from "../../../../src/layers/sql/engine/Guard.ts"
 import { Reader } from "../../../../src/layers/sql/engine/Reader.ts"
 import { encodeCommand, replies } from "../../../../src/layers/sql/model/Messages.ts"
 import type { Outcome, Proof, Work } from "../../../../src/layers/sql/model/Messages.ts"

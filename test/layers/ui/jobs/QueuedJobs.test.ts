@@ -6,9 +6,9 @@ import { chunksOf } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import { hostname } from "node:os"
-import * as JobQueue from "../../../../src/layers/effect/queue/JobQueue.ts"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
-import { keysOf } from "../../../../src/layers/kv/jobs/QueueKeys.ts"
+import * as JobQueue from "../../../../src/layers/queue/JobQueue.ts"
+import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
 import type {
   JobActivity,
   JobsChanged,
@@ -17,7 +17,7 @@ import type {
   Queues,
   Unchanged
 } from "../../../../src/layers/ui/jobs/Messages.ts"
-import { inBackground } from "../../effect/QueueProcesses.ts"
+import { inBackground } from "../../queue/QueueProcesses.ts"
 import { start } from "./routes.ts"
 
 /** Any text can be the name of a queue. */

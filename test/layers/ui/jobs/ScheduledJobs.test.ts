@@ -4,10 +4,10 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import * as CronJob from "../../../../src/layers/coordination/cron/CronJob.ts"
-import { KeyValueClient } from "../../../../src/layers/kv/Client.ts"
+import * as CronJob from "../../../../src/layers/cron/CronJob.ts"
+import { KeyValueClient } from "../../../../src/layers/kv/KeyValueClient.ts"
 import type { ScheduledJobRuns, ScheduledJobs } from "../../../../src/layers/ui/jobs/Messages.ts"
-import { inBackground } from "../../effect/QueueProcesses.ts"
+import { inBackground } from "../../queue/QueueProcesses.ts"
 import { start } from "./routes.ts"
 
 /** Any text can be the name of a job. */

@@ -4,10 +4,10 @@
 import * as Effect from "effect/Effect"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
-import { KeyValueClient } from "../../../../src/layers/kv/Client.ts"
+import { KeyValueClient } from "../../../../src/layers/kv/KeyValueClient.ts"
 import * as JobRoutes from "../../../../src/layers/ui/jobs/JobRoutes.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
-import { startCluster } from "../../effect/QueueProcesses.ts"
+import { startCluster } from "../../queue/QueueProcesses.ts"
 
 export interface Reply<A> {
   readonly status: number

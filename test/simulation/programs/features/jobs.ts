@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import * as CronJob from "../../../../src/layers/coordination/cron/CronJob.ts"
+import * as CronJob from "../../../../src/layers/cron/CronJob.ts"
 import type { Draws } from "../../../../src/testing/simulation/Draws.ts"
 import type { Program } from "../Program.ts"
 import type { Feature, Stage } from "../Stage.ts"

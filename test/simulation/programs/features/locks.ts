@@ -4,7 +4,7 @@
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Lock from "../../../../src/layers/coordination/Lock.ts"
-import type { KeyValueClient } from "../../../../src/layers/kv/Client.ts"
+import type { KeyValueClient } from "../../../../src/layers/kv/KeyValueClient.ts"
 import type { Draws } from "../../../../src/testing/simulation/Draws.ts"
 import { type Claim, Holdings } from "../Holdings.ts"
 import type { Program } from "../Program.ts"

@@ -1,7 +1,7 @@
 /**
  * Judges the keys of all queues and flows at each revision. These rules hold during every fault.
  */
-import type * as KeyValueClient from "../../../../../src/layers/kv/Client.ts"
+import type * as KeyValueClient from "../../../../../src/layers/kv/KeyValueClient.ts"
 import { keyOverheadBytes } from "../../../../../src/layers/kv/store/PartSizes.ts"
 import type { Stage } from "../../Stage.ts"
 import { team } from "./Shape.ts"

@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
-import type * as JobQueue from "../../../../../src/layers/effect/queue/JobQueue.ts"
+import type * as JobQueue from "../../../../../src/layers/queue/JobQueue.ts"
 import type { Program } from "../../Program.ts"
 import type { Stage } from "../../Stage.ts"
 import { cues } from "./cues.ts"

@@ -2,7 +2,7 @@
  * Judges the keys of a queue at each revision. Unlike what workers observe, these rules hold during
  * every fault.
  */
-import type * as KeyValueClient from "../../../../../src/layers/kv/Client.ts"
+import type * as KeyValueClient from "../../../../../src/layers/kv/KeyValueClient.ts"
 import type { Stage } from "../../Stage.ts"
 import type { Conditions, Ledger } from "./Ledger.ts"
 import { queueName } from "./Version.ts"

@@ -1,0 +1,67 @@
+/**
+ * Answers callers whose request is no longer stored. A restore of the store loses all requests that
+ * were sent after the backup, so no entity ever replies to them.
+ */
+import * as Clock from "effect/Clock"
+import { PersistenceError } from "effect/cluster/ClusterError"
+import * as Entity from "effect/cluster/Entity"
+import * as MessageStorage from "effect/cluster/MessageStorage"
+import * as Reply from "effect/cluster/Reply"
+import * as Snowflake from "effect/cluster/Snowflake"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Option from "effect/Option"
+import { monotonicMs } from "../../services/MonotonicClock.ts"
+import type { Mail } from "./Mail.ts"
+import { persistent, RequestLost } from "./StorageErrors.ts"
+import * as Transaction from "./Transaction.ts"
+
+type Storage = MessageStorage.MessageStorage["Service"]
+
+/** The time between two looks for lost requests. `Sharding` reads the replies much more often. */
+const lookMs = 5000
+
+/**
+ * Returns whether the caller of a request has to know if the request is gone. An entity does not:
+ * its runner also loses all shards when the store is replaced, so the entity runs again. With an
+ * error, it could store a reply of its own before. A request that was sent in a transaction is not
+ * stored before the commit.
+ */
+const needsAnswer = (context: Context.Context<never>): boolean =>
+  Option.isNone(Context.getOption(context, Entity.CurrentAddress)) &&
+  Context.get(context, Transaction.Current)?.isPending !== true
+
+/**
+ * Lets calls fail with `PersistenceError` if their request is gone. `Sharding` reads the replies of
+ * all requests that wait for another runner, or whose shard this runner has lost.
+ */
+export const answering = (mail: Mail, storage: Storage): Effect.Effect<Storage, never, Snowflake.Generator> =>
+  Effect.map(Snowflake.Generator, (ids) => {
+    let lookedAt = -Infinity
+    return MessageStorage.MessageStorage.of({
+      ...storage,
+      repliesFor: Effect.fnUntraced(function*(requests) {
+        const waiting = [...requests]
+        const replies = yield* storage.repliesFor(waiting)
+        const now = monotonicMs(yield* Clock.Clock)
+        if (now - lookedAt < lookMs) return replies
+        lookedAt = now
+        const answered = new Set(replies.map(({ requestId }) => requestId))
+        const unanswered = waiting.filter(({ context, envelope }) =>
+          !answered.has(envelope.requestId) && needsAnswer(context)
+        )
+        const lost = yield* persistent(
+          Effect.filter(unanswered, ({ envelope }) => mail.isMissing(String(envelope.requestId)), { concurrency: 128 })
+        )
+        return [
+          ...replies,
+          ...lost.map(({ envelope: { requestId } }) => {
+            const error = new PersistenceError({ cause: new RequestLost({ requestId: String(requestId) }) })
+            // Clients expect this error of each call, although the schema of the reply lacks it.
+            return new Reply.WithExit({ id: ids.nextUnsafe(), requestId, exit: Exit.fail(error) as never })
+          })
+        ]
+      })
+    })
+  })

@@ -1,0 +1,92 @@
+/**
+ * Deletes completed requests after a time. One runner does it for all.
+ *
+ * Callers can read replies only while the store answers, and the date of a reply can be wrong. So
+ * each runner looks at the store's revision at an interval, and keeps a reply for a number of
+ * looks. Outages and jumps of a clock add no looks.
+ */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as Durations from "../../services/Durations.ts"
+import * as FailureLog from "../../services/FailureLog.ts"
+import { namesBelow } from "../coordination/NamesBelow.ts"
+import type { Mail } from "./Mail.ts"
+import type { MessageRemoval } from "./MessageRemoval.ts"
+
+/** The requests that one round reads at once. */
+const batch = 1000
+
+/** Workflows and cron jobs look at their old replies, to know what has run. */
+const isKept = (entityType: string): boolean => /^(?:Workflow|ClusterCron)\//.test(entityType)
+
+/** A new runner deletes nothing for so many milliseconds, because an outage may just have ended. */
+const startMs = 60_000
+
+/** The store as a runner has seen it. */
+interface Look {
+  readonly revision: number
+  /** The time by the leader's clock. */
+  readonly timeMs: number
+}
+
+/** The latest looks, which together span the time for which replies are kept. */
+class Looks {
+  readonly #afterMs: number
+  readonly #all: Array<Look> = []
+  readonly everyMs: number
+
+  constructor(afterMs: number) {
+    this.#afterMs = afterMs
+    this.everyMs = Math.min(Math.max(afterMs / 10, 1000), 60_000)
+  }
+
+  /** The least time for which the store has answered since the oldest look. */
+  get #spanMs(): number {
+    // The store may have failed right after that look.
+    return (this.#all.length - 2) * this.everyMs
+  }
+
+  add(look: Look): void {
+    if (this.#spanMs >= this.#afterMs) this.#all.shift()
+    this.#all.push(look)
+  }
+
+  /**
+   * Returns the limits of the replies that are old enough. Until the looks span the whole time,
+   * replies from before the first one count by their own time, because runners may restart often.
+   */
+  get old(): Look | undefined {
+    const [first, last] = [this.#all[0], this.#all.at(-1)]
+    if (first === undefined || last === undefined || this.#spanMs < Math.min(this.#afterMs, startMs)) return undefined
+    return { revision: first.revision, timeMs: Math.min(first.timeMs + this.#spanMs, last.timeMs) - this.#afterMs }
+  }
+}
+
+export const run = (mail: Mail, removal: MessageRemoval, after: Durations.Input): Effect.Effect<never> =>
+  Effect.suspend(() => {
+    const looks = new Looks(Durations.toMs(after))
+    const look = Effect.gen(function*() {
+      const { revision } = yield* mail.store.range({ key: mail.keys.machine }, { countOnly: true })
+      looks.add({ revision, timeMs: yield* mail.store.leaderTimeMs })
+    })
+    const round = Effect.gen(function*() {
+      const { old } = looks
+      // An empty store has the revision 0, which a read takes for no limit.
+      if (old === undefined || old.revision === 0 || !(yield* mail.isFirstOwner)) return
+      const types = Stream.filter(namesBelow(mail.store, mail.keys.allDone), (type) => !isKept(type))
+      yield* Stream.runForEach(
+        types,
+        (type) =>
+          Effect.repeat(removal.deleteProcessed(type, old.timeMs, batch, old.revision), {
+            while: (deleted) => deleted === batch
+          })
+      )
+    })
+    return Effect.andThen(look, round).pipe(
+      Effect.catchCause((cause) =>
+        Effect.logWarning(...FailureLog.formatFailure("could not delete completed requests; trying again later", cause))
+      ),
+      Effect.andThen(Effect.sleep(looks.everyMs)),
+      Effect.forever
+    )
+  })

@@ -1,0 +1,166 @@
+/**
+ * A store for Effect's `PersistedQueue`.
+ */
+import * as Cause from "effect/Cause"
+import * as Clock from "effect/Clock"
+import * as Deferred from "effect/Deferred"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import type * as Exit from "effect/Exit"
+import * as Layer from "effect/Layer"
+import { PersistedQueueError, PersistedQueueStore } from "effect/persistence/PersistedQueue"
+import * as RcMap from "effect/RcMap"
+import * as Result from "effect/Result"
+import type * as Durations from "../../services/Durations.ts"
+import * as KnownOptions from "../../services/KnownOptions.ts"
+import { shown } from "../expiring-state/ErrorMessages.ts"
+import { briefly } from "../kv/client/ClosingTime.ts"
+import * as KeyValueClient from "../kv/KeyValueClient.ts"
+import { cleanup } from "./client/FailedJobs.ts"
+import { errorText } from "./client/JobErrors.ts"
+import { backoffDefault, ownPauseMs, pauseMs, toMs } from "./client/JobTerms.ts"
+import { delayed } from "./client/JobWork.ts"
+import { LeaderClock } from "./client/LeaderClock.ts"
+import { makeKeys, QueueAccess } from "./client/QueueAccess.ts"
+import * as Adder from "./client/QueueAdder.ts"
+import { QueueWorker, type Taken } from "./client/QueueWorker.ts"
+import type { Outcome } from "./model/JobCommands.ts"
+import { keysOf } from "./model/QueueKeys.ts"
+import { textOf, wholeAttempts } from "./model/QueueRecords.ts"
+
+/**
+ * Options of the queue store.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface PersistedQueueStoreOptions {
+  /**
+   * The time after which the jobs of a dead process run elsewhere. A process that is blocked for
+   * longer loses its jobs too. Default: 30 seconds.
+   */
+  readonly ttl?: Durations.Input
+}
+
+/** The signal of `PersistedQueue` for an element that its schema can't decode. */
+const undecodable = (cause: Cause.Cause<unknown>): Cause.Cause<unknown> | undefined => {
+  for (const reason of cause.reasons) {
+    const error: unknown = Cause.isFailReason(reason) ? reason.error : undefined
+    if (typeof error !== "object" || error === null) continue
+    if (Reflect.get(error, "_tag") !== "~effect/persistence/PersistedQueue/DeadLetter") continue
+    const inner: unknown = Reflect.get(error, "cause")
+    return Cause.isCause(inner) ? inner : cause
+  }
+  return undefined
+}
+
+const toError = (action: string) => (error: unknown): PersistedQueueError =>
+  new PersistedQueueError({
+    message: `${action}: ${error instanceof Error ? error.message : String(error)}`,
+    cause: error
+  })
+
+type TakeOptions = Parameters<PersistedQueueStore["Service"]["take"]>[0]
+
+const outcomeOf = Effect.fnUntraced(function*(
+  queue: QueueAccess,
+  { ticket }: Taken,
+  exit: Exit.Exit<unknown, unknown>,
+  { maxAttempts, retryDelay }: TakeOptions
+): Effect.fn.Return<Outcome> {
+  if (exit._tag === "Success") return { _tag: "Completed" }
+  const { attempts, terms } = ticket
+  // The job must end even if the program's error or schedule throws.
+  const dead = Result.getOrUndefined(Result.try(() => undecodable(exit.cause)))
+  if (dead === undefined && Cause.hasInterruptsOnly(exit.cause)) return { _tag: "Released", isCounted: false }
+  if (dead !== undefined || attempts >= (terms?.attempts ?? maxAttempts)) {
+    return { _tag: "Failed", error: errorText(dead ?? exit.cause) }
+  }
+  const pause = yield* Effect.exit(retryDelay(attempts))
+  const delayMs = ownPauseMs(ticket)
+    ?? (pause._tag === "Success" ? Duration.toMillis(pause.value) : pauseMs(backoffDefault, attempts))
+  return delayMs <= 0 ? { _tag: "Released", isCounted: true } : yield* delayed(queue, delayMs, errorText(exit.cause))
+})
+
+const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOptions) {
+  const store = yield* KeyValueClient.KeyValueClient
+  const clock = new LeaderClock(store, yield* Clock.Clock)
+  const workers = yield* RcMap.make({
+    lookup: (name: string) => QueueWorker.make(new QueueAccess(store, clock, keysOf(name)), { ttl }),
+    idleTimeToLive: "30 seconds"
+  })
+  const take = (options: TakeOptions): ReturnType<PersistedQueueStore["Service"]["take"]> =>
+    Effect.uninterruptibleMask(Effect.fnUntraced(function*(restore) {
+      yield* Effect.mapError(makeKeys(options.name), toError("no job was taken"))
+      const worker = yield* RcMap.get(workers, options.name)
+      for (;;) {
+        const job = yield* worker.take(wholeAttempts(options.maxAttempts), restore)
+        const element = Result.try(() => Adder.parseElement(textOf(job.element)))
+        if (Result.isSuccess(element)) {
+          yield* Effect.addFinalizer((exit) =>
+            Effect.flatMap(
+              outcomeOf(worker.queue, job, exit, options),
+              (outcome) =>
+                // After this wait, the worker goes on trying.
+                briefly(store, Effect.interruptible(Deferred.await(worker.end(job, outcome, options.maxAttempts > 1))))
+            )
+          )
+          return { id: job.id, attempts: job.ticket.attempts, element: element.success }
+        }
+        worker.end(job, { _tag: "Failed", error: errorText(Cause.die(element.failure)) })
+      }
+    }))
+  return PersistedQueueStore.of({
+    offer: ({ deduplicate, delay, element, id, isCustomId, name }) =>
+      Effect.gen(function*() {
+        const queue = new QueueAccess(store, clock, yield* makeKeys(name))
+        const [value, delayMs] = [JSON.stringify(element) ?? "", delay && toMs(delay)]
+        const offer = { id: id.toWellFormed(), value, isCustomId, delayMs, replaces: deduplicate === "untilExecuted" }
+        yield* queue.add([yield* Adder.toNewJob(queue, offer)])
+      }).pipe(Effect.mapError(toError(`job ${shown(id)} was not added to queue ${shown(name)}`))),
+    take,
+    cleanup: (options) => Effect.mapError(cleanup(store, clock, options), toError("old jobs were not removed"))
+  })
+})
+
+/**
+ * Provides the store of Effect's `PersistedQueue`. Its jobs are on every server of the cluster.
+ *
+ * **Details**
+ *
+ * If the process dies, other workers get its jobs when its lease ends. A new job wakes one waiting
+ * process.
+ *
+ * **Example** (Sending emails in the background)
+ *
+ * ```ts
+ * import { Console, Effect, Layer, Schema } from "effect"
+ * import { PersistedQueue } from "effect/persistence"
+ * import { KeyValueClient, Persistence, RaftClientHttp } from "titan-raft"
+ *
+ * const Live = PersistedQueue.layer.pipe(
+ *   Layer.provide(Persistence.layerPersistedQueueStore()),
+ *   Layer.provide(KeyValueClient.KeyValueClient.layer),
+ *   Layer.provide(RaftClientHttp.layer({ endpoints: ["http://127.0.0.1:7101"] }))
+ * )
+ *
+ * const program = Effect.gen(function*() {
+ *   const emails = yield* PersistedQueue.make({ name: "emails", schema: Schema.String })
+ *   yield* emails.offer("ada@example.org", { id: "welcome-ada" })
+ *   yield* emails.take((to) => Console.log(`sent to ${to}`))
+ * }).pipe(Effect.provide(Live))
+ * ```
+ *
+ * @see `failedJobs` for jobs that have failed in all their attempts
+ * @category layers
+ * @since 0.2.0
+ */
+export const layerPersistedQueueStore = (
+  options: PersistedQueueStoreOptions = {}
+): Layer.Layer<PersistedQueueStore, never, KeyValueClient.KeyValueClient> =>
+  Layer.effect(
+    PersistedQueueStore,
+    KnownOptions.refused(options, { ttl: true }, "the store of queues") ?? makeStore(options)
+  )
+
+export * from "./client/QueueJobs.ts"

@@ -1,0 +1,131 @@
+/**
+ * Retries or removes many jobs, in batches. One request for each job would take minutes in a
+ * queue with 100,000 of them.
+ */
+import * as Array from "effect/Array"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import { namesBelow } from "../../coordination/NamesBelow.ts"
+import { malformed } from "../../kv/client/StoreAccess.ts"
+import type * as Txn from "../../kv/client/Txn.ts"
+import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import { allQueues, prefixOf } from "../../kv/Names.ts"
+import { decodeMember, flowKeysOf } from "../model/FlowRecords.ts"
+import { fits, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
+import * as States from "./JobStates.ts"
+import type { LeaderClock } from "./LeaderClock.ts"
+import { type RequestError, run } from "./QueueAccess.ts"
+
+/** The number of jobs that one transaction changes, and the number of transactions under way. */
+const pace = { batch: 18, concurrency: 8 }
+
+export interface Progress {
+  /** The number of jobs that were changed. */
+  readonly count: number
+  /** The revision at which the first call began, for the next one. `undefined` if all are done. */
+  readonly upTo: string | undefined
+  /** The error that ended this call after it had changed some jobs. */
+  readonly problem?: RequestError
+}
+
+export interface Options {
+  /** Default: failed. */
+  readonly state?: "failed" | "delayed"
+  /** Continues an earlier call. Jobs that have failed since are left out. */
+  readonly upTo?: string | undefined
+  /** Returns after so many jobs. Default: no limit. */
+  readonly limit?: number
+}
+
+/** An operation that changes one job, unless the job has changed since it was read. */
+export type Changing = Txn.Operation<{ readonly succeeded: boolean }>
+
+/** Runs changes in one transaction, and counts those that succeed. */
+const changeSome = (store: KeyValueClient.Service, changes: ReadonlyArray<Changing>) =>
+  Effect.map(run(store, ...changes), ({ results }) => results.filter(({ succeeded }) => succeeded).length)
+
+/**
+ * Runs the changes for each key of a prefix. It reads each page at the latest revision, `at`,
+ * because its own changes can push an earlier one out of the history.
+ */
+export const changeEach = Effect.fnUntraced(function*(
+  store: KeyValueClient.Service,
+  prefix: string,
+  { batch, concurrency, limit = Infinity, upTo }: typeof pace & Omit<Options, "state">,
+  changesOf: (entry: KeyValueClient.Entry, at: number, begun: number) => ReadonlyArray<Changing>
+): Effect.fn.Return<Progress, RequestError> {
+  let [count, begun] = [0, Number(upTo ?? Infinity)]
+  for (let position = {}; count < limit;) {
+    const { items, more, revision } = yield* store.range({ prefix }, { ...position, limit: concurrency * batch })
+    begun = Math.min(begun, revision)
+    const batches = Array.chunksOf(items.flatMap((entry) => changesOf(entry, revision, begun)), batch)
+    const results = yield* Effect.forEach(batches, (some) => Effect.result(changeSome(store, some)), { concurrency })
+    const [counts, [problem]] = Array.separate(results)
+    count += counts.reduce((sum, one) => sum + one, 0)
+    if (problem !== undefined) return count === 0 ? yield* problem : { count, upTo: String(begun), problem }
+    const last = items.at(-1)
+    if (!more || last === undefined) return { count, upTo: undefined }
+    position = { after: last.key }
+  }
+  return { count, upTo: String(begun) }
+})
+
+/** Returns the number of changed jobs, or fails if an error has left some unchanged. */
+export const total = ({ count, problem }: Progress) =>
+  problem === undefined ? Effect.succeed(count) : Effect.fail(problem)
+
+/**
+ * Changes the failed jobs of a queue, the oldest first. Leaves out jobs that have failed since the
+ * first call began. Their revision tells them apart, because a clock that was wrong can have given
+ * the others a later time.
+ */
+export const change = Effect.fnUntraced(
+  function*(store: KeyValueClient.Service, keys: QueueKeys, how: States.Change, options: Options = {}) {
+    const { state = "failed", upTo = "0" } = options
+    if (!/^\d{1,16}$/.test(upTo)) return yield* malformed("upTo must be the field upTo of the previous answer")
+    return yield* changeEach(store, keys[state], { ...pace, ...options }, (entry, at, begun) => {
+      const { id } = splitKey(keys[state], entry.key)
+      return entry.revision > begun ? [] : [States.changing(keys, { at, state, id, entry }, how)]
+    })
+  }
+)
+
+/** Returns true if a parent may still wait for this job. */
+const isChild = (store: KeyValueClient.Service, { name }: QueueKeys, { id }: States.Place) => {
+  const key = flowKeysOf({ queue: name, id }).member
+  return fits(key)
+    ? Effect.map(store.get(key), Option.exists(({ value }) => decodeMember(value).parent !== undefined))
+    : Effect.succeed(false)
+}
+
+/** Removes old records in all queues, except children and those with their own `keep`. */
+export const cleanup = Effect.fnUntraced(function*(
+  store: KeyValueClient.Service,
+  clock: LeaderClock,
+  options: { readonly timeToLive: Duration.Duration; readonly failedTimeToLive: Duration.Duration | undefined }
+) {
+  const nowMs = yield* clock.nowMs
+  const remove = (keys: QueueKeys, hasFlows: boolean, state: States.JobState, age: Duration.Duration | undefined) =>
+    age === undefined ? Effect.void : States.places(store, keys, state).pipe(
+      Stream.filter((place) => {
+        const { at = 0, ticket } = States.read(keys, place)
+        return at <= nowMs - Duration.toMillis(age) && (state === "failed" || ticket?.terms?.keepMs === undefined)
+      }),
+      Stream.filterEffect((place) =>
+        hasFlows ? Effect.map(isChild(store, keys, place), (is) => !is) : Effect.succeed(true)
+      ),
+      Stream.map((place) => States.changing(keys, place, "remove")),
+      Stream.grouped(pace.batch),
+      Stream.runForEach((some) => changeSome(store, some))
+    )
+  yield* Stream.runForEach(
+    Stream.map(namesBelow(store, allQueues), keysOf),
+    Effect.fnUntraced(function*(keys) {
+      const hasFlows = (yield* store.range({ prefix: prefixOf("flows", keys.name) }, { countOnly: true })).count > 0
+      yield* remove(keys, hasFlows, "completed", options.timeToLive)
+      yield* remove(keys, hasFlows, "failed", options.failedTimeToLive)
+    })
+  )
+})

@@ -1,0 +1,214 @@
+/**
+ * Adds flows, and reads what their jobs know of each other. `FlowRules.ts` moves them on.
+ */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import { randomUUID } from "node:crypto"
+import { Malformed } from "../../../services/StateMachine.ts"
+import * as Arguments from "../../kv/Arguments.ts"
+import * as Json from "../../kv/client/Json.ts"
+import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
+import { byteKey } from "../../kv/client/StoreArguments.ts"
+import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import * as Records from "../model/FlowRecords.ts"
+import {
+  type FlowJob,
+  type FlowStep,
+  type JobRef,
+  jobsMax as commandJobs,
+  toCommands,
+  weightOf
+} from "../model/JobCommands.ts"
+import type { AddOptions, ChildJob } from "../model/JobOptions.ts"
+import { keysOf } from "../model/QueueKeys.ts"
+import { decodeEnd } from "../model/QueueRecords.ts"
+import { named, Unrecoverable, withoutStack } from "./JobErrors.ts"
+import * as States from "./JobStates.ts"
+import { addProblem, inheritedFrom, overriding } from "./JobTerms.ts"
+import { count, isFull, makeKeys, QueueAccess, readAll, type RequestError } from "./QueueAccess.ts"
+import { anyJson, type Input, toNewJob, toOffer } from "./QueueAdder.ts"
+
+type Store = KeyValueClient.Service
+
+/** The number of jobs in a flow. */
+const jobsMax = 10_000
+
+/** This program knows no schema and no defaults for other queues. */
+const ofOthers: Input = { encode: anyJson(Json.toText).encode, defaults: {} }
+
+/** Returns the first problem with the shape of a flow. It ends at the limits, also in a cycle. */
+const shapeProblem = (children: unknown, level: number, size: { jobs: number }): string | undefined => {
+  if (children === undefined) return undefined
+  if (!Array.isArray(children)) return `children must be an array, but is ${Arguments.shown(children)}`
+  if ((size.jobs += children.length) > jobsMax) return `a flow has at most ${jobsMax} jobs; give each child more work`
+  for (const child of children) {
+    const problem = level === Records.flowLevelsMax
+      ? `a flow has at most ${Records.flowLevelsMax} levels`
+      : typeof child === "object" && child !== null && "payload" in child
+      ? shapeProblem(child.children, level + 1, size)
+      : `a child must be an object such as { payload, queue }, but ${Arguments.shown(child)} has no field payload`
+    if (problem !== undefined) return problem
+  }
+  return undefined
+}
+
+/** Returns the jobs of a flow as commands have them, each parent before its children. */
+const flatten = Effect.fnUntraced(function*({ clock, keys, store }: QueueAccess, input: Input, root: ChildJob) {
+  const jobs = new Map<string, FlowJob>()
+  const visit = Effect.fnUntraced(function*(
+    { children = [], payload, queue: name, ...options }: ChildJob,
+    parent: FlowJob["parent"]
+  ): Effect.fn.Return<void, RequestError> {
+    const queue = name ?? parent?.queue ?? keys.name
+    const access = new QueueAccess(store, clock, yield* makeKeys(queue))
+    const offer = yield* toOffer(queue === keys.name ? input : ofOthers, payload, options)
+    const [job, keepMs] = [{ queue, id: offer.id }, offer.terms?.keepMs ?? 0]
+    const key = Records.childKey(Records.flowKeysOf(job).results, 0)
+    yield* refuseIf(byteKey(key)?.replace(/^/, "the id of the job must fit into a key: "))
+    yield* refuseIf(jobs.has(key) ? `the flow has ${named(job)} twice; give each job its own id` : undefined)
+    const terms = { ...offer.terms, children: children.length }
+    // Every version keeps a record of a job with its own id, even one that forgets the terms.
+    const keep = {
+      keepMs: Math.max(keepMs, Records.childKeepMs),
+      ...(keepMs > 0 && keepMs < Records.childKeepMs && { shortKeepMs: keepMs })
+    }
+    const kept = parent && { isCustomId: true, terms: { ...terms, ...keep } }
+    const made = yield* toNewJob(access, { ...offer, terms, ...kept })
+    jobs.set(key, { ...made, queue, ...(parent && { parent, isBrief: keepMs === 0 }) })
+    const inherited = inheritedFrom(overriding<AddOptions>(queue === keys.name ? input.defaults : {}, options))
+    for (const [index, child] of children.entries()) {
+      yield* visit({ ...child, ...overriding(inherited, inheritedFrom(child)) }, { ...job, index })
+    }
+  })
+  yield* visit(root, undefined)
+  return [...jobs.values()]
+})
+
+const tooNew = new Malformed({
+  message: "not applied: flows need feature level 3; upgrade all servers of the cluster, and add the job again",
+  reason: "TooNew"
+})
+
+const busyMs = 50
+
+const sizeOf = ({ element, id, parent, queue, ticket }: FlowJob): number =>
+  element.length + ticket.length + 4 * (id.length + queue.length + (parent?.id.length ?? 0))
+
+const jobsOf = ({ id, parent, queue }: FlowJob): number =>
+  weightOf(queue + id + (parent?.id ?? "")) * commandJobs / Records.flowPartMax
+
+/**
+ * Adds a job with its children. A large flow takes several commands, and no job begins before the
+ * last one. The leader removes a flow whose last part never arrives.
+ */
+export const add = Effect.fnUntraced(
+  function*(queue: QueueAccess, input: Input, payload: unknown, options: AddOptions) {
+    yield* refuseIf(addProblem(options) ?? shapeProblem(options.children, 1, { jobs: 1 }))
+    const all = yield* flatten(queue, input, { ...options, payload })
+    const [parts, id, token] = [toCommands(all, sizeOf, jobsOf), all[0]?.id ?? "", randomUUID()]
+    const send = (step: FlowStep) => queue.send({ _tag: "Flow", step })
+    const addPart = Effect.fnUntraced(function*(jobs: ReadonlyArray<FlowJob>) {
+      for (let waitedMs = 0;; waitedMs += busyMs) {
+        const [isAdded, isBusy, ...taken] = yield* send({
+          _tag: "Part",
+          id,
+          token,
+          jobs,
+          isLast: jobs === parts.at(-1)
+        })
+        if (isAdded === undefined) return yield* tooNew
+        const other = jobs[taken.indexOf(true)]
+        if (isAdded || (other === all[0] && isBusy !== true)) return isAdded
+        if (isBusy !== true || waitedMs > 2 * Records.flowOpenMs) {
+          return yield* malformed(
+            other === undefined
+              ? "the flow was removed while it was being added, or that took too long; add it again"
+              : `${named(other)} exists already, so no job of the flow was added; remove it, or choose another id`
+          )
+        }
+        yield* Effect.sleep(busyMs)
+      }
+    })
+    const [first = [], ...others] = parts
+    const abort = Effect.andThen(
+      send({ _tag: "Abort", id, token }),
+      followed(queue.store, { queue: queue.keys.name, id })
+    )
+    const isAdded = Effect.catchIf(
+      addPart(first),
+      isFull,
+      (error) => Effect.flatMap(queue.hasAll([id]), (exists) => exists ? Effect.succeed(false) : Effect.fail(error))
+    )
+    if (!(yield* isAdded)) return { id, isNew: false }
+    yield* Effect.onError(
+      Effect.forEach(others, addPart, { discard: true }),
+      () => Effect.ignore(Effect.timeoutOption(Effect.interruptible(abort), "2 seconds"))
+    )
+    return { id, isNew: true }
+  }
+)
+
+/** Waits a while for the leader to follow the removal of a job. The removal stands in any case. */
+export const followed = (store: Store, job: JobRef): Effect.Effect<void> =>
+  Effect.gen(function*() {
+    const key = Records.flowKeysOf(job).member
+    const { items, revision } = yield* store.range({ key })
+    if (items.length > 0) yield* Stream.runHead(store.watch({ key }, { from: revision + 1, only: "delete" }))
+  }).pipe(Effect.timeoutOption("5 seconds"), Effect.ignore)
+
+const indexOf = ({ key }: KeyValueClient.Entry): number => Number(key.slice(key.lastIndexOf("/") + 1))
+
+/** Returns the results of the children. Reads again after errors, so that they cost no attempt. */
+export const results = (store: Store, job: JobRef, children: number) => {
+  const keys = Records.flowKeysOf(job)
+  const read = Effect.gen(function*() {
+    const all: Array<unknown> = Array.from({ length: children })
+    yield* Stream.runForEach(store.scan({ prefix: keys.results }), (entry) =>
+      Effect.sync(() => {
+        all[indexOf(entry)] = JSON.parse(decodeEnd(entry.value).kept?.result ?? "null")
+      }))
+    const { results: [done] } = yield* readAll(store, count(keys.done))
+    return done.count === children ? all : undefined
+  })
+  const again = (error: RequestError) =>
+    Effect.andThen(Effect.logWarning(`can't read the results for ${named(job)}: ${error.message}`), Effect.sleep(1000))
+  return Effect.flatMap(
+    Effect.eventually(Effect.tapError(read, again)),
+    (all) =>
+      all === undefined
+        ? Effect.fail(withoutStack(new Unrecoverable("the results of the children are gone; add the flow again")))
+        : Effect.succeed<ReadonlyArray<unknown>>(all)
+  )
+}
+
+/** Returns the parent and the children of a job, and the error of a failed job below it. */
+export const relatives = Effect.fnUntraced(function*(
+  { keys: { name }, store }: Pick<QueueAccess, "keys" | "store">,
+  { id, ticket }: States.StoredJob
+): Effect.fn.Return<States.Relatives & { readonly error?: string }, KeyValueClient.RangeError> {
+  if (ticket?.terms?.children === undefined) return {}
+  const job = { queue: name, id }
+  const keys = Records.flowKeysOf(job)
+  const { items: [stored], revision } = yield* store.range({ key: keys.member })
+  const { children: size = 0, parent } = stored === undefined ? {} : Records.decodeMember(stored.value)
+  const own = parent === undefined ? {} : { parent: { queue: parent.queue, id: parent.id } }
+  if (size === 0) return own
+  const entries = yield* Stream.runCollect(
+    Stream.flatMap(Stream.make(keys.pending, keys.done), (prefix) => store.scan({ prefix }, { revision }))
+  )
+  const withState = Effect.fnUntraced(function*(entry: KeyValueClient.Entry) {
+    const { id, queue, state } = Records.decodeChild(entry.value)
+    const found = state ?? (yield* States.find(store, keysOf(queue), id))?.state
+    if (found !== undefined) return { queue, id, state: found }
+    // The child has ended since the revision.
+    const done = Option.getOrUndefined(yield* store.get(Records.childKey(keys.done, indexOf(entry))))
+    return { queue, id, state: (done && Records.decodeChild(done.value).state) ?? "removed" }
+  })
+  const ifVisible = (entry: KeyValueClient.Entry) =>
+    Effect.catchIf(withState(entry), States.isHidden, () => Effect.undefined)
+  const ordered = entries.toSorted((a, b) => indexOf(a) - indexOf(b))
+  const children = (yield* Effect.forEach(ordered, ifVisible, { concurrency: 64 })).filter((one) => one !== undefined)
+  const failed = yield* States.failureBelow(store, job)
+  return { ...own, children, ...(failed && { error: failed.message }) }
+})

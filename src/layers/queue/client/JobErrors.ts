@@ -1,0 +1,209 @@
+/**
+ * The errors of job queues.
+ */
+import * as Cause from "effect/Cause"
+import * as Schema from "effect/Schema"
+import * as Durations from "../../../services/Durations.ts"
+import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
+import * as KnownOptions from "../../../services/KnownOptions.ts"
+import { counted } from "../../../services/text/Wording.ts"
+import * as Arguments from "../../kv/Arguments.ts"
+import { errorMax } from "../model/JobMoves.ts"
+
+export const named = ({ id, queue }: { readonly id: string; readonly queue: string }): string =>
+  `job ${JSON.stringify(id)} of queue ${JSON.stringify(queue)}`
+
+/** Removes the stack of an error that begins in Titan, because a queue stores errors with it. */
+export const withoutStack = <E extends Error>(error: E): E => {
+  error.stack = `${error.name}: ${error.message}`
+  return error
+}
+
+/** Returns the error of an attempt as text. Reading an error can throw another one. */
+export const errorText = (cause: Cause.Cause<unknown>): string => {
+  try {
+    return Cause.pretty(cause).slice(0, errorMax).toWellFormed()
+  } catch {
+    return "the attempt has failed with an error that throws when it is read; check its message and its toString"
+  }
+}
+
+/**
+ * The job has failed in all its attempts. `error` is the last error, with its stack, which the
+ * message leaves out.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class JobFailed extends Schema.TaggedError<JobFailed>()("JobFailed", {
+  queue: Schema.String,
+  id: Schema.String,
+  attempts: Schema.Int,
+  error: Schema.String
+}) {
+  override get message(): string {
+    return `${named(this)} has failed after ${counted(this.attempts, "attempt")}: ${this.error.split("\n", 1)[0]}`
+  }
+}
+
+/**
+ * The queue has no such job, and no record of it.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class JobNotFound extends Schema.TaggedError<JobNotFound>()("JobNotFound", {
+  queue: Schema.String,
+  id: Schema.String,
+  outcome: Schema.tag("not-applied")
+}) {
+  override get message(): string {
+    return `not applied: there is no ${
+      named(this)
+    }. It was never added, it was removed, or it was completed and its record is gone. Add jobs with the option keep, such as "1 hour", to find them for so long after their end`
+  }
+}
+
+/**
+ * The job is running, and can't be removed or started now.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class JobRunning extends Schema.TaggedError<JobRunning>()("JobRunning", {
+  queue: Schema.String,
+  id: Schema.String,
+  outcome: Schema.tag("not-applied")
+}) {
+  override get message(): string {
+    return `not applied: ${named(this)} is running; try again when this attempt has ended`
+  }
+}
+
+/**
+ * The queue has running jobs, and was not deleted.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class QueueBusy extends Schema.TaggedError<QueueBusy>()("QueueBusy", {
+  queue: Schema.String,
+  running: Schema.Int,
+  outcome: Schema.tag("not-applied")
+}) {
+  override get message(): string {
+    return `not applied: queue ${JSON.stringify(this.queue)} has ${
+      counted(this.running, "running job")
+    }; pause it and wait, or delete it with force`
+  }
+}
+
+/**
+ * `addMany` has stopped at the error `cause`. The first jobs of the list are `added`. The next ones
+ * have the ids in `uncertain`, and may have been added. The rest was not added.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class PartlyAdded extends Schema.TaggedError<PartlyAdded>()("PartlyAdded", {
+  queue: Schema.String,
+  added: Schema.Array(Schema.Struct({ id: Schema.String, isNew: Schema.Boolean })),
+  uncertain: Schema.Array(Schema.String),
+  cause: Schema.Defect(),
+  outcome: Schema.tag("unknown")
+}) {
+  override get message(): string {
+    const perhaps = this.uncertain.length === 0 ? "" : `, and perhaps the next ${this.uncertain.length}`
+    const reason = this.cause instanceof Error ? this.cause.message : String(this.cause)
+    return `queue ${JSON.stringify(this.queue)} has the first ${this.added.length} jobs of the list${perhaps}. `
+      + `Add the others again; jobs with an id are never added twice. The next request has failed: ${reason}`
+  }
+}
+
+/**
+ * An attempt has taken longer than the job's `timeLimit`.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class JobTimedOut extends Schema.TaggedError<JobTimedOut>()("JobTimedOut", { timeLimitMs: Schema.Finite }) {
+  override get message(): string {
+    return `the attempt was ended after its time limit of ${this.timeLimitMs} ms`
+  }
+}
+
+/**
+ * The reason of a job's `signal` if its worker has lost the job: another worker has taken it over,
+ * or an operator has deleted it.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class JobLost extends Schema.TaggedError<JobLost>()("JobLost", { queue: Schema.String, id: Schema.String }) {
+  override get message(): string {
+    return `this worker has lost ${
+      named(this)
+    }, because its ttl has passed or the job was deleted; stop the work, whose result would be ignored`
+  }
+}
+
+/**
+ * Fail with this error, or throw it, if further attempts of a job would fail too, for example
+ * because its address is invalid. The job is not tried again.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class Unrecoverable extends Error {
+  readonly _tag = "Unrecoverable"
+  override readonly name = "Unrecoverable"
+}
+
+type Later = { readonly delay: Durations.Input } | { readonly at: Date | number }
+
+const laterProblem = (given: Later): string | undefined => {
+  if (Arguments.options(given) !== undefined || Object.keys(given).length !== 1) {
+    return "it takes either { delay: \"1 minute\" } or { at: new Date(…) }"
+  }
+  if (!("at" in given)) {
+    return KnownOptions.problem<{ delay?: unknown; at?: unknown }>(given, { delay: true, at: true }, "it")
+      ?? Arguments.duration("delay", given.delay ?? null, "1 minute")
+  }
+  const isTime = (given.at instanceof Date || typeof given.at === "number") && new Date(given.at).getTime() >= 0
+  return isTime ? undefined : `at must be a valid Date, or milliseconds since 1970, but is ${Arguments.shown(given.at)}`
+}
+
+/**
+ * Fail with this error, or throw it, to run the job again after a `delay`, or `at` a time of the
+ * leader's clock. The attempt does not count. Other values cause a `TypeError`.
+ *
+ * @category errors
+ * @since 0.2.0
+ */
+export class RetryLater extends Error {
+  readonly _tag = "RetryLater"
+  override readonly name = "RetryLater"
+  readonly when: { readonly delayMs: number } | { readonly atMs: number }
+
+  constructor(when: { readonly delay: Durations.Input } | { readonly at: Date | number }) {
+    super("the job asks to run again later")
+    const problem = laterProblem(when)
+    if (problem !== undefined) throw new TypeError(`RetryLater: ${problem}`)
+    this.when = "at" in when ? { atMs: Math.ceil(Number(when.at)) } : { delayMs: Durations.toMs(when.delay) }
+  }
+}
+
+ErrorIdentity.share({
+  JobFailed,
+  JobLost,
+  JobNotFound,
+  JobRunning,
+  JobTimedOut,
+  PartlyAdded,
+  QueueBusy,
+  RetryLater,
+  Unrecoverable
+})
+
+/** The schema of a worker refuses a job. A worker with another version of it may know the job. */
+export class Declined extends Unrecoverable {}

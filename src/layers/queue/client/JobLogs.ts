@@ -1,0 +1,91 @@
+/**
+ * Writes and reads the logs of jobs.
+ */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import { Buffer } from "node:buffer"
+import * as Arguments from "../../kv/Arguments.ts"
+import { malformed } from "../../kv/client/StoreAccess.ts"
+import * as Txn from "../../kv/client/Txn.ts"
+import { lastLines, logBytesMax } from "../model/LogRules.ts"
+import { textOf } from "../model/QueueRecords.ts"
+import { type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
+import type { Taken } from "./QueueWorker.ts"
+
+/** Longer lines are cut, in characters. */
+const lineMax = 4096
+
+/** The lines that wait for the command before theirs. */
+interface Batch {
+  lines: Array<Uint8Array>
+  bytes: number
+  readonly isStored: Deferred.Deferred<void, RequestError>
+}
+
+/** The log of one attempt. It stores lines in order, also if the work doesn't wait for them. */
+export class Writer {
+  readonly #queue: QueueAccess
+  readonly #job: Taken
+  #next: Batch | undefined
+  /** Waits for the lines so far, because they don't count after the end of the attempt. */
+  stored: Effect.Effect<void> = Effect.void
+
+  constructor(queue: QueueAccess, job: Taken) {
+    this.#queue = queue
+    this.#job = job
+  }
+
+  /** Call it without interruption, so that every batch is sent. */
+  add(
+    text: string,
+    restore: <E>(wait: Effect.Effect<void, E>) => Effect.Effect<void, E>
+  ): Effect.Effect<void, RequestError> {
+    if (typeof text !== "string") return Effect.fail(malformed(`log takes a string, but got ${Arguments.shown(text)}`))
+    const line = text.length > lineMax ? `${text.slice(0, lineMax - 1)}…` : text
+    const bytes = Buffer.from(`${JSON.stringify(line.toWellFormed())}\n`)
+    const isFirst = this.#next === undefined
+    const batch = this.#next ??= { lines: [], bytes: 0, isStored: Deferred.makeUnsafe() }
+    batch.lines.push(bytes)
+    batch.bytes += bytes.length
+    if (batch.bytes > 2 * logBytesMax) Object.assign(batch, { lines: [lastLines(batch.lines)], bytes: logBytesMax })
+    return Effect.andThen(isFirst ? this.#send(batch) : Effect.void, restore(Deferred.await(batch.isStored)))
+  }
+
+  #send(batch: Batch): Effect.Effect<unknown> {
+    const [{ id, revision, worker }, before] = [this.#job, this.stored]
+    const send = Effect.suspend(() => {
+      this.#next = undefined
+      return Effect.asVoid(
+        this.#queue.send({ _tag: "Log", worker, id, revision, lines: lastLines(batch.lines) })
+      )
+    })
+    this.stored = Effect.ignore(Deferred.await(batch.isStored))
+    return Effect.forkDetach(Deferred.into(Effect.andThen(before, send), batch.isStored))
+  }
+}
+
+/** Returns the lines of a job. It checks the job, too, because its log goes a moment later. */
+export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueAccess, "keys" | "store">, id: string) {
+  const { results: [older, latest, { items: [job] }, ended] } = yield* run(
+    store,
+    Txn.get(keys.olderLog(id)),
+    Txn.get(keys.log(id)),
+    Txn.range({ key: keys.job(id) }, { keysOnly: true }),
+    Txn.range({ key: keys.endOf(id) }, { countOnly: true })
+  )
+  const parts = job === undefined && ended.count === 0 ? [] : [older, latest]
+  const since = job?.createRevision ?? 0
+  const text = textOf(
+    lastLines(parts.flatMap((part) => part !== undefined && part.revision > since ? [part.value] : []))
+  )
+  return text.split("\n").slice(0, -1).map(parse)
+})
+
+/** Any client of the store can have changed a value. */
+const parse = (line: string): string => {
+  try {
+    return String(JSON.parse(line))
+  } catch {
+    return line
+  }
+}

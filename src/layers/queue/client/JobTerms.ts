@@ -1,0 +1,124 @@
+/**
+ * Checks the options of jobs, and converts them into what a queue stores.
+ */
+import * as Durations from "../../../services/Durations.ts"
+import * as KnownOptions from "../../../services/KnownOptions.ts"
+import * as Arguments from "../../kv/Arguments.ts"
+import type { AddOptions, GrowingPauses, JobOptions, Limit, Row, Taker, Values } from "../model/JobOptions.ts"
+import { rowsOf, table } from "../model/JobOptions.ts"
+import { timeMax } from "../model/QueueKeys.ts"
+import type { Backoff, Terms, Ticket } from "../model/QueueRecords.ts"
+
+/** The attempts of a job for which nobody has asked for another number. */
+export const attemptsDefault = 10
+
+export const backoffDefault: Backoff = { firstMs: 1000, factor: 2, longestMs: 300_000 }
+
+/** Returns a duration in milliseconds. JSON has no infinite numbers. */
+export const toMs = (input: Durations.Input): number => Math.min(Durations.toMs(input), timeMax)
+
+const isGrowing = (given: unknown): given is GrowingPauses =>
+  typeof given === "object" && given !== null && "first" in given
+
+const backoffNames: KnownOptions.Names<GrowingPauses> = { first: true, factor: true, longest: true }
+
+const backoffProblem = (given: unknown): string | undefined => {
+  if (!isGrowing(given)) {
+    return Arguments.duration("backoff", given, "10 seconds")?.concat(
+      "; for pauses that grow, write { first: \"1 second\", factor: 2 }"
+    )
+  }
+  const { factor = 1, first, longest } = given
+  return KnownOptions.problem(given, backoffNames, "backoff")
+    ?? Arguments.duration("backoff.first", first, "1 second")
+    ?? Arguments.duration("backoff.longest", longest, "5 minutes")
+    ?? (factor >= 1 && factor <= 1000 ? undefined : "backoff.factor must be a number from 1 to 1000")
+}
+
+const toBackoff = (given: NonNullable<JobOptions["backoff"]>): Backoff => {
+  if (!isGrowing(given)) return { firstMs: toMs(given), factor: 1, longestMs: toMs(given) }
+  const firstMs = toMs(given.first)
+  const longestMs = given.longest === undefined ? Math.max(firstMs, backoffDefault.longestMs) : toMs(given.longest)
+  // A factor such as "2" passes the check, but workers ignore all terms if one of them is text.
+  return { firstMs, factor: Number(given.factor ?? backoffDefault.factor), longestMs }
+}
+
+/** Returns the problem with an option that must be a whole number. */
+export const wholeProblem = (name: string, given: unknown, min: number = 1, max: number = Infinity) =>
+  Number.isSafeInteger(given) && Number(given) >= min && Number(given) <= max
+    ? undefined
+    : `${name} must be a whole number from ${min}${max === Infinity ? "" : ` to ${max}`}`
+
+const positiveProblem = (name: string, given: unknown, example: string): string | undefined =>
+  Durations.toMs(given) > 0
+    ? undefined
+    : `${name} must be a duration longer than 0, such as "${example}"`
+
+const valueProblem = ({ example = "1 minute", max, min, name, type }: Row, given: unknown): string | undefined => {
+  if (type === "integer") return wholeProblem(name, given, min, max)
+  if (type === "duration") return (min ? positiveProblem : Arguments.duration)(name, given, example)
+  if (type === "backoff") return backoffProblem(given)
+  return typeof given === "string" && given !== "" && given.isWellFormed()
+    ? undefined
+    : `${name} must be text that is not empty, but is ${Arguments.shown(given)}`
+}
+
+/** Returns the first problem with the values of the options. */
+export const problem = (given: Values): string | undefined => {
+  const row = table.find((one) => given[one.name] !== undefined && valueProblem(one, given[one.name]) !== undefined)
+  return row && valueProblem(row, given[row.name])
+}
+
+export const namesOf = (taker: Taker) =>
+  Object.fromEntries(rowsOf(taker).map(({ name }) => [name, true])) as KnownOptions.Names<Values>
+
+export const limitProblem = (given: Limit | undefined): string | undefined => {
+  if (given === undefined) return undefined
+  if (Arguments.options(given) !== undefined) return "limit must be an object, such as { jobs: 10, per: \"1 second\" }"
+  return KnownOptions.problem(given, { jobs: true, per: true }, "limit")
+    ?? wholeProblem("limit.jobs", given.jobs) ?? positiveProblem("limit.per", given.per, "1 second")
+}
+
+const addNames = { ...namesOf("job"), children: true } as const
+
+export const addProblem = (given: AddOptions): string | undefined =>
+  Arguments.options(given) ?? KnownOptions.problem(given, addNames, "a job") ?? problem(given)
+
+/** The record of a job whose id was chosen is kept for a day. */
+const keepMsDefault = 86_400_000
+
+/** Returns the given options, and the defaults for those that are missing. */
+export const overriding = <O extends object>(defaults: O, given: O): O => ({
+  ...defaults,
+  ...Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))
+})
+
+/** Returns the options that a job passes on to its children, for which it has to wait. */
+export const inheritedFrom = (given: Values): AddOptions =>
+  Object.fromEntries(table.filter(({ isInherited }) => isInherited).map(({ name }) => [name, given[name]]))
+
+/** Returns what to store with a job, or `undefined` if it has nothing but defaults. */
+export const toTerms = (options: AddOptions, groupLimit: number = 1): Terms | undefined => {
+  const { group, id, keep = id === undefined ? 0 : keepMsDefault } = options
+  const values: Values = {
+    ...options,
+    group: group && { name: group, limit: groupLimit },
+    // Without this term, the record of a job whose id was chosen would stay forever.
+    keep: id === undefined && toMs(keep) === 0 ? undefined : keep
+  }
+  const terms: Record<string, unknown> = {}
+  for (const { name, omitted, term, type } of table) {
+    const value = values[name] as Durations.Input | undefined
+    if (term === undefined || value === undefined || value === omitted) continue
+    terms[term] = type === "duration" ? toMs(value) : type === "backoff" ? toBackoff(value) : value
+  }
+  return Object.keys(terms).length === 0 ? undefined : terms
+}
+
+/** Returns the pause after so many attempts. */
+export const pauseMs = ({ factor, firstMs, longestMs }: Backoff, attempts: number): number =>
+  firstMs === 0 ? 0 : Math.min(longestMs, firstMs * factor ** (attempts - 1))
+
+/** Returns the pause that a job's own options ask for, if any. */
+export const ownPauseMs = ({ attempts, terms }: Ticket): number | undefined =>
+  terms?.backoff && pauseMs(terms.backoff, attempts)

@@ -1,0 +1,282 @@
+/**
+ * Works on the jobs of a queue.
+ */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import { Buffer } from "node:buffer"
+import type * as Durations from "../../../services/Durations.ts"
+import * as KnownOptions from "../../../services/KnownOptions.ts"
+import type { Malformed } from "../../../services/StateMachine.ts"
+import { finishWithin, finishWithinProblem } from "../../coordination/Finishing.ts"
+import * as Arguments from "../../kv/Arguments.ts"
+import * as Json from "../../kv/client/Json.ts"
+import { ttlProblem } from "../../kv/client/Lease.ts"
+import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
+import * as Txn from "../../kv/client/Txn.ts"
+import type { Format } from "../../kv/client/Typed.ts"
+import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import type { Outcome } from "../model/JobCommands.ts"
+import type { JobOptions, Limit } from "../model/JobOptions.ts"
+import { timeMax } from "../model/QueueKeys.ts"
+import { encodeTicket, keepMsOf, type Terms, textOf } from "../model/QueueRecords.ts"
+import * as Flows from "./Flows.ts"
+import { Declined, errorText, JobTimedOut, RetryLater, Unrecoverable, withoutStack } from "./JobErrors.ts"
+import * as Logs from "./JobLogs.ts"
+import * as JobTerms from "./JobTerms.ts"
+import { isFull, type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
+import { QueueWorker, released, type Taken } from "./QueueWorker.ts"
+
+/**
+ * A job that is running.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface RunningJob {
+  readonly id: string
+  /** 1 for the first attempt. */
+  readonly attempt: number
+  /** The number of attempts after which the job is not tried again. */
+  readonly attempts: number
+  /**
+   * A condition for transactions that is true while this attempt counts. It becomes false if this
+   * program is taken for dead, and another one gets the job.
+   */
+  readonly isHeld: Txn.Condition
+  /** The results of its children, in their order. A child that was removed has `undefined`. */
+  readonly children: ReadonlyArray<unknown>
+  /** Shows others how far the job is, with any value that JSON has. */
+  readonly progress: (value: unknown) => Effect.Effect<void, KeyValueClient.WriteError>
+  /** Adds a line to the log of the job, while this attempt counts. The latest 64 KiB stay. */
+  readonly log: (text: string) => Effect.Effect<void, RequestError>
+  /**
+   * Completes the job although its worker is being interrupted.
+   *
+   * @internal
+   */
+  readonly finish?: (result: unknown) => void
+  /**
+   * Returns true once the worker knows that it has lost the job.
+   *
+   * @internal
+   */
+  readonly isLost?: () => boolean
+}
+
+/**
+ * Options of a worker. Those of the job, and those of the queue, take precedence.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "timeLimit"> {
+  /** The number of jobs that this program runs at the same time. Default: 1. */
+  readonly concurrency?: number
+  /**
+   * Limits the jobs that begin in a time, such as `{ jobs: 10, per: "1 second" }`. It binds all
+   * workers of the queue together while this one lives. Default: no limit.
+   */
+  readonly limit?: Limit | undefined
+  /**
+   * The number of jobs of one group that run at the same time, in all workers together. While this
+   * worker lives, it replaces the value with which the jobs were added.
+   */
+  readonly groupLimit?: number | undefined
+  /**
+   * The time that running jobs have to finish after an interruption. No job begins then. Jobs that
+   * have not finished run again elsewhere, and the attempt does not count. Default: 0.
+   */
+  readonly finishWithin?: Durations.Input | undefined
+  /**
+   * The time after which the jobs of a dead process run elsewhere. A process that is blocked for
+   * longer loses its jobs too. Default: 30 seconds.
+   */
+  readonly ttl?: Durations.Input | undefined
+  /** Names this program in lists of jobs. Default: the environment variable `HOSTNAME`. */
+  readonly label?: string | undefined
+}
+
+const workNames: KnownOptions.Names<WorkOptions> = {
+  ...JobTerms.namesOf("worker"),
+  concurrency: true,
+  limit: true,
+  finishWithin: true,
+  ttl: true,
+  label: true
+}
+
+const concurrencyMax = 1000
+
+const workProblem = (options: WorkOptions): string | undefined => {
+  const { concurrency = 1, finishWithin, label, limit, ttl } = options
+  return Arguments.options(options) ?? KnownOptions.problem(options, workNames, "a worker") ?? JobTerms.problem(options)
+    ?? JobTerms.wholeProblem("concurrency", concurrency, 1, concurrencyMax)
+    ?? JobTerms.limitProblem(limit) ?? finishWithinProblem(finishWithin) ??
+    (ttl === undefined ? undefined : ttlProblem(ttl))
+    ?? (label === undefined ? undefined : Arguments.value(label)?.replace(/^value/, "label"))
+}
+
+/** The formats in which a queue stores payloads and results. */
+export interface Formats<A, B> {
+  readonly payload: Format<A, A>
+  readonly result: Format<B, B>
+}
+
+/** The work of a job. */
+interface Performer<A, B, E, R> {
+  readonly perform: (payload: A, job: RunningJob) => Effect.Effect<B, E, R>
+  readonly formats: Formats<A, B>
+}
+
+const find = <E extends Error>(cause: Cause.Cause<unknown>, kind: new(...args: never) => E): E | undefined =>
+  cause.reasons
+    .map((reason) => Cause.isFailReason(reason) ? reason.error : Cause.isDieReason(reason) && reason.defect)
+    .find((error): error is E => error instanceof kind)
+
+/** A job that the schemas of its workers refuse waits for a new version for about an hour. */
+const declines = { max: 70, pauses: { firstMs: 100, factor: 2, longestMs: 60_000 } }
+
+/** Returns the end of an attempt after which the job waits for some time. */
+export const delayed = ({ clock }: QueueAccess, ms: number, error: string | undefined, isCounted: boolean = true) =>
+  Effect.map(clock.after(ms), (dueMs) => {
+    const [dueAtMs, delayMs] = [Math.min(Math.ceil(dueMs), timeMax), Math.min(ms, timeMax / 1000)]
+    return { _tag: "Delayed", dueMs: dueAtMs, delayMs, isCounted, ...(error !== undefined && { error }) } as const
+  })
+
+const afterFailure = (
+  queue: QueueAccess,
+  { ticket }: Taken,
+  terms: Terms,
+  cause: Cause.Cause<unknown>
+): Effect.Effect<Outcome> => {
+  const when = find(cause, RetryLater)?.when
+  if (when !== undefined) {
+    return "delayMs" in when
+      ? delayed(queue, when.delayMs, undefined, false)
+      : Effect.succeed({ _tag: "Delayed", dueMs: when.atMs, isCounted: false })
+  }
+  const [error, count] = [errorText(cause), (terms.declines ?? 0) + 1]
+  if (find(cause, Declined) && count <= declines.max) {
+    return Effect.map(
+      delayed(queue, JobTerms.pauseMs(declines.pauses, count), error, false),
+      (end) => ({ ...end, isDeclined: true })
+    )
+  }
+  return ticket.attempts >= ticket.maxAttempts || find(cause, Unrecoverable)
+    ? Effect.succeed({ _tag: "Failed", error })
+    : delayed(queue, JobTerms.pauseMs(terms.backoff ?? JobTerms.backoffDefault, ticket.attempts), error)
+}
+
+/** A report for which there is no room must not fail the job, whose end may make room. */
+const unlessFull = <E extends RequestError>(worker: QueueWorker, report: Effect.Effect<unknown, E>) =>
+  Effect.asVoid(Effect.catchIf(report, isFull, (error) => worker.warnOfRoom("progress and logs are dropped", error)))
+
+const viewOf = (worker: QueueWorker, job: Taken) => {
+  const [{ keys, store }, { id, revision, ticket, timeMs }] = [worker.queue, job]
+  const key = keys.runningAt(job.worker, id)
+  const isHeld = Txn.createRevision(key).is(revision)
+  const progress = (value: unknown) =>
+    Effect.gen(function*() {
+      yield* Effect.mapError(Effect.fromResult(Json.toText(value)), malformed)
+      yield* unlessFull(worker, run(store, Txn.if(isHeld).then(Txn.put(key, encodeTicket(ticket, timeMs, value)))))
+    })
+  const isLost = (): boolean => job.isLost === true
+  return { id, attempt: ticket.attempts, attempts: ticket.maxAttempts, isHeld, progress, isLost }
+}
+
+const completed: Effect.Effect<Outcome> = Effect.succeed({ _tag: "Completed" })
+
+/**
+ * Runs one attempt of a job, and returns how it has ended. An attempt that the stop of its worker
+ * interrupts does not count.
+ */
+const attempt = <A, B, E, R>(
+  worker: QueueWorker,
+  job: Taken,
+  { formats, perform }: Performer<A, B, E, R>,
+  ofWorker: Terms | undefined,
+  restore: <C, S>(work: Effect.Effect<C, never, S>) => Effect.Effect<C, never, S>
+): Effect.Effect<Outcome, never, R> => {
+  const [{ queue }, terms] = [worker, { ...ofWorker, ...job.ticket.terms }]
+  const { children = 0, timeLimitMs } = terms
+  let finished: Exit.Exit<B> | undefined
+  const finish = (result: unknown) => void (finished = Exit.succeed(result as B))
+  let logs: Logs.Writer | undefined
+  const log = (text: string) =>
+    unlessFull(worker, Effect.uninterruptibleMask((wait) => (logs ??= new Logs.Writer(queue, job)).add(text, wait)))
+  const begin = (results: ReadonlyArray<unknown>) =>
+    formats.payload.decode(textOf(job.element)).pipe(
+      Effect.mapError(({ message }) => withoutStack(new Declined(message))),
+      Effect.flatMap((payload) => perform(payload, { ...viewOf(worker, job), children: results, finish, log }))
+    )
+  const working = children === 0
+    ? Effect.suspend(() => begin([]))
+    : Effect.flatMap(Flows.results(queue.store, { queue: queue.keys.name, id: job.id }, children), begin)
+  const inTime = timeLimitMs === undefined ? working : Effect.timeoutOrElse(working, {
+    duration: timeLimitMs,
+    orElse: () => Effect.fail(withoutStack(new JobTimedOut({ timeLimitMs })))
+  })
+  const complete = (result: B): Effect.Effect<Outcome, Error> => {
+    // The work has forgotten to throw it, and is not done.
+    if (result instanceof RetryLater) return Effect.fail(result)
+    return keepMsOf(job.ticket) === 0 ? completed : Effect.mapBoth(formats.result.encode(result), {
+      onSuccess: (text): Outcome => ({ _tag: "Completed", result: Buffer.from(text) }),
+      // The work is done, so it must not be repeated.
+      onFailure: ({ message }) => withoutStack(new Unrecoverable(message))
+    })
+  }
+  const fail = (cause: Cause.Cause<unknown>) =>
+    worker.isStopping && Cause.hasInterruptsOnly(cause)
+      ? Effect.succeed(released)
+      : afterFailure(queue, job, terms, cause)
+  // The outer exit fails only if the worker is interrupted.
+  return Effect.flatMap(Effect.exit(restore(Effect.exit(inTime))), (outer) => {
+    const exit = outer._tag === "Success" ? outer.value : finished
+    const end = exit === undefined ? Effect.succeed(released) : Effect.catchCause(Effect.flatMap(exit, complete), fail)
+    return logs === undefined ? end : Effect.andThen(Effect.exit(restore(logs.stored)), end)
+  })
+}
+
+/**
+ * Runs a loop of jobs in a fiber, which the loss of a job interrupts, and then in a new one. A
+ * fiber for each job would slow down quick jobs.
+ */
+const untilStopped = Effect.fnUntraced(function*<R>(loop: (onLost: () => void) => Effect.Effect<never, never, R>) {
+  for (let isLost = true; isLost;) {
+    isLost = false
+    const fiber: Fiber.Fiber<never> = yield* Effect.forkChild(loop(() => {
+      isLost = true
+      fiber.interruptUnsafe()
+    }))
+    yield* Effect.onInterrupt(Fiber.await(fiber), () => Fiber.interrupt(fiber))
+  }
+})
+
+/** Runs jobs until it is interrupted, or until the program asks to stop. */
+export const work = <A, B, E, R>(
+  queue: QueueAccess,
+  performer: Performer<A, B, E, R>,
+  options: WorkOptions
+): Effect.Effect<void, Malformed, R> => {
+  const { attempts = JobTerms.attemptsDefault, concurrency = 1 } = options
+  const running = finishWithin(options.finishWithin, (requested) =>
+    Effect.scoped(Effect.gen(function*() {
+      const [worker, terms] = [yield* QueueWorker.make(queue, options), JobTerms.toTerms(options)]
+      yield* Effect.forkScoped(Effect.andThen(requested, Effect.sync(() => worker.refuseJobs())))
+      const next = (onLost: () => void) =>
+        Effect.uninterruptibleMask((restore) =>
+          Effect.flatMap(worker.take(attempts, restore, onLost), (job) =>
+            // The wait for the leader's time can be interrupted, too.
+            Effect.map(Effect.exit(attempt(worker, job, performer, terms, restore)), (exit) => {
+              worker.end(job, exit._tag === "Success" ? exit.value : released)
+            }))
+        )
+      // A fiber asks for its next job at once, so that the end of the last one shares the command.
+      const loop = untilStopped((onLost) => Effect.forever(next(onLost), { disableYield: true }))
+      const workers = Array.from({ length: concurrency }, () => loop)
+      yield* Effect.all(workers, { concurrency: "unbounded", discard: true })
+    })))
+  return Effect.andThen(refuseIf(workProblem(options)), running)
+}

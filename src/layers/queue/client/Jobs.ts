@@ -1,0 +1,296 @@
+/**
+ * The implementation of job queues, for programs with and without Effect.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
+import * as KnownOptions from "../../../services/KnownOptions.ts"
+import type { Malformed } from "../../../services/StateMachine.ts"
+import * as Arguments from "../../kv/Arguments.ts"
+import * as Json from "../../kv/client/Json.ts"
+import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
+import * as Txn from "../../kv/client/Txn.ts"
+import { type Format, formatOf } from "../../kv/client/Typed.ts"
+import * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import { type AddOptions, type JobOptions, rowsOf, type Values } from "../model/JobOptions.ts"
+import * as Flows from "./Flows.ts"
+import type { JobFailed, JobNotFound, JobRunning, PartlyAdded, QueueBusy } from "./JobErrors.ts"
+import * as Events from "./JobEvents.ts"
+import * as Logs from "./JobLogs.ts"
+import type { Job } from "./JobStates.ts"
+import * as States from "./JobStates.ts"
+import { namesOf, overriding, problem } from "./JobTerms.ts"
+import * as Work from "./JobWork.ts"
+import { LeaderClock } from "./LeaderClock.ts"
+import * as Many from "./ManyJobs.ts"
+import { count, makeKeys, QueueAccess, type RequestError, run } from "./QueueAccess.ts"
+import * as Adder from "./QueueAdder.ts"
+import * as Removal from "./QueueRemoval.ts"
+
+/** Options of a queue that are the same with and without Effect. */
+export interface QueueDefaults extends JobOptions {
+  /**
+   * The number of jobs of one group that run or are next at the same time. The lowest value of all
+   * present workers counts. If they have none, a job keeps the value with which it was added.
+   * Default: 1.
+   */
+  readonly groupLimit?: number | undefined
+}
+
+/**
+ * Options of a queue. Those of jobs apply to every job that this program adds, unless the job has
+ * its own.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface Options<A, B> extends QueueDefaults {
+  readonly name: string
+  /** The type of the jobs. It must have a form in JSON. Default: any value of JSON. */
+  readonly payload?: Schema.Codec<A, unknown>
+  /** The type of their results. Default: any value of JSON. */
+  readonly result?: Schema.Codec<B, unknown>
+}
+
+/**
+ * A new job. `isNew` is false if the queue already had a job, or the record of one, with this id.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Added {
+  readonly id: string
+  readonly isNew: boolean
+}
+
+/**
+ * The numbers of jobs in a queue.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Counts {
+  /** Jobs that a worker can take now, or as soon as their group or their children allow. */
+  readonly waiting: number
+  readonly running: number
+  /** Jobs that were added with a delay, or that wait for their next attempt. */
+  readonly delayed: number
+  readonly failed: number
+  /** Completed jobs whose record is still kept. */
+  readonly completed: number
+  /** The number of programs that work on the queue. */
+  readonly workers: number
+  readonly isPaused: boolean
+}
+
+/**
+ * A job queue.
+ *
+ * @see {@link make} for making one
+ * @category models
+ * @since 0.2.0
+ */
+export interface JobQueue<A, B> {
+  readonly name: string
+  /** Adds a job. */
+  readonly add: (payload: A, options?: AddOptions) => Effect.Effect<Added, RequestError>
+  /**
+   * Checks all jobs, and then adds them in order, with few requests. After any error other than
+   * `PartlyAdded`, no job was added.
+   */
+  readonly addMany: (
+    jobs: ReadonlyArray<Many.JobToAdd<A>>
+  ) => Effect.Effect<ReadonlyArray<Added>, PartlyAdded | RequestError>
+  /**
+   * Returns an operation for a transaction that adds a job, together with other changes of the
+   * store. Its result is true if the job is new.
+   */
+  readonly adding: (
+    payload: A,
+    options?: AddOptions
+  ) => Effect.Effect<Txn.Operation<boolean> & { readonly id: string }, RequestError>
+  /** Adds a job, and waits for its result. `keep` is at least a minute then. */
+  readonly run: (payload: A, options?: AddOptions) => Effect.Effect<B, JobFailed | JobNotFound | RequestError>
+  /** Waits for the result of a job that has the option `keep`. */
+  readonly result: (id: string) => Effect.Effect<B, JobFailed | JobNotFound | RequestError>
+  /** Runs jobs until it is interrupted. */
+  readonly work: <E, R>(
+    perform: (payload: A, job: Work.RunningJob) => Effect.Effect<B, E, R>,
+    options?: Work.WorkOptions
+  ) => Effect.Effect<void, Malformed, R>
+  /** Returns a job, or `Option.none()` if there is no record of it. */
+  readonly get: (id: string) => Effect.Effect<Option.Option<Job<A, B>>, RequestError>
+  /**
+   * Returns the jobs in one state, page by page: in the order in which they run, or in which they
+   * have ended. With several states, returns each job once, in the state that it has now.
+   */
+  readonly jobs: (state: States.JobState | ReadonlyArray<States.JobState>) => Stream.Stream<Job<A, B>, RequestError>
+  /** Returns the lines that the attempts of a job have logged. A job that is gone has none. */
+  readonly logs: (id: string) => Effect.Effect<ReadonlyArray<string>, RequestError>
+  /** Removes a job that does not run, or its record. */
+  readonly remove: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
+  /** Lets a job run again that has ended, and a delayed one now. */
+  readonly retry: (id: string) => Effect.Effect<void, JobNotFound | JobRunning | RequestError>
+  /** Lets all failed jobs run again. Returns their number. After an error, some may run again. */
+  readonly retryFailed: Effect.Effect<number, RequestError>
+  /** Removes all failed jobs. Returns their number. After an error, some may be gone. */
+  readonly removeFailed: Effect.Effect<number, RequestError>
+  /** Removes the waiting and delayed jobs, and counts them. After an error, some may be gone. */
+  readonly drain: Effect.Effect<number, RequestError>
+  /**
+   * Removes all jobs, records and logs, and ends a pause. Returns the number of jobs.
+   * After an error other than `QueueBusy`, some jobs may be gone, and the queue may be paused.
+   */
+  readonly delete: (options?: Removal.DeleteOptions) => Effect.Effect<number, QueueBusy | RequestError>
+  readonly counts: Effect.Effect<Counts, RequestError>
+  /** Lets no more jobs begin. Those that run go on. */
+  readonly pause: Effect.Effect<void, RequestError>
+  readonly resume: Effect.Effect<void, RequestError>
+  /** Returns what happens to jobs from now on. */
+  readonly events: Stream.Stream<Events.JobEvent, KeyValueClient.WatchError>
+}
+
+export const formatsOf = <A, B>({ payload, result }: Options<A, B>): Work.Formats<A, B> => ({
+  payload: payload === undefined ? Adder.anyJson(Json.toText) : formatOf(payload),
+  result: result === undefined ? Adder.anyJson(Json.resultToText) : formatOf(result)
+})
+
+const unchanged = { encode: Effect.succeed<string>, decode: Effect.succeed<string> }
+
+/** The formats for payloads and results that are JSON text already. */
+export const asText: Work.Formats<string, string> = { payload: unchanged, result: unchanged }
+
+/**
+ * Removes the line breaks of JSON, which occur only between its tokens. Workers of earlier versions
+ * read a payload only up to the first one.
+ */
+export const inOneLine = (json: string): string => json.replace(/[\r\n][ \t]*/g, "")
+
+/**
+ * The shortest time for which the record of a job is kept whose result somebody waits for, in
+ * milliseconds.
+ */
+const awaitedMs = 60_000
+
+const countsOf = Effect.fnUntraced(function*({ keys, store }: QueueAccess): Effect.fn.Return<Counts, RequestError> {
+  const { results: [paused, running, delayed, failed, ended, workers, ...waiting] } = yield* run(
+    store,
+    Txn.get(keys.paused),
+    count(keys.running),
+    count(keys.delayed),
+    count(keys.failed),
+    count(keys.ended),
+    count(keys.workers),
+    ...States.prefixes(keys, "waiting", true).map(count)
+  )
+  const abandoned = workers.count === 0 ? running.count : 0
+  return {
+    waiting: waiting.reduce((sum, { count }) => sum + count, abandoned),
+    running: running.count - abandoned,
+    delayed: delayed.count,
+    failed: failed.count,
+    // Failed jobs have both keys.
+    completed: Math.max(0, ended.count - failed.count),
+    workers: workers.count,
+    isPaused: paused !== undefined
+  }
+})
+
+/** Text that is no JSON is a defect, and must not end a list either. */
+const decodeIfValid = <A>({ decode }: Format<A, A>, text: string | undefined) =>
+  text === undefined
+    ? Effect.undefined
+    : Effect.catchDefect(Effect.orElseSucceed(decode(text), () => undefined), () => Effect.undefined)
+
+const toJob = Effect.fnUntraced(function*<A, B>(formats: Work.Formats<A, B>, stored: States.StoredJob) {
+  const { element, result, ticket: _, ...job } = stored
+  const payload = yield* decodeIfValid(formats.payload, element)
+  return { ...job, payload, result: yield* decodeIfValid(formats.result, result) } as Job<A, B>
+})
+
+const queueOf = <A, B>(queue: QueueAccess, formats: Work.Formats<A, B>, defaults: Options<A, B>): JobQueue<A, B> => {
+  const [{ keys, store }, { name }] = [queue, defaults]
+  const ofWorkers = Object.fromEntries(rowsOf("worker").map((row) => [row.name, (defaults as Values)[row.name]]))
+  const input: Adder.Input = { encode: (payload) => formats.payload.encode(payload as A), defaults }
+  const addOne = Adder.make(queue)
+  const add = Effect.fnUntraced(function*(payload: A, options?: AddOptions) {
+    if (options?.children !== undefined) return yield* Flows.add(queue, input, payload, options)
+    const job = yield* Adder.toSingleJob(queue, input, payload, options)
+    return { id: job.id, isNew: yield* addOne(job) }
+  })
+  const result = Effect.fnUntraced(function*(id: string) {
+    return yield* Effect.mapError(
+      formats.result.decode(yield* States.result(store, keys, id)),
+      ({ message }) => malformed(`the result of job ${JSON.stringify(id)} is not of this type: ${message}`)
+    )
+  })
+  return {
+    name,
+    add,
+    addMany: (jobs) => Many.addMany(queue, input, jobs),
+    adding: Effect.fnUntraced(function*(payload, options) {
+      return yield* Adder.adding(queue, yield* Adder.toSingleJob(queue, input, payload, options))
+    }),
+    run: Effect.fnUntraced(function*(payload, options = {}) {
+      yield* refuseIf(Arguments.optionsNotNull(options))
+      // A chosen id is kept for a day by default.
+      const keep = options.keep ?? defaults.keep ?? (options.id === undefined ? awaitedMs : undefined)
+      const isShort = keep !== undefined && Arguments.toMs(keep) < awaitedMs
+      const { id } = yield* add(payload, { ...options, keep: isShort ? awaitedMs : keep })
+      return yield* result(id)
+    }),
+    result,
+    work: (perform, options = {}) =>
+      Effect.andThen(
+        refuseIf(Arguments.optionsNotNull(options)),
+        () => Work.work(queue, { formats, perform }, overriding<Work.WorkOptions>(ofWorkers, options))
+      ),
+    get: Effect.fnUntraced(function*(id) {
+      const found = yield* States.get(store, keys, id)
+      if (found === undefined) return Option.none()
+      return Option.some({ ...(yield* toJob(formats, found)), ...(yield* Flows.relatives(queue, found)) })
+    }),
+    jobs: (state) => {
+      const chosen = typeof state === "string" ? [state] : state
+      return Array.isArray(chosen) && chosen.every((one) => States.states.includes(one))
+        ? Stream.mapEffect(States.list(store, keys, chosen), (job) => toJob(formats, job))
+        : Stream.fail(malformed(`the state must be one of ${States.states.join(", ")}`))
+    },
+    logs: (id) => Logs.read(queue, id),
+    remove: Effect.fnUntraced(function*(id) {
+      const ticket = yield* States.change(store, keys, id, "remove")
+      if (ticket?.terms?.children !== undefined) yield* Flows.followed(store, { queue: name, id })
+    }),
+    retry: (id) => Effect.asVoid(States.change(store, keys, id, "retry")),
+    retryFailed: Removal.changeFailed(queue, "retry"),
+    removeFailed: Removal.changeFailed(queue, "remove"),
+    drain: Removal.drain(queue),
+    delete: (options) => Removal.deleteQueue(queue, options),
+    counts: countsOf(queue),
+    pause: Effect.asVoid(store.put(keys.paused, "")),
+    resume: Effect.asVoid(run(store, Txn.delete(keys.paused), Txn.delete({ prefix: keys.idle }))),
+    events: Events.events(store, keys)
+  }
+}
+
+const optionNames = { ...namesOf("queue"), name: true, payload: true, result: true } as const
+
+/** Returns the first problem with the values of the options. */
+export const valueProblem = (options: QueueDefaults): string | undefined =>
+  problem({ ...options, groupLimit: options.groupLimit ?? 1 })
+
+/** Makes a queue with its own formats, or fails with the first problem of the options. */
+export const makeWith = <A, B>(
+  options: Options<A, B>,
+  formats: Work.Formats<A, B>
+): Effect.Effect<JobQueue<A, B>, Malformed, KeyValueClient.KeyValueClient> =>
+  Effect.gen(function*() {
+    const store = yield* KeyValueClient.KeyValueClient
+    yield* refuseIf(
+      Arguments.options(options) ?? KnownOptions.problem(options, optionNames, "a queue") ?? valueProblem(options)
+    )
+    const keys = yield* makeKeys(options.name)
+    return queueOf(new QueueAccess(store, new LeaderClock(store, yield* Clock.Clock), keys), formats, options)
+  })

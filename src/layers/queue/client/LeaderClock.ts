@@ -1,0 +1,99 @@
+/**
+ * The time by the clock of the cluster's leader, for times that one program writes and another one
+ * reads. So a job is not delayed for an hour because the clock of one machine is wrong.
+ */
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Schedule from "effect/Schedule"
+import { bootMs } from "../../../services/BootClock.ts"
+import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
+
+/** The longest time between two requests for the leader's time, in milliseconds. */
+const askMs = 10_000
+
+/** The difference that counts as a step of the clock, and not as one between servers. */
+export const stepMs = 10_000
+
+interface Answer {
+  readonly timeMs: number
+  /** The time of this machine at which the answer arrived. */
+  readonly atMs: number
+  readonly roundTripMs: number
+}
+
+export class LeaderClock {
+  readonly #store: KeyValueClient.Service
+  readonly #clock: Clock.Clock
+  #latest: Answer | undefined
+  /** The number of times that the clock was set back, as far as this program knows. */
+  setBacks = 0
+
+  constructor(store: KeyValueClient.Service, clock: Clock.Clock) {
+    this.#store = store
+    this.#clock = clock
+  }
+
+  readonly #askOnce = Effect.suspend(() => {
+    const sentMs = bootMs(this.#clock)
+    return Effect.map(this.#store.leaderTimeMs, (timeMs) => {
+      const atMs = bootMs(this.#clock)
+      // The leader may have read its clock a whole round trip ago.
+      if (this.#latest !== undefined && timeMs + atMs - sentMs < this.#sinceMs(this.#latest) - stepMs) this.setBacks++
+      return this.#latest = { timeMs, atMs, roundTripMs: atMs - sentMs }
+    })
+  })
+
+  /**
+   * Delays grow by the round trip, so an answer that has waited for a leader is replaced at once.
+   */
+  readonly #ask = Effect.flatMap(this.#askOnce, ({ roundTripMs }) => roundTripMs > 100 ? this.#askOnce : Effect.void)
+
+  /**
+   * Asks the leader now and then. If it doesn't answer soon, the last answer counts. The request
+   * goes on until the client's deadline, so that an answer over a slow link serves later callers.
+   */
+  readonly #refresh = Effect.suspend(() =>
+    this.#latest !== undefined && bootMs(this.#clock) - this.#latest.atMs < askMs
+      ? Effect.void
+      : Effect.flatMap(
+        Effect.forkDetach(Effect.ignore(this.#ask), { startImmediately: true }),
+        (asking) => Effect.asVoid(Effect.timeoutOption(Effect.interruptible(Fiber.await(asking)), "1 second"))
+      )
+  )
+
+  /** The time of this machine, for durations. Nobody can set it. */
+  get elapsedMs(): number {
+    return bootMs(this.#clock)
+  }
+
+  /** Waits until the leader has told its time. */
+  readonly known: Effect.Effect<void> = Effect.suspend(() =>
+    this.#latest === undefined ? Effect.orDie(Effect.retry(this.#ask, Schedule.spaced("1 second"))) : Effect.void
+  )
+
+  #sinceMs({ atMs, timeMs }: Answer): number {
+    return Math.floor(timeMs + bootMs(this.#clock) - atMs)
+  }
+
+  /** Returns the present time. It is never ahead of the leader's clock. */
+  readonly nowMs: Effect.Effect<number> = Effect.map(
+    this.#refresh,
+    () => this.#latest === undefined ? this.#clock.currentTimeMillisUnsafe() : this.#sinceMs(this.#latest)
+  )
+
+  /** Returns the time at which `delayMs` will have passed for certain. */
+  after(delayMs: number): Effect.Effect<number> {
+    return Effect.map(this.nowMs, (nowMs) => nowMs + Math.ceil(this.#latest?.roundTripMs ?? 0) + delayMs)
+  }
+
+  /** Waits for a time, or until the leader's clock is set back. */
+  until(timeMs: number, setBacks: number = this.setBacks): Effect.Effect<void> {
+    return timeMs === Infinity ?
+      Effect.never :
+      Effect.flatMap(this.nowMs, (nowMs) =>
+        nowMs >= timeMs || this.setBacks !== setBacks
+          ? Effect.void
+          : Effect.andThen(Effect.sleep(Math.min(Math.ceil(timeMs - nowMs), askMs)), this.until(timeMs, setBacks)))
+  }
+}

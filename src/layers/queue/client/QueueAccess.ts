@@ -1,0 +1,197 @@
+/**
+ * One queue as a program reaches it: its keys, the leader's clock, and its commands.
+ */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Semaphore from "effect/Semaphore"
+import * as Stream from "effect/Stream"
+import * as RaftClient from "../../../services/RaftClient.ts"
+import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import type { Malformed } from "../../../services/StateMachine.ts"
+import { toEntry } from "../../kv/client/KeyRange.ts"
+import { isTooNew } from "../../kv/client/LeaseTimelines.ts"
+import { connection, direct, malformed } from "../../kv/client/StoreAccess.ts"
+import { byteKey } from "../../kv/client/StoreArguments.ts"
+import * as Txn from "../../kv/client/Txn.ts"
+import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import { deliveries, deliveryRequest, type StoreQuery } from "../../kv/v2/Messages.ts"
+import type { Action, Bulk, BulkResult, Delivery, NewJob } from "../model/JobCommands.ts"
+import { Moves } from "../model/JobMoves.ts"
+import { keysOf, placeAfter, type QueueKeys } from "../model/QueueKeys.ts"
+import { decodeTicket } from "../model/QueueRecords.ts"
+import type { LeaderClock } from "./LeaderClock.ts"
+import * as Fallback from "./QueueFallback.ts"
+
+/** The errors of a request to the store. */
+export type RequestError = KeyValueClient.WriteError | KeyValueClient.RangeError
+
+/** Returns the keys of a queue, or the problem with its name. */
+export const makeKeys = (name: string): Effect.Effect<QueueKeys, Malformed> => {
+  if (typeof name !== "string") return Effect.fail(malformed("the name of a queue must be a string"))
+  if (name === "") return Effect.fail(malformed("the name of a queue must not be empty"))
+  const keys = keysOf(name)
+  // The key of a job adds a place and an id to the name.
+  const problem = byteKey(keys.waitingAt(placeAfter(0, 0), "-"))
+  return problem === undefined
+    ? Effect.succeed(keys)
+    : Effect.fail(malformed(`the name of the queue can't be part of a key: ${problem}`))
+}
+
+/** Runs operations without conditions. If they only read, this adds nothing to the log. */
+export const run = <const Ops extends ReadonlyArray<Txn.Operation<unknown>>>(
+  store: KeyValueClient.Service,
+  ...operations: Ops
+) =>
+  // Without conditions, a transaction always succeeds.
+  Effect.map(store.txn(Txn.all(...operations)), ({ results, revision }) => ({
+    results: results as Txn.Results<Ops>,
+    revision
+  }))
+
+/** Does the same with operations that only read, and so can't have the errors of writes. */
+export const readAll = run as <const Ops extends ReadonlyArray<Txn.Operation<unknown>>>(
+  store: KeyValueClient.Service,
+  ...operations: Ops
+) => Effect.Effect<{ readonly results: Txn.Results<Ops>; readonly revision: number }, KeyValueClient.RangeError>
+
+/** Counts the keys below a prefix. */
+export const count = (prefix: string) => Txn.range({ prefix }, { countOnly: true })
+
+/** Returns the present revision of the store. */
+export const revisionNow = (store: KeyValueClient.Service, keys: QueueKeys) =>
+  Effect.map(store.range({ key: keys.paused }), ({ revision }) => revision)
+
+let latest = 0
+
+/** Returns moves as the operations of a transaction. Jobs wait behind those up to `revision`. */
+export const operationsOf = (keys: QueueKeys, revision: number, move: (moves: Moves) => void) => {
+  const operations: Array<Txn.Operation<unknown>> = []
+  const writer = {
+    put: (key: string, value: string | Uint8Array) => void operations.push(Txn.put(key, value)),
+    delete: (key: string) => void operations.push(Txn.delete(key))
+  }
+  const moves = new Moves(writer, keys, revision, latest++)
+  move(moves)
+  // The servers wake only workers of this version after a transaction.
+  return moves.waiting === 0 ? operations : [...operations, Txn.delete({ prefix: keys.idle })]
+}
+
+/** Returns true if the store or a quota is full. */
+export const isFull = (error: RequestError): boolean => error._tag === "DiskFull" && error.isStoreFull === true
+
+/** Returns true if the store has no room for a command. */
+export const isRefused = (error: RequestError): boolean => error._tag === "TooLarge" || isFull(error)
+
+const clientOf = (store: KeyValueClient.Service): RaftClient.RaftClient["Service"] | undefined =>
+  Reflect.get(store, connection)
+
+/** Returns the key that a query finds. Servers of earlier versions find none. */
+export const findKey = (store: KeyValueClient.Service, query: StoreQuery & { readonly _tag: "FindJob" | "JobEnd" }) =>
+  Effect.gen(function*() {
+    const client = clientOf(store)
+    if (client === undefined) return undefined
+    const { result, revision } = yield* direct(client).read(query, ["Done"])
+    const [item] = result._tag === "Got" ? result.items : []
+    return item && { entry: toEntry(item), at: revision }
+  }).pipe(Effect.catchIf(isTooNew, () => Effect.undefined))
+
+/** After servers have refused a command as too new, the next one is tried after this time. */
+export const upgradeMs = 5000
+
+const fallbackUntilMs = new WeakMap<KeyValueClient.Service, number>()
+
+export class QueueAccess {
+  readonly store: KeyValueClient.Service
+  readonly clock: LeaderClock
+  readonly keys: QueueKeys
+  readonly #commands: ReturnType<typeof commandsOf>
+  readonly #inOrder = Semaphore.makeUnsafe(1)
+  /** The number of commands that this program has executed itself, or has tried to. */
+  fallbacks = 0
+
+  constructor(store: KeyValueClient.Service, clock: LeaderClock, keys: QueueKeys) {
+    this.store = store
+    this.clock = clock
+    this.keys = keys
+    this.#commands = commandsOf(store)
+  }
+
+  /** True while this program executes commands itself, because the servers can't. */
+  get isFallingBack(): boolean {
+    return this.#commands === undefined || fallbackUntilMs.has(this.store)
+  }
+
+  /** Returns true if the queue has a job or a record with each of these ids. */
+  hasAll(ids: ReadonlyArray<string>): Effect.Effect<boolean, RequestError> {
+    const has = (id: string) =>
+      Effect.map(
+        readAll(
+          this.store,
+          ...[this.keys.job(id), this.keys.endOf(id)].map((key) => Txn.range({ key }, { countOnly: true }))
+        ),
+        ({ results }) => results.some(({ count }) => count > 0)
+      )
+    // The last job is the most likely one to be new.
+    return Effect.map(
+      Effect.findFirst(ids.toReversed(), (id) => Effect.map(has(id), (exists) => !exists)),
+      Option.isNone
+    )
+  }
+
+  /** Adds jobs, and returns which are new. A repeated call works although the queue is full. */
+  add(jobs: ReadonlyArray<NewJob>): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
+    return Effect.catchIf(this.send({ _tag: "Add", jobs }), isFull, (error) => {
+      const mayExist = jobs.every(({ replaces, ticket }) => replaces !== true && decodeTicket(ticket).isCustomId)
+      const exist = mayExist ? this.hasAll(jobs.map(({ id }) => id)) : Effect.succeed(false)
+      return Effect.flatMap(exist, (all) => all ? Effect.succeed(jobs.map(() => false)) : Effect.fail(error))
+    })
+  }
+
+  /** Executes a command, at the servers if their feature level allows it. Returns its flags. */
+  send(action: Action): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
+    const { clock, keys, store } = this
+    return Effect.flatMap(clock.nowMs, (nowMs) => {
+      const command = { _tag: "Jobs", queue: keys.name, timeMs: Math.max(0, Math.ceil(nowMs)), action } as const
+      const here = () =>
+        this.#inOrder.withPermit(
+          Effect.ensuring(Fallback.execute(store, keys, command), Effect.sync(() => this.fallbacks++))
+        )
+      // Only servers can execute flows.
+      const isTooSoon = action._tag !== "Flow" && clock.elapsedMs < (fallbackUntilMs.get(store) ?? -Infinity)
+      if (this.#commands === undefined || isTooSoon) return here()
+      const sent = Effect.map(this.#commands(command, ["Jobs"]), ({ flags }) => (fallbackUntilMs.delete(store), flags))
+      return Effect.catchIf(sent, isTooNew, () => {
+        fallbackUntilMs.set(store, clock.elapsedMs + upgradeMs)
+        return here()
+      })
+    })
+  }
+
+  /** Returns `undefined` below feature level 4, where servers may also refuse a limited token. */
+  sendBulk(bulk: Bulk): Effect.Effect<BulkResult | undefined, RequestError> {
+    const command = { _tag: "Jobs", queue: this.keys.name, timeMs: 0, action: { _tag: "Bulk", ...bulk } } as const
+    return Effect.catchIf(
+      this.#commands?.(command, ["ChangedJobs"]) ?? Effect.undefined,
+      (error) => isTooNew(error) || error._tag === "Unauthorized",
+      () => Effect.undefined
+    )
+  }
+
+  /** Returns the messages for a worker. Servers below feature level 3 refuse it. */
+  deliveries(worker: string): Stream.Stream<Delivery, SubscriptionFailed> {
+    const client = clientOf(this.store)
+    if (client === undefined) {
+      return Stream.fail(new SubscriptionFailed({ reason: "Refused", message: "no connection" }))
+    }
+    const request = deliveryRequest.encode({ queue: this.keys.name, worker })
+    return Stream.map(RaftClient.subscribe(client, request, { atLeader: true }), (message) => {
+      fallbackUntilMs.delete(this.store)
+      return deliveries.decode(message)
+    })
+  }
+}
+
+const commandsOf = (store: KeyValueClient.Service) => {
+  const client = clientOf(store)
+  return client && direct(client).write
+}

@@ -1,0 +1,136 @@
+/**
+ * Checks the jobs of a program, and adds them. Those of one moment share a command.
+ */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Option from "effect/Option"
+import * as Request from "effect/Request"
+import * as RequestResolver from "effect/RequestResolver"
+import { Buffer } from "node:buffer"
+import { randomUUID } from "node:crypto"
+import type { Malformed } from "../../../services/StateMachine.ts"
+import type * as Json from "../../kv/client/Json.ts"
+import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
+import { byteKey } from "../../kv/client/StoreArguments.ts"
+import * as Txn from "../../kv/client/Txn.ts"
+import type { Format } from "../../kv/client/Typed.ts"
+import { type NewJob, toCommands, weightOf } from "../model/JobCommands.ts"
+import type { AddOptions, JobOptions } from "../model/JobOptions.ts"
+import { longestKey, timeMax } from "../model/QueueKeys.ts"
+import { decodeTicket, encodeTicket, type Terms } from "../model/QueueRecords.ts"
+import { addProblem, overriding, toMs, toTerms } from "./JobTerms.ts"
+import { isRefused, operationsOf, type QueueAccess, type RequestError, revisionNow } from "./QueueAccess.ts"
+
+interface Offer {
+  readonly id: string
+  /** The element as JSON. */
+  readonly value: string
+  readonly isCustomId: boolean
+  readonly delayMs: number | undefined
+  readonly terms?: Terms | undefined
+  readonly replaces?: boolean
+}
+
+/** An empty element stands for `undefined`. Throws if the text is not JSON. */
+export const parseElement = (text: string): unknown => text === "" ? undefined : JSON.parse(text)
+
+/** JSON has no `undefined`, which work without a result returns. */
+export const anyJson = (toText: typeof Json.toText): Format<unknown, never> => ({
+  encode: (value) =>
+    Effect.mapError(Effect.fromResult(toText(value === undefined ? null : value)), (message) => ({ message })),
+  decode: (text) => Effect.sync(() => parseElement(text) as never)
+})
+
+/** The schema and the defaults of a queue. */
+export interface Input {
+  readonly encode: (payload: unknown) => Effect.Effect<string, { readonly message: string }>
+  readonly defaults: JobOptions & { readonly groupLimit?: number | undefined }
+}
+
+export const toOffer = Effect.fnUntraced(function*(
+  { defaults, encode }: Input,
+  payload: unknown,
+  options: AddOptions
+): Effect.fn.Return<Offer, Malformed> {
+  yield* refuseIf(addProblem(options))
+  const value = yield* Effect.mapError(
+    encode(payload),
+    ({ message }) => malformed(`the payload is not valid: ${message}`)
+  )
+  return {
+    id: options.id ?? randomUUID(),
+    value,
+    isCustomId: options.id !== undefined,
+    delayMs: toMs(options.delay ?? 0) || undefined,
+    terms: toTerms(overriding<AddOptions>(defaults, options), defaults.groupLimit ?? 1)
+  }
+})
+
+/** Checks a job, and returns it as a command has it. */
+export const toNewJob = ({ clock, keys }: QueueAccess, offer: Offer): Effect.Effect<NewJob, RequestError> => {
+  const { delayMs, id, isCustomId, replaces, terms, value } = offer
+  const ticket = encodeTicket({ attempts: 0, elementBytes: value.length, isCustomId, maxAttempts: 0, terms }, delayMs)
+  const job = { id, element: Buffer.from(value), ticket: Buffer.from(ticket), ...(replaces === true && { replaces }) }
+  // The job gets its longest key later, when nobody could be told that it is too long.
+  const problem = byteKey(longestKey(keys, id, terms?.group?.name))
+  return Effect.andThen(
+    refuseIf(problem && `the id and the group of the job must fit into a key: ${problem}`),
+    delayMs === undefined
+      ? Effect.succeed(job)
+      : Effect.map(clock.after(delayMs), (dueMs) => ({ ...job, dueMs: Math.min(Math.ceil(dueMs), timeMax) }))
+  )
+}
+
+/** Returns a job without children as a command has it. */
+export const toSingleJob = (queue: QueueAccess, input: Input, payload: unknown, options: AddOptions = {}) =>
+  options?.children === undefined
+    ? Effect.flatMap(toOffer(input, payload, options), (offer) => toNewJob(queue, offer))
+    : Effect.fail(malformed("a job with children needs a request of its own; use add or run"))
+
+export const bytesOf = ({ element, id, ticket }: NewJob): number => element.length + id.length + ticket.length
+
+/** Returns an operation that adds a job in any transaction. Its result is true if the id is new. */
+export const adding = Effect.fnUntraced(
+  function*({ keys, store }: QueueAccess, { dueMs, element, id, ticket }: NewJob) {
+    const revision = yield* revisionNow(store, keys)
+    const placed = dueMs === undefined
+      ? operationsOf(keys, revision, (moves) => moves.wait(id, decodeTicket(ticket)))
+      : [Txn.put(keys.delayedUntil(dueMs, id), ticket)]
+    const { operation, resultOf } = Txn.if(Txn.isMissing(keys.job(id)), Txn.isMissing(keys.endOf(id)))
+      .then(Txn.put(keys.job(id), element), ...placed)
+    const added: Txn.Operation<boolean> = { operation, resultOf: (result) => resultOf(result).succeeded }
+    return { id, ...added }
+  }
+)
+
+/** Adds a job. Returns true if its id is new. */
+interface Add extends Request.Request<boolean, RequestError> {
+  readonly job: NewJob
+}
+
+const Add = Request.of<Add>()
+
+/** Returns a function that adds a job. */
+export const make = (queue: QueueAccess): (job: NewJob) => Effect.Effect<boolean, RequestError> => {
+  const add = Effect.fnUntraced(function*(entries: ReadonlyArray<Request.Entry<Add>>): Effect.fn.Return<void> {
+    const added = yield* Effect.exit(queue.add(entries.map(({ request }) => request.job)))
+    // Without the largest one, there can be room for the others.
+    if (entries.length > 1 && Option.exists(Exit.findErrorOption(added), isRefused)) {
+      return yield* Effect.forEach(entries, (entry) => add([entry]), { discard: true })
+    }
+    for (const [i, entry] of entries.entries()) entry.completeUnsafe(Exit.map(added, (areNew) => areNew[i] === true))
+  })
+  let underWay = 0
+  const resolver = RequestResolver.make<Add>((entries) => {
+    underWay++
+    const parts = toCommands(
+      entries,
+      ({ request: { job } }) => bytesOf(job),
+      ({ request: { job } }) => weightOf(queue.keys.root + job.id)
+    )
+    return Effect.forEach(parts, add, { concurrency: "unbounded", discard: true }).pipe(
+      Effect.ensuring(Effect.sync(() => void underWay--))
+    )
+  }).pipe(RequestResolver.setDelayEffect(Effect.suspend(() => underWay === 0 ? Effect.void : Effect.yieldNow)))
+  return (job) => Effect.request(Add({ job }), resolver)
+}

@@ -1,0 +1,231 @@
+/**
+ * Keeps a worker in its queue: renews its lease, and receives its jobs.
+ *
+ * Only the cluster can end the lease. A worker that gave it up by its own clock, as the holder of a
+ * lock must, would lose all jobs whenever the cluster is down for long. With its next lease, the
+ * worker keeps its name, and the jobs that nobody has taken over.
+ */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Option from "effect/Option"
+import * as Random from "effect/Random"
+import * as Schedule from "effect/Schedule"
+import * as Semaphore from "effect/Semaphore"
+import * as Stream from "effect/Stream"
+import { hostname } from "node:os"
+import type * as Durations from "../../../services/Durations.ts"
+import * as FailureLog from "../../../services/FailureLog.ts"
+import { programLabel } from "../../coordination/ProgramLabel.ts"
+import * as Txn from "../../kv/client/Txn.ts"
+import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import { type Given, jobsMax } from "../model/JobCommands.ts"
+import type { Limit } from "../model/JobOptions.ts"
+import { toMs } from "./JobTerms.ts"
+import { isRefused, type QueueAccess, revisionNow, run, upgradeMs } from "./QueueAccess.ts"
+import { inOrder, suspects } from "./QueueFallback.ts"
+
+export interface MemberOptions {
+  readonly ttl?: Durations.Input | undefined
+  readonly label?: string | undefined
+  readonly limit?: Limit | undefined
+  readonly groupLimit?: number | undefined
+}
+
+/** The part of a worker that holds its jobs. */
+export interface Holder {
+  readonly held: ReadonlyMap<string, unknown>
+  readonly receive: (worker: string, jobs: ReadonlyArray<Given>) => void
+  /** Called with the jobs that the worker had at a revision. Others have taken over the rest. */
+  readonly keepOnly: (names: ReadonlySet<string>, revision: number) => void
+  readonly ask: () => void
+}
+
+export const nameOf = ({ id, revision }: Pick<Given, "id" | "revision">): string => `${revision}/${id}`
+
+/** The part of its time for which a lease certainly lasts, even if clocks differ. */
+const certainPart = 0.8
+
+/** Servers of earlier versions neither wake this worker nor move jobs, so it looks so often. */
+const lookMs = 250
+
+/** Repeats an effect for ever. Its pauses grow while it fails. */
+const forever = Effect.fnUntraced(function*<E>(effect: Effect.Effect<unknown, E>): Effect.fn.Return<never> {
+  for (let failures = 0;;) {
+    const exit = yield* Effect.exit(effect)
+    failures = exit._tag === "Success" ? 0 : failures + 1
+    // A closed client interrupts its requests, which is no failure to report.
+    if (exit._tag === "Failure" && !Cause.hasInterruptsOnly(exit.cause)) {
+      yield* Effect.logWarning(
+        ...FailureLog.formatFailure("A worker of a job queue has failed, and starts again", exit.cause)
+      )
+    }
+    yield* Effect.sleep(Math.min(5000, 50 * 2 ** failures))
+  }
+})
+
+export class Membership {
+  readonly #queue: QueueAccess
+  readonly #holder: Holder
+  readonly #options: MemberOptions
+  readonly #isUnknown = Latch.makeUnsafe()
+  readonly #reading = Semaphore.makeUnsafe(1)
+  #lease = 0
+  /** True while the keys of this worker exist, as far as it knows. */
+  #hasJoined = false
+  #aliveUntilMs = 0
+  /** Jobs up to this revision are known from a read. */
+  #readAt = 0
+  /** The jobs that the worker has held during the present read, including ended ones. */
+  #known: Set<string> | undefined
+  #isPolling = false
+  #hasBegun = false
+  #fallbacks = 0
+  /** The name of the worker, once it has joined. */
+  id: string | undefined
+  canReceive = false
+
+  constructor(queue: QueueAccess, holder: Holder, options: MemberOptions) {
+    this.#queue = queue
+    this.#holder = holder
+    this.#options = options
+  }
+
+  readonly run: Effect.Effect<never> = forever(Effect.gen({ self: this }, function*() {
+    const sentMs = this.#queue.clock.elapsedMs
+    const lease = yield* this.#queue.store.leases.grant({ ttl: this.#options.ttl ?? "30 seconds" })
+    this.#lease = lease.id
+    this.#hasJoined = false
+    this.#aliveUntilMs = sentMs + certainPart * lease.ttlMs
+    // Another cluster can grant the same id again.
+    const id = this.id ?? `${lease.id}-${(yield* Random.nextIntBetween(0x1000, 0xffff)).toString(16)}`
+    // A restore or a recovery ends the lease long before its next renewal.
+    const isOver = Latch.makeUnsafe()
+    const connect = Effect.catchTag(this.#connect(id), "LeaseNotFound", () => isOver.open)
+    yield* Effect.raceAllFirst([this.#renew(lease), isOver.await, forever(connect)])
+  }))
+
+  /** Renews a lease until the cluster has ended it. */
+  #renew({ id, ttlMs }: KeyValueClient.LeaseStatus): Effect.Effect<void> {
+    const { clock, store } = this.#queue
+    return Effect.suspend(() => {
+      const untilMs = clock.elapsedMs + certainPart * ttlMs
+      return Effect.map(store.leases.keepAlive(id), () => this.#aliveUntilMs = untilMs)
+    }).pipe(
+      Effect.retry({
+        while: ({ _tag }) => _tag !== "LeaseNotFound",
+        schedule: Schedule.spaced(Math.min(1000, ttlMs / 10))
+      }),
+      Effect.delay(ttlMs / 3),
+      Effect.forever,
+      Effect.ignore
+    )
+  }
+
+  /** After a pause of the program, others may have done the jobs that arrive now. */
+  get #isAlive(): boolean {
+    return this.#queue.clock.elapsedMs < this.#aliveUntilMs
+  }
+
+  /** Returns the operations that put the limits of this worker in force. */
+  #limiting(id: string): ReadonlyArray<Txn.Operation<unknown>> {
+    const [{ keys }, { groupLimit, limit }, options] = [this.#queue, this.#options, { lease: this.#lease }]
+    const ofGroups = groupLimit === undefined ? [] : [Txn.put(keys.groupLimitOf(id, groupLimit), "", options)]
+    if (limit === undefined) return ofGroups
+    const key = `${keys.limits}${limit.jobs}-${Math.ceil(toMs(limit.per))}`
+    return [
+      Txn.if(Txn.isMissing(key)).then(Txn.put(key, "")),
+      Txn.put(`${keys.limitedBy(key)}${id}`, "", options),
+      ...ofGroups
+    ]
+  }
+
+  /** Joins the queue, and receives jobs until the connection ends. */
+  readonly #connect = Effect.fnUntraced({ self: this }, function*(this: Membership, id: string) {
+    const { keys, store } = this.#queue
+    const [label, options] = [this.#options.label ?? (yield* programLabel), { lease: this.#lease }]
+    this.#isUnknown.closeUnsafe()
+    this.canReceive = this.#isPolling = this.#hasBegun = false
+    this.#fallbacks = this.#queue.fallbacks
+    const host = Txn.put(keys.hostOf(id), `${process.pid} ${hostname()}`, options)
+    const join = run(store, Txn.put(keys.worker(id), label, options), host, ...this.#limiting(id))
+    // The full store of an earlier version refuses every put, and needs its workers to get room.
+    yield* Effect.catchIf(join, (error) => this.#hasJoined && isRefused(error), () => Effect.void)
+    this.#hasJoined = true
+    this.id = id
+    const receive = Stream.runForEachWhile(this.#queue.deliveries(id), ({ isLeading, isWoken, jobs }) => {
+      this.canReceive = isLeading
+      if (!this.#isAlive) return Effect.succeed(false)
+      if (!this.#hasBegun) return Effect.map(this.readJobs, () => (this.#holder.ask(), this.#hasBegun = this.#isAlive))
+      const fresh = jobs.filter(({ revision }) => revision > this.#readAt)
+      for (const job of fresh) this.#known?.add(nameOf(job))
+      this.#holder.receive(id, fresh)
+      if (isWoken) this.#holder.ask()
+      return Effect.succeed(true)
+    }).pipe(
+      Effect.catchTag(
+        "SubscriptionFailed",
+        (error) =>
+          this.#hasBegun
+            ? Effect.void
+            : Effect.timeoutOption(this.#poll, upgradeMs).pipe(Effect.andThen(error.canRetry ? error : Effect.void))
+      )
+    )
+    yield* Effect.raceFirst(receive, this.#isUnknown.await)
+  })
+
+  /** Does the work of the leader, for servers that deliver no jobs. */
+  readonly #poll = Effect.suspend(() => {
+    const { keys, store } = this.#queue
+    const ask = Effect.sync(() => this.#holder.ask())
+    const keep = (some: ReadonlyArray<string>) => this.#queue.send({ _tag: "Keep", keys: some })
+    const sweep = Stream.runForEach(Stream.grouped(suspects(store, keys), jobsMax), keep)
+    this.#isPolling = true
+    return Effect.raceAllFirst([
+      Effect.andThen(
+        Effect.ignore(Stream.runForEach(store.watchRevisions({ prefix: keys.waiting }, { only: "put" }), () => ask)),
+        Effect.never
+      ),
+      Effect.repeat(Effect.andThen(ask, keep([])), Schedule.spaced(lookMs)),
+      Effect.repeat(sweep, Schedule.spaced(4 * lookMs))
+    ])
+  })
+
+  /** Called after a command that can have given jobs to the worker. */
+  answered(isRegistered: boolean): Effect.Effect<void> {
+    this.#hasJoined &&= isRegistered
+    // The servers don't deliver what a transaction has claimed. Joining again fences late ones.
+    if (!isRegistered || (this.#hasBegun && this.#queue.fallbacks > this.#fallbacks)) this.#isUnknown.openUnsafe()
+    return this.#isPolling ? Effect.ignore(this.readJobs) : Effect.void
+  }
+
+  /** Reads the jobs that the worker has. */
+  readonly readJobs = this.#reading.withPermit(
+    Effect.gen({ self: this }, function*() {
+      const { id: worker } = this
+      if (worker === undefined) return
+      const { keys, store } = this.#queue
+      const [prefix, known] = [keys.runningAt(worker, ""), this.#known = new Set(this.#holder.held.keys())]
+      const revision = yield* revisionNow(store, keys)
+      const running = (yield* Stream.runCollect(store.scan({ prefix }, { revision }))).map((entry) => (
+        { id: entry.key.slice(prefix.length), revision: entry.createRevision, ticket: entry.value }
+      ))
+      const withElement = (job: Omit<Given, "element">) =>
+        Effect.map(
+          store.get(keys.job(job.id)),
+          (found) => Option.isNone(found) ? [] : [{ ...job, element: found.value.value }]
+        )
+      const jobs = yield* Effect.forEach(running.filter((job) => !known.has(nameOf(job))), withElement, {
+        concurrency: 16
+      })
+      const ordered = yield* inOrder(store, keys, jobs.flat())
+      if (!this.#isAlive) return
+      this.#readAt = revision
+      this.#holder.keepOnly(new Set(running.map(nameOf)), revision)
+      const unknown = ordered.filter((job) => !known.has(nameOf(job)))
+      this.#holder.receive(worker, unknown)
+    }).pipe(Effect.ensuring(Effect.sync(() => this.#known = undefined)))
+  )
+
+  readonly leave = Effect.suspend(() => this.#lease === 0 ? Effect.void : this.#queue.store.leases.revoke(this.#lease))
+}

@@ -1,0 +1,103 @@
+/**
+ * Finds the job that crashes its process, from feature level 4 on, so that the jobs beside it keep
+ * their attempts. Every job of a dead worker is a suspect. Most crashes have another cause, so
+ * suspects first run together again. After a second crash, and for its last attempt, a suspect runs
+ * apart: its process runs no other suspect meanwhile, of any queue.
+ *
+ * Suspects wait below their own prefix, so that other jobs can pass them. Each running one has a
+ * mark, `_titan/suspects/PROCESS/REVISION/ID`, which has its worker's lease. A key below
+ * `expiring` ends it after five minutes.
+ */
+import { keyBytesMax } from "../../kv/model/Limits.ts"
+import { allSuspects, prefixOf } from "../../kv/Names.ts"
+import type { Keys, Stored } from "./JobMoves.ts"
+import { type QueueKeys, splitKey } from "./QueueKeys.ts"
+import { decodeTicket, decodeTimed, type Terms, textOf, type Ticket } from "./QueueRecords.ts"
+
+type Company = "apart" | "together"
+
+/** The rules look at so many marks of a process to find one whose job still runs. */
+const marksMax = 16
+
+/** A suspect keeps others away for at most this time, because it may be waiting for one of them. */
+const markMs = 300_000
+
+const crashesOf = ({ terms }: Pick<Ticket, "terms">): number => typeof terms?.crashes === "number" ? terms.crashes : 0
+
+const withTerms = (ticket: Ticket, terms: Terms): Ticket => ({ ...ticket, terms: { ...ticket.terms, ...terms } })
+
+export const afterCrash = (ticket: Ticket): Ticket => withTerms(ticket, { crashes: crashesOf(ticket) + 1 })
+
+/** Returns the ticket of a job whose attempt has ended without a crash. */
+export const cleared = (ticket: Ticket): Ticket =>
+  ticket.terms?.crashes === undefined ? ticket : withTerms(ticket, { crashes: undefined })
+
+const companyOf = ({ attempts, maxAttempts, terms }: Ticket): Company =>
+  crashesOf({ terms }) > 1 || attempts + 1 >= maxAttempts ? "apart" : "together"
+
+const marksOf = (store: Keys, keys: QueueKeys, worker: string): string =>
+  prefixOf("suspects", textOf(store.get(keys.hostOf(worker))?.value.subarray(0, 300)) || worker)
+
+const markOf = (store: Keys, keys: QueueKeys, worker: string, revision: number, id: string): string =>
+  `${marksOf(store, keys, worker)}${revision}/${id.slice(-200).toWellFormed()}`
+
+/** A mark names the running key of its job, which an operator may have deleted since. */
+const readMark = (store: Keys, { createRevision, key, value }: Stored) => {
+  const [, company, running = ""] = /^(\w+) (.*)$/s.exec(textOf(value)) ?? []
+  return { key, company, running, isLive: store.get(running)?.createRevision === createRevision }
+}
+
+const marksAt = (store: Keys, keys: QueueKeys, worker: string) =>
+  store.first(marksOf(store, keys, worker), marksMax).map((mark) => readMark(store, mark))
+
+/** One attempt of a suspect. */
+interface Attempt {
+  readonly worker: string
+  readonly id: string
+  readonly beganMs: number
+}
+
+/** Notes that a suspect begins in this command. `ticket` is the one with which it has waited. */
+export const mark = (store: Keys, keys: QueueKeys, { beganMs, id, worker }: Attempt, ticket: Ticket): void => {
+  for (const { isLive, key } of marksAt(store, keys, worker)) if (!isLive) store.delete(key)
+  const key = markOf(store, keys, worker, store.revision, id)
+  store.put(key, `${companyOf(ticket)} ${keys.runningAt(worker, id)}`, store.get(keys.worker(worker))?.lease)
+  store.put(keys.expiringAt(beganMs + markMs, id), key)
+}
+
+/** Deletes the mark of an attempt that has ended. `running` is its key. */
+export const unmark = (store: Keys, keys: QueueKeys, running: Stored): void => {
+  const { id, part: worker } = splitKey(keys.running, running.key)
+  store.delete(markOf(store, keys, worker, running.createRevision, id))
+  store.delete(keys.expiringAt((decodeTimed(running.value).timeMs ?? 0) + markMs, id))
+}
+
+/** Deletes the mark that a key below `expiring` names, if it belongs to this queue. */
+export const expire = (store: Keys, keys: QueueKeys, { value }: Stored): void => {
+  const key = store.level < 4 || value.length > keyBytesMax ? "" : textOf(value)
+  const mark = key.startsWith(allSuspects) ? store.get(key) : undefined
+  if (mark !== undefined && readMark(store, mark).running.startsWith(keys.root)) store.delete(key)
+}
+
+/** Returns up to `count` suspects that a worker may begin now. None passes an earlier one. */
+export const allowed = (store: Keys, keys: QueueKeys, worker: string, count: number): ReadonlyArray<Stored> => {
+  const company = marksAt(store, keys, worker).find(({ isLive }) => isLive)?.company
+  if (company === "apart") return []
+  const suspects = store.first(keys.suspects, count)
+  const apart = suspects.findIndex(({ value }) => companyOf(decodeTicket(value)) === "apart")
+  if (apart === -1) return suspects
+  return suspects.slice(0, apart === 0 && company === undefined ? 1 : apart)
+}
+
+/** Returns a text that sorts suspects and other waiting jobs in one order. */
+const rankOf = (keys: QueueKeys, key: string): string => splitKey(keys.waiting, key).part.replace(/[!-]/g, "")
+
+/** Returns the next waiting jobs for a worker, without the suspects that it may not begin now. */
+export const nextJobs = (store: Keys, keys: QueueKeys, worker: string, count: number): ReadonlyArray<Stored> => {
+  const first = store.first(keys.waiting, count)
+  if (store.level < 4 || first[0]?.key.startsWith(keys.suspects) !== true) return first
+  return [...allowed(store, keys, worker, count), ...store.first(keys.waiting, count, keys.behindSuspects)]
+    .map((job) => ({ job, rank: rankOf(keys, job.key) }))
+    .toSorted((a, b) => Number(a.rank > b.rank) - Number(a.rank < b.rank))
+    .slice(0, count).map(({ job }) => job)
+}

@@ -1,0 +1,74 @@
+/**
+ * The keys and values that connect the jobs of a flow. They are below `_titan/flows/QUEUE/ID/`,
+ * apart from the job's queue, so that they outlive a removal until the leader has followed it.
+ *
+ * | key | exists while | value |
+ * | --- | --- | --- |
+ * | `member` | the job belongs to a flow | a `Member` |
+ * | `pending/N` | the job waits for its child N | the child |
+ * | `failed/N` | that child, or a job below it, has failed | the failed job |
+ * | `done/N` | the child has completed or was removed | the child, and which of the two |
+ * | `results/N` | the child has completed | its record, from level 4 on without the element |
+ */
+import { prefixOf, unescape } from "../../kv/Names.ts"
+import type { JobRef } from "./JobCommands.ts"
+import { textOf } from "./QueueRecords.ts"
+
+export const allFlows: string = prefixOf("flows")
+
+/** The number of jobs that one command adds to a flow, or follows. */
+export const flowPartMax = 32
+
+export const flowLevelsMax = 32
+
+/** The leader removes a flow that has waited so long for its next part. */
+export const flowOpenMs = 15_000
+
+/** A child has a record for at least this time, which ends when its parent has the result. */
+export const childKeepMs = 60_000
+
+export interface Member {
+  readonly root: JobRef
+  readonly parent?: JobRef & { readonly index: number } | undefined
+  readonly children: number
+  /** The job's key below `blocked/`, until the job may begin. */
+  readonly blocked?: string | undefined
+  readonly dueMs?: number | undefined
+  /** True if the job's record exists only for its parent. */
+  readonly isBrief?: boolean | undefined
+  /** The root has this until the last part of the flow has arrived. No job begins before. */
+  readonly open?: { readonly token: string; readonly atMs: number } | undefined
+}
+
+export interface Child extends JobRef {
+  readonly state?: "completed" | "removed"
+}
+
+export const decodeMember = (value: Uint8Array): Member => JSON.parse(textOf(value))
+
+export const encodeChild = ({ id, queue, state }: Child): string => JSON.stringify({ queue, id, state })
+
+export const decodeChild = (value: Uint8Array): Child => JSON.parse(textOf(value))
+
+export type FlowKeys = Readonly<Record<"all" | "member" | "pending" | "failed" | "done" | "results", string>>
+
+export const flowKeysOf = ({ id, queue }: JobRef): FlowKeys => {
+  const all = prefixOf("flows", queue, id)
+  return {
+    all,
+    member: `${all}member`,
+    pending: `${all}pending/`,
+    failed: `${all}failed/`,
+    done: `${all}done/`,
+    results: `${all}results/`
+  }
+}
+
+/** Returns the key of a child below a prefix such as `pending`. */
+export const childKey = (prefix: string, index: number): string => `${prefix}${String(index).padStart(5, "0")}`
+
+/** Returns the job to which a key below `allFlows` belongs. */
+export const ownerOf = (key: string): JobRef => {
+  const [queue = "", id = ""] = key.slice(allFlows.length).split("/", 2).map(unescape)
+  return { queue, id }
+}

@@ -1,0 +1,250 @@
+/**
+ * The rules of flows. Workers and clients of every version end, retry and remove the jobs of a flow
+ * like any others. The leader then proposes `Follow`, which brings the flow up to date with their
+ * keys. From feature level 4 on, a command that completes a job follows it itself. Every server
+ * runs these rules, so what they compute is fixed for each feature level.
+ */
+import {
+  childKeepMs,
+  childKey,
+  decodeMember,
+  encodeChild,
+  flowKeysOf,
+  flowOpenMs,
+  flowPartMax,
+  type Member
+} from "./FlowRecords.ts"
+import { type FlowJob, type FlowPart, type FlowStep, type Followed, type JobRef, weightOf } from "./JobCommands.ts"
+import { type Keys, Moves, type Stored } from "./JobMoves.ts"
+import { fits, keysOf, longestKey, placeAfter, type QueueKeys, splitKey } from "./QueueKeys.ts"
+import { decodeOutcome, decodeTicket, textOf, withoutElement } from "./QueueRecords.ts"
+
+/** A command follows no further job after so many changes. The leader proposes the rest again. */
+const changesMax = 192
+
+/** Copying so many bytes counts as one change. */
+const changeBytes = 2048
+
+/** A job of a flow, with the keys that say how far it is. */
+interface Found extends JobRef {
+  readonly member: Member
+  readonly keys: QueueKeys
+  readonly blocked: Stored | undefined
+  readonly ended: Stored | undefined
+  readonly state: "present" | "completed" | "removed"
+}
+
+/** The longest token of a flow that is being added. */
+const tokenMax = 64
+
+const isSame = (a: JobRef, b: JobRef | undefined): boolean => a.id === b?.id && a.queue === b.queue
+
+const notTree = (): Error => new Error("a flow must be a tree that begins with its root and has each job once")
+
+/**
+ * Returns the parents that are not earlier jobs of a part. Throws unless the part can belong to a
+ * tree, because a cycle would keep the leader from following all other flows.
+ */
+const outerParents = (root: JobRef, jobs: ReadonlyArray<FlowJob>): ReadonlyArray<JobRef> => {
+  if (jobs.length === 0) throw notTree()
+  return jobs.flatMap((job, i) => {
+    const [{ parent }, earlier] = [job, jobs.slice(0, i)]
+    const isPlaced = parent === undefined ? i === 0 && isSame(job, root) : !isSame(job, root)
+    if (!isPlaced || earlier.some((other) => isSame(job, other))) throw notTree()
+    return parent === undefined || earlier.some((other) => isSame(parent, other)) ? [] : [parent]
+  })
+}
+
+export class FlowRules {
+  readonly #store: Keys
+  readonly #timeMs: number
+  #left = changesMax
+  /** The queues that this command has used, by their names. */
+  readonly queues = new Map<string, { readonly keys: QueueKeys; readonly moves: Moves }>()
+
+  constructor(store: Keys, timeMs: number) {
+    this.#timeMs = timeMs
+    this.#store = {
+      ...store,
+      put: (key, value) => {
+        this.#left -= weightOf(key) + value.length / changeBytes
+        store.put(key, value)
+      },
+      delete: (key) => {
+        this.#left -= weightOf(key)
+        store.delete(key)
+      }
+    }
+  }
+
+  /**
+   * Returns the flags of the result. For a part, the first says whether it was added. Otherwise the
+   * second says whether to try again, and the others say which ids are taken.
+   */
+  execute(queue: string, step: FlowStep): ReadonlyArray<boolean> {
+    if (step._tag !== "Abort" && step.jobs.length > flowPartMax) {
+      throw new Error(`a command changes at most ${flowPartMax} jobs of flows`)
+    }
+    if (step._tag === "Part") return this.#addPart({ queue, id: step.id }, step)
+    if (step._tag === "Abort") {
+      const root = this.find({ queue, id: step.id })
+      if (root?.member.open?.token === step.token) this.#remove(root, undefined)
+    } else for (const job of step.jobs) if (this.#left > 0) this.follow(job)
+    return []
+  }
+
+  #queue(name: string): { readonly keys: QueueKeys; readonly moves: Moves } {
+    let queue = this.queues.get(name)
+    if (queue === undefined) {
+      const keys = keysOf(name)
+      this.queues.set(name, queue = { keys, moves: new Moves(this.#store, keys, this.#store.revision - 1) })
+    }
+    return queue
+  }
+
+  #member(job: JobRef): Member | undefined {
+    const stored = this.#store.get(flowKeysOf(job).member)
+    return stored && decodeMember(stored.value)
+  }
+
+  find({ id, queue }: JobRef): Found | undefined {
+    const [store, member] = [this.#store, this.#member({ id, queue })]
+    if (member === undefined) return undefined
+    const { keys } = this.#queue(queue)
+    if (member.blocked !== undefined) {
+      // Without this key, any job with the id is a later one.
+      const blocked = store.get(member.blocked)
+      return { queue, id, member, keys, blocked, ended: undefined, state: blocked ? "present" : "removed" }
+    }
+    const ended = store.get(keys.endOf(id))
+    const state = store.get(keys.job(id)) ? "present" : ended ? "completed" : "removed"
+    return { queue, id, member, keys, blocked: undefined, ended, state }
+  }
+
+  #addPart(root: JobRef, { isLast, jobs, token }: FlowPart): ReadonlyArray<boolean> {
+    const store = this.#store
+    const isFirst = jobs[0]?.parent === undefined
+    const parents = outerParents(root, jobs)
+    if (token.length > tokenMax || (isFirst && parents.length > 0)) throw notTree()
+    const before = this.find(root)
+    if (!isFirst && (before?.member.open?.token !== token || before.state === "removed")) return [false, false]
+    const taken = jobs.map(({ id, queue }) => {
+      const { keys } = this.#queue(queue)
+      return store.get(keys.job(id)) !== undefined || store.get(keys.endOf(id)) !== undefined
+    })
+    // An earlier flow holds its ids while it is being added, and until the leader has cleared it.
+    const isBusy = isFirst && before?.member.open !== undefined
+      || !taken.includes(true) && jobs.some((job) => store.get(flowKeysOf(job).member) !== undefined)
+    if (isBusy || taken.includes(true)) return [false, isBusy, ...taken]
+    if (!parents.every((parent) => isSame(root, this.#member(parent)?.root))) return [false, false]
+    for (const [i, job] of jobs.entries()) this.#add(root, job, i, isFirst && isLast)
+    const open = isLast ? undefined : { token, atMs: this.#timeMs }
+    if (!isFirst || !isLast) store.put(flowKeysOf(root).member, JSON.stringify({ ...this.#member(root), open }))
+    return [true]
+  }
+
+  #add(root: JobRef, job: FlowJob, next: number, isWhole: boolean): void {
+    const { dueMs, element, id, isBrief, parent, ticket } = job
+    const [store, { keys }, { terms }] = [this.#store, this.#queue(job.queue), decodeTicket(ticket)]
+    if (!fits(longestKey(keys, id)) || !fits(childKey(flowKeysOf(job).results, 0))) throw new Error("an id is too long")
+    const children = terms?.children ?? 0
+    const blocked = isWhole && children === 0
+      ? undefined
+      : `${keys.blocked}${placeAfter(store.revision - 1, next, terms?.priority)}/${id}`
+    store.put(keys.job(id), element)
+    if (blocked === undefined) this.#release(job, dueMs, ticket)
+    else store.put(blocked, ticket)
+    const member: Member = { root, parent, children, blocked, dueMs, isBrief }
+    store.put(flowKeysOf(job).member, JSON.stringify(member))
+    if (parent !== undefined) store.put(childKey(flowKeysOf(parent).pending, parent.index), encodeChild(job))
+  }
+
+  #release({ id, queue }: JobRef, dueMs: number | undefined, ticket: Uint8Array, place?: string): void {
+    const { keys, moves } = this.#queue(queue)
+    if (dueMs !== undefined && dueMs > this.#timeMs) this.#store.put(keys.delayedUntil(dueMs, id), ticket)
+    else moves.wait(id, decodeTicket(ticket), place)
+  }
+
+  follow({ place, ...ref }: Followed): void {
+    const job = this.find(ref)
+    if (job === undefined) return
+    const [store, own, { open, parent }] = [this.#store, flowKeysOf(job), job.member]
+    const link = parent && store.get(childKey(flowKeysOf(parent).pending, parent.index))
+    // After a removal, a later flow can have a parent with the same id.
+    const waiter = parent && link && textOf(link.value) === encodeChild(ref) ? this.find(parent) : undefined
+    if (job.state !== "present") return this.#hasPending(job) ? undefined : this.#end(job, waiter)
+    if (waiter?.state === "removed" || (open !== undefined && Math.abs(this.#timeMs - open.atMs) > flowOpenMs)) {
+      return this.#remove(job, place)
+    }
+    if (parent !== undefined && waiter !== undefined) {
+      const key = childKey(flowKeysOf(parent).failed, parent.index)
+      const failed = job.ended === undefined ? textOf(store.first(own.failed, 1)[0]?.value) : encodeChild(ref)
+      const known = textOf(store.get(key)?.value)
+      if (failed === "" && known !== "") store.delete(key)
+      else if (failed !== known) store.put(key, failed)
+    }
+    this.#unblock(job)
+  }
+
+  #hasPending(job: JobRef): boolean {
+    return this.#store.first(flowKeysOf(job).pending, 1).length > 0
+  }
+
+  /** Lets a job begin if its flow is complete, and its children have ended. */
+  #unblock(job: Found): void {
+    const [store, { blocked, keys, member }] = [this.#store, job]
+    if (blocked === undefined || this.#hasPending(job) || this.#member(member.root)?.open !== undefined) return
+    store.delete(blocked.key)
+    store.put(flowKeysOf(job).member, JSON.stringify({ ...member, blocked: undefined }))
+    // Behind the children of later flows, a parent would keep its results for the whole backlog.
+    const place = store.level < 4 ? undefined : splitKey(keys.blocked, blocked.key).part
+    this.#release(job, member.dueMs, blocked.value, place)
+  }
+
+  /** Removes a job by the key that the leader names. A job that runs leaves its flow instead. */
+  #remove(job: Found, place: string | undefined): void {
+    const [store, { blocked, ended, id, keys }] = [this.#store, job]
+    const key = blocked?.key ?? (ended ? keys.failedAt(decodeOutcome(ended.value).at, id) : place)
+    const isAbandoned = store.level >= 4 && store.count(keys.workers) === 0
+    if (key === undefined || (key.startsWith(keys.running) && !isAbandoned)) return this.#unlink(job)
+    const stored = key.startsWith(keys.root) && key.endsWith(`/${id}`) ? store.get(key) : undefined
+    if (stored === undefined) return
+    // Listeners take a job for completed if its running key goes first.
+    if (key.startsWith(keys.running)) store.delete(keys.job(id))
+    store.delete(stored.key)
+    store.delete(keys.job(id))
+    if (ended !== undefined) store.delete(ended.key)
+    else this.#queue(job.queue).moves.endTurn(id, decodeTicket(stored.value))
+  }
+
+  #unlink({ member: { parent } }: Found): void {
+    if (parent === undefined) return
+    const { failed, pending } = flowKeysOf(parent)
+    this.#store.delete(childKey(pending, parent.index))
+    this.#store.delete(childKey(failed, parent.index))
+  }
+
+  /**
+   * Gives the parent a job's result. The results of its own children last as long as its record.
+   */
+  #end(job: Found, waiter: Found | undefined): void {
+    const [store, own, { ended, id, keys, member: { children, isBrief, parent } }] = [this.#store, flowKeysOf(job), job]
+    if (waiter !== undefined) this.#unlink(job)
+    if (parent !== undefined && waiter?.state === "present") {
+      const { done, results } = flowKeysOf(parent)
+      store.put(childKey(done, parent.index), encodeChild({ ...job, state: ended ? "completed" : "removed" }))
+      if (ended !== undefined) {
+        store.put(childKey(results, parent.index), store.level < 4 ? ended.value : withoutElement(ended.value))
+      }
+      if (store.level >= 4) this.#unblock(waiter)
+    }
+    if (ended !== undefined && isBrief === true) {
+      store.delete(ended.key)
+      store.delete(keys.expiringAt(decodeOutcome(ended.value).at + childKeepMs, id))
+    } else if (ended !== undefined && children > 0) return
+    // The keys below `done` come first, so that a late reader notices that results are missing.
+    const rest = store.first(own.all, Math.max(2, Math.ceil(this.#left))).filter(({ key }) => key !== own.member)
+    for (const { key } of rest) store.delete(key)
+    if (store.count(own.all) === 1) store.delete(own.member)
+  }
+}

@@ -1,0 +1,185 @@
+/**
+ * The messages of job queues, from feature level 3 on. `timeMs` is the time of the leader's clock,
+ * as far as the sender knows it.
+ */
+import {
+  bytes,
+  count,
+  decimal,
+  flag,
+  list,
+  literals,
+  shortList,
+  struct,
+  text,
+  type TypeOf,
+  union
+} from "../../wire/Encoding.ts"
+
+/** The first byte of commands, subscriptions and their messages. */
+export const jobsKind = 8
+
+/** The number of jobs that one command adds, ends, moves or gives out, each. */
+export const jobsMax = 64
+
+/** A command is full with so many bytes, so that the servers execute it quickly. */
+export const commandBytes = 256 << 10
+
+/**
+ * Returns the number of plain jobs that take the servers as long as a job with this key and ticket.
+ * A long ticket has options to parse, such as a group.
+ */
+export const weightOf = (key: string, ticket?: Uint8Array): number =>
+  1 + (key.length >> 8) + Number(ticket !== undefined && ticket.length > 40)
+
+/** Splits a list into parts that one command can have. */
+export const toCommands = <A>(
+  all: ReadonlyArray<A>,
+  bytesOf: (one: A) => number,
+  jobsOf: (one: A) => number
+): Array<Array<A>> => {
+  const parts: Array<Array<A>> = []
+  let [part, bytes, jobs]: [Array<A>, number, number] = [[], Infinity, 0]
+  for (const one of all) {
+    bytes += bytesOf(one)
+    jobs += jobsOf(one)
+    if (bytes > commandBytes || jobs > jobsMax) {
+      parts.push(part = [])
+      bytes = bytesOf(one)
+      jobs = jobsOf(one)
+    }
+    part.push(one)
+  }
+  return parts
+}
+
+/** `ticket` is the value of its waiting or delayed key. */
+const newJob = struct({ id: text, element: bytes, ticket: bytes }, {
+  dueMs: count,
+  /** The job replaces one with the same id that has ended. */
+  replaces: flag
+})
+export type NewJob = TypeOf<typeof newJob>
+
+const outcome = union({
+  /** Without a result, the record of the job only reserves its id. */
+  Completed: struct({}, { result: bytes }),
+  Failed: struct({ error: text }),
+  /** Without `delayMs`, the time stays when the clock is set back. */
+  Delayed: struct({ dueMs: count, isCounted: flag }, { delayMs: decimal, error: text, isDeclined: flag }),
+  /** The job waits behind those that waited when it began, so that it can't block them. */
+  Released: struct({ isCounted: flag }),
+  /** The job has not begun, and is next again. */
+  Returned: struct({})
+})
+export type Outcome = TypeOf<typeof outcome>
+
+/** The end of the attempt that began at `revision`. */
+const end = struct({ id: text, revision: count, outcome })
+export type AttemptEnd = TypeOf<typeof end>
+
+const work = struct({
+  worker: text,
+  ends: shortList(() => end),
+  /** The number of jobs that the worker can hold after these ends. */
+  capacity: count,
+  /** The only worker of a queue gets so many more in advance. */
+  ahead: count,
+  /** The attempts of jobs that name none. */
+  attempts: count,
+  /** True if the leader would notice the end of the worker's connection. */
+  canReceive: flag
+})
+
+const ref = { queue: text, id: text }
+export type JobRef = Readonly<Record<keyof typeof ref, string>>
+
+const flowJob = struct({ ...ref, element: bytes, ticket: bytes }, {
+  dueMs: count,
+  parent: struct({ ...ref, index: count }),
+  isBrief: flag
+})
+export type FlowJob = TypeOf<typeof flowJob>
+
+/** Adds jobs to the flow whose root has this id. `token` tells apart two programs that add it. */
+const flowPart = struct({ id: text, token: text, jobs: shortList(() => flowJob), isLast: flag })
+export type FlowPart = TypeOf<typeof flowPart>
+
+/** `place` is the key of a job that waits or is delayed. */
+const followed = struct(ref, { place: text })
+export type Followed = TypeOf<typeof followed>
+
+const flowStep = union({
+  Part: flowPart,
+  /** Removes a flow that still lacks a part. */
+  Abort: struct({ id: text, token: text }),
+  Follow: struct({ jobs: shortList(() => followed) })
+})
+export type FlowStep = TypeOf<typeof flowStep>
+
+/** The names of prefixes in `QueueKeys`. */
+export const bulkStates = ["blocked", "waitingInGroups", "waiting", "delayed", "failed", "ended"] as const
+
+/**
+ * Removes the next jobs behind the key `after`, or retries failed ones. It leaves out jobs that
+ * were added, or have reached their state, after these revisions.
+ */
+const bulk = struct({
+  state: literals(...bulkStates),
+  isRetry: flag,
+  addedUpTo: count,
+  placedUpTo: count
+}, { after: text })
+export type Bulk = TypeOf<typeof bulk>
+
+/** `last` is absent if no job is left. */
+export const bulkResult = struct({ count }, { last: text })
+export type BulkResult = TypeOf<typeof bulkResult>
+
+const action = union({
+  Add: struct({ jobs: shortList(() => newJob) }),
+  /** Ends attempts, and gives the worker its next jobs. */
+  Work: work,
+  /** Moves the jobs that are due, and corrects these keys if they need it. */
+  Keep: struct({ keys: shortList(() => text) }, {
+    /** The sender had applied this revision when it read its clock. */
+    seen: count
+  }),
+  /** Adds lines to the log of a job, if the attempt that began at `revision` still counts. */
+  Log: struct({ worker: text, id: text, revision: count, lines: bytes }),
+  Flow: struct({ step: flowStep }),
+  Bulk: bulk
+})
+export type Action = TypeOf<typeof action>
+
+/** Returns the feature level from which servers know an action. */
+export const levelOf = ({ _tag }: Action): number => _tag === "Bulk" ? 4 : 3
+
+export const jobCommand = struct({ queue: text, timeMs: count, action })
+export type JobCommand = TypeOf<typeof jobCommand>
+
+/**
+ * For `Add`, the flags say which ids were new. For `Work`, one says if the worker is registered.
+ */
+export const jobResult = struct({ flags: list(flag) })
+
+export const jobSubscription = struct({ queue: text, worker: text })
+
+/** A job that a worker has got. `ticket` is the value of its running key. */
+const given = struct({ id: text, revision: count, ticket: bytes, element: bytes })
+export type Given = TypeOf<typeof given>
+
+/** A message to a worker. The first one has no jobs. `isWoken` tells it to ask for jobs. */
+export const delivery = struct({ jobs: list(given), isWoken: flag, isLeading: flag })
+export type Delivery = TypeOf<typeof delivery>
+
+/** A full store accepts any end whose error or result is no longer, so that workers empty it. */
+export const shortTextMax = 256
+
+/** Returns true if a command needs room in the store. */
+export const grows = ({ action }: JobCommand): boolean =>
+  (action._tag === "Flow" && action.step._tag === "Part") || action._tag === "Add" || action._tag === "Log" ||
+  (action._tag === "Work" && action.ends.some((one) => textSize(one.outcome) > shortTextMax))
+
+export const textSize = (ended: Outcome): number =>
+  ("error" in ended ? ended.error : "result" in ended ? ended.result : undefined)?.length ?? 0

@@ -1,0 +1,198 @@
+/**
+ * The options of jobs. Their checks, their flags and the dashboard's form come from the table at
+ * the end. The dashboard bundles this module, so it imports only types.
+ */
+import type * as Durations from "../../../services/Durations.ts"
+import type { Terms } from "./QueueRecords.ts"
+
+/**
+ * Pauses that grow with each attempt.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface GrowingPauses {
+  readonly first: Durations.Input
+  /** Each pause is so many times as long as the one before. Default: 2. */
+  readonly factor?: number
+  /** Default: 5 minutes, or `first` if that is longer. */
+  readonly longest?: Durations.Input
+}
+
+/**
+ * Options of a job, or of all jobs of a queue.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface JobOptions {
+  /** The number of attempts after which a job that fails is not tried again. Default: 10. */
+  readonly attempts?: number | undefined
+  /**
+   * The pause before the next attempt. A duration is the same for all attempts. Default:
+   * `{ first: "1 second", factor: 2, longest: "5 minutes" }`.
+   */
+  readonly backoff?: Durations.Input | GrowingPauses | undefined
+  /** An attempt that takes longer is interrupted, and has failed. Default: no limit. */
+  readonly timeLimit?: Durations.Input | undefined
+  /** Jobs with a higher priority run first. From -1000 to 1000, by default 0. */
+  readonly priority?: number | undefined
+  /**
+   * The time for which the record of a completed job is kept: its result, and its id, which can't
+   * be used again meanwhile. Default: a day if you choose the id, and otherwise 0.
+   */
+  readonly keep?: Durations.Input | undefined
+}
+
+/**
+ * Options of one new job.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface AddOptions extends JobOptions {
+  /**
+   * Makes the job unique: while the queue has a job with this id, or a record of it, nothing is
+   * added. Default: a new id.
+   */
+  readonly id?: string | undefined
+  /** The job does not start before this time has passed. */
+  readonly delay?: Durations.Input | undefined
+  /**
+   * Jobs of a group, such as those of one customer, take turns with the others: only `groupLimit`
+   * of them run or are next at the same time.
+   */
+  readonly group?: string | undefined
+  /**
+   * Jobs that are added with this one, all or none. It begins when they have completed, and gets
+   * their results as `job.children`.
+   */
+  readonly children?: ReadonlyArray<ChildJob> | undefined
+}
+
+/**
+ * A job whose result another job waits for.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface ChildJob extends AddOptions {
+  readonly payload: unknown
+  /** The name of its queue. Default: the queue of its parent. */
+  readonly queue?: string | undefined
+}
+
+/**
+ * At most `jobs` jobs begin in any stretch of the time `per`.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface Limit {
+  readonly jobs: number
+  readonly per: Durations.Input
+}
+
+export type Taker = "job" | "queue" | "worker"
+
+export interface Row {
+  readonly name: Exclude<keyof AddOptions, "children"> | "groupLimit"
+  readonly type: "text" | "integer" | "duration" | "backoff"
+  readonly takers: ReadonlyArray<Taker>
+  /** The range of an integer, by default from 1. A duration with `min` must be longer than 0. */
+  readonly min?: number
+  readonly max?: number
+  /** A duration for error messages. */
+  readonly example?: string
+  /** The field that stores the option with the job, unless it has the value `omitted`. */
+  readonly term?: keyof Terms
+  readonly omitted?: number
+  /** True if children without this option get their parent's value. */
+  readonly isInherited?: boolean
+  /** The help of the flag. */
+  readonly text: string
+  /** The placeholder in the dashboard's form. */
+  readonly hint: string
+}
+
+/** Flags and the fields of stored records follow the order of these rows. */
+export const table: ReadonlyArray<Row> = [{
+  name: "id",
+  type: "text",
+  takers: ["job"],
+  text:
+    "Makes the job unique: while the queue has a job with this id, or its record, nothing is added. With --lines, the number of the line is added to it, so that you can run the same command again",
+  hint: "a new one"
+}, {
+  name: "delay",
+  type: "duration",
+  takers: ["job"],
+  example: "10 minutes",
+  text: "The job does not start before this time has passed, such as 10min",
+  hint: "none, or such as 10min"
+}, {
+  name: "priority",
+  type: "integer",
+  takers: ["job", "queue"],
+  min: -1000,
+  max: 1000,
+  term: "priority",
+  omitted: 0,
+  isInherited: true,
+  text: "Jobs with a higher priority run first; from -1000 to 1000, default 0",
+  hint: "0"
+}, {
+  name: "group",
+  type: "text",
+  takers: ["job"],
+  term: "group",
+  text: "Jobs of one group, such as those of one customer, take turns with the others",
+  hint: "none"
+}, {
+  name: "groupLimit",
+  type: "integer",
+  takers: ["queue", "worker"],
+  text:
+    "Number of jobs of one group that run at the same time; default 1. If a worker has it, it applies to all jobs of the queue",
+  hint: "1"
+}, {
+  name: "attempts",
+  type: "integer",
+  takers: ["job", "queue", "worker"],
+  term: "attempts",
+  text: "Number of attempts after which a job that fails is not tried again; default 10",
+  hint: "10"
+}, {
+  name: "backoff",
+  type: "backoff",
+  takers: ["job", "queue", "worker"],
+  term: "backoff",
+  text:
+    "Pause before the next attempt, such as 10s; 1s..10min: 1 second first, then each time twice as long, up to 10 minutes; default 1s..5min",
+  hint: "1s..5min"
+}, {
+  name: "timeLimit",
+  type: "duration",
+  takers: ["job", "queue", "worker"],
+  min: 1,
+  example: "1 minute",
+  term: "timeLimitMs",
+  text: "An attempt that takes longer is ended, and has failed; default: no limit",
+  hint: "none"
+}, {
+  name: "keep",
+  type: "duration",
+  takers: ["job", "queue"],
+  example: "1 hour",
+  term: "keepMs",
+  text: "How long the result and the id of the completed job are kept, such as 1h; default: 24h with --id, otherwise 0",
+  hint: "1d with an id, else 0"
+}]
+
+/** The values of options, before they are checked. */
+export type Values = { readonly [Name in Row["name"]]?: unknown }
+
+export const rowsOf = (taker: Taker): ReadonlyArray<Row> => table.filter(({ takers }) => takers.includes(taker))
+
+/** The options that `titan queue get` and the dashboard show, if the job has them. */
+export const shownOptions = ["priority", "group"] as const

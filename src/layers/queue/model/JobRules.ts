@@ -1,0 +1,324 @@
+/**
+ * The rules of job queues: they execute a command on the keys of its queue, and know nothing else.
+ * Every server runs them, so what they compute is fixed for each feature level. Below level 3,
+ * clients run them (`QueueFallback.ts`).
+ */
+import { Buffer } from "node:buffer"
+import { valueBytesMax } from "../../kv/model/Limits.ts"
+import { unescape } from "../../kv/Names.ts"
+import * as Suspects from "./CrashRules.ts"
+import * as Groups from "./GroupRules.ts"
+import {
+  type Action,
+  type AttemptEnd,
+  type Given,
+  type JobCommand,
+  jobsMax,
+  type NewJob,
+  weightOf
+} from "./JobCommands.ts"
+import { type Keys, Moves, type Stored } from "./JobMoves.ts"
+import * as Logs from "./LogRules.ts"
+import { keysOf, type QueueKeys, splitKey, timeIn, timeMax, workerPattern } from "./QueueKeys.ts"
+import * as Records from "./QueueRecords.ts"
+import * as Limits from "./RateLimitRules.ts"
+
+export type { Keys, Stored }
+
+type Work = Extract<Action, { readonly _tag: "Work" }>
+
+/** A delay that seems to begin so far in the future shows that the clock was set back. */
+export const clockStepMs = 10_000
+
+/** Larger jobs are not given in advance, because the worker keeps them in its memory. */
+const aheadBytesMax = 16 << 10
+
+export class Rules {
+  readonly #store: Keys
+  readonly #keys: QueueKeys
+  readonly #timeMs: number
+  readonly #jobsMax: number
+  /** The number of jobs that the command may still move by itself. The leader moves the rest. */
+  #left: number
+  readonly moves: Moves
+
+  constructor(store: Keys, { queue, timeMs }: Omit<JobCommand, "action">, limit: number = jobsMax) {
+    this.#store = store
+    this.#keys = keysOf(queue)
+    this.#timeMs = Math.min(timeMs, timeMax)
+    this.#left = this.#jobsMax = limit
+    this.moves = new Moves(store, this.#keys, store.revision - 1)
+  }
+
+  /** Returns the flags of the result. */
+  execute(action: Action): ReadonlyArray<boolean> {
+    if (action._tag === "Work") return [this.#work(action)]
+    if (action._tag === "Log") Logs.append(this.#store, this.#keys, action)
+    if (action._tag === "Keep") {
+      Limits.keep(this.#store, this.#keys, this.#timeMs, action.seen)
+      this.#keep(action.keys)
+    }
+    const areNew = action._tag === "Add" ? action.jobs.map((job) => this.#add(job)) : []
+    this.#giveTurns()
+    // A `Bulk` command has no time for the start of a job, so the worker has to ask.
+    if (this.moves.waiting > 0 && action._tag !== "Bulk") this.#giveToReceiver()
+    return areNew
+  }
+
+  #add({ dueMs, element, id, replaces, ticket: value }: NewJob): boolean {
+    const [store, keys] = [this.#store, this.#keys]
+    const ticket = Records.decodeTicket(value)
+    const ended = ticket.isCustomId ? store.get(keys.endOf(id)) : undefined
+    if (ended === undefined ? ticket.isCustomId && store.get(keys.job(id)) !== undefined : replaces !== true) {
+      return false
+    }
+    if (ended !== undefined) {
+      store.delete(keys.failedAt(Records.decodeOutcome(ended.value).at, id))
+      store.delete(ended.key)
+      Logs.sweep(store, keys, id, true)
+    }
+    store.put(keys.job(id), element)
+    if (dueMs === undefined) this.moves.wait(id, ticket)
+    else store.put(keys.delayedUntil(dueMs, id), value)
+    return true
+  }
+
+  /** A worker whose lease has ended can still end the jobs that nobody has taken over. */
+  #work(work: Work): boolean {
+    const [store, keys] = [this.#store, this.#keys]
+    const { attempts, canReceive, capacity, ends, worker } = work
+    for (const end of ends) this.#end(worker, end)
+    this.#giveTurns()
+    const registration = store.get(keys.worker(worker))
+    if (registration === undefined) return false
+    const isAlone = store.count(keys.workers) === 1
+    this.#give(isAlone ? work : { ...work, ahead: 0 }, true)
+    const [receiver, offer] = [this.#receiver(), `${worker} ${capacity} ${attempts}`]
+    if (isAlone && canReceive && capacity > 0) {
+      if (receiver !== offer) store.put(keys.receiver, offer, registration.lease)
+    } else if (receiver.startsWith(`${worker} `)) store.delete(keys.receiver)
+    return true
+  }
+
+  #end(worker: string, { id, outcome, revision }: AttemptEnd): void {
+    const running = this.#store.get(this.#keys.runningAt(worker, id))
+    if (running?.createRevision !== revision) return
+    this.#store.delete(running.key)
+    let ticket = Records.decodeTicket(running.value)
+    if (ticket.terms?.crashes !== undefined && this.#store.level >= 4) {
+      Suspects.unmark(this.#store, this.#keys, running)
+      // An attempt that a deployment has interrupted proves nothing.
+      if (outcome._tag === "Delayed" || (outcome._tag === "Released" && outcome.isCounted)) {
+        ticket = Suspects.cleared(ticket)
+      }
+    }
+    if (outcome._tag === "Completed") return this.#complete(id, ticket, outcome.result)
+    if (outcome._tag === "Failed") return this.moves.bury(id, ticket, outcome.error, this.#timeMs)
+    const isCounted = outcome._tag !== "Returned" && outcome.isCounted
+    const next = isCounted ? ticket : { ...ticket, attempts: Math.max(0, ticket.attempts - 1) }
+    if (outcome._tag !== "Delayed") return this.#offerAgain(id, next, outcome._tag === "Returned" ? 0 : revision)
+    const terms = outcome.isDeclined === true
+      ? { ...next.terms, declines: (next.terms?.declines ?? 0) + 1 }
+      : next.terms
+    this.moves.delay(id, { ...next, terms }, outcome.dueMs, outcome.delayMs ?? outcome.dueMs, outcome.error)
+  }
+
+  /** Lets a job that has run wait for a worker. A more urgent one may get its turn then. */
+  #offerAgain(id: string, ticket: Records.Ticket, revision: number): void {
+    this.moves.offer(id, ticket, revision)
+    const group = ticket.terms?.group?.name
+    if (group !== undefined && this.#store.level >= 4) this.moves.groups.add(group)
+  }
+
+  #complete(id: string, ticket: Records.Ticket, result: Uint8Array | undefined): void {
+    const [store, keys, atMs] = [this.#store, this.#keys, this.#timeMs]
+    const shortKeepMs = store.level < 4 ? undefined : ticket.terms?.shortKeepMs
+    const keepMs = typeof shortKeepMs === "number" ? shortKeepMs : Records.keepMsOf(ticket)
+    if (keepMs > 0) {
+      const record = result === undefined
+        ? `completed ${atMs}`
+        : Records.encodeKept(atMs, result, store.get(keys.job(id))?.value ?? new Uint8Array(), ticket)
+      if (record.length > valueBytesMax) {
+        const error = `the work is done, but its payload and result together exceed ${valueBytesMax} bytes`
+        return this.moves.bury(id, ticket, error, atMs)
+      }
+      store.put(keys.endOf(id), record)
+      if (atMs + keepMs < timeMax) store.put(keys.expiringAt(atMs + keepMs, id), "")
+    }
+    Logs.sweep(store, keys, id, keepMs <= 0)
+    store.delete(keys.job(id))
+    this.moves.endTurn(id, ticket)
+    if (ticket.terms?.children !== undefined) store.follow?.(id)
+  }
+
+  #receiver(): string {
+    const receiver = this.#store.get(this.#keys.receiver)
+    return receiver === undefined ? "" : Records.textOf(receiver.value)
+  }
+
+  /**
+   * Gives jobs to the only worker. Several workers have to ask, so that one that is paused or cut
+   * off keeps no job from the others.
+   */
+  #giveToReceiver(): void {
+    if (this.#store.deliver === undefined) return
+    const [, worker = "", capacity, attempts] = /^(\S+) (\d+) (\d+)$/.exec(this.#receiver()) ?? []
+    if (!workerPattern.test(worker) || this.#store.count(this.#keys.workers) !== 1) return
+    if (this.#store.get(this.#keys.worker(worker)) === undefined) return
+    this.#give({ worker, capacity: Number(capacity), attempts: Number(attempts), ahead: 0 }, false)
+  }
+
+  #give({ ahead, attempts, capacity, worker }: Omit<Work, "_tag" | "ends" | "canReceive">, hasAsked: boolean): void {
+    const [store, keys] = [this.#store, this.#keys]
+    const room = capacity - store.count(keys.runningAt(worker, ""))
+    const limits = Limits.inForce(store, keys)
+    const wanted = limits.length === 0 ? room + ahead : Math.min(room, Limits.allowance(limits))
+    const count = store.get(keys.paused) === undefined ? Math.min(wanted, this.#jobsMax) : 0
+    const jobs: Array<Given> = []
+    const ofWorkers = count > 0 ? Groups.limitOfWorkers(store, keys) : undefined
+    let weight = 0
+    for (const next of Suspects.nextJobs(store, keys, worker, count)) {
+      const { key, value } = next
+      if ((weight += weightOf(key, value)) > jobsMax) break
+      const { id } = splitKey(keys.waiting, key)
+      const before = Records.decodeTicket(value)
+      const maxAttempts = before.terms?.attempts ?? attempts
+      const isAhead = jobs.length >= room
+      // A worker that dies uses up the attempt, so it gets the last one only to begin it at once.
+      if (before.attempts + 1 >= maxAttempts && (isAhead || !hasAsked)) break
+      const isSuspect = store.level >= 4 && key.startsWith(keys.suspects)
+      if (isAhead && (isSuspect || before.elementBytes > aheadBytesMax)) break
+      const [group, limit] = [before.terms?.group?.name, ofWorkers ?? Groups.limitAfterWorkers(store, keys, id, before)]
+      if (group !== undefined && limit !== undefined && !this.#keepsTurn(next, group, limit)) continue
+      // `#keepsTurn` may have withdrawn the job, also while it checked an earlier one.
+      if (group !== undefined && store.level >= 4 && store.get(key) === undefined) continue
+      store.delete(key)
+      const job = store.get(keys.job(id))
+      if (job === undefined) this.moves.endTurn(id, before)
+      else if (before.attempts >= maxAttempts) {
+        const error = `the job had ${before.attempts} attempts, the maximum of this worker`
+        this.moves.bury(id, { ...before, maxAttempts }, error, this.#timeMs)
+      } else {
+        const begun = { ...before, attempts: before.attempts + 1, maxAttempts }
+        const ticket = Buffer.from(Records.encodeTicket(begun, this.#timeMs))
+        store.put(keys.runningAt(worker, id), ticket)
+        if (isSuspect) Suspects.mark(store, keys, { worker, id, beganMs: this.#timeMs }, before)
+        jobs.push({ id, revision: store.revision, ticket, element: job.value })
+      }
+    }
+    Limits.count(store, limits, jobs.length)
+    store.deliver?.(worker, jobs, room - jobs.length)
+  }
+
+  /** Takes back the turns that a group has beyond `limit`. Returns true if this job may begin. */
+  #keepsTurn(job: Stored, group: string, limit: number): boolean {
+    const [store, keys] = [this.#store, this.#keys]
+    const excess = (): number => store.count(keys.turnsOf(group)) - limit
+    if (excess() > 0 && this.#left > 0 && store.get(job.key) !== undefined) {
+      const last = Groups.holders(store, keys, group)
+      const chosen = last.length > 0 ? last : [Groups.toHolder(store, keys, job)]
+      for (const holder of chosen.slice(0, Math.min(Math.ceil(excess()), this.#left))) this.#withdraw(holder)
+    }
+    return excess() <= 0
+  }
+
+  #withdraw(holder: Groups.Holder): void {
+    this.#take(holder.key)
+    Groups.withdraw(this.moves, holder)
+  }
+
+  #giveTurns(): void {
+    const [store, keys] = [this.#store, this.#keys]
+    if (this.moves.groups.size === 0 || Groups.hasCoordinator(store, keys)) return
+    const ofWorkers = Groups.limitOfWorkers(store, keys)
+    for (const group of this.moves.groups) {
+      const [waiting, turns] = [keys.waitingIn(group), keys.turnsOf(group)]
+      const [next] = store.first(waiting, 1)
+      if (next === undefined) continue
+      const free = (ofWorkers ?? Records.decodeTicket(next.value).terms?.group?.limit ?? 1) - store.count(turns)
+      for (const job of store.first(waiting, Math.min(free, this.#left))) {
+        if (this.#left <= 0) return
+        this.#giveTurn(group, job, ofWorkers !== undefined)
+      }
+      for (const [job, holder] of Groups.overtaking(store, keys, group)) {
+        if (this.#left <= 0) return
+        this.#withdraw(holder)
+        this.#giveTurn(group, job, ofWorkers !== undefined)
+      }
+    }
+  }
+
+  #giveTurn(group: string, { key, value }: Stored, isBorrowed: boolean): void {
+    const { id, part: place } = splitKey(this.#keys.waitingIn(group), key)
+    const turn = Groups.encodeTurn(this.#store, place, isBorrowed)
+    const ticket = Records.decodeTicket(value)
+    this.#take(key, value)
+    // The end of a job with a damaged ticket would not end its turn.
+    if (ticket.terms?.group?.name === group) this.#store.put(`${this.#keys.turnsOf(group)}${id}`, turn)
+    this.moves.offer(id, ticket)
+  }
+
+  #take(key: string, ticket?: Uint8Array): void {
+    this.#left -= weightOf(key, ticket)
+    this.#store.delete(key)
+  }
+
+  /** Takes the keys below `prefix` whose time has come, and leaves room for other work. */
+  #takeDue(prefix: string): ReadonlyArray<Stored> {
+    const rest = Math.ceil(this.#left / 2)
+    const isDue = ({ key }: Stored): boolean => timeIn(prefix, key) <= this.#timeMs
+    const due = this.#store.first(prefix, 1).some(isDue) ? this.#store.first(prefix, rest).filter(isDue) : []
+    return due.filter(({ key, value }) => this.#left > rest && (this.#take(key, value), true))
+  }
+
+  #keep(suspects: ReadonlyArray<string>): void {
+    const [store, keys] = [this.#store, this.#keys]
+    for (const { key, value } of this.#takeDue(keys.delayed)) {
+      this.moves.wait(splitKey(keys.delayed, key).id, Records.decodeTicket(value))
+    }
+    for (const due of this.#takeDue(keys.expiring)) {
+      const { id } = splitKey(keys.expiring, due.key)
+      Suspects.expire(store, keys, due)
+      // After a worker of an earlier version, the parent may still lack the result.
+      store.follow?.(id)
+      const ended = store.get(keys.endOf(id))
+      // Otherwise, the record belongs to a later job with this id.
+      if (ended?.createRevision === due.createRevision) store.delete(ended.key)
+    }
+    for (const key of suspects) if (this.#left > 0) this.#correct(key)
+  }
+
+  #correct(key: string): void {
+    const [store, keys] = [this.#store, this.#keys]
+    const found = store.get(key)
+    if (key.startsWith(keys.groups)) {
+      const { id, part } = splitKey(key.startsWith(keys.turns) ? keys.turns : keys.waitingInGroups, key)
+      this.moves.groups.add(unescape(part))
+      if (found === undefined || !key.startsWith(keys.turns)) return
+      // Workers of version 0.1.0 end a job without its turn.
+      if (store.get(keys.job(id)) === undefined || store.get(keys.endOf(id)) !== undefined) this.#take(key)
+    } else if (found === undefined) return
+    else if (key === keys.receiver) this.#take(key)
+    else if (key.startsWith(keys.logs)) Logs.sweep(store, keys, key.slice(keys.logs.length))
+    else if (key.startsWith(keys.running)) this.#recover(found)
+    else if (key.startsWith(keys.delayed)) {
+      const delayMs = Records.decodeTimed(found.value).timeMs ?? Infinity
+      if (!(timeIn(keys.delayed, key) - Math.max(0, delayMs) > this.#timeMs + clockStepMs)) return
+      this.#take(key)
+      store.put(keys.delayedUntil(this.#timeMs + delayMs, splitKey(keys.delayed, key).id), found.value)
+    }
+  }
+
+  /** Takes a job from a dead worker once there is another one. Until then, the first may return. */
+  #recover(running: Stored): void {
+    const { createRevision, key, value } = running
+    const { id, part } = splitKey(this.#keys.running, key)
+    if (this.#store.get(this.#keys.worker(part)) !== undefined || this.#store.count(this.#keys.hosts) === 0) return
+    const ticket = Records.decodeTicket(value)
+    this.#take(key, value)
+    if (this.#store.level >= 4 && ticket.terms?.crashes !== undefined) Suspects.unmark(this.#store, this.#keys, running)
+    const next = this.#store.level < 4 ? ticket : Suspects.afterCrash(ticket)
+    if (ticket.attempts < ticket.maxAttempts) this.#offerAgain(id, next, createRevision)
+    else this.moves.bury(id, ticket, "the worker stopped during the last attempt", this.#timeMs)
+  }
+}

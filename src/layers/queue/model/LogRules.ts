@@ -1,0 +1,50 @@
+/**
+ * The logs of jobs. A log has two keys, so that a new line rewrites only a short value. Each value
+ * has a line of JSON for each line of the log. A value that is older than the job belongs to an
+ * earlier one with the same id.
+ */
+import { Buffer } from "node:buffer"
+import type { Action } from "./JobCommands.ts"
+import type { Keys } from "./JobMoves.ts"
+import type { QueueKeys } from "./QueueKeys.ts"
+
+/** A log keeps its latest lines up to this size. */
+export const logBytesMax = 64 << 10
+
+/** More lines move to the key of the older ones. */
+const latestBytesMax = 4 << 10
+
+const lineBreak = 10
+
+const none = new Uint8Array()
+
+/** Returns the latest lines that fit into a log. */
+export const lastLines = (parts: ReadonlyArray<Uint8Array>): Uint8Array => {
+  const all = Buffer.concat(parts)
+  if (all.length <= logBytesMax) return all
+  return all.subarray(all.indexOf(lineBreak, all.length - logBytesMax - 1) + 1 || all.length)
+}
+
+/** Adds lines to a log, while the attempt counts. */
+export const append = (store: Keys, keys: QueueKeys, log: Extract<Action, { readonly _tag: "Log" }>): void => {
+  const { id, lines, revision, worker } = log
+  if (store.get(keys.runningAt(worker, id))?.createRevision !== revision) return
+  sweep(store, keys, id)
+  const latest = [store.get(keys.log(id))?.value ?? none, lines]
+  const isFull = latest.reduce((sum, part) => sum + part.length, 0) > latestBytesMax
+  if (isFull) store.put(keys.olderLog(id), lastLines([store.get(keys.olderLog(id))?.value ?? none, ...latest]))
+  store.put(keys.log(id), isFull ? none : Buffer.concat(latest))
+}
+
+/** Deletes a log whose job has gone. With `isEnding`, the job goes in this command. */
+export const sweep = (store: Keys, keys: QueueKeys, id: string, isEnding: boolean = false): void => {
+  const log = store.get(keys.log(id))
+  if (log === undefined) return
+  const job = store.get(keys.job(id))
+  const isOwn = job === undefined
+    ? store.get(keys.endOf(id)) !== undefined
+    : log.revision > job.createRevision
+  if (isOwn && !isEnding) return
+  store.delete(log.key)
+  store.delete(keys.olderLog(id))
+}

@@ -1,0 +1,217 @@
+/**
+ * Proposes `Keep` commands while this server leads: when a delay or a record ends, and after
+ * changes that no rule has followed, such as the end of a lease or a client's transaction. It tries
+ * each command first, and proposes only those that change something.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
+import * as Iterable from "effect/Iterable"
+import * as Latch from "effect/Latch"
+import * as Result from "effect/Result"
+import * as Semaphore from "effect/Semaphore"
+import type { Leader } from "../../../services/StateMachine.ts"
+import { allQueues, nameIn } from "../../kv/Names.ts"
+import * as ByteKeys from "../../kv/store/ByteKeys.ts"
+import type { LocalStore } from "../../kv/store/LocalStore.ts"
+import { store as protocol } from "../../kv/v1/KeyValueProtocol.ts"
+import { flowPartMax } from "../model/FlowRecords.ts"
+import { FlowRules } from "../model/FlowRules.ts"
+import { type JobCommand, type JobRef, jobsMax, toCommands, weightOf } from "../model/JobCommands.ts"
+import type { Keys, Stored } from "../model/JobMoves.ts"
+import { clockStepMs, Rules } from "../model/JobRules.ts"
+import { keysOf, type QueueKeys, rootOf, splitKey, timeIn } from "../model/QueueKeys.ts"
+import { textOf } from "../model/QueueRecords.ts"
+import * as Limits from "../model/RateLimitRules.ts"
+import { firstKeys, keysIn } from "./JobExecution.ts"
+import type { WorkerConnections } from "./WorkerConnections.ts"
+
+interface Keeper {
+  readonly store: LocalStore
+  readonly connections: WorkerConnections
+  readonly leader: Leader
+  readonly queues: Map<string, Chores>
+  /** Lets other work go first, also if thousands of queues are due at the same moment. */
+  readonly pace: Semaphore.Semaphore
+}
+
+interface Chores {
+  readonly keys: QueueKeys
+  /** Keys to check. Those that end with a slash also stand for all keys below them. */
+  readonly suspects: Set<string>
+  readonly isDue: Latch.Latch
+  /** The next time at which something is due, if `watchClock` must wake the queue before. */
+  farMs?: number | undefined
+}
+
+/** The wall clock can be set, so the leader reads it so often. */
+const watchMs = 1000
+
+export const retryMs = 500
+
+/** Walks through keys that may change meanwhile. With `folderOf`, it returns one per folder. */
+export function* keysBelow(store: LocalStore, prefix: string, folderOf?: (key: string) => string): Generator<Stored> {
+  for (let from = prefix;;) {
+    const [next] = firstKeys(store.state, prefix, 1, from)
+    if (next === undefined) return
+    yield next
+    const folder = folderOf?.(next.key)
+    from = folder && next.key.startsWith(folder) ? `${folder.slice(0, -1)}0` : `${next.key}\0`
+  }
+}
+
+/** Tries rules on the local state, which stays as it is. */
+export const wouldChange = (store: LocalStore, rules: (keys: Keys) => void): boolean => {
+  let isChanged = false
+  const change = (): void => void (isChanged = true)
+  rules({ ...keysIn(store.state), put: change, delete: change })
+  return isChanged
+}
+
+/** Pauses after a command that has failed. Returns false if it has got no answer. */
+export const propose = Effect.fnUntraced(function*(leader: Leader, command: JobCommand) {
+  const client = protocol.on({ ...leader, read: () => Effect.never })
+  const answer = yield* Effect.option(client.propose({ _tag: "Jobs", ...command }))
+  if (answer._tag === "None" || answer.value._tag !== "Jobs") yield* Effect.sleep(retryMs)
+  return answer._tag === "Some"
+})
+
+/** Returns the root of each queue. It reads bytes, so that damaged keys hide no later queue. */
+function* allRoots(store: LocalStore): Generator<string> {
+  for (let from = allQueues;;) {
+    const [[key] = [""]] = store.state.keys.entries(from)
+    if (!key.startsWith(allQueues)) return
+    const root = rootOf(key)
+    yield ByteKeys.toText(root) ?? ""
+    from = root === "" ? `${key}\0` : `${root.slice(0, -1)}0`
+  }
+}
+
+/** Returns the keys to check after a key has changed. */
+const suspectsOf = (keys: QueueKeys, key: string): ReadonlyArray<string> => {
+  if (key.startsWith(keys.workers)) return [keys.runningAt(key.slice(keys.workers.length), ""), keys.turns]
+  if (key.startsWith(keys.hosts)) return [keys.running]
+  if (key.startsWith(keys.logs)) return [key]
+  if (key === keys.coordinator) return [keys.groups]
+  return key === keys.receiver || key.startsWith(keys.groups) || key.startsWith(keys.delayed) ? [key] : []
+}
+
+function* expand({ connections, store }: Keeper, keys: QueueKeys, suspects: ReadonlyArray<string>): Generator<string> {
+  for (const suspect of suspects) {
+    const [worker = ""] = suspect === keys.receiver ? textOf(keysIn(store.state).get(suspect)?.value).split(" ") : []
+    if (!connections.has(keys.root, worker)) yield suspect
+    if (suspect.endsWith("/")) yield* Iterable.map(keysBelow(store, suspect), ({ key }) => key)
+  }
+}
+
+/** Wakes the queues whose time is near. A timer for each would keep the leader busy. */
+const watchClock = Effect.fnUntraced(function*({ queues }: Keeper) {
+  for (let [latestMs, woken] = [0, 0];; yield* Effect.sleep(watchMs)) {
+    const nowMs = yield* Clock.currentTimeMillis
+    const isSetBack = nowMs < latestMs - clockStepMs / 2
+    for (const { farMs = Infinity, isDue, keys, suspects } of queues.values()) {
+      if (isSetBack) suspects.add(keys.delayed)
+      if ((isSetBack || farMs <= nowMs + watchMs) && isDue.openUnsafe() && ++woken % 64 === 0) yield* Effect.yieldNow
+    }
+    latestMs = nowMs
+  }
+})
+
+/**
+ * Returns a command that saves the results which the next `Keep` would delete although a parent
+ * needs them. From feature level 4 on, `Keep` does that itself.
+ */
+const savingResults = (store: LocalStore, { expiring, name }: QueueKeys, timeMs: number): JobCommand | undefined => {
+  const isNeeded = (job: JobRef): boolean =>
+    Result.getOrElse(Result.try(() => wouldChange(store, (all) => new FlowRules(all, timeMs).follow(job))), () => false)
+  const jobs = (store.level() < 4 ? firstKeys(store.state, expiring, jobsMax) : [])
+    .filter(({ key }) => timeIn(expiring, key) <= timeMs)
+    .map(({ key }) => ({ queue: name, id: splitKey(expiring, key).id }))
+    .filter(isNeeded).slice(0, flowPartMax)
+  return jobs.length === 0 ? undefined : { queue: "", timeMs, action: { _tag: "Flow", step: { _tag: "Follow", jobs } } }
+}
+
+/** Proposes commands until nothing is due, and these keys need no change. */
+const keep = Effect.fnUntraced(function*(keeper: Keeper, queue: QueueKeys, keys: ReadonlyArray<string>) {
+  const { name, receiver } = queue
+  const seen = keeper.store.state.revision
+  // With a later time in each command, steady delays would keep the other chores waiting.
+  const timeMs = Math.max(0, yield* Clock.currentTimeMillis)
+  while (true) {
+    yield* keeper.pace.withPermit(Effect.yieldNow)
+    const command = { queue: name, timeMs, action: { _tag: "Keep", keys, seen } } as const
+    const trial = Result.try(() => wouldChange(keeper.store, (all) => new Rules(all, command).execute(command.action)))
+    // An exception must not stop the leader. The command would end with the same one.
+    if (Result.isFailure(trial)) return yield* Effect.sleep(retryMs)
+    if (!trial.success) return
+    const saving = savingResults(keeper.store, queue, timeMs)
+    if (saving !== undefined) yield* propose(keeper.leader, saving)
+    // The worker may be connected again.
+    else if (yield* propose(keeper.leader, command)) keys = keys.filter((key) => key !== receiver)
+  }
+})
+
+/** Looks after a queue until it has nothing to wait for. */
+const serve = Effect.fnUntraced(function*(keeper: Keeper, chores: Chores) {
+  for (const { isDue, keys, suspects } = chores;;) {
+    isDue.closeUnsafe()
+    const some = [...suspects]
+    suspects.clear()
+    for (const chunk of Iterable.chunksOf(expand(keeper, keys, some), jobsMax)) {
+      for (const part of toCommands(chunk, () => 0, weightOf)) yield* keep(keeper, keys, part)
+    }
+    yield* keep(keeper, keys, [])
+    const store = keysIn(keeper.store.state)
+    const firstMs = (prefix: string) => store.first(prefix, 1).map(({ key }) => timeIn(prefix, key))
+    const dueMs = Math.min(...firstMs(keys.delayed), ...firstMs(keys.expiring), ...Limits.endsMs(store, keys))
+    const mayLoseTurns = store.count(keys.workers) > store.count(keys.hosts) && store.count(keys.turns) > 0
+    if (dueMs === Infinity && !mayLoseTurns && !isDue.isOpen()) return void keeper.queues.delete(keys.root)
+    const nowMs = yield* Clock.currentTimeMillis
+    chores.farMs = mayLoseTurns || dueMs <= nowMs + watchMs ? undefined : dueMs
+    if (chores.farMs !== undefined) yield* isDue.await
+    else {
+      const changed = yield* Effect.timeoutOption(isDue.await, Math.max(1, Math.min(dueMs - nowMs, clockStepMs / 2)))
+      if (changed._tag === "None" && mayLoseTurns) suspects.add(keys.turns)
+    }
+  }
+})
+
+export const keepJobs = (store: LocalStore, connections: WorkerConnections, leader: Leader): Effect.Effect<never> =>
+  Effect.scoped(Effect.gen(function*() {
+    const keeper: Keeper = { store, connections, leader, queues: new Map(), pace: Semaphore.makeUnsafe(16) }
+    const fibers = yield* FiberSet.make<void, never>()
+    const fork = yield* FiberSet.runtime(fibers)()
+    /** Lets the queue of a key check some of its keys soon. */
+    const check = (key: string, suspects = suspectsOf): void => {
+      const root = rootOf(key)
+      const known = keeper.queues.get(root)
+      const chores = known ?? { keys: keysOf(nameIn(allQueues, root)), suspects: new Set(), isDue: Latch.makeUnsafe() }
+      if (chores.keys.root !== root) return
+      for (const suspect of suspects(chores.keys, key)) chores.suspects.add(suspect)
+      chores.isDue.openUnsafe()
+      keeper.queues.set(root, chores)
+      if (known === undefined) fork(Effect.andThen(Effect.yieldNow, serve(keeper, chores)))
+    }
+    const hasLevel = Latch.makeUnsafe(store.level() >= 3)
+    const stop = store.onJobs((news) => {
+      if (store.level() < 3) return
+      hasLevel.openUnsafe()
+      for (const key of news?.changed ?? []) check(ByteKeys.toText(key) ?? "")
+    })
+    connections.onLeft = ({ receiver }) => check(receiver)
+    yield* Effect.addFinalizer(() =>
+      Effect.sync(() => {
+        stop()
+        connections.onLeft = undefined
+        connections.endAll()
+      })
+    )
+    yield* hasLevel.await
+    yield* FiberSet.run(fibers, watchClock(keeper))
+    // The changes under earlier leaders are not known.
+    for (const root of allRoots(store)) {
+      check(root, ({ delayed, groups, logs, receiver, running }) => [receiver, running, groups, delayed, logs])
+      yield* Effect.yieldNow
+    }
+    return yield* Effect.andThen(FiberSet.join(fibers), Effect.never)
+  }))

@@ -1,0 +1,16 @@
+/** The functions that a brief read may call. */
+import { setOf } from "./Authorizer.ts"
+
+export const linear = `
+  -> ->> abs acos acosh asin asinh atan atan2 atanh ceil ceiling changes char coalesce concat
+  concat_ws cos cosh current_date current_time current_timestamp date datetime degrees exp floor hex
+  if ifnull iif json json_array json_array_length json_error_position json_extract json_insert
+  json_object json_quote json_remove json_replace json_set json_type json_valid jsonb jsonb_array
+  jsonb_extract jsonb_insert jsonb_object jsonb_remove jsonb_replace jsonb_set julianday
+  last_insert_rowid length likelihood likely ln log log10 log2 lower max min mod nullif octet_length
+  pi pow power quote radians random randomblob round sign sin sinh sqrt strftime substr substring
+  subtype tan tanh time timediff trunc typeof unicode unistr unistr_quote unixepoch unlikely upper
+  zeroblob`
+
+/** These take time in proportion to their values. Some do so only with one argument. */
+export const linearFunctions = setOf(`${linear} trim(1) ltrim(1) rtrim(1) unhex(1)`)

@@ -1,0 +1,91 @@
+/**
+ * Scheduled jobs for programs without Effect.
+ */
+import * as Effect from "effect/Effect"
+import * as CronJob from "../layers/cron/CronJob.ts"
+import * as CronRun from "../layers/cron/CronRun.ts"
+import { refuseIf } from "../layers/kv/client/StoreAccess.ts"
+import * as Locks from "./Locks.ts"
+import { type Abortable, onlySignal, type Promises } from "./Runner.ts"
+import { noticingEnd } from "./Workload.ts"
+
+/**
+ * A run of a job, for the work that it does.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface ScheduledRun extends Locks.HeldLock {
+  /** The time for which the run is scheduled. It may start a little later. */
+  readonly at: Date
+  /** The number of programs that have started this run, including this one. */
+  readonly starts: number
+}
+
+/**
+ * Jobs that run on a schedule, once for each time, with promises.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface CronPromises {
+  /**
+   * Runs a job at each time of a schedule, such as `"0 3 * * *"`. Call it in every copy of the
+   * program: one of them runs the job each time. Ends when the client is closed, and rejects when
+   * `signal` aborts it. That is no unhandled rejection in a program that doesn't await it. An error
+   * of the work is logged and recorded.
+   */
+  readonly run: (
+    name: string,
+    schedule: string,
+    work: (run: ScheduledRun) => Promise<unknown> | unknown,
+    options?: Omit<CronJob.Options, "finishWithin"> & Abortable
+  ) => Promise<void>
+  /** Returns all jobs, with the last and the next run of each. */
+  readonly list: (options?: Abortable) => Promise<ReadonlyArray<CronJob.JobStatus>>
+  /** Returns the last 100 runs of a job, the latest first. */
+  readonly runs: (name: string, options?: Abortable) => Promise<ReadonlyArray<CronJob.PastRun>>
+  /** Returns the times of the next runs, by default 10. */
+  readonly planned: (
+    name: string,
+    options?: Abortable & { readonly limit?: number }
+  ) => Promise<ReadonlyArray<Date>>
+  /**
+   * Starts a run now, as if the schedule had this time. Returns the time, or `undefined` if there
+   * is no such job.
+   */
+  readonly start: (name: string, options?: Abortable) => Promise<Date | undefined>
+  /** Lets a job begin no more runs until `resume`. Returns false if there is no such job. */
+  readonly pause: (name: string, options?: Abortable) => Promise<boolean>
+  /** Lets a paused job go on. The option `missed` says how many missed runs are made up for. */
+  readonly resume: (name: string, options?: Abortable) => Promise<boolean>
+  /** Deletes a job and its past runs. Returns false if there is no such job. */
+  readonly remove: (name: string, options?: Abortable) => Promise<boolean>
+}
+
+export const make = (promises: Promises): CronPromises => {
+  const { run, workUntilClosed } = promises
+  return {
+    run: (name, schedule, given, options) =>
+      workUntilClosed({ kind: "scheduled job", name }, (store, others, signal) => {
+        const perform = ({ at, starts, ...held }: CronJob.Run, finish: () => void) =>
+          Locks.running(
+            held,
+            (lock) => noticingEnd({ ...lock, at, starts }, given, finish),
+            promises,
+            signal
+          )
+        const problem = typeof given === "function" ? undefined : "the third argument must be the function to run"
+        const job = CronRun.run(name, schedule, perform, others ?? {})
+        return Effect.andThen(refuseIf(problem), Locks.on(store)(job))
+      }, options),
+    list: (options) => run(onlySignal((store) => Locks.on(store)(CronJob.list), "cron.list"), options),
+    runs: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.runs(name)), "cron.runs"), options),
+    planned: (name, options) => run((store, others) => Locks.on(store)(CronJob.planned(name, others)), options),
+    start: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.start(name)), "cron.start"), options),
+    pause: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.pause(name)), "cron.pause"), options),
+    resume: (name, options) =>
+      run(onlySignal((store) => Locks.on(store)(CronJob.resume(name)), "cron.resume"), options),
+    remove: (name, options) => run(onlySignal((store) => Locks.on(store)(CronJob.remove(name)), "cron.remove"), options)
+  }
+}

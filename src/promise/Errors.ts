@@ -1,0 +1,137 @@
+/**
+ * Prepares errors for programs without Effect: a stack that names the program's call, and a
+ * `statusCode`, which Express and Fastify answer with.
+ */
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import * as ErrorIdentity from "../services/ErrorIdentity.ts"
+import * as ErrorResponse from "../services/ErrorResponse.ts"
+
+/**
+ * The client was closed before an answer arrived.
+ *
+ * **Details**
+ *
+ * `outcome` is "not-applied" for a request after the close. It is "unknown" for a request that was
+ * in flight, and for work under a lock or on a schedule that had begun. Then read before you write
+ * again.
+ *
+ * **Example** (Using a closed client)
+ *
+ * ```ts
+ * import { Closed, connect } from "titan-raft/promise"
+ *
+ * const titan = connect({ endpoints: ["http://127.0.0.1:7101"] })
+ * await titan.close()
+ *
+ * const error = await titan.get("greeting").catch((error: unknown) => error)
+ * const outcome = error instanceof Closed ? error.outcome : undefined // => "not-applied"
+ * ```
+ *
+ * @category errors
+ * @since 0.1.0
+ */
+export class Closed extends Data.TaggedError("Closed")<{ readonly outcome: "not-applied" | "unknown" }> {
+  override get message(): string {
+    return this.outcome === "not-applied"
+      ? "not applied: this client is closed; connect another one"
+      : "unknown: this client was closed before the request or the work had ended; read before you write again"
+  }
+
+  /** The status for a web framework. In Titan's HTTP API, 503 means that nothing was applied. */
+  get statusCode(): number {
+    return ErrorResponse.statusOf(this)
+  }
+
+  /** Error handlers such as `http-errors` assign the status, which a getter alone refuses. */
+  set statusCode(value: number) {
+    Object.defineProperty(this, "statusCode", { value, writable: true, configurable: true })
+  }
+}
+
+ErrorIdentity.share({ Closed })
+
+/** The errors that the program's own functions have thrown. */
+const ofProgram = new WeakSet<object>()
+
+/** Marks an error of the program, so that it reaches the caller unchanged. Returns it. */
+export const passOn = <E>(error: E): E => {
+  if (error instanceof Error) ofProgram.add(error)
+  return error
+}
+
+/** Calls a function of the program. Its error reaches the caller unchanged. */
+export const callProgram = async <A>(call: () => Promise<A> | A): Promise<A> => {
+  try {
+    return await call()
+  } catch (error) {
+    throw passOn(error)
+  }
+}
+
+/** Every error class of Titan is also an effect. A defect is not, and needs its own stack. */
+const isOfTitan = (error: unknown): error is Error =>
+  error instanceof Error && Effect.isEffect(error) && !ofProgram.has(error)
+
+/**
+ * Adds `statusCode` to an error of Titan. It is not enumerable, so the error's JSON stays as it is.
+ */
+export const withStatus = <E>(error: E): E =>
+  isOfTitan(error) && !("statusCode" in error)
+    ? Object.defineProperty(error, "statusCode", {
+      value: ErrorResponse.statusOf(error),
+      writable: true,
+      configurable: true
+    })
+    : error
+
+/** The stack of a call. */
+export interface CallSite {
+  readonly stack?: unknown
+}
+
+/**
+ * Returns the present stack. This takes microseconds, so only long calls, which programs often
+ * don't await, do it in advance.
+ */
+export const callSite = (): CallSite => {
+  const site = {}
+  Error.captureStackTrace(site, callSite)
+  return site
+}
+
+const framesOf = (site: CallSite | undefined): ReadonlyArray<string> => String(site?.stack).split("\n").slice(1)
+
+/** The errors that a caller has received. */
+const delivered = new WeakSet<Error>()
+
+const copyOf = (error: Error): Error => {
+  const { stack: _, ...fields } = Object.getOwnPropertyDescriptors(error)
+  return Object.defineProperties(Object.setPrototypeOf(new Error(), Object.getPrototypeOf(error)), fields)
+}
+
+/**
+ * Returns the error for a caller. Throw it in an async function, because V8 then adds the functions
+ * that await this one to the stack, at no cost for calls that succeed.
+ */
+export const forCaller = (error: unknown, site?: CallSite): unknown => {
+  if (!isOfTitan(error)) return error
+  // All requests of a batch fail with one error, but each has another caller.
+  const own = delivered.has(error) ? copyOf(error) : error
+  delivered.add(own)
+  const now = {}
+  Error.captureStackTrace(now, forCaller)
+  own.stack = [`${own.name}: ${own.message}`, ...new Set([...framesOf(site), ...framesOf(now)])].join("\n")
+  // Effect prints only the fields of its errors, so `console.error` would show no message or stack.
+  Object.defineProperty(own, Symbol.for("nodejs.util.inspect.custom"), { value: undefined, configurable: true })
+  return withStatus(own)
+}
+
+/** Returns the same result, or the error for the caller. */
+export const withCaller = async <A>(result: Promise<A>): Promise<A> => {
+  try {
+    return await result
+  } catch (error) {
+    throw forCaller(error)
+  }
+}

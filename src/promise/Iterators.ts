@@ -1,0 +1,114 @@
+/**
+ * Async iterators that end at once, like those of Node's `events.on`. An async generator can't do
+ * that, because its `return` waits for a pending `next`.
+ */
+import { type CallSite, forCaller } from "./Errors.ts"
+
+/** The values of one iteration. */
+export interface Source<A> {
+  /** Its `return` must end a pending `next`. */
+  readonly iterator: Promise<AsyncIterator<A>>
+  /** Ends the iteration. */
+  readonly signal: AbortSignal
+  /** Returns the error for the end by `signal`. */
+  readonly reason: () => unknown
+}
+
+const done: IteratorReturnResult<undefined> = { done: true, value: undefined }
+
+const ignore = (): void => {}
+
+class Iteration<A> implements AsyncIterableIterator<A>, AsyncDisposable {
+  readonly #open: () => Source<A>
+  readonly #site: CallSite
+  #source: Source<A> | undefined
+  /** Resolves when the source has released everything. */
+  #ended: Promise<unknown> | undefined
+  /** Returns the error for one call of `next`. All later calls are done. */
+  #failure: (() => unknown) | undefined
+  #pending = 0
+
+  constructor(open: () => Source<A>, site: CallSite) {
+    this.#open = open
+    this.#site = site
+  }
+
+  async next(): Promise<IteratorResult<A>> {
+    this.#pending++
+    try {
+      if (this.#ended === undefined) {
+        const result = await (await this.#begin()).next()
+        if (result.done !== true && this.#ended === undefined) return result
+      }
+    } catch (error) {
+      this.#end(() => forCaller(error, this.#site))
+    } finally {
+      this.#pending--
+    }
+    this.#end()
+    const failure = this.#failure
+    this.#failure = undefined
+    await this.#ended
+    if (failure !== undefined) throw failure()
+    return done
+  }
+
+  async return(value?: unknown): Promise<IteratorResult<A>> {
+    this.#end()
+    await this.#ended
+    return { done: true, value }
+  }
+
+  async throw(error?: unknown): Promise<IteratorResult<A>> {
+    this.#end(this.#pending === 0 ? undefined : () => error)
+    await this.#ended
+    throw error
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.return()
+  }
+
+  #begin(): Promise<AsyncIterator<A>> {
+    if (this.#source === undefined) {
+      this.#source = this.#open()
+      if (this.#source.signal.aborted) this.#onAbort()
+      else this.#source.signal.addEventListener("abort", this.#onAbort)
+    }
+    return this.#source.iterator
+  }
+
+  readonly #onAbort = (): void => this.#end(this.#source?.reason)
+
+  /** The first end counts. */
+  #end(failure?: () => unknown): void {
+    if (this.#ended !== undefined) return
+    this.#failure = failure
+    this.#source?.signal.removeEventListener("abort", this.#onAbort)
+    this.#ended = this.#source?.iterator.then((iterator) => iterator.return?.(), ignore) ?? Promise.resolve()
+  }
+}
+
+/**
+ * Returns an iterator. `prepare` runs now, and its result at the first `next`. The first loop over
+ * the iterator continues it, and each further loop prepares an iteration of its own.
+ */
+export const make = <A>(prepare: () => () => Source<A>, site: CallSite): AsyncIterableIterator<A> & AsyncDisposable => {
+  const first = new Iteration(prepare(), site)
+  let isTaken = false
+  return {
+    next: () => first.next(),
+    return: (value) => first.return(value),
+    throw: (error) => first.throw(error),
+    [Symbol.asyncDispose]: () => first[Symbol.asyncDispose](),
+    [Symbol.asyncIterator]: () => {
+      if (isTaken) return new Iteration(prepare(), site)
+      isTaken = true
+      return first
+    }
+  }
+}

@@ -1,0 +1,289 @@
+/**
+ * Locks, elections, semaphores, barriers and counters for programs without Effect.
+ */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import * as Barrier from "../layers/coordination/Barrier.ts"
+import type { Contender, Standing } from "../layers/coordination/Contender.ts"
+import * as Counter from "../layers/coordination/Counter.ts"
+import * as Election from "../layers/coordination/Election.ts"
+import { finishWithin, unlessRequested } from "../layers/coordination/Finishing.ts"
+import type { Held } from "../layers/coordination/HeldLock.ts"
+import * as Lock from "../layers/coordination/Lock.ts"
+import type { Options } from "../layers/coordination/LockOptions.ts"
+import * as Semaphore from "../layers/coordination/Semaphore.ts"
+import { shown } from "../layers/kv/Arguments.ts"
+import { refuseIf } from "../layers/kv/client/StoreAccess.ts"
+import type * as Txn from "../layers/kv/client/Txn.ts"
+import { KeyValueClient, type Service } from "../layers/kv/KeyValueClient.ts"
+import { Closed, withStatus } from "./Errors.ts"
+import {
+  type Abortable,
+  type Ending,
+  onlySignal,
+  type Promises,
+  streamWithOnlySignal,
+  timeLimitReached
+} from "./Runner.ts"
+import * as PromiseStore from "./Store.ts"
+
+/**
+ * A lock, a leadership or permits that this program holds.
+ *
+ * **Gotchas**
+ *
+ * A promise can't be interrupted. The work has to stop by itself when `signal` aborts: pass it on
+ * to `fetch`, for example, and check `signal.aborted` in loops. Work that goes on can overlap with
+ * the work of the next holder. `store` then refuses its writes.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface HeldLock {
+  readonly name: string
+  /**
+   * The fencing token. It rises with every holder, so a system that remembers the highest one can
+   * refuse earlier holders.
+   */
+  readonly token: number
+  /** The key in the store that belongs to this holder. Of several locks, the first one's. */
+  readonly key: string
+  /** A condition for transactions that is true while the lock is held. */
+  readonly isHeld: Txn.Condition
+  /**
+   * Aborts when the work must end, a grace period before others can hold the lock. The reason is a
+   * `LockLost`, a `Closed` if this client is closed, or the reason of the caller's own signal.
+   */
+  readonly signal: AbortSignal
+  /** Returns the time in milliseconds until others may hold the lock, without another renewal. */
+  readonly remainingMs: () => number
+  /**
+   * The key-value store. Its writes fail with `LockLost`, and are not applied, once the lock is
+   * lost. If the lease ends before the cluster has answered a write, `outcome` is "unknown".
+   */
+  readonly store: PromiseStore.PromiseStore
+}
+
+/**
+ * A lock that this program holds until it releases it.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface AcquiredLock extends HeldLock, AsyncDisposable {
+  /** Releases the lock. Never rejects, also if the lock was lost before. */
+  readonly release: () => Promise<void>
+}
+
+/**
+ * Options of work under a lock. `signal` ends the wait for the lock, or aborts the work.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export type WorkOptions = Options & Abortable
+
+/** Work that can return a promise or a value. */
+type Work<A> = (lock: HeldLock) => Promise<A> | A
+
+/**
+ * Locks, elections, semaphores, barriers and counters, with promises.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface PromiseLocks {
+  /**
+   * Waits for a lock, and runs work that no other program does at the same time. With several
+   * names, it holds all of these locks, and never blocks others that name them in another order.
+   */
+  readonly lock: <A>(name: string | ReadonlyArray<string>, work: Work<A>, options?: WorkOptions) => Promise<A>
+  /**
+   * Waits for a lock, and holds it until `release`. For programs that can't put their work into one
+   * function. When `signal` aborts, end the work and then call `release`, because others can get
+   * the lock soon, even without it. `await using lock = await titan.acquire("report")` releases the
+   * lock at the end of the block.
+   */
+  readonly acquire: (name: string | ReadonlyArray<string>, options?: WorkOptions) => Promise<AcquiredLock>
+  /** Runs the work only if nobody else holds the lock. `hasRun` says so. */
+  readonly tryLock: <A>(
+    name: string | ReadonlyArray<string>,
+    work: Work<A>,
+    options?: Omit<WorkOptions, "wait">
+  ) => Promise<{ readonly hasRun: true; readonly result: A } | { readonly hasRun: false }>
+  /** Runs work together with other readers, while nobody holds the lock with `lock`. */
+  readonly readLock: <A>(name: string | ReadonlyArray<string>, work: Work<A>, options?: WorkOptions) => Promise<A>
+  /** Returns who holds a lock and who waits for it. */
+  readonly lockStatus: (name: string, options?: Abortable) => Promise<Standing>
+  /**
+   * Runs work on one of the programs that call this with the same name. Others take over if it ends
+   * or dies. After a loss of the leadership, this program takes part again. The `signal` of the
+   * work aborts as soon as `close` is called, and the work has `finishWithin` to end.
+   */
+  readonly elect: <A>(name: string, work: Work<A>, options?: WorkOptions) => Promise<A>
+  /** Returns the present leader. */
+  readonly leader: (name: string, options?: Abortable) => Promise<Contender | undefined>
+  /** Delivers the present leader and each new one, and `undefined` while nobody leads. */
+  readonly leaders: (name: string, options?: Abortable) => AsyncIterableIterator<Contender | undefined>
+  /**
+   * Runs work that needs some of the permits that all programs share. `3` means `{ permits: 3 }`.
+   */
+  readonly semaphore: <A>(
+    name: string,
+    permits: number | Semaphore.Permits,
+    work: Work<A>,
+    options?: WorkOptions
+  ) => Promise<A>
+  /** Returns who has permits of a semaphore and who waits for them. */
+  readonly semaphoreStatus: (name: string, options?: Abortable) => Promise<Standing>
+  /** Waits until so many programs have called this. */
+  readonly barrier: (name: string, parties: number, options?: Omit<WorkOptions, "grace">) => Promise<void>
+  /** Returns a number that is higher than all that were returned before. */
+  readonly nextId: (name: string, options?: Abortable) => Promise<number>
+  /** Returns several such numbers at once. */
+  readonly nextIds: (name: string, count: number, options?: Abortable) => Promise<Counter.Block>
+}
+
+/** Provides the store of one call. */
+export const on = (store: Service) => <A, E>(effect: Effect.Effect<A, E, KeyValueClient>): Effect.Effect<A, E> =>
+  Effect.provideService(effect, KeyValueClient, store)
+
+/** Like `on`. Refuses work that is no function, before the program waits for its turn. */
+const withWork = (store: Service, work: unknown) => <A, E>(effect: Effect.Effect<A, E, KeyValueClient>) => {
+  const problem = `the work must be a function, and precede the options, but is ${shown(work)}`
+  return Effect.andThen(refuseIf(typeof work === "function" ? undefined : problem), on(store)(effect))
+}
+
+/** Returns the loss of a lock, if it is lost by now. */
+const awaitLoss = ({ lost }: Held) => Effect.raceFirst(Effect.flip(lost), Effect.void)
+
+/** Runs the work, aborts it when the effect is interrupted, and waits for its end. */
+export const running = <A>(
+  held: Held,
+  work: Work<A>,
+  promises: Promises,
+  signal: AbortSignal
+): Effect.Effect<A, unknown> =>
+  Effect.contextWith((context) => {
+    const controller = new AbortController()
+    const { isHeld, key, name, remainingMs, store, token } = held
+    const fenced: PromiseStore.Requests = {
+      run: (ask, options) => promises.run((_, others) => ask(store, others), options),
+      iterate: (ask, options) => promises.iterate((_, others) => ask(store, others), options),
+      follow: (ask, options) => promises.follow((_, others, from) => ask(store, others, from), options),
+      hold: promises.hold
+    }
+    const lock: HeldLock = {
+      name,
+      token,
+      key,
+      isHeld,
+      signal: controller.signal,
+      remainingMs: () => Effect.runSyncWith(context)(remainingMs),
+      store: PromiseStore.make(fenced)
+    }
+    const ending = Effect.map(awaitLoss(held), (loss): Ending => {
+      if (loss !== undefined) return { reason: withStatus(loss), isPatient: true }
+      return signal.aborted
+        ? { reason: signal.reason, isPatient: true }
+        : { reason: timeLimitReached(), isPatient: false }
+    })
+    return promises.untilSettled(() => work(lock), controller, ending)
+  })
+
+/**
+ * Aborts the signal of a leader as soon as the client begins to close, because its work has no end
+ * of its own. The leader keeps the leadership and its store until the work has ended.
+ */
+const stoppingWith = <A>(stopping: AbortSignal, work: Work<A>): Work<A> => async (lock) => {
+  try {
+    return await work({ ...lock, signal: AbortSignal.any([lock.signal, stopping]) })
+  } catch (cause) {
+    // Libraries answer an abort with errors of their own, which must not end the program.
+    throw stopping.aborted ? Object.assign(new Closed({ outcome: "unknown" }), { cause }) : cause
+  }
+}
+
+const acquiring = (lock: PromiseLocks["lock"]): PromiseLocks["acquire"] => (name, options) =>
+  new Promise((resolve, reject) => {
+    const untilReleased = (held: HeldLock) =>
+      new Promise<void>((end) => {
+        const release = async () => {
+          end()
+          await Promise.allSettled([ended])
+        }
+        resolve({ ...held, release, [Symbol.asyncDispose]: release })
+      })
+    const ended = lock(name, untilReleased, options)
+    // Does nothing once the lock is held. Its signal then tells about the end.
+    ended.catch(reject)
+  })
+
+export const make = (promises: Promises): PromiseLocks => {
+  const { iterate, run, work } = promises
+  const during = <A>(given: Work<A>, signal: AbortSignal) => (held: Held) => running(held, given, promises, signal)
+  const lock: PromiseLocks["lock"] = (name, given, options) =>
+    work(
+      { kind: "lock", name },
+      (store, others, signal) => withWork(store, given)(Lock.withLock(name, during(given, signal), others)),
+      options
+    )
+  return {
+    lock,
+    acquire: acquiring(lock),
+    tryLock: (name, given, options) =>
+      work({ kind: "lock", name }, (store, others, signal) =>
+        Effect.map(
+          withWork(store, given)(Lock.tryLock(name, during(given, signal), others)),
+          Option.match({
+            onNone: () => ({ hasRun: false }) as const,
+            onSome: (result) => ({ hasRun: true, result }) as const
+          })
+        ), options),
+    readLock: (name, given, options) =>
+      work(
+        { kind: "lock", name },
+        (store, others, signal) => withWork(store, given)(Lock.withReadLock(name, during(given, signal), others)),
+        options
+      ),
+    lockStatus: (name, options) => run(onlySignal((store) => on(store)(Lock.list(name)), "lockStatus"), options),
+    elect: (name, given, options) =>
+      work({ kind: "election", name, isLasting: true }, (store, others, signal) => {
+        const lead = during(stoppingWith(promises.stopping, given), signal)
+        return withWork(store, given)(Election.whileElected(name, lead, others))
+      }, options),
+    leader: (name, options) =>
+      run(
+        onlySignal((store) => Effect.map(on(store)(Election.leader(name)), Option.getOrUndefined), "leader"),
+        options
+      ),
+    leaders: (name, options) =>
+      iterate(
+        streamWithOnlySignal(
+          (store) =>
+            Stream.provideService(Stream.map(Election.observe(name), Option.getOrUndefined), KeyValueClient, store),
+          "leaders"
+        ),
+        options
+      ),
+    semaphore: (name, permits, given, options) =>
+      work({ kind: "semaphore", name }, (store, others, signal) => {
+        const wanted = typeof permits === "number" ? { permits } : permits
+        return withWork(store, given)(Semaphore.withPermits(name, wanted, during(given, signal), others))
+      }, options),
+    semaphoreStatus: (name, options) =>
+      run(onlySignal((store) => on(store)(Semaphore.list(name)), "semaphoreStatus"), options),
+    barrier: (name, parties, options) =>
+      work(
+        { kind: "barrier", name },
+        (store, others) =>
+          finishWithin(undefined, (requested) =>
+            unlessRequested(requested, on(store)(Barrier.wait(name, parties, others)))),
+        options
+      ),
+    nextId: (name, options) => run(onlySignal((store) => on(store)(Counter.next(name)), "nextId"), options),
+    nextIds: (name, count, options) =>
+      run(onlySignal((store) => on(store)(Counter.take(name, count)), "nextIds"), options)
+  }
+}

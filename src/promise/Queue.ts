@@ -1,0 +1,245 @@
+/**
+ * Job queues for programs without Effect.
+ */
+import type * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import { format } from "node:util"
+import * as Arguments from "../layers/kv/Arguments.ts"
+import { refuseIf } from "../layers/kv/client/StoreAccess.ts"
+import type * as Txn from "../layers/kv/client/Txn.ts"
+import type { Service } from "../layers/kv/KeyValueClient.ts"
+import { JobLost } from "../layers/queue/client/JobErrors.ts"
+import * as JobEvents from "../layers/queue/client/JobEvents.ts"
+import * as Jobs from "../layers/queue/client/Jobs.ts"
+import * as Terms from "../layers/queue/client/JobTerms.ts"
+import { makeKeys } from "../layers/queue/client/QueueAccess.ts"
+import type * as JobQueue from "../layers/queue/JobQueue.ts"
+import * as KnownOptions from "../services/KnownOptions.ts"
+import * as PromiseServices from "./EffectServices.ts"
+import { withCaller } from "./Errors.ts"
+import { type Abortable, onlySignal, type Promises, timeLimitReached } from "./Runner.ts"
+import { formatOf, type Given } from "./TypedValues.ts"
+import { noticingEnd } from "./Workload.ts"
+
+/**
+ * Any value of JSON. A program that names no type for its jobs uses them without checks.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+// oxlint-disable-next-line typescript/no-explicit-any
+export type Json = any
+
+/**
+ * Options of a queue. Those of jobs apply to every job that this program adds, unless the job has
+ * its own.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface QueueOptions<A = Json> extends Jobs.QueueDefaults {
+  /**
+   * Checks the jobs: a schema of zod, valibot or another library with Standard Schema, or a
+   * function that parses a value. A job that it refuses is not added, or is left to other workers.
+   */
+  readonly schema?: Given<A, A>
+}
+
+/**
+ * A job that is running.
+ *
+ * **Gotchas**
+ *
+ * A promise can't be interrupted. The work has to stop by itself when `signal` aborts: pass it on
+ * to `fetch`, for example, and check `signal.aborted` in loops. A second later, the attempt has
+ * ended for the queue, and work that still goes on can overlap with the next attempt. If the
+ * worker stops, work that returns in that second completes its job, unless it has read `signal`.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log" | "finish" | "isLost"> {
+  /** The results of its children, in their order. A child that was removed has `undefined`. */
+  readonly children: ReadonlyArray<Json>
+  /**
+   * Aborts when the attempt must end: after its time limit, when the client closes, or with
+   * `JobLost` when the worker learns that it has lost the job.
+   */
+  readonly signal: AbortSignal
+  /** Shows others how far the job is, with any value that JSON has. */
+  readonly progress: (value: unknown) => Promise<void>
+  /** Adds a line to the log of the job, formatted as by `console.log`. The latest 64 KiB stay. */
+  readonly log: (...values: ReadonlyArray<unknown>) => Promise<void>
+}
+
+/**
+ * A job queue, with promises.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Queue<A = Json, B = Json> {
+  readonly name: string
+  /** Adds a job. It can be anything that JSON has. */
+  readonly add: (payload: A, options?: JobQueue.AddOptions & Abortable) => Promise<JobQueue.Added>
+  /**
+   * Checks all jobs, and then adds them in order, with few requests. After any error other than
+   * `PartlyAdded` or an abort, no job was added.
+   */
+  readonly addMany: (
+    jobs: ReadonlyArray<JobQueue.JobToAdd<A>>,
+    options?: Abortable
+  ) => Promise<ReadonlyArray<JobQueue.Added>>
+  /**
+   * Returns an operation for `titan.txn` that adds a job, together with other changes of the store.
+   * Its result is true if the job is new.
+   */
+  readonly adding: (
+    payload: A,
+    options?: JobQueue.AddOptions & Abortable
+  ) => Promise<Txn.Operation<boolean> & { readonly id: string }>
+  /** Adds a job, and waits for its result. */
+  readonly run: (payload: A, options?: JobQueue.AddOptions & Abortable) => Promise<B>
+  /** Waits for the result of a job that has the option `keep`. */
+  readonly result: (id: string, options?: Abortable) => Promise<B>
+  /**
+   * Runs jobs. Ends when the client is closed, and rejects when `signal` aborts it. That is no
+   * unhandled rejection in a program that doesn't await it.
+   */
+  readonly work: (
+    perform: (payload: A, job: RunningJob) => Promise<B> | B,
+    options?: Omit<JobQueue.WorkOptions, "finishWithin"> & Abortable
+  ) => Promise<void>
+  /** Returns a job, or `undefined` if there is no record of it. */
+  readonly get: (id: string, options?: Abortable) => Promise<JobQueue.Job<A, B> | undefined>
+  /** Returns the jobs in one state or several, in the order in which they run or have ended. */
+  readonly jobs: (
+    state: JobQueue.JobState | ReadonlyArray<JobQueue.JobState>,
+    options?: Abortable
+  ) => AsyncIterableIterator<JobQueue.Job<A, B>>
+  /** Returns the lines that the attempts of a job have logged. A job that is gone has none. */
+  readonly logs: (id: string, options?: Abortable) => Promise<ReadonlyArray<string>>
+  /** Removes a job that does not run, or its record. */
+  readonly remove: (id: string, options?: Abortable) => Promise<void>
+  /** Lets a job run again that has ended, and a delayed one now. */
+  readonly retry: (id: string, options?: Abortable) => Promise<void>
+  /** Lets all failed jobs run again. Returns their number. */
+  readonly retryFailed: (options?: Abortable) => Promise<number>
+  /** Removes all failed jobs. Returns their number. */
+  readonly removeFailed: (options?: Abortable) => Promise<number>
+  /** Removes the jobs that wait or are delayed. Returns their number. */
+  readonly drain: (options?: Abortable) => Promise<number>
+  /** Removes all jobs, records and logs, and ends a pause. Returns the number of jobs. */
+  readonly delete: (options?: JobQueue.DeleteOptions & Abortable) => Promise<number>
+  readonly counts: (options?: Abortable) => Promise<JobQueue.Counts>
+  /** Lets no more jobs begin. Those that run go on. */
+  readonly pause: (options?: Abortable) => Promise<void>
+  readonly resume: (options?: Abortable) => Promise<void>
+  /** Delivers what happens to jobs from now on. */
+  readonly events: (options?: Abortable) => AsyncIterableIterator<JobQueue.JobEvent>
+}
+
+/** Other queues, such as BullMQ, take the name of a job before its data. */
+const nameProblem = (called: string, more: ReadonlyArray<unknown>): string | undefined =>
+  more.every((one) => one === undefined)
+    ? undefined
+    : `${called} takes only a job and its options, and jobs have no name: ${called}({ to: "ada@example.org" }, { delay: 5000 })`
+
+const eventsOf = (name: string) => (store: Service, _options: unknown, from?: number) =>
+  Stream.unwrap(Effect.map(makeKeys(name), (keys) => JobEvents.events(store, keys, from)))
+
+const optionNames: KnownOptions.Names<QueueOptions> = { ...Terms.namesOf("queue"), schema: true }
+
+/** Returns the problem with an id. A number stands for its digits. */
+const idProblem = (id: unknown): string | undefined =>
+  typeof id === "string" || typeof id === "number"
+    ? undefined
+    : `the id of a job must be a string, as in const { id } = await add(…), but is ${Arguments.shown(id)}`
+
+/** Work often doesn't await its reports, and an unhandled rejection would end the process. */
+const report = (context: Context.Context<never>, effect: Effect.Effect<void, unknown>): Promise<void> => {
+  const stored = withCaller(Effect.runPromiseWith(context)(effect))
+  stored.catch(() => {})
+  return stored
+}
+
+/** Returns the work of a job as an effect. `stopping` aborts when its worker stops. */
+const attempting = <A, B>(
+  untilSettled: Promises["untilSettled"],
+  queue: string,
+  perform: (payload: A, job: RunningJob) => Promise<B> | B,
+  stopping: AbortSignal
+) =>
+(payload: A, { finish = () => {}, isLost, ...job }: JobQueue.RunningJob): Effect.Effect<B, unknown> =>
+  Effect.contextWith((context: Context.Context<never>) => {
+    const controller = new AbortController()
+    const running: RunningJob = {
+      ...job,
+      signal: controller.signal,
+      log: (...values) => report(context, job.log(format(...values))),
+      progress: (value) => report(context, job.progress(value))
+    }
+    const ownReason = () => isLost?.() === true ? new JobLost({ queue, id: job.id }) : timeLimitReached()
+    const ending = Effect.sync(() => ({ reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }))
+    const work = () => noticingEnd(running, (given) => perform(payload, given), finish)
+    return untilSettled(work, controller, ending)
+  })
+
+/** Returns a function that makes queues. */
+export const make =
+  ({ follow, iterate, run, untilSettled, workUntilClosed }: Promises) =>
+  <A = Json, B = Json>(name: string, given: QueueOptions<A> = {}): Queue<A, B> => {
+    PromiseServices.check(name, Arguments.optionsNotNull(given))
+    const { schema, ...options } = given
+    const all: JobQueue.Options<A, B> = { ...options, name }
+    const problem = KnownOptions.problem<QueueOptions>(options, optionNames, "a queue") ?? Jobs.valueProblem(options)
+    PromiseServices.check(name, problem)
+    const formats = Jobs.formatsOf(all)
+    const checked = schema === undefined ? formats : { ...formats, payload: formatOf(schema) }
+    const on = PromiseServices.keep(Effect.orDie(Jobs.makeWith(all, checked)))
+    type Operation<F> = (queue: JobQueue.JobQueue<A, B>) => F
+    const plain = <C, E>(of: Operation<Effect.Effect<C, E>>) => (options?: Abortable) =>
+      run(
+        onlySignal((store) => Effect.flatMap(on(store), of), `this method of the queue ${JSON.stringify(name)}`),
+        options
+      )
+    const byId = <C, E>(of: Operation<(id: string) => Effect.Effect<C, E>>) => (id: string, options?: Abortable) =>
+      plain((queue) => Effect.flatMap(refuseIf(idProblem(id)), () => of(queue)(String(id))))(options)
+    const offering =
+      <C, E>(called: string, of: Operation<(payload: A, options?: JobQueue.AddOptions) => Effect.Effect<C, E>>) =>
+      (payload: A, options?: JobQueue.AddOptions & Abortable, ...more: ReadonlyArray<unknown>) =>
+        run((store, others?: JobQueue.AddOptions) => {
+          const added = Effect.flatMap(on(store), (queue) => of(queue)(payload, others))
+          return Effect.andThen(refuseIf(nameProblem(called, more)), added)
+        }, options)
+    return {
+      name,
+      add: offering("add", (queue) => queue.add),
+      addMany: (jobs, options) => plain((queue) => queue.addMany(jobs))(options),
+      adding: offering("adding", (queue) => queue.adding),
+      run: offering("run", (queue) => queue.run),
+      result: byId((queue) => queue.result),
+      work: (perform, options) =>
+        workUntilClosed({ kind: "jobs of queue", name }, (store, others, signal) => {
+          const invalid = typeof perform === "function" ? undefined : "the first argument must be the function to run"
+          const attempt = attempting(untilSettled, name, perform, signal)
+          return Effect.andThen(refuseIf(invalid), Effect.flatMap(on(store), (queue) => queue.work(attempt, others)))
+        }, options),
+      get: byId((queue) => (id) => Effect.map(queue.get(id), Option.getOrUndefined)),
+      jobs: (state, options) =>
+        iterate((store) => Stream.unwrap(Effect.map(on(store), (queue) => queue.jobs(state))), options),
+      remove: byId((queue) => queue.remove),
+      retry: byId((queue) => queue.retry),
+      retryFailed: plain((queue) => queue.retryFailed),
+      removeFailed: plain((queue) => queue.removeFailed),
+      logs: byId((queue) => queue.logs),
+      drain: plain((queue) => queue.drain),
+      delete: (options) => run((store, others) => Effect.flatMap(on(store), (queue) => queue.delete(others)), options),
+      counts: plain((queue) => queue.counts),
+      pause: plain((queue) => queue.pause),
+      resume: plain((queue) => queue.resume),
+      events: (options) => follow(eventsOf(name), options)
+    }
+  }

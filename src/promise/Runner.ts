@@ -1,0 +1,405 @@
+/**
+ * Runs the operations of the store as promises and async iterables.
+ */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import type * as ManagedRuntime from "effect/ManagedRuntime"
+import * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
+import * as Arguments from "../layers/kv/Arguments.ts"
+import { malformed, refuseIf } from "../layers/kv/client/StoreAccess.ts"
+import * as WatchStart from "../layers/kv/client/WatchStart.ts"
+import { KeyValueClient, type Lease, type WatchOptions } from "../layers/kv/KeyValueClient.ts"
+import * as Durations from "../services/Durations.ts"
+import * as KnownOptions from "../services/KnownOptions.ts"
+import { isPlain } from "../services/machine/JsonDraft.ts"
+import type { Malformed } from "../services/StateMachine.ts"
+import { StopRequest } from "../services/StopRequest.ts"
+import { type CallSite, callSite, Closed, forCaller, passOn, withStatus } from "./Errors.ts"
+import * as PromiseIterators from "./Iterators.ts"
+import { type Work, Workload } from "./Workload.ts"
+
+/**
+ * Options that every request takes.
+ *
+ * **Gotchas**
+ *
+ * An `AbortSignal` ends only the wait: the write may still be applied. The promise is rejected with
+ * the signal's reason.
+ *
+ * @category options
+ * @since 0.1.0
+ */
+export interface Abortable {
+  readonly signal?: AbortSignal
+}
+
+/**
+ * A lease that the client renews until it is released.
+ *
+ * **Gotchas**
+ *
+ * The client can renew the lease only while the event loop of this process runs. Work that blocks
+ * it for longer than the time to live loses the lease.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface HeldLease extends AsyncDisposable {
+  /** Pass it to `put` as `lease`. */
+  readonly id: number
+  readonly ttlMs: number
+  /** Aborts when the lease is lost. Its reason is a `LeaseLost`. */
+  readonly signal: AbortSignal
+  /** Returns the time for which this client can rely on the lease without another renewal. */
+  readonly remainingMs: () => number
+  /** Ends the lease, and deletes its keys. */
+  readonly release: () => Promise<void>
+}
+
+/**
+ * Options of `close`.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface CloseOptions {
+  /** The time in which running work may finish, such as "30 seconds". Default: none. */
+  readonly finishWithin?: Durations.Input | undefined
+}
+
+type Store = KeyValueClient["Service"]
+
+type Runtime = ManagedRuntime.ManagedRuntime<KeyValueClient, unknown>
+
+/** The options without `signal`. */
+type Others<O> = Omit<O, "signal"> | undefined
+
+/**
+ * The time that a client waits for work that ignores its signal, in milliseconds. When it closes,
+ * it then waits as long for the end of its leases.
+ */
+const releaseMsMax = 1000
+
+const isCloseOptions = (given: unknown): given is CloseOptions =>
+  typeof given === "object" && given !== null && !Array.isArray(given) && isPlain(given)
+
+/**
+ * Returns the time for running work. Earlier programs pass `close` itself as a callback, such as
+ * `process.once("SIGTERM", titan.close)`, so it ignores all values but plain objects, and
+ * text that is a duration.
+ */
+const finishTime = (given: unknown): Durations.Input | undefined => {
+  // `close("30s")` must not abort the work at once.
+  if (typeof given === "string" && Durations.toMs(given) > 0) return Durations.toMs(given)
+  if (!isCloseOptions(given)) return undefined
+  const problem = KnownOptions.problem<CloseOptions>(given, { finishWithin: true }, "close") ??
+    Arguments.duration("finishWithin", given.finishWithin, "30 seconds")
+  if (problem !== undefined) throw forCaller(malformed(problem))
+  return given.finishWithin
+}
+
+const checkSignal = ({ signal }: Abortable): void => {
+  if (signal !== undefined && !(signal instanceof AbortSignal)) {
+    throw new TypeError("not applied: signal must be an AbortSignal, such as new AbortController().signal")
+  }
+}
+
+/** Provides the `StopRequest` of a client, whose work has no time of its own to finish. */
+const asWork = <A, E>(options: unknown, work: Effect.Effect<A, E>, stopRequest: Effect.Effect<void>) => {
+  const hasTime = typeof options === "object" && options !== null && "finishWithin" in options
+  const problem = "finishWithin is an option of close, for all work: titan.close({ finishWithin: \"30 seconds\" })"
+  return Effect.andThen(refuseIf(hasTime ? problem : undefined), Effect.provideService(work, StopRequest, stopRequest))
+}
+
+/**
+ * Programs often don't await work that lasts as long as they do, such as an election.
+ * So its end by `close`, or by the caller's signal, is no unhandled rejection, which would end the
+ * program.
+ */
+const endingQuietly = <A>(options: Abortable | undefined, begun: Promise<A>): Promise<A> => {
+  const result = begun.then((value) => value)
+  begun.catch((error: unknown) => {
+    const signal = options?.signal
+    const isAborted = signal instanceof AbortSignal && signal.aborted && error === signal.reason
+    if (isAborted || error instanceof Closed) result.catch(() => {})
+  })
+  return result
+}
+
+/** Ends leases when the work has ended. Waits for each only so long. */
+const endLeases = Effect.fnUntraced(function*(workEnded: Effect.Effect<void>, leases: Scope.Closeable) {
+  yield* Effect.timeoutOption(workEnded, releaseMsMax)
+  const ending = yield* Effect.forkDetach(Scope.close(leases, Exit.void))
+  yield* Effect.timeoutOption(Fiber.await(ending), releaseMsMax)
+})
+
+/** Returns `close`. If it is called several times, the shortest time applies. */
+const closeWith = (
+  runtime: Runtime,
+  workload: Workload,
+  closed: AbortController,
+  leases: Scope.Closeable
+) => {
+  const end = async (): Promise<void> => {
+    closed.abort(new Closed({ outcome: "not-applied" }))
+    workload.abort()
+    // Needs the connections, which end with the runtime.
+    await Effect.runPromise(endLeases(workload.ended, leases))
+    workload.abandon()
+    return runtime.dispose()
+  }
+  const warn = (message: string): void => void runtime.runFork(Effect.logWarning(message))
+  let ended: Promise<void> | undefined
+  return async (options?: CloseOptions): Promise<void> => {
+    const time = finishTime(options)
+    workload.acceptNoMore()
+    if (time !== undefined) await Effect.runPromise(workload.finish(Durations.toMs(time), warn))
+    return ended ??= end()
+  }
+}
+
+/** Separates the signal from the other options. Throws for an invalid signal or a closed client. */
+const checked = <O extends Abortable>(closed: AbortSignal, options: O | undefined): readonly [Others<O>, Abortable] => {
+  if (closed.aborted) throw forCaller(new Closed({ outcome: "not-applied" }))
+  const parts = split(options)
+  checkSignal(parts[1])
+  return parts
+}
+
+const noCallback = "this function takes no callback; read its result with for await (const change of …)"
+
+/** Returns the functions that run streams as async iterators. */
+const iterating = (runtime: Runtime, closed: AbortSignal) => {
+  const open = <A, E, O extends Abortable>(
+    ask: (store: Store, others: Others<O>) => Stream.Stream<A, E>,
+    options: O | undefined,
+    site: CallSite
+  ): PromiseIterators.Source<A> => {
+    const [others, { signal }] = checked(closed, options)
+    const stream = Stream.unwrap(Effect.map(KeyValueClient, (store) => ask(store, others)))
+    return {
+      iterator: runtime.context().then((context) =>
+        Stream.toAsyncIterableWith(stream, context)[Symbol.asyncIterator]()
+      ),
+      signal: AbortSignal.any(signal === undefined ? [closed] : [closed, signal]),
+      reason: () => signal?.aborted === true ? signal.reason : forCaller(new Closed({ outcome: "not-applied" }), site)
+    }
+  }
+  return {
+    /** Runs a stream that begins with the present state, at the first `next`. */
+    iterate: <A, E, O extends Abortable>(
+      ask: (store: Store, others: Others<O>) => Stream.Stream<A, E>,
+      options: O | undefined
+    ): AsyncIterableIterator<A> => {
+      const site = callSite()
+      return PromiseIterators.make(() => () => open(ask, options, site), site)
+    },
+    /**
+     * Runs a stream of changes. `from` is the first revision after this call, unless the options
+     * name one. The stream still begins at the first `next`, so an unused one costs servers
+     * nothing.
+     */
+    follow: <A, E, O extends Abortable & WatchOptions>(
+      ask: (store: Store, others: Others<O>, from: number | undefined) => Stream.Stream<A, E>,
+      options: O | undefined
+    ): AsyncIterableIterator<A> => {
+      const site = callSite()
+      // A caller with a callback never reads the iterator, so it would not see an error there.
+      if (typeof options === "function") throw forCaller(malformed(noCallback), site)
+      return PromiseIterators.make(() => {
+        const start = WatchStart.isOpen(options) && !closed.aborted
+          ? Effect.flatten(Fiber.join(runtime.runFork(Effect.flatMap(KeyValueClient, WatchStart.begin))))
+          : Effect.undefined
+        const asked = (store: Store, others: Others<O>) => WatchStart.openAt(start, (from) => ask(store, others, from))
+        return () => open(asked, options, site)
+      }, site)
+    },
+    /** Does the same for a stream whose start `begin` fixes. */
+    followStarted: <A, E, O extends Abortable>(
+      begin: (others: Others<O>) => Effect.Effect<Stream.Stream<A, E>>,
+      options: O | undefined
+    ): AsyncIterableIterator<A> => {
+      const site = callSite()
+      if (typeof options === "function") throw forCaller(malformed(noCallback), site)
+      return PromiseIterators.make(() => {
+        const started = closed.aborted ? Effect.never : Fiber.join(runtime.runFork(begin(split(options)[0])))
+        return () => open(() => Stream.unwrap(started), options, site)
+      }, site)
+    }
+  }
+}
+
+/** Runs the operations of the store as promises and async iterables, until `close`. */
+export const make = (runtime: Runtime) => {
+  const closed = new AbortController()
+  const workload = new Workload()
+  const leases = Scope.makeUnsafe("parallel")
+  const run = async <A, E, O extends Abortable>(
+    ask: (store: Store, others: Others<O>) => Effect.Effect<A, E>,
+    options: O | undefined
+  ): Promise<A> => {
+    const [others, abortable] = checked(closed.signal, options)
+    return await settle(runtime, (store) => ask(store, others), abortable, abortable.signal)
+  }
+  const begin = async <A, E, O extends Abortable>(
+    described: Work,
+    ask: (store: Store, others: Others<O>, signal: AbortSignal) => Effect.Effect<A, E>,
+    options: O | undefined
+  ): Promise<A> => {
+    const site = callSite()
+    const [others, abortable] = checked(closed.signal, options)
+    return workload.run(described, abortable.signal, (signal, stopRequest) => {
+      const asked = (store: Store) => asWork(others, ask(store, others, signal), stopRequest)
+      return settle(runtime, asked, { signal }, abortable.signal, site)
+    })
+  }
+  /**
+   * Runs work that `close` ends. `ask` also gets the signal that does it. Before that, it gets the
+   * service `StopRequest`.
+   */
+  const work: typeof begin = (described, ask, options) => endingQuietly(options, begin(described, ask, options))
+  /** Runs work that lasts until the client closes, so that this is its normal end. */
+  const workUntilClosed = <E, O extends Abortable>(
+    described: Work,
+    ask: (store: Store, others: Others<O>, signal: AbortSignal) => Effect.Effect<void, E>,
+    options: O | undefined
+  ): Promise<void> => endingQuietly(options, untilClosed(begin({ ...described, isLasting: true }, ask, options)))
+  /** Keeps a lease until it is released, or until the client closes. */
+  const hold = <E>(lease: Effect.Effect<Lease, E, Scope.Scope>) => held(lease, leases)
+  // Without their types, the compiler can't write the declaration of this function.
+  const closing: AbortSignal = workload.closing
+  const stopping: AbortSignal = workload.stopping
+  return {
+    run,
+    work,
+    workUntilClosed,
+    untilSettled: untilSettled(workload.abandoned),
+    ...iterating(runtime, closed.signal),
+    hold,
+    close: closeWith(runtime, workload, closed, leases),
+    closing,
+    stopping
+  }
+}
+
+/**
+ * Makes an operation for `run` whose only option is `signal`, and refuses all others. Every
+ * operation that ignores the options needs it. `what` is the subject of the message.
+ */
+export const onlySignal =
+  <A, E>(ask: (store: Store) => Effect.Effect<A, E>, what: string) =>
+  (store: Store, others: object | undefined): Effect.Effect<A, E | Malformed> =>
+    Effect.andThen(refuseIf(others === undefined ? undefined : signalOnlyProblem(others, what)), ask(store))
+
+/** Makes a stream for `iterate` whose only option is `signal`, and refuses all others. */
+export const streamWithOnlySignal =
+  <A, E>(ask: (store: Store, from: number | undefined) => Stream.Stream<A, E>, what: string) =>
+  (store: Store, others: object | undefined, from?: number): Stream.Stream<A, E | Malformed> =>
+    Stream.unwrap(onlySignal(() => Effect.sync(() => ask(store, from)), what)(store, others))
+
+const signalOnlyProblem = (others: object, what: string): string | undefined =>
+  Arguments.options(others) ?? KnownOptions.problem<Abortable>(others, { signal: true }, what)
+
+/** Runs an effect. If it was interrupted, rejects with the reason of the caller's signal. */
+const settle = async <A, E>(
+  runtime: Runtime,
+  ask: (store: Store) => Effect.Effect<A, E>,
+  abortable: Abortable,
+  signal: AbortSignal | undefined,
+  site?: CallSite
+): Promise<A> => {
+  const fiber = runtime.runFork(Effect.flatMap(KeyValueClient, ask), abortable)
+  // An invalid argument fails at once. The stack then names even a caller that does not await.
+  const exit = fiber.pollUnsafe() ?? await new Promise<Exit.Exit<A, unknown>>((resolve) => fiber.addObserver(resolve))
+  if (Exit.isSuccess(exit)) return exit.value
+  if (!Cause.hasInterruptsOnly(exit.cause)) throw forCaller(Cause.squash(exit.cause), site)
+  throw signal?.aborted === true ? signal.reason : forCaller(new Closed({ outcome: "unknown" }), site)
+}
+
+/** The way in which interrupted work ends. */
+export interface Ending {
+  /** The reason of the signal that aborts. */
+  readonly reason: unknown
+  /** Waits for work that ignores its signal, until the client has closed. */
+  readonly isPatient: boolean
+}
+
+/** Returns the same reason as `AbortSignal.timeout`. */
+export const timeLimitReached = () => new DOMException("the work has reached its time limit", "TimeoutError")
+
+/**
+ * Runs work that may return a promise. If it is interrupted, it aborts the controller, and waits
+ * for the end of the work: for a short time, or until the client has closed.
+ */
+const untilSettled = (abandoned: Effect.Effect<void>) =>
+<A>(
+  work: () => Promise<A> | A,
+  controller: AbortController,
+  ending: Effect.Effect<Ending>
+): Effect.Effect<A, unknown> =>
+  Effect.suspend(() => {
+    const result = Promise.resolve().then(work)
+    const ended = Effect.promise(() => result.then(() => {}, () => {}))
+    const settled = Effect.callback<A, unknown>((resume) => {
+      result.then((value) => resume(Effect.succeed(value)), (error: unknown) => resume(Effect.fail(error)))
+    })
+    const abort = Effect.flatMap(ending, ({ isPatient, reason }) => {
+      controller.abort(reason)
+      return Effect.raceFirst(ended, isPatient ? abandoned : Effect.sleep(releaseMsMax))
+    })
+    return Effect.onInterrupt(Effect.mapError(settled, passOn), () => abort)
+  })
+
+const untilClosed = async (working: Promise<void>): Promise<void> => {
+  try {
+    await working
+  } catch (error) {
+    const isOver = error instanceof Closed && error.outcome === "unknown"
+    if (!isOver) throw error
+  }
+}
+
+/** Functions that run operations of the store. */
+export type Promises = ReturnType<typeof make>
+
+/** Keeps the scope of a lease open until `release`, or until `parent` closes. */
+const held = Effect.fnUntraced(function*<E>(
+  lease: Effect.Effect<Lease, E, Scope.Scope>,
+  parent: Scope.Closeable
+): Effect.fn.Return<HeldLease, E> {
+  const scope = yield* Scope.fork(parent)
+  const { id, lost, remainingMs, ttlMs } = yield* Scope.provide(lease, scope).pipe(
+    Effect.onError((cause) => Scope.close(scope, Exit.failCause(cause)))
+  )
+  const context = yield* Effect.context<never>()
+  const release = () => Effect.runPromiseWith(context)(Scope.close(scope, Exit.void))
+  return {
+    id,
+    ttlMs,
+    signal: yield* Scope.provide(abortedBy(lost), scope),
+    remainingMs: () => Effect.runSyncWith(context)(remainingMs),
+    release,
+    [Symbol.asyncDispose]: release
+  }
+})
+
+/** Returns a signal that aborts with the error of `effect`. */
+const abortedBy = <E>(effect: Effect.Effect<never, E>): Effect.Effect<AbortSignal, never, Scope.Scope> =>
+  Effect.suspend(() => {
+    const controller = new AbortController()
+    const failing = Effect.catch(effect, (error) => Effect.sync(() => controller.abort(withStatus(error))))
+    return Effect.as(Effect.forkScoped(failing), controller.signal)
+  })
+
+/**
+ * Separates the signal from the other options. A value that is not an object stays as it is, and
+ * the store refuses it.
+ */
+const split = <O extends Abortable>(options: O | undefined): readonly [Others<O>, Abortable] => {
+  if (typeof options !== "object" || options === null) return [options, {}]
+  const { signal, ...others } = options
+  return [others, signal === undefined ? {} : { signal }]
+}

@@ -1,0 +1,213 @@
+/**
+ * A server for programs without Effect.
+ */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
+import * as ManagedRuntime from "effect/ManagedRuntime"
+import * as Option from "effect/Option"
+import * as References from "effect/References"
+import type { Server as HttpServer } from "node:http"
+import { resolve } from "node:path"
+import * as DefectReporter from "../layers/http/DefectReporter.ts"
+import * as LogLevel from "../layers/http/LogLevel.ts"
+import * as Arguments from "../layers/kv/Arguments.ts"
+import type { KeyValueClient } from "../layers/kv/KeyValueClient.ts"
+import * as Expected from "../layers/server/Expected.ts"
+import * as Logging from "../layers/server/Logging.ts"
+import type { Options, StoreLimits } from "../layers/server/Options.ts"
+import * as ProgramServers from "../layers/server/ProgramServers.ts"
+import * as Server from "../layers/server/Server.ts"
+import { invalid } from "../layers/server/ServerError.ts"
+import type { Databases } from "../layers/sql/model/Options.ts"
+import { announceStop } from "../layers/storage/wal/Lock.ts"
+import type { PlainMachine } from "../services/machines/PlainMachine.ts"
+import type { RaftClient } from "../services/RaftClient.ts"
+import type { SettingsError } from "../services/RaftErrors.ts"
+import type { Abortable } from "./Runner.ts"
+
+/**
+ * A message of the server, for the program's own log.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface LogLine {
+  readonly level: "debug" | "info" | "warn" | "error"
+  readonly message: string
+  /** Details, such as the id of the server. */
+  readonly fields: Readonly<Record<string, unknown>>
+}
+
+/**
+ * Options of `serve`. Only `id`, `directory`, and either `peers` or `join` are needed.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface ServeOptions extends Omit<Options, "listen">, StoreLimits, Abortable {
+  /**
+   * Your own state machines beside the key-value store, by name. `titan.machine("orders")` reaches
+   * the one that is named `orders`.
+   */
+  readonly machines?: Readonly<Record<string, PlainMachine>> | undefined
+  /** SQL databases beside the store, by name. `titan.database("shop")` reaches one. */
+  readonly databases?: Databases | undefined
+  /**
+   * The address to listen on, as `HOST:PORT`. Default: the one in this server's URL. With `false`,
+   * Titan has no port of its own, and an HTTP server of the program passes on its requests with
+   * `handler` or `attach`.
+   */
+  readonly listen?: string | false | undefined
+  /** Ends the start. It has no effect on a server that has started. */
+  readonly signal?: AbortSignal
+  /** Gets the server's messages. Default: prints warnings and errors on stderr. */
+  readonly log?: ((line: LogLine) => void) | undefined
+  /** The lowest level that is logged. Default: `warn`, or `info` with `log`. */
+  readonly logLevel?: LogLevel.Name | undefined
+  /** The format of the lines on stderr, without `log`. Default: `logfmt`. */
+  readonly logFormat?: Logging.Format | undefined
+  /** The URL of an OpenTelemetry collector that receives traces by OTLP over HTTP. */
+  readonly otlpEndpoint?: string | undefined
+}
+
+/** Options of `serve` that name the directory as `titan serve` does. */
+export interface WithDataDir extends Omit<ServeOptions, "directory"> {
+  readonly dataDir: string
+}
+
+/**
+ * The members of a server in this program that clients don't have.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface EmbeddedServer {
+  readonly id: string
+  /** The URL at which other servers and clients reach this one. */
+  readonly url: string
+  /**
+   * Answers Titan's requests on an HTTP server of the program, and calls `next` for all others. Use
+   * it before anything that reads bodies: `app.use(titan.handler)` with Express, or
+   * `createServer((request, response) => titan.handler(request, response, () => …))`.
+   *
+   * It also takes Titan's connections from that server, once the first request has arrived. If the
+   * program listens for upgrades itself, for example with a WebSocket server, use `attach` instead.
+   */
+  readonly handler: ProgramServers.Handler
+  /**
+   * Answers Titan's requests on an HTTP server of the program, before the program sees them. Use it
+   * with frameworks other than Express, such as `titan.attach(fastify.server)`.
+   */
+  readonly attach: (server: HttpServer) => void
+  /**
+   * Resolves when the server has been closed. Rejects if it stops by itself, for example because
+   * its disk has failed. A rejection that nobody handles is only logged.
+   */
+  readonly stopped: Promise<void>
+}
+
+const levels: Readonly<Record<string, LogLine["level"]>> = {
+  Trace: "debug",
+  Debug: "debug",
+  Info: "info",
+  Warn: "warn"
+}
+
+const warnOfLog = (error: unknown): void =>
+  process.emitWarning(`the function log of serve has failed: ${String(error)}`)
+
+type ProcessOptions = Pick<ServeOptions, "log" | "logFormat" | "logLevel" | "otlpEndpoint">
+
+const logging = ({ log, logFormat = "logfmt", logLevel }: ProcessOptions): Layer.Layer<never> => {
+  const logger = log === undefined ?
+    Logging.printing(logFormat) :
+    Logger.make<unknown, void>((line) => {
+      const { annotations, cause, message } = Logger.formatStructured.log(line)
+      try {
+        const logged: unknown = log({
+          level: levels[line.logLevel] ?? "error",
+          message: [message].flat().map(String).join(" "),
+          fields: cause === undefined ? annotations : { ...annotations, cause }
+        })
+        // The type allows functions that return a promise.
+        if (logged instanceof Promise) logged.catch(warnOfLog)
+      } catch (error) {
+        // An error here would stop the part of the server that has logged.
+        warnOfLog(error)
+      }
+    })
+  return Layer.mergeAll(
+    Logger.layer([logger]),
+    Layer.succeed(References.MinimumLogLevel, LogLevel.levels[logLevel ?? (log === undefined ? "warn" : "info")]),
+    DefectReporter.layer
+  )
+}
+
+const report = (error: Server.Failure) =>
+  Effect.annotateLogs(Effect.logError("this program's server has stopped"), { problem: error.message })
+
+const wordProblem = (name: string, given: string | undefined, words: ReadonlyArray<string>): string | undefined =>
+  given === undefined || words.includes(given)
+    ? undefined
+    : `${name}: expected ${Expected.oneOf(words)}, but it is ${Arguments.shown(given)}`
+
+const logProblem = ({ log, logFormat, logLevel }: ProcessOptions): string | undefined => {
+  if (log !== undefined && typeof log !== "function") return "log: must be a function"
+  if (log !== undefined && logFormat !== undefined) return "logFormat: not possible with log, which gets objects"
+  return wordProblem("logLevel", logLevel, LogLevel.names) ?? wordProblem("logFormat", logFormat, Logging.formats)
+}
+
+/** Flags that say how the command `titan` reads its settings. */
+const commandProblem = (options: object): string | undefined => {
+  const name = ["config", "printConfig"].find((one) => Reflect.get(options, one) !== undefined)
+  return name && `${name}: only the command titan serve has this; in a program, give the settings as options`
+}
+
+/** Loads the exporter of traces only for a server that has a collector. */
+const tracing = async (id: string, endpoint: string): Promise<Layer.Layer<never, SettingsError>> => {
+  const Tracing = await import("../layers/server/Tracing.ts")
+  const url = Option.some(String(endpoint))
+  return Layer.unwrap(Effect.map(Tracing.checkEndpoint(url, "otlpEndpoint"), () => Tracing.layer(id, url)))
+}
+
+/** Starts a server. Resolves when it listens. */
+export const start = async (options: ServeOptions | WithDataDir): Promise<{
+  readonly runtime: ManagedRuntime.ManagedRuntime<KeyValueClient | RaftClient, unknown>
+  readonly server: EmbeddedServer
+  /** Tells a process that waits for the data directory that this server is closing. */
+  readonly onClosing: () => void
+}> => {
+  const problem = Arguments.options(options) ?? logProblem(options) ?? commandProblem(options)
+  if (problem !== undefined) throw invalid(problem)
+  const { listen, log, logFormat, logLevel, otlpEndpoint, signal, ...others } = options
+  signal?.throwIfAborted()
+  const programServers = new ProgramServers.ProgramServers({
+    isOnly: listen === false,
+    hasTls: (options.tls ?? options.tlsCert) !== undefined,
+    allowPlaintext: (options.allowPlaintext ?? options.allowPlaintextFromAnywhere) === true
+  })
+  // The layer takes `dataDir` instead of `directory`, although its type asks for the latter.
+  const layer = Server.layer({ ...others as Options, listen: listen === false ? undefined : listen }).pipe(
+    Layer.provide(ProgramServers.layer(programServers)),
+    Layer.provideMerge(otlpEndpoint === undefined ? Layer.empty : await tracing(options.id, otlpEndpoint)),
+    Layer.provideMerge(logging({ log, logFormat, logLevel }))
+  )
+  const runtime = ManagedRuntime.make(layer)
+  const started = await runtime.runPromiseExit(Server.Server, signal === undefined ? {} : { signal })
+  if (Exit.isFailure(started)) {
+    await runtime.dispose()
+    throw Cause.hasInterruptsOnly(started.cause) && signal !== undefined ? signal.reason : Cause.squash(started.cause)
+  }
+  const { id, running, url } = started.value
+  const { attach, handler } = programServers
+  const stopped = runtime.runPromiseExit(Effect.tapError(running, report)).then((ended) => {
+    if (Exit.isFailure(ended) && !Cause.hasInterruptsOnly(ended.cause)) throw Cause.squash(ended.cause)
+    return runtime.dispose()
+  })
+  stopped.catch(() => {})
+  const directory = resolve(String((options as ServeOptions).directory ?? (options as WithDataDir).dataDir))
+  return { runtime, server: { id, url, handler, attach, stopped }, onClosing: () => announceStop(directory) }
+}

@@ -1,0 +1,127 @@
+/**
+ * Keeps account of the work that a promise client runs, so that `close` can wait for it and end it.
+ */
+import * as Deferred from "effect/Deferred"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Option from "effect/Option"
+import { AsyncLocalStorage } from "node:async_hooks"
+import { Closed, forCaller } from "./Errors.ts"
+
+/** Describes work for the log of `close`. */
+export interface Work {
+  /** Such as "lock". */
+  readonly kind: string
+  readonly name: string | ReadonlyArray<string>
+  /** True if the work has no end of its own, so that `close` has to ask it to stop. */
+  readonly isLasting?: boolean
+}
+
+/** Work that ends within this time after `close` is not worth a line in the log. */
+const quietMs = 1000
+
+export class Workload {
+  readonly #closing = new AbortController()
+  readonly #stopping = new AbortController()
+  readonly #ending = new AbortController()
+  readonly #stopRequest = Deferred.makeUnsafe<void>()
+  readonly #abandoned = Deferred.makeUnsafe<void>()
+  /** Knows the code that work runs. It may begin more work, which it needs to finish. */
+  readonly #inside = new AsyncLocalStorage<true>()
+  readonly #running = new Map<Promise<unknown>, Work>()
+
+  /** Aborts when no new work may begin. */
+  readonly closing: AbortSignal = this.#closing.signal
+  /** Aborts at the same time, for leaders. Its reason says that the work had begun. */
+  readonly stopping: AbortSignal = this.#stopping.signal
+  /** Completes when the client no longer waits for work that has not ended. */
+  readonly abandoned: Effect.Effect<void> = Deferred.await(this.#abandoned)
+  /** Ends when no work runs, including work that other work has begun. */
+  readonly ended: Effect.Effect<void> = Effect.promise(async () => {
+    while (this.#running.size > 0) await Promise.allSettled(this.#running.keys())
+  })
+
+  /**
+   * Runs work with the signal that aborts it, and with its `StopRequest`. Lasting work gets the
+   * request even if other work has begun it.
+   */
+  run<A>(
+    work: Work,
+    given: AbortSignal | undefined,
+    begin: (signal: AbortSignal, stopRequest: Effect.Effect<void>) => Promise<A>
+  ): Promise<A> {
+    const isInner = this.#inside.getStore() === true
+    if (this.closing.aborted && !isInner) throw forCaller(new Closed({ outcome: "not-applied" }))
+    const request = isInner && work.isLasting !== true ? Effect.never : Deferred.await(this.#stopRequest)
+    const controller = new AbortController()
+    const onAbort = () => {
+      // A worker that a leader has begun with its signal still lets its running jobs finish.
+      const isStopRequest = work.isLasting === true && given?.reason === this.stopping.reason
+      if (!isStopRequest) controller.abort(given?.reason)
+    }
+    if (given?.aborted === true) onAbort()
+    given?.addEventListener("abort", onAbort)
+    const signal = AbortSignal.any([this.#ending.signal, controller.signal])
+    const ended = this.#inside.run(true, () => begin(signal, request))
+    this.#running.set(ended, work)
+    return ended.finally(() => {
+      this.#running.delete(ended)
+      given?.removeEventListener("abort", onAbort)
+    })
+  }
+
+  acceptNoMore(): void {
+    this.#closing.abort(new Closed({ outcome: "not-applied" }))
+    this.#stopping.abort(new Closed({ outcome: "unknown" }))
+    Deferred.doneUnsafe(this.#stopRequest, Exit.void)
+  }
+
+  /** Waits for the end of all work for at most `limitMs`, and reports work that takes long. */
+  finish(limitMs: number, warn: (message: string) => void): Effect.Effect<void> {
+    return Effect.gen({ self: this }, function*() {
+      const limit = Duration.format(Duration.millis(limitMs))
+      if (Option.isSome(yield* Effect.timeoutOption(this.ended, Math.min(quietMs, limitMs)))) return
+      if (limitMs > quietMs) {
+        warn(`close waits up to ${limit} for ${this.#names()}; work without an end must stop when titan.closing aborts`)
+        if (Option.isSome(yield* Effect.timeoutOption(this.ended, limitMs - quietMs))) return
+      }
+      if (limitMs > 0) warn(`close aborts the work that has not finished within ${limit}: ${this.#names()}`)
+    })
+  }
+
+  abort(): void {
+    this.#ending.abort(new Closed({ outcome: "unknown" }))
+  }
+
+  abandon(): void {
+    Deferred.doneUnsafe(this.#abandoned, Exit.void)
+  }
+
+  #names(): string {
+    const names = [...new Set([...this.#running.values()].map(({ kind, name }) => `${kind} ${JSON.stringify(name)}`))]
+    const more = names.length > 10 ? ` and ${names.length - 10} more` : ""
+    return names.slice(0, 10).join(", ") + more
+  }
+}
+
+/**
+ * Runs work, and calls `finish` if it has certainly finished. Work that has read its signal may
+ * return early after an abort, and nothing tells that from a finish.
+ */
+export const noticingEnd = async <G extends { readonly signal: AbortSignal }, A>(
+  given: G,
+  work: (given: G) => Promise<A> | A,
+  finish: (result: A) => void
+): Promise<A> => {
+  let isRead = false
+  const result = await work({
+    ...given,
+    get signal() {
+      isRead = true
+      return given.signal
+    }
+  })
+  if (!isRead || !given.signal.aborted) finish(result)
+  return result
+}

@@ -1,0 +1,239 @@
+/** SQL databases for programs without Effect. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type * as ManagedRuntime from "effect/ManagedRuntime"
+import type { Reading } from "../../layers/kv/Arguments.ts"
+import { malformed, refuseIf } from "../../layers/kv/client/StoreAccess.ts"
+import type * as Txn from "../../layers/kv/client/Txn.ts"
+import * as Sql from "../../layers/sql/Database.ts"
+import { nameProblem } from "../../layers/sql/model/Limits.ts"
+import { RaftClient } from "../../services/RaftClient.ts"
+import { SettingsError } from "../../services/RaftErrors.ts"
+import { forCaller, passOn } from "../Errors.ts"
+import { type Abortable, onlySignal, type Promises } from "../Runner.ts"
+import * as OutsideWrites from "./OutsideWrites.ts"
+
+/**
+ * A row whose type the program has not named.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+// oxlint-disable-next-line typescript/no-explicit-any
+export type AnyRow = Record<string, any>
+
+/**
+ * Runs single statements. Each function takes both reads and writes, such as `insert … returning`.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Statements<O> {
+  readonly run: (sql: string, values?: Sql.Values, options?: O) => Promise<Sql.Changed>
+  readonly all: <R = AnyRow>(sql: string, values?: Sql.Values, options?: O) => Promise<Array<R>>
+  /** Resolves with the first row, if there is one. */
+  readonly get: <R = AnyRow>(sql: string, values?: Sql.Values, options?: O) => Promise<R | undefined>
+  /** Resolves with the columns, and the rows as lists. */
+  readonly execute: (sql: string, values?: Sql.Values, options?: O) => Promise<Sql.Result>
+}
+
+/**
+ * A transaction. Its statements, jobs and keys take effect together, or not at all.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Transaction extends Statements<never> {
+  /** Adds a job to a queue. */
+  readonly add: <A, O>(
+    queue: { readonly adding: (payload: A, options?: O) => Promise<Txn.Operation<boolean> & { readonly id: string }> },
+    payload: NoInfer<A>,
+    options?: NoInfer<O>
+  ) => Promise<{ readonly id: string }>
+  /** Adds an operation of the store, such as `Txn.put("latest", "7")`. */
+  readonly store: (operation: Txn.Operation<unknown>) => Promise<void>
+  /** Commits only if this condition on the store is true then, such as `Txn.exists("open")`. */
+  readonly require: (condition: Txn.Condition) => Promise<void>
+  /** Marks a place. `rollback` takes back the statements, jobs and keys since then. */
+  readonly savepoint: () => Promise<{ readonly rollback: () => Promise<void> }>
+}
+
+/**
+ * A transaction that its caller commits. Other writes wait for it, but at most for a second after
+ * each statement. Dropping it rolls it back.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface OpenTransaction extends Transaction {
+  /** Rejects with the reason `Conflict` if it has paused, and others have changed what it read. */
+  readonly commit: () => Promise<void>
+  /** Takes everything back, and lets other writes go on at once. It does nothing after `commit`. */
+  readonly rollback: () => Promise<void>
+}
+
+/**
+ * A SQL database of the servers, with promises.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Database extends Statements<Reading & Abortable> {
+  readonly name: string
+  /** Runs statements as one transaction, and resolves with their results. */
+  readonly batch: (statements: ReadonlyArray<Sql.Statement>, options?: Abortable) => Promise<ReadonlyArray<Sql.Result>>
+  /**
+   * Runs a text with several statements as one transaction. It checks foreign keys at the end and
+   * runs none of their actions, so that it can rebuild tables.
+   */
+  readonly migrate: (script: string, options?: Abortable) => Promise<void>
+  /**
+   * Runs `body` as a serializable transaction. If other writes change what it has read, `body` runs
+   * again, so it must have no other effects. If it throws, nothing is changed.
+   */
+  readonly transaction: <A>(body: (tx: Transaction) => Promise<A> | A, options?: Abortable) => Promise<A>
+  /** Begins a transaction for which other writes wait. It is not run again after a conflict. */
+  readonly begin: () => Promise<OpenTransaction>
+  /**
+   * Delivers the changed rows of a table in order, without gaps or repeats, beginning with the
+   * writes after this call. It throws `Compacted` if changes would be missing.
+   */
+  readonly watch: <R = AnyRow>(
+    table: string,
+    options?: Sql.WatchOptions & Abortable
+  ) => AsyncIterableIterator<Sql.Change<R>>
+}
+
+type Run = Promises["run"]
+
+const statementsOf = <O extends Abortable, P>(
+  run: Run,
+  on: Effect.Effect<Sql.Statements<P>>,
+  onCall?: (sql: string) => void
+): Statements<O> => {
+  const calling = (name: keyof Sql.Statements<P>) => (sql: string, values?: Sql.Values, options?: O) => {
+    onCall?.(sql)
+    return run(
+      (_, others) => Effect.flatMap(on, (all): Effect.Effect<unknown, unknown> => all[name](sql, values, others as P)),
+      options
+    ) as Promise<never>
+  }
+  return { run: calling("run"), all: calling("all"), get: calling("get"), execute: calling("execute") }
+}
+
+const fromProgram = <A>(call: () => Promise<A> | A): Effect.Effect<A, unknown> =>
+  Effect.callback((resume) => {
+    Promise.resolve().then(call).then(
+      (value) => resume(Effect.succeed(value)),
+      (error: unknown) => resume(Effect.fail(passOn(error)))
+    )
+  })
+
+/** The result of a transaction's call. `await` and `catch` both use `then`. */
+class Call<A> extends Promise<A> {
+  static override get [Symbol.species](): PromiseConstructor {
+    return Promise
+  }
+
+  isUsed = false
+
+  override then<B = A, C = never>(
+    onValue?: ((value: A) => B | PromiseLike<B>) | null,
+    onError?: ((error: unknown) => C | PromiseLike<C>) | null
+  ): Promise<B | C> {
+    this.isUsed = true
+    return super.then(onValue, onError)
+  }
+}
+
+/** Follows the calls of a transaction, so that a missing `await` doesn't commit a part of it. */
+const following = (given: Run): readonly [Run, settled: () => Promise<void>] => {
+  const open = new Set<Promise<unknown>>()
+  const failed: Array<Call<unknown>> = []
+  const run: Run = (ask, options) => {
+    const result = given(ask, options)
+    const call = new Call<never>((resolve) => resolve(result as Promise<never>))
+    open.add(call)
+    void call.then(() => open.delete(call), () => open.delete(call) && failed.push(call))
+    call.isUsed = false
+    return call
+  }
+  const settle = async (): Promise<void> => {
+    const earlier = failed.splice(0)
+    while (open.size > 0) {
+      await Promise.allSettled(open)
+      // The program may answer a result with another call, as in `forEach(async …)`.
+      await new Promise((resolve) => setTimeout(resolve))
+    }
+    // The function has returned, so it can't handle the later errors.
+    await (earlier.find(({ isUsed }) => !isUsed) ?? failed[0])
+  }
+  // A second commit must not pass over the error that has stopped the first.
+  let ended: Promise<void> | undefined
+  const settled = (): Promise<void> => ended ??= settle()
+  return [run, settled]
+}
+
+/** Returns the transaction, and a function that waits for the calls that are not awaited. */
+const transactionOf = (given: Run, tx: Sql.Transaction): readonly [Transaction, () => Promise<void>] => {
+  const [run, settled] = following(given)
+  const plain = <A, E>(effect: Effect.Effect<A, E>): Promise<A> => run(() => effect, undefined)
+  const transaction: Transaction = {
+    ...statementsOf<never, never>(run, Effect.succeed(tx)),
+    add: (queue, payload, options) =>
+      plain(
+        typeof queue?.adding === "function"
+          ? tx.add({ adding: () => fromProgram(() => queue.adding(payload, options)) }, undefined)
+          : Effect.fail(malformed("the first argument of add must be a queue, such as titan.queue(\"emails\")"))
+      ),
+    store: (operation) => plain(tx.store(operation)),
+    require: (condition) => plain(tx.require(condition)),
+    savepoint: () => plain(Effect.map(tx.savepoint, ({ rollback }) => ({ rollback: () => plain(rollback) })))
+  }
+  return [transaction, settled]
+}
+
+const running = <A>(run: Run, body: (tx: Transaction) => Promise<A> | A) => (tx: Sql.Transaction) =>
+  fromProgram(async () => {
+    const [transaction, settled] = transactionOf(run, tx)
+    const result = await body(transaction)
+    await settled()
+    return result
+  })
+
+/** Returns a function that makes clients of databases. `run` must use the same `runtime`. */
+export const make =
+  ({ followStarted, run }: Promises, runtime: ManagedRuntime.ManagedRuntime<RaftClient, unknown>) =>
+  (name: string): Database => {
+    const message = nameProblem(name)
+    if (message !== undefined) throw forCaller(new SettingsError({ message }))
+    let known: Sql.Database | undefined
+    const made = Effect.map(
+      Effect.orDie(runtime.contextEffect),
+      (context) => known = Sql.make(Context.get(context, RaftClient), name)
+    )
+    const database = Effect.suspend(() => known === undefined ? made : Effect.succeed(known))
+    const using = <A, E>(use: (on: Sql.Database) => Effect.Effect<A, E>, options: Abortable | undefined) => {
+      OutsideWrites.note(name)
+      return run(onlySignal(() => Effect.flatMap(database, use), `this method of the database "${name}"`), options)
+    }
+    return {
+      name,
+      ...statementsOf<Reading & Abortable, Reading>(run, database, (sql) => OutsideWrites.note(name, sql)),
+      batch: (statements, options) => using((on) => on.batch(statements), options),
+      migrate: (script, options) => using((on) => on.migrate(script), options),
+      transaction: (body, options) => {
+        const problem = typeof body === "function" ? undefined : "transaction takes a function; batch takes a list"
+        const guarded = running(run, OutsideWrites.guard(name, body))
+        return using((on) => Effect.andThen(refuseIf(problem), on.transaction(guarded)), options)
+      },
+      watch: <R>(table: string, options?: Sql.WatchOptions & Abortable) =>
+        followStarted((others) => Effect.flatMap(database, (on) => on.startWatch<R>(table, others)), options),
+      begin: async () => {
+        const tx = await using((on) => on.begin, undefined)
+        const [transaction, settled] = transactionOf(run, tx)
+        const rollback = (): Promise<void> => run(() => tx.rollback, undefined)
+        return { ...transaction, commit: () => settled().then(() => run(() => tx.commit, undefined)), rollback }
+      }
+    }
+  }

@@ -1,0 +1,242 @@
+/**
+ * A dialect of Kysely for `titan.database(name)`. It needs the package `kysely`, and no Effect.
+ *
+ * @since 0.2.0
+ */
+import * as Kysely from "kysely"
+import { toRow } from "../../layers/sql/model/Rows.ts"
+import type { Value } from "../../layers/sql/model/Values.ts"
+import type { Database, OpenTransaction, Transaction } from "./Database.ts"
+import { checkDatabase } from "./DriverChecks.ts"
+
+/**
+ * Options for `TitanDialect`.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface TitanDialectConfig {
+  /** The result of `titan.database(name)`. */
+  readonly database: Database
+  /**
+   * Reports `insertId` in transactions too. Kysely reads it after every insert, so
+   * `transaction(db, …)` then runs again more often. Default `false`.
+   */
+  readonly insertIdInTransactions?: boolean | undefined
+}
+
+type Savepoint = Awaited<ReturnType<Transaction["savepoint"]>>
+
+/** Adds the remedy to a conflict. */
+const withAdvice = (error: unknown): never => {
+  if (error instanceof Error && Reflect.get(error, "reason") === "Conflict") {
+    const message = `${error.message}. transaction(db, …) of titan-raft/kysely runs it again by itself`
+    Object.assign(error, { stack: error.stack?.replace(error.message, message), message })
+  }
+  throw error
+}
+
+/** Has no socket of its own, so every caller gets a new one. */
+class Connection implements Kysely.DatabaseConnection {
+  readonly config: TitanDialectConfig
+  /** The attempt that `transaction` has begun, and will commit. */
+  lent: Transaction | undefined
+  open: OpenTransaction | undefined
+  #savepoints: Array<Savepoint & { readonly name: string }> = []
+
+  constructor(config: TitanDialectConfig) {
+    this.config = config
+  }
+
+  get transaction(): Transaction {
+    if (this.open === undefined) throw new Error("this is no open transaction; pass the trx of a transaction")
+    return this.open
+  }
+
+  async executeQuery<R>({ parameters, sql }: Kysely.CompiledQuery): Promise<Kysely.QueryResult<R>> {
+    const { config, open } = this
+    const result = await (open ?? config.database).execute(sql, parameters as ReadonlyArray<Value>).catch(withAdvice)
+    const rows = result.rows.map((row) => toRow(result.columns, row) as R)
+    if (result.columns.length > 0) return { rows }
+    // An insert that adds no row, such as an upsert that updates, has the rowid 0.
+    const hasId = (open === undefined || config.insertIdInTransactions === true) && result.lastInsertRowid !== 0
+    return { rows, numAffectedRows: BigInt(result.changes), ...(hasId && { insertId: BigInt(result.lastInsertRowid) }) }
+  }
+
+  async *streamQuery<R>(query: Kysely.CompiledQuery): AsyncIterableIterator<Kysely.QueryResult<R>> {
+    yield await this.executeQuery<R>(query)
+  }
+
+  async begin(): Promise<void> {
+    if (this.open !== undefined) throw new Error("this connection has an open transaction; use a savepoint within it")
+    this.open = this.lent === undefined
+      ? await this.config.database.begin()
+      : { ...this.lent, commit: async () => {}, rollback: async () => {} }
+    this.#savepoints = []
+  }
+
+  async savepoint(name: string): Promise<void> {
+    this.#savepoints.push({ ...await this.transaction.savepoint(), name })
+  }
+
+  /** Removes the latest savepoint with this name, and all later ones. Returns it. */
+  release(name: string): Savepoint & { readonly name: string } {
+    const at = this.#savepoints.findLastIndex((one) => one.name === name)
+    const savepoint = this.#savepoints[at]
+    if (savepoint === undefined) throw new Error(`the transaction has no savepoint ${name}; create it first`)
+    this.#savepoints.length = at
+    return savepoint
+  }
+
+  async rollbackTo(name: string): Promise<void> {
+    const savepoint = this.release(name)
+    this.#savepoints.push(savepoint)
+    await savepoint.rollback()
+  }
+}
+
+const driverOf = (config: TitanDialectConfig): Kysely.Driver => ({
+  init: async () => {},
+  acquireConnection: async () => new Connection(config),
+  beginTransaction: (connection: Connection) => connection.begin(),
+  commitTransaction: async (connection: Connection) => {
+    // After a failure, Kysely rolls back. Until then, no statement may run outside the transaction.
+    await connection.open?.commit().catch(withAdvice)
+    connection.open = undefined
+  },
+  rollbackTransaction: async (connection: Connection) => {
+    await connection.open?.rollback()
+    connection.open = undefined
+  },
+  savepoint: (connection: Connection, name) => connection.savepoint(name),
+  rollbackToSavepoint: (connection: Connection, name) => connection.rollbackTo(name),
+  releaseSavepoint: async (connection: Connection, name) => void connection.release(name),
+  releaseConnection: async () => {},
+  destroy: async () => {}
+})
+
+class Adapter extends Kysely.SqliteAdapter {
+  /** Migrations then run in a transaction, so two programs can't both apply one. */
+  override get supportsTransactionalDdl(): boolean {
+    return true
+  }
+
+  /** Kysely 0.29 would otherwise run one statement at a time. */
+  get supportsMultipleConnections(): boolean {
+    return true
+  }
+}
+
+class Introspector extends Kysely.SqliteIntrospector {
+  override async getTables(options?: Kysely.DatabaseMetadataOptions): Promise<Array<Kysely.TableMetadata>> {
+    return (await super.getTables(options)).filter(({ name }) => !/^(?:_titan|titan_migrations$)/.test(name))
+  }
+}
+
+/**
+ * Lets Kysely use a database of the cluster. `db.destroy()` leaves the client of Titan open.
+ *
+ * **Example** (Selecting orders)
+ *
+ * ```ts no-run
+ * import { Kysely } from "kysely"
+ * import { TitanDialect } from "titan-raft/kysely"
+ * import { connect } from "titan-raft/promise"
+ *
+ * const titan = connect({ endpoints: ["http://127.0.0.1:7101"] })
+ * const db = new Kysely<{ orders: { item: string } }>({
+ *   dialect: new TitanDialect({ database: titan.database("shop") })
+ * })
+ * const orders = await db.selectFrom("orders").selectAll().execute()
+ * ```
+ *
+ * @category constructors
+ * @since 0.2.0
+ */
+export class TitanDialect implements Kysely.Dialect {
+  readonly #config: TitanDialectConfig
+
+  constructor(config: TitanDialectConfig) {
+    checkDatabase(config?.database, "new TitanDialect({ database: titan.database(\"shop\") })")
+    this.#config = { ...config }
+  }
+
+  createDriver(): Kysely.Driver {
+    return driverOf(this.#config)
+  }
+
+  createQueryCompiler(): Kysely.QueryCompiler {
+    return new Kysely.SqliteQueryCompiler()
+  }
+
+  createAdapter(): Kysely.DialectAdapter {
+    return new Adapter()
+  }
+
+  createIntrospector(db: Kysely.Kysely<unknown>): Kysely.DatabaseIntrospector {
+    return new Introspector(db)
+  }
+}
+
+const connectionOf = <DB>(db: Kysely.Kysely<DB>): Promise<Connection> =>
+  db.getExecutor().provideConnection(async (connection) => {
+    if (connection instanceof Connection) return connection
+    throw new TypeError("this Kysely has another dialect; create it with TitanDialect")
+  })
+
+/**
+ * Runs `body` as a serializable transaction. If other writes change what it has read, `body` runs
+ * again, so it must have no other effects. `tx` adds jobs and keys to the transaction.
+ *
+ * **Example** (Adding an order together with its job)
+ *
+ * ```ts
+ * import type { Kysely } from "kysely"
+ * import { transaction } from "titan-raft/kysely"
+ * import type { TitanClient } from "titan-raft/promise"
+ *
+ * const order = (titan: TitanClient, db: Kysely<{ orders: { item: string } }>) =>
+ *   transaction(db, async (trx, tx) => {
+ *     await trx.insertInto("orders").values({ item: "tea" }).execute()
+ *     await tx.add(titan.queue("emails"), { to: "ada@example.org" })
+ *   })
+ * ```
+ *
+ * @category transactions
+ * @since 0.2.0
+ */
+export const transaction = async <DB, A>(
+  db: Kysely.Kysely<DB>,
+  body: (trx: Kysely.Transaction<DB>, tx: Transaction) => Promise<A> | A
+): Promise<A> => {
+  if (db.isTransaction) throw new Error("this is a transaction already; use transactionOf(trx) to add jobs to it")
+  return db.connection().execute(async (single) => {
+    const connection = await connectionOf(single)
+    return connection.config.database.transaction((tx) => {
+      connection.lent = tx
+      return single.transaction().execute(async (trx) => body(trx, tx))
+    }).finally(() => connection.lent = undefined)
+  })
+}
+
+/**
+ * Returns the transaction of Titan behind any transaction of Kysely. It takes jobs and keys.
+ *
+ * **Example** (Adding a job to a transaction that the caller has begun)
+ *
+ * ```ts
+ * import type { Transaction } from "kysely"
+ * import { transactionOf } from "titan-raft/kysely"
+ * import type { TitanClient } from "titan-raft/promise"
+ *
+ * const notify = async <DB>(titan: TitanClient, trx: Transaction<DB>) => {
+ *   const tx = await transactionOf(trx)
+ *   await tx.add(titan.queue("emails"), { to: "ada@example.org" })
+ * }
+ * ```
+ *
+ * @category transactions
+ * @since 0.2.0
+ */
+export const transactionOf = async <DB>(trx: Kysely.Transaction<DB>): Promise<Transaction> =>
+  (await connectionOf(trx)).transaction

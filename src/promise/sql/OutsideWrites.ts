@@ -1,0 +1,48 @@
+/**
+ * Stops a transaction whose function writes with the database instead of `tx`. Such a write can
+ * conflict with its own transaction, and would then be applied again in every attempt.
+ */
+import { AsyncLocalStorage } from "node:async_hooks"
+import { malformed } from "../../layers/kv/client/StoreAccess.ts"
+import { keywordOf } from "../../layers/sql/model/SqlText.ts"
+import { forCaller } from "../Errors.ts"
+
+/** The names of the databases to which the function has written in this attempt. */
+const written = new AsyncLocalStorage<Set<string>>()
+
+/** The number of attempts that use `written`, which slows all promises of Node 22 meanwhile. */
+let observed = 0
+
+/** One is no proof, because shared timers can carry the context into other code of the program. */
+const repeatsMax = 3
+
+const writing: ReadonlySet<string> = new Set(["insert", "update", "delete", "replace"])
+
+/** Notes a call outside of `tx`. Without `sql`, it counts as a write. */
+export const note = (database: string, sql?: string): void => {
+  const names = observed === 0 ? undefined : written.getStore()
+  if (names !== undefined && (typeof sql !== "string" || writing.has(keywordOf(sql)))) names.add(database)
+}
+
+const refusal = (database: string, attempts: number): unknown =>
+  forCaller(malformed(
+    `this transaction has met a conflict ${attempts} times, and its function writes to ${database} without tx. `
+      + "Those writes are no part of it, and were applied each time. Use only tx in the function"
+  ))
+
+/** Wraps the function of one transaction. It leaves the first attempt unobserved, for speed. */
+export const guard = <T, A>(database: string, body: (tx: T) => Promise<A> | A): (tx: T) => Promise<A> | A => {
+  let [attempts, repeats] = [0, 0]
+  const again = async (tx: T): Promise<A> => {
+    if (repeats >= repeatsMax) throw refusal(database, attempts - 1)
+    const names = new Set<string>()
+    observed++
+    try {
+      return await written.run(names, body, tx)
+    } finally {
+      repeats = names.has(database) ? repeats + 1 : 0
+      if (--observed === 0) written.disable()
+    }
+  }
+  return (tx) => attempts++ === 0 ? body(tx) : again(tx)
+}

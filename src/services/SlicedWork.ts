@@ -1,0 +1,94 @@
+/**
+ * Work in slices. Deleting a million keys takes a second, and the event loop must run meanwhile. So
+ * functions that may visit many keys are generators, which yield after each slice.
+ */
+import * as Effect from "effect/Effect"
+import type { ReadContext } from "./StateMachine.ts"
+
+/** A slice can end with the request to copy what the rest of the work needs from the state. */
+export interface Copying {
+  readonly copy: () => void
+  /** See `ReadContext.detach`. */
+  readonly isBrief: boolean
+}
+
+/** Work that returns `T`. Each `yield` ends a slice. */
+export type Steps<T> = Generator<Copying | void, T>
+
+/**
+ * Lets the node apply commands during the rest of a long query, which reads only what `take`
+ * returns. `take` is called between two batches of commands, perhaps after some more of them.
+ */
+export function* copied<T>(take: () => T, isBrief = false): Steps<T> {
+  let taken: { readonly value: T } | undefined
+  yield { copy: () => void (taken = { value: take() }), isBrief }
+  return taken === undefined ? take() : taken.value
+}
+
+/** The size of a slice: about two milliseconds, if one unit takes a microsecond. */
+const sliceUnits = 2000
+
+/**
+ * Says when a slice ends. Counts work instead of reading a clock, so that a simulation with the
+ * same seed always does the same. All operations of one store share it, because many small ones
+ * take as long as a large one.
+ */
+export class Pace {
+  #left = sliceUnits
+
+  /** Returns true if the slice ends after this work. */
+  isDue(units = 1): boolean {
+    this.#left -= units
+    if (this.#left > 0) return false
+    this.#left = sliceUnits
+    return true
+  }
+}
+
+/** Runs all steps at once. */
+export const finish = <T>(steps: Steps<T>): T => {
+  for (;;) {
+    const step = steps.next()
+    if (step.done === true) return step.value
+  }
+}
+
+const copyAtOnce = (copy: () => void): Effect.Effect<void> => Effect.sync(copy)
+
+/**
+ * Runs the first step, and returns an effect for the others, if there are any. They let the event
+ * loop run before each. Queries pass the `detach` function of `CurrentRead`.
+ */
+export const begin = <T>(steps: Steps<T>, detach: ReadContext["detach"] = copyAtOnce): Effect.Effect<T> => {
+  const step = steps.next()
+  if (step.done === true) return Effect.succeed(step.value)
+  const copying: Copying | void = step.value
+  return Effect.andThen(copying ? detach(copying.copy, copying.isBrief) : Effect.yieldNow, run(steps, detach))
+}
+
+/** Does the same when the effect runs. */
+export const run = <T>(steps: Steps<T>, detach?: ReadContext["detach"]): Effect.Effect<T> =>
+  Effect.suspend(() => begin(steps, detach))
+
+const chunkItems = 512
+
+function* merged<T>(a: ReadonlyArray<T>, b: ReadonlyArray<T>, order: (a: T, b: T) => number, pace: Pace) {
+  const all: Array<T> = []
+  let j = 0
+  for (const item of a) {
+    for (let other = b[j]; other !== undefined && order(other, item) < 0; other = b[++j]) all.push(other)
+    all.push(item)
+    if (pace.isDue(0.1)) yield
+  }
+  for (; j < b.length; j++) all.push(b[j] as T)
+  return all
+}
+
+/** Returns the items in order. */
+export function* sorted<T>(items: ReadonlyArray<T>, order: (a: T, b: T) => number, pace: Pace): Steps<Array<T>> {
+  if (items.length <= chunkItems) return items.toSorted(order)
+  const middle = Math.ceil(items.length / 2)
+  const a = yield* sorted(items.slice(0, middle), order, pace)
+  if (pace.isDue(chunkItems / 2)) yield
+  return yield* merged(a, yield* sorted(items.slice(middle), order, pace), order, pace)
+}

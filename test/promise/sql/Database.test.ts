@@ -1,0 +1,96 @@
+/** Tests the order of a transaction's calls, which promises leave to the program. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Txn from "../../../src/layers/kv/client/Txn.ts"
+import { failure, payloadsOf, shopServer } from "../../layers/sql/drivers/shopServer.ts"
+
+const server = shopServer("create table t (v unique)")
+
+const insert = "insert into t values (?)"
+const stored = async () => (await server.shop.all("select v from t order by rowid")).map(({ v }) => v)
+
+describe("a transaction with promises", { tags: ["slow"] }, () => {
+  it("runs a rollback after all earlier calls", async () => {
+    const emails = server.titan.queue("emails")
+    let release = (): void => {}
+    const released = new Promise<void>((resolve) => release = resolve)
+    const slow = { adding: (payload: string) => released.then(() => emails.adding(payload)) }
+    const { id } = await server.shop.transaction(async (tx) => {
+      await tx.run(insert, [1])
+      const { rollback } = await tx.savepoint()
+      const [first, second, job] = [tx.run(insert, [1]), tx.run(insert, [2]), tx.add(slow, "dropped")]
+      await failure(Promise.all([first, second, job]))
+      const rolledBack = rollback()
+      await second
+      setImmediate(release)
+      await rolledBack
+      return job
+    })
+    assert.deepEqual([await stored(), await payloadsOf(server.titan, "emails", [id])], [[1], []])
+  })
+
+  it("waits for calls that follow a call without await", async () => {
+    await server.shop.transaction((tx) => {
+      void (async () => {
+        for (const v of [1, 2, 3, 4]) await tx.run(insert, [v])
+      })()
+    })
+    assert.deepEqual(await stored(), [1, 2, 3, 4])
+  })
+
+  it("fails with an error that the program has not looked at", async () => {
+    const error = await failure(server.shop.transaction(async (tx) => {
+      void tx.store(Txn.put("", "no key"))
+      await tx.run(insert, [1])
+    }))
+    assert.include(error.message, "key")
+    assert.deepEqual(await stored(), [])
+  })
+
+  it("goes on after an error that the program handles", async () => {
+    await server.shop.transaction(async (tx) => {
+      await failure(tx.run("select * from missing"))
+      void tx.run(insert, [1])
+    })
+    assert.deepEqual(await stored(), [1])
+  })
+
+  it("stores the bytes that a buffer had at each call", async () => {
+    await server.shop.transaction(async (tx) => {
+      const buffer = Buffer.alloc(1)
+      for (const letter of "ab") {
+        buffer.write(letter)
+        await Promise.all([tx.run(insert, [buffer]), tx.store(Txn.put(letter, buffer))])
+      }
+    })
+    assert.deepEqual((await stored()).map((v) => Buffer.from(v).toString()), ["a", "b"])
+    assert.strictEqual((await server.titan.get("a"))?.text(), "a")
+  })
+
+  it("stops its function after an abort", async () => {
+    const controller = new AbortController()
+    const late = await new Promise<Error>((resolve) =>
+      failure(server.shop.transaction((tx) => {
+        controller.abort()
+        resolve(failure(tx.run(insert, [1])))
+      }, { signal: controller.signal }))
+    )
+    assert.include(late.message, "has ended")
+  })
+
+  it("answers a second commit like the first", async () => {
+    const tx = await server.shop.begin()
+    await tx.run(insert, [1])
+    await tx.commit()
+    await tx.commit()
+    assert.deepEqual(await stored(), [1])
+  })
+
+  it("refuses a savepoint that a rollback has taken back", async () => {
+    const tx = await server.shop.begin()
+    const [outer, inner] = [await tx.savepoint(), await tx.savepoint()]
+    await outer.rollback()
+    assert.include((await failure(inner.rollback())).message, "savepoint")
+    await outer.rollback()
+    await tx.commit()
+  })
+})
