@@ -7,9 +7,10 @@ import * as Effect from "effect/Effect"
 import { GCProfiler, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { LocalStore } from "../src/layers/kv/store/LocalStore.ts"
-import { codecs, levelMax } from "../src/layers/kv/v2/Messages.ts"
+import { levelMax } from "../src/layers/kv/v2/Messages.ts"
 import { jobsOf } from "../src/layers/queue/client/QueueWorker.ts"
 import { childKeepMs, flowPartMax } from "../src/layers/queue/model/FlowRecords.ts"
+import { codecs } from "../src/layers/queue/model/JobCodecs.ts"
 import {
   type Action,
   type Given,

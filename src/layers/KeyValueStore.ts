@@ -17,12 +17,13 @@ import { getHeapStatistics } from "node:v8"
 import * as KnownOptions from "../services/KnownOptions.ts"
 import { combine } from "../services/machines/Combined.ts"
 import { StateMachine, type Typed } from "../services/StateMachine.ts"
+import type * as Protocol from "./KeyValueProtocol.ts"
 import * as Machine from "./kv/machine/Machine.ts"
 import * as NamedLayers from "./kv/machine/NamedLayers.ts"
 import { Quotas } from "./kv/machine/Quotas.ts"
 import * as Quota from "./kv/rights/Quota.ts"
 import { LocalStore } from "./kv/store/LocalStore.ts"
-import type * as Protocol from "./kv/v1/KeyValueProtocol.ts"
+import { queues } from "./queue/server/QueueExtension.ts"
 
 export type { Machines } from "./kv/machine/NamedLayers.ts"
 
@@ -93,8 +94,9 @@ const makeStore = (limits: Limits, context: Context.Context<never>): StateMachin
   const { historyBytesMax = Math.min(historyBytesMaxDefault, Math.floor(storeBytesMax / 4)) } = limits
   const parsed = Quota.parseAll([limits.quotas ?? []].flat().map(String))
   if ("problem" in parsed) throw new RangeError(`quotas ${parsed.problem}`)
-  const quotas = parsed.length === 0 ? undefined : new Quotas(parsed)
-  return Machine.make(new LocalStore(historyBytesMax, storeBytesMax, quotas?.counted), storeBytesMax, context, quotas)
+  const quotas = parsed.length === 0 ? undefined : new Quotas(parsed, queues)
+  const store = new LocalStore(historyBytesMax, storeBytesMax, quotas?.counted)
+  return Machine.make(store, queues, storeBytesMax, context, quotas)
 }
 
 /**

@@ -105,7 +105,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "programs",
     bug: "servers execute commands of queues below feature level 3",
     file: "src/layers/kv/machine/Machine.ts",
-    find: "levelOf(inner.action)",
+    find: "extension.levelOf(command)",
     replace: "0",
     caughtBy: "tests",
     tests: ["test/layers/queue/server/JobExecution.test.ts"],

@@ -89,7 +89,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ9",
     bug: "a quota ignores the results of children",
-    file: "src/layers/kv/machine/Growth.ts",
+    file: "src/layers/queue/server/QueueGrowth.ts",
     find: ", ...record, ...copyForParent(state, member, bytes)]",
     replace: ", ...record]",
     ...inBacklogs,

@@ -155,11 +155,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K14",
     rule: "store",
     bug: "history grows without a limit after a compaction that failed",
-    file: "src/layers/kv/machine/Extensions.ts",
+    file: "src/layers/kv/machine/LocalWork.ts",
     find: "onFailure: () => Effect.sleep(retryMs)",
     replace: "onFailure: () => Effect.never",
     caughtBy: "tests",
-    tests: ["test/layers/kv/machine/Extensions.test.ts"],
+    tests: ["test/layers/kv/machine/LocalWork.test.ts"],
     property: /tries again after a failure/
   },
   {

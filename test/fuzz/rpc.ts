@@ -12,7 +12,7 @@ import type { FromClientEncoded, FromServerEncoded } from "effect/rpc/RpcMessage
 import * as RpcSerialization from "effect/rpc/RpcSerialization"
 import * as Schema from "effect/Schema"
 import * as ClientRpc from "../../src/layers/client-protocol/ClientRpc.ts"
-import * as Protocol from "../../src/layers/kv/v1/KeyValueProtocol.ts"
+import * as Protocol from "../../src/layers/KeyValueProtocol.ts"
 import { Draw } from "../layers/draw.ts"
 import { formats } from "./formats.ts"
 import { boundary, type Tally, wrong } from "./Fuzz.ts"

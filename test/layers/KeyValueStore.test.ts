@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Protocol from "../../src/layers/KeyValueProtocol.ts"
 import * as Store from "../../src/layers/KeyValueStore.ts"
-import * as Protocol from "../../src/layers/kv/v1/KeyValueProtocol.ts"
 import * as StateMachine from "../../src/services/StateMachine.ts"
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)

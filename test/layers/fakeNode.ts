@@ -18,8 +18,8 @@ import * as Configuration from "../../src/domain/Configuration.ts"
 import type { Sequenced } from "../../src/domain/Entry.ts"
 import * as Snapshot from "../../src/domain/Snapshot.ts"
 import * as KvHttp from "../../src/layers/api/KeyValueHttp.ts"
+import * as Protocol from "../../src/layers/KeyValueProtocol.ts"
 import * as Store from "../../src/layers/KeyValueStore.ts"
-import * as Protocol from "../../src/layers/kv/v1/KeyValueProtocol.ts"
 import { Counts, type Measures } from "../../src/services/Measures.ts"
 import {
   type ChangeError,

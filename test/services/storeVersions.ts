@@ -3,11 +3,12 @@ import * as Layer from "effect/Layer"
 import { historyBytesMaxDefault, layer } from "../../src/layers/KeyValueStore.ts"
 import * as Machine from "../../src/layers/kv/machine/Machine.ts"
 import { LocalStore } from "../../src/layers/kv/store/LocalStore.ts"
+import { queues } from "../../src/layers/queue/server/QueueExtension.ts"
 import { StateMachine } from "../../src/services/StateMachine.ts"
 
 /** Programs of level 1 had neither timelines nor state machines beside the store. */
 const makeEarlier = (supported: number): StateMachine["Service"] => {
-  const { levels, timelines: _, ...earlier } = Machine.make(new LocalStore(historyBytesMaxDefault), Infinity)
+  const { levels, timelines: _, ...earlier } = Machine.make(new LocalStore(historyBytesMaxDefault), queues, Infinity)
   return levels === undefined ? earlier : { ...earlier, levels: { ...levels, supported } }
 }
 

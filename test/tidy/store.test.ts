@@ -17,7 +17,7 @@ describe("the store", () => {
     const importers = [...importsWithin(sources)]
       .filter(([file, imports]) => !file.startsWith("src/layers/kv/") && imports.some((to) => to.includes("/kv/v1/")))
       .map(([file]) => file)
-    assert.deepStrictEqual(importers, ["src/index.ts"])
+    assert.deepStrictEqual(importers, ["src/layers/KeyValueProtocol.ts"])
   })
 
   // Many files use words such as `limit` for their own purposes. But a file that passes on options

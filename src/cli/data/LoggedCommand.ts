@@ -1,9 +1,11 @@
 /** Describes the commands in a log for `titan inspect log`, as one line of text and as JSON. */
 import { isUtf8 } from "node:buffer"
 import { valueText } from "../../layers/api/sql/SqlJson.ts"
-import { decodeCommand } from "../../layers/kv/client/StoreAccess.ts"
+import * as Protocol from "../../layers/KeyValueProtocol.ts"
 import { unwrap } from "../../layers/kv/rights/Scope.ts"
+import { isNew } from "../../layers/kv/v2/Messages.ts"
 import type { Compare, Keys, Operation } from "../../layers/kv/v2/Operations.ts"
+import { codecs, type CommandWithJobs } from "../../layers/queue/model/JobCodecs.ts"
 import { machinePrefix } from "../../layers/sql/model/Limits.ts"
 import * as Sql from "../../layers/sql/model/Messages.ts"
 import type { Value } from "../../layers/sql/model/Values.ts"
@@ -67,7 +69,7 @@ const operationText = (operation: Operation): string => {
   return [_tag.toLowerCase(), keysText(keys), ...fields(options)].join(" ")
 }
 
-const commandText = (command: ReturnType<typeof decodeCommand>): string => {
+const commandText = (command: Protocol.Command | CommandWithJobs): string => {
   switch (command._tag) {
     case "Put":
     case "Delete": {
@@ -195,7 +197,7 @@ const describeNamed = (bytes: Uint8Array): Described => {
 
 const describeStore = (given: Uint8Array): Described => {
   const { bytes, scope } = unwrap(given)
-  const command = decodeCommand(bytes)
+  const command = isNew(bytes) ? codecs.command.decode(bytes) : Protocol.decodeCommand(bytes)
   const [json, text] = [toJson(command), commandText(command)]
   return scope === undefined
     ? { json, text }

@@ -32,6 +32,7 @@ export const prefixOf = (area: Area, ...names: ReadonlyArray<string>): string =>
 
 /** The beginning of the keys of all queues. */
 export const allQueues = prefixOf("queues")
+export const allFlows = prefixOf("flows")
 
 /** The beginning of the keys that forbid late requests for locks. Each belongs to a lease. */
 export const allMarks = prefixOf("abandoned")

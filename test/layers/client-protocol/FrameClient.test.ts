@@ -14,7 +14,7 @@ import { callsMax, path } from "../../../src/layers/client-protocol/ClientRpc.ts
 import * as FrameClient from "../../../src/layers/client-protocol/FrameClient.ts"
 import * as FrameSocket from "../../../src/layers/client-protocol/FrameSocket.ts"
 import * as RaftClientHttp from "../../../src/layers/client-protocol/RaftClientHttp.ts"
-import * as Protocol from "../../../src/layers/kv/v1/KeyValueProtocol.ts"
+import * as Protocol from "../../../src/layers/KeyValueProtocol.ts"
 import * as Frames from "../../../src/layers/wire/Frames.ts"
 import { RaftClient } from "../../../src/services/RaftClient.ts"
 import { Overloaded } from "../../../src/services/RaftNode.ts"

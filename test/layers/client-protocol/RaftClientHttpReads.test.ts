@@ -6,7 +6,7 @@ import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import * as ClientHttp from "../../../src/layers/client-protocol/ClientHttp.ts"
 import * as RaftClientHttp from "../../../src/layers/client-protocol/RaftClientHttp.ts"
-import * as Protocol from "../../../src/layers/kv/v1/KeyValueProtocol.ts"
+import * as Protocol from "../../../src/layers/KeyValueProtocol.ts"
 import {
   type Connection,
   Lost,

@@ -5,6 +5,12 @@
 import * as Commands from "../../../src/layers/kv/v1/Commands.ts"
 import * as Wire from "../../../src/layers/kv/v1/Wire.ts"
 import * as Messages from "../../../src/layers/kv/v2/Messages.ts"
+import {
+  codecs,
+  type CommandWithJobs,
+  deliveryRequest,
+  jobCommands
+} from "../../../src/layers/queue/model/JobCodecs.ts"
 import type { Action } from "../../../src/layers/queue/model/JobCommands.ts"
 import * as Sql from "../../../src/layers/sql/model/Messages.ts"
 import type { RequestKind } from "../../../src/services/machine/Machine.ts"
@@ -51,7 +57,7 @@ export const messages = (lease: number) => {
   const [get, put] = [{ _tag: "Get", keys }, { _tag: "Put", key: keys.from, value: bytes("x") }] as const
   const statement = { sql: "select 1", values: [], names: [] } as unknown as Sql.Statement
   const work = { timeMs: 1, seed: new Uint8Array(16), statements: [statement] }
-  const jobs = (action: Action) => Messages.codecs.command.encode({ _tag: "Jobs", queue: team, timeMs: 1, action })
+  const jobs = (action: Action) => jobCommands.encode({ _tag: "Jobs", queue: team, timeMs: 1, action })
   return [
     ...encodeAll<Commands.Command>("command", text.command.encode, {
       Put: ["write", { key, value: bytes("x") }],
@@ -61,7 +67,7 @@ export const messages = (lease: number) => {
       Get: ["read", { key }],
       List: ["read", { prefix: `${team}/`, limit: 10 }]
     }),
-    ...encodeAll<Messages.StoreCommand>("command", Messages.codecs.command.encode, {
+    ...encodeAll<CommandWithJobs>("command", codecs.command.encode, {
       Write: ["write", { operation: { _tag: "Txn", compare: [], then: [], else: [put] } }],
       WriteAsEtcd: ["write", { operation: { _tag: "Delete", keys: { from: bytes(""), to: bytes("") } } }],
       GrantLease: ["any", { ttlMs: 3_600_000 }],
@@ -109,7 +115,7 @@ export const messages = (lease: number) => {
     ...([
       ["watch", "read", Messages.watchRequest.encode({ keys })],
       ["group of watches", "read", Messages.groupedRequest.encode({ group: "g", watch: { keys } })],
-      ["worker", "write", Messages.deliveryRequest.encode({ queue: team, worker: "w" })]
+      ["worker", "write", deliveryRequest.encode({ queue: team, worker: "w" })]
     ] as const).map(([name, needs, bytes]) => ({ name, kind: "subscription" as const, needs, bytes }))
   ]
 }

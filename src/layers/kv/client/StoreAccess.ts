@@ -18,12 +18,10 @@ import {
 import type { Reading } from "../Arguments.ts"
 import { keyBytesMax } from "../model/Limits.ts"
 import type { Failure } from "../store/Results.ts"
-import * as Protocol from "../v1/KeyValueProtocol.ts"
+import * as Protocol from "../v1/Protocol.ts"
 import {
   type BasicCommand,
   type BasicQuery,
-  codecs,
-  isNew,
   type StoreAnswer,
   type StoreCommand,
   type StoreQuery,
@@ -154,7 +152,7 @@ export const conditional = <A>(key: string, change: Txn.Operation<A>, ifRevision
 
 /** A put or a delete of a text key. A put may attach the key to a lease. */
 export type KeyCommand = Protocol.Command & Pick<Txn.PutOptions, "lease">
-export type { Answer as KeyAnswer, Query as KeyQuery, Result as KeyResult } from "../v1/KeyValueProtocol.ts"
+export type { Answer as KeyAnswer, Query as KeyQuery, Result as KeyResult } from "../v1/Protocol.ts"
 
 /** Puts, deletes, gets and lists text keys. `writes` sends the puts that have a lease. */
 export const textKeys = <E1, E2, E3>(target: Target<E1, E2> & StaleTarget<E3>, writes?: Writes<E1>) => {
@@ -184,10 +182,6 @@ const asciiKey = (key: Uint8Array): string | undefined => {
 
 const expectWritten = (result: Protocol.Result) =>
   result._tag === "Written" ? Effect.succeed(result) : expecting(result, [])
-
-/** Decodes a command from the log. Throws if the bytes are not a command of the store. */
-export const decodeCommand = (bytes: Uint8Array): Protocol.Command | StoreCommand =>
-  isNew(bytes) ? codecs.command.decode(bytes) : Protocol.decodeCommand(bytes)
 
 /** Reads with the consistency that the caller asks for. */
 export const readWith = <Q, A, E1, E2>(

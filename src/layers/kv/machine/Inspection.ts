@@ -5,8 +5,9 @@ import { unwrap } from "../rights/Scope.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import * as StoredValue from "../store/StoredValue.ts"
-import * as Protocol from "../v1/KeyValueProtocol.ts"
-import { codecs, isNew } from "../v2/Messages.ts"
+import * as Protocol from "../v1/Protocol.ts"
+import { codecs, extensionKind, isNew } from "../v2/Messages.ts"
+import type { Extension } from "./Extension.ts"
 
 /** The most keys that are shown. */
 const keysMax = 100
@@ -28,11 +29,12 @@ const readable = (value: unknown): unknown => {
   return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, readable(part)]))
 }
 
-export const make = (store: LocalStore): Inspection => ({
+export const make = (store: LocalStore, extension: Extension): Inspection => ({
   command: (given) => {
     if (!isNew(given)) return readable(Protocol.decodeCommand(given))
     const { bytes, scope } = unwrap(given)
-    return readable({ ...codecs.command.decode(bytes), ...(scope && { token: scope.owner }) })
+    const { decode } = bytes[0] === extensionKind ? extension.commands : codecs.command
+    return readable({ ...decode(bytes), ...(scope && { token: scope.owner }) })
   },
   state: () => {
     // A view costs little, so this can run after every command of a test.

@@ -9,18 +9,28 @@ import * as Reply from "../../../services/machine/Reply.ts"
 import * as TypedMachine from "../../../services/machine/TypedMachine.ts"
 import * as Steps from "../../../services/SlicedWork.ts"
 import type { Codec, Committed, ReadContext, StateMachine } from "../../../services/StateMachine.ts"
-import { levelOf } from "../../queue/model/JobCommands.ts"
 import { permit } from "../rights/Decision.ts"
 import { type Scope, unwrap } from "../rights/Scope.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import type { LeaseClock } from "../store/Replica.ts"
 import { isRecent } from "../store/Timeline.ts"
-import * as Protocol from "../v1/KeyValueProtocol.ts"
+import * as Protocol from "../v1/Protocol.ts"
 import * as Wire from "../v1/Wire.ts"
-import { codecs, decoded, isNew, laterKind, levelMax, neededLevel, replyTo, type StoreQuery } from "../v2/Messages.ts"
+import {
+  codecs,
+  decoded,
+  extensionKind,
+  isNew,
+  laterKind,
+  levelMax,
+  neededLevel,
+  replyTo,
+  type StoreQuery
+} from "../v2/Messages.ts"
 import { isPart } from "./DatabasePart.ts"
-import { extend } from "./Extensions.ts"
+import type { Extension } from "./Extension.ts"
 import * as Inspection from "./Inspection.ts"
+import * as LocalWork from "./LocalWork.ts"
 import type { Quotas } from "./Quotas.ts"
 import { renumber } from "./Renumbered.ts"
 import { answer, execute, growsStore, write } from "./Requests.ts"
@@ -50,12 +60,7 @@ export const textMachine = (store: LocalStore) => ({
   restore: store.restore
 })
 
-const text = Wire.codecs({
-  command: Protocol.Command,
-  result: Protocol.Result,
-  query: Protocol.Query,
-  answer: Protocol.Answer
-})
+const text = Protocol.encodings
 
 const toReply = <T>({ encode, encodeReply }: Codec<T>, value: T): Uint8Array =>
   encodeReply?.(value) ?? Reply.success(encode(value))
@@ -67,15 +72,39 @@ const applyPuts = (store: LocalStore, commands: ReadonlyArray<Committed>): Reado
     return Wire.replyWritten(index)
   })
 
+function* applyExtended(
+  { state }: LocalStore,
+  extension: Extension,
+  bytes: Uint8Array,
+  index: number,
+  scope: Scope | undefined
+): Steps.Steps<Uint8Array> {
+  const command = decoded(extension.commands, bytes)
+  if (command === undefined || state.level < extension.levelOf(command)) return Reply.unreadable
+  if (scope?.isDenied(state) === true) return Reply.denied
+  const start = state.history.endPosition
+  const reply = yield* replyTo(extension.execute(state, command, index), state.level, state.pace)
+  if (state.pace.isDue(3 * (state.history.endPosition - start))) yield
+  return reply
+}
+
 /** Applies commands of the coordination store. */
-function* applyNew(store: LocalStore, commands: ReadonlyArray<Committed>): Steps.Steps<ReadonlyArray<Uint8Array>> {
+function* applyNew(
+  store: LocalStore,
+  extension: Extension,
+  commands: ReadonlyArray<Committed>
+): Steps.Steps<ReadonlyArray<Uint8Array>> {
   const results: Array<Uint8Array> = []
   for (const committed of commands) {
     const { command: given, index } = committed
     const { bytes, scope } = store.state.level < 3 ? { bytes: given, scope: undefined } : unwrap(given)
+    if (bytes[0] === extensionKind) {
+      results.push(yield* applyExtended(store, extension, bytes, index, scope))
+      continue
+    }
     const command = store.state.level === 0 ? undefined : decoded(codecs.command, bytes)
     const inner = command?._tag === "InTimeline" ? command.command : command
-    const needed = inner?._tag === "Jobs" ? levelOf(inner.action) : inner?._tag === "WriteAsEtcd" ? 3 : 0
+    const needed = inner?._tag === "WriteAsEtcd" ? 3 : 0
     // Servers that support only a lower level can't decode this command, and all must answer alike.
     if (command === undefined || store.state.level < needed) {
       results.push(Reply.unreadable)
@@ -88,12 +117,11 @@ function* applyNew(store: LocalStore, commands: ReadonlyArray<Committed>): Steps
     }
     // Watches must see the changes of this batch before they are deleted.
     if (inner?._tag === "Compact") store.publish()
-    const start = store.state.history.endPosition
     const result = yield* command._tag === "Write" && isPart(committed, store.state.level)
       ? write(store.state, "Part", command.operation, index)
       : execute(store.state, command, index, scope?.owner)
     results.push(yield* replyTo(result, store.state.level, store.state.pace))
-    if (store.state.pace.isDue(inner?._tag === "Jobs" ? 3 * (store.state.history.endPosition - start) : 1)) yield
+    if (store.state.pace.isDue(1)) yield
   }
   return results
 }
@@ -128,14 +156,18 @@ const isOldPut = (command: Uint8Array): boolean => {
   }
 }
 
-const grows = (command: Uint8Array): boolean => {
+const growing = (extension: Extension) => (command: Uint8Array): boolean => {
   if (!isNew(command)) return isOldPut(command)
-  const request = decoded(codecs.command, unwrap(command).bytes)
+  const { bytes } = unwrap(command)
+  const extended = bytes[0] === extensionKind ? decoded(extension.commands, bytes) : undefined
+  if (extended !== undefined) return extension.grows(extended)
+  const request = decoded(codecs.command, bytes)
   return request !== undefined && growsStore(request)
 }
 
 const answerNew = (
   { state }: LocalStore,
+  extension: Extension,
   bytes: Uint8Array,
   scope: Scope | undefined,
   clock: LeaseClock | undefined,
@@ -145,7 +177,7 @@ const answerNew = (
   if (query === undefined) return Effect.succeed(Reply.unreadable)
   if (scope?.isDenied(state, query) === true) return Effect.succeed(Reply.denied)
   function* reply(asked: StoreQuery): Steps.Steps<Uint8Array> {
-    return yield* codecs.answer.reply(yield* answer(state, asked, clock, read, scope), state.pace)
+    return yield* codecs.answer.reply(yield* answer(state, extension, asked, clock, read, scope), state.pace)
   }
   return Steps.begin(reply(query), read?.detach)
 }
@@ -173,15 +205,17 @@ const answerOld = (
  */
 export const make = (
   store: LocalStore,
+  extension: Extension,
   bytesMax: number,
   context: Context.Context<never> = Context.empty(),
   quotas?: Quotas
 ): StateMachine["Service"] => {
-  const { leaseClock, ...extensions } = extend(store, context)
+  const { leaseClock, ...localWork } = LocalWork.start(store, extension, context)
   const old = Protocol.wire.serve(textMachine(store))
   // The codec copies the values, so these may be views.
   const respond = TypedMachine.responding(text, (query) => TextRequests.respond(store.state, query))
-  const usage = new Usage(store, bytesMax)
+  const usage = new Usage(store, bytesMax, extension)
+  const grows = growing(extension)
   const applyRun = ({ commands, kind }: Run): Effect.Effect<ReadonlyArray<Uint8Array>> => {
     switch (kind) {
       case "put":
@@ -189,12 +223,12 @@ export const make = (
       case "text":
         return old.apply(commands)
       case "new":
-        return Steps.run(applyNew(store, commands))
+        return Steps.run(applyNew(store, extension, commands))
     }
   }
   return {
     ...old,
-    ...extensions,
+    ...localWork,
     apply: (commands) =>
       Effect.map(Effect.forEach(splitRuns(commands), applyRun), (results) => {
         store.publish()
@@ -204,16 +238,16 @@ export const make = (
       if (!isNew(query)) return answerOld(store, query, undefined, read, respond)
       const { bytes, scope } = unwrap(query)
       return isNew(bytes)
-        ? answerNew(store, bytes, scope, leaseClock, read)
+        ? answerNew(store, extension, bytes, scope, leaseClock, read)
         : answerOld(store, bytes, scope, read, respond)
     }),
     isFullFor: (command) => usage.isFullFor(command, grows),
     ...(quotas === undefined ? {} : { reserveQuota: (command: Uint8Array) => quotas.reserve(store.state, command) }),
     limits: () => [...usage.limits(), ...quotas?.limits(store.state) ?? []],
     roleFor,
-    permit,
+    permit: (...given) => permit(extension, ...given),
     changes: store.changes,
-    inspect: Inspection.make(store),
+    inspect: Inspection.make(store, extension),
     renumber: (renumbering) => Steps.run(renumber(store.state, renumbering)),
     levels: {
       supported: levelMax,

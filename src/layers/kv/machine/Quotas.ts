@@ -14,7 +14,7 @@ import type { ByteKey } from "../store/ChangeLog.ts"
 import { isWorkerKey } from "../store/JobIndex.ts"
 import type { CountedPart } from "../store/PartSizes.ts"
 import type { State } from "../store/State.ts"
-import { type Changes, estimate, flatten, growthOf, most } from "./Growth.ts"
+import { type Changes, estimate, type ExtensionGrowth, flatten, growthOf, most } from "./Growth.ts"
 import * as Reserves from "./Reserves.ts"
 
 /** The most leases and marks of a limited token. They belong to no part, but fill the store. */
@@ -75,6 +75,7 @@ const add = (counts: Map<string, number>, name: string, more: number): void => {
 
 export class Quotas {
   readonly #all: ReadonlyArray<Limited>
+  readonly #extension: ExtensionGrowth
   /** The keys whose room waiting commands give to other keys, with the number of these commands. */
   readonly #spent = new Map<ByteKey, number>()
   /** The number of leases that waiting commands grant, by the name of the token. */
@@ -82,14 +83,15 @@ export class Quotas {
   /** The parts whose bytes the state must count. */
   readonly counted: ReadonlyArray<CountedPart>
 
-  constructor(quotas: ReadonlyArray<Quota>) {
+  constructor(quotas: ReadonlyArray<Quota>, extension: ExtensionGrowth) {
+    this.#extension = extension
     this.#all = quotas.map(toLimited)
     this.counted = this.#all.flatMap(({ all, workers }) => [all, workers])
   }
 
   /** See `StateMachine.reserveQuota`. */
   reserve(state: State, command: Uint8Array): Reservation {
-    const { changes, isWork, leaseOwner, markOwner } = estimate(state, command)
+    const { changes, isWork, leaseOwner, markOwner } = estimate(state, command, this.#extension)
     if (leaseOwner !== undefined) return this.#reserveLease(state, leaseOwner)
     if (markOwner !== undefined && state.grants.countOf(markOwner) >= leasesMax) return tooManyLeases()
     const each = flatten(changes)

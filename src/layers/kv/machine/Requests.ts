@@ -4,9 +4,6 @@
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { copied, type Steps } from "../../../services/SlicedWork.ts"
 import type { ReadContext } from "../../../services/StateMachine.ts"
-import { grows } from "../../queue/model/JobCommands.ts"
-import { withoutElement } from "../../queue/model/QueueRecords.ts"
-import * as Jobs from "../../queue/server/JobExecution.ts"
 import { allQueues } from "../Names.ts"
 import type { Scope } from "../rights/Scope.ts"
 import { restrict } from "../rights/VisibleKeys.ts"
@@ -29,6 +26,7 @@ import type {
   StoreResult
 } from "../v2/Messages.ts"
 import { mayWrite, type Operation } from "../v2/Operations.ts"
+import type { Extension } from "./Extension.ts"
 import { etcdProblem, mayGrow, operationProblem, partProblem } from "./Validation.ts"
 
 /** The longest time to live of a lease: as in etcd, 285 years. */
@@ -122,8 +120,6 @@ export function* execute(state: State, command: StoreCommand, index: LogIndex, o
       return state.timeline?.id === command.timeline
         ? yield* executeBasic(state, command.command, index, owner)
         : checkTimeline(state)
-    case "Jobs":
-      return Jobs.execute(state, command, index)
     default:
       return yield* executeBasic(state, command, index, owner)
   }
@@ -133,8 +129,6 @@ export function* execute(state: State, command: StoreCommand, index: LogIndex, o
 export const growsStore = (command: StoreCommand): boolean =>
   command._tag === "InTimeline"
     ? growsStore(command.command)
-    : command._tag === "Jobs"
-    ? grows(command)
     : command._tag === "GrantLease" || ("operation" in command && mayGrow(command.operation))
 
 /** Returns `view()`. If it is large, the node applies commands while the caller reads it. */
@@ -280,6 +274,7 @@ function* answerBasic(
  */
 export function* answer(
   state: State,
+  { findJob, withoutPayload }: Extension,
   query: StoreQuery,
   clock: LeaseClock | undefined,
   read?: ReadContext,
@@ -297,13 +292,13 @@ export function* answer(
     case "CompactedDeletions":
       return yield* compactedDeletions(state, query)
     case "FindJob": {
-      const from = ByteKeys.toBytes(Jobs.findJob(state, query.queue, query.id) ?? allQueues)
+      const from = ByteKeys.toBytes(findJob(state, query.queue, query.id) ?? allQueues)
       return yield* run(state, { _tag: "Run", operation: { _tag: "Get", keys: { from } } })
     }
     case "JobEnd": {
       const got = yield* run(state, { _tag: "Run", operation: { _tag: "Get", keys: { from: query.key } } })
       if (got._tag !== "Done" || got.result._tag !== "Got") return got
-      const items = got.result.items.map((item) => ({ ...item, value: withoutElement(item.value) }))
+      const items = got.result.items.map((item) => ({ ...item, value: withoutPayload(item.value) }))
       return { ...got, result: { ...got.result, items } }
     }
     default:

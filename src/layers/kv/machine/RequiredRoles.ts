@@ -2,8 +2,7 @@
  * The roles that the store's requests need beyond the usual ones.
  */
 import type { StateMachine } from "../../../services/StateMachine.ts"
-import { jobsKind } from "../../queue/model/JobCommands.ts"
-import { codecs, decoded, isNew } from "../v2/Messages.ts"
+import { codecs, decoded, extensionKind, isNew } from "../v2/Messages.ts"
 import { isScoped } from "../v2/Scoped.ts"
 
 /**
@@ -13,7 +12,7 @@ import { isScoped } from "../v2/Scoped.ts"
 export const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request) => {
   // Only servers wrap requests, after they have asked for the role.
   if (isScoped(request)) return "admin"
-  if (kind === "subscription" && request[0] === jobsKind) return "write"
+  if (kind === "subscription" && request[0] === extensionKind) return "write"
   if (kind !== "query" || !isNew(request)) return undefined
   const asked = decoded(codecs.query, request)
   const query = asked?._tag === "InTimeline" ? asked.query : asked

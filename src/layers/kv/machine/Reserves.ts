@@ -2,7 +2,6 @@
  * The room beyond a limit, of the store or of a quota, for the commands that lead out of a full
  * queue. New jobs get none of it.
  */
-import { shortTextMax } from "../../queue/model/JobCommands.ts"
 import { allQueues } from "../Names.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { isWorkerKey } from "../store/JobIndex.ts"
@@ -25,10 +24,12 @@ const shareOf = ({ after, flow, key }: Change, { max, used }: Room): number => {
   return flow.missing === 1 ? 1 / 4 : 1 / 8
 }
 
+const promotionBytesMax = 256
+
 /** Returns true if the changes only let delayed jobs wait, whose keys get a little longer. */
 const isPromotion = (each: ReadonlyArray<Change>, growth: number): boolean =>
   each.every((change) => growthOf(change) <= 0 || waiting.test(change.key))
-  && growth <= shortTextMax * each.filter((change) => growthOf(change) < 0 && delayed.test(change.key)).length
+  && growth <= promotionBytesMax * each.filter((change) => growthOf(change) < 0 && delayed.test(change.key)).length
 
 /** Short results and errors can fill any reserve, so the keys of workers have their own room. */
 export const workerBytesMax = 256 << 10

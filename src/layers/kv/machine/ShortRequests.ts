@@ -9,7 +9,7 @@ import { keyBytesMax, valueBytesMax } from "../model/Limits.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { State } from "../store/State.ts"
 import { write } from "../store/Transactions.ts"
-import type { Answer } from "../v1/KeyValueProtocol.ts"
+import type { Answer } from "../v1/Protocol.ts"
 import { toAnswer } from "./TextRequests.ts"
 
 /** The first byte of both, and the beginning of their keys. */

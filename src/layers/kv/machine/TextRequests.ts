@@ -13,7 +13,7 @@ import * as StoredValue from "../store/StoredValue.ts"
 import { hasLongCharacter, inTextOrder } from "../store/TextOrder.ts"
 import { write } from "../store/Transactions.ts"
 import { shortQueryKeysMax, Visits } from "../store/Visits.ts"
-import * as Protocol from "../v1/KeyValueProtocol.ts"
+import * as Protocol from "../v1/Protocol.ts"
 import { ofFixedSize } from "../v2/FixedText.ts"
 
 const commandProblem = (command: Protocol.Command): string | undefined =>

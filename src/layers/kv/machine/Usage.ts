@@ -2,12 +2,11 @@
  * Tells operators how full the store of this server is, and the leader which commands to refuse.
  */
 import type { Limit } from "../../../services/status/LimitAdvice.ts"
-import { allFlows } from "../../queue/model/FlowRecords.ts"
-import { allQueues } from "../Names.ts"
+import { allFlows, allQueues } from "../Names.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import { grantBytes } from "../store/Grants.ts"
 import { historyShareMin, type LocalStore } from "../store/LocalStore.ts"
-import { estimate, flatten } from "./Growth.ts"
+import { estimate, type ExtensionGrowth, flatten } from "./Growth.ts"
 import * as Reserves from "./Reserves.ts"
 
 /** Any lease may belong to a worker, so it counts like a worker's key. */
@@ -19,10 +18,12 @@ const workerShare = 1 / 64
 export class Usage {
   readonly #store: Pick<LocalStore, "historyBytesMax" | "state">
   readonly #bytesMax: number
+  readonly #extension: ExtensionGrowth
   /** The size at which the last command was refused. */
   #refusedAt = Infinity
 
-  constructor(store: Pick<LocalStore, "historyBytesMax" | "state">, bytesMax: number) {
+  constructor(store: Pick<LocalStore, "historyBytesMax" | "state">, bytesMax: number, extension: ExtensionGrowth) {
+    this.#extension = extension
     this.#store = store
     this.#bytesMax = bytesMax
   }
@@ -39,7 +40,7 @@ export class Usage {
   #fitsReserves(command: Uint8Array): boolean {
     const { state } = this.#store
     if (state.keys.count(allQueues, allQueues + ByteKeys.end) === 0) return false
-    const { changes, isLease = false } = estimate(state, command)
+    const { changes, isLease = false } = estimate(state, command, this.#extension)
     const each = flatten(changes)
     const isOfQueues = each.length > 0 && each.every(({ key }) => key.startsWith(allQueues) || key.startsWith(allFlows))
     const all = { used: state.bytes, max: this.#bytesMax }

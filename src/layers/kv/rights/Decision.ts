@@ -8,18 +8,15 @@
 import type { RequestKind } from "../../../services/machine/Machine.ts"
 import * as Rights from "../../../services/machine/Rights.ts"
 import { Forbidden, type Role } from "../../../services/RaftErrors.ts"
-import { type JobCommand, jobsKind } from "../../queue/model/JobCommands.ts"
-import { keysOf as queueKeys } from "../../queue/model/QueueKeys.ts"
 import { allMarks } from "../Names.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { type Range, toRange } from "../store/Reads.ts"
-import * as Commands from "../v1/Commands.ts"
-import * as Wire from "../v1/Wire.ts"
+import { encodings as text } from "../v1/Protocol.ts"
 import {
   codecs,
   decoded,
-  deliveryRequest,
+  extensionKind,
   groupedRequest,
   isGrouped,
   isNew,
@@ -102,8 +99,13 @@ class Check {
     else this.isScoped = true
   }
 
-  queue(needed: KeyRole, name: string): void {
-    this.range(needed, rangeOf(ByteKeys.ofText(queueKeys(name).root)))
+  /** The type makes the compiler ask for a decision about each new request. */
+  refuseOther(_request: never): void {
+    this.refuse()
+  }
+
+  prefix(needed: KeyRole, prefix: string): void {
+    this.range(needed, rangeOf(ByteKeys.ofText(prefix)))
   }
 
   lease(lease: number | undefined): void {
@@ -141,33 +143,17 @@ const checkOperation = (check: Check, operation: Operation): void => {
       for (const each of [...operation.then, ...operation.else]) checkOperation(check, each)
       return
     default:
-      return refuseOther(check, operation)
+      return check.refuseOther(operation)
   }
 }
 
-/** The type makes the compiler ask for a decision about each new request. */
-const refuseOther = (check: Check, _request: never): void => check.refuse()
+export type KeyCheck = Pick<Check, "prefix" | "refuse" | "refuseOther">
 
-const checkJobs = (check: Check, { action, queue }: JobCommand): void => {
-  check.queue("write", queue)
-  switch (action._tag) {
-    case "Add":
-    case "Work":
-    case "Keep":
-    case "Log":
-    case "Bulk":
-      return
-    case "Flow":
-      // Only leaders follow flows.
-      if (action.step._tag !== "Part") return action.step._tag === "Abort" ? undefined : check.refuse()
-      for (const { parent, queue: name } of action.step.jobs) {
-        check.queue("write", name)
-        if (parent !== undefined) check.queue("write", parent.queue)
-      }
-      return
-    default:
-      return refuseOther(check, action)
-  }
+export interface ExtensionRights {
+  readonly checkCommand: (check: KeyCheck, command: Uint8Array) => void
+  readonly checkSubscription: (check: KeyCheck, request: Uint8Array) => void
+  /** Returns the prefix of a queue's keys. */
+  readonly rootOf: (queue: string) => string
 }
 
 const checkCommand = (check: Check, command: StoreCommand): void => {
@@ -182,18 +168,16 @@ const checkCommand = (check: Check, command: StoreCommand): void => {
       return check.lease(command.lease)
     case "InTimeline":
       return checkCommand(check, command.command)
-    case "Jobs":
-      return checkJobs(check, command)
     // The history and the timeline belong to all teams.
     case "Compact":
     case "BeginTimeline":
       return check.refuse()
     default:
-      return refuseOther(check, command)
+      return check.refuseOther(command)
   }
 }
 
-const checkQuery = (check: Check, query: StoreQuery): void => {
+const checkQuery = (check: Check, extension: ExtensionRights, query: StoreQuery): void => {
   switch (query._tag) {
     case "Run":
     case "RunAsEtcd":
@@ -210,36 +194,30 @@ const checkQuery = (check: Check, query: StoreQuery): void => {
     case "Timeline":
       return
     case "InTimeline":
-      return checkQuery(check, query.query)
+      return checkQuery(check, extension, query.query)
     case "CompactedDeletions":
       return check.range("read", toRange(query.keys))
     case "FindJob":
-      return check.queue("read", query.queue)
+      return check.prefix("read", extension.rootOf(query.queue))
     case "JobEnd":
       return check.range("read", toRange({ from: query.key }))
     default:
-      return refuseOther(check, query)
+      return check.refuseOther(query)
   }
 }
 
-const text = Wire.codecs({
-  command: Commands.Command,
-  result: Commands.Result,
-  query: Commands.Query,
-  answer: Commands.Answer
-})
-
-const checkRequest = (check: Check, kind: RequestKind, bytes: Uint8Array): void => {
+const checkRequest = (check: Check, extension: ExtensionRights, kind: RequestKind, bytes: Uint8Array): void => {
   const ifDecoded = <T>(request: T | undefined, run: (request: T) => void): void =>
     request === undefined ? check.refuse() : run(request)
   switch (kind) {
     case "command":
+      if (bytes[0] === extensionKind) return extension.checkCommand(check, bytes)
       return isNew(bytes)
         ? ifDecoded(decoded(codecs.command, bytes), (command) => checkCommand(check, command))
         : ifDecoded(decoded(text.command, bytes), ({ key }) => check.range("write", ofText(key)))
     case "query":
       return isNew(bytes)
-        ? ifDecoded(decoded(codecs.query, bytes), (query) => checkQuery(check, query))
+        ? ifDecoded(decoded(codecs.query, bytes), (query) => checkQuery(check, extension, query))
         : ifDecoded(decoded(text.query, bytes), (query) =>
           query._tag === "List"
             ? check.listed(rangeOf(ByteKeys.ofText(query.prefix)))
@@ -252,21 +230,22 @@ const checkRequest = (check: Check, kind: RequestKind, bytes: Uint8Array): void 
           ({ watch }) => watch && check.range("read", toRange(watch.keys))
         )
       }
-      return bytes[0] === jobsKind
-        ? ifDecoded(decoded(deliveryRequest, bytes), ({ queue }) => check.queue("write", queue))
+      return bytes[0] === extensionKind
+        ? extension.checkSubscription(check, bytes)
         : ifDecoded(decoded(watchRequest, bytes), ({ keys }) => check.listed(toRange(keys)))
   }
 }
 
 /** Returns the request as the store must get it, or the refusal. */
 export const permit = (
+  extension: ExtensionRights,
   kind: RequestKind,
   request: Uint8Array,
   caller: Rights.Caller,
   needed: Role
 ): Uint8Array | Forbidden => {
   const check = new Check(caller, needed)
-  checkRequest(check, kind, request)
+  checkRequest(check, extension, kind, request)
   if (check.refusal !== undefined || !check.isScoped) return check.refusal ?? request
   const { prefixes } = keysWith(caller.rights, needed === "read" ? "read" : "write")
   return scopedRequest.encode({

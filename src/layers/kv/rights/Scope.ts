@@ -37,8 +37,8 @@ export class Scope {
    * Returns true if the request names a lease that exists and that the token may not use. A request
    * for another timeline means another lease. It has no effect, and its answer says why.
    */
-  isDenied({ grants, timeline }: State, request: StoreCommand | StoreQuery): boolean {
-    if (request._tag === "InTimeline" && request.timeline !== timeline?.id) return false
+  isDenied({ grants, timeline }: State, request?: StoreCommand | StoreQuery): boolean {
+    if (request?._tag === "InTimeline" && request.timeline !== timeline?.id) return false
     return this.#leases.some((lease) => grants.get(lease) !== undefined && !this.hasLease(grants, lease))
   }
 }

@@ -1,7 +1,6 @@
 /**
  * The index that one server derives from the keys of queues. Commands depend only on `find`.
  */
-import type { Given } from "../../queue/model/JobCommands.ts"
 import { allQueues } from "../Names.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 
@@ -11,7 +10,9 @@ import type { ByteKey } from "./ChangeLog.ts"
 interface Served {
   readonly root: string
   readonly worker: string
-  readonly jobs: ReadonlyArray<Given>
+  readonly jobs: ReadonlyArray<
+    { readonly id: string; readonly revision: number; readonly ticket: Uint8Array; readonly element: Uint8Array }
+  >
   readonly room: number
 }
 

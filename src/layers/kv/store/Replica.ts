@@ -58,6 +58,6 @@ export interface LeaseClock {
 }
 
 /** The parts of the state machine that belong to one server and are not replicated. */
-export interface Extension extends Pick<StateMachine["Service"], "subscribe" | "whileLeading"> {
+export interface LocalWork extends Pick<StateMachine["Service"], "subscribe" | "whileLeading"> {
   readonly leaseClock?: LeaseClock
 }

@@ -10,11 +10,12 @@ import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { toEntry } from "../../kv/client/KeyRange.ts"
 import { isTooNew } from "../../kv/client/LeaseTimelines.ts"
-import { connection, direct, malformed } from "../../kv/client/StoreAccess.ts"
+import { connection, direct, expecting, malformed } from "../../kv/client/StoreAccess.ts"
 import { byteKey } from "../../kv/client/StoreArguments.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
-import { deliveries, deliveryRequest, type StoreQuery } from "../../kv/v2/Messages.ts"
+import type { StoreQuery } from "../../kv/v2/Messages.ts"
+import { type CommandWithJobs, deliveries, deliveryRequest, protocol } from "../model/JobCodecs.ts"
 import type { Action, Bulk, BulkResult, Delivery, NewJob } from "../model/JobCommands.ts"
 import { Moves } from "../model/JobMoves.ts"
 import { keysOf, placeAfter, type QueueKeys } from "../model/QueueKeys.ts"
@@ -193,5 +194,8 @@ export class QueueAccess {
 
 const commandsOf = (store: KeyValueClient.Service) => {
   const client = clientOf(store)
-  return client && direct(client).write
+  if (client === undefined) return undefined
+  const { propose } = protocol.on(client)
+  return <T extends "Jobs" | "ChangedJobs">(command: CommandWithJobs, expected: ReadonlyArray<T>) =>
+    Effect.flatMap(propose(command), (result) => expecting(result, expected))
 }

@@ -10,11 +10,9 @@
  * | `done/N` | the child has completed or was removed | the child, and which of the two |
  * | `results/N` | the child has completed | its record, from level 4 on without the element |
  */
-import { prefixOf, unescape } from "../../kv/Names.ts"
+import { allFlows, prefixOf, unescape } from "../../kv/Names.ts"
 import type { JobRef } from "./JobCommands.ts"
 import { textOf } from "./QueueRecords.ts"
-
-export const allFlows: string = prefixOf("flows")
 
 /** The number of jobs that one command adds to a flow, or follows. */
 export const flowPartMax = 32

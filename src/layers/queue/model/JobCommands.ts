@@ -16,9 +16,6 @@ import {
   union
 } from "../../wire/Encoding.ts"
 
-/** The first byte of commands, subscriptions and their messages. */
-export const jobsKind = 8
-
 /** The number of jobs that one command adds, ends, moves or gives out, each. */
 export const jobsMax = 64
 
@@ -133,8 +130,10 @@ const bulk = struct({
 export type Bulk = TypeOf<typeof bulk>
 
 /** `last` is absent if no job is left. */
-export const bulkResult = struct({ count }, { last: text })
-export type BulkResult = TypeOf<typeof bulkResult>
+export interface BulkResult {
+  readonly count: number
+  readonly last?: string
+}
 
 const action = union({
   Add: struct({ jobs: shortList(() => newJob) }),
@@ -155,13 +154,9 @@ export type Action = TypeOf<typeof action>
 /** Returns the feature level from which servers know an action. */
 export const levelOf = ({ _tag }: Action): number => _tag === "Bulk" ? 4 : 3
 
+/** The flags of the result say which ids `Add` found new, or if `Work` found its worker. */
 export const jobCommand = struct({ queue: text, timeMs: count, action })
 export type JobCommand = TypeOf<typeof jobCommand>
-
-/**
- * For `Add`, the flags say which ids were new. For `Work`, one says if the worker is registered.
- */
-export const jobResult = struct({ flags: list(flag) })
 
 export const jobSubscription = struct({ queue: text, worker: text })
 

@@ -7,18 +7,10 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import type { Leader } from "../../../services/StateMachine.ts"
-import { allQueues, unescape } from "../../kv/Names.ts"
+import { allFlows, allQueues, unescape } from "../../kv/Names.ts"
 import * as ByteKeys from "../../kv/store/ByteKeys.ts"
 import type { LocalStore } from "../../kv/store/LocalStore.ts"
-import {
-  allFlows,
-  decodeChild,
-  flowKeysOf,
-  flowLevelsMax,
-  flowOpenMs,
-  flowPartMax,
-  ownerOf
-} from "../model/FlowRecords.ts"
+import { decodeChild, flowKeysOf, flowLevelsMax, flowOpenMs, flowPartMax, ownerOf } from "../model/FlowRecords.ts"
 import { FlowRules } from "../model/FlowRules.ts"
 import type { Followed, JobRef } from "../model/JobCommands.ts"
 import { findJob, firstKeys, keysIn } from "./JobExecution.ts"

@@ -1,5 +1,5 @@
 /**
- * The messages of a database. Each format declares a type and its bytes (`layers/wire/Encoding.ts`).
+ * The messages of a database. Each format declares a type and its encoding (`wire/Encoding.ts`).
  *
  * ```
  * command = 16 · Command | 17 · a command of the store, as bytes · Command

@@ -1,8 +1,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Sequenced } from "../../../../src/domain/Entry.ts"
+import * as Protocol from "../../../../src/layers/KeyValueProtocol.ts"
 import * as Store from "../../../../src/layers/KeyValueStore.ts"
-import * as Protocol from "../../../../src/layers/kv/v1/KeyValueProtocol.ts"
 import {
   DiskFull,
   NotLeader,

@@ -12,6 +12,7 @@ import { permit } from "../../../../src/layers/kv/rights/Decision.ts"
 import { State } from "../../../../src/layers/kv/store/State.ts"
 import { codecs, scopedRequest } from "../../../../src/layers/kv/v2/Messages.ts"
 import * as JobQueue from "../../../../src/layers/queue/JobQueue.ts"
+import { queues } from "../../../../src/layers/queue/server/QueueExtension.ts"
 import * as GuardedNode from "../../../../src/services/client/GuardedNode.ts"
 import { DiskFull, Forbidden, Overloaded } from "../../../../src/services/RaftErrors.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
@@ -164,7 +165,7 @@ describe("a quota", () => {
 })
 
 it("a limited token has a limited number of leases", () => {
-  const [state, quotas] = [new State(), new Quotas([])]
+  const [state, quotas] = [new State(), new Quotas([], queues)]
   const request = codecs.command.encode({ _tag: "GrantLease", ttlMs: 1000 })
   const grant = (owner: string) =>
     quotas.reserve(state, scopedRequest.encode({ owner, prefixes: [], leases: [], request }))
@@ -180,12 +181,12 @@ it("a limited token has a limited number of leases", () => {
 })
 
 it("the marks of locks count as leases, because they belong to no part", () => {
-  const [state, quotas] = [new State(), new Quotas([])]
+  const [state, quotas] = [new State(), new Quotas([], queues)]
   const markOf = (n: number): string => `_titan/abandoned/1-a-${n}`
   const mark = (...numbers: ReadonlyArray<number>) => {
     const then = numbers.map((n) => ({ _tag: "Put", key: bytes(markOf(n)), value: bytes(""), lease: 1 } as const))
     const request = codecs.command.encode({ _tag: "Write", operation: { _tag: "Txn", compare: [], then, else: [] } })
-    const permitted = permit("command", request, { name: "shop", rights: [] }, "write")
+    const permitted = permit(queues, "command", request, { name: "shop", rights: [] }, "write")
     return permitted instanceof Forbidden ? permitted : quotas.reserve(state, permitted)
   }
   state.grants.grant(1, { ttlMs: 1000, revision: 1, owner: "shop" })

@@ -3,13 +3,14 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
+import * as Protocol from "../../../../src/layers/KeyValueProtocol.ts"
 import * as Store from "../../../../src/layers/KeyValueStore.ts"
 import * as Machine from "../../../../src/layers/kv/machine/Machine.ts"
 import { isPut } from "../../../../src/layers/kv/machine/ShortRequests.ts"
 import { LocalStore } from "../../../../src/layers/kv/store/LocalStore.ts"
-import * as Protocol from "../../../../src/layers/kv/v1/KeyValueProtocol.ts"
 import * as Wire from "../../../../src/layers/kv/v1/Wire.ts"
 import { codecs as newer, isNew, type StoreCommand } from "../../../../src/layers/kv/v2/Messages.ts"
+import { queues } from "../../../../src/layers/queue/server/QueueExtension.ts"
 import type { Committed } from "../../../../src/services/StateMachine.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { randomBelow } from "../../../domain/Given.ts"
@@ -69,7 +70,7 @@ describe("gets that are answered from their bytes", () => {
     Effect.gen(function*() {
       const store = new LocalStore(1 << 20)
       store.state.raiseLevel(2)
-      const machine = Machine.make(store, Infinity)
+      const machine = Machine.make(store, queues, Infinity)
       const decoding = Protocol.wire.serve(Machine.textMachine(store))
       const keys = [...texts, "x".repeat(5000), "none"].map((key) => new TextEncoder().encode(key))
       for (const [i, key] of keys.slice(0, 6).entries()) {
@@ -113,8 +114,8 @@ describe("puts that are applied from their bytes", () => {
         const below = randomBelow(level)
         const [store, reference] = [new LocalStore(1 << 20), new LocalStore(1 << 20)]
         for (const { state } of [store, reference]) state.raiseLevel(level)
-        const machine = Machine.make(store, Infinity)
-        const referenceMachine = Machine.make(reference, Infinity)
+        const machine = Machine.make(store, queues, Infinity)
+        const referenceMachine = Machine.make(reference, queues, Infinity)
         const decoding = Protocol.wire.serve(Machine.textMachine(reference))
         let [index, puts] = [0, 0]
         for (let batch = 0; batch < 300; batch++) {

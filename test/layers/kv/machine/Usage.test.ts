@@ -2,13 +2,14 @@ import { assert, describe, it } from "@effect/vitest"
 import { Usage } from "../../../../src/layers/kv/machine/Usage.ts"
 import { LocalStore } from "../../../../src/layers/kv/store/LocalStore.ts"
 import type { StoredValue } from "../../../../src/layers/kv/store/StoredValue.ts"
+import { queues } from "../../../../src/layers/queue/server/QueueExtension.ts"
 import { isStoreFull } from "../../../../src/services/status/LimitAdvice.ts"
 
 const bytesMax = 1_000_000
 
 const setup = () => {
   const store = new LocalStore(bytesMax / 4, bytesMax)
-  const usage = new Usage(store, bytesMax)
+  const usage = new Usage(store, bytesMax, queues)
   let revision = 1
   const values = new Map<string, StoredValue>()
   /** Puts a value of `length` bytes, or deletes the key. */

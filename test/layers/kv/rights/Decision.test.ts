@@ -10,6 +10,7 @@ import * as Commands from "../../../../src/layers/kv/v1/Commands.ts"
 import * as Wire from "../../../../src/layers/kv/v1/Wire.ts"
 import { codecs, watchRequest } from "../../../../src/layers/kv/v2/Messages.ts"
 import type { Keys, Operation } from "../../../../src/layers/kv/v2/Operations.ts"
+import { queues } from "../../../../src/layers/queue/server/QueueExtension.ts"
 import type { Right } from "../../../../src/services/machine/Rights.ts"
 import { Forbidden } from "../../../../src/services/RaftErrors.ts"
 
@@ -76,8 +77,8 @@ const isPermitted = (rights: ReadonlyArray<Right>, operation: Operation): boolea
   }
 }
 
-const decide = (rights: ReadonlyArray<Right>, kind: Parameters<typeof permit>[0], request: Uint8Array) =>
-  permit(kind, request, { name: "team", rights }, kind === "command" ? "write" : "read")
+const decide = (rights: ReadonlyArray<Right>, kind: Parameters<typeof permit>[1], request: Uint8Array) =>
+  permit(queues, kind, request, { name: "team", rights }, kind === "command" ? "write" : "read")
 
 /** Runs a property, which returns the kind of its case. Fails if one of `kinds` is rare. */
 const holds = (kinds: ReadonlyArray<string>, property: (rights: ReadonlyArray<Right>) => string) => {

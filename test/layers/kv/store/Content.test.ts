@@ -9,8 +9,8 @@ import * as Exit from "effect/Exit"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
+import * as Protocol from "../../../../src/layers/KeyValueProtocol.ts"
 import * as Store from "../../../../src/layers/KeyValueStore.ts"
-import * as Protocol from "../../../../src/layers/kv/v1/KeyValueProtocol.ts"
 
 type Kv = ReturnType<typeof Store.make>
 

@@ -4,18 +4,14 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Buffer } from "node:buffer"
+import * as Protocol from "../../../../src/layers/KeyValueProtocol.ts"
 import * as Store from "../../../../src/layers/KeyValueStore.ts"
 import * as Machine from "../../../../src/layers/kv/machine/Machine.ts"
 import { LocalStore } from "../../../../src/layers/kv/store/LocalStore.ts"
-import * as Protocol from "../../../../src/layers/kv/v1/KeyValueProtocol.ts"
-import type {
-  BasicCommand,
-  StoreAnswer,
-  StoreCommand,
-  StoreQuery,
-  StoreResult
-} from "../../../../src/layers/kv/v2/Messages.ts"
+import type { BasicCommand, StoreAnswer, StoreQuery, StoreResult } from "../../../../src/layers/kv/v2/Messages.ts"
 import type { Compare, Keys, Operation } from "../../../../src/layers/kv/v2/Operations.ts"
+import type { CommandWithJobs } from "../../../../src/layers/queue/model/JobCodecs.ts"
+import { queues } from "../../../../src/layers/queue/server/QueueExtension.ts"
 import { CurrentRead, StateMachine } from "../../../../src/services/StateMachine.ts"
 
 /** The store of a cluster whose servers all support the newer operations. */
@@ -58,7 +54,7 @@ export interface Options {
 /** Creates the store of one server, whose commands get the indices 1, 2, 3, … */
 export const make = ({ historyBytesMax = 64 << 20, level = 1, storeBytesMax = Infinity }: Options = {}) => {
   const local = new LocalStore(historyBytesMax)
-  const machine = Machine.make(local, storeBytesMax)
+  const machine = Machine.make(local, queues, storeBytesMax)
   machine.levels?.onLevel?.(level, 0)
   let index = 0
   const target = {
@@ -74,7 +70,7 @@ export const make = ({ historyBytesMax = 64 << 20, level = 1, storeBytesMax = In
     target,
     /** The typed protocol of Titan 0.1.0. */
     old: Protocol.wire.on(target),
-    execute: (command: StoreCommand): Effect.Effect<StoreResult> => Effect.orDie(store.propose(command)),
+    execute: (command: CommandWithJobs): Effect.Effect<StoreResult> => Effect.orDie(store.propose(command)),
     ask: (query: StoreQuery): Effect.Effect<StoreAnswer> => Effect.orDie(store.read(query)),
     /** Asks as a leader that a majority has confirmed. */
     askConfirmed: (query: StoreQuery): Effect.Effect<StoreAnswer> =>

@@ -1,7 +1,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import { jobsKind } from "../../../../src/layers/queue/model/JobCommands.ts"
+import { extensionKind } from "../../../../src/layers/kv/v2/Messages.ts"
 import * as Reply from "../../../../src/services/machine/Reply.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { inBackground, queueOver, startQueues } from "../QueueProcesses.ts"
@@ -14,7 +14,7 @@ it.effect("a worker runs a job that it claims itself, because the last server of
     const worker = yield* queueOver({
       ...client,
       propose: (command) =>
-        command[0] === jobsKind && refusals-- > 0 ? Effect.succeed(Reply.unreadable) : client.propose(command)
+        command[0] === extensionKind && refusals-- > 0 ? Effect.succeed(Reply.unreadable) : client.propose(command)
     })
     const done: Array<string> = []
     yield* inBackground(worker.work((text) => Effect.sync(() => void done.push(text))))

@@ -6,7 +6,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import { Buffer } from "node:buffer"
-import { jobsKind } from "../../../../src/layers/queue/model/JobCommands.ts"
+import { extensionKind } from "../../../../src/layers/kv/v2/Messages.ts"
 import { unreadable } from "../../../../src/services/machine/Reply.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import { inBackground, Link, queueOver, storeUpTo } from "../QueueProcesses.ts"
@@ -23,7 +23,7 @@ it.effect.each([1, 2])("jobs in every state run once while the level rises from 
       ...cluster.client,
       propose: (command) =>
         Effect.tap(cluster.client.propose(command), (reply) =>
-          Effect.succeed(executed += Number(command[0] === jobsKind && !Buffer.from(reply).equals(unreadable))))
+          Effect.succeed(executed += Number(command[0] === extensionKind && !Buffer.from(reply).equals(unreadable))))
     }
     const link = new Link()
     const [queue, other] = [yield* queueOver(client, link), yield* queueOver(client, link)]

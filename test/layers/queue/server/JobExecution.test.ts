@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
-import { codecs, type StoreCommand } from "../../../../src/layers/kv/v2/Messages.ts"
+import { codecs, type CommandWithJobs } from "../../../../src/layers/queue/model/JobCodecs.ts"
 import { type Action, jobsMax, type NewJob, type Outcome } from "../../../../src/layers/queue/model/JobCommands.ts"
 import { keysOf, splitKey } from "../../../../src/layers/queue/model/QueueKeys.ts"
 import { encodeTicket, type Terms } from "../../../../src/layers/queue/model/QueueRecords.ts"
@@ -18,7 +18,7 @@ type Server = ReturnType<typeof make>
 
 const keys = keysOf("jobs")
 
-const command = (action: Action, timeMs: number = 1000): StoreCommand => ({
+const command = (action: Action, timeMs: number = 1000): CommandWithJobs => ({
   _tag: "Jobs",
   queue: "jobs",
   timeMs,

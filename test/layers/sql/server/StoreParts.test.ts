@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { permit } from "../../../../src/layers/kv/rights/Decision.ts"
+import { queues } from "../../../../src/layers/queue/server/QueueExtension.ts"
 import { StorePart, storeRefusal, toStorePart } from "../../../../src/layers/sql/client/StorePart.ts"
 import { applyPart, precheck } from "../../../../src/layers/sql/server/StoreParts.ts"
 import * as Reply from "../../../../src/services/machine/Reply.ts"
@@ -113,7 +114,7 @@ describe("precheck", () => {
       const { rights = [] } = holderOf("shop", "shop/", "read:bank/")
       const scoped = (condition: Txn.Condition, lease: number) =>
         Effect.map(partOf(requiring(condition), Txn.all(Txn.put("shop/b", "", { lease }))), (part) => {
-          const permitted = permit("command", part, { name: "shop", rights }, "write")
+          const permitted = permit(queues, "command", part, { name: "shop", rights }, "write")
           return permitted instanceof Uint8Array && permitted !== part ? permitted : assert.fail("it has no scope")
         })
       const [own, foreign] = [71, 72]

@@ -1,6 +1,6 @@
 /**
- * Adds watches, the delivery of jobs, the time of leases and the limit of the history to the
- * replicated store of one server.
+ * The work of one server beside the replicated store: watches, the time of leases, the limit of the
+ * history, and that of the extension.
  */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -8,18 +8,14 @@ import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import type { Leader } from "../../../services/StateMachine.ts"
-import { jobsKind } from "../../queue/model/JobCommands.ts"
-import { keepFlows } from "../../queue/server/FlowMaintenance.ts"
-import { keepJobs } from "../../queue/server/QueueMaintenance.ts"
-import { WorkerConnections } from "../../queue/server/WorkerConnections.ts"
 import * as LeaseKeeper from "../leases/LeaseKeeper.ts"
 import { unwrap } from "../rights/Scope.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
-import type { Extension, Replica } from "../store/Replica.ts"
+import type { LocalWork, Replica } from "../store/Replica.ts"
 import {
   codecs,
   decoded,
-  deliveryRequest,
+  extensionKind,
   groupedRequest,
   isGrouped,
   valuesOfMax,
@@ -27,6 +23,7 @@ import {
   watchRequest
 } from "../v2/Messages.ts"
 import * as WatchHub from "../watches/WatchHub.ts"
+import type { Extension } from "./Extension.ts"
 import { operationProblem } from "./Validation.ts"
 
 const revocation = (lease: number, grantRevision: number): Uint8Array =>
@@ -73,17 +70,17 @@ const needsTimeline = (replica: Replica, clusterId: string, request: WatchReques
   replica.level() === 0 || replica.timeline() !== undefined
   || (request.clusterId !== undefined && request.clusterId !== clusterId)
 
-export const extend = (replica: LocalStore, context: Context.Context<never>): Extension => {
+export const start = (replica: LocalStore, extension: Extension, context: Context.Context<never>): LocalWork => {
   const hub = WatchHub.make(replica.changes, undefined, context)
   const leaseClock = LeaseKeeper.make(replica.leases, revocation)
-  const connections = new WorkerConnections(replica)
+  const extended = extension.start(replica)
   return {
     leaseClock,
     subscribe: (given, { clusterId, timeline: awaited }) =>
       Stream.suspend(() => {
         const { bytes, scope } = unwrap(given)
-        const worker = bytes[0] === jobsKind && replica.level() >= 3 ? decoded(deliveryRequest, bytes) : undefined
-        if (worker !== undefined) return connections.subscribe(worker.queue, worker.worker)
+        const own = bytes[0] === extensionKind && replica.level() >= 3 ? extended.subscribe(bytes) : undefined
+        if (own !== undefined) return own
         const grouped = isGrouped(bytes) ? decoded(groupedRequest, bytes) : undefined
         if (grouped !== undefined && grouped.watch === undefined) return hub.tellProgress(grouped.group)
         const request = grouped?.watch ?? decoded(watchRequest, bytes)
@@ -104,12 +101,7 @@ export const extend = (replica: LocalStore, context: Context.Context<never>): Ex
         return Stream.concat(begun, Stream.suspend(serve))
       }),
     whileLeading: (leader) =>
-      Effect.all([
-        leaseClock.whileLeading(leader),
-        limitHistory(replica, leader),
-        keepJobs(replica, connections, leader),
-        keepFlows(replica, leader)
-      ], {
+      Effect.all([leaseClock.whileLeading(leader), limitHistory(replica, leader), ...extended.whileLeading(leader)], {
         concurrency: "unbounded",
         discard: true
       }).pipe(Effect.andThen(Effect.never))

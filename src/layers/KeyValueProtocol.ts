@@ -8,21 +8,14 @@
  *
  * @since 0.1.0
  */
-import * as StateMachine from "../../../services/StateMachine.ts"
-import {
-  codecs as storeCodecs,
-  type StoreAnswer,
-  type StoreCommand,
-  type StoreQuery,
-  type StoreResult
-} from "../v2/Messages.ts"
-import { Answer, Command, Query, Result } from "./Commands.ts"
-import { codecs } from "./Wire.ts"
+import type * as StateMachine from "../services/StateMachine.ts"
+import type { Answer, Command, Query, Result } from "./kv/v1/Commands.ts"
+import * as Protocol from "./kv/v1/Protocol.ts"
+import type { StoreAnswer, StoreQuery, StoreResult } from "./kv/v2/Messages.ts"
+import { type CommandWithJobs as StoreCommand, protocol } from "./queue/model/JobCodecs.ts"
 
-export * from "../model/Limits.ts"
-export { Answer, Command, Item, Query, Result } from "./Commands.ts"
-
-const encodings = codecs({ command: Command, result: Result, query: Query, answer: Answer })
+export * from "./kv/model/Limits.ts"
+export { Answer, Command, Item, Query, Result } from "./kv/v1/Commands.ts"
 
 /**
  * The protocol of the key-value store, with its own compact encoding.
@@ -47,7 +40,7 @@ const encodings = codecs({ command: Command, result: Result, query: Query, answe
  * @category protocols
  * @since 0.1.0
  */
-export const wire: StateMachine.Protocol<Command, Result, Query, Answer> = StateMachine.protocolOf(encodings)
+export const wire: StateMachine.Protocol<Command, Result, Query, Answer> = Protocol.wire
 
 /**
  * The protocol of the store's newer operations: ranges, transactions, leases and history.
@@ -77,8 +70,7 @@ export const wire: StateMachine.Protocol<Command, Result, Query, Answer> = State
  * @category protocols
  * @since 0.2.0
  */
-export const store: Pick<StateMachine.Protocol<StoreCommand, StoreResult, StoreQuery, StoreAnswer>, "on"> = StateMachine
-  .protocolOf(storeCodecs)
+export const store: Pick<StateMachine.Protocol<StoreCommand, StoreResult, StoreQuery, StoreAnswer>, "on"> = protocol
 
 /**
  * Decodes a command from a log entry.
@@ -105,4 +97,4 @@ export const store: Pick<StateMachine.Protocol<StoreCommand, StoreResult, StoreQ
  * @category decoding
  * @since 0.1.0
  */
-export const decodeCommand: (bytes: Uint8Array) => Command = encodings.command.decode
+export const decodeCommand: (bytes: Uint8Array) => Command = Protocol.decodeCommand

@@ -1,0 +1,35 @@
+/**
+ * Commands that the store executes without knowing them. Queues are its one extension. Their
+ * commands and subscriptions begin with `extensionKind`, and need feature level 3.
+ */
+import type * as Effect from "effect/Effect"
+import type * as Stream from "effect/Stream"
+import type { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import type { Codec, Leader } from "../../../services/StateMachine.ts"
+import type { ExtensionRights } from "../rights/Decision.ts"
+import type { ByteKey } from "../store/ChangeLog.ts"
+import type { LocalStore } from "../store/LocalStore.ts"
+import type { State } from "../store/State.ts"
+import type { StoreResult } from "../v2/Messages.ts"
+import type { ExtensionGrowth } from "./Growth.ts"
+
+/** The work of an extension on one server, beside the replicated state. */
+export interface LocalExtension {
+  /** Returns `undefined` for bytes that are no subscription of the extension. */
+  readonly subscribe: (bytes: Uint8Array) => Stream.Stream<Uint8Array, SubscriptionFailed> | undefined
+  readonly whileLeading: (leader: Leader) => ReadonlyArray<Effect.Effect<unknown>>
+}
+
+export interface Extension<C extends object = object> extends ExtensionRights, ExtensionGrowth {
+  readonly commands: Pick<Codec<C>, "decode">
+  /** Returns the feature level from which servers know a command. */
+  levelOf(command: C): number
+  execute(state: State, command: C, index: number): StoreResult
+  /** Returns true if a command needs room in the store. */
+  grows(command: C): boolean
+  /** Answers the query `FindJob` with a key. */
+  readonly findJob: (state: State, queue: string, id: string) => ByteKey | undefined
+  /** Shortens the value for the query `JobEnd`. */
+  readonly withoutPayload: (value: Uint8Array) => Uint8Array
+  readonly start: (store: LocalStore) => LocalExtension
+}

@@ -1,0 +1,16 @@
+/** The typed protocols of the store. `KeyValueProtocol.ts` publishes them. */
+import * as StateMachine from "../../../services/StateMachine.ts"
+import { codecs as storeCodecs } from "../v2/Messages.ts"
+import { Answer, Command, Query, Result } from "./Commands.ts"
+import { codecs } from "./Wire.ts"
+
+export * from "../model/Limits.ts"
+export { Answer, Command, Item, Query, Result } from "./Commands.ts"
+
+export const encodings = codecs({ command: Command, result: Result, query: Query, answer: Answer })
+
+export const wire: StateMachine.Protocol<Command, Result, Query, Answer> = StateMachine.protocolOf(encodings)
+
+export const store = StateMachine.protocolOf(storeCodecs)
+
+export const decodeCommand: (bytes: Uint8Array) => Command = encodings.command.decode
