@@ -10,17 +10,18 @@ import { LocalStore } from "../src/layers/kv/store/LocalStore.ts"
 import { levelMax } from "../src/layers/kv/v2/Messages.ts"
 import { jobsOf } from "../src/layers/queue/client/QueueWorker.ts"
 import { childKeepMs, flowPartMax } from "../src/layers/queue/model/FlowRecords.ts"
+import type { StoredOptions } from "../src/layers/queue/model/Job.ts"
 import { codecs } from "../src/layers/queue/model/JobCodecs.ts"
 import {
   type Action,
-  type Given,
+  type DispatchedJob,
   jobsMax,
   type Outcome,
   toCommands,
   weightOf
 } from "../src/layers/queue/model/JobCommands.ts"
 import { keysOf } from "../src/layers/queue/model/QueueKeys.ts"
-import { decodeTicket, encodeTicket, type Terms } from "../src/layers/queue/model/QueueRecords.ts"
+import { decodeHeader, encodeHeader } from "../src/layers/queue/model/QueueRecords.ts"
 import { execute, keysIn } from "../src/layers/queue/server/JobExecution.ts"
 
 const many = 200_000
@@ -47,15 +48,15 @@ const memoryBytes = (): number => {
 
 const idOf = (n: number, length = 36): string => String(n * 7919 % 1_000_003).padStart(length, "0")
 const numbers = (length: number): Array<number> => Array.from({ length }, (_, n) => n)
-const ticketOf = (terms?: Terms, elementBytes = 100): Buffer =>
-  Buffer.from(encodeTicket({ attempts: 0, elementBytes, isCustomId: false, maxAttempts: 0, terms }))
+const headerOf = (options?: StoredOptions, payloadBytes = 100): Buffer =>
+  Buffer.from(encodeHeader({ attempts: 0, payloadBytes, isCustomId: false, maxAttempts: 0, options }))
 
 interface Jobs {
   readonly count?: number
   readonly bytes?: number
   readonly idLength?: number
   readonly dueMs?: number
-  readonly terms?: (n: number) => Terms
+  readonly options?: (n: number) => StoredOptions
 }
 
 /** A store with one queue. It gets the commands that clients and the leader would send. */
@@ -65,7 +66,7 @@ class Machine {
   readonly times = new Map<string, Array<number>>()
   nowMs = 1.8e12
   #index = 0
-  #given: ReadonlyArray<Given> = []
+  #given: ReadonlyArray<DispatchedJob> = []
 
   constructor() {
     this.store.raiseLevel(levelMax)
@@ -103,10 +104,10 @@ class Machine {
     return this.store.state.revision === this.#index
   }
 
-  add({ bytes = 100, count = many, dueMs, idLength, terms }: Jobs): void {
+  add({ bytes = 100, count = many, dueMs, idLength, options }: Jobs): void {
     const element = Buffer.alloc(bytes, "1")
     const jobAt = (n: number) => (
-      { id: idOf(n, idLength), element, ticket: ticketOf(terms?.(n), bytes), ...(dueMs !== undefined && { dueMs }) }
+      { id: idOf(n, idLength), element, ticket: headerOf(options?.(n), bytes), ...(dueMs !== undefined && { dueMs }) }
     )
     const jobs = numbers(count).map(jobAt)
     for (
@@ -121,7 +122,12 @@ class Machine {
   }
 
   /** Ends attempts, and returns the next jobs. */
-  ask(worker: string, jobs: ReadonlyArray<Given>, outcome: Outcome, capacity = jobsMax): ReadonlyArray<Given> {
+  ask(
+    worker: string,
+    jobs: ReadonlyArray<DispatchedJob>,
+    outcome: Outcome,
+    capacity = jobsMax
+  ): ReadonlyArray<DispatchedJob> {
     for (const key of [keys.worker(worker), keys.hostOf(worker)]) if (!this.keys.get(key)) this.keys.put(key, "")
     const ends = jobs.map(({ id, revision }) => ({ id, revision, outcome }))
     this.run("Work", { _tag: "Work", worker, ends, capacity, ahead: 0, attempts: 10, canReceive: false })
@@ -129,14 +135,14 @@ class Machine {
   }
 
   /** Runs all jobs that wait. */
-  work(outcome: Outcome, onJob?: (job: Given) => void): void {
+  work(outcome: Outcome, onJob?: (job: DispatchedJob) => void): void {
     const text = "error" in outcome ? outcome.error?.length ?? 0 : 0
     const held = [...this.ask("w", [], outcome)]
     while (held.length > 0) {
       const [part = []] = toCommands(
         held,
-        ({ element }) => element.length + text,
-        ({ id, ticket }) => jobsOf(keys, { id, ticket: decodeTicket(ticket) }, outcome)
+        ({ payload }) => payload.length + text,
+        ({ header, id }) => jobsOf(keys, { id, header: decodeHeader(header) }, outcome)
       )
       if (onJob !== undefined) part.forEach(onJob)
       held.push(...this.ask("w", held.splice(0, part.length), outcome))
@@ -160,10 +166,10 @@ class Machine {
       id: idOf(index),
       parent: { queue, id, index },
       element,
-      ticket: ticketOf({ children: 0, keepMs: childKeepMs }),
+      ticket: headerOf({ children: 0, keepMs: childKeepMs }),
       isBrief: true
     })
-    const root = { queue, id, element, ticket: ticketOf({ children }) }
+    const root = { queue, id, element, ticket: headerOf({ children }) }
     const jobs = [
       root,
       ...numbers(children).map(childAt)
@@ -208,14 +214,14 @@ const cases: Record<string, (machine: Machine, weigh: (state: string) => void) =
     while (machine.run("Bulk", { _tag: "Bulk", state: "waiting", isRetry: false, ...upTo }));
   },
   "records expire": (machine, weigh) => {
-    machine.add({ terms: () => ({ keepMs: 1000 }) })
+    machine.add({ options: () => ({ keepMs: 1000 }) })
     machine.work(completed)
     weigh("kept record")
     machine.keep()
   },
   "groups, all options": (machine) => {
     const options = { attempts: 3, backoff: { firstMs: 1, factor: 2, longestMs: 9 }, priority: 1, keepMs: 1000 }
-    machine.add({ dueMs: 1, terms: (n) => ({ ...options, group: { name: `g${n % 50_000}`, limit: 1 } }) })
+    machine.add({ dueMs: 1, options: (n) => ({ ...options, group: { name: `g${n % 50_000}`, limit: 1 } }) })
     machine.keep()
     machine.work(completed)
   },
@@ -229,12 +235,12 @@ const cases: Record<string, (machine: Machine, weigh: (state: string) => void) =
     machine.keep()
   },
   "payloads of 1 MiB": (machine) => {
-    machine.add({ count: 128, bytes: 1 << 20, terms: () => ({ keepMs: 1000 }) })
+    machine.add({ count: 128, bytes: 1 << 20, options: () => ({ keepMs: 1000 }) })
     machine.work(completed)
     machine.keep()
   },
   "ids of 3,900 bytes": (machine) => {
-    machine.add({ count: many / 20, idLength: 3900, dueMs: 1, terms: () => ({ keepMs: 1000 }) })
+    machine.add({ count: many / 20, idLength: 3900, dueMs: 1, options: () => ({ keepMs: 1000 }) })
     machine.keep()
     machine.work(completed)
     machine.keep()

@@ -23,7 +23,7 @@ import { delayed } from "./client/JobWork.ts"
 import { LeaderClock } from "./client/LeaderClock.ts"
 import { makeKeys, QueueAccess } from "./client/QueueAccess.ts"
 import * as Adder from "./client/QueueAdder.ts"
-import { QueueWorker, type Taken } from "./client/QueueWorker.ts"
+import { type HeldJob, QueueWorker } from "./client/QueueWorker.ts"
 import type { Outcome } from "./model/JobCommands.ts"
 import { keysOf } from "./model/QueueKeys.ts"
 import { textOf, wholeAttempts } from "./model/QueueRecords.ts"
@@ -64,20 +64,20 @@ type TakeOptions = Parameters<PersistedQueueStore["Service"]["take"]>[0]
 
 const outcomeOf = Effect.fnUntraced(function*(
   queue: QueueAccess,
-  { ticket }: Taken,
+  { header }: HeldJob,
   exit: Exit.Exit<unknown, unknown>,
   { maxAttempts, retryDelay }: TakeOptions
 ): Effect.fn.Return<Outcome> {
   if (exit._tag === "Success") return { _tag: "Completed" }
-  const { attempts, terms } = ticket
+  const { attempts, options } = header
   // The job must end even if the program's error or schedule throws.
   const dead = Result.getOrUndefined(Result.try(() => undecodable(exit.cause)))
   if (dead === undefined && Cause.hasInterruptsOnly(exit.cause)) return { _tag: "Released", isCounted: false }
-  if (dead !== undefined || attempts >= (terms?.attempts ?? maxAttempts)) {
+  if (dead !== undefined || attempts >= (options?.attempts ?? maxAttempts)) {
     return { _tag: "Failed", error: errorText(dead ?? exit.cause) }
   }
   const pause = yield* Effect.exit(retryDelay(attempts))
-  const delayMs = ownPauseMs(ticket)
+  const delayMs = ownPauseMs(header)
     ?? (pause._tag === "Success" ? Duration.toMillis(pause.value) : pauseMs(backoffDefault, attempts))
   return delayMs <= 0 ? { _tag: "Released", isCounted: true } : yield* delayed(queue, delayMs, errorText(exit.cause))
 })
@@ -95,7 +95,7 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
       const worker = yield* RcMap.get(workers, options.name)
       for (;;) {
         const job = yield* worker.take(wholeAttempts(options.maxAttempts), restore)
-        const element = Result.try(() => Adder.parseElement(textOf(job.element)))
+        const element = Result.try(() => Adder.parsePayload(textOf(job.payload)))
         if (Result.isSuccess(element)) {
           yield* Effect.addFinalizer((exit) =>
             Effect.flatMap(
@@ -105,7 +105,7 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
                 briefly(store, Effect.interruptible(Deferred.await(worker.end(job, outcome, options.maxAttempts > 1))))
             )
           )
-          return { id: job.id, attempts: job.ticket.attempts, element: element.success }
+          return { id: job.id, attempts: job.header.attempts, element: element.success }
         }
         worker.end(job, { _tag: "Failed", error: errorText(Cause.die(element.failure)) })
       }
@@ -114,9 +114,10 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
     offer: ({ deduplicate, delay, element, id, isCustomId, name }) =>
       Effect.gen(function*() {
         const queue = new QueueAccess(store, clock, yield* makeKeys(name))
-        const [value, delayMs] = [JSON.stringify(element) ?? "", delay && toMs(delay)]
-        const offer = { id: id.toWellFormed(), value, isCustomId, delayMs, replaces: deduplicate === "untilExecuted" }
-        yield* queue.add([yield* Adder.toNewJob(queue, offer)])
+        const payload = JSON.stringify(element) ?? ""
+        const delayMs = delay && toMs(delay)
+        const job = { id: id.toWellFormed(), payload, isCustomId, delayMs, replaces: deduplicate === "untilExecuted" }
+        yield* queue.add([yield* Adder.toNewJob(queue, job)])
       }).pipe(Effect.mapError(toError(`job ${shown(id)} was not added to queue ${shown(name)}`))),
     take,
     cleanup: (options) => Effect.mapError(cleanup(store, clock, options), toError("old jobs were not removed"))

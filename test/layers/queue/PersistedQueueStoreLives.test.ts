@@ -10,7 +10,7 @@ import { watchRequest } from "../../../src/layers/kv/v2/Messages.ts"
 import { deliveryRequest } from "../../../src/layers/queue/model/JobCodecs.ts"
 import type { Action } from "../../../src/layers/queue/model/JobCommands.ts"
 import { keysOf } from "../../../src/layers/queue/model/QueueKeys.ts"
-import { encodeTicket, textOf } from "../../../src/layers/queue/model/QueueRecords.ts"
+import { encodeHeader, textOf } from "../../../src/layers/queue/model/QueueRecords.ts"
 import { keysIn } from "../../../src/layers/queue/server/JobExecution.ts"
 import { roleFor } from "../../../src/services/machine/Roles.ts"
 import { subscribe } from "../../../src/services/RaftClient.ts"
@@ -33,7 +33,7 @@ it.effect("a job keeps its log when a recovery renumbers the revisions", () =>
   Effect.gen(function*() {
     const server = make({ level: 3 })
     const send = (action: Action) => server.execute({ _tag: "Jobs", queue: "jobs", timeMs: 1, action })
-    const ticket = bytes(encodeTicket({ attempts: 0, elementBytes: 1, isCustomId: true, maxAttempts: 0 }))
+    const ticket = bytes(encodeHeader({ attempts: 0, payloadBytes: 1, isCustomId: true, maxAttempts: 0 }))
     yield* server.execute(write(put(keys.worker("w"), "")))
     yield* send({ _tag: "Add", jobs: [{ id: "a", element: bytes("1"), ticket }] })
     yield* send({ _tag: "Work", worker: "w", ends: [], capacity: 1, ahead: 0, attempts: 3, canReceive: false })

@@ -1,19 +1,19 @@
 import { assert, describe, it } from "@effect/vitest"
-import { toTerms } from "../../../src/layers/queue/client/JobTerms.ts"
+import { toStoredOptions } from "../../../src/layers/queue/client/JobTerms.ts"
+import type { StoredOptions } from "../../../src/layers/queue/model/Job.ts"
 import type { AddOptions } from "../../../src/layers/queue/model/JobOptions.ts"
-import type { Terms } from "../../../src/layers/queue/model/QueueRecords.ts"
 import { copyOf, toRequest } from "../../../src/ui/dashboard/queues/JobForm.ts"
 
 describe("the form for a new job", () => {
   it("gives a copy the options of the original", () => {
-    const all: ReadonlyArray<Terms> = [
+    const all: ReadonlyArray<StoredOptions> = [
       { priority: -3, attempts: 2, group: { name: " 7", limit: 4 }, timeLimitMs: 1500, keepMs: 86_400_000 },
       { backoff: { firstMs: 1000, factor: 3, longestMs: 600_000 } },
       { backoff: { firstMs: 0, factor: 1, longestMs: 0 } }
     ]
     for (const terms of all) {
       const { options: { groupLimit, ...options }, payload } = toRequest("q", copyOf({ payload: "[1]", terms }))
-      assert.deepStrictEqual([payload, toTerms(options as AddOptions, groupLimit as number)], ["[1]", terms])
+      assert.deepStrictEqual([payload, toStoredOptions(options as AddOptions, groupLimit as number)], ["[1]", terms])
     }
   })
 

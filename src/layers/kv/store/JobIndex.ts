@@ -11,7 +11,7 @@ interface Served {
   readonly root: string
   readonly worker: string
   readonly jobs: ReadonlyArray<
-    { readonly id: string; readonly revision: number; readonly ticket: Uint8Array; readonly element: Uint8Array }
+    { readonly id: string; readonly revision: number; readonly header: Uint8Array; readonly payload: Uint8Array }
   >
   readonly room: number
 }

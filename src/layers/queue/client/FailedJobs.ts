@@ -13,6 +13,7 @@ import type * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { allQueues, prefixOf } from "../../kv/Names.ts"
 import { decodeMember, flowKeysOf } from "../model/FlowRecords.ts"
+import type { JobState } from "../model/Job.ts"
 import { fits, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
 import * as States from "./JobStates.ts"
 import type { LeaderClock } from "./LeaderClock.ts"
@@ -107,11 +108,11 @@ export const cleanup = Effect.fnUntraced(function*(
   options: { readonly timeToLive: Duration.Duration; readonly failedTimeToLive: Duration.Duration | undefined }
 ) {
   const nowMs = yield* clock.nowMs
-  const remove = (keys: QueueKeys, hasFlows: boolean, state: States.JobState, age: Duration.Duration | undefined) =>
+  const remove = (keys: QueueKeys, hasFlows: boolean, state: JobState, age: Duration.Duration | undefined) =>
     age === undefined ? Effect.void : States.places(store, keys, state).pipe(
       Stream.filter((place) => {
-        const { at = 0, ticket } = States.read(keys, place)
-        return at <= nowMs - Duration.toMillis(age) && (state === "failed" || ticket?.terms?.keepMs === undefined)
+        const { at = 0, header } = States.read(keys, place)
+        return at <= nowMs - Duration.toMillis(age) && (state === "failed" || header?.options?.keepMs === undefined)
       }),
       Stream.filterEffect((place) =>
         hasFlows ? Effect.map(isChild(store, keys, place), (is) => !is) : Effect.succeed(true)

@@ -12,6 +12,7 @@ import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import { byteKey } from "../../kv/client/StoreArguments.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import * as Records from "../model/FlowRecords.ts"
+import type { Relatives } from "../model/Job.ts"
 import {
   type FlowJob,
   type FlowStep,
@@ -27,7 +28,7 @@ import { named, Unrecoverable, withoutStack } from "./JobErrors.ts"
 import * as States from "./JobStates.ts"
 import { addProblem, inheritedFrom, overriding } from "./JobTerms.ts"
 import { count, isFull, makeKeys, QueueAccess, readAll, type RequestError } from "./QueueAccess.ts"
-import { anyJson, type Input, toNewJob, toOffer } from "./QueueAdder.ts"
+import { anyJson, type Input, toCheckedJob, toNewJob } from "./QueueAdder.ts"
 
 type Store = KeyValueClient.Service
 
@@ -62,19 +63,19 @@ const flatten = Effect.fnUntraced(function*({ clock, keys, store }: QueueAccess,
   ): Effect.fn.Return<void, RequestError> {
     const queue = name ?? parent?.queue ?? keys.name
     const access = new QueueAccess(store, clock, yield* makeKeys(queue))
-    const offer = yield* toOffer(queue === keys.name ? input : ofOthers, payload, options)
-    const [job, keepMs] = [{ queue, id: offer.id }, offer.terms?.keepMs ?? 0]
+    const checked = yield* toCheckedJob(queue === keys.name ? input : ofOthers, payload, options)
+    const [job, keepMs] = [{ queue, id: checked.id }, checked.options?.keepMs ?? 0]
     const key = Records.childKey(Records.flowKeysOf(job).results, 0)
     yield* refuseIf(byteKey(key)?.replace(/^/, "the id of the job must fit into a key: "))
     yield* refuseIf(jobs.has(key) ? `the flow has ${named(job)} twice; give each job its own id` : undefined)
-    const terms = { ...offer.terms, children: children.length }
-    // Every version keeps a record of a job with its own id, even one that forgets the terms.
+    const stored = { ...checked.options, children: children.length }
+    // Every version keeps a record of a job with its own id, even one that forgets the options.
     const keep = {
       keepMs: Math.max(keepMs, Records.childKeepMs),
       ...(keepMs > 0 && keepMs < Records.childKeepMs && { shortKeepMs: keepMs })
     }
-    const kept = parent && { isCustomId: true, terms: { ...terms, ...keep } }
-    const made = yield* toNewJob(access, { ...offer, terms, ...kept })
+    const kept = parent && { isCustomId: true, options: { ...stored, ...keep } }
+    const made = yield* toNewJob(access, { ...checked, options: stored, ...kept })
     jobs.set(key, { ...made, queue, ...(parent && { parent, isBrief: keepMs === 0 }) })
     const inherited = inheritedFrom(overriding<AddOptions>(queue === keys.name ? input.defaults : {}, options))
     for (const [index, child] of children.entries()) {
@@ -185,9 +186,9 @@ export const results = (store: Store, job: JobRef, children: number) => {
 /** Returns the parent and the children of a job, and the error of a failed job below it. */
 export const relatives = Effect.fnUntraced(function*(
   { keys: { name }, store }: Pick<QueueAccess, "keys" | "store">,
-  { id, ticket }: States.StoredJob
-): Effect.fn.Return<States.Relatives & { readonly error?: string }, KeyValueClient.RangeError> {
-  if (ticket?.terms?.children === undefined) return {}
+  { id, header }: States.StoredJob
+): Effect.fn.Return<Relatives & { readonly error?: string }, KeyValueClient.RangeError> {
+  if (header?.options?.children === undefined) return {}
   const job = { queue: name, id }
   const keys = Records.flowKeysOf(job)
   const { items: [stored], revision } = yield* store.range({ key: keys.member })

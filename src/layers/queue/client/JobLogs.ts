@@ -10,7 +10,7 @@ import * as Txn from "../../kv/client/Txn.ts"
 import { lastLines, logBytesMax } from "../model/LogRules.ts"
 import { textOf } from "../model/QueueRecords.ts"
 import { type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
-import type { Taken } from "./QueueWorker.ts"
+import type { HeldJob } from "./QueueWorker.ts"
 
 /** Longer lines are cut, in characters. */
 const lineMax = 4096
@@ -25,12 +25,12 @@ interface Batch {
 /** The log of one attempt. It stores lines in order, also if the work doesn't wait for them. */
 export class Writer {
   readonly #queue: QueueAccess
-  readonly #job: Taken
+  readonly #job: HeldJob
   #next: Batch | undefined
   /** Waits for the lines so far, because they don't count after the end of the attempt. */
   stored: Effect.Effect<void> = Effect.void
 
-  constructor(queue: QueueAccess, job: Taken) {
+  constructor(queue: QueueAccess, job: HeldJob) {
     this.#queue = queue
     this.#job = job
   }

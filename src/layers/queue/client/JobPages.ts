@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import type { JobState } from "../model/Job.ts"
 import { idIn, type QueueKeys } from "../model/QueueKeys.ts"
 import { decodeOutcome } from "../model/QueueRecords.ts"
 import * as States from "./JobStates.ts"
@@ -18,7 +19,7 @@ const noPosition: Malformed = malformed("after must be the field next of the pre
 const inOrder = Effect.fnUntraced(function*(
   store: Store,
   keys: QueueKeys,
-  state: States.JobState,
+  state: JobState,
   after: string | undefined,
   limit: number
 ) {
@@ -78,7 +79,7 @@ const latestCompleted = Effect.fnUntraced(
 export const page = Effect.fnUntraced(function*(
   store: Store,
   keys: QueueKeys,
-  state: States.JobState,
+  state: JobState,
   { after, bytesMax, limit }: { readonly after: string | undefined; readonly limit: number; readonly bytesMax: number }
 ) {
   const places = state === "completed"

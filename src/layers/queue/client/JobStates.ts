@@ -8,82 +8,18 @@ import { encodeKey } from "../../kv/client/KeyRange.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { decodeChild, flowKeysOf } from "../model/FlowRecords.ts"
+import { forRetry, type Job, type JobHeader, type JobState, keepMsOf, type Relatives, states } from "../model/Job.ts"
 import type { JobRef } from "../model/JobCommands.ts"
 import { fits, idIn, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
-import {
-  decodeEnd,
-  decodeFailure,
-  decodeOutcome,
-  decodeTimed,
-  forRetry,
-  keepMsOf,
-  readDetail,
-  textOf,
-  type Ticket
-} from "../model/QueueRecords.ts"
-import type { JobWorker } from "../model/WorkerName.ts"
+import { decodeEnd, decodeFailure, decodeOutcome, decodeTimed, readDetail, textOf } from "../model/QueueRecords.ts"
 import { JobFailed, JobNotFound, JobRunning } from "./JobErrors.ts"
 import { findKey, operationsOf, readAll, revisionNow } from "./QueueAccess.ts"
 
-/**
- * The states of a job. A delayed job waits for its time, or for its next attempt.
- *
- * @category models
- * @since 0.2.0
- */
-export type JobState = "waiting" | "delayed" | "running" | "completed" | "failed"
-
-export const states: ReadonlyArray<JobState> = ["waiting", "delayed", "running", "completed", "failed"]
-
-/**
- * The other jobs of a job's flow.
- *
- * @category models
- * @since 0.2.0
- */
-export interface Relatives {
-  readonly parent?: { readonly queue: string; readonly id: string }
-  /** The children in their order. */
-  readonly children?: ReadonlyArray<
-    { readonly queue: string; readonly id: string; readonly state: JobState | "removed" }
-  >
-}
-
-/**
- * A job of a queue.
- *
- * @category models
- * @since 0.2.0
- */
-export interface Job<A, B> extends Relatives {
-  readonly id: string
-  readonly state: JobState
-  /** `undefined` if it does not fit the schema of the queue. */
-  readonly payload: A | undefined
-  /** The number of attempts that have begun. */
-  readonly attempts: number
-  readonly priority: number
-  readonly group: string | undefined
-  /** When a delayed job is due, when a running one has begun, or when the job has ended. */
-  readonly at: Date | undefined
-  /** The program that runs the job, or `undefined` if the job does not run. */
-  readonly worker: JobWorker | undefined
-  /** The latest progress of the running attempt. */
-  readonly progress: unknown
-  /**
-   * The error of the last attempt, with its stack, of a job that has failed or that waits for its
-   * next attempt. For a parent, `get` names the failed job that holds it up.
-   */
-  readonly error: string | undefined
-  /** The result of a completed job. */
-  readonly result: B | undefined
-}
-
 /** A job as the queue stores it, with its result as JSON. */
 export interface StoredJob extends Omit<Job<never, string>, "payload" | keyof Relatives> {
-  /** The element as JSON. `undefined` if it is left out, or if the record lacks it. */
-  readonly element: string | undefined
-  readonly ticket: Ticket | undefined
+  /** The payload as JSON. `undefined` if it is left out, or if the record lacks it. */
+  readonly payload: string | undefined
+  readonly header: JobHeader | undefined
 }
 
 /** A key that says in which state a job is. */
@@ -130,30 +66,30 @@ export const places = (store: KeyValueClient.Service, keys: QueueKeys, state: Jo
   )
 
 /** The details of a job that its key contains. */
-type Found = Partial<Pick<StoredJob, "ticket" | "element" | "progress" | "error" | "result">> & {
+type Found = Partial<Pick<StoredJob, "header" | "payload" | "progress" | "error" | "result">> & {
   readonly at?: number | undefined
 }
 
 export const read = (keys: QueueKeys, { entry: { key, value }, state }: Place): Found => {
   if (state === "completed") {
     const { at, kept } = decodeEnd(value)
-    return { ticket: kept?.ticket, element: kept?.element, at, result: kept?.result }
+    return { header: kept?.header, payload: kept?.payload, at, result: kept?.result }
   }
   if (state === "failed") {
-    const { error, ...ticket } = decodeFailure(value)
-    return { ticket, error, at: Number(splitKey(keys.failed, key).part) }
+    const { error, ...header } = decodeFailure(value)
+    return { header, error, at: Number(splitKey(keys.failed, key).part) }
   }
-  const { ticket, timeMs } = decodeTimed(value)
-  if (state === "running") return { ticket, at: timeMs || undefined, progress: readDetail(value) }
-  if (state === "waiting") return { ticket }
-  return { ticket, at: Number(splitKey(keys.delayed, key).part), error: readDetail(value) as string | undefined }
+  const { header, timeMs } = decodeTimed(value)
+  if (state === "running") return { header, at: timeMs || undefined, progress: readDetail(value) }
+  if (state === "waiting") return { header }
+  return { header, at: Number(splitKey(keys.delayed, key).part), error: readDetail(value) as string | undefined }
 }
 
 /**
- * Reads the element of a job, which has its own key. If the job has ended since the revision, the
- * element is only in the history, which may be compacted.
+ * Reads the payload of a job, which has its own key. If the job has ended since the revision, the
+ * payload is only in the history, which may be compacted.
  */
-const readElement = Effect.fnUntraced(function*(store: KeyValueClient.Service, key: string, revision: number) {
+const readPayload = Effect.fnUntraced(function*(store: KeyValueClient.Service, key: string, revision: number) {
   const { items: [now] } = yield* store.range({ key })
   // A later job can have the same id.
   if (now !== undefined && now.createRevision <= revision) return textOf(now.value)
@@ -169,7 +105,7 @@ const readWorker = Effect.fnUntraced(function*(store: KeyValueClient.Service, ke
 })
 
 /**
- * Adds the worker, and the element unless it is longer than `bytesMax`. Returns nothing if the job
+ * Adds the worker, and the payload unless it is longer than `bytesMax`. Returns nothing if the job
  * is gone by now, and the history, too.
  */
 export const complete = Effect.fnUntraced(function*(
@@ -179,18 +115,18 @@ export const complete = Effect.fnUntraced(function*(
   bytesMax: number = Infinity
 ): Effect.fn.Return<StoredJob | undefined, KeyValueClient.RangeError> {
   const { id, state } = place
-  const { at, element: kept, error, progress, result, ticket } = read(keys, place)
-  const isNeeded = state !== "completed" && (ticket?.elementBytes ?? 0) <= bytesMax
-  const element = isNeeded ? yield* readElement(store, keys.job(id), place.at) : kept
-  if (isNeeded && element === undefined) return undefined
+  const { at, payload: kept, error, progress, result, header } = read(keys, place)
+  const isNeeded = state !== "completed" && (header?.payloadBytes ?? 0) <= bytesMax
+  const payload = isNeeded ? yield* readPayload(store, keys.job(id), place.at) : kept
+  if (isNeeded && payload === undefined) return undefined
   return {
     id,
     state,
-    element,
-    ticket,
-    attempts: ticket?.attempts ?? 0,
-    priority: ticket?.terms?.priority ?? 0,
-    group: ticket?.terms?.group?.name,
+    payload,
+    header,
+    attempts: header?.attempts ?? 0,
+    priority: header?.options?.priority ?? 0,
+    group: header?.options?.group?.name,
     at: at === undefined ? undefined : new Date(at),
     worker: state === "running" ? yield* readWorker(store, keys, place) : undefined,
     progress,
@@ -282,7 +218,7 @@ export const failureBelow = Effect.fnUntraced(function*(store: KeyValueClient.Se
 /** A job can be removed without a trace, so a waiting program also looks for it now and then. */
 const lookEvery = "10 seconds"
 
-/** Waits for the end of a job, and returns its result as JSON. The element stays on the servers. */
+/** Waits for the end of a job, and returns its result as JSON. The payload stays on the servers. */
 export const result = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
   const [queue, key, flow] = [keys.name, keys.endOf(id), flowKeysOf({ queue: keys.name, id })]
   for (;;) {
@@ -318,16 +254,16 @@ export type Change = "retry" | "remove"
  */
 export const changing = (keys: QueueKeys, place: Place, change: Change) => {
   const { at, entry: { key, revision }, id, state } = place
-  const { at: endedAt = 0, element, ticket } = read(keys, place)
-  const moved = ticket === undefined ? [] : operationsOf(keys, at, (moves) => {
-    if (change === "remove" || state === "waiting") moves.endTurn(id, ticket)
+  const { at: endedAt = 0, payload, header } = read(keys, place)
+  const moved = header === undefined ? [] : operationsOf(keys, at, (moves) => {
+    if (change === "remove" || state === "waiting") moves.endTurn(id, header)
     if (change === "remove") return
-    moves.wait(id, { ...forRetry(ticket), attempts: state === "delayed" ? ticket.attempts : 0 })
+    moves.wait(id, { ...forRetry(header), attempts: state === "delayed" ? header.attempts : 0 })
   })
   const others = [
     state === "failed" && Txn.delete(keys.endOf(id)),
-    state === "completed" && ticket !== undefined && Txn.delete(keys.expiringAt(endedAt + keepMsOf(ticket), id)),
-    change === "remove" ? Txn.delete(keys.job(id)) : element !== undefined && Txn.put(keys.job(id), element)
+    state === "completed" && header !== undefined && Txn.delete(keys.expiringAt(endedAt + keepMsOf(header), id)),
+    change === "remove" ? Txn.delete(keys.job(id)) : payload !== undefined && Txn.put(keys.job(id), payload)
   ]
   const changes = [Txn.delete(key), ...others.filter((one) => one !== false)]
   // Listeners take a job for completed if its running key goes first.
@@ -351,7 +287,7 @@ export const change = Effect.fnUntraced(function*(
     if (place === undefined || place.state !== (only ?? place.state)) return yield* new JobNotFound(job)
     if (place.state === "running") return yield* new JobRunning(job)
     if (how === "retry" && place.state === "waiting" && !place.entry.key.startsWith(keys.running)) return
-    if (how === "retry" && read(keys, place).ticket === undefined) return yield* new JobNotFound(job)
-    if ((yield* store.txn(changing(keys, place, how))).succeeded) return read(keys, place).ticket
+    if (how === "retry" && read(keys, place).header === undefined) return yield* new JobNotFound(job)
+    if ((yield* store.txn(changing(keys, place, how))).succeeded) return read(keys, place).header
   }
 })

@@ -4,10 +4,10 @@
 import * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as Arguments from "../../kv/Arguments.ts"
+import type { Backoff, JobHeader, StoredOptions } from "../model/Job.ts"
 import type { AddOptions, GrowingPauses, JobOptions, Limit, Row, Taker, Values } from "../model/JobOptions.ts"
 import { rowsOf, table } from "../model/JobOptions.ts"
 import { timeMax } from "../model/QueueKeys.ts"
-import type { Backoff, Terms, Ticket } from "../model/QueueRecords.ts"
 
 /** The attempts of a job for which nobody has asked for another number. */
 export const attemptsDefault = 10
@@ -39,7 +39,7 @@ const toBackoff = (given: NonNullable<JobOptions["backoff"]>): Backoff => {
   if (!isGrowing(given)) return { firstMs: toMs(given), factor: 1, longestMs: toMs(given) }
   const firstMs = toMs(given.first)
   const longestMs = given.longest === undefined ? Math.max(firstMs, backoffDefault.longestMs) : toMs(given.longest)
-  // A factor such as "2" passes the check, but workers ignore all terms if one of them is text.
+  // A factor such as "2" passes the check, but workers ignore all options if one of them is text.
   return { firstMs, factor: Number(given.factor ?? backoffDefault.factor), longestMs }
 }
 
@@ -98,21 +98,21 @@ export const inheritedFrom = (given: Values): AddOptions =>
   Object.fromEntries(table.filter(({ isInherited }) => isInherited).map(({ name }) => [name, given[name]]))
 
 /** Returns what to store with a job, or `undefined` if it has nothing but defaults. */
-export const toTerms = (options: AddOptions, groupLimit: number = 1): Terms | undefined => {
+export const toStoredOptions = (options: AddOptions, groupLimit: number = 1): StoredOptions | undefined => {
   const { group, id, keep = id === undefined ? 0 : keepMsDefault } = options
   const values: Values = {
     ...options,
     group: group && { name: group, limit: groupLimit },
-    // Without this term, the record of a job whose id was chosen would stay forever.
+    // Without this field, the record of a job whose id was chosen would stay forever.
     keep: id === undefined && toMs(keep) === 0 ? undefined : keep
   }
-  const terms: Record<string, unknown> = {}
-  for (const { name, omitted, term, type } of table) {
+  const stored: Record<string, unknown> = {}
+  for (const { name, omitted, field, type } of table) {
     const value = values[name] as Durations.Input | undefined
-    if (term === undefined || value === undefined || value === omitted) continue
-    terms[term] = type === "duration" ? toMs(value) : type === "backoff" ? toBackoff(value) : value
+    if (field === undefined || value === undefined || value === omitted) continue
+    stored[field] = type === "duration" ? toMs(value) : type === "backoff" ? toBackoff(value) : value
   }
-  return Object.keys(terms).length === 0 ? undefined : terms
+  return Object.keys(stored).length === 0 ? undefined : stored
 }
 
 /** Returns the pause after so many attempts. */
@@ -120,5 +120,5 @@ export const pauseMs = ({ factor, firstMs, longestMs }: Backoff, attempts: numbe
   firstMs === 0 ? 0 : Math.min(longestMs, firstMs * factor ** (attempts - 1))
 
 /** Returns the pause that a job's own options ask for, if any. */
-export const ownPauseMs = ({ attempts, terms }: Ticket): number | undefined =>
-  terms?.backoff && pauseMs(terms.backoff, attempts)
+export const ownPauseMs = ({ attempts, options }: JobHeader): number | undefined =>
+  options?.backoff && pauseMs(options.backoff, attempts)

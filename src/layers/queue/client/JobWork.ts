@@ -17,16 +17,17 @@ import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type { Format } from "../../kv/client/Typed.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import { keepMsOf, type StoredOptions } from "../model/Job.ts"
 import type { Outcome } from "../model/JobCommands.ts"
 import type { JobOptions, Limit } from "../model/JobOptions.ts"
 import { timeMax } from "../model/QueueKeys.ts"
-import { encodeTicket, keepMsOf, type Terms, textOf } from "../model/QueueRecords.ts"
+import { encodeHeader, textOf } from "../model/QueueRecords.ts"
 import * as Flows from "./Flows.ts"
 import { Declined, errorText, JobTimedOut, RetryLater, Unrecoverable, withoutStack } from "./JobErrors.ts"
 import * as Logs from "./JobLogs.ts"
 import * as JobTerms from "./JobTerms.ts"
 import { isFull, type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
-import { QueueWorker, released, type Taken } from "./QueueWorker.ts"
+import { type HeldJob, QueueWorker, released } from "./QueueWorker.ts"
 
 /**
  * A job that is running.
@@ -147,8 +148,8 @@ export const delayed = ({ clock }: QueueAccess, ms: number, error: string | unde
 
 const afterFailure = (
   queue: QueueAccess,
-  { ticket }: Taken,
-  terms: Terms,
+  { header }: HeldJob,
+  options: StoredOptions,
   cause: Cause.Cause<unknown>
 ): Effect.Effect<Outcome> => {
   const when = find(cause, RetryLater)?.when
@@ -157,33 +158,33 @@ const afterFailure = (
       ? delayed(queue, when.delayMs, undefined, false)
       : Effect.succeed({ _tag: "Delayed", dueMs: when.atMs, isCounted: false })
   }
-  const [error, count] = [errorText(cause), (terms.declines ?? 0) + 1]
+  const [error, count] = [errorText(cause), (options.declines ?? 0) + 1]
   if (find(cause, Declined) && count <= declines.max) {
     return Effect.map(
       delayed(queue, JobTerms.pauseMs(declines.pauses, count), error, false),
       (end) => ({ ...end, isDeclined: true })
     )
   }
-  return ticket.attempts >= ticket.maxAttempts || find(cause, Unrecoverable)
+  return header.attempts >= header.maxAttempts || find(cause, Unrecoverable)
     ? Effect.succeed({ _tag: "Failed", error })
-    : delayed(queue, JobTerms.pauseMs(terms.backoff ?? JobTerms.backoffDefault, ticket.attempts), error)
+    : delayed(queue, JobTerms.pauseMs(options.backoff ?? JobTerms.backoffDefault, header.attempts), error)
 }
 
 /** A report for which there is no room must not fail the job, whose end may make room. */
 const unlessFull = <E extends RequestError>(worker: QueueWorker, report: Effect.Effect<unknown, E>) =>
   Effect.asVoid(Effect.catchIf(report, isFull, (error) => worker.warnOfRoom("progress and logs are dropped", error)))
 
-const viewOf = (worker: QueueWorker, job: Taken) => {
-  const [{ keys, store }, { id, revision, ticket, timeMs }] = [worker.queue, job]
+const viewOf = (worker: QueueWorker, job: HeldJob) => {
+  const [{ keys, store }, { id, revision, header, timeMs }] = [worker.queue, job]
   const key = keys.runningAt(job.worker, id)
   const isHeld = Txn.createRevision(key).is(revision)
   const progress = (value: unknown) =>
     Effect.gen(function*() {
       yield* Effect.mapError(Effect.fromResult(Json.toText(value)), malformed)
-      yield* unlessFull(worker, run(store, Txn.if(isHeld).then(Txn.put(key, encodeTicket(ticket, timeMs, value)))))
+      yield* unlessFull(worker, run(store, Txn.if(isHeld).then(Txn.put(key, encodeHeader(header, timeMs, value)))))
     })
   const isLost = (): boolean => job.isLost === true
-  return { id, attempt: ticket.attempts, attempts: ticket.maxAttempts, isHeld, progress, isLost }
+  return { id, attempt: header.attempts, attempts: header.maxAttempts, isHeld, progress, isLost }
 }
 
 const completed: Effect.Effect<Outcome> = Effect.succeed({ _tag: "Completed" })
@@ -194,20 +195,20 @@ const completed: Effect.Effect<Outcome> = Effect.succeed({ _tag: "Completed" })
  */
 const attempt = <A, B, E, R>(
   worker: QueueWorker,
-  job: Taken,
+  job: HeldJob,
   { formats, perform }: Performer<A, B, E, R>,
-  ofWorker: Terms | undefined,
+  ofWorker: StoredOptions | undefined,
   restore: <C, S>(work: Effect.Effect<C, never, S>) => Effect.Effect<C, never, S>
 ): Effect.Effect<Outcome, never, R> => {
-  const [{ queue }, terms] = [worker, { ...ofWorker, ...job.ticket.terms }]
-  const { children = 0, timeLimitMs } = terms
+  const [{ queue }, options] = [worker, { ...ofWorker, ...job.header.options }]
+  const { children = 0, timeLimitMs } = options
   let finished: Exit.Exit<B> | undefined
   const finish = (result: unknown) => void (finished = Exit.succeed(result as B))
   let logs: Logs.Writer | undefined
   const log = (text: string) =>
     unlessFull(worker, Effect.uninterruptibleMask((wait) => (logs ??= new Logs.Writer(queue, job)).add(text, wait)))
   const begin = (results: ReadonlyArray<unknown>) =>
-    formats.payload.decode(textOf(job.element)).pipe(
+    formats.payload.decode(textOf(job.payload)).pipe(
       Effect.mapError(({ message }) => withoutStack(new Declined(message))),
       Effect.flatMap((payload) => perform(payload, { ...viewOf(worker, job), children: results, finish, log }))
     )
@@ -221,7 +222,7 @@ const attempt = <A, B, E, R>(
   const complete = (result: B): Effect.Effect<Outcome, Error> => {
     // The work has forgotten to throw it, and is not done.
     if (result instanceof RetryLater) return Effect.fail(result)
-    return keepMsOf(job.ticket) === 0 ? completed : Effect.mapBoth(formats.result.encode(result), {
+    return keepMsOf(job.header) === 0 ? completed : Effect.mapBoth(formats.result.encode(result), {
       onSuccess: (text): Outcome => ({ _tag: "Completed", result: Buffer.from(text) }),
       // The work is done, so it must not be repeated.
       onFailure: ({ message }) => withoutStack(new Unrecoverable(message))
@@ -230,7 +231,7 @@ const attempt = <A, B, E, R>(
   const fail = (cause: Cause.Cause<unknown>) =>
     worker.isStopping && Cause.hasInterruptsOnly(cause)
       ? Effect.succeed(released)
-      : afterFailure(queue, job, terms, cause)
+      : afterFailure(queue, job, options, cause)
   // The outer exit fails only if the worker is interrupted.
   return Effect.flatMap(Effect.exit(restore(Effect.exit(inTime))), (outer) => {
     const exit = outer._tag === "Success" ? outer.value : finished
@@ -263,13 +264,14 @@ export const work = <A, B, E, R>(
   const { attempts = JobTerms.attemptsDefault, concurrency = 1 } = options
   const running = finishWithin(options.finishWithin, (requested) =>
     Effect.scoped(Effect.gen(function*() {
-      const [worker, terms] = [yield* QueueWorker.make(queue, options), JobTerms.toTerms(options)]
+      const worker = yield* QueueWorker.make(queue, options)
+      const ofWorker = JobTerms.toStoredOptions(options)
       yield* Effect.forkScoped(Effect.andThen(requested, Effect.sync(() => worker.refuseJobs())))
       const next = (onLost: () => void) =>
         Effect.uninterruptibleMask((restore) =>
           Effect.flatMap(worker.take(attempts, restore, onLost), (job) =>
             // The wait for the leader's time can be interrupted, too.
-            Effect.map(Effect.exit(attempt(worker, job, performer, terms, restore)), (exit) => {
+            Effect.map(Effect.exit(attempt(worker, job, performer, ofWorker, restore)), (exit) => {
               worker.end(job, exit._tag === "Success" ? exit.value : released)
             }))
         )

@@ -14,12 +14,12 @@ import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import { type Format, formatOf } from "../../kv/client/Typed.ts"
 import * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import { type Job, type JobState, states } from "../model/Job.ts"
 import { type AddOptions, type JobOptions, rowsOf, type Values } from "../model/JobOptions.ts"
 import * as Flows from "./Flows.ts"
 import type { JobFailed, JobNotFound, JobRunning, PartlyAdded, QueueBusy } from "./JobErrors.ts"
 import * as Events from "./JobEvents.ts"
 import * as Logs from "./JobLogs.ts"
-import type { Job } from "./JobStates.ts"
 import * as States from "./JobStates.ts"
 import { namesOf, overriding, problem } from "./JobTerms.ts"
 import * as Work from "./JobWork.ts"
@@ -126,7 +126,7 @@ export interface JobQueue<A, B> {
    * Returns the jobs in one state, page by page: in the order in which they run, or in which they
    * have ended. With several states, returns each job once, in the state that it has now.
    */
-  readonly jobs: (state: States.JobState | ReadonlyArray<States.JobState>) => Stream.Stream<Job<A, B>, RequestError>
+  readonly jobs: (state: JobState | ReadonlyArray<JobState>) => Stream.Stream<Job<A, B>, RequestError>
   /** Returns the lines that the attempts of a job have logged. A job that is gone has none. */
   readonly logs: (id: string) => Effect.Effect<ReadonlyArray<string>, RequestError>
   /** Removes a job that does not run, or its record. */
@@ -205,8 +205,8 @@ const decodeIfValid = <A>({ decode }: Format<A, A>, text: string | undefined) =>
     : Effect.catchDefect(Effect.orElseSucceed(decode(text), () => undefined), () => Effect.undefined)
 
 const toJob = Effect.fnUntraced(function*<A, B>(formats: Work.Formats<A, B>, stored: States.StoredJob) {
-  const { element, result, ticket: _, ...job } = stored
-  const payload = yield* decodeIfValid(formats.payload, element)
+  const { payload: json, result, header: _, ...job } = stored
+  const payload = yield* decodeIfValid(formats.payload, json)
   return { ...job, payload, result: yield* decodeIfValid(formats.result, result) } as Job<A, B>
 })
 
@@ -254,14 +254,14 @@ const queueOf = <A, B>(queue: QueueAccess, formats: Work.Formats<A, B>, defaults
     }),
     jobs: (state) => {
       const chosen = typeof state === "string" ? [state] : state
-      return Array.isArray(chosen) && chosen.every((one) => States.states.includes(one))
+      return Array.isArray(chosen) && chosen.every((one) => states.includes(one))
         ? Stream.mapEffect(States.list(store, keys, chosen), (job) => toJob(formats, job))
-        : Stream.fail(malformed(`the state must be one of ${States.states.join(", ")}`))
+        : Stream.fail(malformed(`the state must be one of ${states.join(", ")}`))
     },
     logs: (id) => Logs.read(queue, id),
     remove: Effect.fnUntraced(function*(id) {
-      const ticket = yield* States.change(store, keys, id, "remove")
-      if (ticket?.terms?.children !== undefined) yield* Flows.followed(store, { queue: name, id })
+      const header = yield* States.change(store, keys, id, "remove")
+      if (header?.options?.children !== undefined) yield* Flows.followed(store, { queue: name, id })
     }),
     retry: (id) => Effect.asVoid(States.change(store, keys, id, "retry")),
     retryFailed: Removal.changeFailed(queue, "retry"),

@@ -19,7 +19,7 @@ import { type CommandWithJobs, deliveries, deliveryRequest, protocol } from "../
 import type { Action, Bulk, BulkResult, Delivery, NewJob } from "../model/JobCommands.ts"
 import { Moves } from "../model/JobMoves.ts"
 import { keysOf, placeAfter, type QueueKeys } from "../model/QueueKeys.ts"
-import { decodeTicket } from "../model/QueueRecords.ts"
+import { decodeHeader } from "../model/QueueRecords.ts"
 import type { LeaderClock } from "./LeaderClock.ts"
 import * as Fallback from "./QueueFallback.ts"
 
@@ -142,7 +142,7 @@ export class QueueAccess {
   /** Adds jobs, and returns which are new. A repeated call works although the queue is full. */
   add(jobs: ReadonlyArray<NewJob>): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
     return Effect.catchIf(this.send({ _tag: "Add", jobs }), isFull, (error) => {
-      const mayExist = jobs.every(({ replaces, ticket }) => replaces !== true && decodeTicket(ticket).isCustomId)
+      const mayExist = jobs.every(({ replaces, ticket }) => replaces !== true && decodeHeader(ticket).isCustomId)
       const exist = mayExist ? this.hasAll(jobs.map(({ id }) => id)) : Effect.succeed(false)
       return Effect.flatMap(exist, (all) => all ? Effect.succeed(jobs.map(() => false)) : Effect.fail(error))
     })

@@ -14,31 +14,32 @@ import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import { byteKey } from "../../kv/client/StoreArguments.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type { Format } from "../../kv/client/Typed.ts"
+import type { StoredOptions } from "../model/Job.ts"
 import { type NewJob, toCommands, weightOf } from "../model/JobCommands.ts"
 import type { AddOptions, JobOptions } from "../model/JobOptions.ts"
 import { longestKey, timeMax } from "../model/QueueKeys.ts"
-import { decodeTicket, encodeTicket, type Terms } from "../model/QueueRecords.ts"
-import { addProblem, overriding, toMs, toTerms } from "./JobTerms.ts"
+import { decodeHeader, encodeHeader } from "../model/QueueRecords.ts"
+import { addProblem, overriding, toMs, toStoredOptions } from "./JobTerms.ts"
 import { isRefused, operationsOf, type QueueAccess, type RequestError, revisionNow } from "./QueueAccess.ts"
 
-interface Offer {
+interface CheckedJob {
   readonly id: string
-  /** The element as JSON. */
-  readonly value: string
+  /** The payload as JSON. */
+  readonly payload: string
   readonly isCustomId: boolean
   readonly delayMs: number | undefined
-  readonly terms?: Terms | undefined
+  readonly options?: StoredOptions | undefined
   readonly replaces?: boolean
 }
 
-/** An empty element stands for `undefined`. Throws if the text is not JSON. */
-export const parseElement = (text: string): unknown => text === "" ? undefined : JSON.parse(text)
+/** An empty payload stands for `undefined`. Throws if the text is not JSON. */
+export const parsePayload = (text: string): unknown => text === "" ? undefined : JSON.parse(text)
 
 /** JSON has no `undefined`, which work without a result returns. */
 export const anyJson = (toText: typeof Json.toText): Format<unknown, never> => ({
   encode: (value) =>
     Effect.mapError(Effect.fromResult(toText(value === undefined ? null : value)), (message) => ({ message })),
-  decode: (text) => Effect.sync(() => parseElement(text) as never)
+  decode: (text) => Effect.sync(() => parsePayload(text) as never)
 })
 
 /** The schema and the defaults of a queue. */
@@ -47,32 +48,35 @@ export interface Input {
   readonly defaults: JobOptions & { readonly groupLimit?: number | undefined }
 }
 
-export const toOffer = Effect.fnUntraced(function*(
+export const toCheckedJob = Effect.fnUntraced(function*(
   { defaults, encode }: Input,
   payload: unknown,
   options: AddOptions
-): Effect.fn.Return<Offer, Malformed> {
+): Effect.fn.Return<CheckedJob, Malformed> {
   yield* refuseIf(addProblem(options))
-  const value = yield* Effect.mapError(
+  const json = yield* Effect.mapError(
     encode(payload),
     ({ message }) => malformed(`the payload is not valid: ${message}`)
   )
   return {
     id: options.id ?? randomUUID(),
-    value,
+    payload: json,
     isCustomId: options.id !== undefined,
     delayMs: toMs(options.delay ?? 0) || undefined,
-    terms: toTerms(overriding<AddOptions>(defaults, options), defaults.groupLimit ?? 1)
+    options: toStoredOptions(overriding<AddOptions>(defaults, options), defaults.groupLimit ?? 1)
   }
 })
 
 /** Checks a job, and returns it as a command has it. */
-export const toNewJob = ({ clock, keys }: QueueAccess, offer: Offer): Effect.Effect<NewJob, RequestError> => {
-  const { delayMs, id, isCustomId, replaces, terms, value } = offer
-  const ticket = encodeTicket({ attempts: 0, elementBytes: value.length, isCustomId, maxAttempts: 0, terms }, delayMs)
-  const job = { id, element: Buffer.from(value), ticket: Buffer.from(ticket), ...(replaces === true && { replaces }) }
+export const toNewJob = ({ clock, keys }: QueueAccess, checked: CheckedJob): Effect.Effect<NewJob, RequestError> => {
+  const { delayMs, id, isCustomId, payload, replaces, options } = checked
+  const header = encodeHeader(
+    { attempts: 0, payloadBytes: payload.length, isCustomId, maxAttempts: 0, options },
+    delayMs
+  )
+  const job = { id, element: Buffer.from(payload), ticket: Buffer.from(header), ...(replaces === true && { replaces }) }
   // The job gets its longest key later, when nobody could be told that it is too long.
-  const problem = byteKey(longestKey(keys, id, terms?.group?.name))
+  const problem = byteKey(longestKey(keys, id, options?.group?.name))
   return Effect.andThen(
     refuseIf(problem && `the id and the group of the job must fit into a key: ${problem}`),
     delayMs === undefined
@@ -84,20 +88,20 @@ export const toNewJob = ({ clock, keys }: QueueAccess, offer: Offer): Effect.Eff
 /** Returns a job without children as a command has it. */
 export const toSingleJob = (queue: QueueAccess, input: Input, payload: unknown, options: AddOptions = {}) =>
   options?.children === undefined
-    ? Effect.flatMap(toOffer(input, payload, options), (offer) => toNewJob(queue, offer))
+    ? Effect.flatMap(toCheckedJob(input, payload, options), (checked) => toNewJob(queue, checked))
     : Effect.fail(malformed("a job with children needs a request of its own; use add or run"))
 
 export const bytesOf = ({ element, id, ticket }: NewJob): number => element.length + id.length + ticket.length
 
 /** Returns an operation that adds a job in any transaction. Its result is true if the id is new. */
 export const adding = Effect.fnUntraced(
-  function*({ keys, store }: QueueAccess, { dueMs, element, id, ticket }: NewJob) {
+  function*({ keys, store }: QueueAccess, { dueMs, element: payload, id, ticket: header }: NewJob) {
     const revision = yield* revisionNow(store, keys)
     const placed = dueMs === undefined
-      ? operationsOf(keys, revision, (moves) => moves.wait(id, decodeTicket(ticket)))
-      : [Txn.put(keys.delayedUntil(dueMs, id), ticket)]
+      ? operationsOf(keys, revision, (moves) => moves.wait(id, decodeHeader(header)))
+      : [Txn.put(keys.delayedUntil(dueMs, id), header)]
     const { operation, resultOf } = Txn.if(Txn.isMissing(keys.job(id)), Txn.isMissing(keys.endOf(id)))
-      .then(Txn.put(keys.job(id), element), ...placed)
+      .then(Txn.put(keys.job(id), payload), ...placed)
     const added: Txn.Operation<boolean> = { operation, resultOf: (result) => resultOf(result).succeeded }
     return { id, ...added }
   }

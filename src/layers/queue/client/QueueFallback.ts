@@ -9,7 +9,7 @@ import * as Stream from "effect/Stream"
 import { namesBelow } from "../../coordination/NamesBelow.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
-import type { Action, Given, JobCommand } from "../model/JobCommands.ts"
+import type { Action, DispatchedJob, JobCommand } from "../model/JobCommands.ts"
 import { type Keys, Rules, type Stored } from "../model/JobRules.ts"
 import { fits, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
 
@@ -139,22 +139,24 @@ export const execute = (store: KeyValueClient.Service, keys: QueueKeys, command:
   )
 
 /** Returns the keys that a leader would check: turns, running jobs, logs, and groups that wait. */
-export const suspects = (store: KeyValueClient.Service, keys: QueueKeys) =>
+export const keysToCheck = (store: KeyValueClient.Service, keys: QueueKeys) =>
   Stream.fromIterable([keys.running, keys.turns, keys.logs]).pipe(
     Stream.flatMap((prefix) => Stream.map(store.scan({ prefix }, { keysOnly: true }), ({ key }) => key)),
     Stream.concat(Stream.map(namesBelow(store, keys.waitingInGroups), keys.waitingIn))
   )
 
 /** Sorts claimed jobs as they have waited. Only the history has the order within one revision. */
-export const inOrder = (store: KeyValueClient.Service, { waiting }: QueueKeys, jobs: ReadonlyArray<Given>) => {
-  const sort = Effect.fnUntraced(function*(some: Array.NonEmptyArray<Given>): Effect.fn.Return<ReadonlyArray<Given>> {
-    if (some.length === 1) return some
-    const before = store.range({ prefix: waiting }, { revision: some[0].revision - 1, keysOnly: true, limit: 128 })
-    const { items } = yield* Effect.orElseSucceed(before, () => ({ items: [] }))
-    const ids = items.map(({ key }) => splitKey(waiting, key).id)
-    return some.toSorted((a, b) => ids.indexOf(a.id) - ids.indexOf(b.id))
-  })
+export const inOrder = (store: KeyValueClient.Service, { waiting }: QueueKeys, jobs: ReadonlyArray<DispatchedJob>) => {
+  const sort = Effect.fnUntraced(
+    function*(some: Array.NonEmptyArray<DispatchedJob>): Effect.fn.Return<ReadonlyArray<DispatchedJob>> {
+      if (some.length === 1) return some
+      const before = store.range({ prefix: waiting }, { revision: some[0].revision - 1, keysOnly: true, limit: 128 })
+      const { items } = yield* Effect.orElseSucceed(before, () => ({ items: [] }))
+      const ids = items.map(({ key }) => splitKey(waiting, key).id)
+      return some.toSorted((a, b) => ids.indexOf(a.id) - ids.indexOf(b.id))
+    }
+  )
   const groups = Object.values(Array.groupBy(jobs, ({ revision }) => String(revision)))
   const sorted = Effect.forEach(groups.toSorted(([a], [b]) => a.revision - b.revision), sort, { concurrency: 16 })
-  return Effect.map(sorted, (lists): ReadonlyArray<Given> => lists.flat())
+  return Effect.map(sorted, (lists): ReadonlyArray<DispatchedJob> => lists.flat())
 }

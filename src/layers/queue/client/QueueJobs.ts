@@ -9,7 +9,7 @@ import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import * as States from "./JobStates.ts"
 import { count, makeKeys, run } from "./QueueAccess.ts"
-import { parseElement } from "./QueueAdder.ts"
+import { parsePayload } from "./QueueAdder.ts"
 
 /**
  * A job that has failed in its last attempt, and is not tried again.
@@ -102,7 +102,7 @@ export const countJobs = Effect.fnUntraced(function*(queue: string) {
   return counts
 })
 
-const parsed = (text: string): unknown => Result.getOrElse(Result.try(() => parseElement(text)), () => text)
+const parsed = (text: string): unknown => Result.getOrElse(Result.try(() => parsePayload(text)), () => text)
 
 /**
  * Returns the failed jobs of a queue, the oldest first. Reads them page by page.
@@ -130,8 +130,8 @@ export const failedJobs = (
     const keys = yield* makeKeys(queue)
     return Stream.map(
       States.list(store, keys, ["failed"]),
-      ({ at = new Date(0), attempts, element = "", error = "", id }): FailedJob => (
-        { id, element: parsed(element), attempts, error, failedAt: at }
+      ({ at = new Date(0), attempts, payload = "", error = "", id }): FailedJob => (
+        { id, element: parsed(payload), attempts, error, failedAt: at }
       )
     )
   }))

@@ -19,11 +19,11 @@ import * as FailureLog from "../../../services/FailureLog.ts"
 import { programLabel } from "../../coordination/ProgramLabel.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
-import { type Given, jobsMax } from "../model/JobCommands.ts"
+import { type DispatchedJob, jobsMax } from "../model/JobCommands.ts"
 import type { Limit } from "../model/JobOptions.ts"
 import { toMs } from "./JobTerms.ts"
 import { isRefused, type QueueAccess, revisionNow, run, upgradeMs } from "./QueueAccess.ts"
-import { inOrder, suspects } from "./QueueFallback.ts"
+import { inOrder, keysToCheck } from "./QueueFallback.ts"
 
 export interface MemberOptions {
   readonly ttl?: Durations.Input | undefined
@@ -35,13 +35,13 @@ export interface MemberOptions {
 /** The part of a worker that holds its jobs. */
 export interface Holder {
   readonly held: ReadonlyMap<string, unknown>
-  readonly receive: (worker: string, jobs: ReadonlyArray<Given>) => void
+  readonly receive: (worker: string, jobs: ReadonlyArray<DispatchedJob>) => void
   /** Called with the jobs that the worker had at a revision. Others have taken over the rest. */
   readonly keepOnly: (names: ReadonlySet<string>, revision: number) => void
   readonly ask: () => void
 }
 
-export const nameOf = ({ id, revision }: Pick<Given, "id" | "revision">): string => `${revision}/${id}`
+export const nameOf = ({ id, revision }: Pick<DispatchedJob, "id" | "revision">): string => `${revision}/${id}`
 
 /** The part of its time for which a lease certainly lasts, even if clocks differ. */
 const certainPart = 0.8
@@ -178,15 +178,15 @@ export class Membership {
   readonly #poll = Effect.suspend(() => {
     const { keys, store } = this.#queue
     const ask = Effect.sync(() => this.#holder.ask())
-    const keep = (some: ReadonlyArray<string>) => this.#queue.send({ _tag: "Keep", keys: some })
-    const sweep = Stream.runForEach(Stream.grouped(suspects(store, keys), jobsMax), keep)
+    const maintain = (some: ReadonlyArray<string>) => this.#queue.send({ _tag: "Keep", keys: some })
+    const sweep = Stream.runForEach(Stream.grouped(keysToCheck(store, keys), jobsMax), maintain)
     this.#isPolling = true
     return Effect.raceAllFirst([
       Effect.andThen(
         Effect.ignore(Stream.runForEach(store.watchRevisions({ prefix: keys.waiting }, { only: "put" }), () => ask)),
         Effect.never
       ),
-      Effect.repeat(Effect.andThen(ask, keep([])), Schedule.spaced(lookMs)),
+      Effect.repeat(Effect.andThen(ask, maintain([])), Schedule.spaced(lookMs)),
       Effect.repeat(sweep, Schedule.spaced(4 * lookMs))
     ])
   })
@@ -208,14 +208,14 @@ export class Membership {
       const [prefix, known] = [keys.runningAt(worker, ""), this.#known = new Set(this.#holder.held.keys())]
       const revision = yield* revisionNow(store, keys)
       const running = (yield* Stream.runCollect(store.scan({ prefix }, { revision }))).map((entry) => (
-        { id: entry.key.slice(prefix.length), revision: entry.createRevision, ticket: entry.value }
+        { id: entry.key.slice(prefix.length), revision: entry.createRevision, header: entry.value }
       ))
-      const withElement = (job: Omit<Given, "element">) =>
+      const withPayload = (job: Omit<DispatchedJob, "payload">) =>
         Effect.map(
           store.get(keys.job(job.id)),
-          (found) => Option.isNone(found) ? [] : [{ ...job, element: found.value.value }]
+          (found) => Option.isNone(found) ? [] : [{ ...job, payload: found.value.value }]
         )
-      const jobs = yield* Effect.forEach(running.filter((job) => !known.has(nameOf(job))), withElement, {
+      const jobs = yield* Effect.forEach(running.filter((job) => !known.has(nameOf(job))), withPayload, {
         concurrency: 16
       })
       const ordered = yield* inOrder(store, keys, jobs.flat())

@@ -9,6 +9,7 @@ import { refuseIf } from "../../kv/client/StoreAccess.ts"
 import { flags } from "../../kv/client/StoreArguments.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import type { JobState } from "../model/Job.ts"
 import { type Bulk, bulkStates } from "../model/JobCommands.ts"
 import { idIn } from "../model/QueueKeys.ts"
 import { change, changeEach, type Changing, total } from "./FailedJobs.ts"
@@ -85,7 +86,7 @@ export const changeFailed = (queue: Queue, how: States.Change): Effect.Effect<nu
   )
 
 /** Removes the jobs in a state that were added up to a revision. */
-const removeState = Effect.fnUntraced(function*(queue: Queue, state: States.JobState, upTo: number) {
+const removeState = Effect.fnUntraced(function*(queue: Queue, state: JobState, upTo: number) {
   const { keys, store } = queue
   let removed = 0
   // Each removal from the first prefix would give a turn to a job from the others.
@@ -106,7 +107,7 @@ const removeState = Effect.fnUntraced(function*(queue: Queue, state: States.JobS
 })
 
 /** Jobs change their state meanwhile, so this repeats its work until it finds none. */
-const removeJobs = Effect.fnUntraced(function*(queue: Queue, states: ReadonlyArray<States.JobState>, upTo: number) {
+const removeJobs = Effect.fnUntraced(function*(queue: Queue, states: ReadonlyArray<JobState>, upTo: number) {
   // Parents go first, because the removal of their last child would let them run.
   for (let removed = yield* removeState(queue, "waiting", upTo);;) {
     const before = removed

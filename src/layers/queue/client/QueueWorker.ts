@@ -9,8 +9,9 @@ import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import { briefly } from "../../kv/client/ClosingTime.ts"
+import { keepMsOf } from "../model/Job.ts"
 import {
-  type Given,
+  type DispatchedJob,
   jobsMax,
   type Outcome,
   shortTextMax,
@@ -18,12 +19,12 @@ import {
   toCommands,
   weightOf
 } from "../model/JobCommands.ts"
-import { decodeTimed, keepMsOf, type TimedTicket } from "../model/QueueRecords.ts"
+import { decodeTimed, type TimedHeader } from "../model/QueueRecords.ts"
 import { isRefused, type QueueAccess, type RequestError } from "./QueueAccess.ts"
 import { type Holder, type MemberOptions, Membership, nameOf } from "./QueueMembership.ts"
 
 /** A job that a worker has got. Its revision is the fencing token of the attempt. */
-export interface Taken extends Omit<Given, "ticket">, TimedTicket {
+export interface HeldJob extends Omit<DispatchedJob, "header">, TimedHeader {
   readonly worker: string
   /** When the job has arrived, and then when it has begun. */
   sinceMs: number
@@ -35,13 +36,13 @@ export interface Taken extends Omit<Given, "ticket">, TimedTicket {
 
 interface Taker {
   readonly attempts: number
-  readonly resume: (job: Effect.Effect<Taken>) => void
+  readonly resume: (job: Effect.Effect<HeldJob>) => void
   readonly onLost: (() => void) | undefined
-  job?: Taken
+  job?: HeldJob
 }
 
 interface Ended {
-  readonly job: Taken
+  readonly job: HeldJob
   readonly outcome: Outcome
   readonly isStored: Deferred.Deferred<void>
   readonly takesNext: boolean
@@ -49,7 +50,7 @@ interface Ended {
   readonly isAlone?: boolean
 }
 
-/** After quicker jobs, the worker asks for the next ones in advance. */
+/** After quicker jobs, the worker prefetches the next ones. */
 const quickMs = 20
 
 /** The worker returns jobs that have not begun after this time. */
@@ -72,9 +73,9 @@ export class QueueWorker implements Holder {
   readonly #later: (effect: Effect.Effect<void>) => void
   readonly #takers = new Set<Taker>()
   /** The jobs whose end is not stored, by revision and id. */
-  readonly held = new Map<string, Taken>()
-  readonly #running = new Set<Taken>()
-  #ready: Array<Taken> = []
+  readonly held = new Map<string, HeldJob>()
+  readonly #running = new Set<HeldJob>()
+  #ready: Array<HeldJob> = []
   #ended: Array<Ended> = []
   /** The ends that have found no room, and the pause before the next try. */
   readonly #parked: Array<Ended> = []
@@ -116,16 +117,16 @@ export class QueueWorker implements Holder {
   /** Waits for a job. Call it without interruption, and `end` afterwards. */
   take(
     attempts: number,
-    restore: (wait: Effect.Effect<Taken>) => Effect.Effect<Taken>,
+    restore: (wait: Effect.Effect<HeldJob>) => Effect.Effect<HeldJob>,
     onLost?: () => void
-  ): Effect.Effect<Taken> {
+  ): Effect.Effect<HeldJob> {
     return Effect.suspend(() => {
       if (this.isStopping) return Effect.interrupt
       this.#takes++
       this.#returnUnstarted()
       const job = this.#ready.shift()
       if (job !== undefined) return Effect.succeed(this.#begin(job, onLost))
-      const got = Deferred.makeUnsafe<Taken>()
+      const got = Deferred.makeUnsafe<HeldJob>()
       const taker: Taker = { attempts, onLost, resume: (given) => void Deferred.doneUnsafe(got, given) }
       this.#takers.add(taker)
       this.#change()
@@ -142,7 +143,7 @@ export class QueueWorker implements Holder {
    * Stores how an attempt has ended, and repeats that until the servers have confirmed it.
    * `takesNext` says that the caller waits for that, and then probably takes another job.
    */
-  end(job: Taken, outcome: Outcome, takesNext: boolean = false): Deferred.Deferred<void> {
+  end(job: HeldJob, outcome: Outcome, takesNext: boolean = false): Deferred.Deferred<void> {
     const isStored = Deferred.makeUnsafe<void>()
     job.isCompleted = outcome._tag === "Completed"
     const isQuick = this.#running.delete(job) && this.queue.clock.elapsedMs - job.sinceMs < quickMs
@@ -162,10 +163,10 @@ export class QueueWorker implements Holder {
     this.#change()
   }
 
-  receive(worker: string, jobs: ReadonlyArray<Given>): void {
+  receive(worker: string, jobs: ReadonlyArray<DispatchedJob>): void {
     const sinceMs = this.queue.clock.elapsedMs
-    for (const { element, id, revision, ticket } of jobs) {
-      const job = { id, revision, element, worker, sinceMs, ...decodeTimed(ticket) }
+    for (const { payload, id, revision, header } of jobs) {
+      const job = { id, revision, payload, worker, sinceMs, ...decodeTimed(header) }
       if (this.held.has(nameOf(job))) continue
       this.held.set(nameOf(job), job)
       this.#ready.push(job)
@@ -183,7 +184,7 @@ export class QueueWorker implements Holder {
   }
 
   keepOnly(names: ReadonlySet<string>, revision: number): void {
-    const isLost = (job: Taken): boolean => job.revision <= revision && !names.has(nameOf(job))
+    const isLost = (job: HeldJob): boolean => job.revision <= revision && !names.has(nameOf(job))
     for (const job of this.#ready.filter(isLost)) this.end(job, { _tag: "Returned" })
     this.#ready = this.#ready.filter((job) => !isLost(job))
     this.#change()
@@ -204,7 +205,7 @@ export class QueueWorker implements Holder {
     this.#changed.openUnsafe()
   }
 
-  #begin(job: Taken, onLost: (() => void) | undefined): Taken {
+  #begin(job: HeldJob, onLost: (() => void) | undefined): HeldJob {
     job.onLost = onLost
     job.sinceMs = this.queue.clock.elapsedMs
     this.#running.add(job)
@@ -342,10 +343,11 @@ export class QueueWorker implements Holder {
 /** A record or an error doubles the changes of an end, and so does the next turn of a group. */
 export const jobsOf = (
   { root }: QueueAccess["keys"],
-  { id, ticket }: Pick<Taken, "id" | "ticket">,
+  { id, header }: Pick<HeldJob, "id" | "header">,
   outcome: Outcome
-): number => weightOf(root + id) * (keepMsOf(ticket) > 0 || "error" in outcome ? 2 : 1) * (ticket.terms?.group ? 2 : 1)
+): number =>
+  weightOf(root + id) * (keepMsOf(header) > 0 || "error" in outcome ? 2 : 1) * (header.options?.group ? 2 : 1)
 
 /** The servers copy the payload into the record of a job. */
 const bytesOf = ({ job, outcome }: Ended): number =>
-  job.id.length + textSize(outcome) + (keepMsOf(job.ticket) > 0 ? job.element.length : 0)
+  job.id.length + textSize(outcome) + (keepMsOf(job.header) > 0 ? job.payload.length : 0)

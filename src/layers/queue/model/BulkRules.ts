@@ -3,21 +3,12 @@
  * milliseconds, and returns the key behind which the next one continues.
  */
 import { Buffer } from "node:buffer"
-import { isLocal } from "../../../services/machine/Reply.ts"
+import { forRetry, keepMsOf } from "./Job.ts"
 import { type Bulk, type BulkResult, weightOf } from "./JobCommands.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
 import * as Logs from "./LogRules.ts"
 import { idIn, type QueueKeys } from "./QueueKeys.ts"
-import {
-  decodeEnd,
-  decodeFailure,
-  decodeOutcome,
-  decodeTicket,
-  encodeTicket,
-  forRetry,
-  keepMsOf,
-  type Ticket
-} from "./QueueRecords.ts"
+import { decodeHeader, decodeIfSound, decodeOutcome, encodeHeader } from "./QueueRecords.ts"
 
 /** The number of plain jobs in one command. */
 const weightMax = 256
@@ -25,33 +16,18 @@ const weightMax = 256
 /** Reading so many bytes of a record counts as one more job. */
 const jobBytes = 4096
 
-const isFlat = (value: unknown, levels: number): boolean =>
-  typeof value !== "object" || value === null
-  || (levels > 0 && !Object.hasOwn(value, "toString") && Object.values(value).every((one) => isFlat(one, levels - 1)))
-
-/** Returns `undefined` for a damaged ticket. A deep one could exhaust the stack of a server. */
-const readTicket = (read: () => Ticket | undefined): Ticket | undefined => {
-  try {
-    const ticket = read()
-    return isFlat(ticket, 3) ? ticket ?? undefined : undefined
-  } catch (cause) {
-    if (isLocal(cause)) throw cause
-    return undefined
-  }
-}
-
 const retry = (store: Keys, keys: QueueKeys, moves: Moves, id: string, { key, value }: Stored): boolean => {
-  const failure = readTicket(() => decodeFailure(value))
+  const failure = decodeIfSound("failed", value)
   if (failure === undefined) return false
   store.delete(key)
   store.delete(keys.endOf(id))
-  moves.wait(id, decodeTicket(Buffer.from(encodeTicket({ ...forRetry(failure), attempts: 0 }))))
+  moves.wait(id, decodeHeader(Buffer.from(encodeHeader({ ...forRetry(failure), attempts: 0 }))))
   return true
 }
 
 const removeExpiry = (store: Keys, keys: QueueKeys, id: string, { value }: Stored): void => {
-  const ticket = readTicket(() => decodeEnd(value).kept?.ticket)
-  if (ticket !== undefined) store.delete(keys.expiringAt(decodeOutcome(value).at + keepMsOf(ticket), id))
+  const header = decodeIfSound("completed", value)
+  if (header !== undefined) store.delete(keys.expiringAt(decodeOutcome(value).at + keepMsOf(header), id))
 }
 
 /** A command, and the facts about its queue that spare each job some work. */
@@ -72,7 +48,7 @@ const change = (store: Keys, keys: QueueKeys, moves: Moves, bulk: Changing, plac
   store.delete(place.key)
   if (state === "failed") store.delete(keys.endOf(id))
   if (state === "ended") removeExpiry(store, keys, id, place)
-  if (state === "waiting" && bulk.hasTurns) moves.endTurn(id, decodeTicket(place.value))
+  if (state === "waiting" && bulk.hasTurns) moves.endTurn(id, decodeHeader(place.value))
   if (bulk.hasLogs) Logs.sweep(store, keys, id, true)
   return true
 }

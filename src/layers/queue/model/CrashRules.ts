@@ -10,9 +10,10 @@
  */
 import { keyBytesMax } from "../../kv/model/Limits.ts"
 import { allSuspects, prefixOf } from "../../kv/Names.ts"
+import type { JobHeader, StoredOptions } from "./Job.ts"
 import type { Keys, Stored } from "./JobMoves.ts"
 import { type QueueKeys, splitKey } from "./QueueKeys.ts"
-import { decodeTicket, decodeTimed, type Terms, textOf, type Ticket } from "./QueueRecords.ts"
+import { decodeHeader, decodeTimed, textOf } from "./QueueRecords.ts"
 
 type Company = "apart" | "together"
 
@@ -22,18 +23,22 @@ const marksMax = 16
 /** A suspect keeps others away for at most this time, because it may be waiting for one of them. */
 const markMs = 300_000
 
-const crashesOf = ({ terms }: Pick<Ticket, "terms">): number => typeof terms?.crashes === "number" ? terms.crashes : 0
+const crashesOf = ({ options }: Pick<JobHeader, "options">): number =>
+  typeof options?.crashes === "number" ? options.crashes : 0
 
-const withTerms = (ticket: Ticket, terms: Terms): Ticket => ({ ...ticket, terms: { ...ticket.terms, ...terms } })
+const withOptions = (header: JobHeader, options: StoredOptions): JobHeader => ({
+  ...header,
+  options: { ...header.options, ...options }
+})
 
-export const afterCrash = (ticket: Ticket): Ticket => withTerms(ticket, { crashes: crashesOf(ticket) + 1 })
+export const afterCrash = (header: JobHeader): JobHeader => withOptions(header, { crashes: crashesOf(header) + 1 })
 
-/** Returns the ticket of a job whose attempt has ended without a crash. */
-export const cleared = (ticket: Ticket): Ticket =>
-  ticket.terms?.crashes === undefined ? ticket : withTerms(ticket, { crashes: undefined })
+/** Returns the header of a job whose attempt has ended without a crash. */
+export const cleared = (header: JobHeader): JobHeader =>
+  header.options?.crashes === undefined ? header : withOptions(header, { crashes: undefined })
 
-const companyOf = ({ attempts, maxAttempts, terms }: Ticket): Company =>
-  crashesOf({ terms }) > 1 || attempts + 1 >= maxAttempts ? "apart" : "together"
+const companyOf = ({ attempts, maxAttempts, options }: JobHeader): Company =>
+  crashesOf({ options }) > 1 || attempts + 1 >= maxAttempts ? "apart" : "together"
 
 const marksOf = (store: Keys, keys: QueueKeys, worker: string): string =>
   prefixOf("suspects", textOf(store.get(keys.hostOf(worker))?.value.subarray(0, 300)) || worker)
@@ -57,11 +62,11 @@ interface Attempt {
   readonly beganMs: number
 }
 
-/** Notes that a suspect begins in this command. `ticket` is the one with which it has waited. */
-export const mark = (store: Keys, keys: QueueKeys, { beganMs, id, worker }: Attempt, ticket: Ticket): void => {
+/** Notes that a suspect begins in this command. `header` is the one with which it has waited. */
+export const mark = (store: Keys, keys: QueueKeys, { beganMs, id, worker }: Attempt, header: JobHeader): void => {
   for (const { isLive, key } of marksAt(store, keys, worker)) if (!isLive) store.delete(key)
   const key = markOf(store, keys, worker, store.revision, id)
-  store.put(key, `${companyOf(ticket)} ${keys.runningAt(worker, id)}`, store.get(keys.worker(worker))?.lease)
+  store.put(key, `${companyOf(header)} ${keys.runningAt(worker, id)}`, store.get(keys.worker(worker))?.lease)
   store.put(keys.expiringAt(beganMs + markMs, id), key)
 }
 
@@ -84,7 +89,7 @@ export const allowed = (store: Keys, keys: QueueKeys, worker: string, count: num
   const company = marksAt(store, keys, worker).find(({ isLive }) => isLive)?.company
   if (company === "apart") return []
   const suspects = store.first(keys.suspects, count)
-  const apart = suspects.findIndex(({ value }) => companyOf(decodeTicket(value)) === "apart")
+  const apart = suspects.findIndex(({ value }) => companyOf(decodeHeader(value)) === "apart")
   if (apart === -1) return suspects
   return suspects.slice(0, apart === 0 && company === undefined ? 1 : apart)
 }

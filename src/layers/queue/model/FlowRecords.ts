@@ -8,7 +8,7 @@
  * | `pending/N` | the job waits for its child N | the child |
  * | `failed/N` | that child, or a job below it, has failed | the failed job |
  * | `done/N` | the child has completed or was removed | the child, and which of the two |
- * | `results/N` | the child has completed | its record, from level 4 on without the element |
+ * | `results/N` | the child has completed | its record, from level 4 on without the payload |
  */
 import { allFlows, prefixOf, unescape } from "../../kv/Names.ts"
 import type { JobRef } from "./JobCommands.ts"

@@ -17,7 +17,7 @@ import {
 import { type FlowJob, type FlowPart, type FlowStep, type Followed, type JobRef, weightOf } from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import { fits, keysOf, longestKey, placeAfter, type QueueKeys, splitKey } from "./QueueKeys.ts"
-import { decodeOutcome, decodeTicket, textOf, withoutElement } from "./QueueRecords.ts"
+import { decodeHeader, decodeOutcome, textOf, withoutPayload } from "./QueueRecords.ts"
 
 /** A command follows no further job after so many changes. The leader proposes the rest again. */
 const changesMax = 192
@@ -144,25 +144,25 @@ export class FlowRules {
   }
 
   #add(root: JobRef, job: FlowJob, next: number, isWhole: boolean): void {
-    const { dueMs, element, id, isBrief, parent, ticket } = job
-    const [store, { keys }, { terms }] = [this.#store, this.#queue(job.queue), decodeTicket(ticket)]
+    const { dueMs, element: payload, id, isBrief, parent, ticket: header } = job
+    const [store, { keys }, { options }] = [this.#store, this.#queue(job.queue), decodeHeader(header)]
     if (!fits(longestKey(keys, id)) || !fits(childKey(flowKeysOf(job).results, 0))) throw new Error("an id is too long")
-    const children = terms?.children ?? 0
+    const children = options?.children ?? 0
     const blocked = isWhole && children === 0
       ? undefined
-      : `${keys.blocked}${placeAfter(store.revision - 1, next, terms?.priority)}/${id}`
-    store.put(keys.job(id), element)
-    if (blocked === undefined) this.#release(job, dueMs, ticket)
-    else store.put(blocked, ticket)
+      : `${keys.blocked}${placeAfter(store.revision - 1, next, options?.priority)}/${id}`
+    store.put(keys.job(id), payload)
+    if (blocked === undefined) this.#release(job, dueMs, header)
+    else store.put(blocked, header)
     const member: Member = { root, parent, children, blocked, dueMs, isBrief }
     store.put(flowKeysOf(job).member, JSON.stringify(member))
     if (parent !== undefined) store.put(childKey(flowKeysOf(parent).pending, parent.index), encodeChild(job))
   }
 
-  #release({ id, queue }: JobRef, dueMs: number | undefined, ticket: Uint8Array, place?: string): void {
+  #release({ id, queue }: JobRef, dueMs: number | undefined, header: Uint8Array, place?: string): void {
     const { keys, moves } = this.#queue(queue)
-    if (dueMs !== undefined && dueMs > this.#timeMs) this.#store.put(keys.delayedUntil(dueMs, id), ticket)
-    else moves.wait(id, decodeTicket(ticket), place)
+    if (dueMs !== undefined && dueMs > this.#timeMs) this.#store.put(keys.delayedUntil(dueMs, id), header)
+    else moves.wait(id, decodeHeader(header), place)
   }
 
   follow({ place, ...ref }: Followed): void {
@@ -214,7 +214,7 @@ export class FlowRules {
     store.delete(stored.key)
     store.delete(keys.job(id))
     if (ended !== undefined) store.delete(ended.key)
-    else this.#queue(job.queue).moves.endTurn(id, decodeTicket(stored.value))
+    else this.#queue(job.queue).moves.endTurn(id, decodeHeader(stored.value))
   }
 
   #unlink({ member: { parent } }: Found): void {
@@ -234,7 +234,7 @@ export class FlowRules {
       const { done, results } = flowKeysOf(parent)
       store.put(childKey(done, parent.index), encodeChild({ ...job, state: ended ? "completed" : "removed" }))
       if (ended !== undefined) {
-        store.put(childKey(results, parent.index), store.level < 4 ? ended.value : withoutElement(ended.value))
+        store.put(childKey(results, parent.index), store.level < 4 ? ended.value : withoutPayload(ended.value))
       }
       if (store.level >= 4) this.#unblock(waiter)
     }

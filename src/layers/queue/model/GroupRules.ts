@@ -5,15 +5,16 @@
  * The value of a turn is the place that its job has had in the group, and `borrowed` if the limit
  * of a worker has allowed it. Turns of earlier levels are empty.
  */
+import { type JobHeader, priorityOf } from "./Job.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
 import { placeAfter, type QueueKeys, splitKey, timeIn } from "./QueueKeys.ts"
-import { decodeTicket, priorityOf, textOf, type Ticket } from "./QueueRecords.ts"
+import { decodeHeader, textOf } from "./QueueRecords.ts"
 
 /** A job that has the turn of its group, and waits for a worker. */
 export interface Holder {
   readonly id: string
   readonly key: string
-  readonly ticket: Ticket
+  readonly header: JobHeader
   /** Its place in the group. */
   readonly place: string
 }
@@ -43,17 +44,22 @@ const turnOf = (store: Keys, keys: QueueKeys, group: string, id: string): string
   textOf(store.get(`${keys.turnsOf(group)}${id}`)?.value.subarray(0, 64))
 
 /** Returns the job's own limit if the limit of a worker has given it its turn. */
-export const limitAfterWorkers = (store: Keys, keys: QueueKeys, id: string, { terms }: Ticket): number | undefined =>
-  store.level >= 4 && terms?.group !== undefined && turnOf(store, keys, terms.group.name, id).endsWith(borrowed)
+export const limitAfterWorkers = (
+  store: Keys,
+  keys: QueueKeys,
+  id: string,
+  { options }: JobHeader
+): number | undefined =>
+  store.level >= 4 && options?.group !== undefined && turnOf(store, keys, options.group.name, id).endsWith(borrowed)
     && !hasCoordinator(store, keys)
-    ? terms.group.limit
+    ? options.group.limit
     : undefined
 
 /** Returns a waiting job as a holder. A turn of an earlier level comes before all others. */
 export const toHolder = (store: Keys, keys: QueueKeys, { key, value }: Stored): Holder => {
-  const [{ id }, ticket] = [splitKey(keys.waiting, key), decodeTicket(value)]
-  const stored = /^[+~]?[\d-]{23,28}(?= |$)/.exec(turnOf(store, keys, ticket.terms?.group?.name ?? "", id))?.[0]
-  return { id, key, ticket, place: stored ?? placeAfter(0, 0, priorityOf(ticket)) }
+  const [{ id }, header] = [splitKey(keys.waiting, key), decodeHeader(value)]
+  const stored = /^[+~]?[\d-]{23,28}(?= |$)/.exec(turnOf(store, keys, header.options?.group?.name ?? "", id))?.[0]
+  return { id, key, header, place: stored ?? placeAfter(0, 0, priorityOf(header)) }
 }
 
 /** Returns about `count` holders of a group, the one that would begin last first. */
@@ -64,7 +70,7 @@ export const holders = (store: Keys, keys: QueueKeys, group: string, count: numb
     for (const { key } of page) {
       const job = store.placeOf?.(keys, key.slice(turns.length))
       const holder = job?.key.startsWith(keys.waiting) === true ? toHolder(store, keys, job) : undefined
-      if (holder?.ticket.terms?.group?.name === group) found.push(holder)
+      if (holder?.header.options?.group?.name === group) found.push(holder)
       from = `${key}\0`
     }
     if (page.length < sampleMax) break
@@ -74,7 +80,7 @@ export const holders = (store: Keys, keys: QueueKeys, group: string, count: numb
 
 /** Returns false if no job that waits for a worker can have a lower priority than this one. */
 const hasLessUrgent = (store: Keys, keys: QueueKeys, { value }: Stored): boolean => {
-  const behind = `${placeAfter(0, 0, priorityOf(decodeTicket(value))).slice(0, -23)}:`
+  const behind = `${placeAfter(0, 0, priorityOf(decodeHeader(value))).slice(0, -23)}:`
   return store.first(keys.waiting, 1, `${keys.waiting}${behind}`).length + store.first(keys.suspects, 1).length > 0
 }
 
@@ -85,12 +91,12 @@ export const overtaking = (store: Keys, keys: QueueKeys, group: string): Readonl
   const last = holders(store, keys, group, sampleMax)
   return store.first(keys.waitingIn(group), last.length).flatMap((job, i) => {
     const holder = last[i]
-    return holder && priorityOf(decodeTicket(job.value)) > priorityOf(holder.ticket) ? [[job, holder] as const] : []
+    return holder && priorityOf(decodeHeader(job.value)) > priorityOf(holder.header) ? [[job, holder] as const] : []
   })
 }
 
 /** Lets a holder wait for its turn again. */
-export const withdraw = (moves: Moves, { id, place, ticket }: Holder): void => {
-  moves.endTurn(id, ticket)
-  moves.wait(id, ticket, place)
+export const withdraw = (moves: Moves, { id, place, header }: Holder): void => {
+  moves.endTurn(id, header)
+  moves.wait(id, header, place)
 }

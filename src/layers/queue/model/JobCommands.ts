@@ -23,11 +23,11 @@ export const jobsMax = 64
 export const commandBytes = 256 << 10
 
 /**
- * Returns the number of plain jobs that take the servers as long as a job with this key and ticket.
- * A long ticket has options to parse, such as a group.
+ * Returns the number of plain jobs that take the servers as long as a job with this key and header.
+ * A long header has options to parse, such as a group.
  */
-export const weightOf = (key: string, ticket?: Uint8Array): number =>
-  1 + (key.length >> 8) + Number(ticket !== undefined && ticket.length > 40)
+export const weightOf = (key: string, header?: Uint8Array): number =>
+  1 + (key.length >> 8) + Number(header !== undefined && header.length > 40)
 
 /** Splits a list into parts that one command can have. */
 export const toCommands = <A>(
@@ -50,7 +50,7 @@ export const toCommands = <A>(
   return parts
 }
 
-/** `ticket` is the value of its waiting or delayed key. */
+/** `element` is the payload, and `ticket` the header. `titan inspect` shows these names. */
 const newJob = struct({ id: text, element: bytes, ticket: bytes }, {
   dueMs: count,
   /** The job replaces one with the same id that has ended. */
@@ -80,7 +80,7 @@ const work = struct({
   ends: shortList(() => end),
   /** The number of jobs that the worker can hold after these ends. */
   capacity: count,
-  /** The only worker of a queue gets so many more in advance. */
+  /** The only worker of a queue prefetches so many more. */
   ahead: count,
   /** The attempts of jobs that name none. */
   attempts: count,
@@ -160,9 +160,9 @@ export type JobCommand = TypeOf<typeof jobCommand>
 
 export const jobSubscription = struct({ queue: text, worker: text })
 
-/** A job that a worker has got. `ticket` is the value of its running key. */
-const given = struct({ id: text, revision: count, ticket: bytes, element: bytes })
-export type Given = TypeOf<typeof given>
+/** A job that a worker has got. `header` is the value of its running key. */
+const given = struct({ id: text, revision: count, header: bytes, payload: bytes })
+export type DispatchedJob = TypeOf<typeof given>
 
 /** A message to a worker. The first one has no jobs. `isWoken` tells it to ask for jobs. */
 export const delivery = struct({ jobs: list(given), isWoken: flag, isLeading: flag })

@@ -2,9 +2,10 @@
  * The changes that move a job into a state. They read nothing, so both the rules of the servers and
  * the transactions of clients consist of them.
  */
-import type { Given } from "./JobCommands.ts"
+import type { JobHeader } from "./Job.ts"
+import type { DispatchedJob } from "./JobCommands.ts"
 import { asSuspect, fits, longestKey, placeAfter, type QueueKeys } from "./QueueKeys.ts"
-import { encodeTicket, type Ticket } from "./QueueRecords.ts"
+import { encodeFailure, encodeHeader } from "./QueueRecords.ts"
 
 export interface Writer {
   /** The feature level whose rules apply. The transactions of clients have none. */
@@ -35,7 +36,7 @@ export interface Keys extends Writer {
   /** Brings the flow of a job up to date with its end, from level 4 on. */
   readonly follow?: (id: string) => void
   /** Tells a worker of its new jobs. `room` is the number of further ones that it can take. */
-  readonly deliver?: (worker: string, jobs: ReadonlyArray<Given>, room: number) => void
+  readonly deliver?: (worker: string, jobs: ReadonlyArray<DispatchedJob>, room: number) => void
 }
 
 /** The longest errors that are kept, in characters. A job can be delayed many times. */
@@ -62,50 +63,50 @@ export class Moves {
   }
 
   /** Earlier versions accepted groups that are too long for a key. Such jobs need no turn. */
-  #groupOf(id: string, { terms }: Ticket): string | undefined {
-    const group = terms?.group?.name
+  #groupOf(id: string, { options }: JobHeader): string | undefined {
+    const group = options?.group?.name
     return group !== undefined && fits(longestKey(this.#keys, id, group)) ? group : undefined
   }
 
   /** Lets a job wait for a worker. If it belongs to a group, it must have its turn. */
-  offer(id: string, ticket: Ticket, revision: number = this.#revision): void {
-    this.#offerAt(id, ticket, placeAfter(revision, this.next++, ticket.terms?.priority))
+  offer(id: string, header: JobHeader, revision: number = this.#revision): void {
+    this.#offerAt(id, header, placeAfter(revision, this.next++, header.options?.priority))
   }
 
-  #offerAt(id: string, ticket: Ticket, place: string): void {
-    const isSuspect = ticket.terms?.crashes !== undefined && (this.#writer.level ?? 0) >= 4
-    this.#writer.put(this.#keys.waitingAt(isSuspect ? asSuspect(place) : place, id), encodeTicket(ticket))
+  #offerAt(id: string, header: JobHeader, place: string): void {
+    const isSuspect = header.options?.crashes !== undefined && (this.#writer.level ?? 0) >= 4
+    this.#writer.put(this.#keys.waitingAt(isSuspect ? asSuspect(place) : place, id), encodeHeader(header))
     this.waiting++
   }
 
   /** Lets a job wait for a worker, or first for its turn. Without a place, it goes to the end. */
-  wait(id: string, ticket: Ticket, given?: string): void {
-    const group = this.#groupOf(id, ticket)
-    const place = given ?? placeAfter(this.#revision, this.next++, ticket.terms?.priority)
-    if (group === undefined) return this.#offerAt(id, ticket, place)
-    this.#writer.put(`${this.#keys.waitingIn(group)}${place}/${id}`, encodeTicket(ticket))
+  wait(id: string, header: JobHeader, given?: string): void {
+    const group = this.#groupOf(id, header)
+    const place = given ?? placeAfter(this.#revision, this.next++, header.options?.priority)
+    if (group === undefined) return this.#offerAt(id, header, place)
+    this.#writer.put(`${this.#keys.waitingIn(group)}${place}/${id}`, encodeHeader(header))
     this.groups.add(group)
   }
 
-  endTurn(id: string, ticket: Ticket): void {
-    const group = this.#groupOf(id, ticket)
+  endTurn(id: string, header: JobHeader): void {
+    const group = this.#groupOf(id, header)
     if (group === undefined) return
     this.#writer.delete(`${this.#keys.turnsOf(group)}${id}`)
     this.groups.add(group)
   }
 
-  delay(id: string, ticket: Ticket, dueMs: number, delayMs: number, error?: string): void {
+  delay(id: string, header: JobHeader, dueMs: number, delayMs: number, error?: string): void {
     this.#writer.put(
       this.#keys.delayedUntil(dueMs, id),
-      encodeTicket(ticket, delayMs, error?.slice(0, delayedErrorMax))
+      encodeHeader(header, delayMs, error?.slice(0, delayedErrorMax))
     )
-    this.endTurn(id, ticket)
+    this.endTurn(id, header)
   }
 
   /** Turns a job into a dead letter. */
-  bury(id: string, ticket: Ticket, error: string, atMs: number): void {
-    this.#writer.put(this.#keys.failedAt(atMs, id), JSON.stringify({ ...ticket, error: error.slice(0, errorMax) }))
+  fail(id: string, header: JobHeader, error: string, atMs: number): void {
+    this.#writer.put(this.#keys.failedAt(atMs, id), encodeFailure(header, error.slice(0, errorMax)))
     this.#writer.put(this.#keys.endOf(id), `failed ${atMs}`)
-    this.endTurn(id, ticket)
+    this.endTurn(id, header)
   }
 }

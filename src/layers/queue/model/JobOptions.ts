@@ -3,7 +3,7 @@
  * the end. The dashboard bundles this module, so it imports only types.
  */
 import type * as Durations from "../../../services/Durations.ts"
-import type { Terms } from "./QueueRecords.ts"
+import type { StoredOptions } from "./Job.ts"
 
 /**
  * Pauses that grow with each attempt.
@@ -105,7 +105,7 @@ export interface Row {
   /** A duration for error messages. */
   readonly example?: string
   /** The field that stores the option with the job, unless it has the value `omitted`. */
-  readonly term?: keyof Terms
+  readonly field?: keyof StoredOptions
   readonly omitted?: number
   /** True if children without this option get their parent's value. */
   readonly isInherited?: boolean
@@ -136,7 +136,7 @@ export const table: ReadonlyArray<Row> = [{
   takers: ["job", "queue"],
   min: -1000,
   max: 1000,
-  term: "priority",
+  field: "priority",
   omitted: 0,
   isInherited: true,
   text: "Jobs with a higher priority run first; from -1000 to 1000, default 0",
@@ -145,7 +145,7 @@ export const table: ReadonlyArray<Row> = [{
   name: "group",
   type: "text",
   takers: ["job"],
-  term: "group",
+  field: "group",
   text: "Jobs of one group, such as those of one customer, take turns with the others",
   hint: "none"
 }, {
@@ -159,14 +159,14 @@ export const table: ReadonlyArray<Row> = [{
   name: "attempts",
   type: "integer",
   takers: ["job", "queue", "worker"],
-  term: "attempts",
+  field: "attempts",
   text: "Number of attempts after which a job that fails is not tried again; default 10",
   hint: "10"
 }, {
   name: "backoff",
   type: "backoff",
   takers: ["job", "queue", "worker"],
-  term: "backoff",
+  field: "backoff",
   text:
     "Pause before the next attempt, such as 10s; 1s..10min: 1 second first, then each time twice as long, up to 10 minutes; default 1s..5min",
   hint: "1s..5min"
@@ -176,7 +176,7 @@ export const table: ReadonlyArray<Row> = [{
   takers: ["job", "queue", "worker"],
   min: 1,
   example: "1 minute",
-  term: "timeLimitMs",
+  field: "timeLimitMs",
   text: "An attempt that takes longer is ended, and has failed; default: no limit",
   hint: "none"
 }, {
@@ -184,7 +184,7 @@ export const table: ReadonlyArray<Row> = [{
   type: "duration",
   takers: ["job", "queue"],
   example: "1 hour",
-  term: "keepMs",
+  field: "keepMs",
   text: "How long the result and the id of the completed job are kept, such as 1h; default: 24h with --id, otherwise 0",
   hint: "1d with an id, else 0"
 }]

@@ -8,10 +8,11 @@ import { valueBytesMax } from "../../kv/model/Limits.ts"
 import { unescape } from "../../kv/Names.ts"
 import * as Suspects from "./CrashRules.ts"
 import * as Groups from "./GroupRules.ts"
+import { type JobHeader, keepMsOf } from "./Job.ts"
 import {
   type Action,
   type AttemptEnd,
-  type Given,
+  type DispatchedJob,
   type JobCommand,
   jobsMax,
   type NewJob,
@@ -30,8 +31,8 @@ type Work = Extract<Action, { readonly _tag: "Work" }>
 /** A delay that seems to begin so far in the future shows that the clock was set back. */
 export const clockStepMs = 10_000
 
-/** Larger jobs are not given in advance, because the worker keeps them in its memory. */
-const aheadBytesMax = 16 << 10
+/** Larger jobs are not prefetched, because the worker keeps them in its memory. */
+const prefetchBytesMax = 16 << 10
 
 export class Rules {
   readonly #store: Keys
@@ -55,21 +56,21 @@ export class Rules {
     if (action._tag === "Work") return [this.#work(action)]
     if (action._tag === "Log") Logs.append(this.#store, this.#keys, action)
     if (action._tag === "Keep") {
-      Limits.keep(this.#store, this.#keys, this.#timeMs, action.seen)
-      this.#keep(action.keys)
+      Limits.maintain(this.#store, this.#keys, this.#timeMs, action.seen)
+      this.#maintain(action.keys)
     }
     const areNew = action._tag === "Add" ? action.jobs.map((job) => this.#add(job)) : []
     this.#giveTurns()
     // A `Bulk` command has no time for the start of a job, so the worker has to ask.
-    if (this.moves.waiting > 0 && action._tag !== "Bulk") this.#giveToReceiver()
+    if (this.moves.waiting > 0 && action._tag !== "Bulk") this.#dispatchToReceiver()
     return areNew
   }
 
-  #add({ dueMs, element, id, replaces, ticket: value }: NewJob): boolean {
+  #add({ dueMs, element: payload, id, replaces, ticket: value }: NewJob): boolean {
     const [store, keys] = [this.#store, this.#keys]
-    const ticket = Records.decodeTicket(value)
-    const ended = ticket.isCustomId ? store.get(keys.endOf(id)) : undefined
-    if (ended === undefined ? ticket.isCustomId && store.get(keys.job(id)) !== undefined : replaces !== true) {
+    const header = Records.decodeHeader(value)
+    const ended = header.isCustomId ? store.get(keys.endOf(id)) : undefined
+    if (ended === undefined ? header.isCustomId && store.get(keys.job(id)) !== undefined : replaces !== true) {
       return false
     }
     if (ended !== undefined) {
@@ -77,8 +78,8 @@ export class Rules {
       store.delete(ended.key)
       Logs.sweep(store, keys, id, true)
     }
-    store.put(keys.job(id), element)
-    if (dueMs === undefined) this.moves.wait(id, ticket)
+    store.put(keys.job(id), payload)
+    if (dueMs === undefined) this.moves.wait(id, header)
     else store.put(keys.delayedUntil(dueMs, id), value)
     return true
   }
@@ -92,7 +93,7 @@ export class Rules {
     const registration = store.get(keys.worker(worker))
     if (registration === undefined) return false
     const isAlone = store.count(keys.workers) === 1
-    this.#give(isAlone ? work : { ...work, ahead: 0 }, true)
+    this.#dispatch(isAlone ? work : { ...work, ahead: 0 }, true)
     const [receiver, offer] = [this.#receiver(), `${worker} ${capacity} ${attempts}`]
     if (isAlone && canReceive && capacity > 0) {
       if (receiver !== offer) store.put(keys.receiver, offer, registration.lease)
@@ -104,51 +105,51 @@ export class Rules {
     const running = this.#store.get(this.#keys.runningAt(worker, id))
     if (running?.createRevision !== revision) return
     this.#store.delete(running.key)
-    let ticket = Records.decodeTicket(running.value)
-    if (ticket.terms?.crashes !== undefined && this.#store.level >= 4) {
+    let header = Records.decodeHeader(running.value)
+    if (header.options?.crashes !== undefined && this.#store.level >= 4) {
       Suspects.unmark(this.#store, this.#keys, running)
       // An attempt that a deployment has interrupted proves nothing.
       if (outcome._tag === "Delayed" || (outcome._tag === "Released" && outcome.isCounted)) {
-        ticket = Suspects.cleared(ticket)
+        header = Suspects.cleared(header)
       }
     }
-    if (outcome._tag === "Completed") return this.#complete(id, ticket, outcome.result)
-    if (outcome._tag === "Failed") return this.moves.bury(id, ticket, outcome.error, this.#timeMs)
+    if (outcome._tag === "Completed") return this.#complete(id, header, outcome.result)
+    if (outcome._tag === "Failed") return this.moves.fail(id, header, outcome.error, this.#timeMs)
     const isCounted = outcome._tag !== "Returned" && outcome.isCounted
-    const next = isCounted ? ticket : { ...ticket, attempts: Math.max(0, ticket.attempts - 1) }
+    const next = isCounted ? header : { ...header, attempts: Math.max(0, header.attempts - 1) }
     if (outcome._tag !== "Delayed") return this.#offerAgain(id, next, outcome._tag === "Returned" ? 0 : revision)
-    const terms = outcome.isDeclined === true
-      ? { ...next.terms, declines: (next.terms?.declines ?? 0) + 1 }
-      : next.terms
-    this.moves.delay(id, { ...next, terms }, outcome.dueMs, outcome.delayMs ?? outcome.dueMs, outcome.error)
+    const options = outcome.isDeclined === true
+      ? { ...next.options, declines: (next.options?.declines ?? 0) + 1 }
+      : next.options
+    this.moves.delay(id, { ...next, options }, outcome.dueMs, outcome.delayMs ?? outcome.dueMs, outcome.error)
   }
 
   /** Lets a job that has run wait for a worker. A more urgent one may get its turn then. */
-  #offerAgain(id: string, ticket: Records.Ticket, revision: number): void {
-    this.moves.offer(id, ticket, revision)
-    const group = ticket.terms?.group?.name
+  #offerAgain(id: string, header: JobHeader, revision: number): void {
+    this.moves.offer(id, header, revision)
+    const group = header.options?.group?.name
     if (group !== undefined && this.#store.level >= 4) this.moves.groups.add(group)
   }
 
-  #complete(id: string, ticket: Records.Ticket, result: Uint8Array | undefined): void {
+  #complete(id: string, header: JobHeader, result: Uint8Array | undefined): void {
     const [store, keys, atMs] = [this.#store, this.#keys, this.#timeMs]
-    const shortKeepMs = store.level < 4 ? undefined : ticket.terms?.shortKeepMs
-    const keepMs = typeof shortKeepMs === "number" ? shortKeepMs : Records.keepMsOf(ticket)
+    const shortKeepMs = store.level < 4 ? undefined : header.options?.shortKeepMs
+    const keepMs = typeof shortKeepMs === "number" ? shortKeepMs : keepMsOf(header)
     if (keepMs > 0) {
       const record = result === undefined
         ? `completed ${atMs}`
-        : Records.encodeKept(atMs, result, store.get(keys.job(id))?.value ?? new Uint8Array(), ticket)
+        : Records.encodeKept(atMs, result, store.get(keys.job(id))?.value ?? new Uint8Array(), header)
       if (record.length > valueBytesMax) {
         const error = `the work is done, but its payload and result together exceed ${valueBytesMax} bytes`
-        return this.moves.bury(id, ticket, error, atMs)
+        return this.moves.fail(id, header, error, atMs)
       }
       store.put(keys.endOf(id), record)
       if (atMs + keepMs < timeMax) store.put(keys.expiringAt(atMs + keepMs, id), "")
     }
     Logs.sweep(store, keys, id, keepMs <= 0)
     store.delete(keys.job(id))
-    this.moves.endTurn(id, ticket)
-    if (ticket.terms?.children !== undefined) store.follow?.(id)
+    this.moves.endTurn(id, header)
+    if (header.options?.children !== undefined) store.follow?.(id)
   }
 
   #receiver(): string {
@@ -157,38 +158,44 @@ export class Rules {
   }
 
   /**
-   * Gives jobs to the only worker. Several workers have to ask, so that one that is paused or cut
+   * Dispatches jobs to the only worker. Several workers have to ask, so that one that is paused or cut
    * off keeps no job from the others.
    */
-  #giveToReceiver(): void {
+  #dispatchToReceiver(): void {
     if (this.#store.deliver === undefined) return
     const [, worker = "", capacity, attempts] = /^(\S+) (\d+) (\d+)$/.exec(this.#receiver()) ?? []
     if (!workerPattern.test(worker) || this.#store.count(this.#keys.workers) !== 1) return
     if (this.#store.get(this.#keys.worker(worker)) === undefined) return
-    this.#give({ worker, capacity: Number(capacity), attempts: Number(attempts), ahead: 0 }, false)
+    this.#dispatch({ worker, capacity: Number(capacity), attempts: Number(attempts), ahead: 0 }, false)
   }
 
-  #give({ ahead, attempts, capacity, worker }: Omit<Work, "_tag" | "ends" | "canReceive">, hasAsked: boolean): void {
+  #dispatch(
+    { ahead, attempts, capacity, worker }: Omit<Work, "_tag" | "ends" | "canReceive">,
+    hasAsked: boolean
+  ): void {
     const [store, keys] = [this.#store, this.#keys]
     const room = capacity - store.count(keys.runningAt(worker, ""))
     const limits = Limits.inForce(store, keys)
     const wanted = limits.length === 0 ? room + ahead : Math.min(room, Limits.allowance(limits))
     const count = store.get(keys.paused) === undefined ? Math.min(wanted, this.#jobsMax) : 0
-    const jobs: Array<Given> = []
+    const jobs: Array<DispatchedJob> = []
     const ofWorkers = count > 0 ? Groups.limitOfWorkers(store, keys) : undefined
     let weight = 0
     for (const next of Suspects.nextJobs(store, keys, worker, count)) {
       const { key, value } = next
       if ((weight += weightOf(key, value)) > jobsMax) break
       const { id } = splitKey(keys.waiting, key)
-      const before = Records.decodeTicket(value)
-      const maxAttempts = before.terms?.attempts ?? attempts
-      const isAhead = jobs.length >= room
+      const before = Records.decodeHeader(value)
+      const maxAttempts = before.options?.attempts ?? attempts
+      const isPrefetched = jobs.length >= room
       // A worker that dies uses up the attempt, so it gets the last one only to begin it at once.
-      if (before.attempts + 1 >= maxAttempts && (isAhead || !hasAsked)) break
+      if (before.attempts + 1 >= maxAttempts && (isPrefetched || !hasAsked)) break
       const isSuspect = store.level >= 4 && key.startsWith(keys.suspects)
-      if (isAhead && (isSuspect || before.elementBytes > aheadBytesMax)) break
-      const [group, limit] = [before.terms?.group?.name, ofWorkers ?? Groups.limitAfterWorkers(store, keys, id, before)]
+      if (isPrefetched && (isSuspect || before.payloadBytes > prefetchBytesMax)) break
+      const [group, limit] = [
+        before.options?.group?.name,
+        ofWorkers ?? Groups.limitAfterWorkers(store, keys, id, before)
+      ]
       if (group !== undefined && limit !== undefined && !this.#keepsTurn(next, group, limit)) continue
       // `#keepsTurn` may have withdrawn the job, also while it checked an earlier one.
       if (group !== undefined && store.level >= 4 && store.get(key) === undefined) continue
@@ -197,13 +204,13 @@ export class Rules {
       if (job === undefined) this.moves.endTurn(id, before)
       else if (before.attempts >= maxAttempts) {
         const error = `the job had ${before.attempts} attempts, the maximum of this worker`
-        this.moves.bury(id, { ...before, maxAttempts }, error, this.#timeMs)
+        this.moves.fail(id, { ...before, maxAttempts }, error, this.#timeMs)
       } else {
         const begun = { ...before, attempts: before.attempts + 1, maxAttempts }
-        const ticket = Buffer.from(Records.encodeTicket(begun, this.#timeMs))
-        store.put(keys.runningAt(worker, id), ticket)
+        const header = Buffer.from(Records.encodeHeader(begun, this.#timeMs))
+        store.put(keys.runningAt(worker, id), header)
         if (isSuspect) Suspects.mark(store, keys, { worker, id, beganMs: this.#timeMs }, before)
-        jobs.push({ id, revision: store.revision, ticket, element: job.value })
+        jobs.push({ id, revision: store.revision, header, payload: job.value })
       }
     }
     Limits.count(store, limits, jobs.length)
@@ -235,7 +242,7 @@ export class Rules {
       const [waiting, turns] = [keys.waitingIn(group), keys.turnsOf(group)]
       const [next] = store.first(waiting, 1)
       if (next === undefined) continue
-      const free = (ofWorkers ?? Records.decodeTicket(next.value).terms?.group?.limit ?? 1) - store.count(turns)
+      const free = (ofWorkers ?? Records.decodeHeader(next.value).options?.group?.limit ?? 1) - store.count(turns)
       for (const job of store.first(waiting, Math.min(free, this.#left))) {
         if (this.#left <= 0) return
         this.#giveTurn(group, job, ofWorkers !== undefined)
@@ -251,15 +258,15 @@ export class Rules {
   #giveTurn(group: string, { key, value }: Stored, isBorrowed: boolean): void {
     const { id, part: place } = splitKey(this.#keys.waitingIn(group), key)
     const turn = Groups.encodeTurn(this.#store, place, isBorrowed)
-    const ticket = Records.decodeTicket(value)
+    const header = Records.decodeHeader(value)
     this.#take(key, value)
-    // The end of a job with a damaged ticket would not end its turn.
-    if (ticket.terms?.group?.name === group) this.#store.put(`${this.#keys.turnsOf(group)}${id}`, turn)
-    this.moves.offer(id, ticket)
+    // The end of a job with a damaged header would not end its turn.
+    if (header.options?.group?.name === group) this.#store.put(`${this.#keys.turnsOf(group)}${id}`, turn)
+    this.moves.offer(id, header)
   }
 
-  #take(key: string, ticket?: Uint8Array): void {
-    this.#left -= weightOf(key, ticket)
+  #take(key: string, header?: Uint8Array): void {
+    this.#left -= weightOf(key, header)
     this.#store.delete(key)
   }
 
@@ -271,10 +278,10 @@ export class Rules {
     return due.filter(({ key, value }) => this.#left > rest && (this.#take(key, value), true))
   }
 
-  #keep(suspects: ReadonlyArray<string>): void {
+  #maintain(toCheck: ReadonlyArray<string>): void {
     const [store, keys] = [this.#store, this.#keys]
     for (const { key, value } of this.#takeDue(keys.delayed)) {
-      this.moves.wait(splitKey(keys.delayed, key).id, Records.decodeTicket(value))
+      this.moves.wait(splitKey(keys.delayed, key).id, Records.decodeHeader(value))
     }
     for (const due of this.#takeDue(keys.expiring)) {
       const { id } = splitKey(keys.expiring, due.key)
@@ -285,7 +292,7 @@ export class Rules {
       // Otherwise, the record belongs to a later job with this id.
       if (ended?.createRevision === due.createRevision) store.delete(ended.key)
     }
-    for (const key of suspects) if (this.#left > 0) this.#correct(key)
+    for (const key of toCheck) if (this.#left > 0) this.#correct(key)
   }
 
   #correct(key: string): void {
@@ -314,11 +321,13 @@ export class Rules {
     const { createRevision, key, value } = running
     const { id, part } = splitKey(this.#keys.running, key)
     if (this.#store.get(this.#keys.worker(part)) !== undefined || this.#store.count(this.#keys.hosts) === 0) return
-    const ticket = Records.decodeTicket(value)
+    const header = Records.decodeHeader(value)
     this.#take(key, value)
-    if (this.#store.level >= 4 && ticket.terms?.crashes !== undefined) Suspects.unmark(this.#store, this.#keys, running)
-    const next = this.#store.level < 4 ? ticket : Suspects.afterCrash(ticket)
-    if (ticket.attempts < ticket.maxAttempts) this.#offerAgain(id, next, createRevision)
-    else this.moves.bury(id, ticket, "the worker stopped during the last attempt", this.#timeMs)
+    if (this.#store.level >= 4 && header.options?.crashes !== undefined) {
+      Suspects.unmark(this.#store, this.#keys, running)
+    }
+    const next = this.#store.level < 4 ? header : Suspects.afterCrash(header)
+    if (header.attempts < header.maxAttempts) this.#offerAgain(id, next, createRevision)
+    else this.moves.fail(id, header, "the worker stopped during the last attempt", this.#timeMs)
   }
 }

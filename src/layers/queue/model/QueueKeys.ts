@@ -3,14 +3,14 @@
  *
  * | key | exists while | value |
  * | --- | --- | --- |
- * | `jobs/ID` | the job is not completed | the element as JSON |
- * | `waiting/PLACE/ID` | a worker can get the job | its ticket |
- * | `waiting/!PLACE/ID` | the same, after a crash (`CrashRules.ts`) | its ticket |
- * | `groups/waiting/GROUP/PLACE/ID` | the job waits for its turn in its group | its ticket |
+ * | `jobs/ID` | the job is not completed | the payload as JSON |
+ * | `waiting/PLACE/ID` | a worker can get the job | its header |
+ * | `waiting/!PLACE/ID` | the same, after a crash (`CrashRules.ts`) | its header |
+ * | `groups/waiting/GROUP/PLACE/ID` | the job waits for its turn in its group | its header |
  * | `groups/turns/GROUP/ID` | the job has its turn: it waits for a worker, or runs | see `GroupRules.ts` |
- * | `blocked/PLACE/ID` | the job waits for its children (`FlowRecords.ts`) | its ticket |
- * | `delayed/TIME/ID` | the job must wait until this time | its ticket and its delay |
- * | `running/WORKER/ID` | a worker has the job | its ticket, its start and its progress |
+ * | `blocked/PLACE/ID` | the job waits for its children (`FlowRecords.ts`) | its header |
+ * | `delayed/TIME/ID` | the job must wait until this time | its header and its delay |
+ * | `running/WORKER/ID` | a worker has the job | its header, its start and its progress |
  * | `failed/TIME/ID` | the job is a dead letter | its failure |
  * | `ended/ID` | the job has failed, or completed and its record is kept | its end |
  * | `expiring/TIME/ID` | the record of the completed job is kept, or a suspect has a mark | empty, or the key of the mark |

@@ -2,7 +2,7 @@
  * Limits the number of jobs that begin in a time. A limit applies to all workers while one of them
  * has it.
  *
- * The command that gives out jobs only counts them, because it can be applied long after its
+ * The command that dispatches jobs only counts them, because it can be applied long after its
  * sender has read the clock. The leader then adds its time with `Keep`, and removes them later.
  */
 import type { Keys, Stored } from "./JobMoves.ts"
@@ -91,7 +91,7 @@ export const count = (store: Keys, limits: ReadonlyArray<Limit>, jobs: number): 
 }
 
 /** Gives this time to the starts up to the revision `seen`, and forgets old ones. */
-export const keep = (store: Keys, keys: QueueKeys, timeMs: number, seen: number = Infinity): void => {
+export const maintain = (store: Keys, keys: QueueKeys, timeMs: number, seen: number = Infinity): void => {
   for (const { fresh, key, perMs, timed } of limitsOf(store, keys)) {
     const isSeen = ([revision]: Starts): boolean => revision <= seen || revision > store.revision
     const isAhead = ([atMs]: Starts): boolean => atMs > timeMs + setBackMs
@@ -104,6 +104,6 @@ export const keep = (store: Keys, keys: QueueKeys, timeMs: number, seen: number 
   }
 }
 
-/** Returns the times at which `keep` forgets the next starts. */
+/** Returns the times at which `maintain` forgets the next starts. */
 export const endsMs = (store: Keys, keys: QueueKeys): ReadonlyArray<number> =>
   limitsOf(store, keys).flatMap(({ perMs, timed: [first] }) => first === undefined ? [] : [first[0] + countsMs(perMs)])

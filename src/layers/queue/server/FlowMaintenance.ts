@@ -16,19 +16,19 @@ import type { Followed, JobRef } from "../model/JobCommands.ts"
 import { findJob, firstKeys, keysIn } from "./JobExecution.ts"
 import { keysBelow, propose, retryMs, wouldChange } from "./QueueMaintenance.ts"
 
-/** The keeper lets other work go first after so many steps. */
+/** The maintainer lets other work go first after so many steps. */
 const sliceSteps = 128
 
 const endPattern = new RegExp(`^${allQueues}([^/]*)/(jobs|ended)/(.*)$`, "s")
 
 const hasFlows = (store: LocalStore): boolean => store.level() >= 3 && firstKeys(store.state, allFlows, 1).length > 0
 
-class Keeper {
+class Maintainer {
   readonly #store: LocalStore
-  /** The first unread change in the history, or -1 if the keeper must check every flow. */
+  /** The first unread change in the history, or -1 if the maintainer must check every flow. */
   position = -1
   /** The jobs to check, and those whose children need a check as well. */
-  readonly suspects = new Map<string, { readonly job: JobRef; readonly isDeep: boolean }>()
+  readonly toCheck = new Map<string, { readonly job: JobRef; readonly isDeep: boolean }>()
 
   /** The time that each incomplete flow has waited for a part, in this round and the last. */
   #silent = new Map<string, number>()
@@ -41,17 +41,17 @@ class Keeper {
     this.#store = store
   }
 
-  suspect(job: JobRef, isDeep: boolean): void {
+  checkLater(job: JobRef, isDeep: boolean): void {
     const { member } = flowKeysOf(job)
-    if (!this.#store.state.keys.get(ByteKeys.ofText(member)) || this.suspects.get(member)?.isDeep === true) return
-    this.suspects.set(member, { job, isDeep })
+    if (!this.#store.state.keys.get(ByteKeys.ofText(member)) || this.toCheck.get(member)?.isDeep === true) return
+    this.toCheck.set(member, { job, isDeep })
   }
 
   *#readAll(): Generator<undefined, void> {
     this.position = this.#store.changes.endPosition
     for (const { key } of keysBelow(this.#store, allFlows, (key) => flowKeysOf(ownerOf(key)).all)) {
       const job = ownerOf(key)
-      this.suspect(job, firstKeys(this.#store.state, flowKeysOf(job).pending, 1).length > 0)
+      this.checkLater(job, firstKeys(this.#store.state, flowKeysOf(job).pending, 1).length > 0)
       yield
     }
   }
@@ -63,11 +63,11 @@ class Keeper {
       const [, queue, kind, id = ""] = endPattern.exec(key) ?? []
       if (change === undefined) yield* this.#readAll()
       else if (queue !== undefined && (kind === "ended" || change.current === undefined)) {
-        this.suspect({ queue: unescape(queue), id }, kind === "jobs")
+        this.checkLater({ queue: unescape(queue), id }, kind === "jobs")
       } else if (key.startsWith(allFlows)) {
         const isMember = key.endsWith("/member")
         // New jobs get their check through the root, so that they begin in their order.
-        if (!isMember || change.previous !== undefined) this.suspect(ownerOf(key), isMember)
+        if (!isMember || change.previous !== undefined) this.checkLater(ownerOf(key), isMember)
       }
     }
   }
@@ -98,8 +98,8 @@ class Keeper {
   *#check(job: JobRef, levels: number, timeMs: number): Generator<Followed | undefined, void> {
     // A damaged value must not stop the other flows.
     const { due, isOpen = false } = Result.getOrUndefined(Result.try(() => this.#try(job, timeMs))) ?? {}
-    // The root of a flow that is being added stays a suspect, because its program may die.
-    if (isOpen) this.suspect(job, false)
+    // The root of a flow that is being added is checked again, because its program may die.
+    if (isOpen) this.checkLater(job, false)
     yield due
     if (levels === 0 || isOpen) return
     for (const { value } of keysBelow(this.#store, flowKeysOf(job).pending)) {
@@ -115,22 +115,22 @@ class Keeper {
     this.#silentBefore = this.#silent
     this.#silent = new Map()
     yield* this.#readChanges()
-    const suspects = [...this.suspects.values()].toSorted((a, b) => Number(b.isDeep) - Number(a.isDeep))
-    this.suspects.clear()
-    for (const { isDeep, job } of suspects) yield* this.#check(job, isDeep ? flowLevelsMax : 0, timeMs)
+    const toCheck = [...this.toCheck.values()].toSorted((a, b) => Number(b.isDeep) - Number(a.isDeep))
+    this.toCheck.clear()
+    for (const { isDeep, job } of toCheck) yield* this.#check(job, isDeep ? flowLevelsMax : 0, timeMs)
   }
 }
 
-export const keepFlows = (store: LocalStore, leader: Leader): Effect.Effect<never> => {
-  const [keeper, isDue] = [new Keeper(store), Latch.makeUnsafe(true)]
+export const maintainFlows = (store: LocalStore, leader: Leader): Effect.Effect<never> => {
+  const [maintainer, isDue] = [new Maintainer(store), Latch.makeUnsafe(true)]
   const follow = Effect.fnUntraced(function*(jobs: ReadonlyArray<Followed>, timeMs: number) {
     yield* propose(leader, { queue: "", timeMs, action: { _tag: "Flow", step: { _tag: "Follow", jobs } } })
     // The command may have had no room for all of them.
-    for (const job of jobs) keeper.suspect(job, false)
+    for (const job of jobs) maintainer.checkLater(job, false)
     isDue.openUnsafe()
   })
   const round = Effect.gen(function*() {
-    if (keeper.suspects.size === 0) yield* isDue.await
+    if (maintainer.toCheck.size === 0) yield* isDue.await
     else yield* Effect.timeoutOption(isDue.await, retryMs)
     // The latch opens while the server applies a batch.
     yield* Effect.yieldNow
@@ -139,7 +139,7 @@ export const keepFlows = (store: LocalStore, leader: Leader): Effect.Effect<neve
     const timeMs = Math.max(0, Math.floor(yield* Clock.currentTimeMillis))
     const jobs: Array<Followed> = []
     let steps = 0
-    for (const job of keeper.round(timeMs)) {
+    for (const job of maintainer.round(timeMs)) {
       if (job !== undefined && jobs.push(job) === flowPartMax) yield* follow(jobs.splice(0), timeMs)
       else if (++steps % sliceSteps === 0) yield* Effect.yieldNow
     }
@@ -147,8 +147,8 @@ export const keepFlows = (store: LocalStore, leader: Leader): Effect.Effect<neve
   })
   const listen = () =>
     store.changes.onChanged((isRestored) => {
-      if (!hasFlows(store)) return void (keeper.position = store.changes.endPosition)
-      if (isRestored) keeper.position = -1
+      if (!hasFlows(store)) return void (maintainer.position = store.changes.endPosition)
+      if (isRestored) maintainer.position = -1
       isDue.openUnsafe()
     })
   return Effect.acquireUseRelease(Effect.sync(listen), () => Effect.forever(round), (stop) => Effect.sync(stop))

@@ -5,11 +5,11 @@ import { decoded } from "../../kv/v2/Messages.ts"
 import { deliveryRequest, jobCommands } from "../model/JobCodecs.ts"
 import { grows, type JobCommand, levelOf } from "../model/JobCommands.ts"
 import { keysOf } from "../model/QueueKeys.ts"
-import { withoutElement } from "../model/QueueRecords.ts"
-import { keepFlows } from "./FlowMaintenance.ts"
+import { withoutPayload } from "../model/QueueRecords.ts"
+import { maintainFlows } from "./FlowMaintenance.ts"
 import { execute, findJob } from "./JobExecution.ts"
 import { growthOfCommand, growthOfPut } from "./QueueGrowth.ts"
-import { keepJobs } from "./QueueMaintenance.ts"
+import { maintainQueues } from "./QueueMaintenance.ts"
 import { WorkerConnections } from "./WorkerConnections.ts"
 
 const checkCommand = (check: KeyCheck, { action, queue }: JobCommand): void => {
@@ -41,7 +41,7 @@ export const queues: Extension<JobCommand> = {
   execute,
   grows,
   findJob,
-  withoutPayload: withoutElement,
+  withoutPayload,
   growthOf: (state, bytes) => growthOfCommand(state, decoded(jobCommands, bytes)),
   growthOfPut,
   checkCommand: (check, bytes) => {
@@ -60,7 +60,7 @@ export const queues: Extension<JobCommand> = {
         const request = decoded(deliveryRequest, bytes)
         return request && connections.subscribe(request.queue, request.worker)
       },
-      whileLeading: (leader) => [keepJobs(store, connections, leader), keepFlows(store, leader)]
+      whileLeading: (leader) => [maintainQueues(store, connections, leader), maintainFlows(store, leader)]
     }
   }
 }

@@ -26,7 +26,7 @@ import * as Limits from "../model/RateLimitRules.ts"
 import { firstKeys, keysIn } from "./JobExecution.ts"
 import type { WorkerConnections } from "./WorkerConnections.ts"
 
-interface Keeper {
+interface Maintainer {
   readonly store: LocalStore
   readonly connections: WorkerConnections
   readonly leader: Leader
@@ -38,7 +38,7 @@ interface Keeper {
 interface Chores {
   readonly keys: QueueKeys
   /** Keys to check. Those that end with a slash also stand for all keys below them. */
-  readonly suspects: Set<string>
+  readonly toCheck: Set<string>
   readonly isDue: Latch.Latch
   /** The next time at which something is due, if `watchClock` must wake the queue before. */
   farMs?: number | undefined
@@ -88,7 +88,7 @@ function* allRoots(store: LocalStore): Generator<string> {
 }
 
 /** Returns the keys to check after a key has changed. */
-const suspectsOf = (keys: QueueKeys, key: string): ReadonlyArray<string> => {
+const toCheckAfter = (keys: QueueKeys, key: string): ReadonlyArray<string> => {
   if (key.startsWith(keys.workers)) return [keys.runningAt(key.slice(keys.workers.length), ""), keys.turns]
   if (key.startsWith(keys.hosts)) return [keys.running]
   if (key.startsWith(keys.logs)) return [key]
@@ -96,21 +96,25 @@ const suspectsOf = (keys: QueueKeys, key: string): ReadonlyArray<string> => {
   return key === keys.receiver || key.startsWith(keys.groups) || key.startsWith(keys.delayed) ? [key] : []
 }
 
-function* expand({ connections, store }: Keeper, keys: QueueKeys, suspects: ReadonlyArray<string>): Generator<string> {
-  for (const suspect of suspects) {
-    const [worker = ""] = suspect === keys.receiver ? textOf(keysIn(store.state).get(suspect)?.value).split(" ") : []
-    if (!connections.has(keys.root, worker)) yield suspect
-    if (suspect.endsWith("/")) yield* Iterable.map(keysBelow(store, suspect), ({ key }) => key)
+function* expand(
+  { connections, store }: Maintainer,
+  keys: QueueKeys,
+  toCheck: ReadonlyArray<string>
+): Generator<string> {
+  for (const checked of toCheck) {
+    const [worker = ""] = checked === keys.receiver ? textOf(keysIn(store.state).get(checked)?.value).split(" ") : []
+    if (!connections.has(keys.root, worker)) yield checked
+    if (checked.endsWith("/")) yield* Iterable.map(keysBelow(store, checked), ({ key }) => key)
   }
 }
 
 /** Wakes the queues whose time is near. A timer for each would keep the leader busy. */
-const watchClock = Effect.fnUntraced(function*({ queues }: Keeper) {
+const watchClock = Effect.fnUntraced(function*({ queues }: Maintainer) {
   for (let [latestMs, woken] = [0, 0];; yield* Effect.sleep(watchMs)) {
     const nowMs = yield* Clock.currentTimeMillis
     const isSetBack = nowMs < latestMs - clockStepMs / 2
-    for (const { farMs = Infinity, isDue, keys, suspects } of queues.values()) {
-      if (isSetBack) suspects.add(keys.delayed)
+    for (const { farMs = Infinity, isDue, keys, toCheck } of queues.values()) {
+      if (isSetBack) toCheck.add(keys.delayed)
       if ((isSetBack || farMs <= nowMs + watchMs) && isDue.openUnsafe() && ++woken % 64 === 0) yield* Effect.yieldNow
     }
     latestMs = nowMs
@@ -132,65 +136,71 @@ const savingResults = (store: LocalStore, { expiring, name }: QueueKeys, timeMs:
 }
 
 /** Proposes commands until nothing is due, and these keys need no change. */
-const keep = Effect.fnUntraced(function*(keeper: Keeper, queue: QueueKeys, keys: ReadonlyArray<string>) {
+const maintain = Effect.fnUntraced(function*(maintainer: Maintainer, queue: QueueKeys, keys: ReadonlyArray<string>) {
   const { name, receiver } = queue
-  const seen = keeper.store.state.revision
+  const seen = maintainer.store.state.revision
   // With a later time in each command, steady delays would keep the other chores waiting.
   const timeMs = Math.max(0, yield* Clock.currentTimeMillis)
   while (true) {
-    yield* keeper.pace.withPermit(Effect.yieldNow)
+    yield* maintainer.pace.withPermit(Effect.yieldNow)
     const command = { queue: name, timeMs, action: { _tag: "Keep", keys, seen } } as const
-    const trial = Result.try(() => wouldChange(keeper.store, (all) => new Rules(all, command).execute(command.action)))
+    const trial = Result.try(() =>
+      wouldChange(maintainer.store, (all) => new Rules(all, command).execute(command.action))
+    )
     // An exception must not stop the leader. The command would end with the same one.
     if (Result.isFailure(trial)) return yield* Effect.sleep(retryMs)
     if (!trial.success) return
-    const saving = savingResults(keeper.store, queue, timeMs)
-    if (saving !== undefined) yield* propose(keeper.leader, saving)
+    const saving = savingResults(maintainer.store, queue, timeMs)
+    if (saving !== undefined) yield* propose(maintainer.leader, saving)
     // The worker may be connected again.
-    else if (yield* propose(keeper.leader, command)) keys = keys.filter((key) => key !== receiver)
+    else if (yield* propose(maintainer.leader, command)) keys = keys.filter((key) => key !== receiver)
   }
 })
 
 /** Looks after a queue until it has nothing to wait for. */
-const serve = Effect.fnUntraced(function*(keeper: Keeper, chores: Chores) {
-  for (const { isDue, keys, suspects } = chores;;) {
+const serve = Effect.fnUntraced(function*(maintainer: Maintainer, chores: Chores) {
+  for (const { isDue, keys, toCheck } = chores;;) {
     isDue.closeUnsafe()
-    const some = [...suspects]
-    suspects.clear()
-    for (const chunk of Iterable.chunksOf(expand(keeper, keys, some), jobsMax)) {
-      for (const part of toCommands(chunk, () => 0, weightOf)) yield* keep(keeper, keys, part)
+    const some = [...toCheck]
+    toCheck.clear()
+    for (const chunk of Iterable.chunksOf(expand(maintainer, keys, some), jobsMax)) {
+      for (const part of toCommands(chunk, () => 0, weightOf)) yield* maintain(maintainer, keys, part)
     }
-    yield* keep(keeper, keys, [])
-    const store = keysIn(keeper.store.state)
+    yield* maintain(maintainer, keys, [])
+    const store = keysIn(maintainer.store.state)
     const firstMs = (prefix: string) => store.first(prefix, 1).map(({ key }) => timeIn(prefix, key))
     const dueMs = Math.min(...firstMs(keys.delayed), ...firstMs(keys.expiring), ...Limits.endsMs(store, keys))
     const mayLoseTurns = store.count(keys.workers) > store.count(keys.hosts) && store.count(keys.turns) > 0
-    if (dueMs === Infinity && !mayLoseTurns && !isDue.isOpen()) return void keeper.queues.delete(keys.root)
+    if (dueMs === Infinity && !mayLoseTurns && !isDue.isOpen()) return void maintainer.queues.delete(keys.root)
     const nowMs = yield* Clock.currentTimeMillis
     chores.farMs = mayLoseTurns || dueMs <= nowMs + watchMs ? undefined : dueMs
     if (chores.farMs !== undefined) yield* isDue.await
     else {
       const changed = yield* Effect.timeoutOption(isDue.await, Math.max(1, Math.min(dueMs - nowMs, clockStepMs / 2)))
-      if (changed._tag === "None" && mayLoseTurns) suspects.add(keys.turns)
+      if (changed._tag === "None" && mayLoseTurns) toCheck.add(keys.turns)
     }
   }
 })
 
-export const keepJobs = (store: LocalStore, connections: WorkerConnections, leader: Leader): Effect.Effect<never> =>
+export const maintainQueues = (
+  store: LocalStore,
+  connections: WorkerConnections,
+  leader: Leader
+): Effect.Effect<never> =>
   Effect.scoped(Effect.gen(function*() {
-    const keeper: Keeper = { store, connections, leader, queues: new Map(), pace: Semaphore.makeUnsafe(16) }
+    const maintainer: Maintainer = { store, connections, leader, queues: new Map(), pace: Semaphore.makeUnsafe(16) }
     const fibers = yield* FiberSet.make<void, never>()
     const fork = yield* FiberSet.runtime(fibers)()
     /** Lets the queue of a key check some of its keys soon. */
-    const check = (key: string, suspects = suspectsOf): void => {
+    const check = (key: string, toCheck = toCheckAfter): void => {
       const root = rootOf(key)
-      const known = keeper.queues.get(root)
-      const chores = known ?? { keys: keysOf(nameIn(allQueues, root)), suspects: new Set(), isDue: Latch.makeUnsafe() }
+      const known = maintainer.queues.get(root)
+      const chores = known ?? { keys: keysOf(nameIn(allQueues, root)), toCheck: new Set(), isDue: Latch.makeUnsafe() }
       if (chores.keys.root !== root) return
-      for (const suspect of suspects(chores.keys, key)) chores.suspects.add(suspect)
+      for (const checked of toCheck(chores.keys, key)) chores.toCheck.add(checked)
       chores.isDue.openUnsafe()
-      keeper.queues.set(root, chores)
-      if (known === undefined) fork(Effect.andThen(Effect.yieldNow, serve(keeper, chores)))
+      maintainer.queues.set(root, chores)
+      if (known === undefined) fork(Effect.andThen(Effect.yieldNow, serve(maintainer, chores)))
     }
     const hasLevel = Latch.makeUnsafe(store.level() >= 3)
     const stop = store.onJobs((news) => {
@@ -207,7 +217,7 @@ export const keepJobs = (store: LocalStore, connections: WorkerConnections, lead
       })
     )
     yield* hasLevel.await
-    yield* FiberSet.run(fibers, watchClock(keeper))
+    yield* FiberSet.run(fibers, watchClock(maintainer))
     // The changes under earlier leaders are not known.
     for (const root of allRoots(store)) {
       check(root, ({ delayed, groups, logs, receiver, running }) => [receiver, running, groups, delayed, logs])

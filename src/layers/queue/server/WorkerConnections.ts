@@ -13,7 +13,7 @@ import type { News } from "../../kv/store/JobIndex.ts"
 import type { LocalStore } from "../../kv/store/LocalStore.ts"
 import * as Suspects from "../model/CrashRules.ts"
 import { deliveries } from "../model/JobCodecs.ts"
-import { type Delivery, type Given, toCommands } from "../model/JobCommands.ts"
+import { type Delivery, type DispatchedJob, toCommands } from "../model/JobCommands.ts"
 import { keysOf, type QueueKeys, rootOf, splitKey } from "../model/QueueKeys.ts"
 import * as Limits from "../model/RateLimitRules.ts"
 import { keysIn } from "./JobExecution.ts"
@@ -57,7 +57,7 @@ export class WorkerConnections {
     for (const { all } of this.#queues.values()) for (const { messages } of all.values()) Queue.endUnsafe(messages)
   }
 
-  #send({ messages }: Subscriber, jobs: ReadonlyArray<Given>, isWoken: boolean = false): void {
+  #send({ messages }: Subscriber, jobs: ReadonlyArray<DispatchedJob>, isWoken: boolean = false): void {
     Queue.offerUnsafe(messages, { jobs, isWoken, isLeading: this.onLeft !== undefined })
   }
 
@@ -79,7 +79,7 @@ export class WorkerConnections {
       const subscriber = workers?.all.get(worker)
       if (workers === undefined || subscriber === undefined) continue
       // A message carries as many bytes of payloads as a command.
-      for (const part of toCommands(jobs, ({ element }) => element.length, () => 0)) this.#send(subscriber, part)
+      for (const part of toCommands(jobs, ({ payload }) => payload.length, () => 0)) this.#send(subscriber, part)
       workers.woken.delete(worker)
       workers.idle.delete(worker)
       if (room > 0) workers.idle.set(worker, room)

@@ -2,9 +2,9 @@
  * The answers of the routes for scheduled jobs and queues, as JSON. Times are in milliseconds since
  * 1970.
  */
-import type { Relatives, StoredJob } from "../../queue/client/JobStates.ts"
+import type { StoredJob } from "../../queue/client/JobStates.ts"
 import type { Counts } from "../../queue/JobQueue.ts"
-import type { Terms } from "../../queue/model/QueueRecords.ts"
+import type { Relatives, StoredOptions } from "../../queue/model/Job.ts"
 
 /** The answer if nothing has changed since the answer with the `tag` that the page sends. */
 export interface Unchanged {
@@ -69,10 +69,10 @@ export interface Queues extends Live {
 export type WithNulls<A> = { readonly [K in keyof A]: undefined extends A[K] ? Exclude<A[K], undefined> | null : A[K] }
 
 /** A job of a queue. Long payloads and results are null in lists. */
-export interface QueuedJobView extends WithNulls<Omit<StoredJob, "at" | "element" | "ticket">> {
+export interface QueuedJobView extends WithNulls<Omit<StoredJob, "at" | "payload" | "header">> {
   readonly attemptsMax: number | null
   /** The options with which the job was added. */
-  readonly terms: Terms | null
+  readonly terms: StoredOptions | null
   /** When a delayed job is due, when a running one has begun, or when the job has ended. */
   readonly atMs: number | null
   /** JSON. */

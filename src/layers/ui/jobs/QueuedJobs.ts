@@ -11,6 +11,7 @@ import * as Pages from "../../queue/client/JobPages.ts"
 import * as States from "../../queue/client/JobStates.ts"
 import { makeKeys } from "../../queue/client/QueueAccess.ts"
 import * as JobQueue from "../../queue/JobQueue.ts"
+import { states } from "../../queue/model/Job.ts"
 import { answer, body, live, query } from "./JobAnswers.ts"
 import type { QueuedJobView, QueueView, WithNulls } from "./Messages.ts"
 
@@ -52,15 +53,15 @@ const unlessLong = (text: string | undefined, max: number): string | null =>
 const withNulls = <A extends object>(fields: A) =>
   Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, value ?? null])) as WithNulls<A>
 
-const toJob = ({ at, element, result, ticket, ...job }: States.StoredJob, max: number): QueuedJobView => ({
-  ...withNulls({ ...job, terms: ticket?.terms, atMs: at?.getTime() }),
-  attemptsMax: ticket?.terms?.attempts ?? (ticket?.maxAttempts || null),
-  payload: unlessLong(element, max),
+const toJob = ({ at, payload, result, header, ...job }: States.StoredJob, max: number): QueuedJobView => ({
+  ...withNulls({ ...job, terms: header?.options, atMs: at?.getTime() }),
+  attemptsMax: header?.options?.attempts ?? (header?.maxAttempts || null),
+  payload: unlessLong(payload, max),
   result: unlessLong(result, max),
-  isCut: [ticket?.elementBytes ?? 0, element?.length ?? 0, result?.length ?? 0].some((length) => length > max)
+  isCut: [header?.payloadBytes ?? 0, payload?.length ?? 0, result?.length ?? 0].some((length) => length > max)
 })
 
-const JobsOfQueue = Schema.Struct({ ...Live, queue: Schema.String, state: Schema.Literals(States.states) })
+const JobsOfQueue = Schema.Struct({ ...Live, queue: Schema.String, state: Schema.Literals(states) })
 
 /** `GET /ui/queues/jobs?queue=emails&state=failed` */
 export const jobs = Effect.flatMap(query(JobsOfQueue), ({ after, queue, since, state }) => {

@@ -1,6 +1,6 @@
 /** The fields of a new job as text, and the request that they stand for. */
+import type { Backoff } from "../../../layers/queue/model/Job.ts"
 import { type Row, table } from "../../../layers/queue/model/JobOptions.ts"
-import type { Backoff } from "../../../layers/queue/model/QueueRecords.ts"
 import type { NewJob, QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
 
 /** The names are those of the options in programs, because the server's errors use them. */
@@ -25,7 +25,7 @@ const toText = (type: Row["type"], stored: unknown): string | undefined => {
 
 /** Returns the form for a copy of a job: everything except its id and its delay. */
 export const copyOf = ({ payload, terms }: Pick<QueuedJobView, "payload" | "terms">): Form => ({
-  ...Object.fromEntries(table.map(({ name, term, type }) => [name, term && toText(type, terms?.[term])])),
+  ...Object.fromEntries(table.map(({ name, field, type }) => [name, field && toText(type, terms?.[field])])),
   payload: payload ?? "",
   factor: terms?.backoff?.factor === 1 ? undefined : terms?.backoff?.factor,
   group: terms?.group?.name,

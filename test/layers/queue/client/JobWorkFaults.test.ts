@@ -9,7 +9,7 @@ import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
-import { encodeTicket } from "../../../../src/layers/queue/model/QueueRecords.ts"
+import { encodeHeader } from "../../../../src/layers/queue/model/QueueRecords.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { alsoAtLevels, fill, inBackground, Link, queueOver, startQueuesWith } from "../QueueProcesses.ts"
 
@@ -57,8 +57,8 @@ describe("a job that the schema of a worker refuses", () => {
   it.effect("fails in the end if no worker knows it", () =>
     Effect.gen(function*() {
       const { queue, store } = yield* start
-      const ticket = { attempts: 0, elementBytes: 5, isCustomId: true, maxAttempts: 0, terms: { declines: 69 } }
-      const stored = [Txn.put(keys.job("a"), "\"sms\""), Txn.put(keys.waitingAt("0", "a"), encodeTicket(ticket))]
+      const header = { attempts: 0, payloadBytes: 5, isCustomId: true, maxAttempts: 0, options: { declines: 69 } }
+      const stored = [Txn.put(keys.job("a"), "\"sms\""), Txn.put(keys.waitingAt("0", "a"), encodeHeader(header))]
       yield* whileTimePasses(store.txn(Txn.all(...stored)))
       const jobs = yield* queue({ payload })
       yield* inBackground(jobs.work(() => Effect.void))

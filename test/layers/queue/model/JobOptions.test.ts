@@ -2,7 +2,7 @@
  * The pauses between attempts.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { pauseMs, toTerms } from "../../../../src/layers/queue/client/JobTerms.ts"
+import { pauseMs, toStoredOptions } from "../../../../src/layers/queue/client/JobTerms.ts"
 
 describe("the pause after an attempt", () => {
   it("grows up to the longest one", () => {
@@ -17,7 +17,7 @@ describe("the pause after an attempt", () => {
   })
 
   it("is stored with a number for a factor that is text, because workers ignore terms with text", () => {
-    const terms = toTerms({ backoff: { first: 50, factor: "3" as never } })
+    const terms = toStoredOptions({ backoff: { first: 50, factor: "3" as never } })
     assert.deepStrictEqual(terms?.backoff, { firstMs: 50, factor: 3, longestMs: 300_000 })
   })
 

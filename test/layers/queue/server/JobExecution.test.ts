@@ -6,10 +6,11 @@ import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
+import type { StoredOptions } from "../../../../src/layers/queue/model/Job.ts"
 import { codecs, type CommandWithJobs } from "../../../../src/layers/queue/model/JobCodecs.ts"
 import { type Action, jobsMax, type NewJob, type Outcome } from "../../../../src/layers/queue/model/JobCommands.ts"
 import { keysOf, splitKey } from "../../../../src/layers/queue/model/QueueKeys.ts"
-import { encodeTicket, type Terms } from "../../../../src/layers/queue/model/QueueRecords.ts"
+import { encodeHeader } from "../../../../src/layers/queue/model/QueueRecords.ts"
 import { firstKeys, keysIn } from "../../../../src/layers/queue/server/JobExecution.ts"
 import { unreadable } from "../../../../src/services/machine/Reply.ts"
 import { bytes, make, one, put, remove, txn, write } from "../../kv/store/coordinated.ts"
@@ -25,10 +26,14 @@ const command = (action: Action, timeMs: number = 1000): CommandWithJobs => ({
   action
 })
 
-const ticket = (terms?: Terms, attempts: number = 0): string =>
-  encodeTicket({ attempts, elementBytes: 1, isCustomId: true, maxAttempts: 3, terms })
+const ticket = (options?: StoredOptions, attempts: number = 0): string =>
+  encodeHeader({ attempts, payloadBytes: 1, isCustomId: true, maxAttempts: 3, options })
 
-const job = (id: string, terms?: Terms): NewJob => ({ id, element: bytes("1"), ticket: bytes(ticket(terms)) })
+const job = (id: string, options?: StoredOptions): NewJob => ({
+  id,
+  element: bytes("1"),
+  ticket: bytes(ticket(options))
+})
 
 const add = (...jobs: ReadonlyArray<NewJob>): Action => ({ _tag: "Add", jobs })
 
@@ -101,12 +106,12 @@ describe("a command of a queue", () => {
     ] as const
   )(
     "moves and gives out fewer jobs with %s, and the next ones do the rest",
-    ([, length, terms, most]) =>
+    ([, length, options, most]) =>
       Effect.gen(function*() {
         const server = make({ level: 3 })
         const jobs = Array.from(
           { length: jobsMax },
-          (_, i) => ({ ...job(`${i}`.padEnd(length, "x"), terms), dueMs: 1 })
+          (_, i) => ({ ...job(`${i}`.padEnd(length, "x"), options), dueMs: 1 })
         )
         for (const each of [join("w"), command(add(...jobs))]) yield* server.execute(each)
         const steps = [[{ _tag: "Keep", keys: [] }, keys.waiting], [
@@ -151,7 +156,9 @@ const pick = <A>(all: ReadonlyArray<A>) => Effect.map(Random.nextIntBetween(0, a
 /** Returns a command that a client, a worker or the leader could send in this state. */
 const randomCommand = Effect.fnUntraced(function*(server: Server, timeMs: number) {
   const [worker, id] = [yield* pick(["v", "w", "w"]), `${yield* Random.nextIntBetween(0, 40)}`]
-  const terms = yield* pick<Terms>([{ keepMs: 300 }, { keepMs: 0, priority: 1 }, { group: { name: "g", limit: 2 } }])
+  const options = yield* pick<StoredOptions>([{ keepMs: 300 }, { keepMs: 0, priority: 1 }, {
+    group: { name: "g", limit: 2 }
+  }])
   const outcome = yield* pick<Outcome>([
     { _tag: "Completed", result: bytes("2") },
     { _tag: "Failed", error: "no" },
@@ -161,8 +168,8 @@ const randomCommand = Effect.fnUntraced(function*(server: Server, timeMs: number
   ])
   const suspects = [...below(server, keys.running, 50), ...below(server, keys.groups, 50)].map(({ key }) => key)
   return yield* pick([
-    command(add({ ...job(id, terms), replaces: true }, job(`${id}b`, terms)), timeMs),
-    command(add({ ...job(id, terms), replaces: true, dueMs: timeMs + 200 }), timeMs),
+    command(add({ ...job(id, options), replaces: true }, job(`${id}b`, options)), timeMs),
+    command(add({ ...job(id, options), replaces: true, dueMs: timeMs + 200 }), timeMs),
     command(work(worker, { ends: endsOf(server, worker, outcome) }), timeMs),
     command(work(worker, { ends: endsOf(server, worker, outcome), ahead: 3 }), timeMs),
     command({ _tag: "Keep", keys: suspects }, timeMs),

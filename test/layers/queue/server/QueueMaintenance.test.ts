@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
-import { encodeTicket } from "../../../../src/layers/queue/model/QueueRecords.ts"
+import { encodeHeader } from "../../../../src/layers/queue/model/QueueRecords.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
 import { alsoAtLevels, inBackground, startQueues } from "../QueueProcesses.ts"
 
@@ -16,7 +16,7 @@ const keys = keysOf("jobs")
 
 const { root } = keys
 
-const ticket = { attempts: 0, elementBytes: 1, isCustomId: false, maxAttempts: 3 }
+const header = { attempts: 0, payloadBytes: 1, isCustomId: false, maxAttempts: 3 }
 
 describe("a group", () => {
   it.effect("gets turns although a worker of an earlier version is the coordinator", () =>
@@ -56,7 +56,7 @@ describe("a group", () => {
       const [id, name] = ["i".repeat(2100), "g".repeat(2100)]
       const { message } = yield* Effect.flip(whileTimePasses(jobs.add("refused", { id, group: name, delay: 500 })))
       assert.include(message, "not applied: the id and the group of the job must fit into a key")
-      const value = encodeTicket({ ...ticket, terms: { group: { name, limit: 1 } } }, 500)
+      const value = encodeHeader({ ...header, options: { group: { name, limit: 1 } } }, 500)
       yield* whileTimePasses(
         store.txn(Txn.all(Txn.put(keys.job(id), "\"long\""), Txn.put(keys.delayedUntil(1, id), value)))
       )
@@ -73,7 +73,7 @@ it.effect("the jobs of more dead workers than one command has room for run again
     const { queue, store } = yield* startQueues
     const ids = Array.from({ length: 150 }, (_, i) => `${i}`)
     const stored = (id: string) =>
-      store.txn(Txn.all(Txn.put(keys.job(id), `"${id}"`), Txn.put(keys.runningAt(id, id), encodeTicket(ticket))))
+      store.txn(Txn.all(Txn.put(keys.job(id), `"${id}"`), Txn.put(keys.runningAt(id, id), encodeHeader(header))))
     yield* whileTimePasses(Effect.forEach(ids, stored, { concurrency: "unbounded" }))
     const done: Array<string> = []
     yield* inBackground((yield* queue()).work((id) => Effect.sync(() => void done.push(id)), { concurrency: 20 }))

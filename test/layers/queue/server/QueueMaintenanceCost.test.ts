@@ -4,7 +4,7 @@
 import { assert, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import { keepJobs } from "../../../../src/layers/queue/server/QueueMaintenance.ts"
+import { maintainQueues } from "../../../../src/layers/queue/server/QueueMaintenance.ts"
 import { WorkerConnections } from "../../../../src/layers/queue/server/WorkerConnections.ts"
 import type { Leader } from "../../../../src/services/StateMachine.ts"
 import { bytes, make } from "../../kv/store/coordinated.ts"
@@ -18,7 +18,7 @@ it.effect("queues cost nothing before their time, and let other work go on when 
     }
     let [proposed, seen, most] = [0, 0, 0]
     const propose: Leader["propose"] = () => Effect.andThen(Effect.sync(() => proposed++), Effect.never)
-    yield* Effect.forkChild(keepJobs(local, new WorkerConnections(local), { propose } as Leader))
+    yield* Effect.forkChild(maintainQueues(local, new WorkerConnections(local), { propose } as Leader))
     const turn = Effect.map(Effect.yieldNow, () => [most, seen] = [Math.max(most, proposed - seen), proposed])
     const turns = Effect.replicateEffect(turn, 2 * queues)
     yield* turns

@@ -8,9 +8,9 @@ import { flowKeysOf } from "../../../../src/layers/queue/model/FlowRecords.ts"
 import { codecs } from "../../../../src/layers/queue/model/JobCodecs.ts"
 import { Rules } from "../../../../src/layers/queue/model/JobRules.ts"
 import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
-import { keepFlows } from "../../../../src/layers/queue/server/FlowMaintenance.ts"
+import { maintainFlows } from "../../../../src/layers/queue/server/FlowMaintenance.ts"
 import { keysIn } from "../../../../src/layers/queue/server/JobExecution.ts"
-import { keepJobs } from "../../../../src/layers/queue/server/QueueMaintenance.ts"
+import { maintainQueues } from "../../../../src/layers/queue/server/QueueMaintenance.ts"
 import { WorkerConnections } from "../../../../src/layers/queue/server/WorkerConnections.ts"
 import type { Leader } from "../../../../src/services/StateMachine.ts"
 import { bytes, make, put } from "../../kv/store/coordinated.ts"
@@ -24,8 +24,8 @@ const lead = Effect.fnUntraced(function*({ local }: ReturnType<typeof make>) {
   const proposed: Array<unknown> = []
   const propose: Leader["propose"] = (command) =>
     Effect.andThen(Effect.sync(() => proposed.push(codecs.command.decode(command))), Effect.never)
-  yield* Effect.forkChild(keepJobs(local, new WorkerConnections(local), { propose } as Leader))
-  yield* Effect.forkChild(keepFlows(local, { propose } as Leader))
+  yield* Effect.forkChild(maintainQueues(local, new WorkerConnections(local), { propose } as Leader))
+  yield* Effect.forkChild(maintainFlows(local, { propose } as Leader))
   return proposed
 })
 

@@ -1,0 +1,136 @@
+/**
+ * A job consists of a payload, which never changes, and a header. The key that holds the header
+ * says in which state the job is (`QueueKeys.ts`). `JobMoves.ts` writes these transitions:
+ *
+ * | from | to | when |
+ * | --- | --- | --- |
+ * | | waiting, delayed | a program adds the job, without or with a delay |
+ * | delayed | waiting | its time has come, or an operator retries it |
+ * | waiting | running | it is dispatched to a worker, once its children and its group allow it |
+ * | running | completed | the attempt succeeds; without `keep`, the job is gone then |
+ * | running | delayed | the attempt fails and others are left, or it asks to run later |
+ * | running | waiting | the worker stops, dies, or returns a job that it has prefetched |
+ * | running | failed | the last attempt fails or loses its worker, or the error is unrecoverable |
+ * | waiting | failed | it has had all attempts that its next worker allows |
+ * | completed, failed | waiting | an operator retries it |
+ */
+import type { JobWorker } from "./WorkerName.ts"
+
+/**
+ * The states of a job. A delayed job waits for its time, or for its next attempt.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type JobState = "waiting" | "delayed" | "running" | "completed" | "failed"
+
+export const states: ReadonlyArray<JobState> = ["waiting", "delayed", "running", "completed", "failed"]
+
+/**
+ * The other jobs of a job's flow.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Relatives {
+  readonly parent?: { readonly queue: string; readonly id: string }
+  /** The children in their order. */
+  readonly children?: ReadonlyArray<
+    { readonly queue: string; readonly id: string; readonly state: JobState | "removed" }
+  >
+}
+
+/**
+ * A job of a queue.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Job<A, B> extends Relatives {
+  readonly id: string
+  readonly state: JobState
+  /** `undefined` if it does not fit the schema of the queue. */
+  readonly payload: A | undefined
+  /** The number of attempts that have begun. */
+  readonly attempts: number
+  readonly priority: number
+  readonly group: string | undefined
+  /** When a delayed job is due, when a running one has begun, or when the job has ended. */
+  readonly at: Date | undefined
+  /** The program that runs the job, or `undefined` if the job does not run. */
+  readonly worker: JobWorker | undefined
+  /** The latest progress of the running attempt. */
+  readonly progress: unknown
+  /**
+   * The error of the last attempt, with its stack, of a job that has failed or that waits for its
+   * next attempt. For a parent, `get` names the failed job that holds it up.
+   */
+  readonly error: string | undefined
+  /** The result of a completed job. */
+  readonly result: B | undefined
+}
+
+/** The pauses before further attempts: the first one, and then each `factor` times as long. */
+export interface Backoff {
+  readonly firstMs: number
+  readonly factor: number
+  readonly longestMs: number
+}
+
+/** A group of jobs, and the number of them that can run at the same time. */
+export interface Group {
+  readonly name: string
+  readonly limit: number
+}
+
+/**
+ * The options and counters of a job. They replace the defaults of its workers. Earlier versions
+ * ignore them, and forget them when they claim the job. The names of the fields are stored.
+ */
+export interface StoredOptions {
+  /** Jobs with a higher priority run first. Without one, it is 0. */
+  readonly priority?: number | undefined
+  readonly group?: Group | undefined
+  readonly attempts?: number | undefined
+  readonly backoff?: Backoff | undefined
+  readonly timeLimitMs?: number | undefined
+  /** The time for which the record of the completed job is kept. */
+  readonly keepMs?: number | undefined
+  /**
+   * The number of times that a worker has left the job to others, because its schema refused it.
+   */
+  readonly declines?: number | undefined
+  /** The number of children. Only the jobs of flows have it. */
+  readonly children?: number | undefined
+  /** The `keep` of a child, if it is shorter than the time that earlier levels need. */
+  readonly shortKeepMs?: number | undefined
+  /** The number of attempts in a row during which its worker has died. */
+  readonly crashes?: number | undefined
+}
+
+/** The part of a job that moves from key to key. */
+export interface JobHeader {
+  /** The number of attempts that have begun. */
+  readonly attempts: number
+  /** The length of the payload, so that a reader can skip a long one. */
+  readonly payloadBytes: number
+  /** True if the caller chose the id, which then stays reserved after the job is completed. */
+  readonly isCustomId: boolean
+  /** The limit of the worker that has got the job. */
+  readonly maxAttempts: number
+  readonly options?: StoredOptions | undefined
+}
+
+/** Returns the header with which a job waits after an operator has retried it. */
+export const forRetry = ({ attempts, payloadBytes, isCustomId, maxAttempts, options }: JobHeader): JobHeader => ({
+  attempts,
+  payloadBytes,
+  isCustomId,
+  maxAttempts,
+  options: options && { ...options, declines: undefined, crashes: undefined }
+})
+
+/** Returns how long the record of a completed job is kept. */
+export const keepMsOf = ({ isCustomId, options }: JobHeader): number => options?.keepMs ?? (isCustomId ? Infinity : 0)
+
+export const priorityOf = ({ options }: JobHeader): number => options?.priority ?? 0
