@@ -111,17 +111,12 @@ export const add = Effect.fnUntraced(
     const send = (step: FlowStep) => queue.send({ _tag: "Flow", step })
     const addPart = Effect.fnUntraced(function*(jobs: ReadonlyArray<FlowJob>) {
       for (let waitedMs = 0;; waitedMs += busyMs) {
-        const [isAdded, isBusy, ...taken] = yield* send({
-          _tag: "Part",
-          id,
-          token,
-          jobs,
-          isLast: jobs === parts.at(-1)
-        })
-        if (isAdded === undefined) return yield* tooNew
-        const other = jobs[taken.indexOf(true)]
-        if (isAdded || (other === all[0] && isBusy !== true)) return isAdded
-        if (isBusy !== true || waitedMs > 2 * Records.flowOpenMs) {
+        const result = yield* send({ _tag: "Part", id, token, jobs, isLast: jobs === parts.at(-1) })
+        if (result._tag === "None") return yield* tooNew
+        if (result._tag === "PartAdded") return true
+        const other = "taken" in result ? result.taken[0] : undefined
+        if (result._tag === "IdsTaken" && other === all[0]) return false
+        if (result._tag !== "Busy" || waitedMs > 2 * Records.flowOpenMs) {
           return yield* malformed(
             other === undefined
               ? "the flow was removed while it was being added, or that took too long; add it again"

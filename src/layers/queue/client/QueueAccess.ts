@@ -18,6 +18,7 @@ import type { StoreQuery } from "../../kv/v2/Messages.ts"
 import { type CommandWithJobs, deliveries, deliveryRequest, protocol } from "../model/JobCodecs.ts"
 import type { Action, Bulk, BulkResult, Delivery, NewJob } from "../model/JobCommands.ts"
 import { Moves } from "../model/JobMoves.ts"
+import { decodeResult, type ResultOf } from "../model/JobResults.ts"
 import { keysOf, placeAfter, type QueueKeys } from "../model/QueueKeys.ts"
 import { decodeHeader } from "../model/QueueRecords.ts"
 import type { LeaderClock } from "./LeaderClock.ts"
@@ -141,15 +142,20 @@ export class QueueAccess {
 
   /** Adds jobs, and returns which are new. A repeated call works although the queue is full. */
   add(jobs: ReadonlyArray<NewJob>): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
-    return Effect.catchIf(this.send({ _tag: "Add", jobs }), isFull, (error) => {
+    const added = Effect.map(this.send({ _tag: "Add", jobs }), ({ areNew }) => areNew)
+    return Effect.catchIf(added, isFull, (error) => {
       const mayExist = jobs.every(({ replaces, ticket }) => replaces !== true && decodeHeader(ticket).isCustomId)
       const exist = mayExist ? this.hasAll(jobs.map(({ id }) => id)) : Effect.succeed(false)
       return Effect.flatMap(exist, (all) => all ? Effect.succeed(jobs.map(() => false)) : Effect.fail(error))
     })
   }
 
-  /** Executes a command, at the servers if their feature level allows it. Returns its flags. */
-  send(action: Action): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
+  /** Executes a command, at the servers if their feature level allows it. */
+  send<A extends Action>(action: A): Effect.Effect<ResultOf<A>, RequestError> {
+    return Effect.map(this.#execute(action), (flags) => decodeResult(action, flags) as ResultOf<A>)
+  }
+
+  #execute(action: Action): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
     const { clock, keys, store } = this
     return Effect.flatMap(clock.nowMs, (nowMs) => {
       const command = { _tag: "Jobs", queue: keys.name, timeMs: Math.max(0, Math.ceil(nowMs)), action } as const

@@ -10,6 +10,7 @@ import { namesBelow } from "../../coordination/NamesBelow.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import type { Action, DispatchedJob, JobCommand } from "../model/JobCommands.ts"
+import { encodeResult } from "../model/JobResults.ts"
 import { type Keys, Rules, type Stored } from "../model/JobRules.ts"
 import { fits, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
 
@@ -89,7 +90,7 @@ const executePart = Effect.fnUntraced(
       const rules = new Rules(trial, command, jobsMax)
       // Jobs that several parts return keep their order.
       rules.moves.next = part * jobsMax
-      const flags = rules.execute(command.action)
+      const flags = encodeResult(command.action, rules.execute(command.action))
       // A new job waits behind the revision of this read.
       if (pages.size === 0) trial.unread.add(`=${keys.paused}`)
       if (trial.unread.size > 0) {

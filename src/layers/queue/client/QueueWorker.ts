@@ -259,7 +259,7 @@ export class QueueWorker implements Holder {
       this.#unpark(0)
     }
     if (this.#ready.length === 0) this.#change()
-    if (capacity > 0) yield* this.#member.answered(sent.success.at(-1) === true)
+    if (capacity > 0) yield* this.#member.answered(sent.success.isRegistered)
   })
 
   /** Returns the number of jobs that the worker can hold once these ends are stored. */

@@ -16,6 +16,7 @@ import {
 } from "./FlowRecords.ts"
 import { type FlowJob, type FlowPart, type FlowStep, type Followed, type JobRef, weightOf } from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
+import { type JobResult, noResult, type PartResult } from "./JobResults.ts"
 import { fits, keysOf, longestKey, placeAfter, type QueueKeys, splitKey } from "./QueueKeys.ts"
 import { decodeHeader, decodeOutcome, textOf, withoutPayload } from "./QueueRecords.ts"
 
@@ -77,11 +78,7 @@ export class FlowRules {
     }
   }
 
-  /**
-   * Returns the flags of the result. For a part, the first says whether it was added. Otherwise the
-   * second says whether to try again, and the others say which ids are taken.
-   */
-  execute(queue: string, step: FlowStep): ReadonlyArray<boolean> {
+  execute(queue: string, step: FlowStep): JobResult {
     if (step._tag !== "Abort" && step.jobs.length > flowPartMax) {
       throw new Error(`a command changes at most ${flowPartMax} jobs of flows`)
     }
@@ -90,7 +87,7 @@ export class FlowRules {
       const root = this.find({ queue, id: step.id })
       if (root?.member.open?.token === step.token) this.#remove(root, undefined)
     } else for (const job of step.jobs) if (this.#left > 0) this.follow(job)
-    return []
+    return noResult
   }
 
   #queue(name: string): { readonly keys: QueueKeys; readonly moves: Moves } {
@@ -121,26 +118,26 @@ export class FlowRules {
     return { queue, id, member, keys, blocked: undefined, ended, state }
   }
 
-  #addPart(root: JobRef, { isLast, jobs, token }: FlowPart): ReadonlyArray<boolean> {
+  #addPart(root: JobRef, { isLast, jobs, token }: FlowPart): PartResult {
     const store = this.#store
     const isFirst = jobs[0]?.parent === undefined
     const parents = outerParents(root, jobs)
     if (token.length > tokenMax || (isFirst && parents.length > 0)) throw notTree()
     const before = this.find(root)
-    if (!isFirst && (before?.member.open?.token !== token || before.state === "removed")) return [false, false]
-    const taken = jobs.map(({ id, queue }) => {
+    if (!isFirst && (before?.member.open?.token !== token || before.state === "removed")) return { _tag: "FlowGone" }
+    const taken = jobs.filter(({ id, queue }) => {
       const { keys } = this.#queue(queue)
       return store.get(keys.job(id)) !== undefined || store.get(keys.endOf(id)) !== undefined
     })
     // An earlier flow holds its ids while it is being added, and until the leader has cleared it.
     const isBusy = isFirst && before?.member.open !== undefined
-      || !taken.includes(true) && jobs.some((job) => store.get(flowKeysOf(job).member) !== undefined)
-    if (isBusy || taken.includes(true)) return [false, isBusy, ...taken]
-    if (!parents.every((parent) => isSame(root, this.#member(parent)?.root))) return [false, false]
+      || taken.length === 0 && jobs.some((job) => store.get(flowKeysOf(job).member) !== undefined)
+    if (isBusy || taken.length > 0) return { _tag: isBusy ? "Busy" : "IdsTaken", taken }
+    if (!parents.every((parent) => isSame(root, this.#member(parent)?.root))) return { _tag: "FlowGone" }
     for (const [i, job] of jobs.entries()) this.#add(root, job, i, isFirst && isLast)
     const open = isLast ? undefined : { token, atMs: this.#timeMs }
     if (!isFirst || !isLast) store.put(flowKeysOf(root).member, JSON.stringify({ ...this.#member(root), open }))
-    return [true]
+    return { _tag: "PartAdded" }
   }
 
   #add(root: JobRef, job: FlowJob, next: number, isWhole: boolean): void {

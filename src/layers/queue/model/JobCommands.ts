@@ -154,7 +154,6 @@ export type Action = TypeOf<typeof action>
 /** Returns the feature level from which servers know an action. */
 export const levelOf = ({ _tag }: Action): number => _tag === "Bulk" ? 4 : 3
 
-/** The flags of the result say which ids `Add` found new, or if `Work` found its worker. */
 export const jobCommand = struct({ queue: text, timeMs: count, action })
 export type JobCommand = TypeOf<typeof jobCommand>
 

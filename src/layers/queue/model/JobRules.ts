@@ -19,6 +19,7 @@ import {
   weightOf
 } from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
+import { type JobResult, noResult } from "./JobResults.ts"
 import * as Logs from "./LogRules.ts"
 import { keysOf, type QueueKeys, splitKey, timeIn, timeMax, workerPattern } from "./QueueKeys.ts"
 import * as Records from "./QueueRecords.ts"
@@ -51,19 +52,18 @@ export class Rules {
     this.moves = new Moves(store, this.#keys, store.revision - 1)
   }
 
-  /** Returns the flags of the result. */
-  execute(action: Action): ReadonlyArray<boolean> {
-    if (action._tag === "Work") return [this.#work(action)]
+  execute(action: Action): JobResult {
+    if (action._tag === "Work") return { _tag: "Worked", isRegistered: this.#work(action) }
     if (action._tag === "Log") Logs.append(this.#store, this.#keys, action)
     if (action._tag === "Keep") {
       Limits.maintain(this.#store, this.#keys, this.#timeMs, action.seen)
       this.#maintain(action.keys)
     }
-    const areNew = action._tag === "Add" ? action.jobs.map((job) => this.#add(job)) : []
+    const areNew = action._tag === "Add" ? action.jobs.map((job) => this.#add(job)) : undefined
     this.#giveTurns()
     // A `Bulk` command has no time for the start of a job, so the worker has to ask.
     if (this.moves.waiting > 0 && action._tag !== "Bulk") this.#dispatchToReceiver()
-    return areNew
+    return areNew === undefined ? noResult : { _tag: "JobsAdded", areNew }
   }
 
   #add({ dueMs, element: payload, id, replaces, ticket: value }: NewJob): boolean {

@@ -16,6 +16,7 @@ import { shortTextMax, writeAscii } from "../../wire/MessageBytes.ts"
 import * as Bulk from "../model/BulkRules.ts"
 import { FlowRules } from "../model/FlowRules.ts"
 import { type Action, type JobCommand, type JobRef, jobsMax } from "../model/JobCommands.ts"
+import { encodeResult } from "../model/JobResults.ts"
 import { type Keys, Rules, type Stored } from "../model/JobRules.ts"
 import { fits, keysOf, longestKey, type QueueKeys, splitKey, workerPattern } from "../model/QueueKeys.ts"
 
@@ -134,7 +135,7 @@ const runRules = (state: State, given: Keys, keys: QueueKeys, command: JobComman
   const newFlows = (): FlowRules => new FlowRules(keysIn(state, given.revision), timeMs)
   if (action._tag === "Flow") {
     flows = newFlows()
-    return [{ _tag: "Jobs", flags: flows.execute(queue, action.step) }, flows.queues]
+    return [{ _tag: "Jobs", flags: encodeResult(action, flows.execute(queue, action.step)) }, flows.queues]
   }
   const followEnd = (id: string): void => {
     if (flows === undefined) (flows = newFlows()).queues.set(queue, { keys, moves: rules.moves })
@@ -143,7 +144,7 @@ const runRules = (state: State, given: Keys, keys: QueueKeys, command: JobComman
   const store = state.level < 4 ? given : { ...given, follow: followEnd }
   const rules = new Rules(store, command)
   const changed = action._tag === "Bulk" ? Bulk.execute(store, keys, rules.moves, action) : undefined
-  const flags = rules.execute(action)
+  const flags = encodeResult(action, rules.execute(action))
   const result: StoreResult = changed === undefined ? { _tag: "Jobs", flags } : { _tag: "ChangedJobs", ...changed }
   return [result, flows?.queues ?? new Map([[queue, { keys, moves: rules.moves }]])]
 }
