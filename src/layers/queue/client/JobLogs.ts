@@ -3,12 +3,11 @@
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import { Buffer } from "node:buffer"
 import * as Arguments from "../../kv/Arguments.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import { lastLines, logBytesMax } from "../model/LogRules.ts"
-import { textOf } from "../model/QueueRecords.ts"
+import { decodeLog, encodeLogLine } from "../model/QueueRecords.ts"
 import { type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
 import type { HeldJob } from "./QueueWorker.ts"
 
@@ -42,7 +41,7 @@ export class Writer {
   ): Effect.Effect<void, RequestError> {
     if (typeof text !== "string") return Effect.fail(malformed(`log takes a string, but got ${Arguments.shown(text)}`))
     const line = text.length > lineMax ? `${text.slice(0, lineMax - 1)}…` : text
-    const bytes = Buffer.from(`${JSON.stringify(line.toWellFormed())}\n`)
+    const bytes = encodeLogLine(line)
     const isFirst = this.#next === undefined
     const batch = this.#next ??= { lines: [], bytes: 0, isStored: Deferred.makeUnsafe() }
     batch.lines.push(bytes)
@@ -75,17 +74,5 @@ export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueAcces
   )
   const parts = job === undefined && ended.count === 0 ? [] : [older, latest]
   const since = job?.createRevision ?? 0
-  const text = textOf(
-    lastLines(parts.flatMap((part) => part !== undefined && part.revision > since ? [part.value] : []))
-  )
-  return text.split("\n").slice(0, -1).map(parse)
+  return decodeLog(lastLines(parts.flatMap((part) => part !== undefined && part.revision > since ? [part.value] : [])))
 })
-
-/** Any client of the store can have changed a value. */
-const parse = (line: string): string => {
-  try {
-    return String(JSON.parse(line))
-  } catch {
-    return line
-  }
-}

@@ -11,7 +11,15 @@ import { decodeChild, flowKeysOf } from "../model/FlowRecords.ts"
 import { forRetry, type Job, type JobHeader, type JobState, keepMsOf, type Relatives, states } from "../model/Job.ts"
 import type { JobRef } from "../model/JobCommands.ts"
 import { fits, idIn, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
-import { decodeEnd, decodeFailure, decodeOutcome, decodeTimed, readDetail, textOf } from "../model/QueueRecords.ts"
+import {
+  decodeEnd,
+  decodeFailure,
+  decodeHost,
+  decodeOutcome,
+  decodeTimed,
+  readDetail,
+  textOf
+} from "../model/QueueRecords.ts"
 import { JobFailed, JobNotFound, JobRunning } from "./JobErrors.ts"
 import { findKey, operationsOf, readAll, revisionNow } from "./QueueAccess.ts"
 
@@ -100,8 +108,7 @@ const readPayload = Effect.fnUntraced(function*(store: KeyValueClient.Service, k
 const readWorker = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, { entry }: Place) {
   const id = splitKey(keys.running, entry.key).part
   const { results: [worker, process] } = yield* readAll(store, Txn.get(keys.worker(id)), Txn.get(keys.hostOf(id)))
-  const [, pid, host] = /^(\d+) (.*)$/s.exec(textOf(process?.value)) ?? []
-  return worker && { label: textOf(worker.value), host, pid: pid === undefined ? pid : Number(pid) }
+  return worker && { label: textOf(worker.value), ...decodeHost(process?.value) }
 })
 
 /**

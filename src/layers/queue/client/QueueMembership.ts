@@ -21,6 +21,7 @@ import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { type DispatchedJob, jobsMax } from "../model/JobCommands.ts"
 import type { Limit } from "../model/JobOptions.ts"
+import { encodeHost } from "../model/QueueRecords.ts"
 import { toMs } from "./JobTerms.ts"
 import { isRefused, type QueueAccess, revisionNow, run, upgradeMs } from "./QueueAccess.ts"
 import { inOrder, keysToCheck } from "./QueueFallback.ts"
@@ -147,7 +148,7 @@ export class Membership {
     this.#isUnknown.closeUnsafe()
     this.canReceive = this.#isPolling = this.#hasBegun = false
     this.#fallbacks = this.#queue.fallbacks
-    const host = Txn.put(keys.hostOf(id), `${process.pid} ${hostname()}`, options)
+    const host = Txn.put(keys.hostOf(id), encodeHost(process.pid, hostname()), options)
     const join = run(store, Txn.put(keys.worker(id), label, options), host, ...this.#limiting(id))
     // The full store of an earlier version refuses every put, and needs its workers to get room.
     yield* Effect.catchIf(join, (error) => this.#hasJoined && isRefused(error), () => Effect.void)

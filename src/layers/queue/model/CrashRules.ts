@@ -12,8 +12,8 @@ import { keyBytesMax } from "../../kv/model/Limits.ts"
 import { allSuspects, prefixOf } from "../../kv/Names.ts"
 import type { JobHeader, StoredOptions } from "./Job.ts"
 import type { Keys, Stored } from "./JobMoves.ts"
-import { type QueueKeys, splitKey } from "./QueueKeys.ts"
-import { decodeHeader, decodeTimed, textOf } from "./QueueRecords.ts"
+import { type QueueKeys, rankOf, splitKey } from "./QueueKeys.ts"
+import { decodeHeader, decodeMark, decodeTimed, encodeMark, textOf } from "./QueueRecords.ts"
 
 type Company = "apart" | "together"
 
@@ -46,9 +46,9 @@ const marksOf = (store: Keys, keys: QueueKeys, worker: string): string =>
 const markOf = (store: Keys, keys: QueueKeys, worker: string, revision: number, id: string): string =>
   `${marksOf(store, keys, worker)}${revision}/${id.slice(-200).toWellFormed()}`
 
-/** A mark names the running key of its job, which an operator may have deleted since. */
+/** An operator may have deleted the running key since. */
 const readMark = (store: Keys, { createRevision, key, value }: Stored) => {
-  const [, company, running = ""] = /^(\w+) (.*)$/s.exec(textOf(value)) ?? []
+  const { company, running } = decodeMark(value)
   return { key, company, running, isLive: store.get(running)?.createRevision === createRevision }
 }
 
@@ -66,7 +66,7 @@ interface Attempt {
 export const mark = (store: Keys, keys: QueueKeys, { beganMs, id, worker }: Attempt, header: JobHeader): void => {
   for (const { isLive, key } of marksAt(store, keys, worker)) if (!isLive) store.delete(key)
   const key = markOf(store, keys, worker, store.revision, id)
-  store.put(key, `${companyOf(header)} ${keys.runningAt(worker, id)}`, store.get(keys.worker(worker))?.lease)
+  store.put(key, encodeMark(companyOf(header), keys.runningAt(worker, id)), store.get(keys.worker(worker))?.lease)
   store.put(keys.expiringAt(beganMs + markMs, id), key)
 }
 
@@ -93,9 +93,6 @@ export const allowed = (store: Keys, keys: QueueKeys, worker: string, count: num
   if (apart === -1) return suspects
   return suspects.slice(0, apart === 0 && company === undefined ? 1 : apart)
 }
-
-/** Returns a text that sorts suspects and other waiting jobs in one order. */
-const rankOf = (keys: QueueKeys, key: string): string => splitKey(keys.waiting, key).part.replace(/[!-]/g, "")
 
 /** Returns the next waiting jobs for a worker, without the suspects that it may not begin now. */
 export const nextJobs = (store: Keys, keys: QueueKeys, worker: string, count: number): ReadonlyArray<Stored> => {

@@ -42,6 +42,8 @@ export interface Child extends JobRef {
   readonly state?: "completed" | "removed"
 }
 
+export const encodeMember = (member: Partial<Member>): string => JSON.stringify(member)
+
 export const decodeMember = (value: Uint8Array): Member => JSON.parse(textOf(value))
 
 export const encodeChild = ({ id, queue, state }: Child): string => JSON.stringify({ queue, id, state })

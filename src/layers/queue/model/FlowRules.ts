@@ -9,6 +9,7 @@ import {
   childKey,
   decodeMember,
   encodeChild,
+  encodeMember,
   flowKeysOf,
   flowOpenMs,
   flowPartMax,
@@ -136,7 +137,7 @@ export class FlowRules {
     if (!parents.every((parent) => isSame(root, this.#member(parent)?.root))) return { _tag: "FlowGone" }
     for (const [i, job] of jobs.entries()) this.#add(root, job, i, isFirst && isLast)
     const open = isLast ? undefined : { token, atMs: this.#timeMs }
-    if (!isFirst || !isLast) store.put(flowKeysOf(root).member, JSON.stringify({ ...this.#member(root), open }))
+    if (!isFirst || !isLast) store.put(flowKeysOf(root).member, encodeMember({ ...this.#member(root), open }))
     return { _tag: "PartAdded" }
   }
 
@@ -152,7 +153,7 @@ export class FlowRules {
     if (blocked === undefined) this.#release(job, dueMs, header)
     else store.put(blocked, header)
     const member: Member = { root, parent, children, blocked, dueMs, isBrief }
-    store.put(flowKeysOf(job).member, JSON.stringify(member))
+    store.put(flowKeysOf(job).member, encodeMember(member))
     if (parent !== undefined) store.put(childKey(flowKeysOf(parent).pending, parent.index), encodeChild(job))
   }
 
@@ -192,7 +193,7 @@ export class FlowRules {
     const [store, { blocked, keys, member }] = [this.#store, job]
     if (blocked === undefined || this.#hasPending(job) || this.#member(member.root)?.open !== undefined) return
     store.delete(blocked.key)
-    store.put(flowKeysOf(job).member, JSON.stringify({ ...member, blocked: undefined }))
+    store.put(flowKeysOf(job).member, encodeMember({ ...member, blocked: undefined }))
     // Behind the children of later flows, a parent would keep its results for the whole backlog.
     const place = store.level < 4 ? undefined : splitKey(keys.blocked, blocked.key).part
     this.#release(job, member.dueMs, blocked.value, place)

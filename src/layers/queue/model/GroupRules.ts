@@ -1,14 +1,12 @@
 /**
  * Takes back the turns of jobs that have not begun, from feature level 4 on: for a more urgent job
  * of their group, or because a lower limit applies now.
- *
- * The value of a turn is the place that its job has had in the group, and `borrowed` if the limit
- * of a worker has allowed it. Turns of earlier levels are empty.
+ * Turns of earlier levels are empty.
  */
 import { type JobHeader, priorityOf } from "./Job.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
 import { placeAfter, type QueueKeys, splitKey, timeIn } from "./QueueKeys.ts"
-import { decodeHeader, textOf } from "./QueueRecords.ts"
+import { decodeHeader, decodeTurn, givesTurns } from "./QueueRecords.ts"
 
 /** A job that has the turn of its group, and waits for a worker. */
 export interface Holder {
@@ -23,11 +21,8 @@ export interface Holder {
 const sampleMax = 16
 const turnsMax = 1024
 
-const borrowed = " borrowed"
-
 /** Returns true if a worker of an earlier version gives the turns. It relies on being alone. */
-export const hasCoordinator = (store: Keys, keys: QueueKeys): boolean =>
-  textOf(store.get(keys.coordinator)?.value).endsWith(" groups")
+export const hasCoordinator = (store: Keys, keys: QueueKeys): boolean => givesTurns(store.get(keys.coordinator)?.value)
 
 /** Returns the lowest limit for groups that a worker has. It replaces those of the jobs. */
 export const limitOfWorkers = (store: Keys, keys: QueueKeys): number | undefined => {
@@ -37,11 +32,8 @@ export const limitOfWorkers = (store: Keys, keys: QueueKeys): number | undefined
     : Math.max(1, timeIn(keys.groupLimits, first.key))
 }
 
-export const encodeTurn = (store: Keys, place: string, isBorrowed: boolean): string =>
-  store.level < 4 ? "" : `${place}${isBorrowed ? borrowed : ""}`
-
-const turnOf = (store: Keys, keys: QueueKeys, group: string, id: string): string =>
-  textOf(store.get(`${keys.turnsOf(group)}${id}`)?.value.subarray(0, 64))
+const turnOf = (store: Keys, keys: QueueKeys, group: string, id: string) =>
+  decodeTurn(store.get(`${keys.turnsOf(group)}${id}`)?.value)
 
 /** Returns the job's own limit if the limit of a worker has given it its turn. */
 export const limitAfterWorkers = (
@@ -50,7 +42,7 @@ export const limitAfterWorkers = (
   id: string,
   { options }: JobHeader
 ): number | undefined =>
-  store.level >= 4 && options?.group !== undefined && turnOf(store, keys, options.group.name, id).endsWith(borrowed)
+  store.level >= 4 && options?.group !== undefined && turnOf(store, keys, options.group.name, id).isBorrowed
     && !hasCoordinator(store, keys)
     ? options.group.limit
     : undefined
@@ -58,8 +50,8 @@ export const limitAfterWorkers = (
 /** Returns a waiting job as a holder. A turn of an earlier level comes before all others. */
 export const toHolder = (store: Keys, keys: QueueKeys, { key, value }: Stored): Holder => {
   const [{ id }, header] = [splitKey(keys.waiting, key), decodeHeader(value)]
-  const stored = /^[+~]?[\d-]{23,28}(?= |$)/.exec(turnOf(store, keys, header.options?.group?.name ?? "", id))?.[0]
-  return { id, key, header, place: stored ?? placeAfter(0, 0, priorityOf(header)) }
+  const { place } = turnOf(store, keys, header.options?.group?.name ?? "", id)
+  return { id, key, header, place: place ?? placeAfter(0, 0, priorityOf(header)) }
 }
 
 /** Returns about `count` holders of a group, the one that would begin last first. */

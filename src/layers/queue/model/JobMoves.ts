@@ -5,7 +5,7 @@
 import type { JobHeader } from "./Job.ts"
 import type { DispatchedJob } from "./JobCommands.ts"
 import { asSuspect, fits, longestKey, placeAfter, type QueueKeys } from "./QueueKeys.ts"
-import { encodeFailure, encodeHeader } from "./QueueRecords.ts"
+import { encodeFailure, encodeHeader, encodeOutcome } from "./QueueRecords.ts"
 
 export interface Writer {
   /** The feature level whose rules apply. The transactions of clients have none. */
@@ -106,7 +106,7 @@ export class Moves {
   /** Turns a job into a dead letter. */
   fail(id: string, header: JobHeader, error: string, atMs: number): void {
     this.#writer.put(this.#keys.failedAt(atMs, id), encodeFailure(header, error.slice(0, errorMax)))
-    this.#writer.put(this.#keys.endOf(id), `failed ${atMs}`)
+    this.#writer.put(this.#keys.endOf(id), encodeOutcome("failed", atMs))
     this.endTurn(id, header)
   }
 }

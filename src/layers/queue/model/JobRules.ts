@@ -87,17 +87,18 @@ export class Rules {
   /** A worker whose lease has ended can still end the jobs that nobody has taken over. */
   #work(work: Work): boolean {
     const [store, keys] = [this.#store, this.#keys]
-    const { attempts, canReceive, capacity, ends, worker } = work
+    const { canReceive, capacity, ends, worker } = work
     for (const end of ends) this.#end(worker, end)
     this.#giveTurns()
     const registration = store.get(keys.worker(worker))
     if (registration === undefined) return false
     const isAlone = store.count(keys.workers) === 1
-    this.#dispatch(isAlone ? work : { ...work, ahead: 0 }, true)
-    const [receiver, offer] = [this.#receiver(), `${worker} ${capacity} ${attempts}`]
+    this.#dispatch(work, isAlone ? work.ahead : 0, true)
+    const receiver = this.#receiver()
+    const offer = Records.encodeReceiver(work)
     if (isAlone && canReceive && capacity > 0) {
       if (receiver !== offer) store.put(keys.receiver, offer, registration.lease)
-    } else if (receiver.startsWith(`${worker} `)) store.delete(keys.receiver)
+    } else if (Records.workerOfReceiver(receiver) === worker) store.delete(keys.receiver)
     return true
   }
 
@@ -137,7 +138,7 @@ export class Rules {
     const keepMs = typeof shortKeepMs === "number" ? shortKeepMs : keepMsOf(header)
     if (keepMs > 0) {
       const record = result === undefined
-        ? `completed ${atMs}`
+        ? Records.encodeOutcome("completed", atMs)
         : Records.encodeKept(atMs, result, store.get(keys.job(id))?.value ?? new Uint8Array(), header)
       if (record.length > valueBytesMax) {
         const error = `the work is done, but its payload and result together exceed ${valueBytesMax} bytes`
@@ -163,20 +164,16 @@ export class Rules {
    */
   #dispatchToReceiver(): void {
     if (this.#store.deliver === undefined) return
-    const [, worker = "", capacity, attempts] = /^(\S+) (\d+) (\d+)$/.exec(this.#receiver()) ?? []
-    if (!workerPattern.test(worker) || this.#store.count(this.#keys.workers) !== 1) return
-    if (this.#store.get(this.#keys.worker(worker)) === undefined) return
-    this.#dispatch({ worker, capacity: Number(capacity), attempts: Number(attempts), ahead: 0 }, false)
+    const receiver = Records.decodeReceiver(this.#receiver())
+    if (!receiver || !workerPattern.test(receiver.worker) || this.#store.count(this.#keys.workers) !== 1) return
+    if (this.#store.get(this.#keys.worker(receiver.worker)) !== undefined) this.#dispatch(receiver, 0, false)
   }
 
-  #dispatch(
-    { ahead, attempts, capacity, worker }: Omit<Work, "_tag" | "ends" | "canReceive">,
-    hasAsked: boolean
-  ): void {
+  #dispatch({ attempts, capacity, worker }: Records.Receiver, prefetch: number, hasAsked: boolean): void {
     const [store, keys] = [this.#store, this.#keys]
     const room = capacity - store.count(keys.runningAt(worker, ""))
     const limits = Limits.inForce(store, keys)
-    const wanted = limits.length === 0 ? room + ahead : Math.min(room, Limits.allowance(limits))
+    const wanted = limits.length === 0 ? room + prefetch : Math.min(room, Limits.allowance(limits))
     const count = store.get(keys.paused) === undefined ? Math.min(wanted, this.#jobsMax) : 0
     const jobs: Array<DispatchedJob> = []
     const ofWorkers = count > 0 ? Groups.limitOfWorkers(store, keys) : undefined
@@ -257,7 +254,7 @@ export class Rules {
 
   #giveTurn(group: string, { key, value }: Stored, isBorrowed: boolean): void {
     const { id, part: place } = splitKey(this.#keys.waitingIn(group), key)
-    const turn = Groups.encodeTurn(this.#store, place, isBorrowed)
+    const turn = this.#store.level < 4 ? "" : Records.encodeTurn(place, isBorrowed)
     const header = Records.decodeHeader(value)
     this.#take(key, value)
     // The end of a job with a damaged header would not end its turn.

@@ -7,7 +7,7 @@
  * | `waiting/PLACE/ID` | a worker can get the job | its header |
  * | `waiting/!PLACE/ID` | the same, after a crash (`CrashRules.ts`) | its header |
  * | `groups/waiting/GROUP/PLACE/ID` | the job waits for its turn in its group | its header |
- * | `groups/turns/GROUP/ID` | the job has its turn: it waits for a worker, or runs | see `GroupRules.ts` |
+ * | `groups/turns/GROUP/ID` | the job has its turn: it waits for a worker, or runs | its place in the group |
  * | `blocked/PLACE/ID` | the job waits for its children (`FlowRecords.ts`) | its header |
  * | `delayed/TIME/ID` | the job must wait until this time | its header and its delay |
  * | `running/WORKER/ID` | a worker has the job | its header, its start and its progress |
@@ -18,7 +18,7 @@
  * | `hosts/WORKER` | the same, except for earlier versions | its process and its machine |
  * | `receiver` | the only worker gets jobs without asking | the worker, its capacity and its attempts |
  * | `logs/ID`, `older-logs/ID` | the job or its record has a log | see `LogRules.ts` |
- * | `limits/JOBS-MS` | a worker has this limit, or jobs have begun in its time | see `RateLimitRules.ts` |
+ * | `limits/JOBS-MS` | a worker has this limit, or jobs have begun in its time | their starts |
  * | `limited/JOBS-MS/WORKER` | the lease of a worker with this limit lasts | empty |
  * | `group-limits/JOBS/WORKER` | the lease of a worker with a `groupLimit` lasts | empty |
  * | `paused` | no job may begin | empty |
@@ -118,6 +118,9 @@ export const splitKey = (prefix: string, key: string): { readonly part: string; 
   const end = key.indexOf("/", prefix.length)
   return { part: key.slice(prefix.length, end), id: key.slice(end + 1) }
 }
+
+/** Returns a text that sorts suspects and other waiting jobs in one order. */
+export const rankOf = (keys: QueueKeys, key: string): string => splitKey(keys.waiting, key).part.replace(/[!-]/g, "")
 
 /** Returns the id in a key below a prefix that stands for a state. */
 export const idIn = (keys: QueueKeys, prefix: string, key: string): string => {

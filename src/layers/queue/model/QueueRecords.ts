@@ -1,9 +1,9 @@
-/**
- * The values of a queue's keys.
- */
+/** Encodes and decodes the values of a queue's keys. All versions share these bytes. */
+import * as Result from "effect/Result"
 import { Buffer } from "node:buffer"
 import { isLocal } from "../../../services/machine/Reply.ts"
 import type { JobHeader, StoredOptions } from "./Job.ts"
+import type { JobWorker } from "./WorkerName.ts"
 
 /**
  * Returns `[attempts, payloadBytes, isCustomId, maxAttempts, time, options, detail]`, without the
@@ -134,6 +134,8 @@ export const encodeKept = (at: number, result: Uint8Array, payload: Uint8Array, 
   return Buffer.concat(parts.map((part) => typeof part === "string" ? Buffer.from(part) : part))
 }
 
+export const encodeOutcome = (type: End["type"], at: number): string => `${type} ${at}`
+
 /** Returns the outcome and its time, without reading the rest. */
 export const decodeOutcome = (value: Uint8Array): End => {
   const [type, at] = textOf(value.subarray(0, 32)).split(" ")
@@ -194,3 +196,73 @@ export const withoutPayload = (value: Uint8Array): Uint8Array => {
   const start = startOfKept(value)
   return start === 0 ? value : Buffer.concat([value.subarray(0, endOfJson(value, start)), Buffer.from(",null,{}]")])
 }
+
+/** The only worker of a queue, which gets jobs without asking. */
+export interface Receiver {
+  readonly worker: string
+  readonly capacity: number
+  readonly attempts: number
+}
+
+export const encodeReceiver = ({ attempts, capacity, worker }: Receiver): string => `${worker} ${capacity} ${attempts}`
+
+export const decodeReceiver = (text: string): Receiver | undefined => {
+  const [, worker, capacity, attempts] = /^(\S+) (\d+) (\d+)$/.exec(text) ?? []
+  return worker === undefined ? undefined : { worker, capacity: Number(capacity), attempts: Number(attempts) }
+}
+
+/** Returns the worker that a receiver names, also if the rest is damaged. */
+export const workerOfReceiver = (text: string): string => text.slice(0, Math.max(0, text.indexOf(" ")))
+
+export const encodeHost = (pid: number, host: string): string => `${pid} ${host}`
+
+export const decodeHost = (value: Uint8Array | undefined): Omit<JobWorker, "label"> => {
+  const [, pid, host] = /^(\d+) (.*)$/s.exec(textOf(value)) ?? []
+  return { host, pid: pid === undefined ? pid : Number(pid) }
+}
+
+/** An idle worker of an earlier version has one line, and more once it has got a job. */
+export const isAsleep = (idle: Uint8Array): boolean => !idle.includes(10)
+
+export const givesTurns = (coordinator: Uint8Array | undefined): boolean => textOf(coordinator).endsWith(" groups")
+
+/** A turn is borrowed if the limit of a worker has allowed it. `place` is the job's in its group. */
+export const encodeTurn = (place: string, isBorrowed: boolean): string => isBorrowed ? `${place} borrowed` : place
+
+export const decodeTurn = (value: Uint8Array | undefined) => {
+  const text = textOf(value?.subarray(0, 64))
+  return { place: /^[+~]?[\d-]{23,28}(?= |$)/.exec(text)?.[0], isBorrowed: text.endsWith(" borrowed") }
+}
+
+/** The mark of a suspect names the running key of its job. */
+export const encodeMark = (company: string, running: string): string => `${company} ${running}`
+
+export const decodeMark = (value: Uint8Array) => {
+  const [, company, running = ""] = /^(\w+) (.*)$/s.exec(textOf(value)) ?? []
+  return { company, running }
+}
+
+/** A revision or a time, and a number of jobs that have begun up to it. */
+export type Starts = readonly [at: number, count: number]
+
+/** A rate limit has its starts by revision, until the leader has seen them, and then by time. */
+export type RateWindow = Readonly<Record<"fresh" | "timed", ReadonlyArray<Starts>>>
+
+export const encodeWindow = ({ fresh, timed }: RateWindow): string =>
+  [fresh, timed].map((list) => list.map((starts) => starts.join(":")).join(" ")).join("\n")
+
+const startsIn = (text: string = ""): ReadonlyArray<Starts> =>
+  Array.from(text.matchAll(/(\d{1,16}):(\d{1,16})/g), ([, at, count]) => [Number(at), Number(count)])
+
+export const decodeWindow = (value: Uint8Array): RateWindow => {
+  const [fresh, timed] = textOf(value.subarray(0, 4096)).split("\n", 2)
+  return { fresh: startsIn(fresh), timed: startsIn(timed) }
+}
+
+export const encodeLogLine = (line: string): Uint8Array => Buffer.from(`${JSON.stringify(line.toWellFormed())}\n`)
+
+/** Any client of the store can have changed a log, so a line that is no JSON stays as it is. */
+export const decodeLog = (value: Uint8Array): Array<string> =>
+  textOf(value).split("\n").slice(0, -1).map((line) =>
+    Result.getOrElse(Result.try(() => String(JSON.parse(line))), () => line)
+  )

@@ -7,18 +7,12 @@
  */
 import type { Keys, Stored } from "./JobMoves.ts"
 import { type QueueKeys, splitKey } from "./QueueKeys.ts"
-import { textOf } from "./QueueRecords.ts"
+import { decodeWindow, encodeWindow, type RateWindow, type Starts } from "./QueueRecords.ts"
 
-/** A revision or a time, and a number of jobs that have begun up to it. */
-type Starts = readonly [number, number]
-
-interface Limit {
+interface Limit extends RateWindow {
   readonly key: string
   readonly jobs: number
   readonly perMs: number
-  /** The starts by revision, until the leader has seen them, and then by time. */
-  readonly fresh: ReadonlyArray<Starts>
-  readonly timed: ReadonlyArray<Starts>
 }
 
 /** The number of limits that the rules read, beside those in force. */
@@ -35,12 +29,6 @@ const setBackMs = 1000
 
 /** Returns the time for which a start counts. A worker needs a moment to begin its job. */
 const countsMs = (perMs: number): number => perMs + Math.min(25, Math.ceil(perMs / 10))
-
-const startsIn = (text: string = ""): ReadonlyArray<Starts> =>
-  Array.from(text.matchAll(/(\d{1,16}):(\d{1,16})/g), ([, at, count]) => [Number(at), Number(count)])
-
-const encode = (...lists: ReadonlyArray<ReadonlyArray<Starts>>): string =>
-  lists.map((list) => list.map((starts) => starts.join(":")).join(" ")).join("\n")
 
 const sum = (list: ReadonlyArray<Starts>): number => list.reduce((total, [, count]) => total + count, 0)
 
@@ -70,8 +58,7 @@ const storedLimits = (store: Keys, keys: QueueKeys): ReadonlyArray<Stored> => {
 const limitsOf = (store: Keys, keys: QueueKeys): ReadonlyArray<Limit> =>
   storedLimits(store, keys).map(({ key, value }) => {
     const [jobs = 0, perMs = 0] = key.slice(keys.limits.length).split("-").map(Number)
-    const [fresh, timed] = textOf(value.subarray(0, 4096)).split("\n", 2)
-    return { key, jobs: jobs || 0, perMs: perMs || 0, fresh: startsIn(fresh), timed: startsIn(timed) }
+    return { key, jobs: jobs || 0, perMs: perMs || 0, ...decodeWindow(value) }
   })
 
 /** Returns true if a worker has the limit with this key. */
@@ -86,7 +73,7 @@ export const allowance = (limits: ReadonlyArray<Limit>): number =>
 
 export const count = (store: Keys, limits: ReadonlyArray<Limit>, jobs: number): void => {
   for (const { fresh, key, timed } of jobs === 0 ? [] : limits) {
-    store.put(key, encode(extended(fresh, [store.revision, jobs], () => fresh.length >= parts), timed))
+    store.put(key, encodeWindow({ fresh: extended(fresh, [store.revision, jobs], () => fresh.length >= parts), timed }))
   }
 }
 
@@ -100,7 +87,12 @@ export const maintain = (store: Keys, keys: QueueKeys, timeMs: number, seen: num
     const partOf = (atMs: number): number => Math.floor(atMs / Math.ceil(perMs / parts))
     const next = jobs === 0 ? left : extended(left, [timeMs, jobs], (atMs) => partOf(atMs) >= partOf(timeMs))
     if (fresh.length + next.length === 0 && !isUsed(store, keys, key)) store.delete(key)
-    else if (jobs > 0 || left.length < timed.length) store.put(key, encode(fresh.filter((one) => !isSeen(one)), next))
+    else if (jobs > 0 || left.length < timed.length) {
+      store.put(
+        key,
+        encodeWindow({ fresh: fresh.filter((one) => !isSeen(one)), timed: next })
+      )
+    }
   }
 }
 

@@ -19,6 +19,7 @@ import { type Action, type JobCommand, type JobRef, jobsMax } from "../model/Job
 import { encodeResult } from "../model/JobResults.ts"
 import { type Keys, Rules, type Stored } from "../model/JobRules.ts"
 import { fits, keysOf, longestKey, type QueueKeys, splitKey, workerPattern } from "../model/QueueKeys.ts"
+import { isAsleep } from "../model/QueueRecords.ts"
 
 type Queues = FlowRules["queues"]
 
@@ -97,8 +98,7 @@ const remove = (state: State, key: string, revision: number): void => {
  */
 const wakeEarlier = (store: Keys, idle: string, jobs: number): void => {
   const found = store.first(idle, jobsMax)
-  // A worker that has got a job has several lines there, and sleeps no more.
-  const sleeping = found.filter(({ value }) => !value.includes(10))
+  const sleeping = found.filter(({ value }) => isAsleep(value))
   for (const { key } of sleeping.length < jobs ? found : sleeping.slice(0, jobs)) store.delete(key)
 }
 

@@ -21,7 +21,7 @@ import { type JobCommand, type JobRef, jobsMax, toCommands, weightOf } from "../
 import type { Keys, Stored } from "../model/JobMoves.ts"
 import { clockStepMs, Rules } from "../model/JobRules.ts"
 import { keysOf, type QueueKeys, rootOf, splitKey, timeIn } from "../model/QueueKeys.ts"
-import { textOf } from "../model/QueueRecords.ts"
+import { textOf, workerOfReceiver } from "../model/QueueRecords.ts"
 import * as Limits from "../model/RateLimitRules.ts"
 import { firstKeys, keysIn } from "./JobExecution.ts"
 import type { WorkerConnections } from "./WorkerConnections.ts"
@@ -102,7 +102,7 @@ function* expand(
   toCheck: ReadonlyArray<string>
 ): Generator<string> {
   for (const checked of toCheck) {
-    const [worker = ""] = checked === keys.receiver ? textOf(keysIn(store.state).get(checked)?.value).split(" ") : []
+    const worker = checked === keys.receiver ? workerOfReceiver(textOf(keysIn(store.state).get(checked)?.value)) : ""
     if (!connections.has(keys.root, worker)) yield checked
     if (checked.endsWith("/")) yield* Iterable.map(keysBelow(store, checked), ({ key }) => key)
   }
