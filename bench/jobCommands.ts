@@ -9,17 +9,16 @@ import { runInNewContext } from "node:vm"
 import { LocalStore } from "../src/layers/kv/store/LocalStore.ts"
 import { levelMax } from "../src/layers/kv/v2/Messages.ts"
 import { jobsOf } from "../src/layers/queue/client/QueueWorker.ts"
-import { childKeepMs, flowPartMax } from "../src/layers/queue/model/FlowRecords.ts"
 import type { StoredOptions } from "../src/layers/queue/model/Job.ts"
 import { codecs } from "../src/layers/queue/model/JobCodecs.ts"
 import {
   type Action,
   type DispatchedJob,
-  jobsMax,
   type Outcome,
   toCommands,
   weightOf
 } from "../src/layers/queue/model/JobCommands.ts"
+import { childKeepMs, flowPartMax, jobsMax } from "../src/layers/queue/model/Limits.ts"
 import { keysOf } from "../src/layers/queue/model/QueueKeys.ts"
 import { decodeHeader, encodeHeader } from "../src/layers/queue/model/QueueRecords.ts"
 import { execute, keysIn } from "../src/layers/queue/server/JobExecution.ts"

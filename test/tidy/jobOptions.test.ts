@@ -3,7 +3,6 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import { rowsOf, table } from "../../src/layers/queue/model/JobOptions.ts"
-import { priorityMax } from "../../src/layers/queue/model/QueueKeys.ts"
 import { assertNone, read, sources, withoutDocstrings } from "./tree.ts"
 
 /** Scheduled jobs have options of their own, with the same names. */
@@ -36,11 +35,8 @@ describe("the options of jobs", () => {
     assertNone(table.map(({ name }) => name).filter((name) => !guide.includes(`\n| \`${name}\` | `)))
   })
 
-  it("allow the priorities that fit into keys", () => {
-    assert.include(table.find(({ name }) => name === "priority"), { min: -priorityMax, max: priorityMax })
-  })
-
   it("bring no code of servers into the dashboard", () => {
-    assert.notMatch(read("src/layers/queue/model/JobOptions.ts"), /^import (?!type )/m)
+    assert.notMatch(read("src/layers/queue/model/JobOptions.ts"), /^import (?!type |.*\/Limits\.ts)/m)
+    assert.notMatch(read("src/layers/queue/model/Limits.ts"), /^import /m)
   })
 })

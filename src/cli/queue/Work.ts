@@ -16,6 +16,7 @@ import { RetryLater, Unrecoverable, withoutStack } from "../../layers/queue/clie
 import { inOneLine } from "../../layers/queue/client/Jobs.ts"
 import type { RunningJob } from "../../layers/queue/JobQueue.ts"
 import { rowsOf } from "../../layers/queue/model/JobOptions.ts"
+import { ttlMsDefault } from "../../layers/queue/model/Limits.ts"
 import { keysOf } from "../../layers/queue/model/QueueKeys.ts"
 import { bootTimeMs } from "../../services/BootTime.ts"
 import { StopRequest } from "../../services/StopRequest.ts"
@@ -247,8 +248,10 @@ export const command = Command.make("work", {
   log: PlainFlag.boolean("log", "Keep the lines of stderr as the log of the job, which titan queue get shows"),
   options: Options.jobFlags(rowsOf("worker")),
   ttl: Flag.String("ttl").pipe(
-    Flag.withDefault("30s"),
-    Flag.withDescription("Time after which the jobs of this machine run elsewhere if it dies; default 30s")
+    Flag.withDefault(`${ttlMsDefault / 1000}s`),
+    Flag.withDescription(
+      `Time after which the jobs of this machine run elsewhere if it dies; default ${ttlMsDefault / 1000}s`
+    )
   ),
   finishWithin: CommandOptions.flags.finishWithin,
   label: CommandOptions.flags.label,

@@ -13,15 +13,9 @@ import { byteKey } from "../../kv/client/StoreArguments.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import * as Records from "../model/FlowRecords.ts"
 import type { Relatives } from "../model/Job.ts"
-import {
-  type FlowJob,
-  type FlowStep,
-  type JobRef,
-  jobsMax as commandJobs,
-  toCommands,
-  weightOf
-} from "../model/JobCommands.ts"
+import { type FlowJob, type FlowStep, type JobRef, toCommands, weightOf } from "../model/JobCommands.ts"
 import type { AddOptions, ChildJob } from "../model/JobOptions.ts"
+import { childKeepMs, flowJobsMax, flowLevelsMax, flowOpenMs, flowPartMax, jobsMax } from "../model/Limits.ts"
 import { keysOf } from "../model/QueueKeys.ts"
 import { decodeEnd } from "../model/QueueRecords.ts"
 import { named, Unrecoverable, withoutStack } from "./JobErrors.ts"
@@ -32,9 +26,6 @@ import { anyJson, type Input, toCheckedJob, toNewJob } from "./QueueAdder.ts"
 
 type Store = KeyValueClient.Service
 
-/** The number of jobs in a flow. */
-const jobsMax = 10_000
-
 /** This program knows no schema and no defaults for other queues. */
 const ofOthers: Input = { encode: anyJson(Json.toText).encode, defaults: {} }
 
@@ -42,10 +33,12 @@ const ofOthers: Input = { encode: anyJson(Json.toText).encode, defaults: {} }
 const shapeProblem = (children: unknown, level: number, size: { jobs: number }): string | undefined => {
   if (children === undefined) return undefined
   if (!Array.isArray(children)) return `children must be an array, but is ${Arguments.shown(children)}`
-  if ((size.jobs += children.length) > jobsMax) return `a flow has at most ${jobsMax} jobs; give each child more work`
+  if ((size.jobs += children.length) > flowJobsMax) {
+    return `a flow has at most ${flowJobsMax} jobs; give each child more work`
+  }
   for (const child of children) {
-    const problem = level === Records.flowLevelsMax
-      ? `a flow has at most ${Records.flowLevelsMax} levels`
+    const problem = level === flowLevelsMax
+      ? `a flow has at most ${flowLevelsMax} levels`
       : typeof child === "object" && child !== null && "payload" in child
       ? shapeProblem(child.children, level + 1, size)
       : `a child must be an object such as { payload, queue }, but ${Arguments.shown(child)} has no field payload`
@@ -71,8 +64,8 @@ const flatten = Effect.fnUntraced(function*({ clock, keys, store }: QueueAccess,
     const stored = { ...checked.options, children: children.length }
     // Every version keeps a record of a job with its own id, even one that forgets the options.
     const keep = {
-      keepMs: Math.max(keepMs, Records.childKeepMs),
-      ...(keepMs > 0 && keepMs < Records.childKeepMs && { shortKeepMs: keepMs })
+      keepMs: Math.max(keepMs, childKeepMs),
+      ...(keepMs > 0 && keepMs < childKeepMs && { shortKeepMs: keepMs })
     }
     const kept = parent && { isCustomId: true, options: { ...stored, ...keep } }
     const made = yield* toNewJob(access, { ...checked, options: stored, ...kept })
@@ -97,7 +90,7 @@ const sizeOf = ({ element, id, parent, queue, ticket }: FlowJob): number =>
   element.length + ticket.length + 4 * (id.length + queue.length + (parent?.id.length ?? 0))
 
 const jobsOf = ({ id, parent, queue }: FlowJob): number =>
-  weightOf(queue + id + (parent?.id ?? "")) * commandJobs / Records.flowPartMax
+  weightOf(queue + id + (parent?.id ?? "")) * jobsMax / flowPartMax
 
 /**
  * Adds a job with its children. A large flow takes several commands, and no job begins before the
@@ -116,7 +109,7 @@ export const add = Effect.fnUntraced(
         if (result._tag === "PartAdded") return true
         const other = "taken" in result ? result.taken[0] : undefined
         if (result._tag === "IdsTaken" && other === all[0]) return false
-        if (result._tag !== "Busy" || waitedMs > 2 * Records.flowOpenMs) {
+        if (result._tag !== "Busy" || waitedMs > 2 * flowOpenMs) {
           return yield* malformed(
             other === undefined
               ? "the flow was removed while it was being added, or that took too long; add it again"

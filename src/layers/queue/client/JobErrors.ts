@@ -8,7 +8,7 @@ import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import * as Arguments from "../../kv/Arguments.ts"
-import { errorMax } from "../model/JobMoves.ts"
+import { errorMax } from "../model/Limits.ts"
 
 export const named = ({ id, queue }: { readonly id: string; readonly queue: string }): string =>
   `job ${JSON.stringify(id)} of queue ${JSON.stringify(queue)}`

@@ -6,13 +6,11 @@ import * as Effect from "effect/Effect"
 import * as Arguments from "../../kv/Arguments.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
-import { lastLines, logBytesMax } from "../model/LogRules.ts"
+import { logBytesMax, logLineMax } from "../model/Limits.ts"
+import { lastLines } from "../model/LogRules.ts"
 import { decodeLog, encodeLogLine } from "../model/QueueRecords.ts"
 import { type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
 import type { HeldJob } from "./QueueWorker.ts"
-
-/** Longer lines are cut, in characters. */
-const lineMax = 4096
 
 /** The lines that wait for the command before theirs. */
 interface Batch {
@@ -40,7 +38,7 @@ export class Writer {
     restore: <E>(wait: Effect.Effect<void, E>) => Effect.Effect<void, E>
   ): Effect.Effect<void, RequestError> {
     if (typeof text !== "string") return Effect.fail(malformed(`log takes a string, but got ${Arguments.shown(text)}`))
-    const line = text.length > lineMax ? `${text.slice(0, lineMax - 1)}…` : text
+    const line = text.length > logLineMax ? `${text.slice(0, logLineMax - 1)}…` : text
     const bytes = encodeLogLine(line)
     const isFirst = this.#next === undefined
     const batch = this.#next ??= { lines: [], bytes: 0, isStored: Deferred.makeUnsafe() }

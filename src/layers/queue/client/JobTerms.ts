@@ -7,12 +7,7 @@ import * as Arguments from "../../kv/Arguments.ts"
 import type { Backoff, JobHeader, StoredOptions } from "../model/Job.ts"
 import type { AddOptions, GrowingPauses, JobOptions, Limit, Row, Taker, Values } from "../model/JobOptions.ts"
 import { rowsOf, table } from "../model/JobOptions.ts"
-import { timeMax } from "../model/QueueKeys.ts"
-
-/** The attempts of a job for which nobody has asked for another number. */
-export const attemptsDefault = 10
-
-export const backoffDefault: Backoff = { firstMs: 1000, factor: 2, longestMs: 300_000 }
+import { backoffDefault, backoffFactorMax, groupLimitDefault, keepMsDefault, timeMax } from "../model/Limits.ts"
 
 /** Returns a duration in milliseconds. JSON has no infinite numbers. */
 export const toMs = (input: Durations.Input): number => Math.min(Durations.toMs(input), timeMax)
@@ -32,7 +27,9 @@ const backoffProblem = (given: unknown): string | undefined => {
   return KnownOptions.problem(given, backoffNames, "backoff")
     ?? Arguments.duration("backoff.first", first, "1 second")
     ?? Arguments.duration("backoff.longest", longest, "5 minutes")
-    ?? (factor >= 1 && factor <= 1000 ? undefined : "backoff.factor must be a number from 1 to 1000")
+    ?? (factor >= 1 && factor <= backoffFactorMax
+      ? undefined
+      : `backoff.factor must be a number from 1 to ${backoffFactorMax}`)
 }
 
 const toBackoff = (given: NonNullable<JobOptions["backoff"]>): Backoff => {
@@ -84,9 +81,6 @@ const addNames = { ...namesOf("job"), children: true } as const
 export const addProblem = (given: AddOptions): string | undefined =>
   Arguments.options(given) ?? KnownOptions.problem(given, addNames, "a job") ?? problem(given)
 
-/** The record of a job whose id was chosen is kept for a day. */
-const keepMsDefault = 86_400_000
-
 /** Returns the given options, and the defaults for those that are missing. */
 export const overriding = <O extends object>(defaults: O, given: O): O => ({
   ...defaults,
@@ -98,7 +92,10 @@ export const inheritedFrom = (given: Values): AddOptions =>
   Object.fromEntries(table.filter(({ isInherited }) => isInherited).map(({ name }) => [name, given[name]]))
 
 /** Returns what to store with a job, or `undefined` if it has nothing but defaults. */
-export const toStoredOptions = (options: AddOptions, groupLimit: number = 1): StoredOptions | undefined => {
+export const toStoredOptions = (
+  options: AddOptions,
+  groupLimit: number = groupLimitDefault
+): StoredOptions | undefined => {
   const { group, id, keep = id === undefined ? 0 : keepMsDefault } = options
   const values: Values = {
     ...options,

@@ -20,7 +20,14 @@ import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { keepMsOf, type StoredOptions } from "../model/Job.ts"
 import type { Outcome } from "../model/JobCommands.ts"
 import type { JobOptions, Limit } from "../model/JobOptions.ts"
-import { timeMax } from "../model/QueueKeys.ts"
+import {
+  attemptsDefault,
+  backoffDefault,
+  concurrencyDefault,
+  concurrencyMax,
+  declines,
+  timeMax
+} from "../model/Limits.ts"
 import { encodeHeader, textOf } from "../model/QueueRecords.ts"
 import * as Flows from "./Flows.ts"
 import { Declined, errorText, JobTimedOut, RetryLater, Unrecoverable, withoutStack } from "./JobErrors.ts"
@@ -108,10 +115,8 @@ const workNames: KnownOptions.Names<WorkOptions> = {
   label: true
 }
 
-const concurrencyMax = 1000
-
 const workProblem = (options: WorkOptions): string | undefined => {
-  const { concurrency = 1, finishWithin, label, limit, ttl } = options
+  const { concurrency = concurrencyDefault, finishWithin, label, limit, ttl } = options
   return Arguments.options(options) ?? KnownOptions.problem(options, workNames, "a worker") ?? JobTerms.problem(options)
     ?? JobTerms.wholeProblem("concurrency", concurrency, 1, concurrencyMax)
     ?? JobTerms.limitProblem(limit) ?? finishWithinProblem(finishWithin) ??
@@ -135,9 +140,6 @@ const find = <E extends Error>(cause: Cause.Cause<unknown>, kind: new(...args: n
   cause.reasons
     .map((reason) => Cause.isFailReason(reason) ? reason.error : Cause.isDieReason(reason) && reason.defect)
     .find((error): error is E => error instanceof kind)
-
-/** A job that the schemas of its workers refuse waits for a new version for about an hour. */
-const declines = { max: 70, pauses: { firstMs: 100, factor: 2, longestMs: 60_000 } }
 
 /** Returns the end of an attempt after which the job waits for some time. */
 export const delayed = ({ clock }: QueueAccess, ms: number, error: string | undefined, isCounted: boolean = true) =>
@@ -167,7 +169,7 @@ const afterFailure = (
   }
   return header.attempts >= header.maxAttempts || find(cause, Unrecoverable)
     ? Effect.succeed({ _tag: "Failed", error })
-    : delayed(queue, JobTerms.pauseMs(options.backoff ?? JobTerms.backoffDefault, header.attempts), error)
+    : delayed(queue, JobTerms.pauseMs(options.backoff ?? backoffDefault, header.attempts), error)
 }
 
 /** A report for which there is no room must not fail the job, whose end may make room. */
@@ -261,7 +263,7 @@ export const work = <A, B, E, R>(
   performer: Performer<A, B, E, R>,
   options: WorkOptions
 ): Effect.Effect<void, Malformed, R> => {
-  const { attempts = JobTerms.attemptsDefault, concurrency = 1 } = options
+  const { attempts = attemptsDefault, concurrency = concurrencyDefault } = options
   const running = finishWithin(options.finishWithin, (requested) =>
     Effect.scoped(Effect.gen(function*() {
       const worker = yield* QueueWorker.make(queue, options)

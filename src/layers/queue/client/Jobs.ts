@@ -16,6 +16,7 @@ import { type Format, formatOf } from "../../kv/client/Typed.ts"
 import * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { type Job, type JobState, states } from "../model/Job.ts"
 import { type AddOptions, type JobOptions, rowsOf, type Values } from "../model/JobOptions.ts"
+import { awaitedMs, groupLimitDefault } from "../model/Limits.ts"
 import * as Flows from "./Flows.ts"
 import type { JobFailed, JobNotFound, JobRunning, PartlyAdded, QueueBusy } from "./JobErrors.ts"
 import * as Events from "./JobEvents.ts"
@@ -168,12 +169,6 @@ export const asText: Work.Formats<string, string> = { payload: unchanged, result
  */
 export const inOneLine = (json: string): string => json.replace(/[\r\n][ \t]*/g, "")
 
-/**
- * The shortest time for which the record of a job is kept whose result somebody waits for, in
- * milliseconds.
- */
-const awaitedMs = 60_000
-
 const countsOf = Effect.fnUntraced(function*({ keys, store }: QueueAccess): Effect.fn.Return<Counts, RequestError> {
   const { results: [paused, running, delayed, failed, ended, workers, ...waiting] } = yield* run(
     store,
@@ -279,7 +274,7 @@ const optionNames = { ...namesOf("queue"), name: true, payload: true, result: tr
 
 /** Returns the first problem with the values of the options. */
 export const valueProblem = (options: QueueDefaults): string | undefined =>
-  problem({ ...options, groupLimit: options.groupLimit ?? 1 })
+  problem({ ...options, groupLimit: options.groupLimit ?? groupLimitDefault })
 
 /** Makes a queue with its own formats, or fails with the first problem of the options. */
 export const makeWith = <A, B>(

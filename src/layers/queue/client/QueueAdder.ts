@@ -17,7 +17,8 @@ import type { Format } from "../../kv/client/Typed.ts"
 import type { StoredOptions } from "../model/Job.ts"
 import { type NewJob, toCommands, weightOf } from "../model/JobCommands.ts"
 import type { AddOptions, JobOptions } from "../model/JobOptions.ts"
-import { longestKey, timeMax } from "../model/QueueKeys.ts"
+import { groupLimitDefault, timeMax } from "../model/Limits.ts"
+import { longestKey } from "../model/QueueKeys.ts"
 import { decodeHeader, encodeHeader } from "../model/QueueRecords.ts"
 import { addProblem, overriding, toMs, toStoredOptions } from "./JobTerms.ts"
 import { isRefused, operationsOf, type QueueAccess, type RequestError, revisionNow } from "./QueueAccess.ts"
@@ -63,7 +64,7 @@ export const toCheckedJob = Effect.fnUntraced(function*(
     payload: json,
     isCustomId: options.id !== undefined,
     delayMs: toMs(options.delay ?? 0) || undefined,
-    options: toStoredOptions(overriding<AddOptions>(defaults, options), defaults.groupLimit ?? 1)
+    options: toStoredOptions(overriding<AddOptions>(defaults, options), defaults.groupLimit ?? groupLimitDefault)
   }
 })
 

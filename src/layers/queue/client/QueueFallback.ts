@@ -12,10 +12,8 @@ import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import type { Action, DispatchedJob, JobCommand } from "../model/JobCommands.ts"
 import { encodeResult } from "../model/JobResults.ts"
 import { type Keys, Rules, type Stored } from "../model/JobRules.ts"
+import { fallbackJobsMax } from "../model/Limits.ts"
 import { fits, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
-
-/** A transaction has room for the changes of so many jobs. */
-const jobsMax = 8
 
 /** A worker begins its jobs after at most so many transactions. */
 const claimsMax = 8
@@ -82,14 +80,16 @@ const executePart = Effect.fnUntraced(
     const pages = new Map<string, Page>()
     const read = (name: string) =>
       Effect.map(
-        store.range(name.startsWith("=") ? { key: name.slice(1) } : { prefix: name.slice(1) }, { limit: 2 * jobsMax }),
+        store.range(name.startsWith("=") ? { key: name.slice(1) } : { prefix: name.slice(1) }, {
+          limit: 2 * fallbackJobsMax
+        }),
         (page) => pages.set(name, page)
       )
     for (let claims = 0;;) {
       const trial = new Trial(pages)
-      const rules = new Rules(trial, command, jobsMax)
+      const rules = new Rules(trial, command, fallbackJobsMax)
       // Jobs that several parts return keep their order.
-      rules.moves.next = part * jobsMax
+      rules.moves.next = part * fallbackJobsMax
       const flags = encodeResult(command.action, rules.execute(command.action))
       // A new job waits behind the revision of this read.
       if (pages.size === 0) trial.unread.add(`=${keys.paused}`)
@@ -105,7 +105,7 @@ const executePart = Effect.fnUntraced(
       const { succeeded } = yield* store.txn(Txn.if(...trial.conditions.values()).then(...changes, ...wakes))
       // More jobs can be due, or wanted, than one transaction moves.
       const { action } = command
-      const isClaimCut = action._tag === "Work" && action.capacity > 0 && changes.length >= 2 * jobsMax
+      const isClaimCut = action._tag === "Work" && action.capacity > 0 && changes.length >= 2 * fallbackJobsMax
       if (succeeded && action._tag !== "Keep" && !(isClaimCut && ++claims < claimsMax)) return flags
       pages.clear()
     }
@@ -116,7 +116,7 @@ const executePart = Effect.fnUntraced(
 const split = (action: Action): ReadonlyArray<Action> => {
   switch (action._tag) {
     case "Add":
-      return Array.chunksOf(action.jobs, jobsMax).map((jobs) => ({ _tag: "Add", jobs }))
+      return Array.chunksOf(action.jobs, fallbackJobsMax).map((jobs) => ({ _tag: "Add", jobs }))
     case "Log":
       return [action]
     case "Bulk":
@@ -124,11 +124,11 @@ const split = (action: Action): ReadonlyArray<Action> => {
       // Flows need a leader that follows them. Without flags, the caller knows that.
       return []
     case "Keep":
-      return [[], ...Array.chunksOf(action.keys, jobsMax)].map((keys) => ({ _tag: "Keep", keys }))
+      return [[], ...Array.chunksOf(action.keys, fallbackJobsMax)].map((keys) => ({ _tag: "Keep", keys }))
     case "Work": {
       const claim = { ...action, ends: [], canReceive: false }
       const ending = (ends: typeof action.ends): Action => ({ ...claim, ends, capacity: 0, ahead: 0 })
-      return [...Array.chunksOf(action.ends, jobsMax).map(ending), claim]
+      return [...Array.chunksOf(action.ends, fallbackJobsMax).map(ending), claim]
     }
   }
 }

@@ -19,8 +19,9 @@ import * as FailureLog from "../../../services/FailureLog.ts"
 import { programLabel } from "../../coordination/ProgramLabel.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
-import { type DispatchedJob, jobsMax } from "../model/JobCommands.ts"
+import type { DispatchedJob } from "../model/JobCommands.ts"
 import type { Limit } from "../model/JobOptions.ts"
+import { jobsMax, ttlMsDefault } from "../model/Limits.ts"
 import { encodeHost } from "../model/QueueRecords.ts"
 import { toMs } from "./JobTerms.ts"
 import { isRefused, type QueueAccess, revisionNow, run, upgradeMs } from "./QueueAccess.ts"
@@ -94,7 +95,7 @@ export class Membership {
 
   readonly run: Effect.Effect<never> = forever(Effect.gen({ self: this }, function*() {
     const sentMs = this.#queue.clock.elapsedMs
-    const lease = yield* this.#queue.store.leases.grant({ ttl: this.#options.ttl ?? "30 seconds" })
+    const lease = yield* this.#queue.store.leases.grant({ ttl: this.#options.ttl ?? ttlMsDefault })
     this.#lease = lease.id
     this.#hasJoined = false
     this.#aliveUntilMs = sentMs + certainPart * lease.ttlMs

@@ -10,15 +10,8 @@ import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import { briefly } from "../../kv/client/ClosingTime.ts"
 import { keepMsOf } from "../model/Job.ts"
-import {
-  type DispatchedJob,
-  jobsMax,
-  type Outcome,
-  shortTextMax,
-  textSize,
-  toCommands,
-  weightOf
-} from "../model/JobCommands.ts"
+import { type DispatchedJob, type Outcome, textSize, toCommands, weightOf } from "../model/JobCommands.ts"
+import { jobsMax, parkedMax, quickMs, shortTextMax, unstartedMs } from "../model/Limits.ts"
 import { decodeTimed, type TimedHeader } from "../model/QueueRecords.ts"
 import { isRefused, type QueueAccess, type RequestError } from "./QueueAccess.ts"
 import { type Holder, type MemberOptions, Membership, nameOf } from "./QueueMembership.ts"
@@ -50,16 +43,8 @@ interface Ended {
   readonly isAlone?: boolean
 }
 
-/** After quicker jobs, the worker prefetches the next ones. */
-const quickMs = 20
-
-/** The worker returns jobs that have not begun after this time. */
-const unstartedMs = 50
-
 const retryMs = 500
 
-/** The worker goes on with other jobs while up to so many results wait for room. */
-const parkedMax = 64
 const parkedMsMin = 10
 
 const warningMs = 60_000

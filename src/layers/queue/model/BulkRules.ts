@@ -6,12 +6,10 @@ import { Buffer } from "node:buffer"
 import { forRetry, keepMsOf } from "./Job.ts"
 import { type Bulk, type BulkResult, weightOf } from "./JobCommands.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
+import { bulkJobsMax } from "./Limits.ts"
 import * as Logs from "./LogRules.ts"
 import { idIn, type QueueKeys } from "./QueueKeys.ts"
 import { decodeHeader, decodeIfSound, decodeOutcome, encodeHeader } from "./QueueRecords.ts"
-
-/** The number of plain jobs in one command. */
-const weightMax = 256
 
 /** Reading so many bytes of a record counts as one more job. */
 const jobBytes = 4096
@@ -57,10 +55,10 @@ export const execute = (store: Keys, keys: QueueKeys, moves: Moves, bulk: Bulk):
   const [prefix, from] = [keys[bulk.state], bulk.after === undefined ? undefined : `${bulk.after}\0`]
   const changing = { ...bulk, hasLogs: store.count(keys.logs) > 0, hasTurns: store.count(keys.turns) > 0 }
   let [count, weight] = [0, 0]
-  for (const place of store.first(prefix, weightMax, from)) {
+  for (const place of store.first(prefix, bulkJobsMax, from)) {
     count += Number(change(store, keys, moves, changing, place))
     weight += weightOf(place.key, place.value) + place.value.length / jobBytes
-    if (weight >= weightMax) return { count, last: place.key }
+    if (weight >= bulkJobsMax) return { count, last: place.key }
   }
   return { count }
 }

@@ -12,16 +12,11 @@ import { keyBytesMax } from "../../kv/model/Limits.ts"
 import { allSuspects, prefixOf } from "../../kv/Names.ts"
 import type { JobHeader, StoredOptions } from "./Job.ts"
 import type { Keys, Stored } from "./JobMoves.ts"
+import { markMs, marksMax } from "./Limits.ts"
 import { type QueueKeys, rankOf, splitKey } from "./QueueKeys.ts"
 import { decodeHeader, decodeMark, decodeTimed, encodeMark, textOf } from "./QueueRecords.ts"
 
 type Company = "apart" | "together"
-
-/** The rules look at so many marks of a process to find one whose job still runs. */
-const marksMax = 16
-
-/** A suspect keeps others away for at most this time, because it may be waiting for one of them. */
-const markMs = 300_000
 
 const crashesOf = ({ options }: Pick<JobHeader, "options">): number =>
   typeof options?.crashes === "number" ? options.crashes : 0

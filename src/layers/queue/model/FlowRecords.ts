@@ -14,17 +14,6 @@ import { allFlows, prefixOf, unescape } from "../../kv/Names.ts"
 import type { JobRef } from "./JobCommands.ts"
 import { textOf } from "./QueueRecords.ts"
 
-/** The number of jobs that one command adds to a flow, or follows. */
-export const flowPartMax = 32
-
-export const flowLevelsMax = 32
-
-/** The leader removes a flow that has waited so long for its next part. */
-export const flowOpenMs = 15_000
-
-/** A child has a record for at least this time, which ends when its parent has the result. */
-export const childKeepMs = 60_000
-
 export interface Member {
   readonly root: JobRef
   readonly parent?: JobRef & { readonly index: number } | undefined

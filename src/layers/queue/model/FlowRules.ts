@@ -4,25 +4,13 @@
  * keys. From feature level 4 on, a command that completes a job follows it itself. Every server
  * runs these rules, so what they compute is fixed for each feature level.
  */
-import {
-  childKeepMs,
-  childKey,
-  decodeMember,
-  encodeChild,
-  encodeMember,
-  flowKeysOf,
-  flowOpenMs,
-  flowPartMax,
-  type Member
-} from "./FlowRecords.ts"
+import { childKey, decodeMember, encodeChild, encodeMember, flowKeysOf, type Member } from "./FlowRecords.ts"
 import { type FlowJob, type FlowPart, type FlowStep, type Followed, type JobRef, weightOf } from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import { type JobResult, noResult, type PartResult } from "./JobResults.ts"
+import { childKeepMs, flowChangesMax, flowOpenMs, flowPartMax, flowTokenMax } from "./Limits.ts"
 import { fits, keysOf, longestKey, placeAfter, type QueueKeys, splitKey } from "./QueueKeys.ts"
 import { decodeHeader, decodeOutcome, textOf, withoutPayload } from "./QueueRecords.ts"
-
-/** A command follows no further job after so many changes. The leader proposes the rest again. */
-const changesMax = 192
 
 /** Copying so many bytes counts as one change. */
 const changeBytes = 2048
@@ -35,9 +23,6 @@ interface Found extends JobRef {
   readonly ended: Stored | undefined
   readonly state: "present" | "completed" | "removed"
 }
-
-/** The longest token of a flow that is being added. */
-const tokenMax = 64
 
 const isSame = (a: JobRef, b: JobRef | undefined): boolean => a.id === b?.id && a.queue === b.queue
 
@@ -60,7 +45,7 @@ const outerParents = (root: JobRef, jobs: ReadonlyArray<FlowJob>): ReadonlyArray
 export class FlowRules {
   readonly #store: Keys
   readonly #timeMs: number
-  #left = changesMax
+  #left = flowChangesMax
   /** The queues that this command has used, by their names. */
   readonly queues = new Map<string, { readonly keys: QueueKeys; readonly moves: Moves }>()
 
@@ -123,7 +108,7 @@ export class FlowRules {
     const store = this.#store
     const isFirst = jobs[0]?.parent === undefined
     const parents = outerParents(root, jobs)
-    if (token.length > tokenMax || (isFirst && parents.length > 0)) throw notTree()
+    if (token.length > flowTokenMax || (isFirst && parents.length > 0)) throw notTree()
     const before = this.find(root)
     if (!isFirst && (before?.member.open?.token !== token || before.state === "removed")) return { _tag: "FlowGone" }
     const taken = jobs.filter(({ id, queue }) => {

@@ -5,6 +5,7 @@
  */
 import { type JobHeader, priorityOf } from "./Job.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
+import { holdersMax, turnsMax } from "./Limits.ts"
 import { placeAfter, type QueueKeys, splitKey, timeIn } from "./QueueKeys.ts"
 import { decodeHeader, decodeTurn, givesTurns } from "./QueueRecords.ts"
 
@@ -16,10 +17,6 @@ export interface Holder {
   /** Its place in the group. */
   readonly place: string
 }
-
-/** The holders with which an urgent job is compared, and the turns that the rules look at. */
-const sampleMax = 16
-const turnsMax = 1024
 
 /** Returns true if a worker of an earlier version gives the turns. It relies on being alone. */
 export const hasCoordinator = (store: Keys, keys: QueueKeys): boolean => givesTurns(store.get(keys.coordinator)?.value)
@@ -57,15 +54,15 @@ export const toHolder = (store: Keys, keys: QueueKeys, { key, value }: Stored): 
 /** Returns about `count` holders of a group, the one that would begin last first. */
 export const holders = (store: Keys, keys: QueueKeys, group: string, count: number = turnsMax): Array<Holder> => {
   const [turns, found] = [keys.turnsOf(group), new Array<Holder>()]
-  for (let [from, read] = [turns, 0]; read < turnsMax && found.length < count; read += sampleMax) {
-    const page = store.first(turns, sampleMax, from)
+  for (let [from, read] = [turns, 0]; read < turnsMax && found.length < count; read += holdersMax) {
+    const page = store.first(turns, holdersMax, from)
     for (const { key } of page) {
       const job = store.placeOf?.(keys, key.slice(turns.length))
       const holder = job?.key.startsWith(keys.waiting) === true ? toHolder(store, keys, job) : undefined
       if (holder?.header.options?.group?.name === group) found.push(holder)
       from = `${key}\0`
     }
-    if (page.length < sampleMax) break
+    if (page.length < holdersMax) break
   }
   return found.toSorted((a, b) => Number(a.place < b.place) - Number(a.place > b.place))
 }
@@ -80,7 +77,7 @@ const hasLessUrgent = (store: Keys, keys: QueueKeys, { value }: Stored): boolean
 export const overtaking = (store: Keys, keys: QueueKeys, group: string): ReadonlyArray<readonly [Stored, Holder]> => {
   const [next] = store.level < 4 ? [] : store.first(keys.waitingIn(group), 1)
   if (next === undefined || !hasLessUrgent(store, keys, next)) return []
-  const last = holders(store, keys, group, sampleMax)
+  const last = holders(store, keys, group, holdersMax)
   return store.first(keys.waitingIn(group), last.length).flatMap((job, i) => {
     const holder = last[i]
     return holder && priorityOf(decodeHeader(job.value)) > priorityOf(holder.header) ? [[job, holder] as const] : []

@@ -15,12 +15,7 @@ import {
   type TypeOf,
   union
 } from "../../wire/Encoding.ts"
-
-/** The number of jobs that one command adds, ends, moves or gives out, each. */
-export const jobsMax = 64
-
-/** A command is full with so many bytes, so that the servers execute it quickly. */
-export const commandBytes = 256 << 10
+import { commandBytes, jobsMax, shortTextMax } from "./Limits.ts"
 
 /**
  * Returns the number of plain jobs that take the servers as long as a job with this key and header.
@@ -166,9 +161,6 @@ export type DispatchedJob = TypeOf<typeof given>
 /** A message to a worker. The first one has no jobs. `isWoken` tells it to ask for jobs. */
 export const delivery = struct({ jobs: list(given), isWoken: flag, isLeading: flag })
 export type Delivery = TypeOf<typeof delivery>
-
-/** A full store accepts any end whose error or result is no longer, so that workers empty it. */
-export const shortTextMax = 256
 
 /** Returns true if a command needs room in the store. */
 export const grows = ({ action }: JobCommand): boolean =>

@@ -4,6 +4,7 @@
  */
 import type { JobHeader } from "./Job.ts"
 import type { DispatchedJob } from "./JobCommands.ts"
+import { delayedErrorMax, errorMax } from "./Limits.ts"
 import { asSuspect, fits, longestKey, placeAfter, type QueueKeys } from "./QueueKeys.ts"
 import { encodeFailure, encodeHeader, encodeOutcome } from "./QueueRecords.ts"
 
@@ -38,10 +39,6 @@ export interface Keys extends Writer {
   /** Tells a worker of its new jobs. `room` is the number of further ones that it can take. */
   readonly deliver?: (worker: string, jobs: ReadonlyArray<DispatchedJob>, room: number) => void
 }
-
-/** The longest errors that are kept, in characters. A job can be delayed many times. */
-export const errorMax = 16_384
-const delayedErrorMax = 2048
 
 export class Moves {
   readonly #writer: Writer

@@ -1,9 +1,10 @@
 /**
  * The options of jobs. Their checks, their flags and the dashboard's form come from the table at
- * the end. The dashboard bundles this module, so it imports only types.
+ * the end. The dashboard bundles this module, so it imports only types and limits.
  */
 import type * as Durations from "../../../services/Durations.ts"
 import type { StoredOptions } from "./Job.ts"
+import { attemptsDefault, backoffDefault, groupLimitDefault, keepMsDefault, priorityMax } from "./Limits.ts"
 
 /**
  * Pauses that grow with each attempt.
@@ -115,6 +116,9 @@ export interface Row {
   readonly hint: string
 }
 
+const pauses = `${backoffDefault.firstMs / 1000}s..${backoffDefault.longestMs / 60_000}min`
+const keepHours = keepMsDefault / 3_600_000
+
 /** Flags and the fields of stored records follow the order of these rows. */
 export const table: ReadonlyArray<Row> = [{
   name: "id",
@@ -134,12 +138,12 @@ export const table: ReadonlyArray<Row> = [{
   name: "priority",
   type: "integer",
   takers: ["job", "queue"],
-  min: -1000,
-  max: 1000,
+  min: -priorityMax,
+  max: priorityMax,
   field: "priority",
   omitted: 0,
   isInherited: true,
-  text: "Jobs with a higher priority run first; from -1000 to 1000, default 0",
+  text: `Jobs with a higher priority run first; from ${-priorityMax} to ${priorityMax}, default 0`,
   hint: "0"
 }, {
   name: "group",
@@ -153,23 +157,23 @@ export const table: ReadonlyArray<Row> = [{
   type: "integer",
   takers: ["queue", "worker"],
   text:
-    "Number of jobs of one group that run at the same time; default 1. If a worker has it, it applies to all jobs of the queue",
-  hint: "1"
+    `Number of jobs of one group that run at the same time; default ${groupLimitDefault}. If a worker has it, it applies to all jobs of the queue`,
+  hint: `${groupLimitDefault}`
 }, {
   name: "attempts",
   type: "integer",
   takers: ["job", "queue", "worker"],
   field: "attempts",
-  text: "Number of attempts after which a job that fails is not tried again; default 10",
-  hint: "10"
+  text: `Number of attempts after which a job that fails is not tried again; default ${attemptsDefault}`,
+  hint: `${attemptsDefault}`
 }, {
   name: "backoff",
   type: "backoff",
   takers: ["job", "queue", "worker"],
   field: "backoff",
   text:
-    "Pause before the next attempt, such as 10s; 1s..10min: 1 second first, then each time twice as long, up to 10 minutes; default 1s..5min",
-  hint: "1s..5min"
+    `Pause before the next attempt, such as 10s; 1s..10min: 1 second first, then each time twice as long, up to 10 minutes; default ${pauses}`,
+  hint: pauses
 }, {
   name: "timeLimit",
   type: "duration",
@@ -185,8 +189,9 @@ export const table: ReadonlyArray<Row> = [{
   takers: ["job", "queue"],
   example: "1 hour",
   field: "keepMs",
-  text: "How long the result and the id of the completed job are kept, such as 1h; default: 24h with --id, otherwise 0",
-  hint: "1d with an id, else 0"
+  text:
+    `How long the result and the id of the completed job are kept, such as 1h; default: ${keepHours}h with --id, otherwise 0`,
+  hint: `${keepHours / 24}d with an id, else 0`
 }]
 
 /** The values of options, before they are checked. */

@@ -14,26 +14,20 @@ import {
   type AttemptEnd,
   type DispatchedJob,
   type JobCommand,
-  jobsMax,
   type NewJob,
   weightOf
 } from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import { type JobResult, noResult } from "./JobResults.ts"
+import { clockStepMs, jobsMax, prefetchBytesMax, timeMax } from "./Limits.ts"
 import * as Logs from "./LogRules.ts"
-import { keysOf, type QueueKeys, splitKey, timeIn, timeMax, workerPattern } from "./QueueKeys.ts"
+import { keysOf, type QueueKeys, splitKey, timeIn, workerPattern } from "./QueueKeys.ts"
 import * as Records from "./QueueRecords.ts"
-import * as Limits from "./RateLimitRules.ts"
+import * as RateLimits from "./RateLimitRules.ts"
 
 export type { Keys, Stored }
 
 type Work = Extract<Action, { readonly _tag: "Work" }>
-
-/** A delay that seems to begin so far in the future shows that the clock was set back. */
-export const clockStepMs = 10_000
-
-/** Larger jobs are not prefetched, because the worker keeps them in its memory. */
-const prefetchBytesMax = 16 << 10
 
 export class Rules {
   readonly #store: Keys
@@ -56,7 +50,7 @@ export class Rules {
     if (action._tag === "Work") return { _tag: "Worked", isRegistered: this.#work(action) }
     if (action._tag === "Log") Logs.append(this.#store, this.#keys, action)
     if (action._tag === "Keep") {
-      Limits.maintain(this.#store, this.#keys, this.#timeMs, action.seen)
+      RateLimits.maintain(this.#store, this.#keys, this.#timeMs, action.seen)
       this.#maintain(action.keys)
     }
     const areNew = action._tag === "Add" ? action.jobs.map((job) => this.#add(job)) : undefined
@@ -172,8 +166,8 @@ export class Rules {
   #dispatch({ attempts, capacity, worker }: Records.Receiver, prefetch: number, hasAsked: boolean): void {
     const [store, keys] = [this.#store, this.#keys]
     const room = capacity - store.count(keys.runningAt(worker, ""))
-    const limits = Limits.inForce(store, keys)
-    const wanted = limits.length === 0 ? room + prefetch : Math.min(room, Limits.allowance(limits))
+    const limits = RateLimits.inForce(store, keys)
+    const wanted = limits.length === 0 ? room + prefetch : Math.min(room, RateLimits.allowance(limits))
     const count = store.get(keys.paused) === undefined ? Math.min(wanted, this.#jobsMax) : 0
     const jobs: Array<DispatchedJob> = []
     const ofWorkers = count > 0 ? Groups.limitOfWorkers(store, keys) : undefined
@@ -210,7 +204,7 @@ export class Rules {
         jobs.push({ id, revision: store.revision, header, payload: job.value })
       }
     }
-    Limits.count(store, limits, jobs.length)
+    RateLimits.count(store, limits, jobs.length)
     store.deliver?.(worker, jobs, room - jobs.length)
   }
 

@@ -6,13 +6,8 @@
 import { Buffer } from "node:buffer"
 import type { Action } from "./JobCommands.ts"
 import type { Keys } from "./JobMoves.ts"
+import { latestLogBytesMax, logBytesMax } from "./Limits.ts"
 import type { QueueKeys } from "./QueueKeys.ts"
-
-/** A log keeps its latest lines up to this size. */
-export const logBytesMax = 64 << 10
-
-/** More lines move to the key of the older ones. */
-const latestBytesMax = 4 << 10
 
 const lineBreak = 10
 
@@ -31,7 +26,7 @@ export const append = (store: Keys, keys: QueueKeys, log: Extract<Action, { read
   if (store.get(keys.runningAt(worker, id))?.createRevision !== revision) return
   sweep(store, keys, id)
   const latest = [store.get(keys.log(id))?.value ?? none, lines]
-  const isFull = latest.reduce((sum, part) => sum + part.length, 0) > latestBytesMax
+  const isFull = latest.reduce((sum, part) => sum + part.length, 0) > latestLogBytesMax
   if (isFull) store.put(keys.olderLog(id), lastLines([store.get(keys.olderLog(id))?.value ?? none, ...latest]))
   store.put(keys.log(id), isFull ? none : Buffer.concat(latest))
 }

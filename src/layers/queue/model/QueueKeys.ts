@@ -28,18 +28,13 @@
 import { Buffer } from "node:buffer"
 import { keyBytesMax } from "../../kv/model/Limits.ts"
 import { allQueues, escape, prefixOf } from "../../kv/Names.ts"
+import { priorityMax, timeMax } from "./Limits.ts"
 
 const digits = 16
 
 const padded = (value: number): string => String(value).padStart(digits, "0")
 
-/** The latest time that a `Date` can have, in milliseconds. */
-export const timeMax = 8.64e15
-
 const time = (atMs: number): string => padded(Math.min(Math.max(0, Math.ceil(atMs)), timeMax))
-
-/** The highest priority. The lowest one is its negative. */
-export const priorityMax = 1000
 
 /**
  * Returns a prefix for places: those of higher priorities come first. Without one, a place begins

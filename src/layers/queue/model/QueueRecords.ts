@@ -3,6 +3,7 @@ import * as Result from "effect/Result"
 import { Buffer } from "node:buffer"
 import { isLocal } from "../../../services/machine/Reply.ts"
 import type { JobHeader, StoredOptions } from "./Job.ts"
+import { headerBytesMax } from "./Limits.ts"
 import type { JobWorker } from "./WorkerName.ts"
 
 /**
@@ -38,8 +39,6 @@ const headerPattern = new RegExp(
   String.raw`^\[(\d+),(\d+),([01]),(null|[\d.e+-]+)(?:,([\d.e+-]+)(?:,(\{(?:${plain}|\{(?:${plain})*\})*\}))?)?`,
   "s"
 )
-
-const headerBytesMax = 32 << 10
 
 const isAmount = (value: unknown): boolean => typeof value === "number" && value >= 0 && value < Infinity
 

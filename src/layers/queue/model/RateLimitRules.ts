@@ -6,6 +6,7 @@
  * sender has read the clock. The leader then adds its time with `Keep`, and removes them later.
  */
 import type { Keys, Stored } from "./JobMoves.ts"
+import { rateLimitsMax, rateLimitsReadMax } from "./Limits.ts"
 import { type QueueKeys, splitKey } from "./QueueKeys.ts"
 import { decodeWindow, encodeWindow, type RateWindow, type Starts } from "./QueueRecords.ts"
 
@@ -14,12 +15,6 @@ interface Limit extends RateWindow {
   readonly jobs: number
   readonly perMs: number
 }
-
-/** The number of limits that the rules read, beside those in force. */
-const limitsMax = 16
-
-/** The number of different limits that a queue obeys, from feature level 4 on. */
-const inForceMax = 256
 
 /** Starts in the same part of the time share an entry, so that a value stays short. */
 const parts = 50
@@ -42,11 +37,11 @@ const extended = (list: ReadonlyArray<Starts>, [at, count]: Starts, joins: (last
 
 /** The limits of earlier deployments stay until their time ends, and must hide no present one. */
 const storedLimits = (store: Keys, keys: QueueKeys): ReadonlyArray<Stored> => {
-  const first = store.first(keys.limits, limitsMax)
-  const last = first[limitsMax - 1]
+  const first = store.first(keys.limits, rateLimitsReadMax)
+  const last = first[rateLimitsReadMax - 1]
   if (last === undefined || store.level < 4) return first
   const all = [...first]
-  for (let [used] = store.first(keys.limited, 1), left = inForceMax; used !== undefined && left > 0; left--) {
+  for (let [used] = store.first(keys.limited, 1), left = rateLimitsMax; used !== undefined && left > 0; left--) {
     const { part } = splitKey(keys.limited, used.key)
     const limit = store.get(`${keys.limits}${part}`)
     if (limit !== undefined && !all.some(({ key }) => key === limit.key)) all.push(limit)

@@ -7,14 +7,8 @@ import type { ByteKey } from "../../kv/store/ChangeLog.ts"
 import { sizeOf, storedSize } from "../../kv/store/PartSizes.ts"
 import type { State } from "../../kv/store/State.ts"
 import { childKey, decodeMember, encodeChild, flowKeysOf, type Member } from "../model/FlowRecords.ts"
-import {
-  type AttemptEnd,
-  type JobCommand,
-  type JobRef,
-  type NewJob,
-  shortTextMax,
-  textSize
-} from "../model/JobCommands.ts"
+import { type AttemptEnd, type JobCommand, type JobRef, type NewJob, textSize } from "../model/JobCommands.ts"
+import { shortTextMax } from "../model/Limits.ts"
 import { keysOf, longestKey, splitKey } from "../model/QueueKeys.ts"
 import { keysIn } from "./JobExecution.ts"
 

@@ -14,15 +14,15 @@ import type { Leader } from "../../../services/StateMachine.ts"
 import { allQueues, nameIn } from "../../kv/Names.ts"
 import * as ByteKeys from "../../kv/store/ByteKeys.ts"
 import type { LocalStore } from "../../kv/store/LocalStore.ts"
-import { flowPartMax } from "../model/FlowRecords.ts"
 import { FlowRules } from "../model/FlowRules.ts"
 import { protocol } from "../model/JobCodecs.ts"
-import { type JobCommand, type JobRef, jobsMax, toCommands, weightOf } from "../model/JobCommands.ts"
+import { type JobCommand, type JobRef, toCommands, weightOf } from "../model/JobCommands.ts"
 import type { Keys, Stored } from "../model/JobMoves.ts"
-import { clockStepMs, Rules } from "../model/JobRules.ts"
+import { Rules } from "../model/JobRules.ts"
+import { clockStepMs, flowPartMax, jobsMax } from "../model/Limits.ts"
 import { keysOf, type QueueKeys, rootOf, splitKey, timeIn } from "../model/QueueKeys.ts"
 import { textOf, workerOfReceiver } from "../model/QueueRecords.ts"
-import * as Limits from "../model/RateLimitRules.ts"
+import * as RateLimits from "../model/RateLimitRules.ts"
 import { firstKeys, keysIn } from "./JobExecution.ts"
 import type { WorkerConnections } from "./WorkerConnections.ts"
 
@@ -169,7 +169,7 @@ const serve = Effect.fnUntraced(function*(maintainer: Maintainer, chores: Chores
     yield* maintain(maintainer, keys, [])
     const store = keysIn(maintainer.store.state)
     const firstMs = (prefix: string) => store.first(prefix, 1).map(({ key }) => timeIn(prefix, key))
-    const dueMs = Math.min(...firstMs(keys.delayed), ...firstMs(keys.expiring), ...Limits.endsMs(store, keys))
+    const dueMs = Math.min(...firstMs(keys.delayed), ...firstMs(keys.expiring), ...RateLimits.endsMs(store, keys))
     const mayLoseTurns = store.count(keys.workers) > store.count(keys.hosts) && store.count(keys.turns) > 0
     if (dueMs === Infinity && !mayLoseTurns && !isDue.isOpen()) return void maintainer.queues.delete(keys.root)
     const nowMs = yield* Clock.currentTimeMillis

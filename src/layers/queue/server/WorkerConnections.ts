@@ -15,7 +15,7 @@ import * as Suspects from "../model/CrashRules.ts"
 import { deliveries } from "../model/JobCodecs.ts"
 import { type Delivery, type DispatchedJob, toCommands } from "../model/JobCommands.ts"
 import { keysOf, type QueueKeys, rootOf, splitKey } from "../model/QueueKeys.ts"
-import * as Limits from "../model/RateLimitRules.ts"
+import * as RateLimits from "../model/RateLimitRules.ts"
 import { keysIn } from "./JobExecution.ts"
 
 /** The next worker is woken if one has not asked for jobs after this time. */
@@ -95,7 +95,7 @@ export class WorkerConnections {
     const store = keysIn(this.#store.state)
     const waiting = store.get(keys.paused) === undefined ? store.count(keys.waiting) : 0
     if (waiting === 0) return
-    const jobs = Math.min(waiting, Limits.allowance(Limits.inForce(store, keys)))
+    const jobs = Math.min(waiting, RateLimits.allowance(RateLimits.inForce(store, keys)))
     const suspects = store.level < 4 ? 0 : store.count(keys.suspects)
     if (suspects > 0) this.#withSuspects.add(ByteKeys.ofText(keys.root))
     let asked = 0

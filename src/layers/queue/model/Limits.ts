@@ -1,0 +1,79 @@
+/** The defaults and limits of queues. The dashboard bundles this module, so it imports nothing. */
+
+// Defaults of options. The docstrings of the options repeat them.
+
+export const attemptsDefault = 10
+export const backoffDefault = { firstMs: 1000, factor: 2, longestMs: 300_000 } as const
+export const groupLimitDefault = 1
+export const concurrencyDefault = 1
+export const ttlMsDefault = 30_000
+/** The record of a job whose id was chosen is kept for a day. */
+export const keepMsDefault = 86_400_000
+
+// Limits that clients apply.
+
+export const backoffFactorMax = 1000
+export const concurrencyMax = 1000
+export const flowJobsMax = 10_000
+/** A job that the schemas of its workers refuse waits for a new version for about an hour. */
+export const declines = { max: 70, pauses: { firstMs: 100, factor: 2, longestMs: 60_000 } } as const
+/** The record of a job whose result `run` waits for is kept for at least this time. */
+export const awaitedMs = 60_000
+/** Longer lines of a log are cut, in characters. Any line fits into `logBytesMax`. */
+export const logLineMax = 4096
+/** A command is full with so many bytes, so that the servers execute it quickly. */
+export const commandBytes = 256 << 10
+/** A transaction that replaces a command has room for so many jobs, fewer than `jobsMax`. */
+export const fallbackJobsMax = 8
+/** A worker prefetches after jobs that take less time. */
+export const quickMs = 20
+/** A worker returns prefetched jobs that have not begun after this time, more than `quickMs`. */
+export const unstartedMs = 50
+/** A worker goes on with other jobs while up to so many results wait for room in the store. */
+export const parkedMax = 64
+
+// Limits of the rules. Servers compute their state with these, so a change needs a feature level.
+
+/** The latest time that a `Date` can have, in milliseconds. It has the 16 digits of a key. */
+export const timeMax = 8.64e15
+/** The highest priority, with the 4 digits of a key. The lowest one is its negative. */
+export const priorityMax = 1000
+/** The number of jobs that one command adds, ends, moves or dispatches, each. */
+export const jobsMax = 64
+/** The number of plain jobs that one `Bulk` command changes. */
+export const bulkJobsMax = 256
+/** Larger jobs are not prefetched, because the worker keeps them in its memory. */
+export const prefetchBytesMax = 16 << 10
+export const headerBytesMax = 32 << 10
+/** The longest errors that are kept, in characters. A job can be delayed many times. */
+export const errorMax = 16_384
+export const delayedErrorMax = 2048
+/** A full store accepts any end whose error or result is no longer, so that workers empty it. */
+export const shortTextMax = 256
+/** A log keeps its latest lines up to this size. */
+export const logBytesMax = 64 << 10
+/** More lines of a log move to the key of the older ones. It is less than `logBytesMax`. */
+export const latestLogBytesMax = 4 << 10
+/** A delay that seems to begin so far in the future shows that the clock was set back. */
+export const clockStepMs = 10_000
+/** The number of rate limits that the rules read, beside those in force. */
+export const rateLimitsReadMax = 16
+/** The number of different rate limits that a queue obeys, from feature level 4 on. */
+export const rateLimitsMax = 256
+/** The holders with which an urgent job is compared, and the turns that the rules look at. */
+export const holdersMax = 16
+export const turnsMax = 1024
+/** The rules look at so many marks of a process to find a suspect that still runs. */
+export const marksMax = 16
+/** A suspect keeps others away for at most this time, because it may be waiting for one of them. */
+export const markMs = 300_000
+/** The number of jobs that one command adds to a flow, or follows. It is at most `jobsMax`. */
+export const flowPartMax = 32
+export const flowLevelsMax = 32
+export const flowTokenMax = 64
+/** A command follows no further job after so many changes. The leader proposes the rest again. */
+export const flowChangesMax = 192
+/** The leader removes a flow that has waited so long for its next part. */
+export const flowOpenMs = 15_000
+/** A child has a record for at least this time, which ends when its parent has the result. */
+export const childKeepMs = 60_000
