@@ -5,15 +5,11 @@
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Schedule from "effect/Schedule"
 import { bootMs } from "../../../services/BootClock.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 
 /** The longest time between two requests for the leader's time, in milliseconds. */
 const askMs = 10_000
-
-/** The difference that counts as a step of the clock, and not as one between servers. */
-export const stepMs = 10_000
 
 interface Answer {
   readonly timeMs: number
@@ -26,8 +22,6 @@ export class LeaderClock {
   readonly #store: KeyValueClient.Service
   readonly #clock: Clock.Clock
   #latest: Answer | undefined
-  /** The number of times that the clock was set back, as far as this program knows. */
-  setBacks = 0
 
   constructor(store: KeyValueClient.Service, clock: Clock.Clock) {
     this.#store = store
@@ -38,8 +32,6 @@ export class LeaderClock {
     const sentMs = bootMs(this.#clock)
     return Effect.map(this.#store.leaderTimeMs, (timeMs) => {
       const atMs = bootMs(this.#clock)
-      // The leader may have read its clock a whole round trip ago.
-      if (this.#latest !== undefined && timeMs + atMs - sentMs < this.#sinceMs(this.#latest) - stepMs) this.setBacks++
       return this.#latest = { timeMs, atMs, roundTripMs: atMs - sentMs }
     })
   })
@@ -67,11 +59,6 @@ export class LeaderClock {
     return bootMs(this.#clock)
   }
 
-  /** Waits until the leader has told its time. */
-  readonly known: Effect.Effect<void> = Effect.suspend(() =>
-    this.#latest === undefined ? Effect.orDie(Effect.retry(this.#ask, Schedule.spaced("1 second"))) : Effect.void
-  )
-
   #sinceMs({ atMs, timeMs }: Answer): number {
     return Math.floor(timeMs + bootMs(this.#clock) - atMs)
   }
@@ -85,15 +72,5 @@ export class LeaderClock {
   /** Returns the time at which `delayMs` will have passed for certain. */
   after(delayMs: number): Effect.Effect<number> {
     return Effect.map(this.nowMs, (nowMs) => nowMs + Math.ceil(this.#latest?.roundTripMs ?? 0) + delayMs)
-  }
-
-  /** Waits for a time, or until the leader's clock is set back. */
-  until(timeMs: number, setBacks: number = this.setBacks): Effect.Effect<void> {
-    return timeMs === Infinity ?
-      Effect.never :
-      Effect.flatMap(this.nowMs, (nowMs) =>
-        nowMs >= timeMs || this.setBacks !== setBacks
-          ? Effect.void
-          : Effect.andThen(Effect.sleep(Math.min(Math.ceil(timeMs - nowMs), askMs)), this.until(timeMs, setBacks)))
   }
 }

@@ -40,13 +40,13 @@ describe("the leader's clock", () => {
     Effect.gen(function*() {
       let [asked, aheadMs] = [0, 3_600_000]
       const clock = yield* make(Effect.map(Clock.currentTimeMillis, (ms) => (asked++, ms + aheadMs)))
-      const waiting = yield* Effect.forkChild(clock.until(3_600_000 + 30_000), { startImmediately: true })
+      yield* clock.nowMs
       yield* TestClock.adjust("5 seconds")
       assert.deepStrictEqual([yield* clock.nowMs, asked], [3_605_000, 1])
       aheadMs = 3_630_000
       yield* TestClock.adjust("4 seconds")
-      assert.isUndefined(waiting.pollUnsafe())
+      assert.deepStrictEqual([yield* clock.nowMs, asked], [3_609_000, 1])
       yield* TestClock.adjust("2 seconds")
-      assert.strictEqual(waiting.pollUnsafe()?._tag, "Success")
+      assert.deepStrictEqual([yield* clock.nowMs, asked], [3_641_000, 2])
     }))
 })
