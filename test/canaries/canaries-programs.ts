@@ -73,7 +73,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "programs",
     bug: "the jobs of a worker that lives are given to another one",
     file: "src/layers/queue/model/JobRules.ts",
-    find: "this.#store.get(this.#keys.worker(part)) !== undefined || ",
+    find: "this.store.get(this.keys.worker(part)) !== undefined || ",
     replace: "",
     ...simulated("queues"),
     property: /^a job has one worker at a time|^a job is completed once/

@@ -46,7 +46,7 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "the job of a dead worker is dropped",
     file: rules,
     find: "this.#offerAgain(id, next, createRevision)",
-    replace: "this.#store.delete(this.#keys.job(id))",
+    replace: "this.store.delete(this.keys.job(id))",
     ...simulated,
     property: /^no job is lost|^a job is completed only when it is done/
   },

@@ -1,7 +1,4 @@
-/**
- * Retries or removes many jobs, in batches. One request for each job would take minutes in a
- * queue with 100,000 of them.
- */
+/** Retries or removes jobs that don't run: one, or many in batches of transactions. */
 import * as Array from "effect/Array"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -9,15 +6,62 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { namesBelow } from "../../coordination/NamesBelow.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
-import type * as Txn from "../../kv/client/Txn.ts"
+import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { allQueues, prefixOf } from "../../kv/Names.ts"
 import { decodeMember, flowKeysOf } from "../model/FlowRecords.ts"
-import type { JobState } from "../model/Job.ts"
+import { forRetry, type JobState, keepMsOf } from "../model/Job.ts"
 import { fits, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
+import { JobNotFound, JobRunning } from "./JobErrors.ts"
 import * as States from "./JobStates.ts"
 import type { LeaderClock } from "./LeaderClock.ts"
-import { type RequestError, run } from "./QueueAccess.ts"
+import { operationsOf, type RequestError, run } from "./QueueAccess.ts"
+
+export type Change = "retry" | "remove"
+
+/**
+ * Returns the transaction that removes a job which does not run, or lets it run again: from its
+ * first attempt if it has ended, and now if it is delayed. It fails if the job has changed since.
+ */
+export const changing = (keys: QueueKeys, place: States.Place, change: Change) => {
+  const { at, entry: { key, revision }, id, state } = place
+  const { at: endedAt = 0, payload, header } = States.read(keys, place)
+  const moved = header === undefined ? [] : operationsOf(keys, at, (moves) => {
+    if (change === "remove" || state === "waiting") moves.endTurn(id, header)
+    if (change === "remove") return
+    moves.wait(id, { ...forRetry(header), attempts: state === "delayed" ? header.attempts : 0 })
+  })
+  const others = [
+    state === "failed" && Txn.delete(keys.endOf(id)),
+    state === "completed" && header !== undefined && Txn.delete(keys.expiringAt(endedAt + keepMsOf(header), id)),
+    change === "remove" ? Txn.delete(keys.job(id)) : payload !== undefined && Txn.put(keys.job(id), payload)
+  ]
+  const changes = [Txn.delete(key), ...others.filter((one) => one !== false)]
+  // Listeners take a job for completed if its running key goes first.
+  const ordered = key.startsWith(keys.running) ? changes.toReversed() : changes
+  const isAbandoned = state === "waiting" && key.startsWith(keys.running)
+  const stillAbandoned = isAbandoned ? [Txn.createRevision({ prefix: keys.workers }).is(0)] : []
+  return Txn.if(Txn.revision(key).is(revision), ...stillAbandoned).then(...ordered, ...moved)
+}
+
+/** Changes a job that does not run. With `only`, a job in another state counts as missing. */
+export const changeOne = Effect.fnUntraced(function*(
+  store: KeyValueClient.Service,
+  keys: QueueKeys,
+  id: string,
+  how: Change,
+  only?: JobState
+) {
+  const job = { queue: keys.name, id }
+  for (;;) {
+    const place = yield* States.find(store, keys, id)
+    if (place === undefined || place.state !== (only ?? place.state)) return yield* new JobNotFound(job)
+    if (place.state === "running") return yield* new JobRunning(job)
+    if (how === "retry" && place.state === "waiting" && !place.entry.key.startsWith(keys.running)) return
+    if (how === "retry" && States.read(keys, place).header === undefined) return yield* new JobNotFound(job)
+    if ((yield* store.txn(changing(keys, place, how))).succeeded) return States.read(keys, place).header
+  }
+})
 
 /** The number of jobs that one transaction changes, and the number of transactions under way. */
 const pace = { batch: 18, concurrency: 8 }
@@ -82,13 +126,13 @@ export const total = ({ count, problem }: Progress) =>
  * first call began. Their revision tells them apart, because a clock that was wrong can have given
  * the others a later time.
  */
-export const change = Effect.fnUntraced(
-  function*(store: KeyValueClient.Service, keys: QueueKeys, how: States.Change, options: Options = {}) {
+export const changeMany = Effect.fnUntraced(
+  function*(store: KeyValueClient.Service, keys: QueueKeys, how: Change, options: Options = {}) {
     const { state = "failed", upTo = "0" } = options
     if (!/^\d{1,16}$/.test(upTo)) return yield* malformed("upTo must be the field upTo of the previous answer")
     return yield* changeEach(store, keys[state], { ...pace, ...options }, (entry, at, begun) => {
       const { id } = splitKey(keys[state], entry.key)
-      return entry.revision > begun ? [] : [States.changing(keys, { at, state, id, entry }, how)]
+      return entry.revision > begun ? [] : [changing(keys, { at, state, id, entry }, how)]
     })
   }
 )
@@ -117,7 +161,7 @@ export const cleanup = Effect.fnUntraced(function*(
       Stream.filterEffect((place) =>
         hasFlows ? Effect.map(isChild(store, keys, place), (is) => !is) : Effect.succeed(true)
       ),
-      Stream.map((place) => States.changing(keys, place, "remove")),
+      Stream.map((place) => changing(keys, place, "remove")),
       Stream.grouped(pace.batch),
       Stream.runForEach((some) => changeSome(store, some))
     )

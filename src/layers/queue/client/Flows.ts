@@ -1,6 +1,4 @@
-/**
- * Adds flows, and reads what their jobs know of each other. `FlowRules.ts` moves them on.
- */
+/** Adds flows, and reads what their jobs know of each other. `FlowRules.ts` moves them on. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"

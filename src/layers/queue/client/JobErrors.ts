@@ -1,6 +1,4 @@
-/**
- * The errors of job queues.
- */
+/** The errors of job queues. */
 import * as Cause from "effect/Cause"
 import * as Schema from "effect/Schema"
 import * as Durations from "../../../services/Durations.ts"

@@ -1,6 +1,4 @@
-/**
- * Events of a queue, read from the changes of its keys.
- */
+/** Events of a queue, read from the changes of its keys. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as WatchStart from "../../kv/client/WatchStart.ts"

@@ -1,6 +1,4 @@
-/**
- * Writes and reads the logs of jobs.
- */
+/** Writes and reads the logs of jobs. */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Arguments from "../../kv/Arguments.ts"
@@ -9,7 +7,7 @@ import * as Txn from "../../kv/client/Txn.ts"
 import { logBytesMax, logLineMax } from "../model/Limits.ts"
 import { lastLines } from "../model/LogRules.ts"
 import { decodeLog, encodeLogLine } from "../model/QueueRecords.ts"
-import { type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
+import { countKey, type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
 import type { HeldJob } from "./QueueWorker.ts"
 
 /** The lines that wait for the command before theirs. */
@@ -68,7 +66,7 @@ export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueAcces
     Txn.get(keys.olderLog(id)),
     Txn.get(keys.log(id)),
     Txn.range({ key: keys.job(id) }, { keysOnly: true }),
-    Txn.range({ key: keys.endOf(id) }, { countOnly: true })
+    countKey(keys.endOf(id))
   )
   const parts = job === undefined && ended.count === 0 ? [] : [older, latest]
   const since = job?.createRevision ?? 0

@@ -1,6 +1,4 @@
-/**
- * Finds jobs and their states, and changes jobs that don't run.
- */
+/** Finds jobs and their states, and changes jobs that don't run. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -8,20 +6,14 @@ import { encodeKey } from "../../kv/client/KeyRange.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { decodeChild, flowKeysOf } from "../model/FlowRecords.ts"
-import { forRetry, type Job, type JobHeader, type JobState, keepMsOf, type Relatives, states } from "../model/Job.ts"
+import { type Job, type JobHeader, type JobState, type Relatives, states } from "../model/Job.ts"
 import type { JobRef } from "../model/JobCommands.ts"
 import { fits, idIn, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
-import {
-  decodeEnd,
-  decodeFailure,
-  decodeHost,
-  decodeOutcome,
-  decodeTimed,
-  readDetail,
-  textOf
-} from "../model/QueueRecords.ts"
-import { JobFailed, JobNotFound, JobRunning } from "./JobErrors.ts"
-import { findKey, operationsOf, readAll, revisionNow } from "./QueueAccess.ts"
+import * as Records from "../model/QueueRecords.ts"
+import { JobFailed, JobNotFound } from "./JobErrors.ts"
+import { count, countKey, findKey, readAll, revisionNow, run } from "./QueueAccess.ts"
+
+type Store = KeyValueClient.Service
 
 /** A job as the queue stores it, with its result as JSON. */
 export interface StoredJob extends Omit<Job<never, string>, "payload" | keyof Relatives> {
@@ -50,28 +42,53 @@ export const prefixes = (keys: QueueKeys, state: JobState, hasWorkers: boolean):
 }
 
 /** Returns true if the queue had a worker at a revision, or has one now. */
-export const hasWorkers = (store: KeyValueClient.Service, keys: QueueKeys, at: number = 0) =>
+export const hasWorkers = (store: Store, keys: QueueKeys, at: number = 0) =>
   Effect.map(
     store.range({ prefix: keys.workers }, { countOnly: true, ...(at > 0 && { revision: at }) }),
     ({ count }) => count > 0
   )
 
 /** Returns the prefixes of a state at a revision, or now. */
-export const prefixesAt = (store: KeyValueClient.Service, keys: QueueKeys, state: JobState, at: number = 0) =>
+export const prefixesAt = (store: Store, keys: QueueKeys, state: JobState, at: number = 0) =>
   Effect.map(
     state === "waiting" || state === "running" ? hasWorkers(store, keys, at) : Effect.succeed(true),
     (isServed) => prefixes(keys, state, isServed)
   )
 
 /** Returns the jobs of a queue that had this state at a revision. */
-export const places = (store: KeyValueClient.Service, keys: QueueKeys, state: JobState, at: number = 0) =>
+export const places = (store: Store, keys: QueueKeys, state: JobState, at: number = 0) =>
   Stream.fromIterableEffect(prefixesAt(store, keys, state, at)).pipe(
     Stream.flatMap((prefix) => {
       const entries = store.scan({ prefix }, at === 0 ? {} : { revision: at })
       return Stream.map(entries, (entry): Place => ({ at, state, id: idIn(keys, prefix, entry.key), entry }))
     }),
-    Stream.filter(({ entry }) => state !== "completed" || decodeOutcome(entry.value).type === "completed")
+    Stream.filter(({ entry }) => state !== "completed" || Records.decodeOutcome(entry.value).type === "completed")
   )
+
+/** Counts the jobs in each state, at one revision. Those below `waitingIn` count as waiting. */
+export const counts = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, waitingIn: ReadonlyArray<string>) {
+  const { results: [paused, running, delayed, failed, ended, workers, ...waiting] } = yield* run(
+    store,
+    Txn.get(keys.paused),
+    count(keys.running),
+    count(keys.delayed),
+    count(keys.failed),
+    count(keys.ended),
+    count(keys.workers),
+    ...waitingIn.map(count)
+  )
+  const abandoned = workers.count === 0 ? running.count : 0
+  return {
+    waiting: waiting.reduce((sum, { count }) => sum + count, abandoned),
+    running: running.count - abandoned,
+    delayed: delayed.count,
+    failed: failed.count,
+    // Failed jobs have both keys.
+    completed: Math.max(0, ended.count - failed.count),
+    workers: workers.count,
+    isPaused: paused !== undefined
+  }
+})
 
 /** The details of a job that its key contains. */
 type Found = Partial<Pick<StoredJob, "header" | "payload" | "progress" | "error" | "result">> & {
@@ -80,35 +97,39 @@ type Found = Partial<Pick<StoredJob, "header" | "payload" | "progress" | "error"
 
 export const read = (keys: QueueKeys, { entry: { key, value }, state }: Place): Found => {
   if (state === "completed") {
-    const { at, kept } = decodeEnd(value)
+    const { at, kept } = Records.decodeEnd(value)
     return { header: kept?.header, payload: kept?.payload, at, result: kept?.result }
   }
   if (state === "failed") {
-    const { error, ...header } = decodeFailure(value)
+    const { error, ...header } = Records.decodeFailure(value)
     return { header, error, at: Number(splitKey(keys.failed, key).part) }
   }
-  const { header, timeMs } = decodeTimed(value)
-  if (state === "running") return { header, at: timeMs || undefined, progress: readDetail(value) }
+  const { header, timeMs } = Records.decodeTimed(value)
+  if (state === "running") return { header, at: timeMs || undefined, progress: Records.readDetail(value) }
   if (state === "waiting") return { header }
-  return { header, at: Number(splitKey(keys.delayed, key).part), error: readDetail(value) as string | undefined }
+  return {
+    header,
+    at: Number(splitKey(keys.delayed, key).part),
+    error: Records.readDetail(value) as string | undefined
+  }
 }
 
 /**
  * Reads the payload of a job, which has its own key. If the job has ended since the revision, the
  * payload is only in the history, which may be compacted.
  */
-const readPayload = Effect.fnUntraced(function*(store: KeyValueClient.Service, key: string, revision: number) {
+const readPayload = Effect.fnUntraced(function*(store: Store, key: string, revision: number) {
   const { items: [now] } = yield* store.range({ key })
   // A later job can have the same id.
-  if (now !== undefined && now.createRevision <= revision) return textOf(now.value)
+  if (now !== undefined && now.createRevision <= revision) return Records.textOf(now.value)
   const past = yield* Effect.catchTag(store.get(key, { revision }), "Compacted", () => Effect.succeedNone)
-  return Option.getOrUndefined(Option.map(past, ({ value }) => textOf(value)))
+  return Option.getOrUndefined(Option.map(past, ({ value }) => Records.textOf(value)))
 })
 
-const readWorker = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, { entry }: Place) {
+const readWorker = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, { entry }: Place) {
   const id = splitKey(keys.running, entry.key).part
   const { results: [worker, process] } = yield* readAll(store, Txn.get(keys.worker(id)), Txn.get(keys.hostOf(id)))
-  return worker && { label: textOf(worker.value), ...decodeHost(process?.value) }
+  return worker && { label: Records.textOf(worker.value), ...Records.decodeHost(process?.value) }
 })
 
 /**
@@ -116,7 +137,7 @@ const readWorker = Effect.fnUntraced(function*(store: KeyValueClient.Service, ke
  * is gone by now, and the history, too.
  */
 export const complete = Effect.fnUntraced(function*(
-  store: KeyValueClient.Service,
+  store: Store,
   keys: QueueKeys,
   place: Place,
   bytesMax: number = Infinity
@@ -148,7 +169,7 @@ export const complete = Effect.fnUntraced(function*(
  * state meanwhile would appear twice, or not at all. If that revision is compacted before the end,
  * reads the jobs that are left at once, as they are then.
  */
-export const list = (store: KeyValueClient.Service, keys: QueueKeys, chosen: ReadonlyArray<JobState>) =>
+export const list = (store: Store, keys: QueueKeys, chosen: ReadonlyArray<JobState>) =>
   Stream.suspend(() => {
     const seen = new Set<string>()
     const placesAt = (at: number) =>
@@ -172,20 +193,16 @@ export const list = (store: KeyValueClient.Service, keys: QueueKeys, chosen: Rea
  * Finds the key that says in which state a job is. Servers of earlier versions can't, so the client
  * reads the keys of the queue then, at one revision.
  */
-export const find = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
+export const find = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
   const found = yield* findKey(store, { _tag: "FindJob", queue: keys.name, id })
   const isServed = found?.entry.key.startsWith(keys.running) !== true || (yield* hasWorkers(store, keys))
   const state = states.find((one) =>
     prefixes(keys, one, isServed).some((prefix) => found?.entry.key.startsWith(prefix))
   )
   if (found !== undefined && state !== undefined) return { ...found, state, id }
-  const { results: [job, ended], revision: at } = yield* readAll(
-    store,
-    Txn.range({ key: keys.job(id) }, { countOnly: true }),
-    Txn.get(keys.endOf(id))
-  )
+  const { results: [job, ended], revision: at } = yield* readAll(store, countKey(keys.job(id)), Txn.get(keys.endOf(id)))
   if (ended !== undefined) {
-    const end = decodeOutcome(ended.value)
+    const end = Records.decodeOutcome(ended.value)
     if (end.type === "completed") return { at, state: "completed", id, entry: ended } as Place
     const { items: [failed] } = yield* store.range({ key: keys.failedAt(end.at, id) }, { revision: at })
     if (failed !== undefined) return { at, state: "failed", id, entry: failed } as Place
@@ -195,7 +212,7 @@ export const find = Effect.fnUntraced(function*(store: KeyValueClient.Service, k
   return Option.getOrUndefined(yield* Stream.runHead(Stream.filter(all, (place) => place.id === id)))
 })
 
-export const get = (store: KeyValueClient.Service, keys: QueueKeys, id: string, bytesMax?: number) =>
+export const get = (store: Store, keys: QueueKeys, id: string, bytesMax?: number) =>
   Effect.flatMap(find(store, keys, id), (place) => place ? complete(store, keys, place, bytesMax) : Effect.undefined)
 
 const failureOf = (queue: string, { attempts, error = "", id }: StoredJob) =>
@@ -206,7 +223,7 @@ export const isHidden = (error: KeyValueClient.RangeError): boolean =>
   error._tag === "Unauthorized" && error.part !== undefined
 
 /** Returns the failure of a job that holds up a parent, from any level below it. */
-export const failureBelow = Effect.fnUntraced(function*(store: KeyValueClient.Service, parent: JobRef) {
+export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: JobRef) {
   const { items: [first] } = yield* store.range({ prefix: flowKeysOf(parent).failed }, { limit: 1 })
   if (first === undefined) return undefined
   const { id, queue } = decodeChild(first.value)
@@ -226,13 +243,11 @@ export const failureBelow = Effect.fnUntraced(function*(store: KeyValueClient.Se
 const lookEvery = "10 seconds"
 
 /** Waits for the end of a job, and returns its result as JSON. The payload stays on the servers. */
-export const result = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
+export const result = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
   const [queue, key, flow] = [keys.name, keys.endOf(id), flowKeysOf({ queue: keys.name, id })]
   for (;;) {
-    const counts = [keys.job(id), key, fits(flow.member) ? flow.member : key].map((one) =>
-      Txn.range({ key: one }, { countOnly: true })
-    )
-    const { results: [present, ended, member], revision } = yield* readAll(store, ...counts)
+    const reads = [keys.job(id), key, fits(flow.member) ? flow.member : key].map(countKey)
+    const { results: [present, ended, member], revision } = yield* readAll(store, ...reads)
     if (ended?.count === 0) {
       if (present?.count === 0) return yield* new JobNotFound({ queue, id })
       const failure = member?.count === 1 ? yield* failureBelow(store, { queue, id }) : undefined
@@ -244,57 +259,11 @@ export const result = Effect.fnUntraced(function*(store: KeyValueClient.Service,
       if (Option.isNone(Option.flatten(yield* Effect.timeoutOption(end, lookEvery)))) continue
     }
     const found = yield* findKey(store, { _tag: "JobEnd", key: encodeKey(key) })
-    const { kept, type } = found === undefined ? {} : decodeEnd(found.entry.value)
+    const { kept, type } = found === undefined ? {} : Records.decodeEnd(found.entry.value)
     if (type === "completed") return kept?.result ?? ""
     const job = yield* get(store, keys, id, -1)
     if (job === undefined) return yield* new JobNotFound({ queue, id })
     if (job.state === "completed") return job.result ?? ""
     if (job.state === "failed") return yield* failureOf(queue, job)
-  }
-})
-
-export type Change = "retry" | "remove"
-
-/**
- * Returns the transaction that removes a job which does not run, or lets it run again: from its
- * first attempt if it has ended, and now if it is delayed. It fails if the job has changed since.
- */
-export const changing = (keys: QueueKeys, place: Place, change: Change) => {
-  const { at, entry: { key, revision }, id, state } = place
-  const { at: endedAt = 0, payload, header } = read(keys, place)
-  const moved = header === undefined ? [] : operationsOf(keys, at, (moves) => {
-    if (change === "remove" || state === "waiting") moves.endTurn(id, header)
-    if (change === "remove") return
-    moves.wait(id, { ...forRetry(header), attempts: state === "delayed" ? header.attempts : 0 })
-  })
-  const others = [
-    state === "failed" && Txn.delete(keys.endOf(id)),
-    state === "completed" && header !== undefined && Txn.delete(keys.expiringAt(endedAt + keepMsOf(header), id)),
-    change === "remove" ? Txn.delete(keys.job(id)) : payload !== undefined && Txn.put(keys.job(id), payload)
-  ]
-  const changes = [Txn.delete(key), ...others.filter((one) => one !== false)]
-  // Listeners take a job for completed if its running key goes first.
-  const ordered = key.startsWith(keys.running) ? changes.toReversed() : changes
-  const isAbandoned = state === "waiting" && key.startsWith(keys.running)
-  const stillAbandoned = isAbandoned ? [Txn.createRevision({ prefix: keys.workers }).is(0)] : []
-  return Txn.if(Txn.revision(key).is(revision), ...stillAbandoned).then(...ordered, ...moved)
-}
-
-/** Changes a job that does not run. With `only`, a job in another state counts as missing. */
-export const change = Effect.fnUntraced(function*(
-  store: KeyValueClient.Service,
-  keys: QueueKeys,
-  id: string,
-  how: Change,
-  only?: JobState
-) {
-  const job = { queue: keys.name, id }
-  for (;;) {
-    const place = yield* find(store, keys, id)
-    if (place === undefined || place.state !== (only ?? place.state)) return yield* new JobNotFound(job)
-    if (place.state === "running") return yield* new JobRunning(job)
-    if (how === "retry" && place.state === "waiting" && !place.entry.key.startsWith(keys.running)) return
-    if (how === "retry" && read(keys, place).header === undefined) return yield* new JobNotFound(job)
-    if ((yield* store.txn(changing(keys, place, how))).succeeded) return read(keys, place).header
   }
 })

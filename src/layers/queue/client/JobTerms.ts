@@ -1,10 +1,8 @@
-/**
- * Checks the options of jobs, and converts them into what a queue stores.
- */
+/** Checks the options of jobs, and converts them into what a queue stores. */
 import * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as Arguments from "../../kv/Arguments.ts"
-import type { Backoff, JobHeader, StoredOptions } from "../model/Job.ts"
+import type { Backoff, StoredOptions } from "../model/Job.ts"
 import type { AddOptions, GrowingPauses, JobOptions, Limit, Row, Taker, Values } from "../model/JobOptions.ts"
 import { rowsOf, table } from "../model/JobOptions.ts"
 import { backoffDefault, backoffFactorMax, groupLimitDefault, keepMsDefault, timeMax } from "../model/Limits.ts"
@@ -111,11 +109,3 @@ export const toStoredOptions = (
   }
   return Object.keys(stored).length === 0 ? undefined : stored
 }
-
-/** Returns the pause after so many attempts. */
-export const pauseMs = ({ factor, firstMs, longestMs }: Backoff, attempts: number): number =>
-  firstMs === 0 ? 0 : Math.min(longestMs, firstMs * factor ** (attempts - 1))
-
-/** Returns the pause that a job's own options ask for, if any. */
-export const ownPauseMs = ({ attempts, options }: JobHeader): number | undefined =>
-  options?.backoff && pauseMs(options.backoff, attempts)

@@ -1,6 +1,4 @@
-/**
- * Works on the jobs of a queue.
- */
+/** Works on the jobs of a queue. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -20,21 +18,15 @@ import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { keepMsOf, type StoredOptions } from "../model/Job.ts"
 import type { Outcome } from "../model/JobCommands.ts"
 import type { JobOptions, Limit } from "../model/JobOptions.ts"
-import {
-  attemptsDefault,
-  backoffDefault,
-  concurrencyDefault,
-  concurrencyMax,
-  declines,
-  timeMax
-} from "../model/Limits.ts"
+import { attemptsDefault, concurrencyDefault, concurrencyMax } from "../model/Limits.ts"
 import { encodeHeader, textOf } from "../model/QueueRecords.ts"
 import * as Flows from "./Flows.ts"
-import { Declined, errorText, JobTimedOut, RetryLater, Unrecoverable, withoutStack } from "./JobErrors.ts"
+import { Declined, JobTimedOut, RetryLater, Unrecoverable, withoutStack } from "./JobErrors.ts"
 import * as Logs from "./JobLogs.ts"
 import * as JobTerms from "./JobTerms.ts"
 import { isFull, type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
 import { type HeldJob, QueueWorker, released } from "./QueueWorker.ts"
+import { afterFailure } from "./RetryBackoff.ts"
 
 /**
  * A job that is running.
@@ -136,42 +128,6 @@ interface Performer<A, B, E, R> {
   readonly formats: Formats<A, B>
 }
 
-const find = <E extends Error>(cause: Cause.Cause<unknown>, kind: new(...args: never) => E): E | undefined =>
-  cause.reasons
-    .map((reason) => Cause.isFailReason(reason) ? reason.error : Cause.isDieReason(reason) && reason.defect)
-    .find((error): error is E => error instanceof kind)
-
-/** Returns the end of an attempt after which the job waits for some time. */
-export const delayed = ({ clock }: QueueAccess, ms: number, error: string | undefined, isCounted: boolean = true) =>
-  Effect.map(clock.after(ms), (dueMs) => {
-    const [dueAtMs, delayMs] = [Math.min(Math.ceil(dueMs), timeMax), Math.min(ms, timeMax / 1000)]
-    return { _tag: "Delayed", dueMs: dueAtMs, delayMs, isCounted, ...(error !== undefined && { error }) } as const
-  })
-
-const afterFailure = (
-  queue: QueueAccess,
-  { header }: HeldJob,
-  options: StoredOptions,
-  cause: Cause.Cause<unknown>
-): Effect.Effect<Outcome> => {
-  const when = find(cause, RetryLater)?.when
-  if (when !== undefined) {
-    return "delayMs" in when
-      ? delayed(queue, when.delayMs, undefined, false)
-      : Effect.succeed({ _tag: "Delayed", dueMs: when.atMs, isCounted: false })
-  }
-  const [error, count] = [errorText(cause), (options.declines ?? 0) + 1]
-  if (find(cause, Declined) && count <= declines.max) {
-    return Effect.map(
-      delayed(queue, JobTerms.pauseMs(declines.pauses, count), error, false),
-      (end) => ({ ...end, isDeclined: true })
-    )
-  }
-  return header.attempts >= header.maxAttempts || find(cause, Unrecoverable)
-    ? Effect.succeed({ _tag: "Failed", error })
-    : delayed(queue, JobTerms.pauseMs(options.backoff ?? backoffDefault, header.attempts), error)
-}
-
 /** A report for which there is no room must not fail the job, whose end may make room. */
 const unlessFull = <E extends RequestError>(worker: QueueWorker, report: Effect.Effect<unknown, E>) =>
   Effect.asVoid(Effect.catchIf(report, isFull, (error) => worker.warnOfRoom("progress and logs are dropped", error)))
@@ -233,7 +189,7 @@ const attempt = <A, B, E, R>(
   const fail = (cause: Cause.Cause<unknown>) =>
     worker.isStopping && Cause.hasInterruptsOnly(cause)
       ? Effect.succeed(released)
-      : afterFailure(queue, job, options, cause)
+      : afterFailure(queue, job.header, options, cause)
   // The outer exit fails only if the worker is interrupted.
   return Effect.flatMap(Effect.exit(restore(Effect.exit(inTime))), (outer) => {
     const exit = outer._tag === "Success" ? outer.value : finished

@@ -1,6 +1,4 @@
-/**
- * The implementation of job queues, for programs with and without Effect.
- */
+/** The implementation of job queues, for programs with and without Effect. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -17,6 +15,7 @@ import * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { type Job, type JobState, states } from "../model/Job.ts"
 import { type AddOptions, type JobOptions, rowsOf, type Values } from "../model/JobOptions.ts"
 import { awaitedMs, groupLimitDefault } from "../model/Limits.ts"
+import { changeOne } from "./FailedJobs.ts"
 import * as Flows from "./Flows.ts"
 import type { JobFailed, JobNotFound, JobRunning, PartlyAdded, QueueBusy } from "./JobErrors.ts"
 import * as Events from "./JobEvents.ts"
@@ -26,7 +25,7 @@ import { namesOf, overriding, problem } from "./JobTerms.ts"
 import * as Work from "./JobWork.ts"
 import { LeaderClock } from "./LeaderClock.ts"
 import * as Many from "./ManyJobs.ts"
-import { count, makeKeys, QueueAccess, type RequestError, run } from "./QueueAccess.ts"
+import { makeKeys, QueueAccess, type RequestError, run } from "./QueueAccess.ts"
 import * as Adder from "./QueueAdder.ts"
 import * as Removal from "./QueueRemoval.ts"
 
@@ -169,30 +168,6 @@ export const asText: Work.Formats<string, string> = { payload: unchanged, result
  */
 export const inOneLine = (json: string): string => json.replace(/[\r\n][ \t]*/g, "")
 
-const countsOf = Effect.fnUntraced(function*({ keys, store }: QueueAccess): Effect.fn.Return<Counts, RequestError> {
-  const { results: [paused, running, delayed, failed, ended, workers, ...waiting] } = yield* run(
-    store,
-    Txn.get(keys.paused),
-    count(keys.running),
-    count(keys.delayed),
-    count(keys.failed),
-    count(keys.ended),
-    count(keys.workers),
-    ...States.prefixes(keys, "waiting", true).map(count)
-  )
-  const abandoned = workers.count === 0 ? running.count : 0
-  return {
-    waiting: waiting.reduce((sum, { count }) => sum + count, abandoned),
-    running: running.count - abandoned,
-    delayed: delayed.count,
-    failed: failed.count,
-    // Failed jobs have both keys.
-    completed: Math.max(0, ended.count - failed.count),
-    workers: workers.count,
-    isPaused: paused !== undefined
-  }
-})
-
 /** Text that is no JSON is a defect, and must not end a list either. */
 const decodeIfValid = <A>({ decode }: Format<A, A>, text: string | undefined) =>
   text === undefined
@@ -255,15 +230,15 @@ const queueOf = <A, B>(queue: QueueAccess, formats: Work.Formats<A, B>, defaults
     },
     logs: (id) => Logs.read(queue, id),
     remove: Effect.fnUntraced(function*(id) {
-      const header = yield* States.change(store, keys, id, "remove")
+      const header = yield* changeOne(store, keys, id, "remove")
       if (header?.options?.children !== undefined) yield* Flows.followed(store, { queue: name, id })
     }),
-    retry: (id) => Effect.asVoid(States.change(store, keys, id, "retry")),
+    retry: (id) => Effect.asVoid(changeOne(store, keys, id, "retry")),
     retryFailed: Removal.changeFailed(queue, "retry"),
     removeFailed: Removal.changeFailed(queue, "remove"),
     drain: Removal.drain(queue),
     delete: (options) => Removal.deleteQueue(queue, options),
-    counts: countsOf(queue),
+    counts: States.counts(store, keys, States.prefixes(keys, "waiting", true)),
     pause: Effect.asVoid(store.put(keys.paused, "")),
     resume: Effect.asVoid(run(store, Txn.delete(keys.paused), Txn.delete({ prefix: keys.idle }))),
     events: Events.events(store, keys)

@@ -1,6 +1,4 @@
-/**
- * Adds a list of jobs, with one command after the other, so that they keep their order.
- */
+/** Adds a list of jobs, with one command after the other, so that they keep their order. */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Arguments from "../../kv/Arguments.ts"

@@ -1,6 +1,4 @@
-/**
- * One queue as a program reaches it: its keys, the leader's clock, and its commands.
- */
+/** One queue as a program reaches it: its keys, the leader's clock, and its commands. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Semaphore from "effect/Semaphore"
@@ -58,6 +56,8 @@ export const readAll = run as <const Ops extends ReadonlyArray<Txn.Operation<unk
 
 /** Counts the keys below a prefix. */
 export const count = (prefix: string) => Txn.range({ prefix }, { countOnly: true })
+
+export const countKey = (key: string) => Txn.range({ key }, { countOnly: true })
 
 /** Returns the present revision of the store. */
 export const revisionNow = (store: KeyValueClient.Service, keys: QueueKeys) =>
@@ -125,19 +125,12 @@ export class QueueAccess {
 
   /** Returns true if the queue has a job or a record with each of these ids. */
   hasAll(ids: ReadonlyArray<string>): Effect.Effect<boolean, RequestError> {
-    const has = (id: string) =>
-      Effect.map(
-        readAll(
-          this.store,
-          ...[this.keys.job(id), this.keys.endOf(id)].map((key) => Txn.range({ key }, { countOnly: true }))
-        ),
-        ({ results }) => results.some(({ count }) => count > 0)
-      )
+    const isMissing = (id: string) => {
+      const found = readAll(this.store, countKey(this.keys.job(id)), countKey(this.keys.endOf(id)))
+      return Effect.map(found, ({ results }) => results.every(({ count }) => count === 0))
+    }
     // The last job is the most likely one to be new.
-    return Effect.map(
-      Effect.findFirst(ids.toReversed(), (id) => Effect.map(has(id), (exists) => !exists)),
-      Option.isNone
-    )
+    return Effect.map(Effect.findFirst(ids.toReversed(), isMissing), Option.isNone)
   }
 
   /** Adds jobs, and returns which are new. A repeated call works although the queue is full. */

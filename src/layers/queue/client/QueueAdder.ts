@@ -1,6 +1,4 @@
-/**
- * Checks the jobs of a program, and adds them. Those of one moment share a command.
- */
+/** Checks the jobs of a program, and adds them. Those of one moment share a command. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"

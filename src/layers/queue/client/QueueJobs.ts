@@ -1,14 +1,13 @@
-/**
- * Counts the jobs of a queue, and lets operators handle those that have failed.
- */
+/** Counts the jobs of a queue, and lets operators handle those that have failed. */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import { type Change, changeOne } from "./FailedJobs.ts"
 import * as States from "./JobStates.ts"
-import { count, makeKeys, run } from "./QueueAccess.ts"
+import { makeKeys } from "./QueueAccess.ts"
 import { parsePayload } from "./QueueAdder.ts"
 
 /**
@@ -84,21 +83,8 @@ ErrorIdentity.share({ FailedJobNotFound })
 export const countJobs = Effect.fnUntraced(function*(queue: string) {
   const store = yield* KeyValueClient.KeyValueClient
   const keys = yield* makeKeys(queue)
-  const { results: [waiting, running, delayed, failed, workers] } = yield* run(
-    store,
-    count(keys.waiting),
-    count(keys.running),
-    count(keys.delayed),
-    count(keys.failed),
-    count(keys.workers)
-  )
-  const abandoned = workers.count === 0 ? running.count : 0
-  const counts: JobCounts = {
-    waiting: waiting.count + abandoned,
-    running: running.count - abandoned,
-    delayed: delayed.count,
-    failed: failed.count
-  }
+  const { delayed, failed, running, waiting } = yield* States.counts(store, keys, [keys.waiting])
+  const counts: JobCounts = { waiting, running, delayed, failed }
   return counts
 })
 
@@ -136,8 +122,8 @@ export const failedJobs = (
     )
   }))
 
-const change = Effect.fnUntraced(function*(queue: string, id: string, how: States.Change) {
-  const changed = States.change(yield* KeyValueClient.KeyValueClient, yield* makeKeys(queue), id, how, "failed")
+const change = Effect.fnUntraced(function*(queue: string, id: string, how: Change) {
+  const changed = changeOne(yield* KeyValueClient.KeyValueClient, yield* makeKeys(queue), id, how, "failed")
   yield* Effect.catchTag(changed, ["JobNotFound", "JobRunning"], () => new FailedJobNotFound({ queue, id }))
 })
 

@@ -12,7 +12,7 @@ import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import type { JobState } from "../model/Job.ts"
 import { type Bulk, bulkStates } from "../model/JobCommands.ts"
 import { idIn } from "../model/QueueKeys.ts"
-import { change, changeEach, type Changing, total } from "./FailedJobs.ts"
+import { type Change, changeEach, changeMany, type Changing, changing, total } from "./FailedJobs.ts"
 import { QueueBusy } from "./JobErrors.ts"
 import * as States from "./JobStates.ts"
 import { count, isRefused, type QueueAccess, type RequestError, revisionNow, run } from "./QueueAccess.ts"
@@ -78,11 +78,11 @@ const inBulk = Effect.fnUntraced(function*(
 })
 
 /** Retries or removes the jobs that have failed by now, and returns their number. */
-export const changeFailed = (queue: Queue, how: States.Change): Effect.Effect<number, RequestError> =>
+export const changeFailed = (queue: Queue, how: Change): Effect.Effect<number, RequestError> =>
   inBulk(
     queue,
     { state: "failed", isRetry: how === "retry", addedUpTo: Number.MAX_SAFE_INTEGER },
-    Effect.flatMap(change(queue.store, queue.keys, how), total)
+    Effect.flatMap(changeMany(queue.store, queue.keys, how), total)
   )
 
 /** Removes the jobs in a state that were added up to a revision. */
@@ -95,7 +95,7 @@ const removeState = Effect.fnUntraced(function*(queue: Queue, state: JobState, u
     if (items.length === 0) continue
     const inTransactions = removeEach(store, prefix, (entry, at) => {
       const id = idIn(keys, prefix, entry.key)
-      const removing = States.changing(keys, { at, state, id, entry }, "remove")
+      const removing = changing(keys, { at, state, id, entry }, "remove")
       return [when(Txn.createRevision(keys.job(id)).isBelow(upTo + 1), removing)]
     })
     const name = bulkStates.find((one) => keys[one] === prefix)

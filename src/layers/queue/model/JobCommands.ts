@@ -2,19 +2,8 @@
  * The messages of job queues, from feature level 3 on. `timeMs` is the time of the leader's clock,
  * as far as the sender knows it.
  */
-import {
-  bytes,
-  count,
-  decimal,
-  flag,
-  list,
-  literals,
-  shortList,
-  struct,
-  text,
-  type TypeOf,
-  union
-} from "../../wire/Encoding.ts"
+import type { TypeOf } from "../../wire/Encoding.ts"
+import { bytes, count, decimal, flag, list, literals, shortList, struct, text, union } from "../../wire/Encoding.ts"
 import { commandBytes, jobsMax, shortTextMax } from "./Limits.ts"
 
 /**

@@ -25,13 +25,11 @@ import { keysOf, type QueueKeys, splitKey, timeIn, workerPattern } from "./Queue
 import * as Records from "./QueueRecords.ts"
 import * as RateLimits from "./RateLimitRules.ts"
 
-export type { Keys, Stored }
-
 type Work = Extract<Action, { readonly _tag: "Work" }>
 
 export class Rules {
-  readonly #store: Keys
-  readonly #keys: QueueKeys
+  private readonly store: Keys
+  private readonly keys: QueueKeys
   readonly #timeMs: number
   readonly #jobsMax: number
   /** The number of jobs that the command may still move by itself. The leader moves the rest. */
@@ -39,18 +37,18 @@ export class Rules {
   readonly moves: Moves
 
   constructor(store: Keys, { queue, timeMs }: Omit<JobCommand, "action">, limit: number = jobsMax) {
-    this.#store = store
-    this.#keys = keysOf(queue)
+    this.store = store
+    this.keys = keysOf(queue)
     this.#timeMs = Math.min(timeMs, timeMax)
     this.#left = this.#jobsMax = limit
-    this.moves = new Moves(store, this.#keys, store.revision - 1)
+    this.moves = new Moves(store, this.keys, store.revision - 1)
   }
 
   execute(action: Action): JobResult {
     if (action._tag === "Work") return { _tag: "Worked", isRegistered: this.#work(action) }
-    if (action._tag === "Log") Logs.append(this.#store, this.#keys, action)
+    if (action._tag === "Log") Logs.append(this.store, this.keys, action)
     if (action._tag === "Keep") {
-      RateLimits.maintain(this.#store, this.#keys, this.#timeMs, action.seen)
+      RateLimits.maintain(this.store, this.keys, this.#timeMs, action.seen)
       this.#maintain(action.keys)
     }
     const areNew = action._tag === "Add" ? action.jobs.map((job) => this.#add(job)) : undefined
@@ -61,7 +59,7 @@ export class Rules {
   }
 
   #add({ dueMs, element: payload, id, replaces, ticket: value }: NewJob): boolean {
-    const [store, keys] = [this.#store, this.#keys]
+    const { keys, store } = this
     const header = Records.decodeHeader(value)
     const ended = header.isCustomId ? store.get(keys.endOf(id)) : undefined
     if (ended === undefined ? header.isCustomId && store.get(keys.job(id)) !== undefined : replaces !== true) {
@@ -80,7 +78,7 @@ export class Rules {
 
   /** A worker whose lease has ended can still end the jobs that nobody has taken over. */
   #work(work: Work): boolean {
-    const [store, keys] = [this.#store, this.#keys]
+    const { keys, store } = this
     const { canReceive, capacity, ends, worker } = work
     for (const end of ends) this.#end(worker, end)
     this.#giveTurns()
@@ -97,12 +95,12 @@ export class Rules {
   }
 
   #end(worker: string, { id, outcome, revision }: AttemptEnd): void {
-    const running = this.#store.get(this.#keys.runningAt(worker, id))
+    const running = this.store.get(this.keys.runningAt(worker, id))
     if (running?.createRevision !== revision) return
-    this.#store.delete(running.key)
+    this.store.delete(running.key)
     let header = Records.decodeHeader(running.value)
-    if (header.options?.crashes !== undefined && this.#store.level >= 4) {
-      Suspects.unmark(this.#store, this.#keys, running)
+    if (header.options?.crashes !== undefined && this.store.level >= 4) {
+      Suspects.unmark(this.store, this.keys, running)
       // An attempt that a deployment has interrupted proves nothing.
       if (outcome._tag === "Delayed" || (outcome._tag === "Released" && outcome.isCounted)) {
         header = Suspects.cleared(header)
@@ -123,11 +121,12 @@ export class Rules {
   #offerAgain(id: string, header: JobHeader, revision: number): void {
     this.moves.offer(id, header, revision)
     const group = header.options?.group?.name
-    if (group !== undefined && this.#store.level >= 4) this.moves.groups.add(group)
+    if (group !== undefined && this.store.level >= 4) this.moves.groups.add(group)
   }
 
   #complete(id: string, header: JobHeader, result: Uint8Array | undefined): void {
-    const [store, keys, atMs] = [this.#store, this.#keys, this.#timeMs]
+    const { keys, store } = this
+    const atMs = this.#timeMs
     const shortKeepMs = store.level < 4 ? undefined : header.options?.shortKeepMs
     const keepMs = typeof shortKeepMs === "number" ? shortKeepMs : keepMsOf(header)
     if (keepMs > 0) {
@@ -148,7 +147,7 @@ export class Rules {
   }
 
   #receiver(): string {
-    const receiver = this.#store.get(this.#keys.receiver)
+    const receiver = this.store.get(this.keys.receiver)
     return receiver === undefined ? "" : Records.textOf(receiver.value)
   }
 
@@ -157,14 +156,14 @@ export class Rules {
    * off keeps no job from the others.
    */
   #dispatchToReceiver(): void {
-    if (this.#store.deliver === undefined) return
+    if (this.store.deliver === undefined) return
     const receiver = Records.decodeReceiver(this.#receiver())
-    if (!receiver || !workerPattern.test(receiver.worker) || this.#store.count(this.#keys.workers) !== 1) return
-    if (this.#store.get(this.#keys.worker(receiver.worker)) !== undefined) this.#dispatch(receiver, 0, false)
+    if (!receiver || !workerPattern.test(receiver.worker) || this.store.count(this.keys.workers) !== 1) return
+    if (this.store.get(this.keys.worker(receiver.worker)) !== undefined) this.#dispatch(receiver, 0, false)
   }
 
   #dispatch({ attempts, capacity, worker }: Records.Receiver, prefetch: number, hasAsked: boolean): void {
-    const [store, keys] = [this.#store, this.#keys]
+    const { keys, store } = this
     const room = capacity - store.count(keys.runningAt(worker, ""))
     const limits = RateLimits.inForce(store, keys)
     const wanted = limits.length === 0 ? room + prefetch : Math.min(room, RateLimits.allowance(limits))
@@ -210,7 +209,7 @@ export class Rules {
 
   /** Takes back the turns that a group has beyond `limit`. Returns true if this job may begin. */
   #keepsTurn(job: Stored, group: string, limit: number): boolean {
-    const [store, keys] = [this.#store, this.#keys]
+    const { keys, store } = this
     const excess = (): number => store.count(keys.turnsOf(group)) - limit
     if (excess() > 0 && this.#left > 0 && store.get(job.key) !== undefined) {
       const last = Groups.holders(store, keys, group)
@@ -226,7 +225,7 @@ export class Rules {
   }
 
   #giveTurns(): void {
-    const [store, keys] = [this.#store, this.#keys]
+    const { keys, store } = this
     if (this.moves.groups.size === 0 || Groups.hasCoordinator(store, keys)) return
     const ofWorkers = Groups.limitOfWorkers(store, keys)
     for (const group of this.moves.groups) {
@@ -247,30 +246,30 @@ export class Rules {
   }
 
   #giveTurn(group: string, { key, value }: Stored, isBorrowed: boolean): void {
-    const { id, part: place } = splitKey(this.#keys.waitingIn(group), key)
-    const turn = this.#store.level < 4 ? "" : Records.encodeTurn(place, isBorrowed)
+    const { id, part: place } = splitKey(this.keys.waitingIn(group), key)
+    const turn = this.store.level < 4 ? "" : Records.encodeTurn(place, isBorrowed)
     const header = Records.decodeHeader(value)
     this.#take(key, value)
     // The end of a job with a damaged header would not end its turn.
-    if (header.options?.group?.name === group) this.#store.put(`${this.#keys.turnsOf(group)}${id}`, turn)
+    if (header.options?.group?.name === group) this.store.put(`${this.keys.turnsOf(group)}${id}`, turn)
     this.moves.offer(id, header)
   }
 
   #take(key: string, header?: Uint8Array): void {
     this.#left -= weightOf(key, header)
-    this.#store.delete(key)
+    this.store.delete(key)
   }
 
   /** Takes the keys below `prefix` whose time has come, and leaves room for other work. */
   #takeDue(prefix: string): ReadonlyArray<Stored> {
     const rest = Math.ceil(this.#left / 2)
     const isDue = ({ key }: Stored): boolean => timeIn(prefix, key) <= this.#timeMs
-    const due = this.#store.first(prefix, 1).some(isDue) ? this.#store.first(prefix, rest).filter(isDue) : []
+    const due = this.store.first(prefix, 1).some(isDue) ? this.store.first(prefix, rest).filter(isDue) : []
     return due.filter(({ key, value }) => this.#left > rest && (this.#take(key, value), true))
   }
 
   #maintain(toCheck: ReadonlyArray<string>): void {
-    const [store, keys] = [this.#store, this.#keys]
+    const { keys, store } = this
     for (const { key, value } of this.#takeDue(keys.delayed)) {
       this.moves.wait(splitKey(keys.delayed, key).id, Records.decodeHeader(value))
     }
@@ -287,7 +286,7 @@ export class Rules {
   }
 
   #correct(key: string): void {
-    const [store, keys] = [this.#store, this.#keys]
+    const { keys, store } = this
     const found = store.get(key)
     if (key.startsWith(keys.groups)) {
       const { id, part } = splitKey(key.startsWith(keys.turns) ? keys.turns : keys.waitingInGroups, key)
@@ -310,14 +309,14 @@ export class Rules {
   /** Takes a job from a dead worker once there is another one. Until then, the first may return. */
   #recover(running: Stored): void {
     const { createRevision, key, value } = running
-    const { id, part } = splitKey(this.#keys.running, key)
-    if (this.#store.get(this.#keys.worker(part)) !== undefined || this.#store.count(this.#keys.hosts) === 0) return
+    const { id, part } = splitKey(this.keys.running, key)
+    if (this.store.get(this.keys.worker(part)) !== undefined || this.store.count(this.keys.hosts) === 0) return
     const header = Records.decodeHeader(value)
     this.#take(key, value)
-    if (this.#store.level >= 4 && header.options?.crashes !== undefined) {
-      Suspects.unmark(this.#store, this.#keys, running)
+    if (this.store.level >= 4 && header.options?.crashes !== undefined) {
+      Suspects.unmark(this.store, this.keys, running)
     }
-    const next = this.#store.level < 4 ? header : Suspects.afterCrash(header)
+    const next = this.store.level < 4 ? header : Suspects.afterCrash(header)
     if (header.attempts < header.maxAttempts) this.#offerAgain(id, next, createRevision)
     else this.moves.fail(id, header, "the worker stopped during the last attempt", this.#timeMs)
   }

@@ -1,6 +1,4 @@
-/**
- * Runs the rules of job queues on the state of a server.
- */
+/** Runs the rules of job queues on the state of a server. */
 import { Buffer } from "node:buffer"
 import { describe, isLocal } from "../../../services/machine/Reply.ts"
 import { finish } from "../../../services/SlicedWork.ts"
@@ -16,8 +14,9 @@ import { shortTextMax, writeAscii } from "../../wire/MessageBytes.ts"
 import * as Bulk from "../model/BulkRules.ts"
 import { FlowRules } from "../model/FlowRules.ts"
 import type { Action, JobCommand, JobRef } from "../model/JobCommands.ts"
+import type { Keys, Stored } from "../model/JobMoves.ts"
 import { encodeResult } from "../model/JobResults.ts"
-import { type Keys, Rules, type Stored } from "../model/JobRules.ts"
+import { Rules } from "../model/JobRules.ts"
 import { jobsMax } from "../model/Limits.ts"
 import { fits, keysOf, longestKey, type QueueKeys, splitKey, workerPattern } from "../model/QueueKeys.ts"
 import { isAsleep } from "../model/QueueRecords.ts"

@@ -123,6 +123,6 @@ export const changeAll = (action: "retry" | "remove", state: "failed" | "delayed
   Effect.gen(function*() {
     const { queue, upTo } = yield* body(AllJobs)
     const keys = yield* makeKeys(queue)
-    const done = yield* FailedJobs.change(yield* KeyValueClient, keys, action, { state, upTo, limit: changedMax })
+    const done = yield* FailedJobs.changeMany(yield* KeyValueClient, keys, action, { state, upTo, limit: changedMax })
     return { count: done.count, upTo: done.upTo ?? null }
   }).pipe(answer)

@@ -2,7 +2,8 @@
  * The pauses between attempts.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { pauseMs, toStoredOptions } from "../../../../src/layers/queue/client/JobTerms.ts"
+import { toStoredOptions } from "../../../../src/layers/queue/client/JobTerms.ts"
+import { pauseMs } from "../../../../src/layers/queue/client/RetryBackoff.ts"
 
 describe("the pause after an attempt", () => {
   it("grows up to the longest one", () => {

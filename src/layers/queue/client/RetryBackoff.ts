@@ -1,0 +1,52 @@
+/** Decides if a job is retried after a failed attempt, and after which pause. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import type { Backoff, JobHeader, StoredOptions } from "../model/Job.ts"
+import type { Outcome } from "../model/JobCommands.ts"
+import { backoffDefault, declines, timeMax } from "../model/Limits.ts"
+import { Declined, errorText, RetryLater, Unrecoverable } from "./JobErrors.ts"
+import type { QueueAccess } from "./QueueAccess.ts"
+
+/** Returns the pause after so many attempts. */
+export const pauseMs = ({ factor, firstMs, longestMs }: Backoff, attempts: number): number =>
+  firstMs === 0 ? 0 : Math.min(longestMs, firstMs * factor ** (attempts - 1))
+
+/** Returns the pause that a job's own options ask for, if any. */
+export const ownPauseMs = ({ attempts, options }: JobHeader): number | undefined =>
+  options?.backoff && pauseMs(options.backoff, attempts)
+
+const find = <E extends Error>(cause: Cause.Cause<unknown>, kind: new(...args: never) => E): E | undefined =>
+  cause.reasons
+    .map((reason) => Cause.isFailReason(reason) ? reason.error : Cause.isDieReason(reason) && reason.defect)
+    .find((error): error is E => error instanceof kind)
+
+/** Returns the end of an attempt after which the job waits for some time. */
+export const delayed = ({ clock }: QueueAccess, ms: number, error: string | undefined, isCounted: boolean = true) =>
+  Effect.map(clock.after(ms), (dueMs) => {
+    const [dueAtMs, delayMs] = [Math.min(Math.ceil(dueMs), timeMax), Math.min(ms, timeMax / 1000)]
+    return { _tag: "Delayed", dueMs: dueAtMs, delayMs, isCounted, ...(error !== undefined && { error }) } as const
+  })
+
+export const afterFailure = (
+  queue: QueueAccess,
+  header: JobHeader,
+  options: StoredOptions,
+  cause: Cause.Cause<unknown>
+): Effect.Effect<Outcome> => {
+  const when = find(cause, RetryLater)?.when
+  if (when !== undefined) {
+    return "delayMs" in when
+      ? delayed(queue, when.delayMs, undefined, false)
+      : Effect.succeed({ _tag: "Delayed", dueMs: when.atMs, isCounted: false })
+  }
+  const [error, count] = [errorText(cause), (options.declines ?? 0) + 1]
+  if (find(cause, Declined) && count <= declines.max) {
+    return Effect.map(
+      delayed(queue, pauseMs(declines.pauses, count), error, false),
+      (end) => ({ ...end, isDeclined: true })
+    )
+  }
+  return header.attempts >= header.maxAttempts || find(cause, Unrecoverable)
+    ? Effect.succeed({ _tag: "Failed", error })
+    : delayed(queue, pauseMs(options.backoff ?? backoffDefault, header.attempts), error)
+}
