@@ -107,11 +107,8 @@ export const read = (keys: QueueKeys, { entry: { key, value }, state }: Place): 
   const { header, timeMs } = Records.decodeTimed(value)
   if (state === "running") return { header, at: timeMs || undefined, progress: Records.readDetail(value) }
   if (state === "waiting") return { header }
-  return {
-    header,
-    at: Number(splitKey(keys.delayed, key).part),
-    error: Records.readDetail(value) as string | undefined
-  }
+  const error = Records.readDetail(value) as string | undefined
+  return { header, at: Number(splitKey(keys.delayed, key).part), error }
 }
 
 /**

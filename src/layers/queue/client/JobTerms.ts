@@ -90,14 +90,11 @@ export const inheritedFrom = (given: Values): AddOptions =>
   Object.fromEntries(table.filter(({ isInherited }) => isInherited).map(({ name }) => [name, given[name]]))
 
 /** Returns what to store with a job, or `undefined` if it has nothing but defaults. */
-export const toStoredOptions = (
-  options: AddOptions,
-  groupLimit: number = groupLimitDefault
-): StoredOptions | undefined => {
+export const toStoredOptions = (options: AddOptions, groupLimit?: number): StoredOptions | undefined => {
   const { group, id, keep = id === undefined ? 0 : keepMsDefault } = options
   const values: Values = {
     ...options,
-    group: group && { name: group, limit: groupLimit },
+    group: group && { name: group, limit: groupLimit ?? groupLimitDefault },
     // Without this field, the record of a job whose id was chosen would stay forever.
     keep: id === undefined && toMs(keep) === 0 ? undefined : keep
   }

@@ -15,7 +15,7 @@ import type { Format } from "../../kv/client/Typed.ts"
 import type { StoredOptions } from "../model/Job.ts"
 import { type NewJob, toCommands, weightOf } from "../model/JobCommands.ts"
 import type { AddOptions, JobOptions } from "../model/JobOptions.ts"
-import { groupLimitDefault, timeMax } from "../model/Limits.ts"
+import { timeMax } from "../model/Limits.ts"
 import { longestKey } from "../model/QueueKeys.ts"
 import { decodeHeader, encodeHeader } from "../model/QueueRecords.ts"
 import { addProblem, overriding, toMs, toStoredOptions } from "./JobTerms.ts"
@@ -62,18 +62,16 @@ export const toCheckedJob = Effect.fnUntraced(function*(
     payload: json,
     isCustomId: options.id !== undefined,
     delayMs: toMs(options.delay ?? 0) || undefined,
-    options: toStoredOptions(overriding<AddOptions>(defaults, options), defaults.groupLimit ?? groupLimitDefault)
+    options: toStoredOptions(overriding<AddOptions>(defaults, options), defaults.groupLimit)
   }
 })
 
 /** Checks a job, and returns it as a command has it. */
 export const toNewJob = ({ clock, keys }: QueueAccess, checked: CheckedJob): Effect.Effect<NewJob, RequestError> => {
   const { delayMs, id, isCustomId, payload, replaces, options } = checked
-  const header = encodeHeader(
-    { attempts: 0, payloadBytes: payload.length, isCustomId, maxAttempts: 0, options },
-    delayMs
-  )
-  const job = { id, element: Buffer.from(payload), ticket: Buffer.from(header), ...(replaces === true && { replaces }) }
+  const header = { attempts: 0, payloadBytes: payload.length, isCustomId, maxAttempts: 0, options }
+  const ticket = Buffer.from(encodeHeader(header, delayMs))
+  const job = { id, element: Buffer.from(payload), ticket, ...(replaces === true && { replaces }) }
   // The job gets its longest key later, when nobody could be told that it is too long.
   const problem = byteKey(longestKey(keys, id, options?.group?.name))
   return Effect.andThen(

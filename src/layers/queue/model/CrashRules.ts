@@ -10,7 +10,7 @@
  */
 import { keyBytesMax } from "../../kv/model/Limits.ts"
 import { allSuspects, prefixOf } from "../../kv/Names.ts"
-import type { JobHeader, StoredOptions } from "./Job.ts"
+import type { JobHeader } from "./Job.ts"
 import type { Keys, Stored } from "./JobMoves.ts"
 import { markMs, marksMax } from "./Limits.ts"
 import { type QueueKeys, rankOf, splitKey } from "./QueueKeys.ts"
@@ -21,16 +21,14 @@ type Company = "apart" | "together"
 const crashesOf = ({ options }: Pick<JobHeader, "options">): number =>
   typeof options?.crashes === "number" ? options.crashes : 0
 
-const withOptions = (header: JobHeader, options: StoredOptions): JobHeader => ({
-  ...header,
-  options: { ...header.options, ...options }
-})
+const withCrashes = (header: JobHeader, crashes: number | undefined): JobHeader => (
+  { ...header, options: { ...header.options, crashes } }
+)
 
-export const afterCrash = (header: JobHeader): JobHeader => withOptions(header, { crashes: crashesOf(header) + 1 })
+export const afterCrash = (header: JobHeader): JobHeader => withCrashes(header, crashesOf(header) + 1)
 
-/** Returns the header of a job whose attempt has ended without a crash. */
-export const cleared = (header: JobHeader): JobHeader =>
-  header.options?.crashes === undefined ? header : withOptions(header, { crashes: undefined })
+/** Returns the header of a suspect whose attempt has ended without a crash. */
+export const cleared = (header: JobHeader): JobHeader => withCrashes(header, undefined)
 
 const companyOf = ({ attempts, maxAttempts, options }: JobHeader): Company =>
   crashesOf({ options }) > 1 || attempts + 1 >= maxAttempts ? "apart" : "together"

@@ -33,16 +33,11 @@ const turnOf = (store: Keys, keys: QueueKeys, group: string, id: string) =>
   decodeTurn(store.get(`${keys.turnsOf(group)}${id}`)?.value)
 
 /** Returns the job's own limit if the limit of a worker has given it its turn. */
-export const limitAfterWorkers = (
-  store: Keys,
-  keys: QueueKeys,
-  id: string,
-  { options }: JobHeader
-): number | undefined =>
-  store.level >= 4 && options?.group !== undefined && turnOf(store, keys, options.group.name, id).isBorrowed
-    && !hasCoordinator(store, keys)
-    ? options.group.limit
-    : undefined
+export const limitAfterWorkers = (store: Keys, keys: QueueKeys, id: string, header: JobHeader): number | undefined => {
+  const group = store.level < 4 ? undefined : header.options?.group
+  const isBorrowed = group !== undefined && turnOf(store, keys, group.name, id).isBorrowed
+  return isBorrowed && !hasCoordinator(store, keys) ? group.limit : undefined
+}
 
 /** Returns a waiting job as a holder. A turn of an earlier level comes before all others. */
 export const toHolder = (store: Keys, keys: QueueKeys, { key, value }: Stored): Holder => {

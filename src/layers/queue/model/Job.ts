@@ -122,13 +122,10 @@ export interface JobHeader {
 }
 
 /** Returns the header with which a job waits after an operator has retried it. */
-export const forRetry = ({ attempts, payloadBytes, isCustomId, maxAttempts, options }: JobHeader): JobHeader => ({
-  attempts,
-  payloadBytes,
-  isCustomId,
-  maxAttempts,
-  options: options && { ...options, declines: undefined, crashes: undefined }
-})
+export const forRetry = ({ attempts, isCustomId, maxAttempts, options, payloadBytes }: JobHeader): JobHeader => {
+  const cleared = options && { ...options, declines: undefined, crashes: undefined }
+  return { attempts, payloadBytes, isCustomId, maxAttempts, options: cleared }
+}
 
 /** Returns how long the record of a completed job is kept. */
 export const keepMsOf = ({ isCustomId, options }: JobHeader): number => options?.keepMs ?? (isCustomId ? Infinity : 0)

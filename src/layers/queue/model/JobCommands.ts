@@ -71,6 +71,7 @@ const work = struct({
   /** True if the leader would notice the end of the worker's connection. */
   canReceive: flag
 })
+export type Work = TypeOf<typeof work>
 
 const ref = { queue: text, id: text }
 export type JobRef = Readonly<Record<keyof typeof ref, string>>

@@ -15,7 +15,8 @@ import {
   type DispatchedJob,
   type JobCommand,
   type NewJob,
-  weightOf
+  weightOf,
+  type Work
 } from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import { type JobResult, noResult } from "./JobResults.ts"
@@ -24,8 +25,6 @@ import * as Logs from "./LogRules.ts"
 import { keysOf, type QueueKeys, splitKey, timeIn, workerPattern } from "./QueueKeys.ts"
 import * as Records from "./QueueRecords.ts"
 import * as RateLimits from "./RateLimitRules.ts"
-
-type Work = Extract<Action, { readonly _tag: "Work" }>
 
 export class Rules {
   private readonly store: Keys
@@ -182,10 +181,8 @@ export class Rules {
       if (before.attempts + 1 >= maxAttempts && (isPrefetched || !hasAsked)) break
       const isSuspect = store.level >= 4 && key.startsWith(keys.suspects)
       if (isPrefetched && (isSuspect || before.payloadBytes > prefetchBytesMax)) break
-      const [group, limit] = [
-        before.options?.group?.name,
-        ofWorkers ?? Groups.limitAfterWorkers(store, keys, id, before)
-      ]
+      const group = before.options?.group?.name
+      const limit = ofWorkers ?? Groups.limitAfterWorkers(store, keys, id, before)
       if (group !== undefined && limit !== undefined && !this.#keepsTurn(next, group, limit)) continue
       // `#keepsTurn` may have withdrawn the job, also while it checked an earlier one.
       if (group !== undefined && store.level >= 4 && store.get(key) === undefined) continue

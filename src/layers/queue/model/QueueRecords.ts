@@ -3,6 +3,7 @@ import * as Result from "effect/Result"
 import { Buffer } from "node:buffer"
 import { isLocal } from "../../../services/machine/Reply.ts"
 import type { JobHeader, StoredOptions } from "./Job.ts"
+import type { Work } from "./JobCommands.ts"
 import { headerBytesMax } from "./Limits.ts"
 import type { JobWorker } from "./WorkerName.ts"
 
@@ -197,11 +198,7 @@ export const withoutPayload = (value: Uint8Array): Uint8Array => {
 }
 
 /** The only worker of a queue, which gets jobs without asking. */
-export interface Receiver {
-  readonly worker: string
-  readonly capacity: number
-  readonly attempts: number
-}
+export type Receiver = Pick<Work, "worker" | "capacity" | "attempts">
 
 export const encodeReceiver = ({ attempts, capacity, worker }: Receiver): string => `${worker} ${capacity} ${attempts}`
 

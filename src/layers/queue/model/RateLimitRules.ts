@@ -81,13 +81,9 @@ export const maintain = (store: Keys, keys: QueueKeys, timeMs: number, seen: num
     const left = timed.filter((starts) => !isAhead(starts) && starts[0] + countsMs(perMs) > timeMs)
     const partOf = (atMs: number): number => Math.floor(atMs / Math.ceil(perMs / parts))
     const next = jobs === 0 ? left : extended(left, [timeMs, jobs], (atMs) => partOf(atMs) >= partOf(timeMs))
+    const unseen = fresh.filter((one) => !isSeen(one))
     if (fresh.length + next.length === 0 && !isUsed(store, keys, key)) store.delete(key)
-    else if (jobs > 0 || left.length < timed.length) {
-      store.put(
-        key,
-        encodeWindow({ fresh: fresh.filter((one) => !isSeen(one)), timed: next })
-      )
-    }
+    else if (jobs > 0 || left.length < timed.length) store.put(key, encodeWindow({ fresh: unseen, timed: next }))
   }
 }
 

@@ -28,7 +28,7 @@ import type { WorkerConnections } from "./WorkerConnections.ts"
 
 interface Maintainer {
   readonly store: LocalStore
-  readonly connections: WorkerConnections
+  readonly workers: WorkerConnections
   readonly leader: Leader
   readonly queues: Map<string, Chores>
   /** Lets other work go first, also if thousands of queues are due at the same moment. */
@@ -96,14 +96,10 @@ const toCheckAfter = (keys: QueueKeys, key: string): ReadonlyArray<string> => {
   return key === keys.receiver || key.startsWith(keys.groups) || key.startsWith(keys.delayed) ? [key] : []
 }
 
-function* expand(
-  { connections, store }: Maintainer,
-  keys: QueueKeys,
-  toCheck: ReadonlyArray<string>
-): Generator<string> {
+function* expand({ workers, store }: Maintainer, keys: QueueKeys, toCheck: Iterable<string>): Generator<string> {
   for (const checked of toCheck) {
     const worker = checked === keys.receiver ? workerOfReceiver(textOf(keysIn(store.state).get(checked)?.value)) : ""
-    if (!connections.has(keys.root, worker)) yield checked
+    if (!workers.has(keys.root, worker)) yield checked
     if (checked.endsWith("/")) yield* Iterable.map(keysBelow(store, checked), ({ key }) => key)
   }
 }
@@ -182,13 +178,9 @@ const serve = Effect.fnUntraced(function*(maintainer: Maintainer, chores: Chores
   }
 })
 
-export const maintainQueues = (
-  store: LocalStore,
-  connections: WorkerConnections,
-  leader: Leader
-): Effect.Effect<never> =>
+export const maintainQueues = (store: LocalStore, workers: WorkerConnections, leader: Leader): Effect.Effect<never> =>
   Effect.scoped(Effect.gen(function*() {
-    const maintainer: Maintainer = { store, connections, leader, queues: new Map(), pace: Semaphore.makeUnsafe(16) }
+    const maintainer: Maintainer = { store, workers, leader, queues: new Map(), pace: Semaphore.makeUnsafe(16) }
     const fibers = yield* FiberSet.make<void, never>()
     const fork = yield* FiberSet.runtime(fibers)()
     /** Lets the queue of a key check some of its keys soon. */
@@ -208,12 +200,12 @@ export const maintainQueues = (
       hasLevel.openUnsafe()
       for (const key of news?.changed ?? []) check(ByteKeys.toText(key) ?? "")
     })
-    connections.onLeft = ({ receiver }) => check(receiver)
+    workers.onLeft = ({ receiver }) => check(receiver)
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
         stop()
-        connections.onLeft = undefined
-        connections.endAll()
+        workers.onLeft = undefined
+        workers.endAll()
       })
     )
     yield* hasLevel.await
