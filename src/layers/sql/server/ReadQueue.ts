@@ -49,7 +49,6 @@ interface Waiter<H> {
   /** Decides the order of the trials. */
   rows: number
   isPutBack?: boolean
-  readonly isRepeated: boolean
 }
 
 export class ReadQueue<H> {
@@ -71,10 +70,6 @@ export class ReadQueue<H> {
     this.#trial = open()
     this.#free = Array.from({ length: slowReadsMax }, open)
     this.hosts = [this.#shared, this.#trial, ...this.#free]
-  }
-
-  #isQuick(sql: string): boolean {
-    return (this.#times.get(sql) ?? Infinity) <= quickMs
   }
 
   /** Returns `undefined` if the read has to run again, because it has reached a shorter limit. */
@@ -115,18 +110,9 @@ export class ReadQueue<H> {
     }
   }
 
-  /** Lets the waiting reads of a text go on together. They would otherwise run one by one. */
-  #share(sql: string): void {
-    for (const waiter of this.#waiting) {
-      if (waiter.sql !== sql || waiter.host !== undefined || waiter.isRepeated) continue
-      waiter.host = this.#shared
-      waiter.turn.openUnsafe()
-    }
-  }
-
   #release(waiter: Waiter<H>): void {
     if (waiter.host === this.#trial) this.#isTrialFree = true
-    else if (waiter.host !== undefined && waiter.host !== this.#shared) this.#free.push(waiter.host)
+    else if (waiter.host !== undefined) this.#free.push(waiter.host)
     waiter.host = undefined
     waiter.turn.closeUnsafe()
     this.#assign()
@@ -143,8 +129,8 @@ export class ReadQueue<H> {
     })
   }
 
-  #inTurn<A>(read: Read<H, A>, isRepeated: boolean): Effect.Effect<A, HostError> {
-    const waiter: Waiter<H> = { sql: read.sql, turn: Latch.makeUnsafe(), rows: 0, isRepeated }
+  #inTurn<A>(read: Read<H, A>): Effect.Effect<A, HostError> {
+    const waiter: Waiter<H> = { sql: read.sql, turn: Latch.makeUnsafe(), rows: 0 }
     const inTurns = Effect.gen({ self: this }, function*() {
       this.#waiting.add(waiter)
       this.#assign()
@@ -153,7 +139,6 @@ export class ReadQueue<H> {
         yield* waiter.turn.await
         // The process goes on even if the caller gives up.
         const answer = yield* Effect.uninterruptible(this.#runOn(waiter.host as H, read))
-        if (waiter.host !== this.#shared && this.#isQuick(read.sql)) this.#share(read.sql)
         if (answer !== undefined) return answer
         if (waiter.rows < smallRows) this.#addCandidate(waiter, smallRows, true)
         this.#release(waiter)
@@ -171,9 +156,9 @@ export class ReadQueue<H> {
   /** Runs a read, and again if its process ends. */
   run<A>(read: Read<H, A>, attempt = 1): Effect.Effect<A, HostError> {
     // Later attempts run alone, so that a statement that ends its process fails no other one.
-    const answered = attempt === 1 && this.#isQuick(read.sql)
+    const answered = attempt === 1 && (this.#times.get(read.sql) ?? Infinity) <= quickMs
       ? Effect.filterOrElse(this.#runOn(this.#shared, read), (answer) => answer !== undefined, () => this.run(read))
-      : this.#inTurn(read, attempt > 1)
+      : this.#inTurn(read)
     return Effect.catchIf(
       answered,
       ({ hasEnded }) => hasEnded === true && attempt < attemptsMax,

@@ -118,12 +118,3 @@ it.effect("a read that always ends its process fails after three attempts", () =
     assert.isEmpty(running)
     assert.isTrue((yield* Effect.flip(Fiber.join(reading))).hasEnded)
   }))
-
-it.effect("waiting reads move to the shared process once their text has proved quick", () =>
-  Effect.gen(function*() {
-    const { end, fill, read, running } = make()
-    yield* fill
-    yield* Effect.all([read("lookup"), read("lookup"), read("lookup")])
-    end("lookup", 1)
-    assert.deepEqual(running.filter(({ sql }) => sql === "lookup").map(({ host }) => host), [0, 0])
-  }))
