@@ -111,6 +111,8 @@ export default defineConfig({
         ["HTTP from any language", "/tutorials/http"]
       ]),
       group("How to", [
+        ["Run a job queue", "/how-to/job-queue"],
+        ["Move from BullMQ", "/how-to/from-bullmq"],
         ["Use a SQL database", "/how-to/sql"],
         ["Kysely, Drizzle and SqlClient", "/how-to/sql-libraries"],
         ["Operate a cluster", "/OPERATING"],
@@ -131,6 +133,7 @@ export default defineConfig({
         ["Settings", "/reference/settings"],
         ["Commands", "/reference/cli"],
         ["HTTP API", "/reference/http"],
+        ["Job queues", "/reference/job-queue"],
         ["Errors", "/reference/errors"],
         ["Metrics", "/reference/metrics"],
         ["Files", "/reference/files"]

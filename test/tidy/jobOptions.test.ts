@@ -31,9 +31,9 @@ describe("the options of jobs", () => {
     assertNone(ofQueues.filter((file) => declared.test(read(file))))
   })
 
-  it("each have a row in the guide", () => {
-    const guide = read("docs/how-to/job-queue.md")
-    assertNone(table.map(({ name }) => name).filter((name) => !guide.includes(`\n| \`${name}\` | `)))
+  it("each have a row in the reference", () => {
+    const page = read("docs/reference/job-queue.md")
+    assertNone(table.map(({ name }) => name).filter((name) => !page.includes(`\n| \`${name}\` | `)))
   })
 
   it("allow the priorities that fit into keys", () => {
