@@ -1,6 +1,16 @@
 /**
  * Requests to the coordination store and their answers as lines of JSON, for other checkers.
- * docs/PROOF.md describes them. Transactions have the form of `POST /v1/txn`, with values as text.
+ * `--history FILE` of the simulation and `transactions.jsonl` of a chaos run have these lines.
+ * Runs with only puts, gets and deletes have those of `src/testing/history/History.ts`.
+ *
+ * - `client`: the number of the client
+ * - `op`: `txn`, `get`, `GrantLease`, `RevokeLease` or `Compact`
+ * - `request`, `output`: a transaction has the form of `POST /v1/txn`, with values as text. If it
+ *   has changed something, its `revision` is its place in the order of all changes. If the store
+ *   refuses a request because of its state, `output` has the error's `_tag`, such as
+ *   `LeaseNotFound`
+ * - `ok`: `true` (answered), `false` (not applied) or `null` (unknown)
+ * - `call`, `return`: times in nanoseconds
  */
 import { Buffer } from "node:buffer"
 import type { StoreAnswer, StoreCommand, StoreQuery, StoreResult } from "../../src/layers/kv/v2/Messages.ts"
