@@ -28,11 +28,11 @@ export {
 } from "./client/JobErrors.ts"
 export type { JobEvent } from "./client/JobEvents.ts"
 export type { Added, Counts, JobQueue, Options } from "./client/Jobs.ts"
-export type { RunningJob, WorkOptions } from "./client/JobWork.ts"
+export type { RunningJob } from "./client/JobWork.ts"
 export type { JobToAdd } from "./client/ManyJobs.ts"
 export type { DeleteOptions } from "./client/QueueRemoval.ts"
 export type { Job, JobState } from "./model/Job.ts"
-export type { AddOptions, ChildJob, GrowingPauses, JobOptions, Limit } from "./model/JobOptions.ts"
+export type { AddOptions, ChildJob, GrowingPauses, JobOptions, Limit, WorkOptions } from "./model/JobOptions.ts"
 export type { JobWorker } from "./model/WorkerName.ts"
 
 /**

@@ -50,9 +50,7 @@ export class Writer {
     const [{ id, revision, worker }, before] = [this.#job, this.stored]
     const send = Effect.suspend(() => {
       this.#next = undefined
-      return Effect.asVoid(
-        this.#queue.send({ _tag: "Log", worker, id, revision, lines: lastLines(batch.lines) })
-      )
+      return Effect.asVoid(this.#queue.send({ _tag: "Log", worker, id, revision, lines: lastLines(batch.lines) }))
     })
     this.stored = Effect.ignore(Deferred.await(batch.isStored))
     return Effect.forkDetach(Deferred.into(Effect.andThen(before, send), batch.isStored))

@@ -4,7 +4,6 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import { Buffer } from "node:buffer"
-import type * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { finishWithin, finishWithinProblem } from "../../coordination/Finishing.ts"
@@ -17,7 +16,7 @@ import type { Format } from "../../kv/client/Typed.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { keepMsOf, type StoredOptions } from "../model/Job.ts"
 import type { Outcome } from "../model/JobCommands.ts"
-import type { JobOptions, Limit } from "../model/JobOptions.ts"
+import type { WorkOptions } from "../model/JobOptions.ts"
 import { attemptsDefault, concurrencyDefault, concurrencyMax } from "../model/Limits.ts"
 import { encodeHeader, textOf } from "../model/QueueRecords.ts"
 import * as Flows from "./Flows.ts"
@@ -63,39 +62,6 @@ export interface RunningJob {
    * @internal
    */
   readonly isLost?: () => boolean
-}
-
-/**
- * Options of a worker. Those of the job, and those of the queue, take precedence.
- *
- * @category options
- * @since 0.2.0
- */
-export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "timeLimit"> {
-  /** The number of jobs that this program runs at the same time. Default: 1. */
-  readonly concurrency?: number
-  /**
-   * Limits the jobs that begin in a time, such as `{ jobs: 10, per: "1 second" }`. It binds all
-   * workers of the queue together while this one lives. Default: no limit.
-   */
-  readonly limit?: Limit | undefined
-  /**
-   * The number of jobs of one group that run at the same time, in all workers together. While this
-   * worker lives, it replaces the value with which the jobs were added.
-   */
-  readonly groupLimit?: number | undefined
-  /**
-   * The time that running jobs have to finish after an interruption. No job begins then. Jobs that
-   * have not finished run again elsewhere, and the attempt does not count. Default: 0.
-   */
-  readonly finishWithin?: Durations.Input | undefined
-  /**
-   * The time after which the jobs of a dead process run elsewhere. A process that is blocked for
-   * longer loses its jobs too. Default: 30 seconds.
-   */
-  readonly ttl?: Durations.Input | undefined
-  /** Names this program in lists of jobs. Default: the environment variable `HOSTNAME`. */
-  readonly label?: string | undefined
 }
 
 const workNames: KnownOptions.Names<WorkOptions> = {

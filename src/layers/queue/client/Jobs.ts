@@ -13,7 +13,7 @@ import * as Txn from "../../kv/client/Txn.ts"
 import { type Format, formatOf } from "../../kv/client/Typed.ts"
 import * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { type Job, type JobState, states } from "../model/Job.ts"
-import { type AddOptions, type JobOptions, rowsOf, type Values } from "../model/JobOptions.ts"
+import { type AddOptions, type JobOptions, rowsOf, type Values, type WorkOptions } from "../model/JobOptions.ts"
 import { awaitedMs, groupLimitDefault } from "../model/Limits.ts"
 import { changeOne } from "./FailedJobs.ts"
 import * as Flows from "./Flows.ts"
@@ -118,7 +118,7 @@ export interface JobQueue<A, B> {
   /** Runs jobs until it is interrupted. */
   readonly work: <E, R>(
     perform: (payload: A, job: Work.RunningJob) => Effect.Effect<B, E, R>,
-    options?: Work.WorkOptions
+    options?: WorkOptions
   ) => Effect.Effect<void, Malformed, R>
   /** Returns a job, or `Option.none()` if there is no record of it. */
   readonly get: (id: string) => Effect.Effect<Option.Option<Job<A, B>>, RequestError>
@@ -215,7 +215,7 @@ const queueOf = <A, B>(queue: QueueAccess, formats: Work.Formats<A, B>, defaults
     work: (perform, options = {}) =>
       Effect.andThen(
         refuseIf(Arguments.optionsNotNull(options)),
-        () => Work.work(queue, { formats, perform }, overriding<Work.WorkOptions>(ofWorkers, options))
+        () => Work.work(queue, { formats, perform }, overriding<WorkOptions>(ofWorkers, options))
       ),
     get: Effect.fnUntraced(function*(id) {
       const found = yield* States.get(store, keys, id)

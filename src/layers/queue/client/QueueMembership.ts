@@ -14,25 +14,17 @@ import * as Schedule from "effect/Schedule"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import { hostname } from "node:os"
-import type * as Durations from "../../../services/Durations.ts"
 import * as FailureLog from "../../../services/FailureLog.ts"
 import { programLabel } from "../../coordination/ProgramLabel.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import type { DispatchedJob } from "../model/JobCommands.ts"
-import type { Limit } from "../model/JobOptions.ts"
+import type { WorkOptions } from "../model/JobOptions.ts"
 import { jobsMax, ttlMsDefault } from "../model/Limits.ts"
 import { encodeHost } from "../model/QueueRecords.ts"
 import { toMs } from "./JobTerms.ts"
 import { isRefused, type QueueAccess, revisionNow, run, upgradeMs } from "./QueueAccess.ts"
 import { inOrder, keysToCheck } from "./QueueFallback.ts"
-
-export interface MemberOptions {
-  readonly ttl?: Durations.Input | undefined
-  readonly label?: string | undefined
-  readonly limit?: Limit | undefined
-  readonly groupLimit?: number | undefined
-}
 
 /** The part of a worker that holds its jobs. */
 export interface Holder {
@@ -69,7 +61,7 @@ const forever = Effect.fnUntraced(function*<E>(effect: Effect.Effect<unknown, E>
 export class Membership {
   readonly #queue: QueueAccess
   readonly #holder: Holder
-  readonly #options: MemberOptions
+  readonly #options: WorkOptions
   readonly #isUnknown = Latch.makeUnsafe()
   readonly #reading = Semaphore.makeUnsafe(1)
   #lease = 0
@@ -87,7 +79,7 @@ export class Membership {
   id: string | undefined
   canReceive = false
 
-  constructor(queue: QueueAccess, holder: Holder, options: MemberOptions) {
+  constructor(queue: QueueAccess, holder: Holder, options: WorkOptions) {
     this.#queue = queue
     this.#holder = holder
     this.#options = options
@@ -193,7 +185,7 @@ export class Membership {
     ])
   })
 
-  /** Called after a command that can have given jobs to the worker. */
+  /** Called after a command that can have dispatched jobs to the worker. */
   answered(isRegistered: boolean): Effect.Effect<void> {
     this.#hasJoined &&= isRegistered
     // The servers don't deliver what a transaction has claimed. Joining again fences late ones.

@@ -11,10 +11,11 @@ import type * as Scope from "effect/Scope"
 import { briefly } from "../../kv/client/ClosingTime.ts"
 import { keepMsOf } from "../model/Job.ts"
 import { type DispatchedJob, type Outcome, textSize, toCommands, weightOf } from "../model/JobCommands.ts"
+import type { WorkOptions } from "../model/JobOptions.ts"
 import { jobsMax, parkedMax, quickMs, shortTextMax, unstartedMs } from "../model/Limits.ts"
 import { decodeTimed, type TimedHeader } from "../model/QueueRecords.ts"
 import { isRefused, type QueueAccess, type RequestError } from "./QueueAccess.ts"
-import { type Holder, type MemberOptions, Membership, nameOf } from "./QueueMembership.ts"
+import { type Holder, Membership, nameOf } from "./QueueMembership.ts"
 
 /** A job that a worker has got. Its revision is the fencing token of the attempt. */
 export interface HeldJob extends Omit<DispatchedJob, "header">, TimedHeader {
@@ -44,9 +45,7 @@ interface Ended {
 }
 
 const retryMs = 500
-
 const parkedMsMin = 10
-
 const warningMs = 60_000
 
 /** The end of an attempt that does not count. */
@@ -60,7 +59,7 @@ export class QueueWorker implements Holder {
   /** The jobs whose end is not stored, by revision and id. */
   readonly held = new Map<string, HeldJob>()
   readonly #running = new Set<HeldJob>()
-  #ready: Array<HeldJob> = []
+  #prefetched: Array<HeldJob> = []
   #ended: Array<Ended> = []
   /** The ends that have found no room, and the pause before the next try. */
   readonly #parked: Array<Ended> = []
@@ -72,14 +71,14 @@ export class QueueWorker implements Holder {
   readonly #changed = Latch.makeUnsafe()
   readonly #isQuiet = Latch.makeUnsafe(true)
   /** The capacity that the servers know, or -1 if the worker must ask for jobs. */
-  #told = 0
+  #reported = 0
   #attempts = 1
   #quickEnds = 0
   /** A program that has called `take` only once may never call it again. */
   #takes = 0
   isStopping = false
 
-  private constructor(queue: QueueAccess, options: MemberOptions, later: (effect: Effect.Effect<void>) => void) {
+  private constructor(queue: QueueAccess, options: WorkOptions, later: (effect: Effect.Effect<void>) => void) {
     this.queue = queue
     this.#later = later
     this.#member = new Membership(queue, this, options)
@@ -88,12 +87,12 @@ export class QueueWorker implements Holder {
   /** Starts a worker. When the scope closes, it stores its ends and returns its other jobs. */
   static readonly make = Effect.fnUntraced(function*(
     queue: QueueAccess,
-    options: MemberOptions
+    options: WorkOptions
   ): Effect.fn.Return<QueueWorker, never, Scope.Scope> {
     const later = yield* FiberSet.makeRuntime()
     const worker = new QueueWorker(queue, options, later)
     later(worker.#member.run)
-    later(Effect.forever(worker.#tell()))
+    later(Effect.forever(worker.#report()))
     later(Effect.forever(worker.#retryParked()))
     yield* Effect.addFinalizer(() => worker.#stop())
     return worker
@@ -109,7 +108,7 @@ export class QueueWorker implements Holder {
       if (this.isStopping) return Effect.interrupt
       this.#takes++
       this.#returnUnstarted()
-      const job = this.#ready.shift()
+      const job = this.#prefetched.shift()
       if (job !== undefined) return Effect.succeed(this.#begin(job, onLost))
       const got = Deferred.makeUnsafe<HeldJob>()
       const taker: Taker = { attempts, onLost, resume: (given) => void Deferred.doneUnsafe(got, given) }
@@ -135,7 +134,7 @@ export class QueueWorker implements Holder {
     if (isQuick && !takesNext) this.#quickEnds++
     this.#ended.push({ job, outcome, isStored, takesNext: takesNext && this.#takes > 1 })
     // More ends follow in a moment, or the unstarted jobs are returned.
-    if (this.#ready.length === 0 || takesNext) this.#change()
+    if (this.#prefetched.length === 0 || takesNext) this.#change()
     return isStored
   }
 
@@ -154,13 +153,13 @@ export class QueueWorker implements Holder {
       const job = { id, revision, payload, worker, sinceMs, ...decodeTimed(header) }
       if (this.held.has(nameOf(job))) continue
       this.held.set(nameOf(job), job)
-      this.#ready.push(job)
+      this.#prefetched.push(job)
     }
     // The last of these jobs can be a slow one, for which the ends of the others must not wait.
     const settle = Effect.sync(() => (this.#returnUnstarted(), this.#change()))
-    if (this.#ready.length > this.#takers.size) this.#later(Effect.delay(settle, unstartedMs + 1))
+    if (this.#prefetched.length > this.#takers.size) this.#later(Effect.delay(settle, unstartedMs + 1))
     for (const taker of this.#takers) {
-      const job = this.#ready.shift()
+      const job = this.#prefetched.shift()
       if (job === undefined) break
       this.#takers.delete(taker)
       taker.job = this.#begin(job, taker.onLost)
@@ -170,8 +169,8 @@ export class QueueWorker implements Holder {
 
   keepOnly(names: ReadonlySet<string>, revision: number): void {
     const isLost = (job: HeldJob): boolean => job.revision <= revision && !names.has(nameOf(job))
-    for (const job of this.#ready.filter(isLost)) this.end(job, { _tag: "Returned" })
-    this.#ready = this.#ready.filter((job) => !isLost(job))
+    for (const job of this.#prefetched.filter(isLost)) this.end(job, { _tag: "Returned" })
+    this.#prefetched = this.#prefetched.filter((job) => !isLost(job))
     this.#change()
     for (const job of [...this.#running].filter(isLost)) {
       this.#running.delete(job)
@@ -181,7 +180,7 @@ export class QueueWorker implements Holder {
   }
 
   ask(): void {
-    this.#told = -1
+    this.#reported = -1
     this.#change()
   }
 
@@ -198,16 +197,16 @@ export class QueueWorker implements Holder {
   }
 
   #returnUnstarted(): void {
-    const [first] = this.#ready
+    const [first] = this.#prefetched
     if (first === undefined || (!this.isStopping && this.queue.clock.elapsedMs - first.sinceMs < unstartedMs)) return
-    for (const job of this.#ready.splice(0)) this.end(job, { _tag: "Returned" })
+    for (const job of this.#prefetched.splice(0)) this.end(job, { _tag: "Returned" })
     this.#quickEnds = 0
     // If a running job was deleted, the servers see room for one more, and would fill it for ever.
     if (!this.isStopping) this.#later(Effect.ignore(this.#member.readJobs))
   }
 
-  /** Sends the next command, when there is something to tell. */
-  readonly #tell = Effect.fnUntraced({ self: this }, function*(this: QueueWorker) {
+  /** Sends the next command, when there is something to report. */
+  readonly #report = Effect.fnUntraced({ self: this }, function*(this: QueueWorker) {
     yield* this.#changed.await
     // A fiber that has ended a job asks for the next one in a moment.
     if (this.#takers.size === 0 || this.#running.size > 0) yield* Effect.yieldNow
@@ -220,7 +219,7 @@ export class QueueWorker implements Holder {
     const ended = this.#ended.splice(0, part.some(({ isAlone }) => isAlone) ? 1 : part.length)
     const capacity = this.isStopping ? 0 : this.#capacityAfter(ended)
     // The worker returns a job for which it has no room any more, so a lower capacity can wait.
-    const isKnown = this.isStopping ? this.#told === 0 : capacity <= this.#told
+    const isKnown = this.isStopping ? this.#reported === 0 : capacity <= this.#reported
     const { canReceive, id: worker } = this.#member
     if (worker === undefined || (ended.length === 0 && isKnown)) return void this.#isQuiet.openUnsafe()
     const [taker] = this.#takers
@@ -229,7 +228,7 @@ export class QueueWorker implements Holder {
       ? 0
       : Math.min(jobsMax, 2 * this.#quickEnds)
     this.#quickEnds = 0
-    this.#told = capacity
+    this.#reported = capacity
     const ends = ended.map(({ job: { id, revision }, outcome }) => ({ id, revision, outcome }))
     const sent = yield* Effect.result(
       this.queue.send({ _tag: "Work", worker, ends, capacity, ahead, attempts, canReceive })
@@ -243,7 +242,7 @@ export class QueueWorker implements Holder {
       this.#parkedMs = parkedMsMin
       this.#unpark(0)
     }
-    if (this.#ready.length === 0) this.#change()
+    if (this.#prefetched.length === 0) this.#change()
     if (capacity > 0) yield* this.#member.answered(sent.success.isRegistered)
   })
 

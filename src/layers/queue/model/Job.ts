@@ -131,3 +131,13 @@ export const forRetry = ({ attempts, isCustomId, maxAttempts, options, payloadBy
 export const keepMsOf = ({ isCustomId, options }: JobHeader): number => options?.keepMs ?? (isCustomId ? Infinity : 0)
 
 export const priorityOf = ({ options }: JobHeader): number => options?.priority ?? 0
+
+const isAmount = (value: unknown): boolean => typeof value === "number" && value >= 0 && value < Infinity
+
+/** Returns false for options that no client writes. They could block a group, or stop a worker. */
+export const areValid = (options: StoredOptions): boolean => {
+  const { attempts = 0, backoff, declines = 0, group, keepMs = 0, priority = 0, timeLimitMs = 0 } = options
+  return [attempts, declines, keepMs, timeLimitMs].every(isAmount) && Number.isInteger(priority)
+    && (backoff === undefined || [backoff.firstMs, backoff.factor, backoff.longestMs].every(isAmount))
+    && (group === undefined || (group.name.isWellFormed() && isAmount(group.limit) && group.limit >= 1))
+}

@@ -122,9 +122,9 @@ export interface BulkResult {
 
 const action = union({
   Add: struct({ jobs: shortList(() => newJob) }),
-  /** Ends attempts, and gives the worker its next jobs. */
+  /** Ends attempts, and dispatches the next jobs to the worker. */
   Work: work,
-  /** Moves the jobs that are due, and corrects these keys if they need it. */
+  /** Maintenance: moves the jobs that are due, and corrects these keys if they need it. */
   Keep: struct({ keys: shortList(() => text) }, {
     /** The sender had applied this revision when it read its clock. */
     seen: count

@@ -94,6 +94,39 @@ export interface Limit {
   readonly per: Durations.Input
 }
 
+/**
+ * Options of a worker. Those of the job, and those of the queue, take precedence.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "timeLimit"> {
+  /** The number of jobs that this program runs at the same time. Default: 1. */
+  readonly concurrency?: number
+  /**
+   * Limits the jobs that begin in a time, such as `{ jobs: 10, per: "1 second" }`. It binds all
+   * workers of the queue together while this one lives. Default: no limit.
+   */
+  readonly limit?: Limit | undefined
+  /**
+   * The number of jobs of one group that run at the same time, in all workers together. While this
+   * worker lives, it replaces the value with which the jobs were added.
+   */
+  readonly groupLimit?: number | undefined
+  /**
+   * The time that running jobs have to finish after an interruption. No job begins then. Jobs that
+   * have not finished run again elsewhere, and the attempt does not count. Default: 0.
+   */
+  readonly finishWithin?: Durations.Input | undefined
+  /**
+   * The time after which the jobs of a dead process run elsewhere. A process that is blocked for
+   * longer loses its jobs too. Default: 30 seconds.
+   */
+  readonly ttl?: Durations.Input | undefined
+  /** Names this program in lists of jobs. Default: the environment variable `HOSTNAME`. */
+  readonly label?: string | undefined
+}
+
 export type Taker = "job" | "queue" | "worker"
 
 export interface Row {

@@ -9,15 +9,8 @@ import { unescape } from "../../kv/Names.ts"
 import * as Suspects from "./CrashRules.ts"
 import * as Groups from "./GroupRules.ts"
 import { type JobHeader, keepMsOf } from "./Job.ts"
-import {
-  type Action,
-  type AttemptEnd,
-  type DispatchedJob,
-  type JobCommand,
-  type NewJob,
-  weightOf,
-  type Work
-} from "./JobCommands.ts"
+import { weightOf } from "./JobCommands.ts"
+import type { Action, AttemptEnd, DispatchedJob, JobCommand, NewJob, Work } from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import { type JobResult, noResult } from "./JobResults.ts"
 import { clockStepMs, jobsMax, prefetchBytesMax, timeMax } from "./Limits.ts"
@@ -151,8 +144,8 @@ export class Rules {
   }
 
   /**
-   * Dispatches jobs to the only worker. Several workers have to ask, so that one that is paused or cut
-   * off keeps no job from the others.
+   * Dispatches jobs to the only worker. Several workers have to ask, so that one that is paused
+   * or cut off keeps no job from the others.
    */
   #dispatchToReceiver(): void {
     if (this.store.deliver === undefined) return

@@ -2,7 +2,7 @@
 import * as Result from "effect/Result"
 import { Buffer } from "node:buffer"
 import { isLocal } from "../../../services/machine/Reply.ts"
-import type { JobHeader, StoredOptions } from "./Job.ts"
+import { areValid, type JobHeader, type StoredOptions } from "./Job.ts"
 import type { Work } from "./JobCommands.ts"
 import { headerBytesMax } from "./Limits.ts"
 import type { JobWorker } from "./WorkerName.ts"
@@ -40,16 +40,6 @@ const headerPattern = new RegExp(
   String.raw`^\[(\d+),(\d+),([01]),(null|[\d.e+-]+)(?:,([\d.e+-]+)(?:,(\{(?:${plain}|\{(?:${plain})*\})*\}))?)?`,
   "s"
 )
-
-const isAmount = (value: unknown): boolean => typeof value === "number" && value >= 0 && value < Infinity
-
-/** Returns false for options that no client writes. They could block a group, or stop a worker. */
-const areValid = (options: StoredOptions): boolean => {
-  const { attempts = 0, backoff, declines = 0, group, keepMs = 0, priority = 0, timeLimitMs = 0 } = options
-  return [attempts, declines, keepMs, timeLimitMs].every(isAmount) && Number.isInteger(priority)
-    && (backoff === undefined || [backoff.firstMs, backoff.factor, backoff.longestMs].every(isAmount))
-    && (group === undefined || (group.name.isWellFormed() && isAmount(group.limit) && group.limit >= 1))
-}
 
 const parseOptions = (text: string | undefined): StoredOptions | undefined => {
   try {
@@ -222,7 +212,7 @@ export const isAsleep = (idle: Uint8Array): boolean => !idle.includes(10)
 
 export const givesTurns = (coordinator: Uint8Array | undefined): boolean => textOf(coordinator).endsWith(" groups")
 
-/** A turn is borrowed if the limit of a worker has allowed it. `place` is the job's in its group. */
+/** A turn has its job's place in the group. It is borrowed if a worker's limit has allowed it. */
 export const encodeTurn = (place: string, isBorrowed: boolean): string => isBorrowed ? `${place} borrowed` : place
 
 export const decodeTurn = (value: Uint8Array | undefined) => {
