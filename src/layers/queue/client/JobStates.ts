@@ -100,10 +100,7 @@ export const read = (keys: QueueKeys, { entry: { key, value }, state }: Place): 
     const { at, kept } = Records.decodeEnd(value)
     return { header: kept?.header, payload: kept?.payload, at, result: kept?.result }
   }
-  if (state === "failed") {
-    const { error, ...header } = Records.decodeFailure(value)
-    return { header, error, at: Number(splitKey(keys.failed, key).part) }
-  }
+  if (state === "failed") return { ...Records.decodeFailure(value), at: Number(splitKey(keys.failed, key).part) }
   const { header, timeMs } = Records.decodeTimed(value)
   if (state === "running") return { header, at: timeMs || undefined, progress: Records.readDetail(value) }
   if (state === "waiting") return { header }
@@ -225,11 +222,8 @@ export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: Jo
   if (first === undefined) return undefined
   const { id, queue } = decodeChild(first.value)
   // The leader follows a retry a moment later.
-  const job = yield* Effect.catchIf(
-    get(store, keysOf(queue), id, -1),
-    isHidden,
-    () => Effect.succeed("hidden" as const)
-  )
+  const found = get(store, keysOf(queue), id, -1)
+  const job = yield* Effect.catchIf(found, isHidden, () => Effect.succeed("hidden" as const))
   if (job === "hidden") {
     return new JobFailed({ queue, id, attempts: 0, error: "this token may not read its attempts or its error" })
   }

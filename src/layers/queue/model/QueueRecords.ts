@@ -73,26 +73,24 @@ export const decodeTimed = (value: Uint8Array): TimedHeader => {
 
 export const decodeHeader = (value: Uint8Array): JobHeader => decodeTimed(value).header
 
-/** A dead letter. Its payload is still in the job's own key. */
-export interface Failure extends JobHeader {
-  readonly error: string
-}
+/** Failures and results hold a header as an object, with the names and the order of `toJson`. */
+type HeaderJson = ReturnType<typeof toJson>
 
-/** Failures and results hold a header as an object, with these names and in this order. */
-const toJson = ({ attempts, isCustomId, maxAttempts, options, payloadBytes }: JobHeader): object => (
+const toJson = ({ attempts, isCustomId, maxAttempts, options, payloadBytes }: JobHeader) => (
   { attempts, elementBytes: payloadBytes, isCustomId, maxAttempts, terms: options }
 )
 
-const fromJson = <A extends JobHeader>(text: string): A => {
-  const json = JSON.parse(text)
-  if (!json) return json
-  const { elementBytes: payloadBytes, terms: options, ...rest } = json
-  return { ...rest, payloadBytes, ...(options !== undefined && { options }) }
-}
+const fromJson = ({ attempts, elementBytes, isCustomId, maxAttempts, terms }: HeaderJson): JobHeader => (
+  { attempts, payloadBytes: elementBytes, isCustomId, maxAttempts, options: terms }
+)
 
 export const encodeFailure = (header: JobHeader, error: string): string => JSON.stringify({ ...toJson(header), error })
 
-export const decodeFailure = (value: Uint8Array): Failure => fromJson(textOf(value))
+/** Reads a dead letter. Its payload is still in the job's own key. */
+export const decodeFailure = (value: Uint8Array): { readonly header: JobHeader; readonly error: string } => {
+  const json = JSON.parse(textOf(value))
+  return { header: fromJson(json), error: json.error }
+}
 
 /** The content of the record of a completed job. Earlier versions ignore it. */
 export interface Kept {
@@ -110,17 +108,10 @@ export interface End {
   readonly kept?: Kept | undefined
 }
 
-/**
- * Returns the record of a completed job with its result. Servers copy the JSON without reading it.
- */
+/** Returns the record of a completed job with its result. Servers copy the JSON unread. */
 export const encodeKept = (at: number, result: Uint8Array, payload: Uint8Array, header: JobHeader): Uint8Array => {
-  const parts = [
-    `completed ${at} [`,
-    result,
-    ",",
-    payload.length === 0 ? "null" : payload,
-    `,${JSON.stringify(toJson(header))}]`
-  ]
+  const end = `,${JSON.stringify(toJson(header))}]`
+  const parts = [`completed ${at} [`, result, ",", payload.length === 0 ? "null" : payload, end]
   return Buffer.concat(parts.map((part) => typeof part === "string" ? Buffer.from(part) : part))
 }
 
@@ -163,7 +154,10 @@ const splitKept = (value: Uint8Array): Readonly<Record<keyof Kept, string>> | un
 
 export const decodeEnd = (value: Uint8Array): End => {
   const kept = splitKept(value)
-  return { ...decodeOutcome(value), ...(kept && { kept: { ...kept, header: fromJson(kept.header) } }) }
+  return {
+    ...decodeOutcome(value),
+    ...(kept && { kept: { ...kept, header: fromJson(JSON.parse(kept.header) ?? {}) } })
+  }
 }
 
 const isFlat = (value: unknown, levels: number): boolean =>
@@ -173,8 +167,8 @@ const isFlat = (value: unknown, levels: number): boolean =>
 /** Returns the header of a job that has ended, unless it is damaged or could exhaust the stack. */
 export const decodeIfSound = (type: End["type"], value: Uint8Array): JobHeader | undefined => {
   try {
-    const text = (type === "failed" ? textOf(value) : splitKept(value)?.header) ?? "null"
-    return isFlat(JSON.parse(text), 3) ? fromJson(text) ?? undefined : undefined
+    const json = JSON.parse(type === "failed" ? textOf(value) : splitKept(value)?.header ?? "null")
+    return json !== null && isFlat(json, 3) ? fromJson(json) : undefined
   } catch (cause) {
     if (isLocal(cause)) throw cause
     return undefined

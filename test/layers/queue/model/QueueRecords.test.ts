@@ -36,8 +36,16 @@ describe("a header of an earlier version", () => {
 })
 
 describe("the record of a completed job", () => {
-  const header: JobHeader = { attempts: 1, payloadBytes: 5, isCustomId: true, maxAttempts: 3 }
+  const header: JobHeader = { attempts: 1, payloadBytes: 5, isCustomId: true, maxAttempts: 3, options: { keepMs: 9 } }
   const texts = ["12345678901234567890", String.raw`"a,\"]\\"`, `{"a": [1, {"ü": "}"}], "b": 2}`]
+
+  it("has its header with the names that all versions know, and so has a failure", () => {
+    const fields = `"attempts":1,"elementBytes":5,"isCustomId":true,"maxAttempts":3,"terms":{"keepMs":9}`
+    const value = Records.encodeKept(7, encode("1"), encode("2"), header)
+    assert.strictEqual(Records.textOf(value), `completed 7 [1,2,{${fields}}]`)
+    assert.strictEqual(Records.encodeFailure(header, "no"), `{${fields},"error":"no"}`)
+    assert.deepStrictEqual(Records.decodeFailure(encode(`{${fields},"error":"no"}`)), { header, error: "no" })
+  })
 
   it("has its result and its payload as they were written, also without the payload", () => {
     for (const [result, payload] of texts.flatMap((one) => texts.map((other) => [one, other] as const))) {
