@@ -13,7 +13,7 @@ import type { Service } from "../layers/kv/KeyValueClient.ts"
 import { JobLost } from "../layers/queue/client/JobErrors.ts"
 import * as JobEvents from "../layers/queue/client/JobEvents.ts"
 import * as Jobs from "../layers/queue/client/Jobs.ts"
-import * as Terms from "../layers/queue/client/JobTerms.ts"
+import * as OptionChecks from "../layers/queue/client/JobTerms.ts"
 import { makeKeys } from "../layers/queue/client/QueueAccess.ts"
 import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import * as KnownOptions from "../services/KnownOptions.ts"
@@ -150,7 +150,7 @@ const nameProblem = (called: string, more: ReadonlyArray<unknown>): string | und
 const eventsOf = (name: string) => (store: Service, _options: unknown, from?: number) =>
   Stream.unwrap(Effect.map(makeKeys(name), (keys) => JobEvents.events(store, keys, from)))
 
-const optionNames: KnownOptions.Names<QueueOptions> = { ...Terms.namesOf("queue"), schema: true }
+const optionNames: KnownOptions.Names<QueueOptions> = { ...OptionChecks.namesOf("queue"), schema: true }
 
 /** Returns the problem with an id. A number stands for its digits. */
 const idProblem = (id: unknown): string | undefined =>

@@ -20,7 +20,7 @@ import { cleanup } from "./client/FailedJobs.ts"
 import { errorText } from "./client/JobErrors.ts"
 import { toMs } from "./client/JobTerms.ts"
 import { LeaderClock } from "./client/LeaderClock.ts"
-import { makeKeys, QueueAccess } from "./client/QueueAccess.ts"
+import { makeKeys, QueueClient } from "./client/QueueAccess.ts"
 import * as Adder from "./client/QueueAdder.ts"
 import { type HeldJob, QueueWorker } from "./client/QueueWorker.ts"
 import { delayed, ownPauseMs, pauseMs } from "./client/RetryBackoff.ts"
@@ -64,7 +64,7 @@ const toError = (action: string) => (error: unknown): PersistedQueueError =>
 type TakeOptions = Parameters<PersistedQueueStore["Service"]["take"]>[0]
 
 const outcomeOf = Effect.fnUntraced(function*(
-  queue: QueueAccess,
+  queue: QueueClient,
   { header }: HeldJob,
   exit: Exit.Exit<unknown, unknown>,
   { maxAttempts, retryDelay }: TakeOptions
@@ -87,7 +87,7 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
   const store = yield* KeyValueClient.KeyValueClient
   const clock = new LeaderClock(store, yield* Clock.Clock)
   const workers = yield* RcMap.make({
-    lookup: (name: string) => QueueWorker.make(new QueueAccess(store, clock, keysOf(name)), { ttl }),
+    lookup: (name: string) => QueueWorker.make(new QueueClient(store, clock, keysOf(name)), { ttl }),
     idleTimeToLive: "30 seconds"
   })
   const take = (options: TakeOptions): ReturnType<PersistedQueueStore["Service"]["take"]> =>
@@ -114,7 +114,7 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
   return PersistedQueueStore.of({
     offer: ({ deduplicate, delay, element, id, isCustomId, name }) =>
       Effect.gen(function*() {
-        const queue = new QueueAccess(store, clock, yield* makeKeys(name))
+        const queue = new QueueClient(store, clock, yield* makeKeys(name))
         const payload = JSON.stringify(element) ?? ""
         const delayMs = delay && toMs(delay)
         const job = { id: id.toWellFormed(), payload, isCustomId, delayMs, replaces: deduplicate === "untilExecuted" }

@@ -13,7 +13,7 @@ import { decodeMember, flowKeysOf } from "../model/FlowRecords.ts"
 import { forRetry, type JobState, keepMsOf } from "../model/Job.ts"
 import { fits, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
 import { JobNotFound, JobRunning } from "./JobErrors.ts"
-import * as States from "./JobStates.ts"
+import * as Lookup from "./JobStates.ts"
 import type { LeaderClock } from "./LeaderClock.ts"
 import { operationsOf, type RequestError, run } from "./QueueAccess.ts"
 
@@ -23,9 +23,9 @@ export type Change = "retry" | "remove"
  * Returns the transaction that removes a job which does not run, or lets it run again: from its
  * first attempt if it has ended, and now if it is delayed. It fails if the job has changed since.
  */
-export const changing = (keys: QueueKeys, place: States.Place, change: Change) => {
+export const changing = (keys: QueueKeys, place: Lookup.Place, change: Change) => {
   const { at, entry: { key, revision }, id, state } = place
-  const { at: endedAt = 0, payload, header } = States.read(keys, place)
+  const { at: endedAt = 0, payload, header } = Lookup.read(keys, place)
   const moved = header === undefined ? [] : operationsOf(keys, at, (moves) => {
     if (change === "remove" || state === "waiting") moves.endTurn(id, header)
     if (change === "remove") return
@@ -54,12 +54,12 @@ export const changeOne = Effect.fnUntraced(function*(
 ) {
   const job = { queue: keys.name, id }
   for (;;) {
-    const place = yield* States.find(store, keys, id)
+    const place = yield* Lookup.find(store, keys, id)
     if (place === undefined || place.state !== (only ?? place.state)) return yield* new JobNotFound(job)
     if (place.state === "running") return yield* new JobRunning(job)
     if (how === "retry" && place.state === "waiting" && !place.entry.key.startsWith(keys.running)) return
-    if (how === "retry" && States.read(keys, place).header === undefined) return yield* new JobNotFound(job)
-    if ((yield* store.txn(changing(keys, place, how))).succeeded) return States.read(keys, place).header
+    if (how === "retry" && Lookup.read(keys, place).header === undefined) return yield* new JobNotFound(job)
+    if ((yield* store.txn(changing(keys, place, how))).succeeded) return Lookup.read(keys, place).header
   }
 })
 
@@ -138,7 +138,7 @@ export const changeMany = Effect.fnUntraced(
 )
 
 /** Returns true if a parent may still wait for this job. */
-const isChild = (store: KeyValueClient.Service, { name }: QueueKeys, { id }: States.Place) => {
+const isChild = (store: KeyValueClient.Service, { name }: QueueKeys, { id }: Lookup.Place) => {
   const key = flowKeysOf({ queue: name, id }).member
   return fits(key)
     ? Effect.map(store.get(key), Option.exists(({ value }) => decodeMember(value).parent !== undefined))
@@ -153,9 +153,9 @@ export const cleanup = Effect.fnUntraced(function*(
 ) {
   const nowMs = yield* clock.nowMs
   const remove = (keys: QueueKeys, hasFlows: boolean, state: JobState, age: Duration.Duration | undefined) =>
-    age === undefined ? Effect.void : States.places(store, keys, state).pipe(
+    age === undefined ? Effect.void : Lookup.places(store, keys, state).pipe(
       Stream.filter((place) => {
-        const { at = 0, header } = States.read(keys, place)
+        const { at = 0, header } = Lookup.read(keys, place)
         return at <= nowMs - Duration.toMillis(age) && (state === "failed" || header?.options?.keepMs === undefined)
       }),
       Stream.filterEffect((place) =>

@@ -17,9 +17,9 @@ import { childKeepMs, flowJobsMax, flowLevelsMax, flowOpenMs, flowPartMax, jobsM
 import { keysOf } from "../model/QueueKeys.ts"
 import { decodeEnd } from "../model/QueueRecords.ts"
 import { named, Unrecoverable, withoutStack } from "./JobErrors.ts"
-import * as States from "./JobStates.ts"
+import * as Lookup from "./JobStates.ts"
 import { addProblem, inheritedFrom, overriding } from "./JobTerms.ts"
-import { count, isFull, makeKeys, QueueAccess, readAll, type RequestError } from "./QueueAccess.ts"
+import { count, isFull, makeKeys, QueueClient, readAll, type RequestError } from "./QueueAccess.ts"
 import { anyJson, type Input, toCheckedJob, toNewJob } from "./QueueAdder.ts"
 
 type Store = KeyValueClient.Service
@@ -46,14 +46,14 @@ const shapeProblem = (children: unknown, level: number, size: { jobs: number }):
 }
 
 /** Returns the jobs of a flow as commands have them, each parent before its children. */
-const flatten = Effect.fnUntraced(function*({ clock, keys, store }: QueueAccess, input: Input, root: ChildJob) {
+const flatten = Effect.fnUntraced(function*({ clock, keys, store }: QueueClient, input: Input, root: ChildJob) {
   const jobs = new Map<string, FlowJob>()
   const visit = Effect.fnUntraced(function*(
     { children = [], payload, queue: name, ...options }: ChildJob,
     parent: FlowJob["parent"]
   ): Effect.fn.Return<void, RequestError> {
     const queue = name ?? parent?.queue ?? keys.name
-    const access = new QueueAccess(store, clock, yield* makeKeys(queue))
+    const access = new QueueClient(store, clock, yield* makeKeys(queue))
     const checked = yield* toCheckedJob(queue === keys.name ? input : ofOthers, payload, options)
     const [job, keepMs] = [{ queue, id: checked.id }, checked.options?.keepMs ?? 0]
     const key = Records.childKey(Records.flowKeysOf(job).results, 0)
@@ -95,7 +95,7 @@ const jobsOf = ({ id, parent, queue }: FlowJob): number =>
  * last one. The leader removes a flow whose last part never arrives.
  */
 export const add = Effect.fnUntraced(
-  function*(queue: QueueAccess, input: Input, payload: unknown, options: AddOptions) {
+  function*(queue: QueueClient, input: Input, payload: unknown, options: AddOptions) {
     yield* refuseIf(addProblem(options) ?? shapeProblem(options.children, 1, { jobs: 1 }))
     const all = yield* flatten(queue, input, { ...options, payload })
     const [parts, id, token] = [toCommands(all, sizeOf, jobsOf), all[0]?.id ?? "", randomUUID()]
@@ -171,8 +171,8 @@ export const results = (store: Store, job: JobRef, children: number) => {
 
 /** Returns the parent and the children of a job, and the error of a failed job below it. */
 export const relatives = Effect.fnUntraced(function*(
-  { keys: { name }, store }: Pick<QueueAccess, "keys" | "store">,
-  { id, header }: States.StoredJob
+  { keys: { name }, store }: Pick<QueueClient, "keys" | "store">,
+  { id, header }: Lookup.StoredJob
 ): Effect.fn.Return<Relatives & { readonly error?: string }, KeyValueClient.RangeError> {
   if (header?.options?.children === undefined) return {}
   const job = { queue: name, id }
@@ -186,16 +186,16 @@ export const relatives = Effect.fnUntraced(function*(
   )
   const withState = Effect.fnUntraced(function*(entry: KeyValueClient.Entry) {
     const { id, queue, state } = Records.decodeChild(entry.value)
-    const found = state ?? (yield* States.find(store, keysOf(queue), id))?.state
+    const found = state ?? (yield* Lookup.find(store, keysOf(queue), id))?.state
     if (found !== undefined) return { queue, id, state: found }
     // The child has ended since the revision.
     const done = Option.getOrUndefined(yield* store.get(Records.childKey(keys.done, indexOf(entry))))
     return { queue, id, state: (done && Records.decodeChild(done.value).state) ?? "removed" }
   })
   const ifVisible = (entry: KeyValueClient.Entry) =>
-    Effect.catchIf(withState(entry), States.isHidden, () => Effect.undefined)
+    Effect.catchIf(withState(entry), Lookup.isHidden, () => Effect.undefined)
   const ordered = entries.toSorted((a, b) => indexOf(a) - indexOf(b))
   const children = (yield* Effect.forEach(ordered, ifVisible, { concurrency: 64 })).filter((one) => one !== undefined)
-  const failed = yield* States.failureBelow(store, job)
+  const failed = yield* Lookup.failureBelow(store, job)
   return { ...own, children, ...(failed && { error: failed.message }) }
 })

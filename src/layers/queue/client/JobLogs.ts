@@ -7,7 +7,7 @@ import * as Txn from "../../kv/client/Txn.ts"
 import { logBytesMax, logLineMax } from "../model/Limits.ts"
 import { lastLines } from "../model/LogRules.ts"
 import { decodeLog, encodeLogLine } from "../model/QueueRecords.ts"
-import { countKey, type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
+import { countKey, type QueueClient, type RequestError, run } from "./QueueAccess.ts"
 import type { HeldJob } from "./QueueWorker.ts"
 
 /** The lines that wait for the command before theirs. */
@@ -19,13 +19,13 @@ interface Batch {
 
 /** The log of one attempt. It stores lines in order, also if the work doesn't wait for them. */
 export class Writer {
-  readonly #queue: QueueAccess
+  readonly #queue: QueueClient
   readonly #job: HeldJob
   #next: Batch | undefined
   /** Waits for the lines so far, because they don't count after the end of the attempt. */
   stored: Effect.Effect<void> = Effect.void
 
-  constructor(queue: QueueAccess, job: HeldJob) {
+  constructor(queue: QueueClient, job: HeldJob) {
     this.#queue = queue
     this.#job = job
   }
@@ -58,7 +58,7 @@ export class Writer {
 }
 
 /** Returns the lines of a job. It checks the job, too, because its log goes a moment later. */
-export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueAccess, "keys" | "store">, id: string) {
+export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueClient, "keys" | "store">, id: string) {
   const { results: [older, latest, { items: [job] }, ended] } = yield* run(
     store,
     Txn.get(keys.olderLog(id)),

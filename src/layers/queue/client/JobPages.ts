@@ -9,7 +9,7 @@ import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import type { JobState } from "../model/Job.ts"
 import { idIn, type QueueKeys } from "../model/QueueKeys.ts"
 import { decodeOutcome } from "../model/QueueRecords.ts"
-import * as States from "./JobStates.ts"
+import * as Lookup from "./JobStates.ts"
 
 type Store = KeyValueClient.Service
 
@@ -23,11 +23,11 @@ const inOrder = Effect.fnUntraced(function*(
   after: string | undefined,
   limit: number
 ) {
-  const all = yield* States.prefixesAt(store, keys, state)
+  const all = yield* Lookup.prefixesAt(store, keys, state)
   const first = after === undefined ? 0 : all.findIndex((prefix) => after.startsWith(prefix))
   // The first worker may have come since the last page, or the last one gone.
   if (first === -1 && after?.startsWith(keys.running) !== true) return yield* noPosition
-  const places: Array<States.Place> = []
+  const places: Array<Lookup.Place> = []
   for (const prefix of all.slice(Math.max(0, first))) {
     for (let more = true, last = after?.startsWith(prefix) ? after : undefined; more && places.length < limit;) {
       // One revision, because a job that gets the turn of its group moves to the other prefix.
@@ -48,7 +48,7 @@ const latestCompleted = Effect.fnUntraced(
   function*(store: Store, keys: QueueKeys, after: string | undefined, limit: number) {
     const [, digits, afterId] = /^(\d{1,15})\/(.+)$/s.exec(after ?? "") ?? []
     if (after !== undefined && digits === undefined) return yield* noPosition
-    const places: Array<States.Place> = []
+    const places: Array<Lookup.Place> = []
     // With `id`, a range has the rest of its revision. Failed jobs have the same kind of key,
     // so the ranges grow with the number of those.
     for (let [maxRevision, id, skipped] = [Number(digits ?? 0), afterId, 0]; places.length < limit;) {
@@ -85,7 +85,7 @@ export const page = Effect.fnUntraced(function*(
   const places = state === "completed"
     ? yield* latestCompleted(store, keys, after, limit + 1)
     : yield* inOrder(store, keys, state, after, limit + 1)
-  const complete = (place: States.Place) => States.complete(store, keys, place, bytesMax)
+  const complete = (place: Lookup.Place) => Lookup.complete(store, keys, place, bytesMax)
   const jobs = yield* Effect.forEach(places.slice(0, limit), complete, { concurrency: 16 })
   const last = places.length > limit ? places[limit - 1] : undefined
   const next = last?.state === "completed" ? `${last.entry.revision}/${last.id}` : last?.entry.key

@@ -1,4 +1,4 @@
-/** Finds jobs and their states, and changes jobs that don't run. */
+/** Finds, lists and counts jobs, and waits for their results. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"

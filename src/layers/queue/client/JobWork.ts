@@ -22,8 +22,8 @@ import { encodeHeader, textOf } from "../model/QueueRecords.ts"
 import * as Flows from "./Flows.ts"
 import { Declined, JobTimedOut, RetryLater, Unrecoverable, withoutStack } from "./JobErrors.ts"
 import * as Logs from "./JobLogs.ts"
-import * as JobTerms from "./JobTerms.ts"
-import { isFull, type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
+import * as OptionChecks from "./JobTerms.ts"
+import { isFull, type QueueClient, type RequestError, run } from "./QueueAccess.ts"
 import { type HeldJob, QueueWorker, released } from "./QueueWorker.ts"
 import { afterFailure } from "./RetryBackoff.ts"
 
@@ -65,7 +65,7 @@ export interface RunningJob {
 }
 
 const workNames: KnownOptions.Names<WorkOptions> = {
-  ...JobTerms.namesOf("worker"),
+  ...OptionChecks.namesOf("worker"),
   concurrency: true,
   limit: true,
   finishWithin: true,
@@ -75,9 +75,10 @@ const workNames: KnownOptions.Names<WorkOptions> = {
 
 const workProblem = (options: WorkOptions): string | undefined => {
   const { concurrency = concurrencyDefault, finishWithin, label, limit, ttl } = options
-  return Arguments.options(options) ?? KnownOptions.problem(options, workNames, "a worker") ?? JobTerms.problem(options)
-    ?? JobTerms.wholeProblem("concurrency", concurrency, 1, concurrencyMax)
-    ?? JobTerms.limitProblem(limit) ?? finishWithinProblem(finishWithin) ??
+  return Arguments.options(options) ?? KnownOptions.problem(options, workNames, "a worker") ??
+    OptionChecks.problem(options)
+    ?? OptionChecks.wholeProblem("concurrency", concurrency, 1, concurrencyMax)
+    ?? OptionChecks.limitProblem(limit) ?? finishWithinProblem(finishWithin) ??
     (ttl === undefined ? undefined : ttlProblem(ttl))
     ?? (label === undefined ? undefined : Arguments.value(label)?.replace(/^value/, "label"))
 }
@@ -181,7 +182,7 @@ const untilStopped = Effect.fnUntraced(function*<R>(loop: (onLost: () => void) =
 
 /** Runs jobs until it is interrupted, or until the program asks to stop. */
 export const work = <A, B, E, R>(
-  queue: QueueAccess,
+  queue: QueueClient,
   performer: Performer<A, B, E, R>,
   options: WorkOptions
 ): Effect.Effect<void, Malformed, R> => {
@@ -189,7 +190,7 @@ export const work = <A, B, E, R>(
   const running = finishWithin(options.finishWithin, (requested) =>
     Effect.scoped(Effect.gen(function*() {
       const worker = yield* QueueWorker.make(queue, options)
-      const ofWorker = JobTerms.toStoredOptions(options)
+      const ofWorker = OptionChecks.toStoredOptions(options)
       yield* Effect.forkScoped(Effect.andThen(requested, Effect.sync(() => worker.refuseJobs())))
       const next = (onLost: () => void) =>
         Effect.uninterruptibleMask((restore) =>

@@ -20,12 +20,12 @@ import * as Flows from "./Flows.ts"
 import type { JobFailed, JobNotFound, JobRunning, PartlyAdded, QueueBusy } from "./JobErrors.ts"
 import * as Events from "./JobEvents.ts"
 import * as Logs from "./JobLogs.ts"
-import * as States from "./JobStates.ts"
+import * as Lookup from "./JobStates.ts"
 import { namesOf, overriding, problem } from "./JobTerms.ts"
 import * as Work from "./JobWork.ts"
 import { LeaderClock } from "./LeaderClock.ts"
 import * as Many from "./ManyJobs.ts"
-import { makeKeys, QueueAccess, type RequestError, run } from "./QueueAccess.ts"
+import { makeKeys, QueueClient, type RequestError, run } from "./QueueAccess.ts"
 import * as Adder from "./QueueAdder.ts"
 import * as Removal from "./QueueRemoval.ts"
 
@@ -174,13 +174,13 @@ const decodeIfValid = <A>({ decode }: Format<A, A>, text: string | undefined) =>
     ? Effect.undefined
     : Effect.catchDefect(Effect.orElseSucceed(decode(text), () => undefined), () => Effect.undefined)
 
-const toJob = Effect.fnUntraced(function*<A, B>(formats: Work.Formats<A, B>, stored: States.StoredJob) {
+const toJob = Effect.fnUntraced(function*<A, B>(formats: Work.Formats<A, B>, stored: Lookup.StoredJob) {
   const { payload: json, result, header: _, ...job } = stored
   const payload = yield* decodeIfValid(formats.payload, json)
   return { ...job, payload, result: yield* decodeIfValid(formats.result, result) } as Job<A, B>
 })
 
-const queueOf = <A, B>(queue: QueueAccess, formats: Work.Formats<A, B>, defaults: Options<A, B>): JobQueue<A, B> => {
+const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults: Options<A, B>): JobQueue<A, B> => {
   const [{ keys, store }, { name }] = [queue, defaults]
   const ofWorkers = Object.fromEntries(rowsOf("worker").map((row) => [row.name, (defaults as Values)[row.name]]))
   const input: Adder.Input = { encode: (payload) => formats.payload.encode(payload as A), defaults }
@@ -192,7 +192,7 @@ const queueOf = <A, B>(queue: QueueAccess, formats: Work.Formats<A, B>, defaults
   })
   const result = Effect.fnUntraced(function*(id: string) {
     return yield* Effect.mapError(
-      formats.result.decode(yield* States.result(store, keys, id)),
+      formats.result.decode(yield* Lookup.result(store, keys, id)),
       ({ message }) => malformed(`the result of job ${JSON.stringify(id)} is not of this type: ${message}`)
     )
   })
@@ -218,14 +218,14 @@ const queueOf = <A, B>(queue: QueueAccess, formats: Work.Formats<A, B>, defaults
         () => Work.work(queue, { formats, perform }, overriding<WorkOptions>(ofWorkers, options))
       ),
     get: Effect.fnUntraced(function*(id) {
-      const found = yield* States.get(store, keys, id)
+      const found = yield* Lookup.get(store, keys, id)
       if (found === undefined) return Option.none()
       return Option.some({ ...(yield* toJob(formats, found)), ...(yield* Flows.relatives(queue, found)) })
     }),
     jobs: (state) => {
       const chosen = typeof state === "string" ? [state] : state
       return Array.isArray(chosen) && chosen.every((one) => states.includes(one))
-        ? Stream.mapEffect(States.list(store, keys, chosen), (job) => toJob(formats, job))
+        ? Stream.mapEffect(Lookup.list(store, keys, chosen), (job) => toJob(formats, job))
         : Stream.fail(malformed(`the state must be one of ${states.join(", ")}`))
     },
     logs: (id) => Logs.read(queue, id),
@@ -238,7 +238,7 @@ const queueOf = <A, B>(queue: QueueAccess, formats: Work.Formats<A, B>, defaults
     removeFailed: Removal.changeFailed(queue, "remove"),
     drain: Removal.drain(queue),
     delete: (options) => Removal.deleteQueue(queue, options),
-    counts: States.counts(store, keys, States.prefixes(keys, "waiting", true)),
+    counts: Lookup.counts(store, keys, Lookup.prefixes(keys, "waiting", true)),
     pause: Effect.asVoid(store.put(keys.paused, "")),
     resume: Effect.asVoid(run(store, Txn.delete(keys.paused), Txn.delete({ prefix: keys.idle }))),
     events: Events.events(store, keys)
@@ -262,5 +262,5 @@ export const makeWith = <A, B>(
       Arguments.options(options) ?? KnownOptions.problem(options, optionNames, "a queue") ?? valueProblem(options)
     )
     const keys = yield* makeKeys(options.name)
-    return queueOf(new QueueAccess(store, new LeaderClock(store, yield* Clock.Clock), keys), formats, options)
+    return queueOf(new QueueClient(store, new LeaderClock(store, yield* Clock.Clock), keys), formats, options)
   })

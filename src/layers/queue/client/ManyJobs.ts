@@ -8,7 +8,7 @@ import { type NewJob, toCommands, weightOf } from "../model/JobCommands.ts"
 import type { AddOptions } from "../model/JobOptions.ts"
 import { commandBytes } from "../model/Limits.ts"
 import { PartlyAdded } from "./JobErrors.ts"
-import type { QueueAccess, RequestError } from "./QueueAccess.ts"
+import type { QueueClient, RequestError } from "./QueueAccess.ts"
 import { bytesOf, type Input, toSingleJob } from "./QueueAdder.ts"
 
 /**
@@ -30,7 +30,7 @@ const at = (index: number) => (error: RequestError): RequestError =>
     : error
 
 /** Only the servers know their largest value, so this sends them one that is never put. */
-const checkSize = ({ keys, store }: QueueAccess, jobs: ReadonlyArray<NewJob>): Effect.Effect<unknown, RequestError> => {
+const checkSize = ({ keys, store }: QueueClient, jobs: ReadonlyArray<NewJob>): Effect.Effect<unknown, RequestError> => {
   const [first] = jobs
   if (first === undefined || jobs.length === 1) return Effect.void
   const { element, id } = jobs.reduce((a, b) => bytesOf(b) > bytesOf(a) ? b : a, first)
@@ -39,7 +39,7 @@ const checkSize = ({ keys, store }: QueueAccess, jobs: ReadonlyArray<NewJob>): E
 }
 
 export const addMany = Effect.fnUntraced(function*<A>(
-  queue: QueueAccess,
+  queue: QueueClient,
   input: Input,
   list: ReadonlyArray<JobToAdd<A>>
 ) {

@@ -102,7 +102,7 @@ export const upgradeMs = 5000
 
 const fallbackUntilMs = new WeakMap<KeyValueClient.Service, number>()
 
-export class QueueAccess {
+export class QueueClient {
   readonly store: KeyValueClient.Service
   readonly clock: LeaderClock
   readonly keys: QueueKeys

@@ -19,7 +19,7 @@ import { timeMax } from "../model/Limits.ts"
 import { longestKey } from "../model/QueueKeys.ts"
 import { decodeHeader, encodeHeader } from "../model/QueueRecords.ts"
 import { addProblem, overriding, toMs, toStoredOptions } from "./JobTerms.ts"
-import { isRefused, operationsOf, type QueueAccess, type RequestError, revisionNow } from "./QueueAccess.ts"
+import { isRefused, operationsOf, type QueueClient, type RequestError, revisionNow } from "./QueueAccess.ts"
 
 interface CheckedJob {
   readonly id: string
@@ -67,7 +67,7 @@ export const toCheckedJob = Effect.fnUntraced(function*(
 })
 
 /** Checks a job, and returns it as a command has it. */
-export const toNewJob = ({ clock, keys }: QueueAccess, checked: CheckedJob): Effect.Effect<NewJob, RequestError> => {
+export const toNewJob = ({ clock, keys }: QueueClient, checked: CheckedJob): Effect.Effect<NewJob, RequestError> => {
   const { delayMs, id, isCustomId, payload, replaces, options } = checked
   const header = { attempts: 0, payloadBytes: payload.length, isCustomId, maxAttempts: 0, options }
   const ticket = Buffer.from(encodeHeader(header, delayMs))
@@ -83,7 +83,7 @@ export const toNewJob = ({ clock, keys }: QueueAccess, checked: CheckedJob): Eff
 }
 
 /** Returns a job without children as a command has it. */
-export const toSingleJob = (queue: QueueAccess, input: Input, payload: unknown, options: AddOptions = {}) =>
+export const toSingleJob = (queue: QueueClient, input: Input, payload: unknown, options: AddOptions = {}) =>
   options?.children === undefined
     ? Effect.flatMap(toCheckedJob(input, payload, options), (checked) => toNewJob(queue, checked))
     : Effect.fail(malformed("a job with children needs a request of its own; use add or run"))
@@ -92,7 +92,7 @@ export const bytesOf = ({ element, id, ticket }: NewJob): number => element.leng
 
 /** Returns an operation that adds a job in any transaction. Its result is true if the id is new. */
 export const adding = Effect.fnUntraced(
-  function*({ keys, store }: QueueAccess, { dueMs, element: payload, id, ticket: header }: NewJob) {
+  function*({ keys, store }: QueueClient, { dueMs, element: payload, id, ticket: header }: NewJob) {
     const revision = yield* revisionNow(store, keys)
     const placed = dueMs === undefined
       ? operationsOf(keys, revision, (moves) => moves.wait(id, decodeHeader(header)))
@@ -112,7 +112,7 @@ interface Add extends Request.Request<boolean, RequestError> {
 const Add = Request.of<Add>()
 
 /** Returns a function that adds a job. */
-export const make = (queue: QueueAccess): (job: NewJob) => Effect.Effect<boolean, RequestError> => {
+export const make = (queue: QueueClient): (job: NewJob) => Effect.Effect<boolean, RequestError> => {
   const add = Effect.fnUntraced(function*(entries: ReadonlyArray<Request.Entry<Add>>): Effect.fn.Return<void> {
     const added = yield* Effect.exit(queue.add(entries.map(({ request }) => request.job)))
     // Without the largest one, there can be room for the others.

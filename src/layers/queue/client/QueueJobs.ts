@@ -6,7 +6,7 @@ import * as Stream from "effect/Stream"
 import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { type Change, changeOne } from "./FailedJobs.ts"
-import * as States from "./JobStates.ts"
+import * as Lookup from "./JobStates.ts"
 import { makeKeys } from "./QueueAccess.ts"
 import { parsePayload } from "./QueueAdder.ts"
 
@@ -83,7 +83,7 @@ ErrorIdentity.share({ FailedJobNotFound })
 export const countJobs = Effect.fnUntraced(function*(queue: string) {
   const store = yield* KeyValueClient.KeyValueClient
   const keys = yield* makeKeys(queue)
-  const { delayed, failed, running, waiting } = yield* States.counts(store, keys, [keys.waiting])
+  const { delayed, failed, running, waiting } = yield* Lookup.counts(store, keys, [keys.waiting])
   const counts: JobCounts = { waiting, running, delayed, failed }
   return counts
 })
@@ -115,7 +115,7 @@ export const failedJobs = (
     const store = yield* KeyValueClient.KeyValueClient
     const keys = yield* makeKeys(queue)
     return Stream.map(
-      States.list(store, keys, ["failed"]),
+      Lookup.list(store, keys, ["failed"]),
       ({ at = new Date(0), attempts, payload = "", error = "", id }): FailedJob => (
         { id, element: parsed(payload), attempts, error, failedAt: at }
       )

@@ -23,7 +23,7 @@ import type { WorkOptions } from "../model/JobOptions.ts"
 import { jobsMax, ttlMsDefault } from "../model/Limits.ts"
 import { encodeHost } from "../model/QueueRecords.ts"
 import { toMs } from "./JobTerms.ts"
-import { isRefused, type QueueAccess, revisionNow, run, upgradeMs } from "./QueueAccess.ts"
+import { isRefused, type QueueClient, revisionNow, run, upgradeMs } from "./QueueAccess.ts"
 import { inOrder, keysToCheck } from "./QueueFallback.ts"
 
 /** The part of a worker that holds its jobs. */
@@ -58,13 +58,13 @@ const forever = Effect.fnUntraced(function*<E>(effect: Effect.Effect<unknown, E>
   }
 })
 
-export class Membership {
-  readonly #queue: QueueAccess
+export class WorkerLease {
+  readonly #queue: QueueClient
   readonly #holder: Holder
   readonly #options: WorkOptions
   readonly #isUnknown = Latch.makeUnsafe()
   readonly #reading = Semaphore.makeUnsafe(1)
-  #lease = 0
+  #leaseId = 0
   /** True while the keys of this worker exist, as far as it knows. */
   #hasJoined = false
   #aliveUntilMs = 0
@@ -79,7 +79,7 @@ export class Membership {
   id: string | undefined
   canReceive = false
 
-  constructor(queue: QueueAccess, holder: Holder, options: WorkOptions) {
+  constructor(queue: QueueClient, holder: Holder, options: WorkOptions) {
     this.#queue = queue
     this.#holder = holder
     this.#options = options
@@ -88,7 +88,7 @@ export class Membership {
   readonly run: Effect.Effect<never> = forever(Effect.gen({ self: this }, function*() {
     const sentMs = this.#queue.clock.elapsedMs
     const lease = yield* this.#queue.store.leases.grant({ ttl: this.#options.ttl ?? ttlMsDefault })
-    this.#lease = lease.id
+    this.#leaseId = lease.id
     this.#hasJoined = false
     this.#aliveUntilMs = sentMs + certainPart * lease.ttlMs
     // Another cluster can grant the same id again.
@@ -123,7 +123,7 @@ export class Membership {
 
   /** Returns the operations that put the limits of this worker in force. */
   #limiting(id: string): ReadonlyArray<Txn.Operation<unknown>> {
-    const [{ keys }, { groupLimit, limit }, options] = [this.#queue, this.#options, { lease: this.#lease }]
+    const [{ keys }, { groupLimit, limit }, options] = [this.#queue, this.#options, { lease: this.#leaseId }]
     const ofGroups = groupLimit === undefined ? [] : [Txn.put(keys.groupLimitOf(id, groupLimit), "", options)]
     if (limit === undefined) return ofGroups
     const key = `${keys.limits}${limit.jobs}-${Math.ceil(toMs(limit.per))}`
@@ -135,9 +135,9 @@ export class Membership {
   }
 
   /** Joins the queue, and receives jobs until the connection ends. */
-  readonly #connect = Effect.fnUntraced({ self: this }, function*(this: Membership, id: string) {
+  readonly #connect = Effect.fnUntraced({ self: this }, function*(this: WorkerLease, id: string) {
     const { keys, store } = this.#queue
-    const [label, options] = [this.#options.label ?? (yield* programLabel), { lease: this.#lease }]
+    const [label, options] = [this.#options.label ?? (yield* programLabel), { lease: this.#leaseId }]
     this.#isUnknown.closeUnsafe()
     this.canReceive = this.#isPolling = this.#hasBegun = false
     this.#fallbacks = this.#queue.fallbacks
@@ -221,5 +221,7 @@ export class Membership {
     }).pipe(Effect.ensuring(Effect.sync(() => this.#known = undefined)))
   )
 
-  readonly leave = Effect.suspend(() => this.#lease === 0 ? Effect.void : this.#queue.store.leases.revoke(this.#lease))
+  readonly leave = Effect.suspend(() =>
+    this.#leaseId === 0 ? Effect.void : this.#queue.store.leases.revoke(this.#leaseId)
+  )
 }

@@ -14,8 +14,8 @@ import { type Bulk, bulkStates } from "../model/JobCommands.ts"
 import { idIn } from "../model/QueueKeys.ts"
 import { type Change, changeEach, changeMany, type Changing, changing, total } from "./FailedJobs.ts"
 import { QueueBusy } from "./JobErrors.ts"
-import * as States from "./JobStates.ts"
-import { count, isRefused, type QueueAccess, type RequestError, revisionNow, run } from "./QueueAccess.ts"
+import * as Lookup from "./JobStates.ts"
+import { count, isRefused, type QueueClient, type RequestError, revisionNow, run } from "./QueueAccess.ts"
 
 /**
  * Options for deleting a queue.
@@ -28,7 +28,7 @@ export interface DeleteOptions {
   readonly force?: boolean | undefined
 }
 
-type Queue = Pick<QueueAccess, "keys" | "store" | "sendBulk">
+type Queue = Pick<QueueClient, "keys" | "store" | "sendBulk">
 
 /** The number of removals in one transaction, and the number of transactions under way. */
 const pace = { batch: 10, concurrency: 32 }
@@ -90,7 +90,7 @@ const removeState = Effect.fnUntraced(function*(queue: Queue, state: JobState, u
   const { keys, store } = queue
   let removed = 0
   // Each removal from the first prefix would give a turn to a job from the others.
-  for (const prefix of (yield* States.prefixesAt(store, keys, state)).toReversed()) {
+  for (const prefix of (yield* Lookup.prefixesAt(store, keys, state)).toReversed()) {
     const { items } = yield* store.range({ prefix }, { limit: 1, keysOnly: true })
     if (items.length === 0) continue
     const inTransactions = removeEach(store, prefix, (entry, at) => {
@@ -122,7 +122,7 @@ export const drain = (queue: Queue) =>
 
 /** Pauses the queue unless jobs run, and returns the revision. A full store may refuse. */
 const stop = Effect.fnUntraced(function*({ keys, store }: Queue, force: boolean) {
-  const needsNone = (yield* States.hasWorkers(store, keys)) ? keys.running : keys.workers
+  const needsNone = (yield* Lookup.hasWorkers(store, keys)) ? keys.running : keys.workers
   const ifIdle = (...operations: ReadonlyArray<Txn.Operation<unknown>>) => {
     const conditions = force ? [] : [Txn.createRevision({ prefix: needsNone }).is(0)]
     return store.txn(Txn.if(...conditions).then(...operations).else(count(keys.running)))

@@ -14,8 +14,8 @@ import { type DispatchedJob, type Outcome, textSize, toCommands, weightOf } from
 import type { WorkOptions } from "../model/JobOptions.ts"
 import { jobsMax, parkedMax, quickMs, shortTextMax, unstartedMs } from "../model/Limits.ts"
 import { decodeTimed, type TimedHeader } from "../model/QueueRecords.ts"
-import { isRefused, type QueueAccess, type RequestError } from "./QueueAccess.ts"
-import { type Holder, Membership, nameOf } from "./QueueMembership.ts"
+import { isRefused, type QueueClient, type RequestError } from "./QueueAccess.ts"
+import { type Holder, nameOf, WorkerLease } from "./QueueMembership.ts"
 
 /** A job that a worker has got. Its revision is the fencing token of the attempt. */
 export interface HeldJob extends Omit<DispatchedJob, "header">, TimedHeader {
@@ -52,8 +52,8 @@ const warningMs = 60_000
 export const released: Outcome = { _tag: "Released", isCounted: false }
 
 export class QueueWorker implements Holder {
-  readonly queue: QueueAccess
-  readonly #member: Membership
+  readonly queue: QueueClient
+  readonly #lease: WorkerLease
   readonly #later: (effect: Effect.Effect<void>) => void
   readonly #takers = new Set<Taker>()
   /** The jobs whose end is not stored, by revision and id. */
@@ -78,20 +78,20 @@ export class QueueWorker implements Holder {
   #takes = 0
   isStopping = false
 
-  private constructor(queue: QueueAccess, options: WorkOptions, later: (effect: Effect.Effect<void>) => void) {
+  private constructor(queue: QueueClient, options: WorkOptions, later: (effect: Effect.Effect<void>) => void) {
     this.queue = queue
     this.#later = later
-    this.#member = new Membership(queue, this, options)
+    this.#lease = new WorkerLease(queue, this, options)
   }
 
   /** Starts a worker. When the scope closes, it stores its ends and returns its other jobs. */
   static readonly make = Effect.fnUntraced(function*(
-    queue: QueueAccess,
+    queue: QueueClient,
     options: WorkOptions
   ): Effect.fn.Return<QueueWorker, never, Scope.Scope> {
     const later = yield* FiberSet.makeRuntime()
     const worker = new QueueWorker(queue, options, later)
-    later(worker.#member.run)
+    later(worker.#lease.run)
     later(Effect.forever(worker.#report()))
     later(Effect.forever(worker.#retryParked()))
     yield* Effect.addFinalizer(() => worker.#stop())
@@ -202,7 +202,7 @@ export class QueueWorker implements Holder {
     for (const job of this.#prefetched.splice(0)) this.end(job, { _tag: "Returned" })
     this.#quickEnds = 0
     // If a running job was deleted, the servers see room for one more, and would fill it for ever.
-    if (!this.isStopping) this.#later(Effect.ignore(this.#member.readJobs))
+    if (!this.isStopping) this.#later(Effect.ignore(this.#lease.readJobs))
   }
 
   /** Sends the next command, when there is something to report. */
@@ -220,7 +220,7 @@ export class QueueWorker implements Holder {
     const capacity = this.isStopping ? 0 : this.#capacityAfter(ended)
     // The worker returns a job for which it has no room any more, so a lower capacity can wait.
     const isKnown = this.isStopping ? this.#reported === 0 : capacity <= this.#reported
-    const { canReceive, id: worker } = this.#member
+    const { canReceive, id: worker } = this.#lease
     if (worker === undefined || (ended.length === 0 && isKnown)) return void this.#isQuiet.openUnsafe()
     const [taker] = this.#takers
     const attempts = this.#attempts = taker?.attempts ?? this.#attempts
@@ -243,7 +243,7 @@ export class QueueWorker implements Holder {
       this.#unpark(0)
     }
     if (this.#prefetched.length === 0) this.#change()
-    if (capacity > 0) yield* this.#member.answered(sent.success.isRegistered)
+    if (capacity > 0) yield* this.#lease.answered(sent.success.isRegistered)
   })
 
   /** Returns the number of jobs that the worker can hold once these ends are stored. */
@@ -319,14 +319,14 @@ export class QueueWorker implements Holder {
       this.refuseJobs()
       return this.#isQuiet.await
     })
-    const leave = Effect.all([flush, this.#member.readJobs, flush, this.#member.leave], { discard: true })
+    const leave = Effect.all([flush, this.#lease.readJobs, flush, this.#lease.leave], { discard: true })
     return Effect.ignore(briefly(this.queue.store, Effect.interruptible(leave), limitMs))
   }
 }
 
 /** A record or an error doubles the changes of an end, and so does the next turn of a group. */
 export const jobsOf = (
-  { root }: QueueAccess["keys"],
+  { root }: QueueClient["keys"],
   { id, header }: Pick<HeldJob, "id" | "header">,
   outcome: Outcome
 ): number =>

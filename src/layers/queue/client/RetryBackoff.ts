@@ -5,7 +5,7 @@ import type { Backoff, JobHeader, StoredOptions } from "../model/Job.ts"
 import type { Outcome } from "../model/JobCommands.ts"
 import { backoffDefault, declines, timeMax } from "../model/Limits.ts"
 import { Declined, errorText, RetryLater, Unrecoverable } from "./JobErrors.ts"
-import type { QueueAccess } from "./QueueAccess.ts"
+import type { QueueClient } from "./QueueAccess.ts"
 
 /** Returns the pause after so many attempts. */
 export const pauseMs = ({ factor, firstMs, longestMs }: Backoff, attempts: number): number =>
@@ -21,14 +21,14 @@ const find = <E extends Error>(cause: Cause.Cause<unknown>, kind: new(...args: n
     .find((error): error is E => error instanceof kind)
 
 /** Returns the end of an attempt after which the job waits for some time. */
-export const delayed = ({ clock }: QueueAccess, ms: number, error: string | undefined, isCounted: boolean = true) =>
+export const delayed = ({ clock }: QueueClient, ms: number, error: string | undefined, isCounted: boolean = true) =>
   Effect.map(clock.after(ms), (dueMs) => {
     const [dueAtMs, delayMs] = [Math.min(Math.ceil(dueMs), timeMax), Math.min(ms, timeMax / 1000)]
     return { _tag: "Delayed", dueMs: dueAtMs, delayMs, isCounted, ...(error !== undefined && { error }) } as const
   })
 
 export const afterFailure = (
-  queue: QueueAccess,
+  queue: QueueClient,
   header: JobHeader,
   options: StoredOptions,
   cause: Cause.Cause<unknown>

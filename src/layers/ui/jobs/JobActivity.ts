@@ -4,7 +4,7 @@ import * as Schema from "effect/Schema"
 import { KeyValueClient } from "../../kv/KeyValueClient.ts"
 import * as Flows from "../../queue/client/Flows.ts"
 import * as JobLogs from "../../queue/client/JobLogs.ts"
-import * as States from "../../queue/client/JobStates.ts"
+import * as Lookup from "../../queue/client/JobStates.ts"
 import { makeKeys } from "../../queue/client/QueueAccess.ts"
 import { answer, live, query } from "./JobAnswers.ts"
 
@@ -20,7 +20,7 @@ const OneJob = Schema.Struct({ queue: Schema.String, id: Schema.String, since: S
 export const get = Effect.flatMap(query(OneJob), ({ id, queue: name, since }) => {
   const read = Effect.gen(function*() {
     const queue = { keys: yield* makeKeys(name), store: yield* KeyValueClient }
-    const job = yield* States.get(queue.store, queue.keys, id, -1)
+    const job = yield* Lookup.get(queue.store, queue.keys, id, -1)
     const { children = [], error, parent } = job === undefined ? {} : yield* Flows.relatives(queue, job)
     return {
       parent: parent ?? null,

@@ -5,10 +5,10 @@ import * as Stream from "effect/Stream"
 import { namesBelow } from "../../coordination/NamesBelow.ts"
 import { KeyValueClient } from "../../kv/KeyValueClient.ts"
 import { prefixOf } from "../../kv/Names.ts"
-import * as FailedJobs from "../../queue/client/FailedJobs.ts"
+import * as RetryAndRemove from "../../queue/client/FailedJobs.ts"
 import { JobNotFound } from "../../queue/client/JobErrors.ts"
 import * as Pages from "../../queue/client/JobPages.ts"
-import * as States from "../../queue/client/JobStates.ts"
+import * as Lookup from "../../queue/client/JobStates.ts"
 import { makeKeys } from "../../queue/client/QueueAccess.ts"
 import * as JobQueue from "../../queue/JobQueue.ts"
 import { states } from "../../queue/model/Job.ts"
@@ -53,7 +53,7 @@ const unlessLong = (text: string | undefined, max: number): string | null =>
 const withNulls = <A extends object>(fields: A) =>
   Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, value ?? null])) as WithNulls<A>
 
-const toJob = ({ at, payload, result, header, ...job }: States.StoredJob, max: number): QueuedJobView => ({
+const toJob = ({ at, payload, result, header, ...job }: Lookup.StoredJob, max: number): QueuedJobView => ({
   ...withNulls({ ...job, terms: header?.options, atMs: at?.getTime() }),
   attemptsMax: header?.options?.attempts ?? (header?.maxAttempts || null),
   payload: unlessLong(payload, max),
@@ -83,7 +83,7 @@ const OneJob = Schema.Struct({ queue: Schema.String, id: Schema.String })
 /** `GET /ui/queues/job?queue=emails&id=welcome-ada` */
 export const job = Effect.gen(function*() {
   const { id, queue } = yield* query(OneJob)
-  const found = yield* States.get(yield* KeyValueClient, yield* makeKeys(queue), id)
+  const found = yield* Lookup.get(yield* KeyValueClient, yield* makeKeys(queue), id)
   return found !== undefined ? toJob(found, Infinity) : yield* new JobNotFound({ queue, id })
 }).pipe(answer)
 
@@ -123,6 +123,10 @@ export const changeAll = (action: "retry" | "remove", state: "failed" | "delayed
   Effect.gen(function*() {
     const { queue, upTo } = yield* body(AllJobs)
     const keys = yield* makeKeys(queue)
-    const done = yield* FailedJobs.changeMany(yield* KeyValueClient, keys, action, { state, upTo, limit: changedMax })
+    const done = yield* RetryAndRemove.changeMany(yield* KeyValueClient, keys, action, {
+      state,
+      upTo,
+      limit: changedMax
+    })
     return { count: done.count, upTo: done.upTo ?? null }
   }).pipe(answer)

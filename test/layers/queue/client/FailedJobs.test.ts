@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import type * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
-import * as FailedJobs from "../../../../src/layers/queue/client/FailedJobs.ts"
+import * as RetryAndRemove from "../../../../src/layers/queue/client/FailedJobs.ts"
 import { keysOf, splitKey } from "../../../../src/layers/queue/model/QueueKeys.ts"
 import { DiskFull } from "../../../../src/services/RaftErrors.ts"
 import { whileTimePasses } from "../../../../src/testing/TestCluster.ts"
@@ -32,11 +32,11 @@ describe("many failed jobs", () => {
   it.effect("run again in steps, each once, although they fail again meanwhile", () =>
     Effect.gen(function*() {
       const { attempts, jobs, store } = yield* failJobs
-      const first = yield* whileTimePasses(FailedJobs.changeMany(store, keys, "retry", { limit: 24 }))
+      const first = yield* whileTimePasses(RetryAndRemove.changeMany(store, keys, "retry", { limit: 24 }))
       assert.strictEqual(first.count, 144)
       yield* TestClock.adjust("2 seconds")
       assert.deepInclude(yield* whileTimePasses(jobs.counts), { failed: 250, waiting: 0 })
-      const rest = yield* whileTimePasses(FailedJobs.changeMany(store, keys, "retry", { upTo: first.upTo }))
+      const rest = yield* whileTimePasses(RetryAndRemove.changeMany(store, keys, "retry", { upTo: first.upTo }))
       assert.deepStrictEqual(rest, { count: 106, upTo: undefined })
       yield* TestClock.adjust("2 seconds")
       assert.deepStrictEqual(attempts.toSorted(), [...attempts.slice(0, 250), ...attempts.slice(0, 250)].toSorted())
@@ -46,7 +46,7 @@ describe("many failed jobs", () => {
   it.effect("are removed together, and their ids can be used again", () =>
     Effect.gen(function*() {
       const { jobs, store } = yield* failJobs
-      const done = yield* whileTimePasses(FailedJobs.changeMany(store, keys, "remove"))
+      const done = yield* whileTimePasses(RetryAndRemove.changeMany(store, keys, "remove"))
       assert.deepStrictEqual(done, { count: 250, upTo: undefined })
       assert.deepStrictEqual((yield* whileTimePasses(store.range({ prefix: keys.jobs }))).items, [])
       assert.deepStrictEqual([yield* whileTimePasses(jobs.retryFailed), yield* whileTimePasses(jobs.removeFailed)], [
@@ -68,9 +68,9 @@ describe("many failed jobs", () => {
         Txn.put(keys.failedAt(at, id), letter.value),
         Txn.put(keys.endOf(id), `failed ${at}`)
       )))
-      const { upTo } = yield* whileTimePasses(FailedJobs.changeMany(store, keys, "retry", { limit: 24 }))
+      const { upTo } = yield* whileTimePasses(RetryAndRemove.changeMany(store, keys, "retry", { limit: 24 }))
       yield* TestClock.adjust("2 seconds")
-      yield* whileTimePasses(FailedJobs.changeMany(store, keys, "retry", { upTo }))
+      yield* whileTimePasses(RetryAndRemove.changeMany(store, keys, "retry", { upTo }))
       yield* TestClock.adjust("2 seconds")
       assert.strictEqual(attempts.length, 500)
     }))
@@ -89,10 +89,13 @@ describe("many failed jobs", () => {
           )
       }
       // One of them reads the jobs.
-      const { count, problem, upTo } = yield* whileTimePasses(FailedJobs.changeMany(full, keys, "remove"))
+      const { count, problem, upTo } = yield* whileTimePasses(RetryAndRemove.changeMany(full, keys, "remove"))
       assert.deepStrictEqual([count, problem?._tag], [72, "DiskFull"])
-      const failed = yield* whileTimePasses(Effect.flip(FailedJobs.changeMany(full, keys, "remove", { upTo })))
+      const failed = yield* whileTimePasses(Effect.flip(RetryAndRemove.changeMany(full, keys, "remove", { upTo })))
       assert.strictEqual(failed._tag, "DiskFull")
-      assert.strictEqual((yield* whileTimePasses(FailedJobs.changeMany(store, keys, "remove", { upTo }))).count, 178)
+      assert.strictEqual(
+        (yield* whileTimePasses(RetryAndRemove.changeMany(store, keys, "remove", { upTo }))).count,
+        178
+      )
     }))
 })
