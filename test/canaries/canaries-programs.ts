@@ -61,11 +61,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "PR7",
     rule: "programs",
     bug: "a worker does not read the jobs that it has got while it was not connected",
-    file: "src/layers/queue/client/QueueMembership.ts",
+    file: "src/layers/queue/client/WorkerLease.ts",
     find: "Effect.map(this.readJobs, ",
     replace: "Effect.map(Effect.void, ",
     caughtBy: "tests",
-    tests: ["test/layers/queue/client/QueueMembership.test.ts"],
+    tests: ["test/layers/queue/client/WorkerLease.test.ts"],
     property: /^a worker runs the jobs that were on their way/
   },
   {
@@ -126,11 +126,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "PR13",
     rule: "programs",
     bug: "a worker starts jobs that arrive after its lease has ended",
-    file: "src/layers/queue/client/QueueMembership.ts",
+    file: "src/layers/queue/client/WorkerLease.ts",
     find: "if (!this.#isAlive) return Effect.succeed(false)",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/layers/queue/client/QueueMembership.test.ts"],
+    tests: ["test/layers/queue/client/WorkerLease.test.ts"],
     property: /doesn't start a job that others have done/
   }
 ]

@@ -116,7 +116,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ12",
     bug: "a report without room fails its job",
-    file: "src/layers/queue/client/JobWork.ts",
+    file: "src/layers/queue/client/WorkLoop.ts",
     find: "Effect.catchIf(report, isFull,",
     replace: "Effect.catchIf(report, () => false,",
     ...inBacklogs,

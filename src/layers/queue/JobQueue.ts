@@ -13,8 +13,10 @@ import type { Malformed } from "../../services/StateMachine.ts"
 import { namesBelow } from "../coordination/NamesBelow.ts"
 import * as KeyValueClient from "../kv/KeyValueClient.ts"
 import { prefixOf } from "../kv/Names.ts"
-import { formatsOf, type JobQueue, makeWith, type Options } from "./client/Jobs.ts"
+import { formatsOf, type JobQueue, makeWith, type Options } from "./client/QueueApi.ts"
 
+export type { JobToAdd } from "./client/AddMany.ts"
+export type { DeleteOptions } from "./client/DrainAndDelete.ts"
 export {
   JobFailed,
   JobLost,
@@ -27,10 +29,8 @@ export {
   Unrecoverable
 } from "./client/JobErrors.ts"
 export type { JobEvent } from "./client/JobEvents.ts"
-export type { Added, Counts, JobQueue, Options } from "./client/Jobs.ts"
-export type { RunningJob } from "./client/JobWork.ts"
-export type { JobToAdd } from "./client/ManyJobs.ts"
-export type { DeleteOptions } from "./client/QueueRemoval.ts"
+export type { Added, Counts, JobQueue, Options } from "./client/QueueApi.ts"
+export type { RunningJob } from "./client/WorkLoop.ts"
 export type { Job, JobState } from "./model/Job.ts"
 export type { AddOptions, ChildJob, GrowingPauses, JobOptions, Limit, WorkOptions } from "./model/JobOptions.ts"
 export type { JobWorker } from "./model/WorkerName.ts"

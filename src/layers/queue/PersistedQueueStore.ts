@@ -16,13 +16,13 @@ import * as KnownOptions from "../../services/KnownOptions.ts"
 import { shown } from "../expiring-state/ErrorMessages.ts"
 import { briefly } from "../kv/client/ClosingTime.ts"
 import * as KeyValueClient from "../kv/KeyValueClient.ts"
-import { cleanup } from "./client/FailedJobs.ts"
+import * as Adder from "./client/AddJob.ts"
 import { errorText } from "./client/JobErrors.ts"
-import { toMs } from "./client/JobTerms.ts"
 import { LeaderClock } from "./client/LeaderClock.ts"
-import { makeKeys, QueueClient } from "./client/QueueAccess.ts"
-import * as Adder from "./client/QueueAdder.ts"
+import { toMs } from "./client/OptionChecks.ts"
+import { makeKeys, QueueClient } from "./client/QueueClient.ts"
 import { type HeldJob, QueueWorker } from "./client/QueueWorker.ts"
+import { cleanup } from "./client/RetryAndRemove.ts"
 import { delayed, ownPauseMs, pauseMs } from "./client/RetryBackoff.ts"
 import type { Outcome } from "./model/JobCommands.ts"
 import { backoffDefault } from "./model/Limits.ts"
@@ -165,4 +165,4 @@ export const layerPersistedQueueStore = (
     KnownOptions.refused(options, { ttl: true }, "the store of queues") ?? makeStore(options)
   )
 
-export * from "./client/QueueJobs.ts"
+export * from "./client/PersistedQueueAdmin.ts"

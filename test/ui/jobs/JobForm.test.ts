@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { toStoredOptions } from "../../../src/layers/queue/client/JobTerms.ts"
+import { toStoredOptions } from "../../../src/layers/queue/client/OptionChecks.ts"
 import type { StoredOptions } from "../../../src/layers/queue/model/Job.ts"
 import type { AddOptions } from "../../../src/layers/queue/model/JobOptions.ts"
 import { copyOf, toRequest } from "../../../src/ui/dashboard/queues/JobForm.ts"

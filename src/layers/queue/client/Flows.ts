@@ -16,11 +16,11 @@ import type { AddOptions, ChildJob } from "../model/JobOptions.ts"
 import { childKeepMs, flowJobsMax, flowLevelsMax, flowOpenMs, flowPartMax, jobsMax } from "../model/Limits.ts"
 import { keysOf } from "../model/QueueKeys.ts"
 import { decodeEnd } from "../model/QueueRecords.ts"
+import { anyJson, type Input, toCheckedJob, toNewJob } from "./AddJob.ts"
 import { named, Unrecoverable, withoutStack } from "./JobErrors.ts"
-import * as Lookup from "./JobStates.ts"
-import { addProblem, inheritedFrom, overriding } from "./JobTerms.ts"
-import { count, isFull, makeKeys, QueueClient, readAll, type RequestError } from "./QueueAccess.ts"
-import { anyJson, type Input, toCheckedJob, toNewJob } from "./QueueAdder.ts"
+import * as Lookup from "./JobLookup.ts"
+import { addProblem, inheritedFrom, overriding } from "./OptionChecks.ts"
+import { count, isFull, makeKeys, QueueClient, readAll, type RequestError } from "./QueueClient.ts"
 
 type Store = KeyValueClient.Service
 

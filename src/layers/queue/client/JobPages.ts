@@ -9,7 +9,7 @@ import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import type { JobState } from "../model/Job.ts"
 import { idIn, type QueueKeys } from "../model/QueueKeys.ts"
 import { decodeOutcome } from "../model/QueueRecords.ts"
-import * as Lookup from "./JobStates.ts"
+import * as Lookup from "./JobLookup.ts"
 
 type Store = KeyValueClient.Service
 

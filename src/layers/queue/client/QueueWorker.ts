@@ -14,8 +14,8 @@ import { type DispatchedJob, type Outcome, textSize, toCommands, weightOf } from
 import type { WorkOptions } from "../model/JobOptions.ts"
 import { jobsMax, parkedMax, quickMs, shortTextMax, unstartedMs } from "../model/Limits.ts"
 import { decodeTimed, type TimedHeader } from "../model/QueueRecords.ts"
-import { isRefused, type QueueClient, type RequestError } from "./QueueAccess.ts"
-import { type Holder, nameOf, WorkerLease } from "./QueueMembership.ts"
+import { isRefused, type QueueClient, type RequestError } from "./QueueClient.ts"
+import { type Holder, nameOf, WorkerLease } from "./WorkerLease.ts"
 
 /** A job that a worker has got. Its revision is the fencing token of the attempt. */
 export interface HeldJob extends Omit<DispatchedJob, "header">, TimedHeader {

@@ -5,7 +5,7 @@ import type { Backoff, JobHeader, StoredOptions } from "../model/Job.ts"
 import type { Outcome } from "../model/JobCommands.ts"
 import { backoffDefault, declines, timeMax } from "../model/Limits.ts"
 import { Declined, errorText, RetryLater, Unrecoverable } from "./JobErrors.ts"
-import type { QueueClient } from "./QueueAccess.ts"
+import type { QueueClient } from "./QueueClient.ts"
 
 /** Returns the pause after so many attempts. */
 export const pauseMs = ({ factor, firstMs, longestMs }: Backoff, attempts: number): number =>

@@ -1,7 +1,7 @@
 /**
  * The rules of job queues: they execute a command on the keys of its queue, and know nothing else.
  * Every server runs them, so what they compute is fixed for each feature level. Below level 3,
- * clients run them (`QueueFallback.ts`).
+ * clients run them (`OldServerFallback.ts`).
  */
 import { Buffer } from "node:buffer"
 import { valueBytesMax } from "../../kv/model/Limits.ts"

@@ -4,8 +4,8 @@ import * as Schema from "effect/Schema"
 import { KeyValueClient } from "../../kv/KeyValueClient.ts"
 import * as Flows from "../../queue/client/Flows.ts"
 import * as JobLogs from "../../queue/client/JobLogs.ts"
-import * as Lookup from "../../queue/client/JobStates.ts"
-import { makeKeys } from "../../queue/client/QueueAccess.ts"
+import * as Lookup from "../../queue/client/JobLookup.ts"
+import { makeKeys } from "../../queue/client/QueueClient.ts"
 import { answer, live, query } from "./JobAnswers.ts"
 
 /** The number of children in one answer. */

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { BadRequest } from "../../api/Errors.ts"
-import * as Jobs from "../../queue/client/Jobs.ts"
+import * as Jobs from "../../queue/client/QueueApi.ts"
 import { answer, body } from "./JobAnswers.ts"
 
 /** The store refuses a payload above its own limit, which is lower by default. */

@@ -2,7 +2,7 @@
  * The pauses between attempts.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { toStoredOptions } from "../../../../src/layers/queue/client/JobTerms.ts"
+import { toStoredOptions } from "../../../../src/layers/queue/client/OptionChecks.ts"
 import { pauseMs } from "../../../../src/layers/queue/client/RetryBackoff.ts"
 
 describe("the pause after an attempt", () => {

@@ -2,7 +2,7 @@
  * A program that adds flows to a backlog until it is refused, and works them off.
  */
 import * as Effect from "effect/Effect"
-import { isRefused } from "../../../../../src/layers/queue/client/QueueAccess.ts"
+import { isRefused } from "../../../../../src/layers/queue/client/QueueClient.ts"
 import type * as JobQueue from "../../../../../src/layers/queue/JobQueue.ts"
 import type { Program } from "../../Program.ts"
 import type { Stage } from "../../Stage.ts"

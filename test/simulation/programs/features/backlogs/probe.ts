@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { isRefused, type RequestError } from "../../../../../src/layers/queue/client/QueueAccess.ts"
+import { isRefused, type RequestError } from "../../../../../src/layers/queue/client/QueueClient.ts"
 import type { Program } from "../../Program.ts"
 import type { Stage } from "../../Stage.ts"
 import { eventually, type Queue } from "../queues/operator.ts"

@@ -7,9 +7,9 @@ import * as Txn from "../../kv/client/Txn.ts"
 import { type NewJob, toCommands, weightOf } from "../model/JobCommands.ts"
 import type { AddOptions } from "../model/JobOptions.ts"
 import { commandBytes } from "../model/Limits.ts"
+import { bytesOf, type Input, toSingleJob } from "./AddJob.ts"
 import { PartlyAdded } from "./JobErrors.ts"
-import type { QueueClient, RequestError } from "./QueueAccess.ts"
-import { bytesOf, type Input, toSingleJob } from "./QueueAdder.ts"
+import type { QueueClient, RequestError } from "./QueueClient.ts"
 
 /**
  * A job in a list of new ones.

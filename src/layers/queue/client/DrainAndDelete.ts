@@ -12,10 +12,10 @@ import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import type { JobState } from "../model/Job.ts"
 import { type Bulk, bulkStates } from "../model/JobCommands.ts"
 import { idIn } from "../model/QueueKeys.ts"
-import { type Change, changeEach, changeMany, type Changing, changing, total } from "./FailedJobs.ts"
 import { QueueBusy } from "./JobErrors.ts"
-import * as Lookup from "./JobStates.ts"
-import { count, isRefused, type QueueClient, type RequestError, revisionNow, run } from "./QueueAccess.ts"
+import * as Lookup from "./JobLookup.ts"
+import { count, isRefused, type QueueClient, type RequestError, revisionNow, run } from "./QueueClient.ts"
+import { type Change, changeEach, changeMany, type Changing, changing, total } from "./RetryAndRemove.ts"
 
 /**
  * Options for deleting a queue.

@@ -5,10 +5,10 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as KeyValueClient from "../../kv/KeyValueClient.ts"
-import { type Change, changeOne } from "./FailedJobs.ts"
-import * as Lookup from "./JobStates.ts"
-import { makeKeys } from "./QueueAccess.ts"
-import { parsePayload } from "./QueueAdder.ts"
+import { parsePayload } from "./AddJob.ts"
+import * as Lookup from "./JobLookup.ts"
+import { makeKeys } from "./QueueClient.ts"
+import { type Change, changeOne } from "./RetryAndRemove.ts"
 
 /**
  * A job that has failed in its last attempt, and is not tried again.

@@ -20,7 +20,7 @@ import { decodeResult, type ResultOf } from "../model/JobResults.ts"
 import { keysOf, placeAfter, type QueueKeys } from "../model/QueueKeys.ts"
 import { decodeHeader } from "../model/QueueRecords.ts"
 import type { LeaderClock } from "./LeaderClock.ts"
-import * as Fallback from "./QueueFallback.ts"
+import * as Fallback from "./OldServerFallback.ts"
 
 /** The errors of a request to the store. */
 export type RequestError = KeyValueClient.WriteError | KeyValueClient.RangeError

@@ -18,8 +18,8 @@ import type { AddOptions, JobOptions } from "../model/JobOptions.ts"
 import { timeMax } from "../model/Limits.ts"
 import { longestKey } from "../model/QueueKeys.ts"
 import { decodeHeader, encodeHeader } from "../model/QueueRecords.ts"
-import { addProblem, overriding, toMs, toStoredOptions } from "./JobTerms.ts"
-import { isRefused, operationsOf, type QueueClient, type RequestError, revisionNow } from "./QueueAccess.ts"
+import { addProblem, overriding, toMs, toStoredOptions } from "./OptionChecks.ts"
+import { isRefused, operationsOf, type QueueClient, type RequestError, revisionNow } from "./QueueClient.ts"
 
 interface CheckedJob {
   readonly id: string

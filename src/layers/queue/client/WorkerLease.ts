@@ -22,9 +22,9 @@ import type { DispatchedJob } from "../model/JobCommands.ts"
 import type { WorkOptions } from "../model/JobOptions.ts"
 import { jobsMax, ttlMsDefault } from "../model/Limits.ts"
 import { encodeHost } from "../model/QueueRecords.ts"
-import { toMs } from "./JobTerms.ts"
-import { isRefused, type QueueClient, revisionNow, run, upgradeMs } from "./QueueAccess.ts"
-import { inOrder, keysToCheck } from "./QueueFallback.ts"
+import { inOrder, keysToCheck } from "./OldServerFallback.ts"
+import { toMs } from "./OptionChecks.ts"
+import { isRefused, type QueueClient, revisionNow, run, upgradeMs } from "./QueueClient.ts"
 
 /** The part of a worker that holds its jobs. */
 export interface Holder {

@@ -13,9 +13,9 @@ import { decodeMember, flowKeysOf } from "../model/FlowRecords.ts"
 import { forRetry, type JobState, keepMsOf } from "../model/Job.ts"
 import { fits, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
 import { JobNotFound, JobRunning } from "./JobErrors.ts"
-import * as Lookup from "./JobStates.ts"
+import * as Lookup from "./JobLookup.ts"
 import type { LeaderClock } from "./LeaderClock.ts"
-import { operationsOf, type RequestError, run } from "./QueueAccess.ts"
+import { operationsOf, type RequestError, run } from "./QueueClient.ts"
 
 export type Change = "retry" | "remove"
 

@@ -11,7 +11,7 @@ import type { JobRef } from "../model/JobCommands.ts"
 import { fits, idIn, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
 import * as Records from "../model/QueueRecords.ts"
 import { JobFailed, JobNotFound } from "./JobErrors.ts"
-import { count, countKey, findKey, readAll, revisionNow, run } from "./QueueAccess.ts"
+import { count, countKey, findKey, readAll, revisionNow, run } from "./QueueClient.ts"
 
 type Store = KeyValueClient.Service
 
