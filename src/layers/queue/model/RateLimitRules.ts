@@ -53,7 +53,8 @@ const storedLimits = (store: Keys, keys: QueueKeys): ReadonlyArray<Stored> => {
 const limitsOf = (store: Keys, keys: QueueKeys): ReadonlyArray<Limit> =>
   storedLimits(store, keys).map(({ key, value }) => {
     const [jobs = 0, perMs = 0] = key.slice(keys.limits.length).split("-").map(Number)
-    return { key, jobs: jobs || 0, perMs: perMs || 0, ...decodeWindow(value) }
+    const { fresh, timed } = decodeWindow(value)
+    return { key, jobs: jobs || 0, perMs: perMs || 0, fresh, timed }
   })
 
 /** Returns true if a worker has the limit with this key. */
