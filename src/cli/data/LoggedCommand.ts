@@ -145,6 +145,15 @@ const describePart = (encoded: Uint8Array): Described => {
     }
   }
   const text = `${counted(json.pages, "page")} in ${json.bytes} bytes${end === undefined ? ", continued" : ""}`
+  if (outcome?._tag === "Several") {
+    const all = outcome.replies.map((reply) => Sql.orUndefined(() => Sql.replies.decode(reply)))
+    const changes = all.flatMap((one) => one?._tag === "Done" ? one.results.map((result) => result.changes) : [])
+    const failures = all.flatMap((one) => one?._tag === "Failed" ? one.message : [])
+    return {
+      json: { ...json, changes, failures },
+      text: `${text} for ${counted(all.length, "write")}, ${failures.length} failed`
+    }
+  }
   if (outcome?._tag !== "Done") return { json, text }
   return { json: { ...json, changes: outcome.results.map(({ changes }) => changes) }, text }
 }

@@ -105,6 +105,10 @@ describe("titan inspect log", () => {
     assert.deepInclude(json, { _tag: "Pages", pages: 1, isLast: true, changes: [3] })
     const failure = { _tag: "Failed", reason: "Statement", code: 1, message: "no such table: t", position: 0 } as const
     assert.strictEqual(describePart(0, failure).text, `database "shop": failed write: "no such table: t"`)
+    const both = [replies.encode({ _tag: "Done", revision: 0, results }), replies.encode(failure)]
+    const group = describePart(1, { _tag: "Several", revision: 0, replies: both })
+    assert.match(group.text, / for 2 writes, 1 failed$/)
+    assert.deepInclude(group.json, { changes: [3], failures: ["no such table: t"] })
   })
 
   it("shows a command that it cannot decode as text or by its length", () => {

@@ -1,6 +1,7 @@
 /**
  * Sends the small writes of one tick as one command, because a command costs the servers more than
- * a small write. Each write stays a transaction of its own, and they keep their order.
+ * a small write. Each write stays a transaction of its own. They keep their order, unless the
+ * leader takes some back.
  */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -15,6 +16,8 @@ interface Member {
   readonly work: Uint8Array
   readonly mayShare: boolean
   readonly resume: (answer: Answer) => void
+  /** Called if the caller gives up. */
+  leave: () => void
 }
 
 /** Larger groups would leave the writer idle while the log commits them. */
@@ -22,8 +25,11 @@ const membersMax = 32
 
 const memberBytesMax = 16 << 10
 
-const outcomeAt = (outcome: Outcome, position: number): Outcome | undefined => {
-  if (outcome._tag !== "Several") return undefined
+/** Further writes travel alone, so that the client's limit of waiting requests applies to them. */
+const underWayMax = 64
+
+const outcomeAt = (outcome: Outcome | undefined, position: number): Outcome | undefined => {
+  if (outcome?._tag !== "Several") return undefined
   const reply = outcome.replies[position]
   if (reply === undefined || reply.length === 0) return undefined
   const own = replies.decode(reply)
@@ -33,18 +39,30 @@ const outcomeAt = (outcome: Outcome, position: number): Outcome | undefined => {
 export class Groups {
   readonly #send: (run: Run) => Effect.Effect<Outcome, SqlFailure>
   readonly #waiting = new Set<Member>()
+  /** The number of groups without an answer. */
+  #underWay = 0
 
   constructor(send: (run: Run) => Effect.Effect<Outcome, SqlFailure>) {
     this.#send = send
   }
 
   #sendTogether(members: ReadonlyArray<Member>): Effect.Effect<unknown> {
-    if (members.length <= 1) return Effect.sync(() => members[0]?.resume(Effect.undefined))
-    const sent = this.#send({ work: groups.encode(members.map(({ work }) => work)), skip: 0, isGroup: true })
-    const answered = Effect.map(Effect.exit(sent), (exit) => {
+    const answer = (exit: Exit.Exit<Outcome | undefined, SqlFailure>): void => {
       for (const [i, { resume }] of members.entries()) resume(Exit.map(exit, (outcome) => outcomeAt(outcome, i)))
+    }
+    if (members.length === 1 || this.#underWay >= underWayMax) return Effect.sync(() => answer(Exit.succeed(undefined)))
+    const whole = this.#send({ work: groups.encode(members.map(({ work }) => work)), skip: 0, isGroup: true })
+    const sent = Effect.catchTag(whole, "TooLarge", () => Effect.undefined)
+    this.#underWay++
+    return Effect.map(Effect.forkDetach(sent, { startImmediately: true }), (fiber) => {
+      let waiting = members.length
+      // A command that nobody waits for is withdrawn, unless it has left.
+      for (const member of members) member.leave = () => --waiting === 0 && fiber.interruptUnsafe()
+      fiber.addObserver((exit) => {
+        this.#underWay--
+        answer(exit)
+      })
     })
-    return Effect.forkDetach(answered, { startImmediately: true })
   }
 
   readonly #flush: Effect.Effect<void> = Effect.suspend(() => {
@@ -62,11 +80,11 @@ export class Groups {
   #join(work: Uint8Array, mayShare: boolean, context: Context.Context<never>): Answer {
     return Effect.callback((resume) => {
       if (this.#waiting.size === 0 && !mayShare) return resume(Effect.undefined)
-      const member = { work, mayShare, resume }
+      const member: Member = { work, mayShare, resume, leave: () => this.#waiting.delete(member) }
       if (this.#waiting.add(member).size === 1) {
         Effect.runForkWith(context)(Effect.andThen(Effect.yieldNow, this.#flush))
       }
-      return Effect.sync(() => this.#waiting.delete(member))
+      return Effect.sync(() => member.leave())
     })
   }
 

@@ -7,7 +7,7 @@ import { closeSync, openSync, truncateSync, writeSync } from "node:fs"
 import { dirname } from "node:path"
 import { pathToFileURL } from "node:url"
 import { bytes, count, flag, list, struct, type TypeOf, union } from "../../wire/Encoding.ts"
-import { endsOf, type Recorded, toPieces } from "../model/Changes.ts"
+import { GroupChanges, type Recorded, toPieces } from "../model/Changes.ts"
 import { digestOf } from "../model/Digests.ts"
 import { answerBytesMax, resultBytesMax } from "../model/Limits.ts"
 import {
@@ -41,7 +41,8 @@ const task = struct({ work: bytes }, {
   /** Takes the statements back, and replies as servers of level 3 do. */
   isRehearsal: flag,
   hasStorePart: flag,
-  isGroup: flag
+  /** `work` is a group, which begins no further write after so many milliseconds. */
+  groupMs: count
 })
 export type Task = TypeOf<typeof task>
 
@@ -82,9 +83,6 @@ const slowMs = 100
 
 /** The WAL is replaced when it has grown by so much, or by an eighth of the free space. */
 const wornBytes = 128 << 20
-
-/** Keeps the pieces of a group's changes within the keys of one revision. */
-const groupChangesMax = 1024
 
 const unreadable = Uint8Array.of(1)
 
@@ -233,27 +231,27 @@ export class Writer {
   }
 
   /** Commits each write of a group by itself. The log then gets their pages together. */
-  #performGroup(works: ReadonlyArray<Uint8Array>): Answer {
-    const endMs = this.#options.isTimed ? performance.now() + slowMs : Infinity
+  #performGroup(works: ReadonlyArray<Uint8Array>, groupMs: number): Answer {
+    const endMs = this.#options.isTimed ? performance.now() + groupMs : Infinity
     const all: Array<Uint8Array> = []
-    const changes: Array<Recorded> = []
+    const changes = new GroupChanges()
     for (const encoded of works) {
       const work = decodeWork(encoded)
-      if (work === undefined || changes.length > groupChangesMax || performance.now() > endMs) break
+      if (work === undefined || performance.now() > endMs) break
       const { changes: own = [], outcome } = this.#commit(this.#begin(work, true), work)
-      for (const one of [...own, ...endsOf(own)]) changes.push(one)
+      changes.add(own)
       // Other failures may depend on the group, or make the write wait for migrations.
       const isFinal = outcome._tag !== "Failed" || outcome.reason === "Constraint"
       all.push(isFinal ? replies.encode(outcome) : new Uint8Array())
     }
-    return this.#committed(changes, replies.encode({ _tag: "Several", revision: 0, replies: all }), true)
+    return this.#committed(changes.all, replies.encode({ _tag: "Several", revision: 0, replies: all }), true)
   }
 
   #perform(task: Task): Answer {
-    const { isGroup = false, isRehearsal = false, open, skip } = task
-    if (isGroup) {
+    const { groupMs, isRehearsal = false, open, skip } = task
+    if (groupMs !== undefined) {
       this.#end()
-      return this.#performGroup(orUndefined(() => groups.decode(task.work)) ?? [])
+      return this.#performGroup(orUndefined(() => groups.decode(task.work)) ?? [], groupMs)
     }
     const work = decodeWork(task.work)
     if (work === undefined) return { _tag: "Unchanged", reply: unreadable }

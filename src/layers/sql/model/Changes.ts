@@ -67,10 +67,21 @@ export interface Recorded {
 
 const noRows = new Uint8Array()
 
-/** Returns the ends for all tables that a transaction has changed. A repeated one does no harm. */
-export const endsOf = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Recorded> =>
-  recorded.filter(({ shape }, i) => shape.table !== recorded[i + 1]?.shape.table)
-    .map(({ shape: { table } }) => ({ shape: { table, columns: [] }, rows: noRows, isEnd: true }))
+/** Collects the changes of a group. Those that the history could not hold become gaps. */
+export class GroupChanges {
+  readonly all: Array<Recorded> = []
+  #bytes = 0
+
+  add(transaction: ReadonlyArray<Recorded>): void {
+    for (const { rows, shape } of transaction) {
+      this.#bytes += rows.length
+      this.all.push({ shape, rows: this.#bytes > historyBytesMax ? noRows : rows })
+    }
+    for (const table of new Set(transaction.map(({ shape }) => shape.table))) {
+      this.all.push({ shape: { table, columns: [] }, rows: noRows, isEnd: true })
+    }
+  }
+}
 
 export interface Chunk {
   readonly key: bigint

@@ -168,7 +168,7 @@ export class Lead {
     const isHeld = (holdMs ?? 0) > 0 && request.isAwaited()
     return {
       work,
-      ...(isGroup && { isGroup }),
+      ...(isGroup && { groupMs: Math.ceil(this.#parts.statementMsMax / 2) }),
       ...(isContinued && { skip }),
       ...(holdMs !== undefined && { open: { turn: newVersion(), revision: replica.revision, isHeld } }),
       ...(old === "Rehearsal" && { isRehearsal: true }),

@@ -2,7 +2,9 @@ import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
-import type * as Database from "../../../../src/layers/sql/Database.ts"
+import * as Struct from "effect/Struct"
+import * as Database from "../../../../src/layers/sql/Database.ts"
+import { TooLarge } from "../../../../src/services/RaftErrors.ts"
 import { order, shopTest, upTo } from "../shopCluster.ts"
 
 const together = <A, E>(all: ReadonlyArray<Effect.Effect<A, E>>) => Effect.all(all, { concurrency: "unbounded" })
@@ -55,6 +57,43 @@ describe("writes of one tick", () => {
       yield* Fiber.join(second)
       assert.deepEqual(yield* items, ["milk"])
     }))
+
+  shopTest(
+    "keep their order behind one that changes many rows of several tables",
+    ({ items, shop }) =>
+      Effect.gen(function*() {
+        yield* shop.migrate(`create table a (n); create table b (n);
+        create trigger audit after insert on a begin insert into b values (new.n); end`)
+        const many = shop.run("insert into a select value from json_each(?)", [JSON.stringify(upTo(600))])
+        yield* together([many, ...upTo(40).map((n) => shop.run(order, [n]))])
+        assert.deepEqual(yield* items, upTo(40))
+      })
+  )
+
+  shopTest("travel alone if they are too large together", ({ cluster: { client }, items }) =>
+    Effect.gen(function*() {
+      const limitBytes = 65_536
+      const propose = (command: Uint8Array) =>
+        command.length > limitBytes
+          ? Effect.fail(new TooLarge({ sizeBytes: command.length, limitBytes }))
+          : client.propose(command)
+      const shop = Database.make({ ...Struct.omit(client, ["lane"]), propose }, "shop")
+      yield* together(upTo(8).map(() => shop.run(order, ["x".repeat(10_000)])))
+      assert.lengthOf(yield* items, 8)
+    }))
+
+  shopTest(
+    "are withdrawn if all callers give up before a leader has them",
+    ({ cluster, items, shop }) =>
+      Effect.gen(function*() {
+        const ids = [...cluster.disks.keys()]
+        yield* Effect.forEach(ids, (id) => cluster.crash(id))
+        yield* Effect.timeoutOption(together(upTo(3).map((n) => shop.run(order, [n]))), 300)
+        yield* Effect.forEach(ids, (id) => cluster.restart(id))
+        yield* Effect.delay(shop.run(order, ["tea"]), 2000)
+        assert.deepEqual(yield* items, ["tea"])
+      })
+  )
 
   shopTest("let a watch go on behind each of them", ({ shop }) =>
     Effect.gen(function*() {
