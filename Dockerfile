@@ -5,7 +5,8 @@ FROM base AS build
 WORKDIR /titan
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts
-COPY tsconfig.json tsconfig.build.json bundle*.ts isBuilt.ts ./
+COPY tsconfig.json tsconfig.build.json ./
+COPY scripts scripts
 COPY src src
 RUN npm run build \
   && chmod 755 dist/main.js \

@@ -17,8 +17,8 @@ const project = () => {
     writeFileSync(path(file), text)
   }
   const run = (script: string, ...args: ReadonlyArray<string>): boolean =>
-    spawnSync(process.execPath, [path(script), ...args]).status === 0
-  for (const file of ["package.json", "isBuilt.ts", "manifest.ts"]) cpSync(join(root, file), path(file))
+    spawnSync(process.execPath, [path(`scripts/${script}`), ...args]).status === 0
+  for (const file of ["package.json", "scripts"]) cpSync(join(root, file), path(file), { recursive: true })
   write("src/main.ts")
   for (const file of globSync("**", { cwd: folder })) utimesSync(path(file), 1000, 1000)
   const build = (meanwhile?: () => void): void => {

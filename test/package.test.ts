@@ -6,7 +6,7 @@
 import { checkPackage, createPackageFromTarballData } from "@arethetypeswrong/core"
 import { assert, beforeAll, describe, it } from "@effect/vitest"
 import { execFileSync } from "node:child_process"
-import { cpSync, existsSync, globSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
 import { isBuiltin } from "node:module"
 import { tmpdir } from "node:os"
 import { dirname, join, resolve } from "node:path"
@@ -122,22 +122,16 @@ describe("the scripts that npm runs by itself", () => {
     for (const name of ["prepare", "prepack", "postpack"]) {
       // Windows runs them with cmd.exe, which knows `&&` and double quotes.
       const commands = (scripts[name] ?? "").replaceAll(/"[^"]*"/g, "…").split(" && ")
-      for (const command of commands) assert.match(command, /^(?:node -e …|node \w+\.ts \w+|npm run -s \w+)$/, name)
+      for (const command of commands) {
+        assert.match(command, /^(?:node -e …|node scripts\/\w+\.ts \w+|npm run -s \w+)$/, name)
+      }
     }
   })
 })
 
 describe("a clone", () => {
   const root = resolve(import.meta.dirname, "..")
-  const builtFrom = [
-    "package.json",
-    "tsconfig.json",
-    "tsconfig.build.json",
-    ...globSync("bundle*.ts", { cwd: root }),
-    "isBuilt.ts",
-    "manifest.ts",
-    "src"
-  ]
+  const builtFrom = ["package.json", "tsconfig.json", "tsconfig.build.json", "scripts", "src"]
 
   it("is built by `prepare`, which npm runs for git URLs, if the compiler is installed, and packed without it", {
     tags: "long/package",

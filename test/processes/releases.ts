@@ -74,7 +74,8 @@ const compile = async (release: Release): Promise<void> => {
     await unpack(release, cwd)
     const onlyCode = ["--noCheck", "--declaration", "false", "--declarationMap", "false", "--incremental", "false"]
     await run(join(root, "node_modules/.bin/tsc"), ["-p", "tsconfig.build.json", ...onlyCode], { cwd })
-    if (existsSync(join(cwd, "bundle.ts"))) await run(process.execPath, ["bundle.ts"], { cwd })
+    const bundler = ["scripts/bundle.ts", "bundle.ts"].find((path) => existsSync(join(cwd, path)))
+    if (bundler !== undefined) await run(process.execPath, [bundler], { cwd })
     for (const name of ["package.json", "dist"]) cpSync(join(cwd, name), join(built, name), { recursive: true })
     renameOnce(built, release.directory)
   } finally {

@@ -9,7 +9,7 @@ import { copyFileSync, existsSync, readFileSync, renameSync, rmSync, writeFileSy
 import { join } from "node:path"
 import process from "node:process"
 
-const manifest = join(import.meta.dirname, "package.json")
+const manifest = join(import.meta.dirname, "../package.json")
 /** npm packs no file with this extension. */
 const original = `${manifest}.orig`
 

@@ -7,8 +7,8 @@ import { join } from "node:path"
 import { build } from "rolldown"
 import { licensesOf } from "./bundleLicenses.ts"
 
-const source = join(import.meta.dirname, "src/ui")
-const dist = join(import.meta.dirname, "dist/ui")
+const source = join(import.meta.dirname, "../src/ui")
+const dist = join(import.meta.dirname, "../dist/ui")
 
 const read = (path: string): string => readFileSync(join(source, path), "utf8")
 

@@ -22,7 +22,7 @@ const describe = (folder: string, ids: ReadonlyArray<string>): string => {
   if (texts.length === 0) throw new Error(`${name} has neither a license file nor notices, so it can't be bundled`)
   // This license requires its whole text, which the compiler's package has.
   if (file === undefined && license.includes("Apache-2.0")) {
-    texts.push(read(join(import.meta.dirname, "node_modules/typescript/LICENSE")))
+    texts.push(read(join(import.meta.dirname, "../node_modules/typescript/LICENSE")))
   }
   return `${name} ${version} (${license})\n\n${texts.map((text) => text.trim()).join("\n\n")}\n`
 }

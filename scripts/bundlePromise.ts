@@ -10,7 +10,7 @@ import { build, type Plugin } from "rolldown"
 import { noticesOf } from "./bundleLicenses.ts"
 import { checks, lazyModules, licenses, withoutNativeMasks } from "./bundlePlugins.ts"
 
-const dist = join(import.meta.dirname, "dist")
+const dist = join(import.meta.dirname, "../dist")
 const folder = join(dist, "promise")
 
 const read = (path: string): string => readFileSync(path, "utf8")

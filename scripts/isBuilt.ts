@@ -18,16 +18,9 @@ import {
 } from "node:fs"
 import process from "node:process"
 
-process.chdir(import.meta.dirname)
+process.chdir(`${import.meta.dirname}/..`)
 
-const sources = [
-  "package.json",
-  "package-lock.json",
-  "tsconfig.json",
-  "tsconfig.build.json",
-  ...globSync("bundle*.ts"),
-  "src"
-]
+const sources = ["package.json", "package-lock.json", "tsconfig.json", "tsconfig.build.json"]
 
 const building = "dist/.building"
 /** Lists the built files. Dated at the build's start, because sources can change during it. */
@@ -52,7 +45,7 @@ const end = (): void => {
 const isBuilt = (): boolean => {
   const builtMs = changedMs(built)
   // A deleted file changes only its folder.
-  return [...sources, ...globSync("src/**")].every((path) => changedMs(path) < builtMs)
+  return [...sources, ...globSync(["scripts/**", "src/**"])].every((path) => changedMs(path) < builtMs)
     && readFileSync(built, "utf8").split("\n").every((path) => existsSync(path))
 }
 

@@ -11,7 +11,7 @@ import { join } from "node:path"
 import { build, type BuildOptions, type Plugin } from "rolldown"
 import { checks, http, lazyModules, licenses, withoutNativeMasks } from "./bundlePlugins.ts"
 
-const dist = join(import.meta.dirname, "dist")
+const dist = join(import.meta.dirname, "../dist")
 
 /**
  * Replaces `ProgramSource.js` by the text of the program that runs SQLite, before anything bundles
