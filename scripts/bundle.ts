@@ -1,17 +1,19 @@
 /**
- * Bundles the command line into `dist/main.js` and `dist/cli/chunks/`, because loading hundreds of
- * modules takes most of a short command's time. Programs import the separate modules, which stay in
- * `dist/` beside it. The short commands and servers also get scripts of their own,
- * `dist/cli/short.cjs` and `dist/cli/server.cjs`.
+ * Bundles the command line into two scripts, because loading hundreds of modules takes most of a
+ * command's time: `dist/cli/titan.cjs` has all commands, and `dist/cli/short.cjs` the short ones.
+ * `dist/main.js` chooses between them.
  *
  * Also bundles the parts of `@effect/platform-node` that Titan uses into its own modules.
  */
-import { globSync, writeFileSync } from "node:fs"
+import { globSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { build, type BuildOptions, type Plugin } from "rolldown"
-import { checks, http, lazyModules, licenses, withoutNativeMasks } from "./bundlePlugins.ts"
+import { checks, lazyModules, licenses, withoutNativeMasks } from "./bundlePlugins.ts"
 
 const dist = join(import.meta.dirname, "../dist")
+
+/** Functions and classes keep their names, so that the stack trace of a defect can be read. */
+const mangle = { toplevel: true, keepNames: { function: true, class: true } }
 
 /**
  * Replaces `ProgramSource.js` by the text of the program that runs SQLite, before anything bundles
@@ -24,7 +26,7 @@ const embedSqlProgram = async (): Promise<void> => {
     logLevel: "warn",
     checks,
     write: false,
-    output: { format: "cjs", strict: true, codeSplitting: false, comments: false, minify: { mangle: false } }
+    output: { format: "cjs", strict: true, codeSplitting: false, comments: false, minify: { mangle } }
   })
   const foreign = program.moduleIds.find((id) => !id.startsWith(dist) && !id.startsWith("\0"))
   if (foreign !== undefined) throw new Error(`the processes of SQLite must load no packages, but import ${foreign}`)
@@ -35,19 +37,16 @@ const embedSqlProgram = async (): Promise<void> => {
 
 await embedSqlProgram()
 
+rmSync(join(dist, "cli/chunks"), { recursive: true, force: true })
+
 await build({
   input: join(dist, "main.js"),
   platform: "node",
   logLevel: "warn",
   checks,
-  plugins: [http, licenses("cli/licenses.txt")],
-  output: {
-    dir: dist,
-    chunkFileNames: "cli/chunks/[name].js",
-    comments: false,
-    // Names stay, so that the stack trace of a defect can be read.
-    minify: { mangle: false, compress: false, codegen: { removeWhitespace: true } }
-  }
+  // Only a build without the scripts loads this module.
+  external: [/[\\/]Titan\.js$/],
+  output: { dir: dist, chunkFileNames: "cli/chunks/[name].js", comments: false }
 })
 
 /** Fills the list of `OtherVariables.ts` with the settings of all subcommands. */
@@ -94,14 +93,14 @@ const script = (input: string, file: string, plugins: ReadonlyArray<Plugin> = []
     strict: true,
     codeSplitting: false,
     comments: false,
-    minify: { mangle: false, compress: true, codegen: { removeWhitespace: true } }
+    minify: { mangle, compress: true, codegen: { removeWhitespace: true } }
   }
 })
 
 // Settings files need all subcommands, so this script never reads one.
 await build({ ...script("cli/Short.js", "cli/short.cjs", [otherVariables]), external: [/SettingsFile/] })
 
-await build(script("cli/Titan.js", "cli/server.cjs"))
+await build(script("cli/Titan.js", "cli/titan.cjs", [licenses("licenses.txt")]))
 
 const platform = join(dist, "layers/http/platform")
 

@@ -16,25 +16,6 @@ export const licenses = (fileName: string): Plugin => ({
   }
 })
 
-const httpId = "\0node:http"
-
-/**
- * Loads `node:http` without `import`, which reads every export and so makes Node load its
- * implementation of fetch. That takes as long as the rest of Node, and Titan doesn't use it.
- */
-export const http: Plugin = {
-  name: "http",
-  resolveId: (source, _, { kind }) => source === "node:http" && kind === "import-statement" ? httpId : undefined,
-  load(id) {
-    if (id !== httpId) return undefined
-    const properties = Object.entries(Object.getOwnPropertyDescriptors(process.getBuiltinModule("node:http")))
-    const names = properties.flatMap(([name, { value }]) => value === undefined ? [] : [name])
-    return `const http = process.getBuiltinModule("node:http")
-export const { ${names.join(", ")} } = http
-export default http`
-  }
-}
-
 const builtinPrefix = "\0builtin:"
 
 /** The modules of Node that take milliseconds to load. */

@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node
 import { dirname, join, relative } from "node:path"
 import { fileURLToPath } from "node:url"
 import { build, type Plugin } from "rolldown"
+import { parseSync } from "rolldown/utils"
 import { noticesOf } from "./bundleLicenses.ts"
 import { checks, lazyModules, licenses, withoutNativeMasks } from "./bundlePlugins.ts"
 
@@ -66,12 +67,28 @@ const effect = dirname(fileURLToPath(import.meta.resolve("effect")))
  * So the copies also win over an Effect 3 that pnpm or Yarn has hoisted for another package.
  */
 const declarations = new Set([join(dist, "promise.d.ts")])
+const texts = new Map<string, string>()
 for (const path of declarations) {
   const text = read(path).replaceAll(/^\s*\/\*\*[^]*?\*\/\n|^\/\/# sourceMappingURL.*/gm, "")
   for (const [, name = ""] of text.matchAll(/(?:from |import\()"([^"]+)"/g)) {
     if (name.startsWith(".")) declarations.add(join(dirname(path), name.replace(/\.[jt]s$/, ".d.ts")))
     else if (/^#?effect\//.test(name)) declarations.add(join(effect, `${name.replace(/^#?effect\//, "")}.d.ts`))
   }
+  texts.set(path, text)
+}
+
+/** The ways in which a declaration can refer to a value. */
+const references = /\b(?:typeof|extends) [\w$.]+|\[[\w$.]+\]|\b(?:import|export) (?:type )?\{[^}]*\}/g
+const referenced = new Set([...texts.values()].join("\n").match(references)?.join(" ").match(/[\w$]+/g))
+
+/** Removes the constants that no type refers to. A program without Effect can't import them. */
+const withoutValues = (path: string, text: string): string =>
+  parseSync(path, text).program.body.map(({ end, start }) => text.slice(start, end)).filter((statement) => {
+    const [, name] = /^export declare const ([\w$]+):/.exec(statement) ?? []
+    return name === undefined || referenced.has(name)
+  }).join("\n")
+
+for (const [path, text] of texts) {
   if (path.startsWith(dist)) {
     writeFileSync(
       path,
@@ -82,6 +99,8 @@ for (const path of declarations) {
     mkdirSync(dirname(copy), { recursive: true })
     // Only Effect's sources have the notices of types from other projects.
     const notices = noticesOf([join(effect, "../src", relative(effect, path).replace(".d.ts", ".ts"))])
-    writeFileSync(copy, text + notices.map((notice) => `/*\n${notice}\n*/\n`).join(""))
+    // Without `export {}`, a file that has lost all its exports would be no module.
+    const parts = [withoutValues(path, text), "export {}", ...notices.map((notice) => `/*\n${notice}\n*/`)]
+    writeFileSync(copy, `${parts.join("\n")}\n`)
   }
 }

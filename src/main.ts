@@ -51,28 +51,29 @@ const runShort = (args: ReadonlyArray<string>, directory: string | undefined): b
 }
 
 /**
- * Runs a server from its script. Returns false for other commands, on other runtimes, and in a
- * build without the script.
+ * Runs any command from the script of the whole program. Returns false in a build without it.
  *
- * The script has the whole program, and evaluates each module when it is first needed. So a server
- * reads no more code from the disk, where another version may have replaced it.
+ * The script evaluates each module when it is first needed. So a server reads no more code from
+ * the disk, where another version may have replaced it.
  */
-const runServer = (args: ReadonlyArray<string>, directory: string | undefined): boolean => {
-  const path = `${import.meta.dirname}/cli/server.cjs`
+const runWhole = (args: ReadonlyArray<string>, directory: string | undefined): boolean => {
+  const path = `${import.meta.dirname}/cli/titan.cjs`
+  if (!process.getBuiltinModule("node:fs").existsSync(path)) return false
   const isServer = /^(?:serve$|--config)/.test(args[0] ?? "serve")
   const isNode = !("Deno" in globalThis || "Bun" in globalThis)
-  if (!isServer || !isNode || !process.getBuiltinModule("node:fs").existsSync(path)) return false
-  const { cachedDataVersionTag, setFlagsFromString } = process.getBuiltinModule("node:v8")
+  const v8 = isServer && isNode ? process.getBuiltinModule("node:v8") : undefined
+  const runtime = `${process.version}-${process.arch}`
   // V8 accepts only code that was compiled with the same options, and `titan dev` has its own.
-  const cache = directory && `${directory}/serve-${process.version}-${process.arch}-${cachedDataVersionTag()}`
-  const { exports, keepCode } = CompiledScript.run(path, cache)
+  const name = v8 === undefined ? `other-${runtime}` : `serve-${runtime}-${v8.cachedDataVersionTag()}`
+  const { exports, keepCode } = CompiledScript.run(path, isNode ? directory && `${directory}/${name}` : undefined)
   const { main } = exports as typeof import("./cli/Titan.ts")
+  if (!isServer) keepCode?.()
   main(args, () => {
-    if (keepCode === undefined) return
+    if (keepCode === undefined || v8 === undefined) return
     // The code is kept at the end, because that blocks for longer than a leader may be silent. V8
     // would have dropped the code of the start by then.
-    setFlagsFromString("--no-flush-bytecode")
-    process.once("exit", () => setFlagsFromString("--flush-bytecode"))
+    v8.setFlagsFromString("--no-flush-bytecode")
+    process.once("exit", () => v8.setFlagsFromString("--flush-bytecode"))
     keepCode()
   })
   return true
@@ -96,7 +97,7 @@ if (major < 22 || (major === 22 && minor < 19)) {
   if (command === "serve" || command.startsWith("-")) process.on("SIGHUP", () => {})
   const directory = cacheDirectory()
   const args = process.argv.slice(2)
-  if (!runShort(args, directory) && !runServer(args, directory)) {
+  if (!runShort(args, directory) && !runWhole(args, directory)) {
     // Deno lacks this function.
     if (directory !== undefined) process.getBuiltinModule("node:module").enableCompileCache?.(directory)
     const { main } = await import("./cli/Titan.ts")

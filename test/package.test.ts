@@ -7,7 +7,7 @@ import { checkPackage, createPackageFromTarballData } from "@arethetypeswrong/co
 import { assert, beforeAll, describe, it } from "@effect/vitest"
 import { execFileSync } from "node:child_process"
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
-import { isBuiltin } from "node:module"
+import { isBuiltin, SourceMap } from "node:module"
 import { tmpdir } from "node:os"
 import { dirname, join, resolve } from "node:path"
 import { publint } from "publint"
@@ -46,6 +46,31 @@ describe("the package", () => {
       assert.deepStrictEqual(problems, [])
     }
   )
+
+  it("has at most 18 MB in 3,000 files, and the command line only as its two scripts", { tags: "long/package" }, () => {
+    assert.isAtMost(packed.unpackedBytes, 18_000_000)
+    assert.isAtMost(packed.files.length, 3000)
+    assert.sameMembers(
+      packed.files.filter((file) => /^(?:src|dist)\/cli\//.test(file)),
+      ["short.cjs", "titan.cjs", "chunks/Guard.js", "licenses.txt"].map((name) => `dist/cli/${name}`)
+    )
+  })
+
+  it("maps declarations and the bundle of promises to their lines in `src`", () => {
+    /** Returns the source from the position that the first `name` after `before` maps to. */
+    const sourceAt = (file: string, before: string, name: string): string => {
+      const text = packed.read(file)
+      const lines = text.slice(0, text.indexOf(before + name) + before.length).split("\n")
+      const map = new SourceMap(JSON.parse(packed.read(`${file}.map`)))
+      const entry = map.findEntry(lines.length - 1, lines.at(-1)?.length ?? 0)
+      assert.ok("originalSource" in entry, file)
+      const source = packed.read(join(dirname(file), entry.originalSource))
+      return source.split("\n")[entry.originalLine]?.slice(entry.originalColumn) ?? ""
+    }
+    assert.match(sourceAt("dist/layers/kv/Client.d.ts", "export declare class ", "KeyValueClient"), /^KeyValueClient /)
+    const client = packed.files.find((file) => /chunks\/client-.*\.js$/.test(file)) ?? ""
+    assert.include(sourceAt(client, "\"titan/kv/", "Client\""), "\"titan/kv/Client\"")
+  })
 
   it("contains all sources that its source maps name", () => {
     const maps = packed.files.filter((file) => file.endsWith(".map"))

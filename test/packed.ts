@@ -14,6 +14,7 @@ export interface Packed {
   /** The path of the tarball. */
   readonly path: string
   readonly files: ReadonlyArray<string>
+  readonly unpackedBytes: number
   /** Returns the text of a packed file, read from the project. */
   readonly read: (file: string) => string
 }
@@ -45,12 +46,14 @@ export const pack = (): Packed => {
   const printed = readFileSync(join(folder, "printed.json"), "utf8")
   const [manifest]: ReadonlyArray<{
     readonly filename: string
+    readonly unpackedSize: number
     readonly files: ReadonlyArray<{ readonly path: string }>
   }> = JSON.parse(printed)
   if (manifest === undefined) throw new Error(`npm created no package: ${printed}`)
   return {
     path: join(folder, manifest.filename),
     files: manifest.files.map(({ path }) => path),
+    unpackedBytes: manifest.unpackedSize,
     read: (file) => readFileSync(join(root, file), "utf8")
   }
 }

@@ -1,4 +1,4 @@
-/** Runs servers from `dist/cli/server.cjs`. */
+/** Runs servers from `dist/cli/titan.cjs`. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { cpSync, mkdirSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs"
@@ -49,7 +49,7 @@ describe("the script for servers", () => {
   it.live("serves the dashboard and metrics after its code was removed from the disk", () =>
     Effect.gen(function*() {
       const folder = yield* Titan.directory
-      for (const path of ["main.js", "cli/server.cjs", "ui"]) {
+      for (const path of ["main.js", "cli/titan.cjs", "ui"]) {
         cpSync(join(dirname(Titan.mainPath), path), join(folder, path), { recursive: true })
       }
       writeFileSync(join(folder, "package.json"), `{ "type": "module" }`)

@@ -13,7 +13,9 @@ import * as Titan from "./titan.ts"
 /** Creates a build that has no script for short commands, and returns its main module. */
 const wholeProgram = Effect.map(Titan.directory, (folder) => {
   mkdirSync(join(folder, "cli"))
-  symlinkSync(join(dirname(Titan.mainPath), "cli/chunks"), join(folder, "cli/chunks"))
+  for (const path of ["cli/chunks", "cli/titan.cjs"]) {
+    symlinkSync(join(dirname(Titan.mainPath), path), join(folder, path))
+  }
   writeFileSync(join(folder, "package.json"), `{ "type": "module" }`)
   writeFileSync(join(folder, "main.js"), readFileSync(Titan.mainPath))
   return join(folder, "main.js")

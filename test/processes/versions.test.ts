@@ -7,7 +7,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
-import { dirname, join, resolve } from "node:path"
+import { join, resolve } from "node:path"
 import * as PeerRpc from "../../src/layers/peer/connections/PeerRpc.ts"
 import * as Titan from "../cli/titan.ts"
 import { describeWith } from "../tools/describeWith.ts"
@@ -16,21 +16,19 @@ import * as VersionedCluster from "./VersionedCluster.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
 const current = PeerRpc.protocolVersion
+const project = resolve(import.meta.dirname, "../..")
 
 /** Copies this program with the next peer protocol, and returns the path of the copy. */
 const laterProgram = (root: string): string => {
-  cpSync(dirname(Titan.mainPath), join(root, "dist"), { recursive: true })
-  cpSync(resolve(import.meta.dirname, "../../package.json"), join(root, "package.json"))
-  symlinkSync(resolve(import.meta.dirname, "../../node_modules"), join(root, "node_modules"))
-  const path = join(root, "dist/layers/peer/connections/PeerRpc.js")
+  // The bundles have no constant to replace, so the copy runs from source.
+  for (const name of ["src", "package.json"]) cpSync(join(project, name), join(root, name), { recursive: true })
+  symlinkSync(join(project, "node_modules"), join(root, "node_modules"))
+  const path = join(root, "src/layers/peer/connections/PeerRpc.ts")
   const source = readFileSync(path, "utf8")
-  const changed = source.replace(`protocolVersion = ${current};`, `protocolVersion = ${current + 1};`)
+  const changed = source.replace(`protocolVersion = ${current}\n`, `protocolVersion = ${current + 1}\n`)
   assert.notStrictEqual(changed, source)
   writeFileSync(path, changed)
-  // `dist/main.js` is a bundle, which has its own copy of the module.
-  const main = join(root, "dist/unbundled.js")
-  writeFileSync(main, `import { main } from "./cli/Titan.js"\nmain(process.argv.slice(2))\n`)
-  return main
+  return join(root, "src/main.ts")
 }
 
 describe("servers with two versions of the peer protocol", () => {

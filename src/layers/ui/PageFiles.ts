@@ -26,7 +26,7 @@ export const isFile = (path: string): boolean => Object.hasOwn(files, path)
 
 /**
  * The folder of the files as seen from this module in `dist/layers/ui`, from its bundle in
- * `dist/cli/chunks`, `dist/cli` or `dist`, and from `src/layers/ui`. CommonJS has only `__dirname`.
+ * `dist/promise/chunks`, `dist/cli` or `dist`, and from the source. CommonJS has only `__dirname`.
  */
 const folders = ["../../ui", "ui", "../ui", "../../../dist/ui"].map((path) =>
   join(import.meta.dirname ?? __dirname, path)
