@@ -83,10 +83,10 @@ const referenced = new Set([...texts.values()].join("\n").match(references)?.joi
 
 /** Removes the constants that no type refers to. A program without Effect can't import them. */
 const withoutValues = (path: string, text: string): string =>
-  parseSync(path, text).program.body.map(({ end, start }) => text.slice(start, end)).filter((statement) => {
-    const [, name] = /^export declare const ([\w$]+):/.exec(statement) ?? []
-    return name === undefined || referenced.has(name)
-  }).join("\n")
+  parseSync(path, text).program.body.reduceRight((rest, { end, start }) => {
+    const [, name] = /^export declare const ([\w$]+):/.exec(text.slice(start, end)) ?? []
+    return name === undefined || referenced.has(name) ? rest : rest.slice(0, start) + rest.slice(end + 1)
+  }, text)
 
 for (const [path, text] of texts) {
   if (path.startsWith(dist)) {
