@@ -22,8 +22,6 @@ import * as Protocol from "../v1/Protocol.ts"
 import {
   type BasicCommand,
   type BasicQuery,
-  codecs,
-  isNew,
   type StoreAnswer,
   type StoreCommand,
   type StoreQuery,
@@ -184,10 +182,6 @@ const asciiKey = (key: Uint8Array): string | undefined => {
 
 const expectWritten = (result: Protocol.Result) =>
   result._tag === "Written" ? Effect.succeed(result) : expecting(result, [])
-
-/** Decodes a command from the log. Throws if the bytes are not a command of the store. */
-export const decodeCommand = (bytes: Uint8Array): Protocol.Command | StoreCommand =>
-  isNew(bytes) ? codecs.command.decode(bytes) : Protocol.decodeCommand(bytes)
 
 /** Reads with the consistency that the caller asks for. */
 export const readWith = <Q, A, E1, E2>(

@@ -2,13 +2,11 @@
  * Executes the commands of the coordination store, and answers its queries.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
+import { copied, type Steps } from "../../../services/SlicedWork.ts"
 import type { ReadContext } from "../../../services/StateMachine.ts"
-import * as Jobs from "../jobs/JobExecution.ts"
-import { withoutElement } from "../jobs/QueueRecords.ts"
 import { allQueues } from "../Names.ts"
 import type { Scope } from "../rights/Scope.ts"
 import { restrict } from "../rights/VisibleKeys.ts"
-import { copied, type Steps } from "../Steps.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { contains, copyReadable, type Readable, toRange } from "../store/Reads.ts"
@@ -18,7 +16,6 @@ import type { State } from "../store/State.ts"
 import * as Timeline from "../store/Timeline.ts"
 import { deleteAttached, runOperation, runQuery } from "../store/Transactions.ts"
 import { briefQueryKeysMax, shortQueryKeysMax, tooManyKeys } from "../store/Visits.ts"
-import { grows } from "../v2/JobCommands.ts"
 import type {
   BasicCommand,
   BasicQuery,
@@ -29,6 +26,7 @@ import type {
   StoreResult
 } from "../v2/Messages.ts"
 import { mayWrite, type Operation } from "../v2/Operations.ts"
+import type { Extension } from "./Extension.ts"
 import { etcdProblem, mayGrow, operationProblem, partProblem } from "./Validation.ts"
 
 /** The longest time to live of a lease: as in etcd, 285 years. */
@@ -122,8 +120,6 @@ export function* execute(state: State, command: StoreCommand, index: LogIndex, o
       return state.timeline?.id === command.timeline
         ? yield* executeBasic(state, command.command, index, owner)
         : checkTimeline(state)
-    case "Jobs":
-      return Jobs.execute(state, command, index)
     default:
       return yield* executeBasic(state, command, index, owner)
   }
@@ -133,8 +129,6 @@ export function* execute(state: State, command: StoreCommand, index: LogIndex, o
 export const growsStore = (command: StoreCommand): boolean =>
   command._tag === "InTimeline"
     ? growsStore(command.command)
-    : command._tag === "Jobs"
-    ? grows(command)
     : command._tag === "GrantLease" || ("operation" in command && mayGrow(command.operation))
 
 /** Returns `view()`. If it is large, the node applies commands while the caller reads it. */
@@ -280,6 +274,7 @@ function* answerBasic(
  */
 export function* answer(
   state: State,
+  { findJob, withoutPayload }: Extension,
   query: StoreQuery,
   clock: LeaseClock | undefined,
   read?: ReadContext,
@@ -297,13 +292,13 @@ export function* answer(
     case "CompactedDeletions":
       return yield* compactedDeletions(state, query)
     case "FindJob": {
-      const from = ByteKeys.toBytes(Jobs.findJob(state, query.queue, query.id) ?? allQueues)
+      const from = ByteKeys.toBytes(findJob(state, query.queue, query.id) ?? allQueues)
       return yield* run(state, { _tag: "Run", operation: { _tag: "Get", keys: { from } } })
     }
     case "JobEnd": {
       const got = yield* run(state, { _tag: "Run", operation: { _tag: "Get", keys: { from: query.key } } })
       if (got._tag !== "Done" || got.result._tag !== "Got") return got
-      const items = got.result.items.map((item) => ({ ...item, value: withoutElement(item.value) }))
+      const items = got.result.items.map((item) => ({ ...item, value: withoutPayload(item.value) }))
       return { ...got, result: { ...got.result, items } }
     }
     default:

@@ -3,9 +3,9 @@
  * of keys as that version did.
  */
 import type { LogIndex } from "../../../domain/Entry.ts"
+import { copied, finish, type Steps } from "../../../services/SlicedWork.ts"
 import type { KeySet } from "../rights/KeySet.ts"
 import { restrict } from "../rights/VisibleKeys.ts"
-import { copied, finish, type Steps } from "../Steps.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import { copyReadable, type Found, type Readable } from "../store/Reads.ts"
 import type { State } from "../store/State.ts"

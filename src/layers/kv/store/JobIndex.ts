@@ -2,7 +2,6 @@
  * The index that one server derives from the keys of queues. Commands depend only on `find`.
  */
 import { allQueues } from "../Names.ts"
-import type { Given } from "../v2/JobCommands.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 
 /**
@@ -11,7 +10,9 @@ import type { ByteKey } from "./ChangeLog.ts"
 interface Served {
   readonly root: string
   readonly worker: string
-  readonly jobs: ReadonlyArray<Given>
+  readonly jobs: ReadonlyArray<
+    { readonly id: string; readonly revision: number; readonly ticket: Uint8Array; readonly element: Uint8Array }
+  >
   readonly room: number
 }
 
