@@ -35,7 +35,10 @@ const declarations = reachable(".d.ts")
 
 /** The bundles, with their maps and the declarations of Effect. */
 const bundled = new Set(
-  globSync(["dist/{main.js,promise.js.map,cli/short.cjs,cli/titan.cjs}", "dist/{cli/chunks,promise,ui}/**"])
+  globSync([
+    "dist/{main.js,promise.js.map,cli/short.cjs,cli/titan.cjs}",
+    "dist/{cli/chunks,promise/chunks,promise/effect,ui}/**"
+  ])
 )
 
 /** Editors follow the map of a declaration to `src`. */
