@@ -67,7 +67,10 @@ describe("the package", () => {
       const source = packed.read(join(dirname(file), entry.originalSource))
       return source.split("\n")[entry.originalLine]?.slice(entry.originalColumn) ?? ""
     }
-    assert.match(sourceAt("dist/layers/kv/Client.d.ts", "export declare class ", "KeyValueClient"), /^KeyValueClient /)
+    assert.match(
+      sourceAt("dist/layers/kv/KeyValueClient.d.ts", "export declare class ", "KeyValueClient"),
+      /^KeyValueClient /
+    )
     const client = packed.files.find((file) => /chunks\/client-.*\.js$/.test(file)) ?? ""
     assert.include(sourceAt(client, "\"titan/kv/", "Client\""), "\"titan/kv/Client\"")
   })
