@@ -1,4 +1,4 @@
-/** Reduces source maps to the positions that stack traces and editors need, a third of the bytes. */
+/** Reduces source maps to the positions that stack traces and editors need. */
 import { readFileSync, writeFileSync } from "node:fs"
 
 const digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
