@@ -52,7 +52,7 @@ describe("the package", () => {
     assert.isAtMost(packed.files.length, 3000)
     assert.sameMembers(
       packed.files.filter((file) => /^(?:src|dist)\/cli\//.test(file)),
-      ["short.cjs", "titan.cjs", "chunks/Guard.js", "licenses.txt"].map((name) => `dist/cli/${name}`)
+      ["short.cjs", "titan.cjs", "chunks/Watchdog.js", "licenses.txt"].map((name) => `dist/cli/${name}`)
     )
   })
 
