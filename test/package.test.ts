@@ -6,8 +6,8 @@
 import { checkPackage, createPackageFromTarballData } from "@arethetypeswrong/core"
 import { assert, beforeAll, describe, it } from "@effect/vitest"
 import { execFileSync } from "node:child_process"
-import { cpSync, existsSync, globSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
-import { isBuiltin } from "node:module"
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs"
+import { isBuiltin, SourceMap } from "node:module"
 import { tmpdir } from "node:os"
 import { dirname, join, resolve } from "node:path"
 import { publint } from "publint"
@@ -46,6 +46,34 @@ describe("the package", () => {
       assert.deepStrictEqual(problems, [])
     }
   )
+
+  it("has at most 18 MB in 3,000 files, and the command line only as its two scripts", { tags: "long/package" }, () => {
+    assert.isAtMost(packed.unpackedBytes, 18_000_000)
+    assert.isAtMost(packed.files.length, 3000)
+    assert.sameMembers(
+      packed.files.filter((file) => /^(?:src|dist)\/cli\//.test(file)),
+      ["short.cjs", "titan.cjs", "chunks/Watchdog.js", "licenses.txt"].map((name) => `dist/cli/${name}`)
+    )
+  })
+
+  it("maps declarations and the bundle of promises to their lines in `src`", () => {
+    /** Returns the source from the position that the first `name` after `before` maps to. */
+    const sourceAt = (file: string, before: string, name: string): string => {
+      const text = packed.read(file)
+      const lines = text.slice(0, text.indexOf(before + name) + before.length).split("\n")
+      const map = new SourceMap(JSON.parse(packed.read(`${file}.map`)))
+      const entry = map.findEntry(lines.length - 1, lines.at(-1)?.length ?? 0)
+      assert.ok("originalSource" in entry, file)
+      const source = packed.read(join(dirname(file), entry.originalSource))
+      return source.split("\n")[entry.originalLine]?.slice(entry.originalColumn) ?? ""
+    }
+    assert.match(
+      sourceAt("dist/layers/kv/KeyValueClient.d.ts", "export declare class ", "KeyValueClient"),
+      /^KeyValueClient /
+    )
+    const client = packed.files.find((file) => /chunks\/client-.*\.js$/.test(file)) ?? ""
+    assert.include(sourceAt(client, "\"titan/kv/", "Client\""), "\"titan/kv/Client\"")
+  })
 
   it("contains all sources that its source maps name", () => {
     const maps = packed.files.filter((file) => file.endsWith(".map"))
@@ -122,22 +150,16 @@ describe("the scripts that npm runs by itself", () => {
     for (const name of ["prepare", "prepack", "postpack"]) {
       // Windows runs them with cmd.exe, which knows `&&` and double quotes.
       const commands = (scripts[name] ?? "").replaceAll(/"[^"]*"/g, "…").split(" && ")
-      for (const command of commands) assert.match(command, /^(?:node -e …|node \w+\.ts \w+|npm run -s \w+)$/, name)
+      for (const command of commands) {
+        assert.match(command, /^(?:node -e …|node scripts\/\w+\.ts \w+|npm run -s \w+)$/, name)
+      }
     }
   })
 })
 
 describe("a clone", () => {
   const root = resolve(import.meta.dirname, "..")
-  const builtFrom = [
-    "package.json",
-    "tsconfig.json",
-    "tsconfig.build.json",
-    ...globSync("bundle*.ts", { cwd: root }),
-    "isBuilt.ts",
-    "manifest.ts",
-    "src"
-  ]
+  const builtFrom = ["package.json", "tsconfig.json", "tsconfig.build.json", "scripts", "src"]
 
   it("is built by `prepare`, which npm runs for git URLs, if the compiler is installed, and packed without it", {
     tags: "long/package",
