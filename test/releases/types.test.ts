@@ -18,15 +18,15 @@ const madeByTitan = new Set([
   // Clients, and the objects that they return.
   "promise.TitanClient",
   "promise.TitanServer",
-  "PromiseStore.PromiseStore",
-  "PromiseTyped.PromiseTypedStore",
-  "PromiseLocks.PromiseLocks",
-  "CronPromises.CronPromises",
-  "JobPromises.Queue",
+  "Store.PromiseStore",
+  "TypedValues.PromiseTypedStore",
+  "Locks.PromiseLocks",
+  "Cron.CronPromises",
+  "Queue.Queue",
   "QueueApi.JobQueue",
   "Service.Service",
   "Service.OpenTransaction",
-  "DatabasePromises.OpenTransaction",
+  "Database.OpenTransaction",
   "Lease.Lease",
   "Txn.Condition",
   // Answers.
@@ -36,7 +36,7 @@ const madeByTitan = new Set([
   "Watch.Put",
   "CronHistory.JobStatus",
   "Job.Job",
-  "JobPromises.RunningJob",
+  "Queue.RunningJob",
   "WorkLoop.RunningJob",
   // A node, its state and its output.
   "NodeService.Service",
@@ -58,7 +58,7 @@ const intended: ReadonlyArray<RegExp> = [
   // Iterators are iterables too, which the compiler can't confirm for generic items.
   /\(\) was AsyncIterable<(.*)>, and is AsyncIterableIterator<\1>$/,
   // These functions have no result.
-  /^(?:index\.Persistence\.deleteJob|CronPromises\.CronPromises\.run)\(\) can now be void$/,
+  /^(?:index\.Persistence\.deleteJob|Cron\.CronPromises\.run)\(\) can now be void$/,
   // Only the core reads these parts of its values.
   /^(?:Role\.CatchUp\.|Txn\.Checked )/
 ]
