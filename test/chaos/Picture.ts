@@ -121,7 +121,7 @@ export class Picture {
     }
   }
 
-  /** Writes the picture. Returns a line that names the file, or says why there is none. */
+  /** Writes the picture. Returns a line that names the file, or says why it is missing. */
   save(file: string, { command, seed }: { readonly command: string; readonly seed: number }): string {
     return PictureFile.save(() => {
       const { history, nowMs, violatedMs, violations: [first] } = this.#recording

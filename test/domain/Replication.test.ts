@@ -189,7 +189,7 @@ describe("rule L5, Figure 2: entries are prev+1 … prev+n", () => {
     ["a gap between entries", at(1, 2), [entry(5, 3), entry(5, 5)]],
     ["an index twice", at(1, 2), [entry(5, 3), entry(5, 3)]],
     ["a term that falls", at(1, 2), [entry(4, 3), entry(3, 4)]],
-    ["a term before that of prev", at(1, 2), [entry(0, 3)]],
+    ["a term before the previous entry's", at(1, 2), [entry(0, 3)]],
     ["a term after the leader's", at(1, 2), [entry(6, 3)]]
   ]
   for (const [what, prev, entries] of cases) {

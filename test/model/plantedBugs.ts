@@ -1,5 +1,5 @@
 /**
- * Cores with one bug each, all of which a released Raft implementation has had. The search must
+ * Cores with one bug each. Every bug comes from a released Raft implementation. The search must
  * find them.
  */
 import { emptyWrite, type Send } from "../../src/domain/Command.ts"

@@ -79,7 +79,7 @@ const assertCluster = Effect.fnUntraced(function*(environments: ReadonlyArray<En
 })
 
 describe("Dockerfile", () => {
-  it("copies exactly the files that .dockerignore admits, all of which exist", () => {
+  it("copies exactly the files that .dockerignore admits, and they all exist", () => {
     const sent = read(".dockerignore").split("\n").flatMap((line) => line.startsWith("!") ? [line.slice(1)] : [])
     const copied = instructions("COPY").filter((one) => !one.startsWith("--from")).flatMap((one) =>
       one.split(" ").slice(0, -1)

@@ -40,7 +40,7 @@ const workshop = Effect.gen(function*() {
 })
 
 /**
- * Starts a server whose own URL is that of a proxy, so that its clients can be cut off. The server
+ * Starts a server whose own URL leads to a proxy, so that its clients can be cut off. The server
  * itself listens at another address of this machine, which macOS doesn't have by default.
  */
 const cuttable = Effect.gen(function*() {

@@ -120,7 +120,7 @@ describe("close with finishWithin", () => {
         return sleep(3_600_000, undefined, { signal })
       })
       await leads.promise
-      // Nothing handles the rejection yet, and the tests fail at any unhandled one.
+      // The rejection has no handler yet, and the tests fail at any unhandled one.
       await one.close({ finishWithin: "1 hour" })
       assert.nestedInclude(await failure(elected), { _tag: "Closed", outcome: "unknown", "cause.name": "AbortError" })
     }))

@@ -24,7 +24,7 @@ export class Watched {
   readonly #connections: Array<number> = []
   /** The revision after which the watch began. */
   #from: number | undefined
-  /** The last revision of which all changes have arrived. */
+  /** The last revision whose changes have all arrived. */
   #reached = 0
 
   constructor(prefix: string, hasPrevious: boolean) {

@@ -16,7 +16,7 @@ export interface Place {
 export interface Cluster {
   readonly id: NodeId
   readonly listen: Place
-  /** Where the server speaks the etcd v3 protocol, if it does. */
+  /** The address for the etcd v3 protocol, if the server speaks it. */
   readonly etcd?: Place
   /** The URL at which other servers and clients reach this server. */
   readonly url: string

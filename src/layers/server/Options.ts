@@ -46,7 +46,7 @@ export interface Options
   readonly join?: ReadonlyArray<string> | undefined
   /** With `join`: the server gets the log, but never votes. */
   readonly learner?: boolean | undefined
-  /** The address to listen on, as `HOST:PORT`. Default: that of this server's URL. */
+  /** The address to listen on, as `HOST:PORT`. Default: the one in this server's URL. */
   readonly listen?: string | undefined
   /** The address on which clients of etcd can use this server, as `HOST:PORT`. Default: none. */
   readonly etcdListen?: string | undefined

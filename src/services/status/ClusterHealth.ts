@@ -149,7 +149,7 @@ const nobody: Pick<ServerStatus, "configuration"> = {
 }
 
 /**
- * Returns the status whose configuration counts: that of the leader or, without one, the status
+ * Returns the status whose configuration counts: the leader's or, without one, the status
  * with the latest configuration.
  */
 export const decidingStatus = (

@@ -31,5 +31,5 @@ describe("the snapshot transfers of titan status", () => {
     ])
   })
 
-  it("have no line if there are none", () => assert.deepStrictEqual(transfers([up("n1", {}), down]), []))
+  it("have no line while no snapshot is sent", () => assert.deepStrictEqual(transfers([up("n1", {}), down]), []))
 })

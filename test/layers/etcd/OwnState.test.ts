@@ -1,4 +1,4 @@
-/** What clients see at a server that does not lead. */
+/** The answers of a server that does not lead. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

@@ -221,7 +221,7 @@ describe("watches of etcd clients", () => {
       askProgress()
       const { events, header, watchId } = yield* take
       assert.deepStrictEqual([watchId, header?.revision, events], [-1n, latest, []])
-      // Nothing has changed since then.
+      // The store has not changed since then.
       askProgress()
       assert.strictEqual((yield* take).header?.revision, latest)
     }))

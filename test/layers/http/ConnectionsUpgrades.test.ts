@@ -40,7 +40,7 @@ describe("a connection with a request for another protocol", () => {
     ]
   } as const
   for (const [where, [request, answer]] of Object.entries(answered)) {
-    it.live(`that is answered ${where} gives its place back, whatever its client does then`, () =>
+    it.live(`gives its place back when it is answered ${where}, whatever its client does then`, () =>
       Effect.gen(function*() {
         const { connections, time, url } = yield* serving()
         const [leaving, staying] = [yield* connect(url), yield* connectForGood(url)]

@@ -161,7 +161,7 @@ describe("layerKeyValueStore", () => {
       assert.strictEqual(yield* whileTimePasses(values.get("text")), "abc")
     }))
 
-  it.effect("separates programs with different prefixes, one of which begins like the other", () =>
+  it.effect("separates programs with different prefixes, even if one begins like the other", () =>
     Effect.gen(function*() {
       const { store } = yield* start(3)
       const [app, other] = [yield* program(store, "app"), yield* program(store, "app/2")]

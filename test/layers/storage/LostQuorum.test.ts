@@ -1,5 +1,5 @@
 /**
- * Tests the recovery from a lost quorum: the directory of one of three servers becomes that of a
+ * Tests the recovery from a lost quorum: the directory of one of three servers starts a new
  * cluster of one, with all its data, even if power is lost in between.
  */
 import { assert, describe, it } from "@effect/vitest"
@@ -78,7 +78,7 @@ const refusal = (directory: string): Effect.Effect<StorageError> =>
 
 describe("the directory of one of three servers", () => {
   for (const [what, { fill, ...expected }] of Object.entries(directories)) {
-    it.live(`${what} becomes that of a cluster of one, and a backup of it is kept`, () =>
+    it.live(`${what} starts a cluster of one, and a backup of it is kept`, () =>
       Effect.gen(function*() {
         const root = yield* temporaryDirectory
         const directory = Path.join(root, "n1")
@@ -169,8 +169,7 @@ describe("the directory of one of three servers", () => {
       assert.deepStrictEqual(found && SchemaNotes.notes.decode(found), notes)
     }).pipe(quietly))
 
-  // The third directory is left out, because its recovery makes the same changes as that of the
-  // second.
+  // The third directory is left out, because its recovery makes the same changes as the second's.
   for (const [what, { fill, ...expected }] of Object.entries(directories).slice(0, 2)) {
     it.live(
       `${what} is completely recovered by a second attempt after a power loss at any point`,

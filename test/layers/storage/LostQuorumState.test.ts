@@ -56,7 +56,7 @@ const draw = (below: Below, key: string, present: number, leases: ReadonlyArray<
 }
 
 /**
- * Sends random commands of several clients, each of which has a session. Returns how many applied.
+ * Sends random commands of several clients, each with a session. Returns how many applied.
  */
 const write = Effect.fnUntraced(function*(server: Server, below: Below) {
   const clients = yield* Effect.forEach([1, 2], () => clientOf(() => server))

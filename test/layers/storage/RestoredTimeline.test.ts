@@ -14,7 +14,7 @@ import * as Restore from "../../../src/layers/storage/Restore.ts"
 import { clientOf, recover, start } from "../soleServer.ts"
 import { temporaryDirectory } from "../storageDirectory.ts"
 
-/** What `test/fixtures/store.ts` has written. */
+/** The directory that `test/fixtures/store.ts` has written. */
 const fixture = Path.join(import.meta.dirname, "../../fixtures/store-2")
 const known = { id: "261bfeef22f673f4", revision: 4009024028675 }
 

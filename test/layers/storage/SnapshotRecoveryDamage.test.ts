@@ -64,7 +64,7 @@ const logged = <A, E, R>(effect: Effect.Effect<A, E, R>) => {
 describe("StorageFile, with a damaged snapshot", () => {
   const six = nameOf(1, 6)
 
-  it.live("that the log needs, reports a flipped byte or a missing end anywhere", () =>
+  it.live("reports a flipped byte or a missing end anywhere, if the log needs the snapshot", () =>
     Effect.gen(function*() {
       const { directory, image } = yield* stopped(5)
       const size = sizeOf(image, six)
@@ -85,7 +85,7 @@ describe("StorageFile, with a damaged snapshot", () => {
       }
     }).pipe(quietly), { tags: "slow" })
 
-  it.live("that the log needs, starts, keeps the damaged file, and recovers with a snapshot from the leader", () =>
+  it.live("starts, keeps the damaged file, and recovers with the leader's snapshot if the log needs one", () =>
     Effect.gen(function*() {
       const { directory, image } = yield* stopped(5)
       restore(directory, flip(image, six, 90))
@@ -167,7 +167,7 @@ describe("StorageFile, with a damaged snapshot", () => {
       }
     }))
 
-  it.live("that is unreadable, still starts", () =>
+  it.live("still starts if the file is unreadable", () =>
     Effect.gen(function*() {
       const { directory } = yield* stopped(5)
       Fs.rmSync(Path.join(directory, six))
@@ -231,7 +231,7 @@ describe("StorageFile refuses, and does not change, a directory", () => {
       assert.strictEqual(error.reason, "Foreign")
     }))
 
-  it.live("whose first files are missing although their entries are still needed", () =>
+  it.live("if its first files are missing although their entries are still needed", () =>
     Effect.gen(function*() {
       const directory = yield* temporaryDirectory
       yield* session(layerOf(directory), (storage) =>
@@ -250,7 +250,7 @@ describe("StorageFile refuses, and does not change, a directory", () => {
       }
     }))
 
-  it.live("whose files disagree on where the log begins or ends", () =>
+  it.live("if its files disagree on where the log begins or ends", () =>
     Effect.gen(function*() {
       const directory = yield* temporaryDirectory
       yield* session(layerOf(directory), (storage) =>

@@ -67,7 +67,7 @@ interface Crash {
 }
 
 /**
- * Returns variants of a write of which only some sectors reached the disk: a prefix, all but one,
+ * Returns variants of a write that reached the disk only in some sectors: a prefix, all but one,
  * only one, or every other sector.
  */
 const tornWrites = (change: Change & { readonly _tag: "Write" }, before: Image): ReadonlyArray<Change> => {

@@ -150,7 +150,7 @@ const report = (what: string, { found }: { readonly found: ReadonlyMap<string, R
 describe("a directory with one wrong bit", () => {
   for (const kind of ["image", "stopped"] as const) {
     const server = kind === "image" ? "a server that was killed" : "a server that was stopped"
-    it.live(`of ${server} never loses acknowledged data silently`, () =>
+    it.live(`never loses acknowledged data of ${server} silently`, () =>
       Effect.gen(function*() {
         const made = yield* directoryOf
         const tallied = yield* tally(made, made[kind], flips)

@@ -22,8 +22,8 @@ const draws = 3000
 const messages: ReadonlyArray<PeerMessage> = Array.from({ length: draws }, (_, seed) => new Draw(seed).message())
 
 /**
- * Returns copies of `value` in each of which one number is replaced by `put`, with the path of that
- * number.
+ * Returns a copy of `value` for each of its numbers, with that number replaced by `put`, and the
+ * path of the number.
  */
 const withNumbers = (
   value: unknown,

@@ -156,7 +156,7 @@ describe("the grace for a delay", () => {
     return delays.graceMs(1000 + laterMs)
   }
 
-  it("is none for usual delays and for outages, and otherwise grows up to its maximum", () => {
+  it("is 0 for usual delays and for outages, and otherwise grows up to its maximum", () => {
     assert.deepStrictEqual([30, 40, 100, 500, 2300, 2301].map((ms) => graceAfter(ms)), [0, 200, 1400, 2000, 2000, 0])
   })
 
@@ -176,7 +176,7 @@ describe("the grace for a delay", () => {
     assert.deepStrictEqual([179_000, 180_000].map((ms) => delays.graceMs(ms)), [2000, 0])
   })
 
-  it("is none if the maximum is 0", () => {
+  it("is 0 if the maximum is 0", () => {
     assert.strictEqual(graceAfter(200, 0, { electionGraceMsMax: 0 }), 0)
   })
 })

@@ -103,7 +103,7 @@ export class Holdings {
   #mayMatter({ fromMs, program, toMs }: Claim, sinceMs: number): boolean {
     const isClean = toMs < Infinity &&
       !this.#stage.isTroubled(program, fromMs - settleMs, ["Unreachable", "Paused", "Replaced"])
-    // What a program could not release ends with its lease, which each new leader prolongs.
+    // A lock that a program could not release ends with its lease, which each new leader prolongs.
     const end = program.isDead || toMs < Infinity ? Math.min(toMs, this.#stage.nowMs) : Infinity
     return isClean ? toMs > sinceMs : end + 3 * this.#ttlMs + settleMs > sinceMs
   }

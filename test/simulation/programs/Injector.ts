@@ -25,7 +25,7 @@ interface Parts {
   readonly succeed: (place: number) => Effect.Effect<void>
 }
 
-/** What ends a fault. */
+/** The end of a fault. */
 interface Ending {
   readonly end: Effect.Effect<unknown>
 }

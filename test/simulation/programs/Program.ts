@@ -32,7 +32,7 @@ export const inProcess = (process: Process) => <A, E, R>(effect: Effect.Effect<A
     Effect.provideService(Scheduler.Scheduler, process)
   )
 
-/** What the work of a program may need. */
+/** The services that the work of a program may need. */
 export type Needs = KeyValueClient | Scope.Scope
 
 export class Program {

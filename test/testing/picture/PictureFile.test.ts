@@ -60,7 +60,7 @@ describe("the file of a picture", () => {
     })
   })
 
-  it("is optional: the line says why there is none, and nothing is left", () => {
+  it("is optional: the line says why it is missing, and nothing is left", () => {
     inFolder((folder) => {
       writeFileSync(join(folder, "occupied"), "")
       const line = PictureFile.save(() => recording("a run"), { file: join(folder, "occupied", "a.html"), name: "x" })

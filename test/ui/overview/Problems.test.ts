@@ -12,7 +12,7 @@ const worst = (cluster: ClusterView): string => {
 const dayMs = 86_400_000
 
 describe("the most serious problem of a cluster", () => {
-  it("is none in a healthy cluster, which says how many servers may fail", () => {
+  it("is absent in a healthy cluster, which says how many servers may fail", () => {
     const three = view([up("n1"), up("n2"), up("n3")])
     assert.deepStrictEqual(findProblems(three), [])
     assert.strictEqual(describeHealthy(three), "All 3 servers work; if one fails, the others go on and nothing is lost")

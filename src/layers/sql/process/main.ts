@@ -29,7 +29,7 @@ addStatements(Writer)
 const send = (pipe: number, message: unknown): void => {
   const frame = toFrame(message)
   for (let at = 0; at < frame.length;) at += writeSync(pipe, frame, at)
-  // Each part of a large transaction leaves copies, of which V8 would keep 64 MiB.
+  // Each part of a large transaction leaves copies, and V8 would keep 64 MiB of them.
   if (frame.length > 64 << 10) globalThis.gc?.({ type: "minor" })
 }
 

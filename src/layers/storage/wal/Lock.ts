@@ -46,7 +46,7 @@ const locked = (directory: string, holder: string): StorageError =>
   })
 
 /**
- * How long to wait for the holder of a directory to answer or to end, in milliseconds. The system
+ * The time that the holder of a directory has to answer or to end, in milliseconds. The system
  * keeps a killed process, with its locks and its port, until its last write has reached the disk.
  */
 const silentMs = 10_000

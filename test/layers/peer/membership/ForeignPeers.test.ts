@@ -4,7 +4,7 @@ import { foreignProblem } from "../../../../src/layers/peer/membership/ForeignPe
 
 const diskOf = (n: number): string => String(n).repeat(32)
 
-/** Returns the answer of n2, which has met no disk, to n3, which has met that of n1. */
+/** Returns the answer of n2, which has met no disk, to n3, which has met n1's disk. */
 const problemAmong = (voters: ReadonlyArray<string>): string | undefined => {
   const known = {
     id: "n2",

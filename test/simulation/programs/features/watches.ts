@@ -14,11 +14,11 @@ import type { Feature, Stage } from "../Stage.ts"
 
 const prefix = "watched/"
 
-/** What a program knows about the keys. */
+/** A program's knowledge of the keys. */
 class View {
   readonly versions = new Map<string, number>()
   revision = 0
-  /** Where another watch goes on, or `undefined` if it goes on after `revision`. */
+  /** The position of the next watch, or `undefined` if that begins after `revision`. */
   position: string | undefined
   /** The cluster that has this revision. Another one can have the same numbers. */
   cluster = 0
