@@ -86,7 +86,7 @@ if (major < 22 || (major === 22 && minor < 19)) {
   )
   process.exitCode = 2
 } else if (process.argv[2] === "--guard-command") {
-  // The guard of a command that runs under a lock starts fast, because it loads nothing else.
+  // The watchdog of a command under a lock starts fast, because it loads nothing else.
   const { run } = await import("./cli/coordination/Watchdog.ts")
   run()
 } else {

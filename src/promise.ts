@@ -14,16 +14,16 @@ import * as RaftClientHttp from "./layers/client-protocol/RaftClientHttp.ts"
 import { KeyValueClient } from "./layers/kv/KeyValueClient.ts"
 import * as CachePromises from "./promise/Cache.ts"
 import * as CircuitBreakerPromises from "./promise/CircuitBreaker.ts"
-import * as CronPromises from "./promise/Cron.ts"
+import * as Cron from "./promise/Cron.ts"
 import { callSite, forCaller } from "./promise/Errors.ts"
-import * as PromiseLocks from "./promise/Locks.ts"
+import * as Locks from "./promise/Locks.ts"
 import * as JobPromises from "./promise/Queue.ts"
 import * as RateLimitPromises from "./promise/RateLimit.ts"
-import * as Promises from "./promise/Runner.ts"
-import type * as ServerPromises from "./promise/Serve.ts"
+import * as Runner from "./promise/Runner.ts"
+import type * as Serve from "./promise/Serve.ts"
 import * as DatabasePromises from "./promise/sql/Database.ts"
-import * as MachinePromises from "./promise/StateMachines.ts"
-import * as PromiseStore from "./promise/Store.ts"
+import * as StateMachines from "./promise/StateMachines.ts"
+import * as Store from "./promise/Store.ts"
 import type { PlainMachine } from "./services/machines/PlainMachine.ts"
 import type { RaftClient } from "./services/RaftClient.ts"
 
@@ -70,9 +70,9 @@ export type { PlainMachine } from "./services/machines/PlainMachine.ts"
  * @category models
  * @since 0.1.0
  */
-export interface TitanClient extends PromiseStore.PromiseStore, PromiseLocks.PromiseLocks, AsyncDisposable {
+export interface TitanClient extends Store.PromiseStore, Locks.PromiseLocks, AsyncDisposable {
   /** Jobs that run on a schedule: once for each time, in one of the programs that have the job. */
-  readonly cron: CronPromises.CronPromises
+  readonly cron: Cron.CronPromises
   /** Returns a job queue, such as `titan.queue("emails", { attempts: 5 })`. */
   readonly queue: <A = JobPromises.Json, B = JobPromises.Json>(
     name: string,
@@ -94,7 +94,7 @@ export interface TitanClient extends PromiseStore.PromiseStore, PromiseLocks.Pro
    * Returns access to a state machine that the servers have beside the store, such as
    * `titan.machine("orders").propose({ item: "tea" })`.
    */
-  readonly machine: <M extends PlainMachine = PlainMachine>(name: string) => MachinePromises.MachineClient<M>
+  readonly machine: <M extends PlainMachine = PlainMachine>(name: string) => StateMachines.MachineClient<M>
   /** Returns a SQL database that the servers have in their option `databases`. */
   readonly database: (name: string) => DatabasePromises.Database
   /**
@@ -105,7 +105,7 @@ export interface TitanClient extends PromiseStore.PromiseStore, PromiseLocks.Pro
    * begins, and requests still get answers. The signal of a leader aborts at once, and its work has
    * this time to end. Another call without it ends all work at once.
    */
-  readonly close: (options?: Promises.CloseOptions) => Promise<void>
+  readonly close: (options?: Runner.CloseOptions) => Promise<void>
   /**
    * Aborts when `close` is called. Work without an end of its own, such as a loop under a lock,
    * should then finish.
@@ -115,16 +115,16 @@ export interface TitanClient extends PromiseStore.PromiseStore, PromiseLocks.Pro
 
 /** Returns everything that a client can do. */
 const clientOf = (runtime: ManagedRuntime.ManagedRuntime<KeyValueClient | RaftClient, unknown>): TitanClient => {
-  const promises = Promises.make(runtime)
+  const promises = Runner.make(runtime)
   return {
-    ...PromiseStore.make(promises),
-    ...PromiseLocks.make(promises),
-    cron: CronPromises.make(promises),
+    ...Store.make(promises),
+    ...Locks.make(promises),
+    cron: Cron.make(promises),
     queue: JobPromises.make(promises),
     rateLimit: RateLimitPromises.make(promises),
     cache: CachePromises.make(promises),
     circuitBreaker: CircuitBreakerPromises.make(promises),
-    machine: MachinePromises.make(promises, runtime),
+    machine: StateMachines.make(promises, runtime),
     database: DatabasePromises.make(promises, runtime),
     close: promises.close,
     closing: promises.closing,
@@ -169,7 +169,7 @@ export const connect = (options: RaftClientHttp.Options): TitanClient =>
  * @category models
  * @since 0.2.0
  */
-export interface TitanServer extends TitanClient, ServerPromises.EmbeddedServer {}
+export interface TitanServer extends TitanClient, Serve.EmbeddedServer {}
 
 /**
  * Runs one server of a cluster in this program, and returns a client of the cluster.
@@ -234,7 +234,7 @@ export interface TitanServer extends TitanClient, ServerPromises.EmbeddedServer 
  * @since 0.2.0
  */
 export const serve = async (
-  options: ServerPromises.ServeOptions | ServerPromises.WithDataDir
+  options: Serve.ServeOptions | Serve.WithDataDir
 ): Promise<TitanServer> => {
   const site = callSite()
   // Clients load faster without the server.

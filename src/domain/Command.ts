@@ -52,7 +52,7 @@ export interface Write {
   readonly hardState: HardState | undefined
   /**
    * A received snapshot replaces the log, so it keeps its place among the writes, and its
-   * acknowledgement waits for it like any other promise.
+   * acknowledgement waits for it like any other.
    */
   readonly install: Install | undefined
   readonly entries: ReadonlyArray<Entry>

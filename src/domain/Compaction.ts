@@ -210,7 +210,7 @@ export const discard = (state: NodeState, { last }: Snapshot, turn: Turn.Turn): 
 }
 
 const acknowledge = (state: NodeState, from: NodeId, matchIndex: LogIndex, turn: Turn.Turn): void => {
-  Turn.promise(turn, from, {
+  Turn.sendAfterSync(turn, from, {
     _tag: "AppendEntriesResponse",
     term: state.term,
     round: 0,

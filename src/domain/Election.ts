@@ -81,9 +81,9 @@ const becomePreCandidate = (state: NodeState, turn: Turn.Turn): NodeState => {
 export const becomeCandidate = (state: NodeState, isTransfer: boolean, turn: Turn.Turn): NodeState => {
   const term = nextTerm(state)
   for (const peer of listPeers(state)) {
-    Turn.promise(turn, peer, { _tag: "RequestVote", term, last: Log.lastId(state.log), isTransfer })
+    Turn.sendAfterSync(turn, peer, { _tag: "RequestVote", term, last: Log.lastId(state.log), isTransfer })
   }
-  Turn.promise(turn, state.id, { _tag: "RequestVoteResponse", term, voteGranted: true })
+  Turn.sendAfterSync(turn, state.id, { _tag: "RequestVoteResponse", term, voteGranted: true })
   return withElectionDeadline(
     { ...state, term, votedFor: state.id, role: { _tag: "Candidate", votes: new Map(), isTransfer }, rival: undefined },
     turn.nowMs,
@@ -122,7 +122,7 @@ export const onRequestVote = (state: NodeState, from: NodeId, message: RequestVo
     Turn.send(turn, from, response)
     return Rivals.onCandidate(state, from, turn.nowMs)
   }
-  Turn.promise(turn, from, response)
+  Turn.sendAfterSync(turn, from, response)
   if (repeated) return state
   return withElectionDeadline({ ...becomeFollower(state, undefined, turn), votedFor: from }, turn.nowMs, from)
 }

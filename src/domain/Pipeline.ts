@@ -25,7 +25,7 @@ export const appendAndReplicate = (
   turn.appended = entries
   // The leader acknowledges entries to itself like a peer, so that its own copy counts once it is
   // durable (rule L6).
-  Turn.promise(turn, state.id, {
+  Turn.sendAfterSync(turn, state.id, {
     _tag: "AppendEntriesResponse",
     term: state.term,
     round: 0,

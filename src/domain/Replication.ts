@@ -1,7 +1,7 @@
 /**
  * Log replication (paper §5.3, §5.4.2): AppendEntries, its answers, and the commit index.
  */
-import * as Beginning from "./Bootstrap.ts"
+import * as Bootstrap from "./Bootstrap.ts"
 import * as Compaction from "./Compaction.ts"
 import * as Configuration from "./Configuration.ts"
 import type { Entry, LogIndex } from "./Entry.ts"
@@ -136,7 +136,7 @@ const acknowledge = (state: NodeState, from: NodeId, message: AppendEntries, mat
     return
   }
   if (message.entries.length === 0) Turn.send(turn, from, matched(state, message, state.lastApplied))
-  Turn.promise(turn, from, matched(state, message, matchIndex))
+  Turn.sendAfterSync(turn, from, matched(state, message, matchIndex))
 }
 
 /**
@@ -179,7 +179,7 @@ export const onAppendEntriesResponse = (
       turn
     )
   }
-  const matchIndex = Beginning.boundMatchIndex(state, result.matchIndex)
+  const matchIndex = Bootstrap.boundMatchIndex(state, result.matchIndex)
   if (matchIndex > state.log.lastIndex) return state
   const advanced = onMatched(state, from, Progress.advanceMatchIndex(progress, matchIndex), turn)
   const confirmed = ReadIndex.confirmReads(advanceCommitIndex(advanced, turn.nowMs), turn)

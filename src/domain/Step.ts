@@ -3,15 +3,15 @@
  * changes. For a message it first applies the term rule of the paper's Figure 2 ("Rules for
  * Servers"). Each event and each message then has one handler.
  *
- * The handlers decide which messages promise durability (`Turn.promise`). This file collects all
- * changes that a step makes to the term, the vote and the log into one `Persist` command. The
- * promises wait in its `then` field.
+ * The handlers decide which messages promise durability (`Turn.sendAfterSync`). This file collects
+ * all changes that a step makes to the term, the vote and the log into one `Persist` command. The
+ * messages wait in its `then` field.
  *
  * @since 0.1.0
  */
 
 // Start reading here: this file calls all other files of the core.
-import * as Beginning from "./Bootstrap.ts"
+import * as Bootstrap from "./Bootstrap.ts"
 import { type Command, isEmptyWrite, type Write } from "./Command.ts"
 import * as Compaction from "./Compaction.ts"
 import * as Configuration from "./Configuration.ts"
@@ -104,7 +104,7 @@ export const nextDeadlineMs = (state: NodeState): number =>
 export const step = (before: NodeState, event: Event, nowMs: number): Stepped => {
   const turn = Turn.make(nowMs)
   const state = FollowerReads.refuseOutdated(before, dispatch(before, event, turn), turn)
-  const prepared = LevelChange.follow(Beginning.prepare(state, turn), turn)
+  const prepared = LevelChange.follow(Bootstrap.prepare(state, turn), turn)
   return { state: prepared, commands: collectCommands(before, prepared, turn) }
 }
 
@@ -131,7 +131,7 @@ const dispatch = (state: NodeState, event: Event, turn: Turn.Turn): NodeState =>
     case "SnapshotTaken":
       return Compaction.onSnapshotTaken(state, event.snapshot, turn)
     case "SnapshotFailed":
-      return onSnapshotFailed(event.isUnwritable === true ? Beginning.onUnwritable(state) : state, turn)
+      return onSnapshotFailed(event.isUnwritable === true ? Bootstrap.onUnwritable(state) : state, turn)
     case "SnapshotSent":
       return isLeader(state) ? Compaction.onSnapshotSent(state, event.peer) : state
     case "SnapshotPieceReceived":
@@ -215,7 +215,7 @@ const onInstallSnapshot = (
   turn: Turn.Turn
 ): NodeState => {
   const { from, term } = event
-  if (from === state.id && event._tag === "SnapshotReceived") return Beginning.onPrepared(state, event.snapshot, turn)
+  if (from === state.id && event._tag === "SnapshotReceived") return Bootstrap.onPrepared(state, event.snapshot, turn)
   if (term < state.term || !isBelievable(state, term)) {
     return event._tag === "SnapshotReceived" ? Compaction.discard(state, event.snapshot, turn) : state
   }
@@ -349,12 +349,12 @@ const collectCommands = (before: NodeState, after: NodeState, turn: Turn.Turn): 
     ? undefined
     : { term: after.term, votedFor: after.votedFor }
   const write: Write = { hardState: votes, install: turn.install, entries: turn.appended }
-  if (!isEmptyWrite(write) || turn.promises.length > 0) {
+  if (!isEmptyWrite(write) || turn.afterSync.length > 0) {
     // `Accept` comes first, so that the driver knows whose command an entry is before the entry can
     // reach the disk. Messages come next, because other disks take as long as this one.
     const next = commands.findIndex(({ _tag }) => _tag !== "Accept" && _tag !== "Send")
     const at = next === -1 ? commands.length : next
-    commands.splice(at, 0, { _tag: "Persist", write, then: turn.promises })
+    commands.splice(at, 0, { _tag: "Persist", write, then: turn.afterSync })
   }
   if (turn.install !== undefined) commands.push({ _tag: "Restore", last: turn.install.snapshot.last })
   else if (after.commitIndex > before.commitIndex) {

@@ -14,20 +14,21 @@ export interface Turn {
    * Messages that promise durability. They leave once this step's write and all earlier writes are
    * durable.
    */
-  readonly promises: Array<Send>
+  readonly afterSync: Array<Send>
   /** The entries that this step appends to the log. At most one handler of a step appends. */
   appended: ReadonlyArray<Entry>
   /** The snapshot that this step installs in place of the applied state. */
   install: Install | undefined
 }
 
-export const make = (nowMs: number): Turn => ({ nowMs, commands: [], promises: [], appended: [], install: undefined })
+export const make = (nowMs: number): Turn => ({ nowMs, commands: [], afterSync: [], appended: [], install: undefined })
 
 /** Sends a message that promises no durability, so that it may leave at once. */
 export const send = (turn: Turn, to: NodeId, message: Message): void => {
   turn.commands.push({ _tag: "Send", to, message })
 }
 
-export const promise = (turn: Turn, to: NodeId, message: Message): void => {
-  turn.promises.push({ _tag: "Send", to, message })
+/** Sends a message that promises durability, such as a vote or an acknowledgement. */
+export const sendAfterSync = (turn: Turn, to: NodeId, message: Message): void => {
+  turn.afterSync.push({ _tag: "Send", to, message })
 }

@@ -13,7 +13,7 @@ import { malformed, refuseIf } from "../layers/kv/client/StoreAccess.ts"
 import { KeyValueClient } from "../layers/kv/KeyValueClient.ts"
 import * as Durations from "../services/Durations.ts"
 import * as KnownOptions from "../services/KnownOptions.ts"
-import * as PromiseServices from "./EffectServices.ts"
+import * as EffectServices from "./EffectServices.ts"
 import { callProgram } from "./Errors.ts"
 import { type Abortable, onlySignal, type Promises } from "./Runner.ts"
 
@@ -114,12 +114,12 @@ const toText = (value: unknown): string => {
 
 /** Returns a function that makes caches. */
 export const make = ({ run }: Pick<Promises, "run">) => {
-  const leases = PromiseServices.keep(Effect.map(KeyValueClient, (store) => new ExpiryLeases(store)))
-  const invalidations = PromiseServices.keep(Effect.sync(() => new Invalidations()))
+  const leases = EffectServices.keep(Effect.map(KeyValueClient, (store) => new ExpiryLeases(store)))
+  const invalidations = EffectServices.keep(Effect.sync(() => new Invalidations()))
   return <A>(name: string, options: CacheOptions<A>): Cache<A> => {
-    PromiseServices.check(name, problemOf(options))
+    EffectServices.check(name, problemOf(options))
     const { inMemoryCapacity = 1024, inMemoryTTL = "10 seconds", lookup, shareLookupFor = "10 seconds" } = options
-    const cache = PromiseServices.keep(Effect.gen(function*() {
+    const cache = EffectServices.keep(Effect.gen(function*() {
       const [store, clock] = [yield* KeyValueClient, yield* Clock.Clock]
       return new CacheLookups(new CacheEntries(store, yield* leases(store), clock, name), clock, {
         name,
@@ -136,10 +136,10 @@ export const make = ({ run }: Pick<Promises, "run">) => {
       use: (cache: CacheLookups) => Effect.Effect<B, E>
     ) =>
       onlySignal((store) =>
-        refuseIf(PromiseServices.keyProblem(key)).pipe(
+        refuseIf(EffectServices.keyProblem(key)).pipe(
           Effect.andThen(cache(store)),
           Effect.flatMap(use),
-          Effect.mapError(PromiseServices.storeError)
+          Effect.mapError(EffectServices.storeError)
         ), `this method of the cache ${JSON.stringify(name)}`)
     return {
       get: async (key, options) => {

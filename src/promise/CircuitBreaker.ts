@@ -19,7 +19,7 @@ import { KeyValueClient } from "../layers/kv/KeyValueClient.ts"
 import * as Durations from "../services/Durations.ts"
 import * as ErrorIdentity from "../services/ErrorIdentity.ts"
 import * as KnownOptions from "../services/KnownOptions.ts"
-import * as PromiseServices from "./EffectServices.ts"
+import * as EffectServices from "./EffectServices.ts"
 import { callProgram } from "./Errors.ts"
 import { type Abortable, onlySignal, type Promises } from "./Runner.ts"
 
@@ -141,7 +141,7 @@ const toError = (circuit: string) => (failed: WorkFailed | Effects.CircuitBreake
     case "CircuitHalfOpen":
       return new CircuitOpen({ circuit, retryAfterMs: 0 })
     case "CircuitBreakerStoreError":
-      return PromiseServices.storeError(failed.reason)
+      return EffectServices.storeError(failed.reason)
   }
 }
 
@@ -176,20 +176,20 @@ const guarded = <A, E>(
 
 /** Returns a function that makes circuit breakers. */
 export const make = ({ run }: Pick<Promises, "run">) => {
-  const states = PromiseServices.keep(
+  const states = EffectServices.keep(
     Effect.gen(function*() {
       return new TimedStates<Circuit>(yield* KeyValueClient, yield* Clock.Clock)
     })
   )
   return (name: string, options: CircuitBreakerOptions = {}): CircuitBreaker => {
-    PromiseServices.check(name, problemOf(options))
+    EffectServices.check(name, problemOf(options))
     const { failureRate, failures = 5, isFailure = () => true, openDuration = "30 seconds" } = options
     const tripPolicy = failureRate === undefined ? Effects.consecutive(failures) : Effects.rate(failureRate)
     const circuits = Effect.map(
       Effect.flatMap(KeyValueClient, states),
       (all) => CircuitStore.make(all, { openDuration })
     )
-    const breaker = PromiseServices.keep(
+    const breaker = EffectServices.keep(
       Effects.make({ tripPolicy, openDuration: Durations.toMs(openDuration) }).pipe(
         Effect.provideServiceEffect(Effects.CircuitBreakerStore, circuits)
       )

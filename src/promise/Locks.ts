@@ -26,7 +26,7 @@ import {
   streamWithOnlySignal,
   timeLimitReached
 } from "./Runner.ts"
-import * as PromiseStore from "./Store.ts"
+import * as Store from "./Store.ts"
 
 /**
  * A lock, a leadership or permits that this program holds.
@@ -62,7 +62,7 @@ export interface HeldLock {
    * The key-value store. Its writes fail with `LockLost`, and are not applied, once the lock is
    * lost. If the lease ends before the cluster has answered a write, `outcome` is "unknown".
    */
-  readonly store: PromiseStore.PromiseStore
+  readonly store: Store.PromiseStore
 }
 
 /**
@@ -168,7 +168,7 @@ export const running = <A>(
   Effect.contextWith((context) => {
     const controller = new AbortController()
     const { isHeld, key, name, remainingMs, store, token } = held
-    const fenced: PromiseStore.Requests = {
+    const fenced: Store.Requests = {
       run: (ask, options) => promises.run((_, others) => ask(store, others), options),
       iterate: (ask, options) => promises.iterate((_, others) => ask(store, others), options),
       follow: (ask, options) => promises.follow((_, others, from) => ask(store, others, from), options),
@@ -181,7 +181,7 @@ export const running = <A>(
       isHeld,
       signal: controller.signal,
       remainingMs: () => Effect.runSyncWith(context)(remainingMs),
-      store: PromiseStore.make(fenced)
+      store: Store.make(fenced)
     }
     const ending = Effect.map(awaitLoss(held), (loss): Ending => {
       if (loss !== undefined) return { reason: withStatus(loss), isPatient: true }

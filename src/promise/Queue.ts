@@ -17,7 +17,7 @@ import * as Terms from "../layers/queue/client/JobTerms.ts"
 import { makeKeys } from "../layers/queue/client/QueueAccess.ts"
 import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import * as KnownOptions from "../services/KnownOptions.ts"
-import * as PromiseServices from "./EffectServices.ts"
+import * as EffectServices from "./EffectServices.ts"
 import { withCaller } from "./Errors.ts"
 import { type Abortable, onlySignal, type Promises, timeLimitReached } from "./Runner.ts"
 import { formatOf, type Given } from "./TypedValues.ts"
@@ -191,14 +191,14 @@ const attempting = <A, B>(
 export const make =
   ({ follow, iterate, run, untilSettled, workUntilClosed }: Promises) =>
   <A = Json, B = Json>(name: string, given: QueueOptions<A> = {}): Queue<A, B> => {
-    PromiseServices.check(name, Arguments.optionsNotNull(given))
+    EffectServices.check(name, Arguments.optionsNotNull(given))
     const { schema, ...options } = given
     const all: JobQueue.Options<A, B> = { ...options, name }
     const problem = KnownOptions.problem<QueueOptions>(options, optionNames, "a queue") ?? Jobs.valueProblem(options)
-    PromiseServices.check(name, problem)
+    EffectServices.check(name, problem)
     const formats = Jobs.formatsOf(all)
     const checked = schema === undefined ? formats : { ...formats, payload: formatOf(schema) }
-    const on = PromiseServices.keep(Effect.orDie(Jobs.makeWith(all, checked)))
+    const on = EffectServices.keep(Effect.orDie(Jobs.makeWith(all, checked)))
     type Operation<F> = (queue: JobQueue.JobQueue<A, B>) => F
     const plain = <C, E>(of: Operation<Effect.Effect<C, E>>) => (options?: Abortable) =>
       run(

@@ -12,7 +12,7 @@ import { prefixOf } from "../layers/kv/Names.ts"
 import * as RateLimiterStore from "../layers/rate-limit/RateLimiterStore.ts"
 import * as Durations from "../services/Durations.ts"
 import * as KnownOptions from "../services/KnownOptions.ts"
-import * as PromiseServices from "./EffectServices.ts"
+import * as EffectServices from "./EffectServices.ts"
 import { type Abortable, onlySignal, type Promises } from "./Runner.ts"
 
 /**
@@ -133,7 +133,7 @@ const consume = (limiter: RateLimiter.RateLimiter, options: RateLimitOptions, ke
     Effect.catchTag("RateLimiterError", ({ reason }) =>
       reason._tag === "RateLimitExceeded"
         ? Effect.succeed(resultOf(false, reason, reason.retryAfter))
-        : Effect.fail(PromiseServices.storeError(reason)))
+        : Effect.fail(EffectServices.storeError(reason)))
   )
 
 /** The longest pause of `wait`, because another program may reset the key meanwhile. */
@@ -144,20 +144,20 @@ const endlessWait = ({ limit }: RateLimitOptions, cost: number): string | undefi
 
 /** Returns a function that makes rate limits. */
 export const make = ({ run }: Pick<Promises, "run">) => {
-  const stores = PromiseServices.keep(
+  const stores = EffectServices.keep(
     Effect.gen(function*() {
       return RateLimiterStore.on(yield* KeyValueClient, yield* Clock.Clock)
     })
   )
   return (name: string, options: RateLimitOptions): RateLimit => {
-    PromiseServices.check(name, problemOf(options))
+    EffectServices.check(name, problemOf(options))
     const limiterOn = (store: Service) =>
       Effect.flatMap(
         stores(store),
         (storeOf) => Effect.provideService(RateLimiter.make, RateLimiter.RateLimiterStore, storeOf(name))
       )
     const ask = (store: Service, key: string, cost: number) =>
-      refuseIf(PromiseServices.keyProblem(key) ?? Arguments.wholeNumber("cost", cost)).pipe(
+      refuseIf(EffectServices.keyProblem(key) ?? Arguments.wholeNumber("cost", cost)).pipe(
         Effect.andThen(limiterOn(store)),
         Effect.flatMap((limiter) => consume(limiter, options, key, cost))
       )
@@ -168,7 +168,7 @@ export const make = ({ run }: Pick<Promises, "run">) => {
         Effect.asVoid
       )
     const reset = (store: Service, key: string) =>
-      refuseIf(PromiseServices.keyProblem(key)).pipe(
+      refuseIf(EffectServices.keyProblem(key)).pipe(
         Effect.andThen(Effect.suspend(() => store.deleteRange({ prefix: prefixOf("limits", name, key) }))),
         Effect.asVoid
       )

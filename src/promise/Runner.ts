@@ -18,7 +18,7 @@ import { isPlain } from "../services/machine/JsonDraft.ts"
 import type { Malformed } from "../services/StateMachine.ts"
 import { StopRequest } from "../services/StopRequest.ts"
 import { type CallSite, callSite, Closed, forCaller, passOn, withStatus } from "./Errors.ts"
-import * as PromiseIterators from "./Iterators.ts"
+import * as Iterators from "./Iterators.ts"
 import { type Work, Workload } from "./Workload.ts"
 
 /**
@@ -177,7 +177,7 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
     ask: (store: Store, others: Others<O>) => Stream.Stream<A, E>,
     options: O | undefined,
     site: CallSite
-  ): PromiseIterators.Source<A> => {
+  ): Iterators.Source<A> => {
     const [others, { signal }] = checked(closed, options)
     const stream = Stream.unwrap(Effect.map(KeyValueClient, (store) => ask(store, others)))
     return {
@@ -195,7 +195,7 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
       options: O | undefined
     ): AsyncIterableIterator<A> => {
       const site = callSite()
-      return PromiseIterators.make(() => () => open(ask, options, site), site)
+      return Iterators.make(() => () => open(ask, options, site), site)
     },
     /**
      * Runs a stream of changes. `from` is the first revision after this call, unless the options
@@ -209,7 +209,7 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
       const site = callSite()
       // A caller with a callback never reads the iterator, so it would not see an error there.
       if (typeof options === "function") throw forCaller(malformed(noCallback), site)
-      return PromiseIterators.make(() => {
+      return Iterators.make(() => {
         const start = WatchStart.isOpen(options) && !closed.aborted
           ? Effect.flatten(Fiber.join(runtime.runFork(Effect.flatMap(KeyValueClient, WatchStart.begin))))
           : Effect.undefined
@@ -224,7 +224,7 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
     ): AsyncIterableIterator<A> => {
       const site = callSite()
       if (typeof options === "function") throw forCaller(malformed(noCallback), site)
-      return PromiseIterators.make(() => {
+      return Iterators.make(() => {
         const started = closed.aborted ? Effect.never : Fiber.join(runtime.runFork(begin(split(options)[0])))
         return () => open(() => Stream.unwrap(started), options, site)
       }, site)

@@ -335,7 +335,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L6",
     bug: "an installed snapshot is acknowledged before it is durable",
     file: "src/domain/Compaction.ts",
-    find: "Turn.promise(turn, from, {",
+    find: "Turn.sendAfterSync(turn, from, {",
     replace: "Turn.send(turn, from, {",
     caughtBy: "simulation",
     property: /^AppendEntriesResponse waits for the disk \(L6, V1\)/

@@ -13,9 +13,9 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "D1",
     bug: "messages that promise durability leave before the write has ended",
     file: "src/domain/Step.ts",
-    find: `commands.splice(at, 0, { _tag: "Persist", write, then: turn.promises })`,
-    replace: `const own = turn.promises.filter((send) => send.to === after.id)
-    const others = turn.promises.filter((send) => send.to !== after.id)
+    find: `commands.splice(at, 0, { _tag: "Persist", write, then: turn.afterSync })`,
+    replace: `const own = turn.afterSync.filter((send) => send.to === after.id)
+    const others = turn.afterSync.filter((send) => send.to !== after.id)
     commands.splice(at, 0, { _tag: "Persist", write, then: own }, ...others)`,
     caughtBy: "simulation",
     property: /^RequestVote waits for the disk \(L6, V1\)/
@@ -26,7 +26,7 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "entries are sent to the followers only after the leader's own write",
     file: "src/domain/Pipeline.ts",
     find: `Turn.send(turn, to, {\n    _tag: "AppendEntries",`,
-    replace: `Turn.promise(turn, to, {\n    _tag: "AppendEntries",`,
+    replace: `Turn.sendAfterSync(turn, to, {\n    _tag: "AppendEntries",`,
     caughtBy: "tests",
     tests: ["test/domain/ReplicationCommit.test.ts"],
     property: /entries leave for the followers while the leader's own write is under way/
@@ -47,8 +47,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "D2",
     bug: "a promise without a write of its own does not wait for earlier writes",
     file: "src/domain/Step.ts",
-    find: "if (!isEmptyWrite(write) || turn.promises.length > 0) {",
-    replace: `if (isEmptyWrite(write)) commands.push(...turn.promises)
+    find: "if (!isEmptyWrite(write) || turn.afterSync.length > 0) {",
+    replace: `if (isEmptyWrite(write)) commands.push(...turn.afterSync)
   else {`,
     caughtBy: "simulation",
     property: /^AppendEntriesResponse waits for the disk \(L6, V1\)/

@@ -139,8 +139,9 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "M7",
     bug: "every candidate claims that the leader asked it to start an election",
     file: "src/domain/Election.ts",
-    find: "Turn.promise(turn, peer, { _tag: \"RequestVote\", term, last: Log.lastId(state.log), isTransfer })",
-    replace: "Turn.promise(turn, peer, { _tag: \"RequestVote\", term, last: Log.lastId(state.log), isTransfer: true })",
+    find: "Turn.sendAfterSync(turn, peer, { _tag: \"RequestVote\", term, last: Log.lastId(state.log), isTransfer })",
+    replace:
+      "Turn.sendAfterSync(turn, peer, { _tag: \"RequestVote\", term, last: Log.lastId(state.log), isTransfer: true })",
     caughtBy: "simulation",
     property: /^a vote request is marked as a transfer if the leader asked for it \(M7\)/
   },

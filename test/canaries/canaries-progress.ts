@@ -13,7 +13,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L6",
     bug: "a follower acknowledges entries before they are on disk",
     file: "src/domain/Replication.ts",
-    find: "Turn.promise(turn, from, matched(state, message, matchIndex))",
+    find: "Turn.sendAfterSync(turn, from, matched(state, message, matchIndex))",
     replace: "Turn.send(turn, from, matched(state, message, matchIndex))",
     caughtBy: "simulation",
     property: /^AppendEntriesResponse waits for the disk \(L6, V1\)/
@@ -67,8 +67,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L6",
     bug: "entries that arrive twice are acknowledged while the first write is in progress",
     file: "src/domain/Replication.ts",
-    find: "Turn.promise(turn, from, matched(state, message, matchIndex))",
-    replace: `const leave = turn.appended.length === 0 ? Turn.send : Turn.promise
+    find: "Turn.sendAfterSync(turn, from, matched(state, message, matchIndex))",
+    replace: `const leave = turn.appended.length === 0 ? Turn.send : Turn.sendAfterSync
   leave(turn, from, matched(state, message, matchIndex))`,
     caughtBy: "simulation",
     property: /^AppendEntriesResponse waits for the disk/

@@ -12,7 +12,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V1",
     bug: "a granted vote is sent before it is on disk",
     file: "src/domain/Election.ts",
-    find: "Turn.promise(turn, from, response)",
+    find: "Turn.sendAfterSync(turn, from, response)",
     replace: "Turn.send(turn, from, response)",
     caughtBy: "simulation",
     property: /^RequestVoteResponse waits for the disk \(L6, V1\)/
@@ -22,7 +22,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V1",
     bug: "a candidate asks for votes before its own vote is on disk",
     file: "src/domain/Election.ts",
-    find: `Turn.promise(turn, peer, { _tag: "RequestVote"`,
+    find: `Turn.sendAfterSync(turn, peer, { _tag: "RequestVote"`,
     replace: `Turn.send(turn, peer, { _tag: "RequestVote"`,
     caughtBy: "simulation",
     property: /^RequestVote waits for the disk \(L6, V1\)/
@@ -72,8 +72,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V1",
     bug: "a repeated grant is sent before the write of the vote has ended",
     file: "src/domain/Election.ts",
-    find: "Turn.promise(turn, from, response)",
-    replace: "(repeated ? Turn.send : Turn.promise)(turn, from, response)",
+    find: "Turn.sendAfterSync(turn, from, response)",
+    replace: "(repeated ? Turn.send : Turn.sendAfterSync)(turn, from, response)",
     caughtBy: "simulation",
     property: /^RequestVoteResponse waits for the disk \(L6, V1\)/
   },

@@ -123,7 +123,10 @@ const onlyNewVotersElect: Core = {
     const turn = Turn.make(nowMs)
     const leader = becomeLeader(state, turn)
     const write = { ...emptyWrite, entries: turn.appended }
-    return { state: leader, commands: [...commands, { _tag: "Persist", write, then: turn.promises }, ...turn.commands] }
+    return {
+      state: leader,
+      commands: [...commands, { _tag: "Persist", write, then: turn.afterSync }, ...turn.commands]
+    }
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * Starts a command together with its guard, and passes signals on to it. No shell is involved.
+ * Starts a command together with its watchdog, and passes signals on to it. No shell is involved.
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import { closeSync, openSync } from "node:fs"
@@ -7,8 +7,8 @@ import { constants } from "node:os"
 import { sameSignalMs } from "../Signals.ts"
 import * as Processes from "./Processes.ts"
 import * as Relay from "./Relay.ts"
-import type * as Guard from "./Watchdog.ts"
-import * as Guards from "./WatchdogStarter.ts"
+import type * as Watchdog from "./Watchdog.ts"
+import * as WatchdogStarter from "./WatchdogStarter.ts"
 
 /** Returns whether this process belongs to a terminal, even if its input and output don't. */
 const hasTerminal = (): boolean => {
@@ -47,12 +47,12 @@ export interface Options {
 /** The exit code of a command as shells return it, or the reason why the command did not start. */
 export type Ended = { readonly exitCode: number } | { readonly problem: string }
 
-/** A command that runs with its guard. */
+/** A command that runs with its watchdog. */
 export class Child implements Relay.Recipient {
   readonly isLeader: boolean = !hasTerminal()
   /** True if the command has got a signal that asks this program to stop. */
   isAskedToStop = false
-  #order: Guard.Order
+  #order: Watchdog.Order
   #process: ChildProcess | undefined
   #leaveRelay = (): void => {}
   readonly #finishMs: number
@@ -66,7 +66,7 @@ export class Child implements Relay.Recipient {
     this.#order = { target, endMs: askedMs + remainingMs, graceMs, killMs, isTerminated: false }
   }
 
-  /** Starts the guard and then the command. Calls `onEnd` when the command has ended. */
+  /** Starts the watchdog and then the command. Calls `onEnd` when the command has ended. */
   start({ args, command, environment, onStart }: Options, onEnd: (ended: Ended) => void): void {
     this.#tell({})
     this.#leaveRelay = Relay.add(this)
@@ -88,12 +88,12 @@ export class Child implements Relay.Recipient {
     if (child.pid !== undefined) this.#tell({ target: { ...this.#order.target, pid: child.pid } })
   }
 
-  /** Tells the guard that the lock has been renewed. */
+  /** Tells the watchdog that the lock has been renewed. */
   extend(askedMs: number, remainingMs: number): void {
     this.#tell({ endMs: askedMs + remainingMs })
   }
 
-  /** Ends the command because the lock is lost. The guard kills it if it doesn't end in time. */
+  /** Ends the command because the lock is lost. The watchdog kills it if it doesn't end in time. */
   terminate(): void {
     if (this.#order.isTerminated) return
     this.#tell({ isTerminated: true })
@@ -135,12 +135,12 @@ export class Child implements Relay.Recipient {
   /** Forgets the command, once the command and its background jobs have ended. */
   close(): void {
     clearTimeout(this.#postponed?.timer)
-    Guards.forget(this.#order)
+    WatchdogStarter.forget(this.#order)
     this.#leaveRelay()
   }
 
-  #tell(news: Partial<Guard.Order>): void {
+  #tell(news: Partial<Watchdog.Order>): void {
     this.#order = { ...this.#order, ...news }
-    Guards.follow(this.#order)
+    WatchdogStarter.follow(this.#order)
   }
 }

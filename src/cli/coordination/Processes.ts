@@ -6,7 +6,7 @@
  * then do Ctrl-C, editors and shells work as usual. Its processes are then the descendants of the
  * first one and, on Linux, those whose environment names the lock.
  *
- * The guard uses this module too, so it imports nothing but Node.
+ * The watchdog uses this module too, so it imports nothing but Node.
  */
 import { readdirSync, readFileSync } from "node:fs"
 
@@ -65,7 +65,7 @@ const ofPs = (line: string): ReadonlyArray<Process> => {
 const all = (): ReadonlyArray<Process> => {
   try {
     if (process.platform === "linux") return readdirSync("/proc").filter((name) => /^\d+$/.test(name)).flatMap(ofStat)
-    // Loaded here, because the guard has to start fast.
+    // Loaded here, because the watchdog has to start fast.
     const { execFileSync } = process.getBuiltinModule("node:child_process")
     const text = execFileSync("ps", ["-A", "-o", "pid=,ppid=,pgid=,state="], { encoding: "utf8" })
     return text.split("\n").flatMap(ofPs)

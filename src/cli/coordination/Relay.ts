@@ -57,7 +57,7 @@ export const add = (recipient: Recipient): () => void => {
     latest = undefined
     mustStop = false
     for (const name of [...directed, ...shared]) restore.push(replaceListeners(name, () => receive(name)))
-    // Ctrl-Z would also stop the renewals, and the guard would then kill the command.
+    // Ctrl-Z would also stop the renewals, and the watchdog would then kill the command.
     restore.push(replaceListeners("SIGTSTP", () => process.kill(0, "SIGCONT")))
   }
   recipients.add(recipient)

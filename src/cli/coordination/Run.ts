@@ -27,7 +27,7 @@ export interface Command {
   readonly finishMs: number
 }
 
-/** The pause between two messages to the guard, relative to the time to live. */
+/** The pause between two messages to the watchdog, relative to the time to live. */
 const informPart = 1 / 20
 
 /** The longest such pause, because Node's timers are limited. */
@@ -36,8 +36,8 @@ const informMsMax = 60_000
 /** The time that is kept for SIGKILL, relative to the time to live. */
 const killPart = 1 / 20
 
-/** The guard acts this much later than a healthy `titan lock`. */
-const guardDelayPart = 1 / 40
+/** The watchdog acts this much later than a healthy `titan lock`. */
+const watchdogDelayPart = 1 / 40
 
 /** The pause between two looks at processes that have to end. */
 const lookMs = 20
@@ -70,7 +70,7 @@ const start = Effect.fnUntraced(function*(given: Command, purpose: Purpose) {
     args,
     environment: { ...environment, ...purpose.environment },
     mark: `${purpose.mark}=${purpose.environment[purpose.mark]}`,
-    graceMs: graceMs - ttlMs * guardDelayPart,
+    graceMs: graceMs - ttlMs * watchdogDelayPart,
     killMs: ttlMs * killPart,
     finishMs,
     askedMs,
@@ -83,7 +83,7 @@ const start = Effect.fnUntraced(function*(given: Command, purpose: Purpose) {
   return { child, ended: Deferred.await(ended) }
 })
 
-/** Tells the guard about renewals of the lock. */
+/** Tells the watchdog about renewals of the lock. */
 const inform = (child: Child, { remainingMs }: Purpose, ttlMs: number): Effect.Effect<never> =>
   Effect.forever(Effect.gen(function*() {
     yield* Effect.sleep(Math.min(ttlMs * informPart, informMsMax))

@@ -1,26 +1,26 @@
 /**
- * The guard of commands that run under a lock or for a job: a process that ends them in time if
+ * The watchdog of commands that run under a lock or for a job: a process that ends them in time if
  * `titan lock` or `titan queue work` is killed or paused.
  *
- * `titan lock` writes a line to the guard's standard input whenever the lock has been renewed. If
- * no line arrives in time, the guard sends SIGTERM, and SIGKILL before others can get the lock. It
- * does so at once if its input ends. It has a session of its own, so it survives its parent and the
- * terminal. `WatchdogStarter.ts` starts it, and kills it when no command is left.
+ * `titan lock` writes a line to the watchdog's standard input whenever the lock has been renewed.
+ * If no line arrives in time, the watchdog sends SIGTERM, and SIGKILL before others can get the
+ * lock. It does so at once if its input ends. It has a session of its own, so it survives its
+ * parent and the terminal. `WatchdogStarter.ts` starts it, and kills it when no command is left.
  */
 import { bootTimeMs } from "../../services/BootTime.ts"
 import * as Processes from "./Processes.ts"
 
-/** The first argument of a process that is a guard. */
+/** The first argument of a process that is a watchdog. */
 export const argument = "--guard-command"
 
-/** A message to the guard about one command, which `target.mark` identifies. */
+/** A message to the watchdog about one command, which `target.mark` identifies. */
 export interface Order {
   readonly target: Processes.Target
   /** The time since the start of the machine at which others may get the lock. */
   readonly endMs: number
-  /** The guard sends SIGTERM when only this time is left. */
+  /** The watchdog sends SIGTERM when only this time is left. */
   readonly graceMs: number
-  /** The guard sends SIGKILL when only this time is left. */
+  /** The watchdog sends SIGKILL when only this time is left. */
   readonly killMs: number
   /** True if the command has got SIGTERM already. */
   readonly isTerminated: boolean
@@ -34,9 +34,9 @@ const lookMs = 250
 /** The pause between two looks at the processes while they end. */
 const endingMs = 20
 
-class Guard {
+class Watchdog {
   readonly #orders = new Map<string, Order>()
-  /** Set when the parent has ended without stopping its guard. */
+  /** Set when the parent has ended without stopping its watchdog. */
   #isAlone = false
 
   follow(order: Order): void {
@@ -77,18 +77,18 @@ class Guard {
   }
 }
 
-/** Runs the guard in this process. */
+/** Runs the watchdog in this process. */
 export const run = (): void => {
-  // Signals for everybody, such as those of a service that stops, are not for the guard.
+  // Signals for everybody, such as those of a service that stops, are not for the watchdog.
   for (const name of ["SIGTERM", "SIGINT", "SIGHUP"] as const) process.on(name, () => {})
-  const guard = new Guard()
+  const watchdog = new Watchdog()
   let rest = ""
   process.stdin.setEncoding("utf8")
     .on("data", (more: string) => {
       const lines = `${rest}${more}`.split("\n")
       rest = lines.pop() ?? ""
-      for (const line of lines) guard.follow(JSON.parse(line))
+      for (const line of lines) watchdog.follow(JSON.parse(line))
     })
-    .on("end", () => guard.leave())
-  guard.run()
+    .on("end", () => watchdog.leave())
+  watchdog.run()
 }

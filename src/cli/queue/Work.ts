@@ -24,7 +24,7 @@ import * as CommandOptions from "../coordination/Options.ts"
 import * as Refusal from "../coordination/Refusal.ts"
 import * as Relay from "../coordination/Relay.ts"
 import * as Run from "../coordination/Run.ts"
-import * as Guards from "../coordination/WatchdogStarter.ts"
+import * as WatchdogStarter from "../coordination/WatchdogStarter.ts"
 import { CommandFailed, usageError } from "../Outcome.ts"
 import { Stopping } from "../Signals.ts"
 import * as Duration from "../text/Duration.ts"
@@ -210,7 +210,7 @@ const work = Effect.fnUntraced(function*(flags: Flags) {
     if (!flags.json) {
       yield* Console.error(`running ${command.words.join(" ")} for each job of ${flags.name}; Ctrl-C ends it`)
     }
-    yield* Effect.acquireRelease(Effect.sync(Guards.keep), (release) => Effect.sync(release))
+    yield* Effect.acquireRelease(Effect.sync(WatchdogStarter.keep), (release) => Effect.sync(release))
     const asked = yield* Effect.forkScoped(Relay.stopAsked, { startImmediately: true })
     const jobs = queue.work((payload, job) => Effect.scoped(perform(flags, command, payload, job)), {
       concurrency: flags.concurrency,

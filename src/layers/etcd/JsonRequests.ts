@@ -1,7 +1,7 @@
 /** Reads the requests of the JSON gateway from the body of an HTTP request. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { Pieces } from "../wire/ChunkBuffer.ts"
+import { ChunkBuffer } from "../wire/ChunkBuffer.ts"
 import { codes, EtcdError } from "./Errors.ts"
 import { messageBytesMax } from "./GrpcMessages.ts"
 import type { JsonValue } from "./Protobuf.ts"
@@ -61,14 +61,14 @@ type Body = Stream.Stream<Uint8Array, EtcdError>
 /** Reads the body of a request that has one message. */
 export const readOne = (body: Body): Effect.Effect<JsonValue, EtcdError> =>
   Effect.suspend(() => {
-    const pieces = new Pieces()
+    const chunks = new ChunkBuffer()
     return body.pipe(
       Stream.runForEach((chunk) => {
-        if (pieces.length + chunk.length > requestBytesMax) return Effect.fail(tooLong)
-        return Effect.sync(() => pieces.push(chunk))
+        if (chunks.length + chunk.length > requestBytesMax) return Effect.fail(tooLong)
+        return Effect.sync(() => chunks.push(chunk))
       }),
       Effect.timeoutOrElse({ duration: bodyMs, orElse: () => Effect.fail(tooSlow) }),
-      Effect.andThen(Effect.suspend(() => parsed(pieces.take())))
+      Effect.andThen(Effect.suspend(() => parsed(chunks.take())))
     )
   })
 
@@ -77,7 +77,7 @@ const spaces: ReadonlySet<number> = new Set([0x20, 0x09, 0x0a, 0x0d])
 
 /** Finds the JSON objects in a stream of bytes, in which they follow each other directly. */
 export class ObjectSplitter {
-  readonly #pieces = new Pieces()
+  readonly #chunks = new ChunkBuffer()
   #depth = 0
   #isInText = false
   #isEscaped = false
@@ -91,13 +91,13 @@ export class ObjectSplitter {
         if (!spaces.has(byte)) throw invalid("the requests must be JSON objects in UTF-8")
         begin = i + 1
       } else if (this.#endsWith(byte)) {
-        this.#pieces.push(chunk.subarray(begin, i + 1))
-        found.push(this.#pieces.take())
+        this.#chunks.push(chunk.subarray(begin, i + 1))
+        found.push(this.#chunks.take())
         begin = i + 1
       }
     }
-    this.#pieces.push(chunk.subarray(begin))
-    if (this.#pieces.length > requestBytesMax) throw tooLong
+    this.#chunks.push(chunk.subarray(begin))
+    if (this.#chunks.length > requestBytesMax) throw tooLong
     return found
   }
 

@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import type * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as Stream from "effect/Stream"
-import { Pieces } from "../wire/ChunkBuffer.ts"
+import { ChunkBuffer } from "../wire/ChunkBuffer.ts"
 
 /** A body longer than this, in bytes, is not read to its end: the connection closes. */
 const drainBytesMax = 64 << 20
@@ -58,18 +58,18 @@ export const read = (request: HttpServerRequest.HttpServerRequest, limitBytes: n
       yield* drain(request)
       return { _tag: "TooLong" } as Body
     }
-    const pieces = new Pieces()
+    const chunks = new ChunkBuffer()
     let size = 0
     yield* request.stream.pipe(
       Stream.takeWhile((chunk) => {
         size += chunk.length
-        if (size <= limitBytes) pieces.push(chunk)
-        else pieces.clear()
+        if (size <= limitBytes) chunks.push(chunk)
+        else chunks.clear()
         return size <= drainBytesMax
       }),
       Stream.runDrain
     )
-    return size > limitBytes ? { _tag: "TooLong" } as Body : { _tag: "Read", bytes: pieces.take() } as Body
+    return size > limitBytes ? { _tag: "TooLong" } as Body : { _tag: "Read", bytes: chunks.take() } as Body
   })
 
 const hasBody = (request: HttpServerRequest.HttpServerRequest): boolean =>

@@ -1,20 +1,20 @@
 /**
- * Collects bytes that arrive in pieces of any size. Each array takes about 100 bytes of memory
- * besides its content, and a view keeps its whole buffer. So small pieces are copied together, and
+ * Collects bytes that arrive in chunks of any size. Each array takes about 100 bytes of memory
+ * besides its content, and a view keeps its whole buffer. So small chunks are copied together, and
  * the memory stays in proportion to the bytes that have arrived.
  */
 
-/** Pieces of at least this size are kept as they are. */
+/** Chunks of at least this size are kept as they are. */
 const largeBytes = 4096
 
-/** The smallest and the largest block that small pieces are copied into. */
+/** The smallest and the largest block that small chunks are copied into. */
 const blockBytesMin = 256
 const blockBytesMax = 64 << 10
 
-export class Pieces {
-  #pieces: Array<Uint8Array> = []
+export class ChunkBuffer {
+  #chunks: Array<Uint8Array> = []
   #length = 0
-  /** The last piece, if others can be appended to it, and the number of its bytes in use. */
+  /** The last chunk, if others can be appended to it, and the number of its bytes in use. */
   #block: Uint8Array | undefined
   #used = 0
 
@@ -23,16 +23,16 @@ export class Pieces {
     return this.#length
   }
 
-  push(piece: Uint8Array): void {
-    this.#length += piece.length
-    if (piece.length >= largeBytes && 2 * piece.length >= piece.buffer.byteLength) {
+  push(chunk: Uint8Array): void {
+    this.#length += chunk.length
+    if (chunk.length >= largeBytes && 2 * chunk.length >= chunk.buffer.byteLength) {
       this.#endBlock()
-      this.#pieces.push(piece)
+      this.#chunks.push(chunk)
       return
     }
-    for (let at = 0; at < piece.length;) {
-      const block = this.#block ?? this.#beginBlock(piece.length - at)
-      const copied = piece.subarray(at, at + block.length - this.#used)
+    for (let at = 0; at < chunk.length;) {
+      const block = this.#block ?? this.#beginBlock(chunk.length - at)
+      const copied = chunk.subarray(at, at + block.length - this.#used)
       block.set(copied, this.#used)
       this.#used += copied.length
       at += copied.length
@@ -49,14 +49,14 @@ export class Pieces {
   }
 
   #endBlock(): void {
-    if (this.#block !== undefined) this.#pieces.push(this.#block.subarray(0, this.#used))
+    if (this.#block !== undefined) this.#chunks.push(this.#block.subarray(0, this.#used))
     this.#block = undefined
   }
 
   /** Returns all bytes in one array, and removes them. */
   take(): Uint8Array {
     this.#endBlock()
-    const [first, ...others] = this.#pieces
+    const [first, ...others] = this.#chunks
     const length = this.#length
     this.clear()
     if (first === undefined) return new Uint8Array(0)
@@ -64,15 +64,15 @@ export class Pieces {
     const bytes = new Uint8Array(length)
     bytes.set(first)
     let at = first.length
-    for (const piece of others) {
-      bytes.set(piece, at)
-      at += piece.length
+    for (const chunk of others) {
+      bytes.set(chunk, at)
+      at += chunk.length
     }
     return bytes
   }
 
   clear(): void {
-    this.#pieces = []
+    this.#chunks = []
     this.#length = 0
     this.#block = undefined
   }

@@ -7,7 +7,7 @@
  */
 import { Buffer } from "node:buffer"
 import { readU32 } from "./Bytes.ts"
-import { Pieces } from "./ChunkBuffer.ts"
+import { ChunkBuffer } from "./ChunkBuffer.ts"
 
 export interface Frame {
   readonly kind: number
@@ -28,7 +28,7 @@ export const writeHead = (bytes: Buffer, kind: number, length: number): void => 
   bytes[4] = kind
 }
 
-/** Returns a frame in consecutive pieces. The body is given in pieces too. */
+/** Returns a frame in consecutive chunks. The body is given in chunks too. */
 export const encode = (
   kind: number,
   ...body: ReadonlyArray<Uint8Array>
@@ -41,10 +41,10 @@ export const encode = (
 /** Returns the same bytes as a plain array. Views on a `Buffer` take longer to make. */
 const plain = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
 
-/** Reads frames from bytes that arrive in pieces of any size. */
+/** Reads frames from bytes that arrive in chunks of any size. */
 export class Reader {
   /** The beginning of a frame whose end has not arrived. */
-  readonly #incomplete = new Pieces()
+  readonly #incomplete = new ChunkBuffer()
   /** Bytes up to the end of the next frame, as far as is known. */
   #needed = headBytes
   /** The longest body that is accepted. */

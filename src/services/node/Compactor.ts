@@ -8,7 +8,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
-import * as Beginning from "../../domain/Bootstrap.ts"
+import * as Bootstrap from "../../domain/Bootstrap.ts"
 import type { Command } from "../../domain/Command.ts"
 import type { EntryId } from "../../domain/Entry.ts"
 import type { Event } from "../../domain/Event.ts"
@@ -141,7 +141,7 @@ const capture = Effect.fnUntraced(function*({ applier, state }: Parts) {
  * The core decides whether it is still valid.
  */
 const prepare = Effect.fnUntraced(function*({ applier, offer, state, storage }: Parts, last: EntryId) {
-  const renumbering = Beginning.findRenumbering(state())
+  const renumbering = Bootstrap.findRenumbering(state())
   if (renumbering !== undefined) yield* applier.renumber(renumbering)
   const { content, level } = yield* applier.capture
   const { configuration: { latest }, id } = state()

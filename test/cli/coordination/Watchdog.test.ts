@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import { serve } from "../singleServer.ts"
 import * as Titan from "../titan.ts"
 
-/** Sets the wall clock of a process and of its guard forward by an hour after two seconds. */
+/** Sets the wall clock of a process and of its watchdog forward by an hour after two seconds. */
 const step = `const now = Date.now.bind(Date), began = now()
 Date.now = () => now() + (now() - began > 2000 ? 3600000 : 0)`
 

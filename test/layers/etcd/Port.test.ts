@@ -38,7 +38,7 @@ const described = {
   needs: undefined
 }
 
-it.live("over TLS, every client that offers HTTP/2 gets it", () =>
+it.live("over TLS, a client gets HTTP/2 whenever it offers it", () =>
   Effect.gen(function*() {
     const [port, { options }] = [yield* freePorts(1), tlsOf("n1")]
     yield* Port.listen({

@@ -64,26 +64,30 @@ const logged = <A, E, R>(effect: Effect.Effect<A, E, R>) => {
 describe("StorageFile, with a damaged snapshot", () => {
   const six = nameOf(1, 6)
 
-  it.live("reports a flipped byte or a missing end anywhere, if the log needs the snapshot", () =>
-    Effect.gen(function*() {
-      const { directory, image } = yield* stopped(5)
-      const size = sizeOf(image, six)
-      const damaged = Array.from({ length: size }, (_, at) => [
-        flip(image, six, at),
-        changed(image, six, (bytes) => bytes.subarray(0, at))
-      ]).flat()
-      for (const [i, found] of [...damaged, without(image, six)].entries()) {
-        restore(directory, found)
-        const { damage, entries, hardState, isReset, prev, snapshot } = yield* recoverOnly(directory)
-        assert.isUndefined(snapshot, `image ${i}`)
-        assert.isFalse(isReset)
-        assert.include(damage, directory)
-        assert.include(damage, "up to entry 5")
-        assert.deepStrictEqual(prev, idOf(1, 5))
-        assert.deepStrictEqual(hardState, { term: 2, votedFor: "n2" })
-        assert.deepStrictEqual(plain(entries), plain(entriesOf(1, 6, 9)))
-      }
-    }).pipe(quietly), { tags: "slow" })
+  it.live(
+    "reports a flipped byte or a missing end anywhere, if the log needs the snapshot",
+    () =>
+      Effect.gen(function*() {
+        const { directory, image } = yield* stopped(5)
+        const size = sizeOf(image, six)
+        const damaged = Array.from({ length: size }, (_, at) => [
+          flip(image, six, at),
+          changed(image, six, (bytes) => bytes.subarray(0, at))
+        ]).flat()
+        for (const [i, found] of [...damaged, without(image, six)].entries()) {
+          restore(directory, found)
+          const { damage, entries, hardState, isReset, prev, snapshot } = yield* recoverOnly(directory)
+          assert.isUndefined(snapshot, `image ${i}`)
+          assert.isFalse(isReset)
+          assert.include(damage, directory)
+          assert.include(damage, "up to entry 5")
+          assert.deepStrictEqual(prev, idOf(1, 5))
+          assert.deepStrictEqual(hardState, { term: 2, votedFor: "n2" })
+          assert.deepStrictEqual(plain(entries), plain(entriesOf(1, 6, 9)))
+        }
+      }).pipe(quietly),
+    { tags: "slow" }
+  )
 
   it.live("starts, keeps the damaged file, and recovers with the leader's snapshot if the log needs one", () =>
     Effect.gen(function*() {

@@ -71,7 +71,7 @@ const reading: ReadonlySet<number> = new Set([
   constants.SQLITE_PRAGMA
 ])
 
-/** The facts that the guard collects while SQLite compiles one statement. */
+/** The facts that the authorizer collects while SQLite compiles one statement. */
 export class Sightings {
   /** The tables that the statement inserts into or updates, also by triggers. */
   readonly written = new Set<string>()
@@ -99,7 +99,7 @@ export const otherFiles =
 
 export const totalChanges = "total_changes() counts the writes of all programs; use changes()"
 
-export class Guard {
+export class Authorizer {
   /** False while Titan runs its own statements. */
   isOn = false
   isMigration = false

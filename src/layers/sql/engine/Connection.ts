@@ -1,4 +1,4 @@
-/** One connection to a SQLite file, which runs the statements of programs under the guard. */
+/** One connection to a SQLite file, which runs the statements of programs under the authorizer. */
 import { Buffer } from "node:buffer"
 import type { SQLInputValue, StatementSync } from "node:sqlite"
 import { answerBytesMax, rowsMax } from "../model/Limits.ts"
@@ -8,7 +8,7 @@ import { firstOf, fromStatement, keywordOf } from "../model/SqlText.ts"
 import { TextCache } from "../model/TextCache.ts"
 import type { Value } from "../model/Values.ts"
 import { type Additions, openWith, toBound } from "./Additions.ts"
-import { type Guard, mentionsOwn, ownPrefix, recorderName, Sightings } from "./Authorizer.ts"
+import { type Authorizer, mentionsOwn, ownPrefix, recorderName, Sightings } from "./Authorizer.ts"
 import { type Cost, costOf, type Instruction } from "./Cost.ts"
 import { codeOf, Refusal } from "./Failures.ts"
 
@@ -46,7 +46,7 @@ const sizeOf = (value: Value): number =>
 export const tooMuch = (what: string): Refusal =>
   new Refusal("Limit", `the result has more than ${what}; select fewer columns, or use where and limit for pages`)
 
-/** SQLite's codes for a statement that the guard has denied. */
+/** SQLite's codes for a statement that the authorizer has denied. */
 const deniedCodes: ReadonlySet<number> = new Set([1, 23])
 
 /** The longest wait for a lock. Readers wait only while a log is recovered after a crash. */
@@ -66,7 +66,7 @@ const weigh = (compiled: StatementSync, sql: string): void =>
 
 export class Connection {
   readonly database: DatabaseSync
-  readonly guard: Guard
+  readonly authorizer: Authorizer
   readonly #own = new Map<string, StatementSync>()
   readonly #prepared = new TextCache<Prepared>()
   readonly #facts = new Map<string, unknown>()
@@ -74,18 +74,18 @@ export class Connection {
   beforeCompile: (() => void) | undefined
 
   /** A connection with `settings` can write. They are its first statements. */
-  constructor(path: string | URL, guard: Guard, settings?: string, additions?: Additions) {
+  constructor(path: string | URL, authorizer: Authorizer, settings?: string, additions?: Additions) {
     this.database = openWith(path, { readOnly: settings === undefined, timeout: busyMs }, additions)
-    this.guard = guard
+    this.authorizer = authorizer
     this.database.enableDefensive(true)
     this.database.limits.length = answerBytesMax
-    this.database.setAuthorizer(this.guard.authorize)
+    this.database.setAuthorizer(this.authorizer.authorize)
     if (settings !== undefined) {
       this.database.exec(`${settings}; create temp table ${countersTable} (id integer primary key)`)
     }
   }
 
-  /** Returns one of Titan's own statements, which the guard doesn't check. */
+  /** Returns one of Titan's own statements, which the authorizer doesn't check. */
   own(sql: string): StatementSync {
     const known = this.#own.get(sql)
     if (known !== undefined) return known
@@ -118,18 +118,18 @@ export class Connection {
   }
 
   /** Calls SQLite for a program. */
-  guarded<A>(call: () => A, isPragma = false): A {
-    const { guard } = this
-    guard.isOn = true
-    guard.isPragma = isPragma
-    guard.refusal = undefined
+  authorized<A>(call: () => A, isPragma = false): A {
+    const { authorizer } = this
+    authorizer.isOn = true
+    authorizer.isPragma = isPragma
+    authorizer.refusal = undefined
     try {
       return call()
     } catch (error) {
-      const isDenied = guard.refusal !== undefined && deniedCodes.has(codeOf(error))
-      throw isDenied ? new Refusal("Refused", guard.refusal ?? "") : error
+      const isDenied = authorizer.refusal !== undefined && deniedCodes.has(codeOf(error))
+      throw isDenied ? new Refusal("Refused", authorizer.refusal ?? "") : error
     } finally {
-      guard.isOn = false
+      authorizer.isOn = false
     }
   }
 
@@ -141,14 +141,14 @@ export class Connection {
     const [first, keyword] = [firstOf(text), keywordOf(text)]
     if (first.includes("\0")) throw new Refusal("Statement", "the statement contains the character U+0000")
     this.beforeCompile?.()
-    this.guard.seen = new Sightings()
-    const compiled = this.guarded(() => this.database.prepare(first), keyword === "pragma")
+    this.authorizer.seen = new Sightings()
+    const compiled = this.authorized(() => this.database.prepare(first), keyword === "pragma")
     // SQLite may compile more while the statement runs.
-    const { seen } = this.guard
-    this.guard.seen = new Sightings()
+    const { seen } = this.authorizer
+    this.authorizer.seen = new Sightings()
     if (reserved.test(compiled.sourceSQL)) throw new Refusal("Refused", `the name ${recorderName} belongs to Titan`)
     if (keyword === "select") seen.mayWrite = seen.callsOptimize
-    this.guard.afterCompile?.(seen, keyword)
+    this.authorizer.afterCompile?.(seen, keyword)
     compiled.setReturnArrays(true)
     compiled.setReadBigInts(true)
     compiled.setAllowBareNamedParameters(false)
@@ -164,8 +164,9 @@ export class Connection {
     if (known !== undefined) return known
     const [prepared, rest] = this.prepareFirst(sql)
     if (rest !== "") throw new Refusal("Statement", "the text has several statements; use batch or migrate for them")
-    // SQLite decides a pragma while it compiles it, and the guard does so by the kind of command.
-    return prepared.keyword === "pragma" || this.guard.isMigration ? prepared : this.#prepared.set(sql, prepared)
+    // SQLite decides a pragma while it compiles it, and the authorizer does so by the kind of
+    // command.
+    return prepared.keyword === "pragma" || this.authorizer.isMigration ? prepared : this.#prepared.set(sql, prepared)
   }
 
   /** Returns the values of `changes()` and `last_insert_rowid()`. */
@@ -182,7 +183,7 @@ export class Connection {
 
   programOf({ compiled }: Prepared): ReadonlyArray<Instruction> {
     const { changes, lastInsertRowid } = this.counters()
-    const program = this.guarded(() => this.database.prepare(`explain ${compiled.sourceSQL}`).all())
+    const program = this.authorized(() => this.database.prepare(`explain ${compiled.sourceSQL}`).all())
     // Explaining a write clears `changes()`, but not every server explains it. So set it again.
     if (changes !== this.counters().changes) {
       const rows = "with recursive c (n) as (select 1 union all select n + 1 from c where n < ?)"
@@ -221,7 +222,7 @@ export class Connection {
     const { bytes: bytesMax, rows: rowsLimit = rowsMax } = budget
     for (const name of columns) budget.bytes -= sizeOf(name)
     if (budget.bytes < 0) throw tooMuch(`${bytesMax} bytes`)
-    return this.guarded(() => {
+    return this.authorized(() => {
       const rows: Array<Array<Value>> = []
       const take = (row: Array<Value>): void => {
         for (const value of row) budget.bytes -= sizeOf(value)

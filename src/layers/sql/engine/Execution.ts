@@ -59,7 +59,7 @@ export abstract class Execution {
     const rows = columns.length === 0 ? [] : connection.rows(prepared, statement, budget)
     if (keyword === "select") return { ...noResult, columns, rows }
     const counted = columns.length === 0
-      ? connection.guarded(() => compiled.run(...argumentsOf(statement)), keyword === "pragma")
+      ? connection.authorized(() => compiled.run(...argumentsOf(statement)), keyword === "pragma")
       : connection.counters()
     const isChange = changingRows.has(keyword) && (keyword !== "with" || this.isWrite(prepared))
     const lastInsertRowid = narrowed(BigInt(counted.lastInsertRowid))

@@ -5,7 +5,7 @@ import { wholeRealsOf } from "../model/Rows.ts"
 import { quoted } from "../model/SqlText.ts"
 import { narrowed } from "../model/Values.ts"
 import type { Additions } from "./Additions.ts"
-import { Guard, onlyInTransaction } from "./Authorizer.ts"
+import { Authorizer, onlyInTransaction } from "./Authorizer.ts"
 import { Connection, type Prepared } from "./Connection.ts"
 import { scannedBy } from "./Cost.ts"
 import { Refusal, toFailure } from "./Failures.ts"
@@ -44,7 +44,7 @@ export class Reader {
   #heldRevision = 0
 
   constructor({ additions, isInServer = false, path }: Options) {
-    this.#connection = new Connection(path, new Guard(false), undefined, additions)
+    this.#connection = new Connection(path, new Authorizer(false), undefined, additions)
     this.#isInServer = isInServer
     // SQLite's temporary folder is a setting of the whole process, which may be the user's program.
     if (isInServer) this.#connection.database.exec("pragma temp_store = memory")

@@ -64,11 +64,11 @@ export class Replacements {
 
   /** Returns the writes of a statement in the order of its program, and the triggers in it. */
   #compile(sql: string, triggers: ReadonlyArray<Definition>): readonly [Array<Write>, Array<Definition>] {
-    const { database, guard } = this.#connection
+    const { database, authorizer } = this.#connection
     const writes: Array<Write> = []
     const used = new Set<Definition>()
     this.turn(true)
-    guard.observe = (action, table, context) => {
+    authorizer.observe = (action, table, context) => {
       const trigger = triggers.find(({ name }) => name === context)
       if (trigger !== undefined) used.add(trigger)
       if (writing.has(action)) writes.push({ table, trigger, isDelete: action === constants.SQLITE_DELETE })
@@ -79,7 +79,7 @@ export class Replacements {
       // The pragma has added a trigger that can't run.
       return [writes, [...triggers]]
     } finally {
-      guard.observe = undefined
+      authorizer.observe = undefined
     }
     return [writes, [...used]]
   }

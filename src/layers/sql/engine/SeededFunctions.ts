@@ -26,7 +26,7 @@ const wordOf = (value: SQLOutputValue | undefined): string =>
     ? (typeof value === "string" ? value : Buffer.from(value).toString("latin1")).split("\0", 1)[0]?.toLowerCase() ?? ""
     : ""
 
-export class Functions {
+export class SeededFunctions {
   /** Has SQLite's own functions, which get the time as text. */
   readonly #plain = new DatabaseSync(":memory:")
   readonly #calls = new Map<string, StatementSync>()

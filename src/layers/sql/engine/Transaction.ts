@@ -17,17 +17,17 @@ import { changingRows, changingSchema, Execution } from "./Execution.ts"
 import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.ts"
 import type { Recorder } from "./Recorder.ts"
 import type { Room } from "./Room.ts"
-import { checkClock, type Functions } from "./SeededFunctions.ts"
+import { checkClock, type SeededFunctions } from "./SeededFunctions.ts"
 
 export interface Parts {
   readonly connection: Connection
   readonly recorder: Recorder | undefined
   /** Present if the time and the random numbers come from the request. */
-  readonly functions: Functions | undefined
+  readonly functions: SeededFunctions | undefined
   readonly room: Room
 }
 
-/** The guard doesn't see the new name of a table. */
+/** The authorizer doesn't see the new name of a table. */
 const checkNewName = ({ compiled: { sourceSQL } }: Prepared): void => {
   const name = /\brename\s+to\s+([^]*)/i.exec(sourceSQL)?.[1] ?? ""
   if (!/\brename\s+to\b/i.test(codeOf(sourceSQL))) return
@@ -35,7 +35,7 @@ const checkNewName = ({ compiled: { sourceSQL } }: Prepared): void => {
   if (/^\W?pragma_/i.test(name)) throw new Refusal("Refused", pragmaNames)
 }
 
-/** The guard doesn't see the functions in the default of a column. */
+/** The authorizer doesn't see the functions in the default of a column. */
 const mayCountInDefault = (connection: Connection): boolean =>
   connection.perSchema("counters in defaults", () => {
     const definitions = "select sql from sqlite_schema union all select sql from temp.sqlite_schema"
@@ -81,7 +81,7 @@ export class Transaction extends Execution {
     super(connection, parts.recorder)
     this.#parts = parts
     this.#isSingle = isSingle
-    this.#isMigration = connection.guard.isMigration = isMigration
+    this.#isMigration = connection.authorizer.isMigration = isMigration
     // A migration commits even without a write, because its commit checks the foreign keys.
     this.mayWrite = isMigration
     parts.recorder?.begin(!isSingle)
@@ -159,7 +159,7 @@ export class Transaction extends Execution {
   end(): void {
     const { connection } = this
     if (connection.database.isTransaction) connection.own("rollback").run()
-    connection.guard.isMigration = false
+    connection.authorizer.isMigration = false
     if (this.#isMigration) connection.database.exec("pragma foreign_keys = on")
     if (this.mayChangeSchema) connection.reload()
   }

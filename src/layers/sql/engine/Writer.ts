@@ -23,14 +23,14 @@ import {
 } from "../model/Messages.ts"
 import { codeOf, keywordOf } from "../model/SqlText.ts"
 import type { Additions, WithOptions } from "./Additions.ts"
-import { Guard } from "./Authorizer.ts"
+import { Authorizer } from "./Authorizer.ts"
 import { Connection, tooMuch } from "./Connection.ts"
 import { Differences } from "./Differences.ts"
 import { type Executed, noResult } from "./Execution.ts"
 import { toFailure } from "./Failures.ts"
 import { Recorder } from "./Recorder.ts"
 import { Room } from "./Room.ts"
-import { Functions } from "./SeededFunctions.ts"
+import { SeededFunctions } from "./SeededFunctions.ts"
 import { type Parts, Transaction } from "./Transaction.ts"
 
 const task = struct({ work: bytes }, {
@@ -125,7 +125,7 @@ export class Writer {
     })
     const connection = new Connection(
       url,
-      new Guard(true),
+      new Authorizer(true),
       `
       pragma locking_mode = exclusive; pragma synchronous = off; pragma wal_autocheckpoint = 0;
       pragma cache_size = -16384; pragma temp.journal_mode = memory; pragma schema_version`,
@@ -137,7 +137,7 @@ export class Writer {
     this.#progress = openSync(`${path}-task`, "w")
     this.#parts = {
       connection,
-      functions: isSeeded ? new Functions(connection.database, true) : undefined,
+      functions: isSeeded ? new SeededFunctions(connection.database, true) : undefined,
       recorder: isRecorded ? new Recorder(connection) : undefined,
       room: new Room(dirname(path), bytesMax, connection, this.#differences)
     }
@@ -154,7 +154,7 @@ export class Writer {
     return { _tag: "Committed", ...this.next() }
   }
 
-  /** Runs outside of a transaction and of the guard, because it attaches a temporary file. */
+  /** Runs outside of a transaction and of the authorizer, because it attaches a temporary file. */
   #vacuum(): Answer {
     const { connection, room } = this.#parts
     this.#end()

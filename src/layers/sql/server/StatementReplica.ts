@@ -11,7 +11,7 @@ import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
 import { StorageError } from "../../../services/Storage.ts"
-import { Guard } from "../engine/Authorizer.ts"
+import { Authorizer } from "../engine/Authorizer.ts"
 import { Connection } from "../engine/Connection.ts"
 import { migrationMsMax } from "../model/Limits.ts"
 import { storeCommandOf } from "../model/Messages.ts"
@@ -68,7 +68,7 @@ export class StatementReplica {
   }
 
   chunksAfter(key: bigint, bytesMin: number): ReturnType<typeof chunksAfter> {
-    return chunksAfter(this.#connection ??= new Connection(this.#files.path, new Guard(false)), key, bytesMin)
+    return chunksAfter(this.#connection ??= new Connection(this.#files.path, new Authorizer(false)), key, bytesMin)
   }
 
   #halt(cause: HostError | FileError): void {

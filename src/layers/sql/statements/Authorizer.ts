@@ -1,6 +1,6 @@
 /** Refuses the statements that could have different results on different servers. */
 import {
-  Guard,
+  Authorizer,
   isOwn,
   migrationPragmas,
   ownNames,
@@ -31,7 +31,7 @@ const noTemporary = "temporary tables, views and triggers would be lost when a s
 const onOneServer = (what: string): string =>
   `${what} can differ between servers, so only a read outside of a transaction may use it`
 
-export class StatementGuard extends Guard {
+export class StatementAuthorizer extends Authorizer {
   constructor() {
     super(true)
     this.afterCompile = ({ usesTemporary }, keyword) => {

@@ -4,21 +4,21 @@ import type { Connection, Prepared } from "../engine/Connection.ts"
 import { changingRows, changingSchema, type Executed, Execution } from "../engine/Execution.ts"
 import { codeOf, exhausted, fullCode, Refusal, toFailure } from "../engine/Failures.ts"
 import type { Recorder } from "../engine/Recorder.ts"
-import { checkClock, type Functions } from "../engine/SeededFunctions.ts"
+import { checkClock, type SeededFunctions } from "../engine/SeededFunctions.ts"
 import { resultBytesMax } from "../model/Limits.ts"
 import type { Failure, Statement, StatementResult, Work } from "../model/Messages.ts"
 import { checkDefinition, checkReads, checkRowids, checkSchema, configuresIndex, writesVirtualTable } from "./Rules.ts"
 
 export class CommandExecution extends Execution {
   readonly #recorder: Recorder
-  readonly #functions: Functions
+  readonly #functions: SeededFunctions
   /** True if no statement writes to a disk, so that none can find it full. */
   readonly #isInMemory: boolean
   #hasVirtualWrites = false
   /** SQLite's message for a statement that it could not compile, and that should have run. */
   uncompiled: string | undefined
 
-  constructor(connection: Connection, functions: Functions, recorder: Recorder, isInMemory: boolean) {
+  constructor(connection: Connection, functions: SeededFunctions, recorder: Recorder, isInMemory: boolean) {
     super(connection, recorder)
     this.#functions = functions
     this.#recorder = recorder
@@ -78,7 +78,7 @@ export class CommandExecution extends Execution {
     const { connection } = this
     const [first] = statements
     this.#recorder.begin(statements.length > 1 || first?.isScript === true || first?.seen !== undefined)
-    connection.guard.isMigration = isMigration
+    connection.authorizer.isMigration = isMigration
     try {
       return this.run(statements, resultBytesMax, () => {
         // A savepoint makes fts5 flush its index, so that its errors belong to this command.
@@ -86,7 +86,7 @@ export class CommandExecution extends Execution {
         if (isMigration && !isUnchecked) this.checkForeignKeys()
       })
     } finally {
-      connection.guard.isMigration = false
+      connection.authorizer.isMigration = false
     }
   }
 }

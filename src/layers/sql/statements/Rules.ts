@@ -1,4 +1,4 @@
-/** The rules for writes that the guard can't check while SQLite compiles a statement. */
+/** The rules for writes that the authorizer can't check while SQLite compiles a statement. */
 import type { StatementSync } from "node:sqlite"
 import { mentionsOwn, ownNames, ownPrefix, pragmaNames } from "../engine/Authorizer.ts"
 import type { Connection, Prepared } from "../engine/Connection.ts"
@@ -52,7 +52,9 @@ export const checkRowids = (connection: Connection, { written }: Prepared): void
   }
 }
 
-/** SQLite doesn't ask the guard about the columns of `using`, or when it copies a whole table. */
+/**
+ * SQLite doesn't ask the authorizer about the columns of `using`, or when it copies a whole table.
+ */
 export const checkReads = (connection: Connection, prepared: Prepared): void => {
   const tables = connection.own("select rootpage from sqlite_schema where instr(tbl_name, ?) = 1").all(ownPrefix)
   const roots = new Set(tables.map(({ rootpage }) => rootpage))
@@ -67,7 +69,9 @@ const deferred = "foreign keys that are deferrable initially deferred are not su
 const isDeferred = (sql: string): boolean =>
   [...codeOf(sql).matchAll(/\b(not\s+)?deferrable\s+initially\s+deferred/gi)].some(([, not]) => not === undefined)
 
-/** The guard sees neither the new name of a table, nor the tables that a definition refers to. */
+/**
+ * The authorizer sees neither the new name of a table, nor the tables that a definition refers to.
+ */
 export const checkDefinition = ({ compiled, keyword }: Prepared): void => {
   if (keyword !== "create" && keyword !== "alter") return
   if (isDeferred(compiled.sourceSQL)) throw new Refusal("Refused", deferred)
@@ -75,7 +79,7 @@ export const checkDefinition = ({ compiled, keyword }: Prepared): void => {
   if (keyword === "alter" && /(?<![\w$])pragma_/i.test(compiled.sourceSQL)) throw new Refusal("Refused", pragmaNames)
 }
 
-/** SQLite asks the guard about the functions in defaults only from version 3.54. */
+/** SQLite asks the authorizer about the functions in defaults only from version 3.54. */
 const checkDefaults = (connection: Connection, { compiled }: Prepared): void => {
   const sql = compiled.sourceSQL
   if (!/\bdefault\s*\(/i.test(codeOf(sql))) return
@@ -85,7 +89,7 @@ const checkDefaults = (connection: Connection, { compiled }: Prepared): void => 
   )
   for (const { value } of defaults.all(sql)) {
     try {
-      if (codeOf(`${value}`).includes("(")) connection.guarded(() => connection.database.prepare(`select ${value}`))
+      if (codeOf(`${value}`).includes("(")) connection.authorized(() => connection.database.prepare(`select ${value}`))
     } catch (error) {
       // A transaction can go on after other failures, but this statement has had its effect.
       throw new Refusal("Refused", toFailure(error, 0).message)

@@ -1,13 +1,13 @@
 /** Applies the commands of logs up to feature level 3, whose statements every server runs. */
 import { rmSync, statfsSync, statSync } from "node:fs"
 import type { Committed } from "../../../services/StateMachine.ts"
-import { Guard, ownPrefix } from "../engine/Authorizer.ts"
+import { Authorizer, ownPrefix } from "../engine/Authorizer.ts"
 import { Connection } from "../engine/Connection.ts"
 import type { Executed } from "../engine/Execution.ts"
 import { codeOf, fullCode, syncCodes } from "../engine/Failures.ts"
 import type { Head } from "../engine/Reader.ts"
 import { Recorder } from "../engine/Recorder.ts"
-import { Functions } from "../engine/SeededFunctions.ts"
+import { SeededFunctions } from "../engine/SeededFunctions.ts"
 import { resultBytesMax } from "../model/Limits.ts"
 import {
   type Command,
@@ -19,7 +19,7 @@ import {
   type Work
 } from "../model/Messages.ts"
 import type { Position } from "../pages/Ledger.ts"
-import { StatementGuard } from "./Authorizer.ts"
+import { StatementAuthorizer } from "./Authorizer.ts"
 import { CommandExecution } from "./Execution.ts"
 import { History } from "./History.ts"
 import { type Entry, Journal, nextSchema } from "./Journal.ts"
@@ -89,7 +89,7 @@ const tooOld = (index: number, message: string): Fatal =>
 export class Writer {
   readonly #path: string
   readonly #connection: Connection
-  readonly #functions: Functions
+  readonly #functions: SeededFunctions
   readonly #journal: Journal
   readonly #history: History
   readonly #recorder: Recorder
@@ -114,8 +114,8 @@ export class Writer {
     const settings = `pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = ${
       32 << 20
     }; pragma cache_size = -32768; pragma wal_autocheckpoint = 0`
-    this.#connection = this.#syncing(() => new Connection(path, new StatementGuard(), settings))
-    this.#functions = new Functions(this.#connection.database, false)
+    this.#connection = this.#syncing(() => new Connection(path, new StatementAuthorizer(), settings))
+    this.#functions = new SeededFunctions(this.#connection.database, false)
     this.#isFrozen = isFrozen
     this.#journal = this.#syncing(() => new Journal(this.#connection))
     this.#history = this.#syncing(() => new History(this.#connection))
@@ -389,7 +389,7 @@ export class Writer {
   /** Leaves the files as the end of a process does, because a snapshot may be reading them. */
   close(): void {
     // The last connection would copy the log into the main file, unless it can only read.
-    const last = orUndefined(() => new Connection(this.#path, new Guard(false)))
+    const last = orUndefined(() => new Connection(this.#path, new Authorizer(false)))
     orUndefined(() => last?.own("pragma schema_version").get())
     this.#functions.close()
     this.#connection.database.close()

@@ -230,7 +230,7 @@ describe("temporary objects", () => {
   })
 })
 
-describe("the guard refuses", () => {
+describe("the authorizer refuses", () => {
   it.each([
     ["attach ':memory:' as other", "files"],
     ["select load_extension('x')", "reaches into"],

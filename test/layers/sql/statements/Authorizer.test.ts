@@ -6,7 +6,7 @@ import { opened } from "./opened.ts"
 
 const refused = expect.stringMatching(/^Refused: /)
 
-describe("the guard", () => {
+describe("the authorizer", () => {
   it.each([
     "attach ':memory:' as other",
     "begin",

@@ -1,5 +1,5 @@
 /** One server's database up to feature level 3, driven as the replica drives it. */
-import { Guard } from "../../../../src/layers/sql/engine/Authorizer.ts"
+import { Authorizer } from "../../../../src/layers/sql/engine/Authorizer.ts"
 import { Connection } from "../../../../src/layers/sql/engine/Connection.ts"
 import { Reader } from "../../../../src/layers/sql/engine/Reader.ts"
 import { encodeCommand, replies } from "../../../../src/layers/sql/model/Messages.ts"
@@ -76,7 +76,7 @@ export class Copy {
   }
 
   chunksAfter(key: bigint): ReturnType<typeof chunksAfter> {
-    const connection = new Connection(this.path, new Guard(false))
+    const connection = new Connection(this.path, new Authorizer(false))
     using _ = connection.database
     return chunksAfter(connection, key, Infinity)
   }
