@@ -60,7 +60,7 @@ const listener = Effect.gen(function*() {
   return { url: `http://127.0.0.1:${port}`, called: Deferred.await(called) }
 })
 
-/** Relative paths, and the guard that `titan lock` starts, depend on the process. */
+/** Relative paths, and the watchdog that `titan lock` starts, depend on the process. */
 const asProgramIn = (directory: string) =>
   Effect.acquireRelease(
     Effect.sync(() => {

@@ -3,7 +3,7 @@
  * and draws of each fault. The affected servers follow from those draws and from the members and
  * the leader at that moment, which no seed decides.
  */
-import { segmentBytesDefault } from "../../src/layers/storage/StorageFile.ts"
+import { segmentBytesDefault } from "../../src/layers/storage/Limits.ts"
 import { Draws } from "../../src/testing/simulation/Draws.ts"
 
 export const kinds = [

@@ -18,6 +18,7 @@ import * as Configuration from "../../src/domain/Configuration.ts"
 import type { Sequenced } from "../../src/domain/Entry.ts"
 import * as Snapshot from "../../src/domain/Snapshot.ts"
 import * as KvHttp from "../../src/layers/api/KeyValueHttp.ts"
+import { maxHeaderSize } from "../../src/layers/api/Limits.ts"
 import * as Store from "../../src/layers/KeyValueStore.ts"
 import * as Protocol from "../../src/layers/kv/v1/KeyValueProtocol.ts"
 import { Counts, type Measures } from "../../src/services/Measures.ts"
@@ -212,7 +213,7 @@ export const serve = (
   options: { readonly port?: number; readonly server?: () => Server } = {}
 ): Effect.Effect<string, never, Scope.Scope> =>
   Effect.gen(function*() {
-    const server = options.server ?? (() => createServer({ maxHeaderSize: KvHttp.maxHeaderSize }))
+    const server = options.server ?? (() => createServer({ maxHeaderSize: maxHeaderSize }))
     const http = NodeHttpServer.layer(server, {
       host: "127.0.0.1",
       port: options.port ?? 0,

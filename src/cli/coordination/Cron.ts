@@ -9,6 +9,7 @@ import * as History from "../../layers/cron/CronHistory.ts"
 import * as CronJob from "../../layers/cron/CronJob.ts"
 import { jobKey } from "../../layers/cron/CronRecords.ts"
 import * as CronRun from "../../layers/cron/CronRun.ts"
+import { defaults, missedMax, runsMax } from "../../layers/cron/Limits.ts"
 import { KeyValueClient } from "../../layers/kv/KeyValueClient.ts"
 import { StopRequest } from "../../services/StopRequest.ts"
 import { duration, shellWord } from "../../services/text/Wording.ts"
@@ -180,7 +181,7 @@ const run = Effect.fnUntraced(function*(flags: RunFlags) {
 export const command = Command.make("cron", {
   name: Argument.String("JOB").pipe(
     Argument.optional,
-    Argument.withDescription("Name of a job. Alone, it shows the last 100 runs of the job and the next ones")
+    Argument.withDescription(`Name of a job. Alone, it shows the last ${runsMax} runs of the job and the next ones`)
   ),
   schedule: Argument.String("SCHEDULE").pipe(
     Argument.optional,
@@ -194,17 +195,19 @@ export const command = Command.make("cron", {
     Flag.withDescription("Time zone of the schedule, such as Europe/Berlin; default UTC")
   ),
   missed: WholeNumber.flag("missed").pipe(
-    Flag.withDefault(1),
-    Flag.withDescription("Number of missed runs to make up for, at most 100; default 1, the latest")
+    Flag.withDefault(defaults.missed),
+    Flag.withDescription(
+      `Number of missed runs to make up for, at most ${missedMax}; default ${defaults.missed}, the latest`
+    )
   ),
   overlap: Flag.Literals("overlap", ["wait", "skip", "parallel"]).pipe(
-    Flag.withDefault("wait"),
-    Flag.withDescription("What a run does if the previous one still lasts; default wait")
+    Flag.withDefault(defaults.overlap),
+    Flag.withDescription(`What a run does if the previous one still lasts; default ${defaults.overlap}`)
   ),
   restarts: WholeNumber.flag("restarts").pipe(
-    Flag.withDefault(0),
+    Flag.withDefault(defaults.restarts),
     Flag.withDescription(
-      "How often another machine repeats a run whose machine has died or lost its connection for longer than --ttl; default 0"
+      `How often another machine repeats a run whose machine has died or lost its connection for longer than --ttl; default ${defaults.restarts}`
     )
   ),
   timeLimit: PlainFlag.optionalText(

@@ -4,7 +4,8 @@ import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { hostname } from "node:os"
-import { parseTimes, ttlMsMin } from "../../layers/coordination/LockOptions.ts"
+import { ttlMsMin, ttlSecondsDefault } from "../../layers/coordination/Limits.ts"
+import { parseTimes } from "../../layers/coordination/LockOptions.ts"
 import { duration } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import * as Executable from "../Executable.ts"
@@ -23,9 +24,9 @@ export const command = Argument.String("COMMAND").pipe(
 
 export const flags = {
   ttl: Flag.String("ttl").pipe(
-    Flag.withDefault("10s"),
+    Flag.withDefault(`${ttlSecondsDefault}s`),
     Flag.withDescription(
-      "How long others wait if this machine dies. The command ends if no server is reachable for about this time; default 10s"
+      `How long others wait if this machine dies. The command ends if no server is reachable for about this time; default ${ttlSecondsDefault}s`
     )
   ),
   grace: PlainFlag.optionalText(

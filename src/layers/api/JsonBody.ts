@@ -7,6 +7,7 @@ import * as RequestBody from "../http/RequestBody.ts"
 import { badRequest, type Request } from "./Answers.ts"
 import * as Conditions from "./Conditions.ts"
 import * as Errors from "./Errors.ts"
+import { jsonDepthMax, jsonValuesMax } from "./Limits.ts"
 
 /**
  * Refuses unknown properties, because a misspelled one may have been meant to make the change
@@ -27,10 +28,6 @@ export const read = Effect.fnUntraced(function*<A>(
   return yield* decode(schema, parsed.value)
 })
 
-/** Limits on the values in a body and on their nesting. No valid transaction reaches them. */
-const valuesMax = 20_000
-const depthMax = 64
-
 /** Returns true if decoding the value would take too long, or need too deep a stack. */
 const isExcessive = (value: unknown): boolean => {
   const open = [{ value, depth: 0 }]
@@ -39,7 +36,7 @@ const isExcessive = (value: unknown): boolean => {
     if (typeof next.value !== "object" || next.value === null) continue
     const inside: ReadonlyArray<unknown> = Object.values(next.value)
     count += inside.length
-    if (count > valuesMax || next.depth > depthMax) return true
+    if (count > jsonValuesMax || next.depth > jsonDepthMax) return true
     for (const value of inside) open.push({ value, depth: next.depth + 1 })
   }
   return false

@@ -34,6 +34,8 @@ import * as Members from "./routes/Members.ts"
 import * as Store from "./routes/Store.ts"
 import * as UrlCheck from "./UrlCheck.ts"
 
+export { maxHeaderSize } from "./Limits.ts"
+
 export type { UrlOf } from "../../services/status/ServerStatus.ts"
 
 /**
@@ -70,15 +72,6 @@ export const routerConfig = {
   ignoreDuplicateSlashes: false,
   maxParamLength: 1 << 16
 }
-
-/**
- * The longest header of a request, in bytes, for `createServer`. In a URL, each byte of a key may
- * need three characters.
- *
- * @category constants
- * @since 0.1.0
- */
-export const maxHeaderSize = 64 << 10
 
 /**
  * Responds with a line for each check if `verbose` is set, and otherwise with the result of `asked`

@@ -17,7 +17,9 @@ import { describe } from "../expiring-state/ErrorMessages.ts"
 import type { ExpiryLeases } from "../expiring-state/ExpiryLeases.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import type { KeyValueClient, WriteError } from "../kv/KeyValueClient.ts"
+import { operationsMax } from "../kv/model/Limits.ts"
 import { prefixOf } from "../kv/Names.ts"
+import { claimsMax, placeholderMs, readsMax, textMax } from "./Limits.ts"
 
 type PersistenceError = EffectPersistence.PersistenceError
 
@@ -32,23 +34,10 @@ interface Write {
   readonly condition?: Txn.Condition | undefined
 }
 
-/** The most gets that wait for an answer at the same time. */
-const readsMax = 1000
-
-/** The most operations and the most characters of one transaction. */
-const operationsMax = 128
-const textMax = 1 << 18
-
 /** A write with a condition is a nested transaction, which has up to two comparisons. */
 const operationsOf = ({ condition }: Write): number => condition === undefined ? 1 : 4
 
-/** The time for which a placeholder lasts. The value of a longer lookup may not be stored. */
-const placeholderMs = 3_600_000
-
 const placeholderStart = "[null,0,\""
-
-/** The number of attempts to write a placeholder while others change the key. */
-const claimsMax = 3
 
 /** The right to store the result of a lookup, for as long as the key has this placeholder. */
 export interface Claim {

@@ -6,6 +6,7 @@
  */
 import type { TripPolicy } from "effect/persistence/CircuitBreaker"
 import type { Present, Step } from "../expiring-state/TimedStates.ts"
+import { probeMsMin } from "./Limits.ts"
 
 interface Common {
   /** Identifies the calls that were admitted since the last transition. Others are not recorded. */
@@ -58,9 +59,6 @@ export type Admitted =
 
 /** A closed circuit is written again after this share of `idleMs`, so that it does not expire. */
 const refreshShare = 1 / 8
-
-/** The shortest time for which a probe keeps other calls out, in milliseconds. */
-const probeMsMin = 1000
 
 const newCircuit: Omit<Closed, "generation"> = {
   is: "Closed",

@@ -9,6 +9,7 @@ import { describe, report } from "../expiring-state/ErrorMessages.ts"
 import type { TimedStates } from "../expiring-state/TimedStates.ts"
 import { prefixOf } from "../kv/Names.ts"
 import { admit, type Circuit, type Moved, record, refusingMs, renew, type Times } from "./Circuit.ts"
+import { defaults, msMax } from "./Limits.ts"
 
 export interface Options {
   readonly prefix?: string | undefined
@@ -17,9 +18,6 @@ export interface Options {
   /** Only `titan.circuitBreaker` knows it. Effect's breakers tell it when they open a circuit. */
   readonly openDuration?: Durations.Input
 }
-
-/** The longest time that is stored, in milliseconds. */
-const msMax = 2 ** 50
 
 const millis = (duration: Durations.Input): number => Math.min(msMax, Math.max(0, Math.ceil(Durations.toMs(duration))))
 
@@ -55,7 +53,9 @@ const describeState = (
 const reject = (reason: CircuitBreaker.CircuitBreakerErrorReason) =>
   Effect.fail(new CircuitBreaker.CircuitBreakerError({ reason }))
 
-const timesOf = ({ idleTimeToLive = "1 hour", openDuration, probeLease = "10 seconds" }: Options): Times => ({
+const timesOf = (
+  { idleTimeToLive = defaults.idleTimeToLive, openDuration, probeLease = defaults.probeLease }: Options
+): Times => ({
   probeLeaseMs: Math.max(1, millis(probeLease)),
   idleMs: Math.max(1, millis(idleTimeToLive)),
   openMsMax: millis(openDuration ?? Infinity)

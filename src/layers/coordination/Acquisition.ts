@@ -15,6 +15,7 @@ import { briefly } from "../kv/client/ClosingTime.ts"
 import { needsNewLease } from "../kv/client/PassingErrors.ts"
 import type { Lease, Service } from "../kv/KeyValueClient.ts"
 import { type Held, hold } from "./HeldLock.ts"
+import { readyMsMax, releaseMsMax } from "./Limits.ts"
 import type { Request } from "./LockOptions.ts"
 import { isNotReady, isPassing, pauses, type RequestError } from "./PassingFailures.ts"
 import { awaitDeletion, Place, type View } from "./QueuePlace.ts"
@@ -23,9 +24,6 @@ import { Patience } from "./WaitLimit.ts"
 
 /** The place is no longer in the queue, because its key was deleted or its lease has ended. */
 export class PlaceLost extends Data.TaggedError("PlaceLost") {}
-
-/** The longest time for which the end of the work is delayed until its lock is released. */
-const releaseMsMax = 1000
 
 /** Runs `effect` to its end, but waits for it only a limited time. */
 export const inBackground = (store: Service, effect: Effect.Effect<void>): Effect.Effect<void> =>
@@ -72,12 +70,6 @@ export const whileLeased = <A, E, R>(
   lease: Lease,
   effect: Effect.Effect<A, E, R>
 ): Effect.Effect<A, E | PlaceLost, R> => Effect.raceFirst(effect, Effect.catch(lease.lost, () => new PlaceLost()))
-
-/**
- * The time that a new cluster has to start its last server. After it, the error names the servers
- * that are missing or have to be upgraded.
- */
-const readyMsMax = 30_000
 
 /**
  * The number of attempts after the caller has waited long enough. A lost place says nothing about

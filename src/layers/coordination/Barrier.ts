@@ -18,6 +18,7 @@ import { prefixOf } from "../kv/Names.ts"
 import { inBackground, PlaceLost, repeated, take, whileLeased } from "./Acquisition.ts"
 import { checkSize, sizeConditions, type SizeMismatch, sizeProblem } from "./AgreedSize.ts"
 import { type Arrival, type End, Gate } from "./BarrierGate.ts"
+import { partiesMax } from "./Limits.ts"
 import * as Request from "./LockOptions.ts"
 import { isPassing, type RequestError } from "./PassingFailures.ts"
 import type { Patience } from "./WaitLimit.ts"
@@ -60,9 +61,6 @@ ErrorIdentity.share({ BarrierTimeout })
 export type BarrierError = BarrierTimeout | SizeMismatch | RequestError
 
 const optionNames: KnownOptions.Names<Omit<Request.Options, "grace">> = { ttl: true, wait: true, label: true }
-
-/** All arrivals must fit into one answer of the store. */
-const partiesMax = 1000
 
 /**
  * Waits until `parties` programs have arrived at a barrier. A program that dies while it waits

@@ -17,18 +17,13 @@ import { bootMs } from "../../services/BootClock.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import type { Entry, Lease, Service } from "../kv/KeyValueClient.ts"
 import type { Taken } from "./Acquisition.ts"
+import { barrierGateMs } from "./Limits.ts"
 import type { RequestError } from "./PassingFailures.ts"
 import { nextChange } from "./QueuePlace.ts"
 import type { Patience } from "./WaitLimit.ts"
 
-/**
- * The time for which the gate outlasts the last opening. During this time, the gate tells a
- * program that was cut off whether it may pass. Afterwards, the program needs the history.
- */
-const gateMs = 3_600_000
-
 /** A waiting program reads the gate at this interval, and trusts a read for three intervals. */
-const lookMs = gateMs / 6
+const lookMs = barrierGateMs / 6
 
 /** The number of ids that are kept of earlier openings. */
 const passedMax = 1000
@@ -240,7 +235,7 @@ export class Gate {
     const last = counted[this.#parties - 1]?.createRevision
     if (last === undefined || claim === undefined) return
     // Without the gate, the key of a program that has passed and died would count again.
-    const gateLease = yield* patience.untilAnswered(store.leases.grant({ ttl: Math.max(gateMs, 2 * ttlMs) }))
+    const gateLease = yield* patience.untilAnswered(store.leases.grant({ ttl: Math.max(barrierGateMs, 2 * ttlMs) }))
     const openings = JSON.stringify(withOpening(before, [opened, last, counted.map(({ key }) => lastPart(key))]))
     const opening = Txn.if(Txn.revision(own).is(claim.revision), Txn.revision(this.#key).is(gate?.revision ?? 0))
       .then(

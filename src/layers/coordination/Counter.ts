@@ -8,6 +8,7 @@ import { malformed, refuseIf } from "../kv/client/StoreAccess.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import { KeyValueClient } from "../kv/KeyValueClient.ts"
 import { prefixOf } from "../kv/Names.ts"
+import { countMax } from "./Limits.ts"
 import { nameProblem } from "./LockOptions.ts"
 import type { RequestError } from "./PassingFailures.ts"
 
@@ -21,9 +22,6 @@ export interface Block {
   readonly first: number
   readonly last: number
 }
-
-/** The largest block. The sum of all blocks must stay a safe integer. */
-const countMax = 1e9
 
 const decoder = new TextDecoder()
 

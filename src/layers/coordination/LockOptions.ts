@@ -10,6 +10,7 @@ import { malformed } from "../kv/client/StoreAccess.ts"
 import type * as Txn from "../kv/client/Txn.ts"
 import type { Service } from "../kv/KeyValueClient.ts"
 import { type Area, prefixOf } from "../kv/Names.ts"
+import { graceDivisor, nameBytesMax, namesMax, ttlMsMin, ttlSecondsDefault } from "./Limits.ts"
 
 /**
  * Options of a lock, an election or a semaphore.
@@ -70,9 +71,6 @@ export interface Request {
   readonly conditions?: ReadonlyArray<Txn.Condition>
 }
 
-/** Leaves room in a key for the prefix and the id. */
-const nameBytesMax = 2048
-
 export const nameProblem = (name: unknown): string | undefined => {
   if (typeof name !== "string") return `the name must be a string, but is ${Arguments.shown(name)}`
   if (name === "") return "the name must not be empty"
@@ -83,15 +81,13 @@ export const nameProblem = (name: unknown): string | undefined => {
 }
 
 /** Times as the options give them, or their defaults. */
-export const parseTimes = ({ grace, ttl = "10 seconds", wait = Infinity }: Options) => {
+export const parseTimes = ({ grace, ttl = ttlSecondsDefault * 1000, wait = Infinity }: Options) => {
   const ttlMs = Math.ceil(Arguments.toMs(ttl))
-  return { ttlMs, waitMs: Arguments.toMs(wait), graceMs: grace === undefined ? ttlMs / 5 : Arguments.toMs(grace) }
+  const graceMs = grace === undefined ? ttlMs / graceDivisor : Arguments.toMs(grace)
+  return { ttlMs, waitMs: Arguments.toMs(wait), graceMs }
 }
 
 const optionNames: KnownOptions.Names<Options> = { ttl: true, wait: true, grace: true, label: true }
-
-/** Without renewals in time, a lease ends while it is used. */
-export const ttlMsMin = 1000
 
 const nouns: Partial<Record<Area, string>> = {
   locks: "lock",
@@ -124,7 +120,7 @@ export const requestProblem = (
   if (problem !== undefined) return problem
   const { graceMs, ttlMs, waitMs } = parseTimes(options)
   if (!(Number.isSafeInteger(ttlMs) && ttlMs >= ttlMsMin)) {
-    return "ttl must be a duration of at least 1 second, such as \"10 seconds\""
+    return `ttl must be a duration of at least ${ttlMsMin / 1000} second, such as "${ttlSecondsDefault} seconds"`
   }
   if (!(waitMs >= 0)) return "wait must be a duration, such as \"1 minute\", or 0"
   if (!(graceMs >= 0 && graceMs <= ttlMs / 2)) return "grace must be a duration, and at most half of ttl"
@@ -150,9 +146,6 @@ export const make = (
     const prefixes = { prefix: `${all}${kind}/`, rivals: kind === "read" ? `${all}write/` : all }
     return Effect.succeed({ store, name, label: options.label ?? "", ...parseTimes(options), ...prefixes })
   })
-
-/** All places of a request are taken in one transaction, which has room for 128 operations. */
-const namesMax = 32
 
 /** Returns a request for one lock, or for several at once. */
 export const ofLocks = Effect.fnUntraced(function*(

@@ -12,6 +12,7 @@ import { holdSeat } from "./Acquisition.ts"
 import { type SizeMismatch, sizeProblem } from "./AgreedSize.ts"
 import { listContenders, type Standing } from "./Contender.ts"
 import { type Held, whileHolding } from "./HeldLock.ts"
+import { permitsMax } from "./Limits.ts"
 import type { LockError } from "./Lock.ts"
 import * as Request from "./LockOptions.ts"
 import { Seats } from "./Permits.ts"
@@ -38,8 +39,6 @@ export interface Permits {
   /** The number of permits that the work needs. Default: 1. */
   readonly take?: number
 }
-
-const permitsMax = 1_000_000
 
 /**
  * Waits for permits, and holds them until the scope closes. The caller has to end its work when

@@ -3,6 +3,7 @@
  */
 import type { Begun, Job, Run } from "./CronRecords.ts"
 import { Occurrences, type StoredSchedule } from "./CronSchedule.ts"
+import { lateMsMax, missedMax } from "./Limits.ts"
 
 export interface Policy {
   readonly missed: number
@@ -30,9 +31,6 @@ export type Decision =
 
 /** Decides again at once. */
 export const again: Decision = { _tag: "Wait", ms: 0 }
-
-/** If missed occurrences are left out, a run still starts if it is late by this time at most. */
-export const lateMsMax = 60_000
 
 /** Returns the runs that were interrupted and may start again. */
 const toRestart = ({ job, running, unstarted }: Situation, { restarts }: Policy): ReadonlyArray<Begun> =>
@@ -110,9 +108,6 @@ export const continued = (job: Job, sinceMs: number): { readonly job: Job; reado
 export const setBack = (job: Job, nowMs: number): Job => ({ ...job, doneUntil: nowMs, ...leftUntil(job, nowMs) })
 
 const leftUntil = ({ left = [] }: Job, ms: number): Pick<Job, "left"> => ({ left: left.filter((one) => one <= ms) })
-
-/** The highest value of the option `missed`, because each decision searches for all these runs. */
-export const missedMax = 100
 
 /** Limits the search in two schedules whose times alternate and rarely or never meet. */
 const comparedMax = 2000

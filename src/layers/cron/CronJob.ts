@@ -23,6 +23,7 @@ import * as History from "./CronHistory.ts"
 import { isCount, type Options } from "./CronOptions.ts"
 import * as Records from "./CronRecords.ts"
 import * as CronRun from "./CronRun.ts"
+import { plannedDefault, plannedMax } from "./Limits.ts"
 
 export type { JobStatus, PastRun } from "./CronHistory.ts"
 export type { Options } from "./CronOptions.ts"
@@ -110,11 +111,8 @@ export const planned = (
 ): Effect.Effect<ReadonlyArray<Date>, RangeError, KeyValueClient> =>
   Effect.andThen(
     refuseIf(nameProblem(name) ?? plannedProblem(options)),
-    Effect.flatMap(KeyValueClient, (store) => History.planned(store, name, options.limit ?? 10))
+    Effect.flatMap(KeyValueClient, (store) => History.planned(store, name, options.limit ?? plannedDefault))
   )
-
-/** The most times that are computed at once. */
-const plannedMax = 10_000
 
 const plannedProblem = (options: { readonly limit?: number }): string | undefined =>
   Arguments.options(options) ?? KnownOptions.problem(options, { limit: true }, "the list of planned runs")

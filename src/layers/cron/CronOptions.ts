@@ -11,9 +11,9 @@ import * as Request from "../coordination/LockOptions.ts"
 import { programLabel } from "../coordination/ProgramLabel.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { malformed, refuseIf } from "../kv/client/StoreAccess.ts"
-import { missedMax } from "./CronDecision.ts"
 import * as Schedule from "./CronSchedule.ts"
 import type { Options as WorkerOptions } from "./CronWorker.ts"
+import { defaults, missedMax } from "./Limits.ts"
 
 /**
  * Options of a job.
@@ -97,9 +97,9 @@ export const complete = Effect.fnUntraced(function*(
   return {
     name,
     schedule: yield* Effect.fromResult(Result.mapError(Schedule.make(schedule, options.timeZone), malformed)),
-    missed: options.missed ?? 1,
-    overlap: options.overlap ?? "wait",
-    restarts: options.restarts ?? 0,
+    missed: options.missed ?? defaults.missed,
+    overlap: options.overlap ?? defaults.overlap,
+    restarts: options.restarts ?? defaults.restarts,
     ...Request.parseTimes(options),
     label: options.label ?? (yield* programLabel)
   }

@@ -17,9 +17,7 @@ import { createHash } from "node:crypto"
 import type { Entry } from "../kv/KeyValueClient.ts"
 import { prefixOf } from "../kv/Names.ts"
 import { StoredSchedule } from "./CronSchedule.ts"
-
-/** The number of runs of each job that the store remembers. */
-export const runsMax = 100
+import { runsMax } from "./Limits.ts"
 
 /** A time that a `Date` can have. */
 const Time = Schema.Int.check(Schema.isBetween({ minimum: -8.64e15, maximum: 8.64e15 }))

@@ -28,6 +28,7 @@ import * as Decision from "./CronDecision.ts"
 import * as Records from "./CronRecords.ts"
 import { isSame, Occurrences, type StoredSchedule } from "./CronSchedule.ts"
 import { CronView } from "./CronView.ts"
+import { clockMsWarn, errorCharactersMax, retryMs, stopMsMax } from "./Limits.ts"
 
 /** The longest time between two looks at the clock, because clocks jump. */
 const lookMs = 10_000
@@ -38,14 +39,8 @@ const lookMs = 10_000
  */
 const orphanedLooksMax = 6
 
-/** The pause after an error that does not pass by itself, such as a full store. */
-const retryMs = 5000
-
 /** The shortest time between two warnings about such errors, in milliseconds. */
 const warningMs = 60_000
-
-/** A larger difference to the leader's clock is reported, in milliseconds. */
-const clockMsWarn = 10_000
 
 /** The time for which a copy keeps its lease after a run, so that frequent jobs need no new one. */
 const leaseIdle = "2 minutes"
@@ -63,14 +58,6 @@ export type Finish = () => void
 
 /** The work of a job. */
 export type Work<E, R> = (held: Held, run: Records.Run, finish: Finish) => Effect.Effect<unknown, E, R>
-
-/**
- * The time that a run has for its last request when this program stops, in milliseconds. If the
- * run's lease lasts longer, a program that was not interrupted waits for its end.
- */
-const stopMsMax = 2000
-
-const errorCharactersMax = 500
 
 const describeEnd = (endedAt: number, exit: Exit.Exit<unknown, unknown>): End => {
   if (Exit.isSuccess(exit)) return { endedAt, result: "finished" }

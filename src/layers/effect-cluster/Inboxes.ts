@@ -15,15 +15,10 @@ import * as Semaphore from "effect/Semaphore"
 import { bootMs } from "../../services/BootClock.ts"
 import type * as Txn from "../kv/client/Txn.ts"
 import { toSnowflake } from "./ClusterKeys.ts"
+import { inboxPageMax, redeliveryMs } from "./Limits.ts"
 import { lastReply, type Mail, parse, type Place, requestPlace, type StoredRequest, waitsForClient } from "./Mail.ts"
 
-/** A message is delivered again if it has no reply after this time, as by Effect's SQL storage. */
-const claimMs = 10 * 60 * 1000
-
 const together = { concurrency: "unbounded" } as const
-
-/** The most messages that one read of an inbox returns. */
-const pageMax = 1024
 
 export interface Unprocessed {
   readonly envelope: Envelope.Encoded
@@ -217,9 +212,9 @@ export class Inboxes {
   }
 
   #expire(now: number): void {
-    if (now - this.#expiredAt < claimMs / 10) return
+    if (now - this.#expiredAt < redeliveryMs / 10) return
     this.#expiredAt = now
-    const expired = new Set([...this.#claims].flatMap(([key, { at }]) => now - at >= claimMs ? [key] : []))
+    const expired = new Set([...this.#claims].flatMap(([key, { at }]) => now - at >= redeliveryMs ? [key] : []))
     this.release(({ key }) => expired.has(key))
   }
 
@@ -231,7 +226,7 @@ export class Inboxes {
       const { items, more, revision } = yield* store.range(prefix, {
         sortBy: "revision",
         minRevision: inbox.revision + 1,
-        limit: Math.min(Math.max(missing, 128), pageMax)
+        limit: Math.min(Math.max(missing, 128), inboxPageMax)
       })
       for (const item of items) this.#found(inbox, shard, item, prefix)
       // Several messages can have the same revision, so the last one is read again.

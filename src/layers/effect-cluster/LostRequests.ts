@@ -13,14 +13,12 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
+import { lostRequestsMs } from "./Limits.ts"
 import type { Mail } from "./Mail.ts"
 import { persistent, RequestLost } from "./StorageErrors.ts"
 import * as Transaction from "./Transaction.ts"
 
 type Storage = MessageStorage.MessageStorage["Service"]
-
-/** The time between two looks for lost requests. `Sharding` reads the replies much more often. */
-const lookMs = 5000
 
 /**
  * Returns whether the caller of a request has to know if the request is gone. An entity does not:
@@ -45,7 +43,7 @@ export const answering = (mail: Mail, storage: Storage): Effect.Effect<Storage, 
         const waiting = [...requests]
         const replies = yield* storage.repliesFor(waiting)
         const now = monotonicMs(yield* Clock.Clock)
-        if (now - lookedAt < lookMs) return replies
+        if (now - lookedAt < lostRequestsMs) return replies
         lookedAt = now
         const answered = new Set(replies.map(({ requestId }) => requestId))
         const unanswered = waiting.filter(({ context, envelope }) =>

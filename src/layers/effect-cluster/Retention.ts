@@ -10,17 +10,12 @@ import * as Stream from "effect/Stream"
 import * as Durations from "../../services/Durations.ts"
 import * as FailureLog from "../../services/FailureLog.ts"
 import { namesBelow } from "../coordination/NamesBelow.ts"
+import { retentionBatch, retentionStartMs } from "./Limits.ts"
 import type { Mail } from "./Mail.ts"
 import type { MessageRemoval } from "./MessageRemoval.ts"
 
-/** The requests that one round reads at once. */
-const batch = 1000
-
 /** Workflows and cron jobs look at their old replies, to know what has run. */
 const isKept = (entityType: string): boolean => /^(?:Workflow|ClusterCron)\//.test(entityType)
-
-/** A new runner deletes nothing for so many milliseconds, because an outage may just have ended. */
-const startMs = 60_000
 
 /** The store as a runner has seen it. */
 interface Look {
@@ -57,7 +52,9 @@ class Looks {
    */
   get old(): Look | undefined {
     const [first, last] = [this.#all[0], this.#all.at(-1)]
-    if (first === undefined || last === undefined || this.#spanMs < Math.min(this.#afterMs, startMs)) return undefined
+    if (first === undefined || last === undefined || this.#spanMs < Math.min(this.#afterMs, retentionStartMs)) {
+      return undefined
+    }
     return { revision: first.revision, timeMs: Math.min(first.timeMs + this.#spanMs, last.timeMs) - this.#afterMs }
   }
 }
@@ -77,8 +74,8 @@ export const run = (mail: Mail, removal: MessageRemoval, after: Durations.Input)
       yield* Stream.runForEach(
         types,
         (type) =>
-          Effect.repeat(removal.deleteProcessed(type, old.timeMs, batch, old.revision), {
-            while: (deleted) => deleted === batch
+          Effect.repeat(removal.deleteProcessed(type, old.timeMs, retentionBatch, old.revision), {
+            while: (deleted) => deleted === retentionBatch
           })
       )
     })

@@ -17,19 +17,11 @@ import { bootMs } from "../../services/BootClock.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import type * as KeyValueClient from "../kv/KeyValueClient.ts"
 import type { ClusterKeys } from "./ClusterKeys.ts"
+import { leaseShare, verifyMs } from "./Limits.ts"
 import { ShardsLost } from "./StorageErrors.ts"
 
 /** Locks in one transaction: each needs three of its 128 operations. */
 const locksPerTxn = 42
-
-/**
- * The lease is a little shorter than `shardLockExpiration`. Within the rest, the other runners
- * notice that a runner is gone, and take its shards.
- */
-const leaseShare = 5 / 6
-
-/** The longest time between two comparisons with the store, in milliseconds. */
-const verifyMs = 5000
 
 interface Session {
   readonly lease: KeyValueClient.Lease

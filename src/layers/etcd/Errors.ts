@@ -3,6 +3,7 @@
  */
 import * as Data from "effect/Data"
 import * as ErrorTable from "../../services/ErrorTable.ts"
+import { operationsMax } from "./Limits.ts"
 
 /** The codes of gRPC. */
 export const codes = {
@@ -76,7 +77,7 @@ export const permissionDenied = error(codes.permissionDenied, "permission denied
 export const needsLevel3 = error(
   unavailable,
   "not applied: this transaction needs feature level 3, because a nested condition follows a change of its key, " +
-    "or it may change a key twice, or it has more than 128 operations; run titan status to see which servers to upgrade"
+    `or it may change a key twice, or it has more than ${operationsMax} operations; run titan status to see which servers to upgrade`
 )
 
 /** Has no counterpart in etcd, where a watch outlives the permission for its keys. */

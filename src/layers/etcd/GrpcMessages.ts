@@ -5,9 +5,7 @@
 import { Buffer } from "node:buffer"
 import { gunzipSync, inflateSync } from "node:zlib"
 import { codes, EtcdError } from "./Errors.ts"
-
-/** The longest message, in bytes. A transaction may have many values. */
-export const messageBytesMax = 32 << 20
+import { messageBytesMax } from "./Limits.ts"
 
 const headBytes = 5
 

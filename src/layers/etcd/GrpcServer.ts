@@ -18,6 +18,7 @@ import type { Call } from "./Call.ts"
 import { codes, EtcdError } from "./Errors.ts"
 import * as Messages from "./GrpcMessages.ts"
 import * as GrpcTimeout from "./GrpcTimeout.ts"
+import { heldBytesMax, queuedBytesMax } from "./Limits.ts"
 import { binary, type Method, type Streaming, type Unary } from "./Method.ts"
 
 /** Runs `use` with what a call may do, from its headers. The call is valid until `use` ends. */
@@ -164,9 +165,6 @@ const respond = (
   })
 }
 
-/** With more bytes of requests in its queue, a call takes no further ones. */
-const queuedBytesMax = 1 << 20
-
 /** The bytes that a request takes in a queue, besides its own. */
 const queuedBytes = 64
 
@@ -216,9 +214,6 @@ const accept = (method: Method, serving: Serving, request: Hpack.Headers, stream
       return bidi(method, serving, request, stream)
   }
 }
-
-/** The most bytes of incomplete requests and of responses that clients don't read, in total. */
-const heldBytesMax = 512 << 20
 
 /** `application/grpc-web` is another protocol. */
 const isGrpc = (type = ""): boolean => type === "application/grpc" || /^application\/grpc[+;]/.test(type)

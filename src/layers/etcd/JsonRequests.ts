@@ -3,14 +3,11 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { ChunkBuffer } from "../wire/ChunkBuffer.ts"
 import { codes, EtcdError } from "./Errors.ts"
-import { messageBytesMax } from "./GrpcMessages.ts"
+import { bodyMs, messageBytesMax } from "./Limits.ts"
 import type { JsonValue } from "./Protobuf.ts"
 
 /** The longest request, in bytes. Base64 makes its keys and values a third longer than in gRPC. */
 export const requestBytesMax = Math.ceil(messageBytesMax / 3) * 4
-
-/** The time that a client has to send a request, in milliseconds. */
-const bodyMs = 30_000
 
 const tooLong = new EtcdError({
   code: codes.resourceExhausted,

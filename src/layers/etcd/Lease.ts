@@ -8,12 +8,9 @@ import { retryMs } from "../kv/client/LeaseRenewals.ts"
 import type { Call } from "./Call.ts"
 import * as Errors from "./Errors.ts"
 import { codes, EtcdError } from "./Errors.ts"
+import { ttlMax, ttlMin } from "./Limits.ts"
 import * as Messages from "./Messages.ts"
 import { type Method, somewhere, streaming, unary } from "./Method.ts"
-
-/** The times to live that etcd grants with its default settings, in seconds. */
-const ttlMin = 2
-const ttlMax = 9_000_000_000
 
 /** The store's ids are numbers of JavaScript, and etcd's have 64 bits. */
 const idMax = Number.MAX_SAFE_INTEGER

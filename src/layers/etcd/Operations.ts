@@ -7,6 +7,7 @@ import type { Compare as StoreCompare, Keys, KeyValue as StoreKeyValue, Operatio
 import type { OperationResult } from "../kv/v2/Operations.ts"
 import type { Header } from "./Call.ts"
 import * as Errors from "./Errors.ts"
+import { operationsMax } from "./Limits.ts"
 import type {
   Compare,
   DeleteRangeRequest,
@@ -22,9 +23,6 @@ import type {
   TxnResponse
 } from "./Messages.ts"
 import type { Given } from "./Protobuf.ts"
-
-/** The most conditions, or operations in one branch, as in etcd's default settings. */
-const operationsMax = 128
 
 const firstByte = Uint8Array.of(0)
 const noBytes = new Uint8Array(0)

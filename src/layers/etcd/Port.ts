@@ -10,6 +10,7 @@ import * as Net from "node:net"
 import * as Tls from "node:tls"
 import { type Connections, serverOptions } from "../http/Connections.ts"
 import type { GrpcServer } from "./GrpcServer.ts"
+import { handshakeTimeout, silentMs, stopGraceMs } from "./Limits.ts"
 
 /** Every connection of HTTP/2 begins with this. Other methods than `PRI` are HTTP/1.1. */
 const http2Preface = "PRI "
@@ -19,15 +20,6 @@ const http2Preface = "PRI "
  * Clients of the gateway may use either.
  */
 const protocols = ["h2", "http/1.1"]
-
-/** The time limit for the first bytes of a connection, in milliseconds. */
-const silentMs = 10_000
-
-/** The time limit for a TLS handshake, in milliseconds. */
-const handshakeTimeout = 10_000
-
-/** The time that running calls get when the server stops, in milliseconds. */
-const graceMs = 200
 
 export interface Options {
   readonly host: string
@@ -109,7 +101,7 @@ const close = ({ gateway, grpc }: Options, { server, sockets }: Listening): Effe
   Effect.callback((resume) => {
     const timer = setTimeout(() => {
       for (const socket of sockets) socket.destroy()
-    }, graceMs)
+    }, stopGraceMs)
     server.close(() => {
       clearTimeout(timer)
       resume(Effect.void)

@@ -13,18 +13,13 @@ import { hasLasted } from "../../services/status/LeaderlessClock.ts"
 import * as Errors from "./Errors.ts"
 import type { EtcdError } from "./Errors.ts"
 import type { Admit } from "./GrpcServer.ts"
-
-/**
- * Without a leader, streams end after this multiple of the longest election timeout, as in etcd,
- * plus grace. Ordinary elections are shorter, and opening all streams again would cost more.
- */
-const electionsMax = 3
+import { leaderlessElectionsMax } from "./Limits.ts"
 
 /** The interval at which waiting callers look for a leader, in milliseconds. */
 const lookMs = 50
 
 const isOutage = ({ electionTimeoutMsMax, leaderless }: Status): boolean =>
-  hasLasted(leaderless, electionsMax, electionTimeoutMsMax)
+  hasLasted(leaderless, leaderlessElectionsMax, electionTimeoutMsMax)
 
 /**
  * Lets hundreds of waiting callers share their looks. `Effect.cachedWithTTL` would keep an old

@@ -13,9 +13,7 @@ import type { Call } from "./Call.ts"
 import * as Errors from "./Errors.ts"
 import { codes, EtcdError } from "./Errors.ts"
 import { run } from "./Kv.ts"
-
-/** The time to live of the lease that a caller without one gets. */
-const leaseMs = 60_000
+import { lockLeaseMs } from "./Limits.ts"
 
 const encoder = new TextEncoder()
 
@@ -182,14 +180,14 @@ const becomeOwner = Effect.fnUntraced(function*(call: Call, { name }: Request, {
 
 const grant = ({ store }: Call): Effect.Effect<number, EtcdError> =>
   Effect.mapError(
-    Effect.map(store.write({ _tag: "GrantLease", ttlMs: leaseMs }, ["Granted"]), ({ lease }) => lease),
+    Effect.map(store.write({ _tag: "GrantLease", ttlMs: lockLeaseMs }, ["Granted"]), ({ lease }) => lease),
     Errors.from
   )
 
 const renewing = ({ store }: Call, lease: number): Effect.Effect<never> =>
   Effect.forever(
     Effect.andThen(
-      Effect.sleep(leaseMs / 3),
+      Effect.sleep(lockLeaseMs / 3),
       Effect.ignore(store.read({ _tag: "KeepAlive", leases: [lease] }, ["KeptAlive", "NotLeading"]))
     )
   )

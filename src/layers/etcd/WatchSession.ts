@@ -16,6 +16,7 @@ import * as StoreAccess from "../kv/client/StoreAccess.ts"
 import { groupedRequest, type WatchRequest as Subscribed } from "../kv/v2/Messages.ts"
 import type { Call } from "./Call.ts"
 import { type EtcdError, permissionDenied } from "./Errors.ts"
+import { progressInterval } from "./Limits.ts"
 import type * as Messages from "./Messages.ts"
 import { emptyRevision, keysOf, toNumber } from "./Operations.ts"
 import * as OwnState from "./OwnState.ts"
@@ -52,9 +53,6 @@ const toSubscribed = (request: Messages.WatchCreateRequest): Subscribed => ({
   ...(request.filters.includes(withoutPuts) ? { only: "delete" } : {}),
   ...(request.filters.includes(withoutDeletes) ? { only: "put" } : {})
 })
-
-/** The interval at which etcd tells idle watches the revision, if they want it. */
-const progressInterval = "10 minutes"
 
 /** Returns true if the filters leave nothing. */
 const isSilent = ({ filters }: Messages.WatchCreateRequest): boolean =>

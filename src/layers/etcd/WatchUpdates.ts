@@ -1,5 +1,6 @@
 /** Turns the messages of a subscription into the responses of a watch of an etcd client. */
 import * as WatchFrames from "../kv/v2/WatchFrames.ts"
+import { fragmentBytes } from "./Limits.ts"
 import type { Event } from "./Messages.ts"
 import { toKeyValue } from "./Operations.ts"
 import type { Given, TypeOf } from "./Protobuf.ts"
@@ -27,9 +28,6 @@ export const toEvent = (change: WatchFrames.Change, revision: number): EtcdEvent
     ? { type: put, kv: toKeyValue(change.item), ...previous }
     : { type: deletion, kv: { key: change.key, modRevision: BigInt(revision) }, ...previous }
 }
-
-/** Clients that ask for fragments expect responses below this size, in bytes. */
-const fragmentBytes = 1 << 20
 
 /** The most bytes of an event besides its keys and values. */
 const numberBytes = 128

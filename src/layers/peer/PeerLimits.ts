@@ -89,3 +89,21 @@ export const limitsFor = ({ electionTimeoutMsMax }: Settings): PeerLimits => ({
  * round trip is a good minimum election timeout.
  */
 export const roundTripMsMax = ({ electionTimeoutMsMin }: Settings): number => electionTimeoutMsMin / 2
+
+/** The most connections whose callers have not said yet who they are. */
+export const unintroducedMax = 32
+
+/** The time that a caller has to introduce itself, in milliseconds. */
+export const introductionMsMax = 5000
+
+/** The time that a known caller may stay silent, in milliseconds. */
+export const silentMsMax = 30_000
+
+/**
+ * Maximum number of non-members whose address or conversation is remembered. The latest ones are
+ * kept.
+ */
+export const strangersMax = 16
+
+/** A majority begins a new cluster without voters that have not answered for this time. */
+export const absentVoterMsDefault = 15_000

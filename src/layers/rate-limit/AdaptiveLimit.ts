@@ -6,6 +6,7 @@
 import * as Duration from "effect/Duration"
 import type { AdaptiveConsumeResult, AdaptiveFeedbackOptions } from "effect/persistence/RateLimiter"
 import type { Present, Step } from "../expiring-state/TimedStates.ts"
+import { graceMs, windowMsMax } from "./Limits.ts"
 
 /** `epoch` counts the phases, so that late feedback to an earlier one has no effect. */
 export type Phase =
@@ -21,10 +22,6 @@ export type Phase =
     /** The time at which all taken tokens are refilled. */
     readonly refilledMs: number
   }
-
-/** The time that a state outlasts its purpose, so that late feedback finds it. */
-const graceMs = 60_000
-const windowMsMax = 3_600_000
 
 const bounded = (ms: number): number => ms > 0 ? Math.min(ms, windowMsMax) : 1
 

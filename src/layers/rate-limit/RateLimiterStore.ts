@@ -10,10 +10,8 @@ import { TimedStates } from "../expiring-state/TimedStates.ts"
 import type { Service } from "../kv/KeyValueClient.ts"
 import { prefixOf } from "../kv/Names.ts"
 import { consume, type Phase, reject } from "./AdaptiveLimit.ts"
+import { refillMsMax } from "./Limits.ts"
 import { type Bucket, takeFromBucket, takeFromWindow, type Window } from "./RateLimitCounts.ts"
-
-/** The longest time that is stored, in milliseconds. A limit of 0 never refills. */
-const refillMsMax = 2 ** 50
 
 const millis = (duration: Duration.Duration): number => Math.min(refillMsMax, Duration.toMillis(duration))
 

@@ -5,7 +5,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer } from "node:https"
 import type { TLSSocket } from "node:tls"
 import * as ErrorTable from "../../services/ErrorTable.ts"
-import * as KvHttp from "../api/KeyValueHttp.ts"
+import { maxHeaderSize } from "../api/Limits.ts"
 import * as Connections from "../http/Connections.ts"
 import * as NodeHttpServer from "../http/platform/NodeHttpServer.ts"
 import * as RaftHttp from "../peer/RaftHttp.ts"
@@ -40,7 +40,7 @@ const handshakeTimeoutMs = 10_000
 const httpServer = (tls: Security.ServerTls | undefined, upgrades: Upgrades): Server => {
   const limits = {
     ...Connections.serverOptions,
-    maxHeaderSize: KvHttp.maxHeaderSize,
+    maxHeaderSize: maxHeaderSize,
     shouldUpgradeCallback: upgrades
   }
   if (tls === undefined) return createServer(limits)

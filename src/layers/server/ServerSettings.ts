@@ -6,8 +6,8 @@ import * as Raft from "../../domain/Settings.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import * as Connections from "../http/Connections.ts"
 import { valueBytesMax, valueBytesMaxDefault } from "../kv/model/Limits.ts"
-import * as Sql from "../sql/model/Options.ts"
-import * as StorageFile from "../storage/StorageFile.ts"
+import { databaseDefaults, statementMsLongest } from "../sql/model/Limits.ts"
+import { segmentBytesDefault, segmentBytesMax } from "../storage/Limits.ts"
 
 /** The type of a value. A list of words allows only these, and the first is the default. */
 export type Type =
@@ -119,9 +119,9 @@ const server = {
   logSegmentBytes: {
     flag: "log-segment-bytes",
     type: "number",
-    default: StorageFile.segmentBytesDefault,
+    default: segmentBytesDefault,
     min: logSegmentBytesMin,
-    max: StorageFile.segmentBytesMax,
+    max: segmentBytesMax,
     meaning: "Size of a log file in bytes"
   },
   connectionsMax: {
@@ -185,16 +185,16 @@ const server = {
   databaseBytesMax: {
     flag: "database-bytes-max",
     type: "number",
-    default: Sql.defaults.bytesMax,
+    default: databaseDefaults.bytesMax,
     min: 1,
     meaning: "Maximum size of each SQL database; the leader refuses writes that may need more room"
   },
   statementMsMax: {
     flag: "statement-ms-max",
     type: "number",
-    default: Sql.defaults.statementMsMax,
+    default: databaseDefaults.statementMsMax,
     min: 1,
-    max: Sql.statementMsLongest,
+    max: statementMsLongest,
     meaning: "Maximum time of a SQL statement or batch"
   },
   recordsChanges: {

@@ -18,6 +18,7 @@ import * as Path from "node:path"
 import { type Identity, StorageError } from "../../services/Storage.ts"
 import { byteSize } from "../../services/text/Wording.ts"
 import * as BackupFile from "./BackupFile.ts"
+import { logRoomBytes } from "./Limits.ts"
 import { makeDirectory } from "./wal/File.ts"
 
 export interface Options {
@@ -101,9 +102,6 @@ export const prune = Effect.fnUntraced(function*(options: Options, good: Verifie
   const surplus = good === undefined ? [] : others.slice(options.keep - 1)
   for (const { path } of [...files.filter(({ isPartial }) => isPartial), ...surplus]) yield* remove(path)
 }, (pruning, options) => abandonable(pruning, options))
-
-/** The room for the log to grow, unless that is more than a tenth of the disk. */
-const logRoomBytes = 1 << 30
 
 /** Fails if the backup doesn't fit, or would take the room that the server needs for its data. */
 const checkRoom = Effect.fnUntraced(function*({ dataDirectory, directory }: Options, sizeBytes: number) {

@@ -37,13 +37,12 @@ import { type EntryId, origin } from "../../domain/Entry.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import { type Identity, type SnapshotWriter, Storage, type StorageError } from "../../services/Storage.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
+import { unsyncedBytesMax } from "./Limits.ts"
 import * as SnapshotBlocks from "./SnapshotBlocks.ts"
 import * as SnapshotReading from "./SnapshotReading.ts"
 import { failed, fileStem, type Found, isOlder, type Layout, remove } from "./SnapshotRecovery.ts"
 import type { WhileFull } from "./wal/DiskSpace.ts"
 import * as File from "./wal/File.ts"
-
-const unsyncedBytesMax = 4 << 20
 
 /** The size of one write. Each one wakes a thread, which takes longer than copying 64 KiB. */
 const writeBytes = 1 << 18

@@ -6,6 +6,7 @@ import { Buffer } from "node:buffer"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import * as ContentEnd from "../../services/ContentEnd.ts"
 import type { SnapshotReader, StorageError } from "../../services/Storage.ts"
+import { checkedBytesPerSecond } from "./Limits.ts"
 import { blockBytes, Blocks, type Checksums, corrupt, damageIn, describe, type Read } from "./SnapshotBlocks.ts"
 import { check, failed, type Layout, pieceBytes, unsupported } from "./SnapshotRecovery.ts"
 import * as File from "./wal/File.ts"
@@ -69,9 +70,6 @@ export const open = (
     const content = layout === undefined ? afterCheck(path, read, snapshot.sizeBytes) : inBlocks(path, read, layout)
     return { snapshot, content, read }
   })
-
-/** The pace of `findDamage`, which leaves the disk and the event loop to the server's work. */
-const checkedBytesPerSecond = 32 << 20
 
 /** Verifies all blocks slowly, while `isWanted` returns true. Describes the first damage. */
 export const findDamage = (

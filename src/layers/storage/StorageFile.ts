@@ -35,6 +35,7 @@ import { type Identity, type Recovered, Storage, StorageError } from "../../serv
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import * as DisksFile from "./DisksFile.ts"
 import * as DisposableFolders from "./DisposableFolders.ts"
+import { segmentBytesDefault, segmentBytesMax, slowWriteMsDefault } from "./Limits.ts"
 import * as MachineFile from "./MachineFile.ts"
 import { Verifying } from "./SnapshotBlocks.ts"
 import * as SnapshotFile from "./SnapshotFile.ts"
@@ -46,6 +47,8 @@ import * as Recovery from "./wal/Recovery.ts"
 import * as Segment from "./wal/Segment.ts"
 import * as Writer from "./wal/Writer.ts"
 import { WriteWatch } from "./wal/WriteWatch.ts"
+
+export { segmentBytesDefault, segmentBytesMax } from "./Limits.ts"
 
 /**
  * Options for the storage of one server: its directory, its identity, and the write-ahead log.
@@ -77,23 +80,7 @@ export interface Options {
   readonly slowWriteMs?: number
 }
 
-const slowWriteMsDefault = 1000
-/**
- * The default size of a segment file, in bytes.
- *
- * @category constants
- * @since 0.1.0
- */
-export const segmentBytesDefault = 16 << 20
 const segmentBytesMin = Segment.headerBytes + 1024
-
-/**
- * The maximum of `segmentBytes`, in bytes.
- *
- * @category constants
- * @since 0.1.0
- */
-export const segmentBytesMax = 1 << 30
 
 const failed = (path: string, message: string): StorageError => new StorageError({ reason: "Failed", path, message })
 

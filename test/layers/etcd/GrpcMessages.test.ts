@@ -3,7 +3,8 @@ import { assert, describe, it } from "@effect/vitest"
 import { Buffer } from "node:buffer"
 import { deflateSync, gzipSync } from "node:zlib"
 import { codes, EtcdError } from "../../../src/layers/etcd/Errors.ts"
-import { encode, messageBytesMax, Reader } from "../../../src/layers/etcd/GrpcMessages.ts"
+import { encode, Reader } from "../../../src/layers/etcd/GrpcMessages.ts"
+import { messageBytesMax } from "../../../src/layers/etcd/Limits.ts"
 
 const texts = ["", "a", "b".repeat(300), "", "c".repeat(5000)]
 const sent = Buffer.concat(texts.map((text) => encode(Buffer.from(text))))

@@ -12,6 +12,7 @@ import * as Answers from "../Answers.ts"
 import * as Api from "../Api.ts"
 import * as Conditions from "../Conditions.ts"
 import * as JsonBody from "../JsonBody.ts"
+import { successorMs } from "../Limits.ts"
 
 type Node = RaftNode.RaftNode["Service"]
 type Request = Answers.Request
@@ -63,9 +64,6 @@ const change = (node: Node, urls: Answers.Urls) =>
     yield* node.reconfigure(changes)
     return report(yield* node.status, urls)
   }).pipe(Answers.answerErrors(urls, request))
-
-/** The time after a transfer in which this server must learn who leads, in milliseconds. */
-const successorMs = 1000
 
 /** Returns the next leader as soon as this server knows it. */
 const successor = (node: Node, { urlOf }: Answers.Urls) =>

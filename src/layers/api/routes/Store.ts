@@ -11,6 +11,7 @@ import { answerErrors, discardBody, type Request, type Urls } from "../Answers.t
 import * as Api from "../Api.ts"
 import * as Conditions from "../Conditions.ts"
 import * as JsonBody from "../JsonBody.ts"
+import { listedBytesMax } from "../Limits.ts"
 import { isSet } from "../Parameters.ts"
 import { type Node, parseSession, type SessionHeaders, write } from "../Requests.ts"
 import * as JsonText from "../store/JsonText.ts"
@@ -44,9 +45,6 @@ const grant = Effect.fnUntraced(function*(node: Node, request: Request, headers:
 })
 
 const listKeys = (keys: ReadonlyArray<Uint8Array>) => JsonText.list(keys, (key) => [`{${JsonText.keyText(key)}}`])
-
-/** A list of leases gets no more keys once they take this much room, in bytes. */
-const listedBytesMax = 4 << 20
 
 /** The room for a key in an answer, beyond its own bytes. */
 const keyOverheadBytes = 32

@@ -4,7 +4,6 @@
  * The response writes only what its client reads. In the meantime, the store keeps nothing but the
  * position of a slow client, and ends the watch when the changes after it are compacted.
  */
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
@@ -25,6 +24,7 @@ import * as WatchFrames from "../../kv/v2/WatchFrames.ts"
 import * as Access from "../Access.ts"
 import { type Answer, errorAnswer, type Request } from "../Answers.ts"
 import * as Errors from "../Errors.ts"
+import { watchHeartbeat } from "../Limits.ts"
 import { isSet } from "../Parameters.ts"
 import { bad, type Node } from "../Requests.ts"
 import * as KeyRanges from "../store/KeyRanges.ts"
@@ -36,13 +36,10 @@ interface Query extends KeyRanges.Given {
   readonly only?: "put" | "delete"
 }
 
-/** Proxies close connections that are silent for a minute, and some already after 30 seconds. */
-const heartbeat = Duration.seconds(15)
-
 /** Clients ignore it. */
 const comment = ":\n\n"
 
-const heartbeats = Stream.forever(Stream.fromEffect(Effect.delay(Effect.succeed(comment), heartbeat)))
+const heartbeats = Stream.forever(Stream.fromEffect(Effect.delay(Effect.succeed(comment), watchHeartbeat)))
 
 const toRequest = (query: Query, lastEventId: string): WatchRequest => ({
   keys: toKeys(KeyRanges.parseRange(query) ?? ""),

@@ -7,6 +7,7 @@ import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as Arguments from "../Arguments.ts"
+import { operationsMax } from "../model/Limits.ts"
 import { mayWrite } from "../v2/Operations.ts"
 import type { Entry, KeyRange } from "./KeyRange.ts"
 import type { GetOptions, Service } from "./Service.ts"
@@ -88,7 +89,7 @@ const txnProblem = (given: unknown): string | undefined =>
     : "a transaction needs operations, such as Txn.if(Txn.isMissing(\"a\")).then(Txn.put(\"a\", \"1\")), or Txn.all(…) without conditions"
 
 /** Servers allow no more operations than this, and can't decode much deeper transactions. */
-const nestingMax = 128
+const nestingMax = operationsMax
 
 const isTxn = ({ _tag }: { readonly _tag: string }): boolean => _tag === "Txn"
 

@@ -62,6 +62,12 @@ export const listLimitDefault = 100
  */
 export const listBytesMax = 4 << 20
 
+/**
+ * The maximum number of comparisons of a transaction, of operations in `then`, and of those in
+ * `else`. Everything in a nested transaction counts too.
+ */
+export const operationsMax = 128
+
 const utf8Bytes = (text: string): number => {
   if (text.length > keyBytesMax) return text.length
   return new TextEncoder().encode(text).length

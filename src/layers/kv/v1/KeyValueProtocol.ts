@@ -19,7 +19,17 @@ import {
 import { Answer, Command, Query, Result } from "./Commands.ts"
 import { codecs } from "./Wire.ts"
 
-export * from "../model/Limits.ts"
+export {
+  keyBytesMax,
+  keyProblem,
+  listBytesMax,
+  listLimitDefault,
+  listLimitMax,
+  Revision,
+  valueBytesMax,
+  valueBytesMaxDefault,
+  valueProblem
+} from "../model/Limits.ts"
 export { Answer, Command, Item, Query, Result } from "./Commands.ts"
 
 const encodings = codecs({ command: Command, result: Result, query: Query, answer: Answer })

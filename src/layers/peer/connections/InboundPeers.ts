@@ -17,6 +17,7 @@ import * as Tls from "../../http/Tls.ts"
 import * as MessageCodec from "../../wire/MessageCodec.ts"
 import * as MessageFrame from "../../wire/MessageFrame.ts"
 import { lostDataAdvice } from "../LostData.ts"
+import { strangersMax } from "../PeerLimits.ts"
 import * as TwoClusters from "../TwoClusters.ts"
 import { PeerInbox } from "./PeerInbox.ts"
 import * as PeerRpc from "./PeerRpc.ts"
@@ -182,7 +183,7 @@ export const make = (inbox: PeerInbox["Service"]): InboundPeers => {
     tokenOf.set(caller.from, token)
     callers.set(token, caller)
     const strangers = [...tokenOf.keys()].filter(inbox.isStranger)
-    for (const oldest of strangers.slice(0, -PeerRpc.strangersMax)) end(oldest)
+    for (const oldest of strangers.slice(0, -strangersMax)) end(oldest)
     return token
   }
 

@@ -141,10 +141,4 @@ export const PeerRpcs = RpcGroup.make(Hello, Deliver, Time)
 
 export type Greeting = typeof Hello.payloadSchema.Type
 
-/**
- * Maximum number of non-members whose address or conversation is remembered. The latest ones are
- * kept.
- */
-export const strangersMax = 16
-
 export const layerSerialization = RpcSerialization.layerSchemaBinary({ maxFrameSize: WebSocketRoute.frameBytesMax })

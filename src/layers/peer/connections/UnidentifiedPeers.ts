@@ -16,15 +16,8 @@ import * as Effect from "effect/Effect"
 import type { Socket } from "node:net"
 import { LinkedSet } from "../../../support/LinkedMap.ts"
 import * as WebSocketRoute from "../../http/WebSocketRoute.ts"
+import { introductionMsMax, silentMsMax, unintroducedMax } from "../PeerLimits.ts"
 import * as PeerFrames from "./PeerFrames.ts"
-
-export const unintroducedMax = 32
-
-/** The time that a caller has to introduce itself, in milliseconds. */
-export const introductionMsMax = 5000
-
-/** The time that a known caller may stay silent, in milliseconds. */
-export const silentMsMax = 30_000
 
 /** The interval between checks of an unidentified caller. */
 const lookMs = 250

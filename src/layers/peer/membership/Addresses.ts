@@ -21,6 +21,7 @@ import * as Configuration from "../../../domain/Configuration.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import * as WebSocketRoute from "../../http/WebSocketRoute.ts"
 import * as PeerRpc from "../connections/PeerRpc.ts"
+import { strangersMax } from "../PeerLimits.ts"
 
 /** Addresses of one server that were learned from calls. */
 interface Learned {
@@ -175,6 +176,6 @@ export class Addresses {
     this.#learned.delete(id)
     this.#learned.set(id, next)
     const strangers = [...this.#learned.keys()].filter((one) => this.isStranger(one))
-    for (const oldest of strangers.slice(0, -PeerRpc.strangersMax)) this.#learned.delete(oldest)
+    for (const oldest of strangers.slice(0, -strangersMax)) this.#learned.delete(oldest)
   }
 }

@@ -11,9 +11,6 @@ import type { OtherCluster } from "../connections/PeerInbox.ts"
 import type { MemberState, Refused, Welcome } from "../connections/PeerRpc.ts"
 import { ClusterChoice, type Verdict } from "./ClusterChoice.ts"
 
-/** A majority begins a new cluster without voters that have not answered for this time. */
-export const absentVoterMsDefault = 15_000
-
 /** Facts about a server whose log is empty. */
 export interface EmptyLog {
   /**

@@ -5,6 +5,7 @@
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import { groupWritesMax } from "../model/Limits.ts"
 import { groups, type Outcome, replies, type Run } from "../model/Messages.ts"
 import type { SqlFailure } from "./DatabaseError.ts"
 
@@ -16,9 +17,6 @@ interface Member {
   readonly mayShare: boolean
   readonly resume: (answer: Answer) => void
 }
-
-/** Larger groups would leave the writer idle while the log commits them. */
-const membersMax = 32
 
 const memberBytesMax = 16 << 10
 
@@ -51,7 +49,7 @@ export class Groups {
     const all: Array<Array<Member>> = []
     for (const member of this.#waiting) {
       const last = all.at(-1) ?? []
-      if (member.mayShare && last[0]?.mayShare === true && last.length < membersMax) last.push(member)
+      if (member.mayShare && last[0]?.mayShare === true && last.length < groupWritesMax) last.push(member)
       else all.push([member])
     }
     this.#waiting.clear()

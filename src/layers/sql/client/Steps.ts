@@ -5,6 +5,7 @@
  */
 import * as Effect from "effect/Effect"
 import { digestOf } from "../model/Digests.ts"
+import { keptBytesMax, longHoldMs } from "../model/Limits.ts"
 import {
   encodeWork,
   type Outcome,
@@ -44,12 +45,6 @@ const [shortSteps, shortBytes] = [4, 16 << 10]
 
 /** One request repeats at most so many statements, or bytes. */
 const [repeatedSteps, repeatedBytes] = [1000, 256 << 10]
-
-/** A transaction forgets its statements beyond this size, and then can't be repeated. */
-const keptBytesMax = 64 << 20
-
-/** The turn of a transaction that has become long, in milliseconds between two statements. */
-const longHoldMs = 1000
 
 /** A second run would have other results, and tests give the writer their clock and seed. */
 const unrepeatable =

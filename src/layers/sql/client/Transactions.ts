@@ -8,6 +8,7 @@ import * as Struct from "effect/Struct"
 import { OutcomeUnknown } from "../../../services/RaftErrors.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
+import { transactionAttemptsMax } from "../model/Limits.ts"
 import { isCatchable, type Statement, type StatementResult } from "../model/Messages.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
@@ -165,16 +166,13 @@ const toTransaction = (attempt: Attempt): Service.OpenTransaction => ({
 /** Others wait so long for the next statement of `begin`, and of a function's second attempt. */
 const [beginHoldMs, secondHoldMs] = [1000, 500]
 
-/** Further attempts would not help, and each can make others wait for seconds. */
-const attemptsMax = 10
-
 export const make = (access: Access): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
   const begin = (holdMs: number): Effect.Effect<Attempt> =>
     Effect.map(access.circumstances, (given) => new Attempt(new Steps(access, given, holdMs)))
   /** The share of recent first attempts with a conflict. Above a half, all hold the turn. */
   let contention = 0
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {
-    for (let count = 1; count <= attemptsMax; count++) {
+    for (let count = 1; count <= transactionAttemptsMax; count++) {
       // A function that is slow between its statements gets more time with each attempt.
       const holdMs = count === 1 && contention <= 0.5 ? 0 : secondHoldMs * 2 ** Math.min(Math.max(count - 2, 0), 4)
       const attempt = yield* begin(holdMs)
@@ -189,7 +187,7 @@ export const make = (access: Access): Pick<Service.Database, "transaction" | "be
       }
       if (!attempt.hasConflict) return yield* exit
     }
-    return yield* conflict(attemptsMax)
+    return yield* conflict(transactionAttemptsMax)
   })
   return {
     attempts,

@@ -8,8 +8,8 @@
  * length of the record, which SQLite rolls back together with the rows.
  */
 import { Output } from "../../wire/MessageBytes.ts"
-import { commandBytesMax, kinds, type Recorded, type Shape } from "../model/Changes.ts"
-import { answerBytesMax } from "../model/Limits.ts"
+import { kinds, type Recorded, type Shape } from "../model/Changes.ts"
+import { answerBytesMax, commandBytesMax } from "../model/Limits.ts"
 import { quoted } from "../model/SqlText.ts"
 import { type Value, value } from "../model/Values.ts"
 import { ownPrefix, recorderName } from "./Authorizer.ts"

@@ -36,12 +36,6 @@ export type WatchEvent = TypeOf<typeof event>
 
 export const events = codecOf(format, event)
 
-/** A database keeps about so many bytes of changes. */
-export const historyBytesMax = 64 << 20
-
-/** The most bytes of changes that one command records. More become a gap. */
-export const commandBytesMax = 32 << 20
-
 /**
  * Returns the key of the chunk that completes a revision. The keys just below it belong to earlier
  * chunks of the same revision. The first one of them also has earlier revisions.

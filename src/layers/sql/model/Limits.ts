@@ -30,3 +30,36 @@ export const nameProblem = (name: unknown): string | undefined =>
 
 /** The names of the state machines of databases begin with this. */
 export const machinePrefix = "sql."
+
+/** The defaults of the options of a database. */
+export const databaseDefaults = { bytesMax: 10 * 2 ** 30, statementMsMax: 5000 } as const
+
+/** The highest `statementMsMax`, because timers of Node can't wait longer. */
+export const statementMsLongest = 2 ** 31 - 1
+
+/** A database keeps about so many bytes of changes for watches. */
+export const historyBytesMax = 64 << 20
+
+/** The most bytes of changes that one command records. More become a gap. */
+export const commandBytesMax = 32 << 20
+
+/** The most attempts of a transaction. More would not help, and each can make others wait. */
+export const transactionAttemptsMax = 10
+
+/** A transaction forgets its statements beyond this size, and then can't be repeated. */
+export const keptBytesMax = 64 << 20
+
+/** The turn of a transaction that has become long, in milliseconds between two statements. */
+export const longHoldMs = 1000
+
+/** The most small writes in one command. More would leave the writer idle during their commit. */
+export const groupWritesMax = 32
+
+/** The most slow reads that run at the same time. */
+export const slowReadsMax = 3
+
+/** A process for reads or checkpoints ends after so many idle milliseconds, to free memory. */
+export const processIdleMs = 60_000
+
+/** The longest wait of clients for migrations. The server doesn't know their deadlines. */
+export const migrationWaitMs = 5000

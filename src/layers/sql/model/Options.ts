@@ -46,8 +46,3 @@ export interface DatabaseOptions {
  * @since 0.2.0
  */
 export type Databases = Readonly<Record<string, DatabaseOptions>>
-
-export const defaults = { bytesMax: 10 * 2 ** 30, statementMsMax: 5000 } as const
-
-/** The highest `statementMsMax`, because timers of Node can't wait longer. */
-export const statementMsLongest = 2 ** 31 - 1

@@ -7,6 +7,7 @@ import { dirname } from "node:path"
 import type { Duplex, Readable, Writable } from "node:stream"
 import { type Additions, withCall, type WithOptions } from "../engine/Additions.ts"
 import { type Answer, type Call, Frames, passedOver, perform, toFrame, type Trouble } from "../engine/Calls.ts"
+import { processIdleMs } from "../model/Limits.ts"
 import { open, type Opened, type Opening, type Role } from "../process/Roles.ts"
 import { source } from "./ProgramSource.ts"
 
@@ -55,9 +56,6 @@ interface Waiting {
   readonly timed?: Timed | undefined
   readonly resume: (result: Effect.Effect<never, HostError>) => void
 }
-
-/** A process for reads or checkpoints ends after so many idle milliseconds, to free memory. */
-const idleMs = 60_000
 
 /** A process that needs longer to start counts as ended. */
 const startMs = 10_000
@@ -140,7 +138,7 @@ class Process {
     clearTimeout(this.#timer)
     const [first] = this.waiting
     if (first === undefined && /^(?:Reader|Checkpointer)$/.test(this.#opening().role)) {
-      this.#timer = setTimeout(() => this.waiting.length === 0 && this.end(closed), idleMs).unref()
+      this.#timer = setTimeout(() => this.waiting.length === 0 && this.end(closed), processIdleMs).unref()
     }
     if (this.#sent === 0 || first?.timed === undefined) return
     // After a pause of the server, the answer may be there already.

@@ -12,6 +12,7 @@ import * as Reply from "../../../services/machine/Reply.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import { type ReadContext, StateMachine } from "../../../services/StateMachine.ts"
 import type { Additions } from "../engine/Additions.ts"
+import { databaseDefaults } from "../model/Limits.ts"
 import {
   failed,
   orUndefined,
@@ -25,7 +26,7 @@ import {
   unusableFile,
   withStoreCommand
 } from "../model/Messages.ts"
-import { type DatabaseOptions, defaults } from "../model/Options.ts"
+import { type DatabaseOptions } from "../model/Options.ts"
 import { removeCopy } from "./Conversion.ts"
 import { Exports } from "./Exports.ts"
 import { lacksRoom } from "./Lead.ts"
@@ -71,7 +72,7 @@ const reading = (replica: Replica, { resign }: Writes, limitMs: number) => {
 }
 
 const answering = (replica: Replica, writes: Writes, tickets: Tickets, usage: Usage, options: Options) => {
-  const { gate, onLocalReads, statementMsMax = defaults.statementMsMax } = options
+  const { gate, onLocalReads, statementMsMax = databaseDefaults.statementMsMax } = options
   const read = reading(replica, writes, statementMsMax)
   const counted = (statement: Statement): Effect.Effect<Uint8Array> =>
     Effect.map(gate?.around(() => read(statement)) ?? read(statement), (reply) => usage.count(reply, "reads"))
@@ -118,7 +119,8 @@ const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request)
   kind === "query" && orUndefined(() => queries.decode(request))?._tag === "Rehearse" ? "write" : undefined
 
 const make = Effect.fnUntraced(function*(options: Options) {
-  const { gate, isInThread = false, path, recordsChanges = true, statementMsMax = defaults.statementMsMax } = options
+  const { gate, isInThread = false, path, recordsChanges = true, statementMsMax = databaseDefaults.statementMsMax } =
+    options
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
   removeCopy(path)
   const tickets = new Tickets()
@@ -128,7 +130,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const fork = yield* FiberSet.makeRuntime<never, unknown, never>()
   const replica: Replica = new Replica({ path, isInThread, fork }, options.additions)
   close = replica.close
-  const usage = new Usage(replica, options.bytesMax ?? defaults.bytesMax)
+  const usage = new Usage(replica, options.bytesMax ?? databaseDefaults.bytesMax)
   const writes = new Writes({ path, isInThread, isRecorded: recordsChanges, statementMsMax, gate, replica, usage })
   return StateMachine.of({
     apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),

@@ -6,10 +6,8 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { DeadlineExceeded } from "../../../services/client/ClientErrors.ts"
 import { DatabaseError } from "../client/DatabaseError.ts"
+import { migrationWaitMs } from "../model/Limits.ts"
 import { type Failure, kindOf, orUndefined, replies } from "../model/Messages.ts"
-
-/** The longest wait of other clients, in milliseconds. The server doesn't know their deadlines. */
-const waitMs = 5000
 
 /** Failures have a fixed size below this, so longer replies need not be decoded. */
 const failureBytesMax = 512
@@ -74,7 +72,7 @@ export class MigrationGate {
 
   /** Waits on behalf of another client. */
   readonly settled: Effect.Effect<void> = Effect.suspend(() =>
-    this.#ended.isOpen() ? Effect.void : Effect.asVoid(Effect.timeoutOption(this.#ended.await, waitMs))
+    this.#ended.isOpen() ? Effect.void : Effect.asVoid(Effect.timeoutOption(this.#ended.await, migrationWaitMs))
   )
 
   /** Returns true if the migrations may change this reply, or explain it. */

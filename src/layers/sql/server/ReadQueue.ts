@@ -10,11 +10,9 @@
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
+import { slowReadsMax } from "../model/Limits.ts"
 import { TextCache } from "../model/TextCache.ts"
 import type { HostError, Timed } from "./Host.ts"
-
-/** The most slow reads that run at the same time. */
-const slowReadsMax = 3
 
 /** A text is quick if SQLite has needed at most so many milliseconds. */
 const quickMs = 10

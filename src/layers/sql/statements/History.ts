@@ -4,7 +4,8 @@
  */
 import { ownPrefix } from "../engine/Authorizer.ts"
 import type { Connection } from "../engine/Connection.ts"
-import { type Chunk, chunks, historyBytesMax, keyOf, type Recorded, type Run, type Section } from "../model/Changes.ts"
+import { type Chunk, chunks, keyOf, type Recorded, type Run, type Section } from "../model/Changes.ts"
+import { historyBytesMax } from "../model/Limits.ts"
 import { unlimited } from "./Settings.ts"
 
 /** `previous` is the key of the chunk before. `total` adds up the sizes of all chunks so far. */

@@ -52,9 +52,7 @@ export const checkRowids = (connection: Connection, { written }: Prepared): void
   }
 }
 
-/**
- * SQLite doesn't ask the authorizer about the columns of `using`, or when it copies a whole table.
- */
+/** The authorizer sees neither the columns of `using`, nor the copying of a whole table. */
 export const checkReads = (connection: Connection, prepared: Prepared): void => {
   const tables = connection.own("select rootpage from sqlite_schema where instr(tbl_name, ?) = 1").all(ownPrefix)
   const roots = new Set(tables.map(({ rootpage }) => rootpage))

@@ -7,9 +7,6 @@
 import * as Effect from "effect/Effect"
 import type { StorageError } from "../../../services/Storage.ts"
 
-/** The pause before another attempt on a full disk. */
-export const fullPauseMs = 1000
-
 /** Retries an operation until the disk has room for it. */
 export type WhileFull = <A>(attempt: Effect.Effect<A, StorageError>) => Effect.Effect<A, StorageError>
 

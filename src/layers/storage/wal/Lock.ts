@@ -31,6 +31,7 @@ import * as Net from "node:net"
 import * as Path from "node:path"
 import { monotonicMs } from "../../../services/MonotonicClock.ts"
 import { StorageError } from "../../../services/Storage.ts"
+import { lockHolderMs } from "../Limits.ts"
 import * as File from "./File.ts"
 
 /** The name of the lock file. */
@@ -45,19 +46,13 @@ const locked = (directory: string, holder: string): StorageError =>
       + `server a directory of its own`
   })
 
-/**
- * The time that the holder of a directory has to answer or to end, in milliseconds. The system
- * keeps a killed process, with its locks and its port, until its last write has reached the disk.
- */
-const silentMs = 10_000
-
 /** A wait that is longer than this, in milliseconds, is reported. */
 const reportedMs = 1000
 
 const reportWait = (directory: string): Effect.Effect<void> =>
   Effect.annotateLogs(
     Effect.logWarning(
-      `another process still uses this directory: waits up to ${silentMs / 1000} seconds for it to end`
+      `another process still uses this directory: waits up to ${lockHolderMs / 1000} seconds for it to end`
     ),
     { directory }
   )
@@ -124,7 +119,7 @@ const findHolder = (directory: string, address: string): Effect.Effect<Option.Op
     Effect.gen(function*() {
       yield* Effect.sleep(reportedMs)
       yield* reportWait(directory)
-      yield* Effect.sleep(silentMs - reportedMs)
+      yield* Effect.sleep(lockHolderMs - reportedMs)
       return yield* silent(directory)
     })
   )
@@ -253,7 +248,7 @@ const retryMs = 500
  */
 const flock = Effect.fnUntraced(function*(directory: string, fd: number, holder: string) {
   for (let waitedMs = 0; !(yield* Effect.uninterruptible(tryFlock(directory, fd))); waitedMs += retryMs) {
-    if (waitedMs >= silentMs) return yield* locked(directory, holder)
+    if (waitedMs >= lockHolderMs) return yield* locked(directory, holder)
     if (waitedMs === reportedMs) yield* reportWait(directory)
     yield* Effect.sleep(retryMs)
   }
@@ -328,7 +323,7 @@ const askAgainMs = 100
 
 /**
  * Waits until no process has the directory, because supervisors such as pm2 start a new process
- * before they stop the old one. Fails after `silentMs`, unless the holder has begun to stop by
+ * before they stop the old one. Fails after `lockHolderMs`, unless the holder has begun to stop by
  * then. Returns true if the directory had a holder.
  */
 export const awaitFree = Effect.fnUntraced(function*(given: string): Effect.fn.Return<boolean, StorageError> {
@@ -345,11 +340,11 @@ export const awaitFree = Effect.fnUntraced(function*(given: string): Effect.fn.R
     const waitedMs = monotonicMs(clock) - beganMs
     if (holder === undefined) return !isFirst || waitedMs >= askAgainMs
     const isOwn = address !== undefined && own.has(address)
-    if (!holder.isStopping && (isOwn || waitedMs >= silentMs)) return yield* locked(directory, holder.description)
+    if (!holder.isStopping && (isOwn || waitedMs >= lockHolderMs)) return yield* locked(directory, holder.description)
     if (!isReported && waitedMs >= reportedMs) {
       isReported = true
       yield* reportWait(directory)
-    } else if (!isOverdue && waitedMs >= silentMs) {
+    } else if (!isOverdue && waitedMs >= lockHolderMs) {
       isOverdue = true
       yield* Effect.logWarning(`${holder.description} is stopping: waits until it has left ${directory}`)
     }

@@ -12,6 +12,7 @@ import { make, ofVoters } from "../../../../src/domain/Configuration.ts"
 import type { NodeId } from "../../../../src/domain/NodeId.ts"
 import * as PeerRpc from "../../../../src/layers/peer/connections/PeerRpc.ts"
 import { Addresses } from "../../../../src/layers/peer/membership/Addresses.ts"
+import { strangersMax } from "../../../../src/layers/peer/PeerLimits.ts"
 import * as MessageCodec from "../../../../src/layers/wire/MessageCodec.ts"
 import * as MessageFrame from "../../../../src/layers/wire/MessageFrame.ts"
 import { heartbeat, listen, sendUntilReceived, takeUntil } from "../../../contracts/transport.ts"
@@ -104,7 +105,7 @@ for (const [kind, layer] of layers) {
         const addresses = new Addresses("n1", new Map([["n2", place(2)]]))
         addresses.reconfigure(at({ n1: place(1), n3: place(3) }))
         addresses.report("n3", place(33))
-        const ids = Array.from({ length: PeerRpc.strangersMax + 3 }, (_, i) => `s${i}`)
+        const ids = Array.from({ length: strangersMax + 3 }, (_, i) => `s${i}`)
         for (const id of ids) addresses.report(id, place(9))
         // A stranger that calls again counts as one of the latest.
         addresses.report("s4", place(9))
@@ -221,7 +222,7 @@ for (const [kind, layer] of layers) {
           const n2 = yield* startNode({ id: "n2", urls: new Map() })
           const events = yield* listen(n2)
           const client = yield* rawClient(n2.url, PeerRpc.PeerRpcs)
-          const ids = Array.from({ length: PeerRpc.strangersMax + 2 }, (_, i) => `s${i}`)
+          const ids = Array.from({ length: strangersMax + 2 }, (_, i) => `s${i}`)
           const tokens: Array<string> = []
           for (const from of ids) tokens.push((yield* client.Hello({ ...hello, from })).token)
           const refused: Array<number> = []

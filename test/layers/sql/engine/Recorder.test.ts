@@ -1,6 +1,7 @@
 import { DatabaseSync } from "node:sqlite"
 import { assert, describe, it } from "vitest"
-import { historyBytesMax, keyOf } from "../../../../src/layers/sql/model/Changes.ts"
+import { keyOf } from "../../../../src/layers/sql/model/Changes.ts"
+import { historyBytesMax } from "../../../../src/layers/sql/model/Limits.ts"
 import * as Statements from "../statements/opened.ts"
 import { opened } from "./opened.ts"
 import { type Given, linesOf, numbers, workOf } from "./work.ts"

@@ -1,0 +1,25 @@
+/** The limits of the HTTP API. Those of keys and values are in `kv/model/Limits.ts`. */
+
+/**
+ * The longest header of a request, in bytes, for `createServer`. In a URL, each byte of a key may
+ * need three characters.
+ *
+ * @category constants
+ * @since 0.1.0
+ */
+export const maxHeaderSize = 64 << 10
+
+/** The most values in a JSON body. No valid transaction has so many. */
+export const jsonValuesMax = 20_000
+
+/** The deepest nesting of a JSON body. No valid transaction reaches it. */
+export const jsonDepthMax = 64
+
+/** A list of leases gets no more keys once they take this much room, in bytes. */
+export const listedBytesMax = 4 << 20
+
+/** The time after a transfer in which this server must learn who leads, in milliseconds. */
+export const successorMs = 1000
+
+/** The longest silence of a watch, as some proxies close a connection after 30 silent seconds. */
+export const watchHeartbeat = "15 seconds"

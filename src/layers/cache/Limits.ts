@@ -1,0 +1,13 @@
+/** The limits of caches. */
+
+/** The most gets that wait for an answer at the same time. */
+export const readsMax = 1000
+
+/** The most characters that one transaction writes. */
+export const textMax = 1 << 18
+
+/** The time for which a placeholder lasts. The value of a longer lookup may not be stored. */
+export const placeholderMs = 3_600_000
+
+/** The number of attempts to write a placeholder while others change the key. */
+export const claimsMax = 3

@@ -1,0 +1,10 @@
+/** The defaults and limits of circuit breakers. */
+
+/** The defaults of the options. */
+export const defaults = { probeLease: "10 seconds", idleTimeToLive: "1 hour" } as const
+
+/** The shortest time for which a probe keeps other calls out, in milliseconds. */
+export const probeMsMin = 1000
+
+/** The longest time that is stored, in milliseconds. */
+export const msMax = 2 ** 50

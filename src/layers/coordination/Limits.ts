@@ -1,0 +1,38 @@
+/** The defaults and limits of locks, elections, semaphores, barriers and counters. */
+
+/** The default time to live. Divided by `graceDivisor`, a time to live gives the default `grace`. */
+export const ttlSecondsDefault = 10
+export const graceDivisor = 5
+
+/** The shortest time to live. Without renewals in time, a lease ends while it is used. */
+export const ttlMsMin = 1000
+
+/** The longest name with its prefix. It leaves room in a key for the id. */
+export const nameBytesMax = 2048
+
+/** The most locks of one request. One transaction takes them all, and may have 128 operations. */
+export const namesMax = 32
+
+/** The most permits of a semaphore. */
+export const permitsMax = 1_000_000
+
+/** The most parties of a barrier, because all arrivals must fit into one answer of the store. */
+export const partiesMax = 1000
+
+/**
+ * The time for which a barrier's gate outlasts the last opening. During this time, the gate tells a
+ * program that was cut off whether it may pass. Afterwards, the program needs the history.
+ */
+export const barrierGateMs = 3_600_000
+
+/** The largest block of a counter. The sum of all blocks must stay a safe integer. */
+export const countMax = 1e9
+
+/** The longest time for which the end of the work is delayed until its lock is released. */
+export const releaseMsMax = 1000
+
+/**
+ * The time that a new cluster has to start its last server. After it, the error names the servers
+ * that are missing or have to be upgraded.
+ */
+export const readyMsMax = 30_000

@@ -1,0 +1,34 @@
+/** The defaults and limits of scheduled jobs. Their `ttl` and `grace` are those of locks. */
+
+/** The defaults of the options of a job. */
+export const defaults = { missed: 1, overlap: "wait", restarts: 0 } as const
+
+/** The highest value of the option `missed`, because each decision searches for all these runs. */
+export const missedMax = 100
+
+/** If missed occurrences are left out, a run still starts if it is late by this time at most. */
+export const lateMsMax = 60_000
+
+/** The number of runs of each job that the store remembers. */
+export const runsMax = 100
+
+/** The longest error that the record of a run keeps. */
+export const errorCharactersMax = 500
+
+/** The number of planned runs that are listed by default. */
+export const plannedDefault = 10
+
+/** The most planned runs that are listed. */
+export const plannedMax = 10_000
+
+/** The pause after an error that does not pass by itself, such as a full store. */
+export const retryMs = 5000
+
+/** A larger difference to the leader's clock is reported, in milliseconds. */
+export const clockMsWarn = 10_000
+
+/**
+ * The time that a run has for its last request when this program stops, in milliseconds. If the
+ * run's lease lasts longer, a program that was not interrupted waits for its end.
+ */
+export const stopMsMax = 2000

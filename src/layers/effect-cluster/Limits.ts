@@ -1,0 +1,25 @@
+/** The limits and intervals of Effect Cluster's storage. */
+
+/** A message is delivered again if it has no reply after this time, as by Effect's SQL storage. */
+export const redeliveryMs = 10 * 60 * 1000
+
+/** The most messages that one read of an inbox returns. */
+export const inboxPageMax = 1024
+
+/** The time between two looks for lost requests. `Sharding` reads the replies much more often. */
+export const lostRequestsMs = 5000
+
+/** The requests that one round of the retention reads at once. */
+export const retentionBatch = 1000
+
+/** A new runner deletes nothing for so many milliseconds, because an outage may just have ended. */
+export const retentionStartMs = 60_000
+
+/**
+ * The lease of shard locks is a little shorter than `shardLockExpiration`. Within the rest, the
+ * other runners notice that a runner is gone, and take its shards.
+ */
+export const leaseShare = 5 / 6
+
+/** The longest time between two comparisons of the shard locks with the store, in milliseconds. */
+export const verifyMs = 5000

@@ -1,0 +1,46 @@
+/** The limits and timeouts of the etcd port. */
+
+/** The longest message, in bytes. A transaction may have many values. */
+export const messageBytesMax = 32 << 20
+
+/** With more bytes of requests in its queue, a call takes no further ones. */
+export const queuedBytesMax = 1 << 20
+
+/** The most bytes of incomplete requests and of responses that clients don't read, in total. */
+export const heldBytesMax = 512 << 20
+
+/** The most conditions, or operations in one branch, as in etcd's default settings. */
+export const operationsMax = 128
+
+/** The shortest time to live that etcd grants with its default settings, in seconds. */
+export const ttlMin = 2
+
+/** The longest time to live that etcd grants, in seconds. */
+export const ttlMax = 9_000_000_000
+
+/** The time to live of the lease that a caller of a lock or an election gets if it has none. */
+export const lockLeaseMs = 60_000
+
+/** The interval at which etcd tells idle watches the revision, if they want it. */
+export const progressInterval = "10 minutes"
+
+/** Clients that ask for fragments expect responses below this size, in bytes. */
+export const fragmentBytes = 1 << 20
+
+/**
+ * Without a leader, streams end after this multiple of the longest election timeout, as in etcd,
+ * plus grace. Ordinary elections are shorter, and opening all streams again would cost more.
+ */
+export const leaderlessElectionsMax = 3
+
+/** The time limit for the first bytes of a connection, in milliseconds. */
+export const silentMs = 10_000
+
+/** The time limit for a TLS handshake, in milliseconds. */
+export const handshakeTimeout = 10_000
+
+/** The time that running calls get when the server stops, in milliseconds. */
+export const stopGraceMs = 200
+
+/** The time that a client of the JSON gateway has to send a request, in milliseconds. */
+export const bodyMs = 30_000

@@ -1,0 +1,10 @@
+/** The bounds on the times of rate limits. */
+
+/** The longest time that is stored, in milliseconds. A limit of 0 never refills. */
+export const refillMsMax = 2 ** 50
+
+/** The longest window of an adaptive limit, in milliseconds. */
+export const windowMsMax = 3_600_000
+
+/** The time that an adaptive limit outlasts its purpose, so that late feedback finds it. */
+export const graceMs = 60_000
