@@ -22,16 +22,13 @@ import { consistencies, type Consistency } from "../../services/Reads.ts"
 import * as ByteLists from "../wire/ByteLists.ts"
 import { readU32, readU48 } from "../wire/Bytes.ts"
 import { headBytes, writeHead } from "../wire/Frames.ts"
+import { malformed } from "../wire/MessageBytes.ts"
 import { ProposeFailures, ReadFailures, type SortedAnswers } from "./ClientRpc.ts"
 
 /** The protocol name of the HTTP upgrade. */
 export const protocol = "titan-client"
 
 export const kinds = { rpc: 0, propose: 1, read: 2, answers: 3, cancel: 4 } as const
-
-const malformed = (problem: string): never => {
-  throw new RangeError(problem)
-}
 
 /** Allocates a frame whose body begins with `id`. */
 const frame = (kind: number, id: number, bodyBytes: number): Buffer => {

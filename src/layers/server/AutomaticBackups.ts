@@ -19,6 +19,7 @@ import { RaftNode } from "../../services/RaftNode.ts"
 import type { Backups } from "../../services/status/NodeStatus.ts"
 import { Storage } from "../../services/Storage.ts"
 import * as BackupDirectory from "../storage/BackupDirectory.ts"
+import { isWithin } from "../storage/DisposableFolders.ts"
 import { invalid } from "./ServerError.ts"
 import { type Complete, complete } from "./ServerSettings.ts"
 import type { Name } from "./SettingNames.ts"
@@ -31,8 +32,6 @@ export interface Options extends Omit<BackupDirectory.Options, "identity"> {
 export class AutomaticBackups
   extends Context.Service<AutomaticBackups, () => Backups | undefined>()("titan/layers/server/AutomaticBackups")
 {}
-
-const isWithin = (outer: string, path: string): boolean => Path.relative(outer, path).split(Path.sep)[0] !== ".."
 
 const refuse = (problem: string): Effect.Effect<never, SettingsError> => Effect.fail(invalid(problem))
 

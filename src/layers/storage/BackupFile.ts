@@ -31,6 +31,7 @@ import { StorageError } from "../../services/Storage.ts"
 import * as EtcdFile from "../wire/EtcdFile.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import * as BackupTarget from "./BackupTarget.ts"
+import { failed } from "./SnapshotRecovery.ts"
 
 /** A complete, verified backup. */
 export interface Backup {
@@ -43,8 +44,6 @@ export interface Backup {
 }
 
 const pieceBytes = 1 << 18
-
-const failed = (path: string, message: string): StorageError => new StorageError({ reason: "Failed", path, message })
 
 /** Converts the errors of a system call. `doing` completes "could not …". */
 export const attempt = <A>(doing: string, path: string, run: () => Promise<A>): Effect.Effect<A, StorageError> =>

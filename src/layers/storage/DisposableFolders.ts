@@ -60,7 +60,7 @@ const real = (path: string): string => {
   return Path.join(realpathSync(existing), Path.relative(existing, path))
 }
 
-const isWithin = (outer: string, path: string): boolean => Path.relative(outer, path).split(Path.sep)[0] !== ".."
+export const isWithin = (outer: string, path: string): boolean => Path.relative(outer, path).split(Path.sep)[0] !== ".."
 
 const deviceOf = (path: string): number => statSync(existingPart(path)).dev
 

@@ -59,6 +59,7 @@ import * as SnapshotFile from "./SnapshotFile.ts"
 import * as SnapshotRecovery from "./SnapshotRecovery.ts"
 import * as StorageFile from "./StorageFile.ts"
 import * as File from "./wal/File.ts"
+import { refused } from "./wal/File.ts"
 import { lock } from "./wal/Lock.ts"
 import * as Recovery from "./wal/Recovery.ts"
 import * as Segment from "./wal/Segment.ts"
@@ -96,9 +97,6 @@ export type Found =
 
 /** Options for the new log, as in `StorageFile.layer`. */
 export type Options = Pick<StorageFile.Options, "segmentBytes">
-
-const refused = (path: string, message: string): StorageError =>
-  new StorageError({ reason: "Failed", path, message: `${message}. Nothing was changed` })
 
 export const lastHeld = ({ entries, prev }: Held): EntryId => entries[entries.length - 1] ?? prev
 

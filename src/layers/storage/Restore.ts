@@ -39,7 +39,7 @@ import type { Raised } from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { firstIndexAt, lostIndicesMax, termAt } from "../../domain/Numbering.ts"
 import * as SessionContent from "../../services/node/SessionContent.ts"
-import { Storage, StorageError } from "../../services/Storage.ts"
+import { Storage } from "../../services/Storage.ts"
 import * as RestoredId from "../wire/RestoredId.ts"
 import type { Backup } from "./BackupFile.ts"
 import * as DisposableFolders from "./DisposableFolders.ts"
@@ -47,6 +47,7 @@ import * as LostQuorum from "./LostQuorum.ts"
 import * as SnapshotFile from "./SnapshotFile.ts"
 import * as StorageFile from "./StorageFile.ts"
 import * as File from "./wal/File.ts"
+import { refused } from "./wal/File.ts"
 import { lock } from "./wal/Lock.ts"
 import * as Segment from "./wal/Segment.ts"
 
@@ -77,9 +78,6 @@ export const skippedIndicesDefault = lostIndicesMax
 
 /** The largest index that fits into the six bytes of the disk and wire formats. */
 export const indexMax = 2 ** 47
-
-const refused = (path: string, message: string): StorageError =>
-  new StorageError({ reason: "Failed", path, message: `${message}. Nothing was changed` })
 
 /**
  * Returns true for files that don't belong to a server: those that file systems and the directory

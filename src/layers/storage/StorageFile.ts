@@ -40,6 +40,7 @@ import * as MachineFile from "./MachineFile.ts"
 import { Verifying } from "./SnapshotBlocks.ts"
 import * as SnapshotFile from "./SnapshotFile.ts"
 import * as SnapshotRecovery from "./SnapshotRecovery.ts"
+import { failed } from "./SnapshotRecovery.ts"
 import * as File from "./wal/File.ts"
 import * as WalIdentity from "./wal/Identity.ts"
 import { lock } from "./wal/Lock.ts"
@@ -81,8 +82,6 @@ export interface Options {
 }
 
 const segmentBytesMin = Segment.headerBytes + 1024
-
-const failed = (path: string, message: string): StorageError => new StorageError({ reason: "Failed", path, message })
 
 /**
  * Without a synced directory, a power loss could remove a new or renamed file, and with it votes

@@ -221,9 +221,10 @@ export interface StoreAccess extends Writes<ProposeError> {
 }
 
 /** The servers of a new cluster agree on the feature level within less than a second. */
-const untilReady = Schedule.spaced("50 millis").pipe(Schedule.upTo({ times: 20 }))
+export const untilReady = Schedule.spaced("50 millis").pipe(Schedule.upTo({ times: 20 }))
 
-const isNotReady = (error: { readonly _tag: string }): boolean => "reason" in error && error.reason === "Unreadable"
+export const isNotReady = (error: { readonly _tag: string }): boolean =>
+  "reason" in error && error.reason === "Unreadable"
 
 /** Sends a read again while the cluster is too new to understand it. */
 const onceReady = <A, E extends { readonly _tag: string }>(

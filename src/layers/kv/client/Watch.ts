@@ -276,10 +276,10 @@ class Start {
   }
 }
 
-const ended = new SubscriptionFailed({ reason: "Interrupted", message: "the server ended the watch" })
+export const serverEnded = new SubscriptionFailed({ reason: "Interrupted", message: "the server ended the watch" })
 
 /** The pause before a watch connects again grows from 50 ms to 2 s. */
-const pauses = Schedule.jittered(Pauses.growing({ firstMs: 50, longestMs: 2000 }))
+export const pauses = Schedule.jittered(Pauses.growing({ firstMs: 50, longestMs: 2000 }))
 
 /** Servers of earlier versions refuse `valuesOf`, so they are asked again for all values. */
 const subscribe = (
@@ -316,7 +316,7 @@ export const revisions = (
     })
     const start = new Start(client)
     return Stream.suspend(() => subscribe(client, cursor.connect(), atLeader)).pipe(
-      Stream.concat(Stream.fail(ended)),
+      Stream.concat(Stream.fail(serverEnded)),
       Stream.map((message) => {
         start.accepted()
         return WatchFrames.decode(message).flatMap((event) => cursor.accept(event) ?? [])

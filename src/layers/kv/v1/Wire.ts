@@ -18,16 +18,13 @@
 import type * as Schema from "effect/Schema"
 import { type Codec, codec, type Codecs, type Schemas } from "../../../services/StateMachine.ts"
 import { allocate, readF64, readU16, writeF64 } from "../../wire/Bytes.ts"
+import { malformed } from "../../wire/MessageBytes.ts"
 import type * as Protocol from "./Commands.ts"
 
 type Kv = Schemas<Protocol.Command, Protocol.Result, Protocol.Query, Protocol.Answer>
 
 const any = 0
 const keyBytesMax = 0xffff
-
-const malformed = (problem: string): never => {
-  throw new RangeError(problem)
-}
 
 /**
  * Adds a compact encoding for some values to the codec of `schema`. `write` returns `undefined` for

@@ -7,10 +7,10 @@ import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
-import * as Pauses from "../../../services/RestartPauses.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Arguments from "../../kv/client/StoreArguments.ts"
 import { Compacted } from "../../kv/client/StoreErrors.ts"
+import { pauses, serverEnded } from "../../kv/client/Watch.ts"
 import { positionAfter, startAfter } from "../../kv/v2/ResumePosition.ts"
 import { Input } from "../../wire/MessageBytes.ts"
 import { events, kinds, type Run, type WatchEvent } from "../model/Changes.ts"
@@ -164,11 +164,6 @@ class Cursor {
     return changes
   }
 }
-
-const serverEnded = new SubscriptionFailed({ reason: "Interrupted", message: "the server ended the watch" })
-
-/** The pause before a watch connects again grows from 50 ms to 2 s. */
-const pauses = Schedule.jittered(Pauses.growing({ firstMs: 50, longestMs: 2000 }))
 
 const canRetry = (error: WatchError): boolean => error._tag === "SubscriptionFailed" && error.canRetry
 

@@ -33,6 +33,10 @@ export const failure = (doing: string, path: string, error: NodeJS.ErrnoExceptio
     })
     : new StorageError({ reason: "Failed", path, message: `could not ${doing} ${path}: ${explain(error)}` })
 
+/** Returns the error for work that was refused before it changed any file. */
+export const refused = (path: string, message: string): StorageError =>
+  new StorageError({ reason: "Failed", path, message: `${message}. Nothing was changed` })
+
 /** Returns the reason why this process may not sync files, if there is one. */
 export const permissionProblem = (): string | undefined => {
   try {

@@ -2,6 +2,7 @@
 import type { VNode } from "preact"
 import type { RunView, ScheduledJobRuns } from "../../../layers/ui/jobs/Messages.ts"
 import { duration, wholeDuration } from "../../../services/text/Wording.ts"
+import { TableHead } from "../parts/TableHead.tsx"
 import { linkTo } from "../state/Route.ts"
 import { ReadOnlyHint, ResultNotice, useActions } from "./Actions.tsx"
 import { ErrorText } from "./ErrorText.tsx"
@@ -35,15 +36,7 @@ const Run = ({ nowMs, run }: { readonly run: RunView; readonly nowMs: number }):
 
 const Runs = ({ nowMs, runs }: { readonly runs: ReadonlyArray<RunView>; readonly nowMs: number }): VNode => (
   <table class="jobs-table">
-    <thead>
-      <tr>
-        <th scope="col">Time</th>
-        <th scope="col">Result</th>
-        <th scope="col">Took</th>
-        <th scope="col">Ran on</th>
-        <th scope="col">Error</th>
-      </tr>
-    </thead>
+    <TableHead titles={["Time", "Result", "Took", "Ran on", "Error"]} />
     <tbody>
       {runs.map((run) => <Run key={`${run.atMs} ${run.startedMs}`} run={run} nowMs={nowMs} />)}
     </tbody>

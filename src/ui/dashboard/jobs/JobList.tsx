@@ -1,6 +1,7 @@
 /** The list of all scheduled jobs. */
 import type { VNode } from "preact"
 import type { ScheduledJobs, ScheduledJobView } from "../../../layers/ui/jobs/Messages.ts"
+import { TableHead } from "../parts/TableHead.tsx"
 import { TryCommand } from "../parts/TryCommand.tsx"
 import { Changing } from "../rights/Rights.tsx"
 import { useCluster } from "../state/Cluster.ts"
@@ -71,17 +72,7 @@ export const JobList = (): VNode => {
         <>
           <ReadOnlyHint what="run, pause or delete jobs" />
           <table class="jobs-table">
-            <thead>
-              <tr>
-                <th scope="col">Job</th>
-                <th scope="col">Schedule</th>
-                <th scope="col">Last run</th>
-                <th scope="col">Next run</th>
-                <th scope="col">
-                  <span class="hidden-label">Actions</span>
-                </th>
-              </tr>
-            </thead>
+            <TableHead titles={["Job", "Schedule", "Last run", "Next run"]} buttons="Actions" />
             <tbody>
               {data.jobs.map((job) => <Row key={job.name} job={job} nowMs={nowMs} actions={actions} />)}
             </tbody>

@@ -3,6 +3,7 @@ import type { VNode } from "preact"
 import { useState } from "preact/hooks"
 import { wholeDuration } from "../../../services/text/Wording.ts"
 import { VisibleText } from "../keys/KeyText.tsx"
+import { TableHead } from "../parts/TableHead.tsx"
 import { linkTo } from "../state/Route.ts"
 import { keyText, ownerIn } from "./LockKeys.ts"
 import type { Lease, Snapshot } from "./LockReader.ts"
@@ -75,18 +76,10 @@ export const LeaseTable = (
   return (
     <>
       <table class="stacks">
-        <thead>
-          <tr>
-            <th>Lease</th>
-            <th>Its locks and keys</th>
-            <th>Ends in</th>
-            {end === undefined ? null : (
-              <th>
-                <span class="hidden-label">Actions</span>
-              </th>
-            )}
-          </tr>
-        </thead>
+        <TableHead
+          titles={["Lease", "Its locks and keys", "Ends in"]}
+          buttons={end === undefined ? undefined : "Actions"}
+        />
         <tbody>
           {leases.slice(0, max).map((one) => (
             <tr key={one.lease}>

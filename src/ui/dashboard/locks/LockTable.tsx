@@ -3,6 +3,7 @@ import type { VNode } from "preact"
 import { useId, useState } from "preact/hooks"
 import type { Contender } from "../../../layers/coordination/Contender.ts"
 import { VisibleText } from "../keys/KeyText.tsx"
+import { TableHead } from "../parts/TableHead.tsx"
 import { useChanges, whyDisabled } from "../state/Changes.ts"
 import type { Lock } from "./LockIndex.ts"
 import type { Lease } from "./LockReader.ts"
@@ -71,18 +72,7 @@ const Programs = ({ lock, ...props }: Props & { readonly lock: Lock }): VNode =>
   return (
     <>
       <table class="stacks">
-        <thead>
-          <tr>
-            <th>Program</th>
-            <th>State</th>
-            <th>Since</th>
-            <th>Lease ends in</th>
-            <th>Token</th>
-            <th>
-              <span class="hidden-label">Actions</span>
-            </th>
-          </tr>
-        </thead>
+        <TableHead titles={["Program", "State", "Since", "Lease ends in", "Token"]} buttons="Actions" />
         <tbody>
           {all.slice(0, max).map(([one, number]) => (
             <Program key={one.key} {...props} lock={lock} one={one} number={number} />
@@ -149,15 +139,7 @@ export const LockTable = ({ locks, ...props }: Props & { readonly locks: Readonl
   return (
     <>
       <table class="stacks">
-        <thead>
-          <tr>
-            <th>Name</th>
-            <th>Held by</th>
-            <th>Since</th>
-            <th>Lease ends in</th>
-            <th>Waiting</th>
-          </tr>
-        </thead>
+        <TableHead titles={["Name", "Held by", "Since", "Lease ends in", "Waiting"]} />
         <tbody>{locks.slice(0, max).map((lock) => <Row key={lock.prefix} {...props} lock={lock} />)}</tbody>
       </table>
       <ShowMore shown={max} total={locks.length} onMore={() => setMax(max + locksMax)} />

@@ -1,6 +1,7 @@
 /** The members with their roles, their progress and the changes that are possible. */
 import type { VNode } from "preact"
 import type { Member } from "../../../services/status/ServerStatus.ts"
+import { TableHead } from "../parts/TableHead.tsx"
 import { Command } from "./Command.tsx"
 import { type MemberChange, possibleChanges } from "./MemberChange.ts"
 import { startCommand } from "./NewServer.ts"
@@ -79,17 +80,7 @@ export const MemberTable = ({ choose, situation }: {
   readonly choose: (change: MemberChange) => void
 }): VNode => (
   <table class="stacks">
-    <thead>
-      <tr>
-        <th>Server</th>
-        <th>Role</th>
-        <th>Address</th>
-        <th>State</th>
-        <th>
-          <span class="hidden-label">Changes</span>
-        </th>
-      </tr>
-    </thead>
+    <TableHead titles={["Server", "Role", "Address", "State"]} buttons="Changes" />
     <tbody>
       {situation.members.map((member) => <Row key={member.id} member={member} situation={situation} choose={choose} />)}
     </tbody>
