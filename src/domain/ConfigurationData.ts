@@ -1,6 +1,4 @@
-/**
- * The members of a cluster as plain data. `Configuration.ts` has the functions for it.
- */
+/** The members of a cluster as plain data. `Configuration.ts` has the functions for it. */
 import type { NodeId } from "./NodeId.ts"
 
 /**

@@ -1,6 +1,4 @@
-/**
- * Log replication (paper §5.3, §5.4.2): AppendEntries, its answers, and the commit index.
- */
+/** Log replication (paper §5.3, §5.4.2): AppendEntries, its answers, and the commit index. */
 import * as Bootstrap from "./Bootstrap.ts"
 import * as Compaction from "./Compaction.ts"
 import * as Configuration from "./Configuration.ts"

@@ -1,6 +1,4 @@
-/**
- * The roles of a server (paper §5.1, Figure 4), each with the state that only it needs.
- */
+/** The roles of a server (paper §5.1, Figure 4), each with the state that only it needs. */
 import type { LogIndex } from "./Entry.ts"
 import type { RequestId } from "./Event.ts"
 import type { NodeId } from "./NodeId.ts"

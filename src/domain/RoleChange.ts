@@ -1,6 +1,4 @@
-/**
- * Stepping down and becoming leader (paper §5.1, §5.2; Figure 4).
- */
+/** Stepping down and becoming leader (paper §5.1, §5.2; Figure 4). */
 import { type Entry, noop, type Term } from "./Entry.ts"
 import type { RequestId } from "./Event.ts"
 import type { NodeId } from "./NodeId.ts"

@@ -1,6 +1,4 @@
-/**
- * Caches for programs without Effect.
- */
+/** Caches for programs without Effect. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

@@ -1,6 +1,4 @@
-/**
- * Circuit breakers for programs without Effect.
- */
+/** Circuit breakers for programs without Effect. */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"

@@ -1,6 +1,4 @@
-/**
- * Scheduled jobs for programs without Effect.
- */
+/** Scheduled jobs for programs without Effect. */
 import * as Effect from "effect/Effect"
 import * as CronJob from "../layers/cron/CronJob.ts"
 import * as CronRun from "../layers/cron/CronRun.ts"

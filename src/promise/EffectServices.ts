@@ -1,6 +1,4 @@
-/**
- * Helps to offer Effect's services to programs without Effect.
- */
+/** Helps to offer Effect's services to programs without Effect. */
 import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
 import { nameProblem } from "../layers/coordination/LockOptions.ts"

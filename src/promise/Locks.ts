@@ -1,6 +1,4 @@
-/**
- * Locks, elections, semaphores, barriers and counters for programs without Effect.
- */
+/** Locks, elections, semaphores, barriers and counters for programs without Effect. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"

@@ -1,6 +1,4 @@
-/**
- * Job queues for programs without Effect.
- */
+/** Job queues for programs without Effect. */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

@@ -1,6 +1,4 @@
-/**
- * Rate limits for programs without Effect.
- */
+/** Rate limits for programs without Effect. */
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"

@@ -1,6 +1,4 @@
-/**
- * Runs the operations of the store as promises and async iterables.
- */
+/** Runs the operations of the store as promises and async iterables. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

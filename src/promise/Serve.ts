@@ -1,6 +1,4 @@
-/**
- * A server for programs without Effect.
- */
+/** A server for programs without Effect. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -1,6 +1,4 @@
-/**
- * The operations of the key-value store as promises and async iterables.
- */
+/** The operations of the key-value store as promises and async iterables. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"

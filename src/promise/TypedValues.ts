@@ -1,6 +1,4 @@
-/**
- * Values with a type for programs without Effect.
- */
+/** Values with a type for programs without Effect. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Json from "../layers/kv/client/Json.ts"

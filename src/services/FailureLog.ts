@@ -1,6 +1,4 @@
-/**
- * Log lines about work that has failed.
- */
+/** Log lines about work that has failed. */
 import * as Cause from "effect/Cause"
 
 /** Returns whether the message of an error says everything. Exceptions also need their stack. */

@@ -1,6 +1,4 @@
-/**
- * Options and answers of reads.
- */
+/** Options and answers of reads. */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../domain/Entry.ts"
 import * as KnownOptions from "./KnownOptions.ts"

@@ -1,6 +1,4 @@
-/**
- * Pauses before work that should always go on is started again.
- */
+/** Pauses before work that should always go on is started again. */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"

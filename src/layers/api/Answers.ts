@@ -1,6 +1,4 @@
-/**
- * Responses that several routes share.
- */
+/** Responses that several routes share. */
 import * as Effect from "effect/Effect"
 import type * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerRespondable from "effect/http/HttpServerRespondable"

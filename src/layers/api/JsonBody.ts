@@ -1,6 +1,4 @@
-/**
- * Decodes the JSON bodies of requests that change something.
- */
+/** Decodes the JSON bodies of requests that change something. */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as RequestBody from "../http/RequestBody.ts"

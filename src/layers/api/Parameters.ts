@@ -1,6 +1,4 @@
-/**
- * The parameters and headers that several routes of the API share (`Api.ts`).
- */
+/** The parameters and headers that several routes of the API share (`Api.ts`). */
 import * as Schema from "effect/Schema"
 import { sequenceMax } from "../../domain/Session.ts"
 import * as Limits from "../kv/model/Limits.ts"

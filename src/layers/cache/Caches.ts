@@ -1,6 +1,4 @@
-/**
- * Effect's `Persistence` on the replicated store.
- */
+/** Effect's `Persistence` on the replicated store. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"

@@ -1,6 +1,4 @@
-/**
- * The store of Effect's `CircuitBreaker`, for circuits that all programs share.
- */
+/** The store of Effect's `CircuitBreaker`, for circuits that all programs share. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -1,6 +1,4 @@
-/**
- * Circuits under a prefix of the key-value store.
- */
+/** Circuits under a prefix of the key-value store. */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as CircuitBreaker from "effect/persistence/CircuitBreaker"

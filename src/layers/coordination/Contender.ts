@@ -1,6 +1,4 @@
-/**
- * Reads who holds a lock or leads, and who waits.
- */
+/** Reads who holds a lock or leads, and who waits. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Entry, RangeError, Service } from "../kv/KeyValueClient.ts"

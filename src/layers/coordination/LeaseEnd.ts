@@ -1,6 +1,4 @@
-/**
- * Waits for the end of the time that a lease has left.
- */
+/** Waits for the end of the time that a lease has left. */
 import * as Effect from "effect/Effect"
 
 /** The longest pause between two looks at the clock, so that a suspended machine notices soon. */

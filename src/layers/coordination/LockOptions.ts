@@ -1,6 +1,4 @@
-/**
- * Options of locks and elections, and the requests that they become.
- */
+/** Options of locks and elections, and the requests that they become. */
 import * as Effect from "effect/Effect"
 import type * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"

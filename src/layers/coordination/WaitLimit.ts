@@ -1,6 +1,4 @@
-/**
- * The time that a caller wants to wait, over all its attempts.
- */
+/** The time that a caller wants to wait, over all its attempts. */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { monotonicMs } from "../../services/MonotonicClock.ts"

@@ -1,6 +1,4 @@
-/**
- * The lease with which a copy of a job starts its runs.
- */
+/** The lease with which a copy of a job starts its runs. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { inBackground } from "../coordination/Acquisition.ts"

@@ -1,6 +1,4 @@
-/**
- * Reads jobs with their past and planned runs.
- */
+/** Reads jobs with their past and planned runs. */
 import * as Clock from "effect/Clock"
 import * as Cron from "effect/Cron"
 import * as Effect from "effect/Effect"

@@ -1,6 +1,4 @@
-/**
- * Checks the arguments of a job before anything is sent to the store.
- */
+/** Checks the arguments of a job before anything is sent to the store. */
 import type * as Cron from "effect/Cron"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"

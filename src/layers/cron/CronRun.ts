@@ -1,6 +1,4 @@
-/**
- * Runs a job, for all interfaces.
- */
+/** Runs a job, for all interfaces. */
 import type * as Cron from "effect/Cron"
 import * as Data from "effect/Data"
 import * as Duration from "effect/Duration"

@@ -1,6 +1,4 @@
-/**
- * The text of a schedule, as people write it in a crontab.
- */
+/** The text of a schedule, as people write it in a crontab. */
 import * as Cron from "effect/Cron"
 import * as Result from "effect/Result"
 

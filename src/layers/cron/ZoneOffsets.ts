@@ -1,6 +1,4 @@
-/**
- * Finds the moments at which the clocks of a time zone change, as when summer time begins.
- */
+/** Finds the moments at which the clocks of a time zone change, as when summer time begins. */
 import * as DateTime from "effect/DateTime"
 import * as Option from "effect/Option"
 

@@ -1,6 +1,4 @@
-/**
- * The requests of an Effect cluster and their replies, as they are stored.
- */
+/** The requests of an Effect cluster and their replies, as they are stored. */
 import type * as Envelope from "effect/cluster/Envelope"
 import type * as Reply from "effect/cluster/Reply"
 import * as ShardId from "effect/cluster/ShardId"

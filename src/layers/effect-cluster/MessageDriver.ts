@@ -1,6 +1,4 @@
-/**
- * The message storage of Effect Cluster, in the form that `MessageStorage.makeEncoded` takes.
- */
+/** The message storage of Effect Cluster, in the form that `MessageStorage.makeEncoded` takes. */
 import { EntityNotAssignedToRunner } from "effect/cluster/ClusterError"
 import * as EntityAddress from "effect/cluster/EntityAddress"
 import * as EntityId from "effect/cluster/EntityId"

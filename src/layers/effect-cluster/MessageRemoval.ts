@@ -1,6 +1,4 @@
-/**
- * Finds and deletes the requests of an address, resets requests, and deletes completed ones.
- */
+/** Finds and deletes the requests of an address, resets requests, and deletes completed ones. */
 import type * as Envelope from "effect/cluster/Envelope"
 import * as Snowflake from "effect/cluster/Snowflake"
 import * as Effect from "effect/Effect"

@@ -1,6 +1,4 @@
-/**
- * Saves messages and replies. A request and its reply take one entry of the log each.
- */
+/** Saves messages and replies. A request and its reply take one entry of the log each. */
 import type * as Envelope from "effect/cluster/Envelope"
 import { SaveResultEncoded } from "effect/cluster/MessageStorage"
 import type * as Reply from "effect/cluster/Reply"

@@ -1,6 +1,4 @@
-/**
- * Turns the errors of the key-value store into those that Effect Cluster expects.
- */
+/** Turns the errors of the key-value store into those that Effect Cluster expects. */
 import * as ClusterError from "effect/cluster/ClusterError"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"

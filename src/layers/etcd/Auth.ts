@@ -85,9 +85,7 @@ const getUser = unary({
   return Effect.map(OwnState.header(call), (header) => ({ header, roles: [roleOf(user)] }))
 })
 
-/**
- * The general roles are no secret, and programs list them to see whether the server answers.
- */
+/** The general roles are no secret, and programs list them to see whether the server answers. */
 const listRoles = unary(
   {
     path: "/etcdserverpb.Auth/RoleList",

@@ -1,6 +1,4 @@
-/**
- * Small states that programs share and that expire, such as the number of requests in a window.
- */
+/** Small states that programs share and that expire, such as the number of requests in a window. */
 import type * as Clock from "effect/Clock"
 import type * as Effect from "effect/Effect"
 import type { KeyValueClient } from "../kv/KeyValueClient.ts"

@@ -1,6 +1,4 @@
-/**
- * The paths at which programs open connections instead of sending requests.
- */
+/** The paths at which programs open connections instead of sending requests. */
 import * as Context from "effect/Context"
 
 /** Other servers of the cluster connect here. */

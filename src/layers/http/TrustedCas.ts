@@ -1,6 +1,4 @@
-/**
- * Reads the CAs that a client trusts, which its options give as text or as the path of a file.
- */
+/** Reads the CAs that a client trusts, which its options give as text or as the path of a file. */
 import { X509Certificate } from "node:crypto"
 import { readFileSync } from "node:fs"
 import * as PemText from "../wire/PemText.ts"

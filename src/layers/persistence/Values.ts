@@ -1,6 +1,4 @@
-/**
- * Effect's `KeyValueStore` on the replicated store.
- */
+/** Effect's `KeyValueStore` on the replicated store. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"

@@ -1,6 +1,4 @@
-/**
- * Rate limits under a prefix of the key-value store.
- */
+/** Rate limits under a prefix of the key-value store. */
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"

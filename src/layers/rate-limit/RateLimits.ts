@@ -1,6 +1,4 @@
-/**
- * The store of Effect's `RateLimiter`, for limits that apply to all programs together.
- */
+/** The store of Effect's `RateLimiter`, for limits that apply to all programs together. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

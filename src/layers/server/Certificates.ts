@@ -1,6 +1,4 @@
-/**
- * Loads a server's certificate, its key and its CAs, and checks them before they are used.
- */
+/** Loads a server's certificate, its key and its CAs, and checks them before they are used. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"

@@ -1,6 +1,4 @@
-/**
- * Builds one server as a Layer from storage, transport, node and HTTP.
- */
+/** Builds one server as a Layer from storage, transport, node and HTTP. */
 import * as Effect from "effect/Effect"
 import * as HttpRouter from "effect/http/HttpRouter"
 import type { ServeError } from "effect/http/HttpServerError"

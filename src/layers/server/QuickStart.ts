@@ -1,6 +1,4 @@
-/**
- * Starts a server with databases without reading all of its snapshot, which holds their pages.
- */
+/** Starts a server with databases without reading all of its snapshot, which holds their pages. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { StorageError } from "../../services/Storage.ts"

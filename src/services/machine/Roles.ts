@@ -1,6 +1,4 @@
-/**
- * Decides which role a client's token needs for a request to the state machine.
- */
+/** Decides which role a client's token needs for a request to the state machine. */
 import { type Role, roles } from "../RaftErrors.ts"
 import type { RequestKind, StateMachine } from "./Machine.ts"
 

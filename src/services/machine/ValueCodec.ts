@@ -1,6 +1,4 @@
-/**
- * Encodes the values of a state machine by their schemas.
- */
+/** Encodes the values of a state machine by their schemas. */
 import type * as Effect from "effect/Effect"
 import * as SchemaBinary from "effect/encoding/SchemaBinary"
 import * as Schema from "effect/Schema"

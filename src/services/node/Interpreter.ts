@@ -1,6 +1,4 @@
-/**
- * Executes the commands of the core.
- */
+/** Executes the commands of the core. */
 import * as Effect from "effect/Effect"
 import { type Command, emptyWrite } from "../../domain/Command.ts"
 import * as Configuration from "../../domain/Configuration.ts"

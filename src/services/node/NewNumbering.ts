@@ -1,6 +1,4 @@
-/**
- * The numbering for a cluster that is created now. `domain/Numbering.ts` explains it.
- */
+/** The numbering for a cluster that is created now. `domain/Numbering.ts` explains it. */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

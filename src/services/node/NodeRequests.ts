@@ -166,9 +166,7 @@ export interface OwnedRequests extends Pick<NodeRequests, "proposeInSession" | "
  */
 export type Entrance = NodeRequests
 
-/**
- * Requests wait in `requests` until the apply loop, the core or their deadline answers them.
- */
+/** Requests wait in `requests` until the apply loop, the core or their deadline answers them. */
 export interface Parts {
   readonly requests: PendingRequests
   readonly turns: TurnLoop.TurnLoop

@@ -1,6 +1,4 @@
-/**
- * Gives the last entries of a recovered log other numbers in the state (`domain/Bootstrap.ts`).
- */
+/** Gives the last entries of a recovered log other numbers in the state (`domain/Bootstrap.ts`). */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../domain/Entry.ts"
 import type { Renumbering } from "../../domain/Numbering.ts"

@@ -1,6 +1,4 @@
-/**
- * Connects a `RaftClient` to the nodes of a cluster in memory. The name of a node is its URL.
- */
+/** Connects a `RaftClient` to the nodes of a cluster in memory. The name of a node is its URL. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { NodeId } from "../../domain/NodeId.ts"

@@ -1,6 +1,4 @@
-/**
- * Returns the values of a server that each step has changed, by their paths (`RecordedEvent`).
- */
+/** Returns the values of a server that each step has changed, by their paths (`RecordedEvent`). */
 import type { Command } from "../../domain/Command.ts"
 import type { Entry } from "../../domain/Entry.ts"
 import { electionDeadlineMs } from "../../domain/Grace.ts"

@@ -1,6 +1,4 @@
-/**
- * The error that a failed check throws.
- */
+/** The error that a failed check throws. */
 
 /**
  * The name of a property that does not hold, and the evidence.

@@ -1,6 +1,4 @@
-/**
- * Reduces a failing run to few faults (delta debugging; Zeller 1999).
- */
+/** Reduces a failing run to few faults (delta debugging; Zeller 1999). */
 
 /** The most runs that shrinking one failure may take. */
 const runsMax = 200

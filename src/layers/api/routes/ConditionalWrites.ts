@@ -1,6 +1,4 @@
-/**
- * Writes of one key under the conditions of a request (`Conditions.ts`).
- */
+/** Writes of one key under the conditions of a request (`Conditions.ts`). */
 import * as Effect from "effect/Effect"
 import * as StoreAccess from "../../kv/client/StoreAccess.ts"
 import type { Request } from "../Answers.ts"

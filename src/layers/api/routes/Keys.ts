@@ -1,6 +1,4 @@
-/**
- * The routes of keys and of sessions: `/v1/kv`, `/v1/sessions`.
- */
+/** The routes of keys and of sessions: `/v1/kv`, `/v1/sessions`. */
 import * as Effect from "effect/Effect"
 import * as HttpApiBuilder from "effect/http-api/HttpApiBuilder"
 import * as HttpApiSchema from "effect/http-api/HttpApiSchema"

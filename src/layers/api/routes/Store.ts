@@ -1,6 +1,4 @@
-/**
- * The routes of transactions, watches, leases and history.
- */
+/** The routes of transactions, watches, leases and history. */
 import * as Effect from "effect/Effect"
 import * as HttpApiBuilder from "effect/http-api/HttpApiBuilder"
 import { ReadUnconfirmed } from "../../../services/RaftErrors.ts"

@@ -94,9 +94,7 @@ const untilRevoked = (tokens: Tokens.Tokens | undefined, request: Request) => (e
   return grant === undefined ? events : Stream.interruptWhen(events, grant.revoked)
 }
 
-/**
- * Serves one watch. Waits for the first message, because an error must have its own status.
- */
+/** Serves one watch. Waits for the first message, because an error must have its own status. */
 export const watch = Effect.fnUntraced(function*(
   node: Node,
   tokens: Tokens.Tokens | undefined,

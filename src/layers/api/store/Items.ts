@@ -1,6 +1,4 @@
-/**
- * Keys with their values as JSON, and the schemas of the numbers in requests.
- */
+/** Keys with their values as JSON, and the schemas of the numbers in requests. */
 import * as Schema from "effect/Schema"
 import { Revision } from "../../kv/model/Limits.ts"
 import type { KeyValue } from "../../kv/v2/Operations.ts"

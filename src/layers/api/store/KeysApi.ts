@@ -1,6 +1,4 @@
-/**
- * Declares the routes of keys and of sessions.
- */
+/** Declares the routes of keys and of sessions. */
 import * as HttpApiEndpoint from "effect/http-api/HttpApiEndpoint"
 import * as HttpApiGroup from "effect/http-api/HttpApiGroup"
 import * as HttpApiSchema from "effect/http-api/HttpApiSchema"

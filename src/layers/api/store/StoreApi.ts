@@ -1,6 +1,4 @@
-/**
- * Declares the routes of transactions, watches, leases and history.
- */
+/** Declares the routes of transactions, watches, leases and history. */
 import * as HttpApiEndpoint from "effect/http-api/HttpApiEndpoint"
 import * as HttpApiGroup from "effect/http-api/HttpApiGroup"
 import * as HttpApiSchema from "effect/http-api/HttpApiSchema"

@@ -1,6 +1,4 @@
-/**
- * Puts, gets, deletes and lists of text keys.
- */
+/** Puts, gets, deletes and lists of text keys. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as KnownOptions from "../../../services/KnownOptions.ts"

@@ -1,6 +1,4 @@
-/**
- * Keys and ranges of keys as callers give them, and keys as callers get them.
- */
+/** Keys and ranges of keys as callers give them, and keys as callers get them. */
 import type { Keys, KeyValue } from "../v2/Operations.ts"
 import { readable, type ReadableValue } from "./ReadableValue.ts"
 

@@ -1,6 +1,4 @@
-/**
- * A copy of some keys in memory that follows the store.
- */
+/** A copy of some keys in memory that follows the store. */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"

@@ -1,6 +1,4 @@
-/**
- * Ranges, transactions and compaction.
- */
+/** Ranges, transactions and compaction. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"

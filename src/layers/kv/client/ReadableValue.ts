@@ -1,6 +1,4 @@
-/**
- * Methods that read a value as text or JSON.
- */
+/** Methods that read a value as text or JSON. */
 
 /**
  * Reads a value, which is stored as bytes.

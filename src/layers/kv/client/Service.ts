@@ -1,6 +1,4 @@
-/**
- * The operations of the key-value client, and the types of their options and results.
- */
+/** The operations of the key-value client, and the types of their options and results. */
 import type * as Effect from "effect/Effect"
 import type * as Option from "effect/Option"
 import type * as Schema from "effect/Schema"

@@ -1,6 +1,4 @@
-/**
- * The errors with which operations of the store fail.
- */
+/** The errors with which operations of the store fail. */
 import * as Base64 from "effect/encoding/Base64"
 import * as Schema from "effect/Schema"
 import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"

@@ -1,6 +1,4 @@
-/**
- * The commands and queries of the key-value store, and their results, declared with Schema.
- */
+/** The commands and queries of the key-value store, and their results, declared with Schema. */
 import * as Schema from "effect/Schema"
 import { Revision } from "../model/Limits.ts"
 

@@ -1,6 +1,4 @@
-/**
- * Composes the messages of watches from the changes that these have found.
- */
+/** Composes the messages of watches from the changes that these have found. */
 import { Buffer } from "node:buffer"
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ChangeLog } from "../store/ChangeLog.ts"

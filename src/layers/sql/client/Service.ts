@@ -33,9 +33,7 @@ export type Row = Record<string, Value>
 export interface Changed {
   /** The number of rows that it has inserted, updated or deleted. */
   readonly changes: number
-  /**
-   * The rowid of the last row that this request has inserted, or 0.
-   */
+  /** The rowid of the last row that this request has inserted, or 0. */
   readonly lastInsertRowid: number | bigint
   /** Pass it as `minIndex` to a stale read that must see this write. It is 0 in a transaction. */
   readonly revision: number
