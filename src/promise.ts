@@ -24,7 +24,7 @@ import type * as Serve from "./promise/Serve.ts"
 import * as DatabasePromises from "./promise/sql/Database.ts"
 import * as StateMachines from "./promise/StateMachines.ts"
 import * as Store from "./promise/Store.ts"
-import type { PlainMachine } from "./services/machines/PlainMachine.ts"
+import type { PlainMachine } from "./services/named-machines/PlainMachine.ts"
 import type { RaftClient } from "./services/RaftClient.ts"
 
 export * as Txn from "./layers/kv/client/Txn.ts"
@@ -60,7 +60,7 @@ export type { Database, OpenTransaction, Transaction } from "./promise/sql/Datab
 export type { MachineClient } from "./promise/StateMachines.ts"
 export type { PromiseStore } from "./promise/Store.ts"
 export type { PromiseTypedStore, StandardSchema } from "./promise/TypedValues.ts"
-export type { PlainMachine } from "./services/machines/PlainMachine.ts"
+export type { PlainMachine } from "./services/named-machines/PlainMachine.ts"
 
 /**
  * A client of the key-value store, its locks, elections and scheduled jobs. It keeps connections

@@ -93,7 +93,7 @@ describe("a server runs its databases, and loads no SQLite without any", { timeo
       for (let run = 0; run < 2; run++) {
         const { stdout } = yield* Effect.promise((signal) => start([withEffect, "shop"], signal))
         assert.include(stdout, "/sql/server/Replica.")
-        assert.notInclude(stdout, "/sql/statements/")
+        assert.notInclude(stdout, "/sql/legacy/")
       }
     }))
 

@@ -14,12 +14,12 @@ import * as RaftClientHttp from "../layers/client-protocol/RaftClientHttp.ts"
 import { type KeyAnswer, type KeyQuery, textKeys } from "../layers/kv/client/StoreAccess.ts"
 import { type KeyValueClient, make as makeStore } from "../layers/kv/KeyValueClient.ts"
 import { keyProblem } from "../layers/kv/model/Limits.ts"
-import { describeRefusals } from "../services/Distrust.ts"
+import { describeRefusals } from "../services/CertificateProblems.ts"
 import * as ErrorTable from "../services/ErrorTable.ts"
 import { isRefusal } from "../services/health/Availability.ts"
 import { type EndpointStatus, RaftClient, type ReadError } from "../services/RaftClient.ts"
 import type { Malformed } from "../services/StateMachine.ts"
-import { CommandFailed, failed, notMet, unavailable, usage, usageError } from "./Outcome.ts"
+import { CommandFailed, failed, notMet, unavailable, usage, usageError } from "./ExitCodes.ts"
 import * as Credentials from "./settings/Credentials.ts"
 import * as Endpoints from "./settings/Endpoints.ts"
 import * as Sources from "./settings/Sources.ts"
@@ -323,7 +323,7 @@ export const printBytes = (bytes: Uint8Array) =>
   Effect.gen(function*() {
     const stdio = yield* Stdio.Stdio
     const parts = (yield* stdio.stdoutIsTerminal) ? [bytes, new TextEncoder().encode("\n")] : [bytes]
-    // `Output.ts` reports output errors. A reader that closes the pipe early causes none.
+    // `OutputErrors.ts` reports output errors. A reader that closes the pipe early causes none.
     yield* Effect.ignore(Stream.run(Stream.fromIterable(parts), stdio.stdout()))
   })
 

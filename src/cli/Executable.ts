@@ -1,7 +1,7 @@
 /** Checks the command after `--` before anything else is done. Finds programs as a shell does. */
 import { accessSync, closeSync, constants, openSync, readSync, statSync } from "node:fs"
 import { delimiter, join } from "node:path"
-import { CommandFailed, usageError } from "./Outcome.ts"
+import { CommandFailed, usageError } from "./ExitCodes.ts"
 import type { Opened } from "./settings/Sources.ts"
 
 /** The exit codes of shells. */

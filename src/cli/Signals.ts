@@ -4,7 +4,7 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import { failed } from "./Outcome.ts"
+import { failed } from "./ExitCodes.ts"
 
 /** The exit codes after Ctrl-C or SIGTERM, and after SIGHUP, which ends other commands at once. */
 const interrupted = 130
@@ -17,7 +17,7 @@ export class Stopping extends Context.Reference<{ exitCode: number }>("titan/cli
 
 /**
  * Keeps SIGHUP from ending this process from now on. For a server it means to reload its files
- * (`Renewal.ts`). `main.ts` does the same earlier if the command is `serve`.
+ * (`FileReload.ts`). `main.ts` does the same earlier if the command is `serve`.
  */
 export const ignoreHangUps: Effect.Effect<void> = Effect.sync(() => void process.on("SIGHUP", () => {}))
 

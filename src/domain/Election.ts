@@ -2,8 +2,8 @@
  * Leader election (paper §5.2, §5.4.1) with pre-vote (thesis §9.6) and leader stickiness (thesis
  * §4.2.3).
  */
+import * as Grace from "./AdaptiveTimeouts.ts"
 import { type EntryId, isUpToDate, type Term } from "./Entry.ts"
-import * as Grace from "./Grace.ts"
 import * as Log from "./Log.ts"
 import type { RequestPreVote, RequestPreVoteResponse, RequestVote, RequestVoteResponse } from "./Message.ts"
 import type { NodeId } from "./NodeId.ts"
@@ -19,9 +19,9 @@ import {
 } from "./NodeState.ts"
 import { hasBegun } from "./Numbering.ts"
 import * as Quorum from "./Quorum.ts"
-import * as Rivals from "./Rivals.ts"
 import type { Votes } from "./Role.ts"
 import { becomeFollower, becomeLeader } from "./RoleChange.ts"
+import * as Rivals from "./SplitVotes.ts"
 import * as Turn from "./Turn.ts"
 
 /**

@@ -57,7 +57,10 @@ export type Event =
    * `Configuration.unknown` if an existing cluster has to add this server.
    */
   | { readonly _tag: "Begins"; readonly configuration: Configuration }
-  /** The delays that this server has observed call for this grace, in milliseconds (`Grace.ts`). */
+  /**
+   * The delays that this server has observed call for this grace, in milliseconds
+   * (`AdaptiveTimeouts.ts`).
+   */
   | { readonly _tag: "GraceChanged"; readonly graceMs: number }
   /** One write to the disk has taken longer than `Settings.diskStallMs`. */
   | { readonly _tag: "DiskStalled" }

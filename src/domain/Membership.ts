@@ -11,11 +11,11 @@
  * leaves it, once its own no-op is committed under both majorities (rule M4). A leader that finds a
  * learner which should become a voter promotes it.
  */
+import * as Moves from "./AddressChange.ts"
 import type { Impossible, Refusal } from "./Command.ts"
 import * as Configuration from "./Configuration.ts"
 import type { Entry } from "./Entry.ts"
 import type { RequestId } from "./Event.ts"
-import * as Moves from "./Moves.ts"
 import type { NodeId } from "./NodeId.ts"
 import { isLeader, isReconfiguring, knownLeader, type LeaderState, mustMove, type NodeState } from "./NodeState.ts"
 import { entriesAfter } from "./Numbering.ts"

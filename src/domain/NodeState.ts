@@ -58,7 +58,9 @@ export interface NodeState {
    * election, unless grace postpones it. In monotonic milliseconds.
    */
   readonly deadlineMs: number
-  /** The time that this server adds to its longest timeout, in milliseconds (`Grace.ts`). */
+  /**
+   * The time that this server adds to its longest timeout, in milliseconds (`AdaptiveTimeouts.ts`).
+   */
   readonly graceMs: number
   /**
    * The server that this one has waited for since it drew its election deadline: its leader, or the
@@ -67,7 +69,7 @@ export interface NodeState {
   readonly awaited: { readonly id: NodeId; readonly sinceMs: number } | undefined
   /**
    * The server to which this pre-candidate has yielded, or another candidate of this candidate's
-   * term (`Rivals.ts`). It has no meaning in other roles.
+   * term (`SplitVotes.ts`). It has no meaning in other roles.
    */
   readonly rival: { readonly id: NodeId; readonly sinceMs: number } | undefined
   /**

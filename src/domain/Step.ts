@@ -11,6 +11,8 @@
  */
 
 // Start reading here: this file calls all other files of the core.
+import * as Grace from "./AdaptiveTimeouts.ts"
+import * as Moves from "./AddressChange.ts"
 import * as Bootstrap from "./Bootstrap.ts"
 import { type Command, isEmptyWrite, type Write } from "./Command.ts"
 import * as Compaction from "./Compaction.ts"
@@ -19,12 +21,10 @@ import * as Election from "./Election.ts"
 import type { Term } from "./Entry.ts"
 import type { Event } from "./Event.ts"
 import * as FollowerReads from "./FollowerReads.ts"
-import * as Grace from "./Grace.ts"
 import { broken } from "./Invariants.ts"
 import * as LevelChange from "./LevelChange.ts"
 import * as Membership from "./Membership.ts"
 import type { Message } from "./Message.ts"
-import * as Moves from "./Moves.ts"
 import * as NewServer from "./NewServer.ts"
 import type { NodeId } from "./NodeId.ts"
 import { committedConfiguration, isBeginning, isLeader, knownLeader, type NodeState } from "./NodeState.ts"

@@ -5,7 +5,7 @@ import * as CronRun from "../layers/cron/CronRun.ts"
 import { refuseIf } from "../layers/kv/client/StoreAccess.ts"
 import * as Locks from "./Locks.ts"
 import { type Abortable, onlySignal, type Promises } from "./Runner.ts"
-import { noticingEnd } from "./Workload.ts"
+import { noticingEnd } from "./RunningWork.ts"
 
 /**
  * A run of a job, for the work that it does.

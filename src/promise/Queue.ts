@@ -18,8 +18,8 @@ import * as KnownOptions from "../services/KnownOptions.ts"
 import * as EffectServices from "./EffectServices.ts"
 import { withCaller } from "./Errors.ts"
 import { type Abortable, onlySignal, type Promises, timeLimitReached } from "./Runner.ts"
+import { noticingEnd } from "./RunningWork.ts"
 import { formatOf, type Given } from "./TypedValues.ts"
-import { noticingEnd } from "./Workload.ts"
 
 /**
  * Any value of JSON. A program that names no type for its jobs uses them without checks.

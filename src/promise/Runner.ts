@@ -17,7 +17,7 @@ import type { Malformed } from "../services/StateMachine.ts"
 import { StopRequest } from "../services/StopRequest.ts"
 import { type CallSite, callSite, Closed, forCaller, passOn, withStatus } from "./Errors.ts"
 import * as Iterators from "./Iterators.ts"
-import { type Work, Workload } from "./Workload.ts"
+import { type Work, Workload } from "./RunningWork.ts"
 
 /**
  * Options that every request takes.

@@ -4,7 +4,7 @@ import * as Option from "effect/Option"
 import * as Json from "../layers/kv/client/Json.ts"
 import type { Service } from "../layers/kv/client/Service.ts"
 import type { RangeOptions } from "../layers/kv/client/Txn.ts"
-import * as Typed from "../layers/kv/client/Typed.ts"
+import * as Typed from "../layers/kv/client/TypedValues.ts"
 import * as WatchStart from "../layers/kv/client/WatchStart.ts"
 import type {
   Condition,

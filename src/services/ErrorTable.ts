@@ -11,7 +11,7 @@ export interface Row {
   readonly status: number
   /** Other statuses, by the error's `reason` or `outcome`. */
   readonly statusIf?: Readonly<Record<string, number>>
-  /** The exit code of `titan` (`cli/Outcome.ts`). The default is 1. */
+  /** The exit code of `titan` (`cli/ExitCodes.ts`). The default is 1. */
   readonly exitCode?: 2 | 3 | 4
   /** The name of etcd's error in `etcd/Errors.ts`. Without one, the error keeps its own text. */
   readonly etcd?: string

@@ -106,7 +106,7 @@ const inConfiguration = (file: string): ReadonlyArray<Text> =>
   }))
 
 /** This table has the commands of etcdctl, which Titan lacks. */
-const ofEtcd = "src/cli/EtcdNames.ts"
+const ofEtcd = "src/cli/CommandSuggestions.ts"
 
 /** Returns the texts of the program and of its monitoring. */
 export const messages = (): ReadonlyArray<Text> => [

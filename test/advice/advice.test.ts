@@ -6,7 +6,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { notMet } from "../../src/cli/Outcome.ts"
+import { notMet } from "../../src/cli/ExitCodes.ts"
 import { assertNone, files, read } from "../tidy/tree.ts"
 import * as Stage from "./Stage.ts"
 import { flags, type Mention, mentionsIn } from "./Suggestions.ts"

@@ -1,6 +1,6 @@
 /**
  * Access control: certificates (`Tls.ts`, `connections/InboundPeers.ts`), tokens (`Tokens.ts`,
- * `api/Access.ts`), and the checks of their files by the command line.
+ * `api/AccessControl.ts`), and the checks of their files by the command line.
  */
 import type { Canary } from "./canaries.ts"
 
@@ -145,7 +145,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K2e",
     rule: "access",
     bug: "routes without a known role require only the role write",
-    file: "src/layers/api/Access.ts",
+    file: "src/layers/api/AccessControl.ts",
     find: "[[], /^/, \"admin\", \"all\"]",
     replace: "[[], /^/, \"write\", \"all\"]",
     caughtBy: "tests",
@@ -222,23 +222,23 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K4a",
     rule: "access",
     bug: "a web page can write with a simple request, which browsers send without asking",
-    file: "src/layers/api/Access.ts",
+    file: "src/layers/api/AccessControl.ts",
     find:
       "  if (request.headers[\"origin\"] !== undefined) return Effect.as(RequestBody.drain(request), webPage(request))\n",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/layers/api/Access.test.ts"],
+    tests: ["test/layers/api/AccessControl.test.ts"],
     property: /a request with an Origin is refused/
   },
   {
     id: "K4b",
     rule: "access",
     bug: "a web page can reach the server through its own host name (DNS rebinding)",
-    file: "src/layers/api/Access.ts",
+    file: "src/layers/api/AccessControl.ts",
     find: "return isLocal(host) || isKnown(host) ?",
     replace: "return host.length > 0 || isKnown(host) ?",
     caughtBy: "tests",
-    tests: ["test/layers/api/Access.test.ts"],
+    tests: ["test/layers/api/AccessControl.test.ts"],
     property: /is refused if its own name resolves to the server/
   },
   {
@@ -267,22 +267,22 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "K4e",
     rule: "access",
     bug: "the HTTP API gives a limited token the node without its guard",
-    file: "src/layers/api/Access.ts",
+    file: "src/layers/api/AccessControl.ts",
     find: " && grant.rights === undefined) return node",
     replace: ") return node",
     caughtBy: "tests",
-    tests: ["test/layers/api/AccessRights.test.ts"],
+    tests: ["test/layers/api/AccessControlRights.test.ts"],
     property: /gets 403 with the missing part/
   },
   {
     id: "K4f",
     rule: "access",
     bug: "a limited token may use a program's own routes at the paths of the store",
-    file: "src/layers/api/Access.ts",
+    file: "src/layers/api/AccessControl.ts",
     find: " && !hasStore",
     replace: " && hasStore === undefined",
     caughtBy: "tests",
-    tests: ["test/layers/api/AccessRights.test.ts"],
+    tests: ["test/layers/api/AccessControlRights.test.ts"],
     property: /can't use a program's own route/
   }
 ]

@@ -1,10 +1,10 @@
 /** Bugs in the leader and the copies of a database, and in the parts of the core that it uses. */
 import type { Canary } from "./canaries.ts"
 
-const chain = "src/layers/sql/server/Chain.ts"
-const lead = "src/layers/sql/server/Lead.ts"
+const chain = "src/layers/sql/server/CommandChain.ts"
+const lead = "src/layers/sql/server/Leader.ts"
 const replica = "src/layers/sql/server/StatementReplica.ts"
-const writer = "src/layers/sql/statements/Writer.ts"
+const writer = "src/layers/sql/legacy/Writer.ts"
 
 const simulated = { rule: "databases", caughtBy: "simulation", clients: "databases" } as const
 const tested = (name: string) => ({ rule: "databases", caughtBy: "tests", tests: [`test/${name}.test.ts`] } as const)
@@ -23,7 +23,7 @@ export const canaries: ReadonlyArray<Canary> = [
     ...simulated,
     id: "DB17",
     bug: "the log gets only the pages of a group's first write",
-    file: "src/layers/sql/engine/Differences.ts",
+    file: "src/layers/sql/engine/PageDiff.ts",
     find: "if (hasSeveral) return this.#committed()",
     replace: "",
     property: /One SQLite|Serializability|Reply before commit|Linearizability/
@@ -81,13 +81,13 @@ export const canaries: ReadonlyArray<Canary> = [
     clients: "databases/deposing",
     id: "DB13",
     bug: "a deposed leader answers the reads of a transaction without a quorum",
-    file: "src/layers/sql/server/Endings.ts",
+    file: "src/layers/sql/server/RequestOutcomes.ts",
     find: "Effect.match(node.confirm,",
     replace: "Effect.match(Effect.void,",
     property: /Linearizability/
   },
   {
-    ...tested("layers/sql/server/Lead"),
+    ...tested("layers/sql/server/Leader"),
     id: "DB14",
     bug: "a deposed leader takes back a commit without an entry, so its client commits twice",
     file: lead,
@@ -96,7 +96,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /not taken back by a deposed leader/
   },
   {
-    ...tested("layers/sql/server/Lead"),
+    ...tested("layers/sql/server/Leader"),
     id: "DB15",
     bug: "a transaction whose chain has broken keeps the turn",
     file: chain,
@@ -105,7 +105,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /run again without its rows/
   },
   {
-    ...tested("layers/sql/server/Lead"),
+    ...tested("layers/sql/server/Leader"),
     id: "DB16",
     bug: "the log gets a client's pages if their session seems to have expired",
     file: "src/services/node/CommandRequests.ts",
@@ -159,10 +159,10 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /takes no snapshot until it has applied/
   },
   {
-    ...tested("services/machines/CombinedJoint"),
+    ...tested("services/named-machines/CombinedJoint"),
     id: "DB8",
     bug: "a command of the store overtakes the store's part of an earlier command",
-    file: "src/services/machines/Combined.ts",
+    file: "src/services/named-machines/Combined.ts",
     find: "if (joined !== undefined) yield* applyShares()",
     replace: "",
     property: /reaches the store in the order of the log/

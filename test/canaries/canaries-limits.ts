@@ -1,5 +1,5 @@
 /**
- * Limits (`http/Connections.ts`, `connections/UnidentifiedPeers.ts`, `PendingRequests.ts`) and the
+ * Limits (`http/ConnectionLimits.ts`, `connections/UnidentifiedPeers.ts`, `PendingRequests.ts`) and the
  * effects of defects.
  */
 import type { Canary } from "./canaries.ts"
@@ -9,55 +9,55 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "W4a",
     rule: "limits",
     bug: "servers of the cluster count as clients, so many clients can lock them out",
-    file: "src/layers/http/Connections.ts",
+    file: "src/layers/http/ConnectionLimits.ts",
     find: "const isCaller = requestPath(request) === RpcPaths.peerPath",
     replace: "const isCaller = requestPath(request) === \"\"",
     caughtBy: "tests",
-    tests: ["test/layers/http/Connections.test.ts"],
+    tests: ["test/layers/http/ConnectionLimits.test.ts"],
     property: /take no place from servers of the cluster/
   },
   {
     id: "W4k",
     rule: "limits",
     bug: "any connection to the path for servers counts as a server",
-    file: "src/layers/http/Connections.ts",
+    file: "src/layers/http/ConnectionLimits.ts",
     find: "    this.#become(entry, \"surplus\")\n    this.#limitUnidentified(entry)\n",
     replace: "    this.#become(entry, \"peer\")\n",
     caughtBy: "tests",
-    tests: ["test/layers/http/ConnectionsUpgrades.test.ts"],
+    tests: ["test/layers/http/ConnectionLimitsUpgrades.test.ts"],
     property: /takes no place from servers/
   },
   {
     id: "W4l",
     rule: "limits",
     bug: "a connection never frees its place after an upgrade request that got an HTTP answer",
-    file: "src/layers/http/Connections.ts",
+    file: "src/layers/http/ConnectionLimits.ts",
     find: "    stream.resume()\n",
     replace: "    entry.upgraded.leftMs = Infinity\n",
     caughtBy: "tests",
-    tests: ["test/layers/http/ConnectionsUpgrades.test.ts"],
+    tests: ["test/layers/http/ConnectionLimitsUpgrades.test.ts"],
     property: /gives its place back/
   },
   {
     id: "W4b",
     rule: "limits",
     bug: "a client that does not read its answers stays connected",
-    file: "src/layers/http/Connections.ts",
+    file: "src/layers/http/ConnectionLimits.ts",
     find: "      if (entry.stream.writableLength > 0) this.cut(entry.stream)\n",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/layers/http/Connections.test.ts"],
+    tests: ["test/layers/http/ConnectionLimits.test.ts"],
     property: /is disconnected when nothing has moved for long enough/
   },
   {
     id: "W4c",
     rule: "limits",
     bug: "one HTTP connection may have any number of pending requests",
-    file: "src/layers/http/Connections.ts",
+    file: "src/layers/http/ConnectionLimits.ts",
     find: "if (entry.underWay >= this.limits.requestsMax) return \"Overloaded\"",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/layers/http/Connections.test.ts"],
+    tests: ["test/layers/http/ConnectionLimits.test.ts"],
     property: /has a limited number of requests in flight/
   },
   {

@@ -4,7 +4,7 @@
 import type { Canary } from "./canaries.ts"
 
 const hold = "src/layers/coordination/HeldLock.ts"
-const place = "src/layers/coordination/QueuePlace.ts"
+const place = "src/layers/coordination/WaitQueue.ts"
 const seats = "src/layers/coordination/Permits.ts"
 const gate = "src/layers/coordination/BarrierGate.ts"
 const attempt = "src/layers/coordination/Acquisition.ts"
@@ -122,7 +122,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "LK11",
     rule: "locks",
     bug: "two copies of a program start the same scheduled run",
-    file: "src/layers/cron/CronChanges.ts",
+    file: "src/layers/cron/CronTransactions.ts",
     find: "Txn.if(Txn.revision(key).is(this.#view.jobRevision))",
     replace: "Txn.if()",
     caughtBy: "tests",

@@ -51,7 +51,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "PR6",
     rule: "programs",
     bug: "a copy starts a run although the job has changed since it looked",
-    file: "src/layers/cron/CronChanges.ts",
+    file: "src/layers/cron/CronTransactions.ts",
     find: "Txn.if(Txn.revision(key).is(this.#view.jobRevision))",
     replace: "Txn.if()",
     ...simulated("jobs"),

@@ -4,7 +4,11 @@
  */
 import type { Canary } from "./canaries.ts"
 
-const directed = { file: "src/domain/Rivals.ts", caughtBy: "tests", tests: ["test/domain/Rivals.test.ts"] } as const
+const directed = {
+  file: "src/domain/SplitVotes.ts",
+  caughtBy: "tests",
+  tests: ["test/domain/SplitVotes.test.ts"]
+} as const
 
 export const canaries: ReadonlyArray<Canary> = [
   {

@@ -288,7 +288,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "R4t7",
     rule: "R4",
     bug: "a request that a stopping server interrupts is reported as not applied",
-    file: "src/layers/api/CompleteHeaders.ts",
+    file: "src/layers/api/ResponseHeaders.ts",
     find: "  if (response.status !== 503 || response.body._tag !== \"Empty\") return Effect.succeed(response)",
     replace: "  if (response.status !== 0) return Effect.succeed(response)",
     caughtBy: "tests",

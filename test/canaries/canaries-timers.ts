@@ -235,18 +235,18 @@ export const canaries: ReadonlyArray<Canary> = [
     find: "turn.nowMs < Grace.electionDeadlineMs(state) ? state : standBy(state, turn)",
     replace: "turn.nowMs < Grace.electionDeadlineMs(state) ? state : onElectionTimeout(state, turn)",
     caughtBy: "tests",
-    tests: ["test/services/node/ApplyWatch.test.ts"],
+    tests: ["test/services/node/ApplyMonitor.test.ts"],
     property: /no server stands for election until one of them continues/
   },
   {
     id: "L9e",
     rule: "L9",
     bug: "a state machine that is always slow deposes every leader",
-    file: "src/services/node/ApplyWatch.ts",
+    file: "src/services/node/ApplyMonitor.ts",
     find: "Math.min(2 * this.#longestMs, patienceMsMax)",
     replace: "Math.min(0 * this.#longestMs, patienceMsMax)",
     caughtBy: "tests",
-    tests: ["test/services/node/ApplyWatch.test.ts"],
+    tests: ["test/services/node/ApplyMonitor.test.ts"],
     property: /costs the cluster a leader the first time, and none afterwards/
   },
   {

@@ -81,7 +81,7 @@ describe("the reference", () => {
       (names ?? "").split(", ").map((name) => `${status} ${name.replaceAll("`", "")}`)
     )
     assert.isAbove(declared.length, 15)
-    // `Connections.ts` sends this error before it reads a request.
+    // `ConnectionLimits.ts` sends this error before it reads a request.
     assert.deepStrictEqual(sorted(written), sorted([...declared, "503 TooManyConnections"]))
   })
 

@@ -1,8 +1,8 @@
 /** Addresses in the configuration: how members change them, and which ones are not valid. */
 import { assert, describe, it } from "@effect/vitest"
 import { addressProblem } from "../../src/domain/Address.ts"
+import * as Moves from "../../src/domain/AddressChange.ts"
 import * as Configuration from "../../src/domain/Configuration.ts"
-import * as Moves from "../../src/domain/Moves.ts"
 import { configurationOf, leading, promote } from "./Changes.ts"
 
 const place = (number: number): string => `http://10.0.0.${number}:7101`

@@ -1,4 +1,4 @@
-/** Starts a server with the limits of `Connections.ts`, for their tests. */
+/** Starts a server with the limits of `ConnectionLimits.ts`, for their tests. */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as HttpRouter from "effect/http/HttpRouter"
@@ -6,7 +6,7 @@ import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Layer from "effect/Layer"
 import { createServer, type Server } from "node:http"
-import * as Connections from "../../src/layers/http/Connections.ts"
+import * as Connections from "../../src/layers/http/ConnectionLimits.ts"
 import * as RpcPaths from "../../src/layers/http/RpcPaths.ts"
 import * as FakeNode from "./fakeNode.ts"
 

@@ -75,7 +75,7 @@ const left = (steps: ReadonlyArray<Step>) =>
 
 describe("a power loss after kill -9", () => {
   it("covers every call with which the file layer changes the disk", () => {
-    const used = ["layers/storage/wal/File.ts", "layers/storage/wal/Lock.ts"].flatMap((path) =>
+    const used = ["layers/storage/wal/File.ts", "layers/storage/wal/DirectoryLock.ts"].flatMap((path) =>
       [...source(path).matchAll(/\bFs\.([a-z]\w*)\(/g)].map((match) => match[1] ?? "")
     )
     const watched = ["open", "close", "write", "writev", "read", "fsync", "fdatasync", "rename", "unlink", "mkdir"]

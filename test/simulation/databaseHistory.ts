@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer"
 import { isDeepStrictEqual } from "node:util"
 import { decodeCommand, orUndefined, replies, storeCommandOf } from "../../src/layers/sql/model/Messages.ts"
-import { parts } from "../../src/layers/sql/pages/Parts.ts"
+import { parts } from "../../src/layers/sql/pages/ChangedPages.ts"
 import * as NamedRequests from "../../src/services/machine/NamedRequests.ts"
 import type { Committed } from "../../src/services/StateMachine.ts"
 import type { Outcome } from "../../src/testing/history/Outcome.ts"

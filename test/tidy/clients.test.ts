@@ -58,7 +58,7 @@ describe("only servers with databases load SQLite", () => {
   )
 
   it("a server with databases loads the rules of old logs only on demand", () => {
-    assertNone(loadedWith("src/layers/sql/server/Databases.ts").filter((file) => file.includes("/sql/statements/")))
+    assertNone(loadedWith("src/layers/sql/server/Databases.ts").filter((file) => file.includes("/sql/legacy/")))
   })
 
   it("no module imports values of node:sqlite, because bundlers would move that to the top", () => {

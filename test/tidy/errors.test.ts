@@ -32,7 +32,7 @@ const mappings = [
 ].map((pattern) => new RegExp(pattern, "gm"))
 
 /** A known path with another method answers `NotFound` with 405, as HTTP demands. */
-const exception = "src/layers/api/Methods.ts"
+const exception = "src/layers/api/AllowedMethods.ts"
 
 describe("the table of errors", () => {
   it("imports nothing, so that clients load no server through it", () => {

@@ -11,7 +11,7 @@ import { join } from "node:path"
 import { isNodeId, nodeIdRule } from "../../domain/NodeId.ts"
 import * as TextFile from "../../layers/wire/TextFile.ts"
 import { shellWord } from "../../services/text/Wording.ts"
-import { type CommandFailed, usageError } from "../Outcome.ts"
+import { type CommandFailed, usageError } from "../ExitCodes.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as Certificate from "./Certificate.ts"
 

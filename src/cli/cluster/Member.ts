@@ -11,8 +11,8 @@ import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
-import * as Acceptance from "./Acceptance.ts"
-import * as Administer from "./Administer.ts"
+import * as Administer from "./ClusterChanges.ts"
+import * as Acceptance from "./JoinCheck.ts"
 import * as Replace from "./Replace.ts"
 
 const idArgument = Argument.String("ID").pipe(Argument.withDescription("Id of a server, such as n4"))

@@ -13,8 +13,8 @@ import type { Change } from "../../domain/Configuration.ts"
 import type { RaftClient } from "../../services/RaftClient.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
-import { type CommandFailed, notMet, usageError } from "../Outcome.ts"
-import * as Administer from "./Administer.ts"
+import { type CommandFailed, notMet, usageError } from "../ExitCodes.ts"
+import * as Administer from "./ClusterChanges.ts"
 
 interface Flags extends Client.Flags {
   readonly old: string

@@ -8,7 +8,7 @@ import { type EndpointStatus, RaftClient } from "../../services/RaftClient.ts"
 import { type ClusterAnswers, decidingStatus, type Found } from "../../services/status/ClusterHealth.ts"
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
-import type { CommandFailed } from "../Outcome.ts"
+import type { CommandFailed } from "../ExitCodes.ts"
 
 export interface Survey extends ClusterAnswers {
   /** The answer of every endpoint. */

@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { RaftClient } from "../../services/RaftClient.ts"
 import * as Client from "../Client.ts"
-import * as Administer from "./Administer.ts"
+import * as Administer from "./ClusterChanges.ts"
 
 export const command = Command.make("transfer-leader", {
   to: Argument.String("ID").pipe(

@@ -3,11 +3,11 @@ import * as Effect from "effect/Effect"
 import type { Contender, Standing } from "../../layers/coordination/Contender.ts"
 import { KeyValueClient, type RangeError } from "../../layers/kv/KeyValueClient.ts"
 import * as Client from "../Client.ts"
-import { usageError } from "../Outcome.ts"
-import * as Shown from "../store/Shown.ts"
+import { usageError } from "../ExitCodes.ts"
+import * as Shown from "../store/KeyFormatting.ts"
 import * as StoreRequest from "../store/StoreRequest.ts"
 import * as Table from "../text/Table.ts"
-import type { Given } from "./Options.ts"
+import type { Given } from "./LockFlags.ts"
 
 const heading = ["STATE", "TOKEN", "KIND", "LABEL", "LEASE"]
 

@@ -10,9 +10,9 @@ import * as Client from "../Client.ts"
 import { Stopping } from "../Signals.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Contenders from "./Contenders.ts"
-import * as Options from "./Options.ts"
-import * as Relay from "./Relay.ts"
-import * as Run from "./Run.ts"
+import * as Options from "./LockFlags.ts"
+import * as Run from "./RunWhileHeld.ts"
+import * as Relay from "./SignalRelay.ts"
 
 interface Flags extends Client.Flags, Options.Given {
   readonly list: boolean

@@ -8,7 +8,7 @@
  * parent and the terminal. `WatchdogStarter.ts` starts it, and kills it when no command is left.
  */
 import { bootTimeMs } from "../../services/BootTime.ts"
-import * as Processes from "./Processes.ts"
+import * as Processes from "./ProcessTree.ts"
 
 /** The first argument of a process that is a watchdog. */
 export const argument = "--guard-command"

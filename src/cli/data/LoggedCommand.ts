@@ -9,7 +9,7 @@ import { codecs, type CommandWithJobs } from "../../layers/queue/model/JobCodecs
 import { machinePrefix } from "../../layers/sql/model/Limits.ts"
 import * as Sql from "../../layers/sql/model/Messages.ts"
 import type { Value } from "../../layers/sql/model/Values.ts"
-import { parts, patchesOf } from "../../layers/sql/pages/Parts.ts"
+import { parts, patchesOf } from "../../layers/sql/pages/ChangedPages.ts"
 import * as NamedRequests from "../../services/machine/NamedRequests.ts"
 import { counted } from "../../services/text/Wording.ts"
 import { base64 } from "../Client.ts"

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Configuration from "../../domain/Configuration.ts"
 import * as LostQuorum from "../../layers/storage/LostQuorum.ts"
 import { shellWord } from "../../services/text/Wording.ts"
-import { CommandFailed, failed, usageError } from "../Outcome.ts"
+import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as ServerFlags from "../server/SettingFlags.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 

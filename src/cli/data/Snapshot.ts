@@ -3,10 +3,10 @@ import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { type EndpointSnapshot, RaftClient } from "../../services/RaftClient.ts"
 import * as Client from "../Client.ts"
-import { CommandFailed, failed } from "../Outcome.ts"
+import { CommandFailed, failed } from "../ExitCodes.ts"
 import * as Table from "../text/Table.ts"
 import * as Restore from "./Restore.ts"
-import * as Save from "./Save.ts"
+import * as Save from "./SnapshotSave.ts"
 
 const heading = ["ENDPOINT", "INDEX", "TERM", "BYTES", "TOOK"]
 

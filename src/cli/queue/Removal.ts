@@ -3,7 +3,7 @@ import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
-import { CommandFailed } from "../Outcome.ts"
+import { CommandFailed } from "../ExitCodes.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Options from "./Options.ts"
 

@@ -9,9 +9,9 @@ import * as JobEvents from "../../layers/queue/client/JobEvents.ts"
 import { keysOf } from "../../layers/queue/model/QueueKeys.ts"
 import * as Client from "../Client.ts"
 import { stopGracefully, stopOnHangUps } from "../Signals.ts"
-import * as Shown from "../store/Shown.ts"
+import * as Shown from "../store/KeyFormatting.ts"
 import * as StoreRequest from "../store/StoreRequest.ts"
-import * as Output from "../text/Output.ts"
+import * as Output from "../text/OutputErrors.ts"
 import * as Options from "./Options.ts"
 
 const detail = (event: JobEvents.JobEvent): ReadonlyArray<string> => {

@@ -5,7 +5,7 @@ import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import type * as RaftClientHttp from "../../layers/client-protocol/RaftClientHttp.ts"
 import * as SecretFile from "../../layers/server/SecretFile.ts"
-import { type CommandFailed, invalidSettings, usageError } from "../Outcome.ts"
+import { type CommandFailed, invalidSettings, usageError } from "../ExitCodes.ts"
 import * as Sources from "./Sources.ts"
 
 export interface Given {

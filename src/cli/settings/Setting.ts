@@ -4,7 +4,7 @@
  * docs/reference/settings.md.
  */
 
-import * as Expected from "../../layers/server/Expected.ts"
+import * as Expected from "../../layers/server/ValidValues.ts"
 
 /** The type of a setting's value, and its parsers. They return `undefined` for an invalid value. */
 export interface Type<A> {

@@ -10,7 +10,7 @@ import * as Result from "effect/Result"
 import { readFileSync } from "node:fs"
 import * as TextFile from "../../layers/wire/TextFile.ts"
 import { nearest } from "../../support/KnownOptions.ts"
-import { type CommandFailed, usageError } from "../Outcome.ts"
+import { type CommandFailed, usageError } from "../ExitCodes.ts"
 import * as Setting from "./Setting.ts"
 
 export interface SettingsFile {

@@ -11,7 +11,7 @@ import { exportHeads } from "../../layers/sql/model/Messages.ts"
 import * as BackupTarget from "../../layers/storage/BackupTarget.ts"
 import { byteSize } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
-import { CommandFailed, failed, notMet, unavailable, usageError } from "../Outcome.ts"
+import { CommandFailed, failed, notMet, unavailable, usageError } from "../ExitCodes.ts"
 
 const failure = (exitCode: number, tag: string, message: string): CommandFailed =>
   new CommandFailed({ exitCode, tag, message })

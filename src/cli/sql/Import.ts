@@ -12,9 +12,9 @@ import { encodeWork, type Statement } from "../../layers/sql/model/Messages.ts"
 import { quoted } from "../../layers/sql/model/SqlText.ts"
 import { counted } from "../../services/text/Wording.ts"
 import type * as Client from "../Client.ts"
-import { CommandFailed, notMet, usageError } from "../Outcome.ts"
+import { CommandFailed, notMet, usageError } from "../ExitCodes.ts"
 import * as StandardError from "../text/StandardError.ts"
-import * as Results from "./Results.ts"
+import * as Results from "./ResultFormats.ts"
 import { type Definition, plain, SourceFile } from "./SourceFile.ts"
 
 const reading = <A>(file: string, read: () => A): Effect.Effect<A, CommandFailed> =>

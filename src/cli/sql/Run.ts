@@ -7,10 +7,10 @@ import { toStatement } from "../../layers/sql/client/Statements.ts"
 import * as Database from "../../layers/sql/Database.ts"
 import { codeOf, keywordOf } from "../../layers/sql/model/SqlText.ts"
 import { counted } from "../../services/text/Wording.ts"
-import { type CommandFailed, usageError } from "../Outcome.ts"
+import { type CommandFailed, usageError } from "../ExitCodes.ts"
 import * as LongScript from "./LongScript.ts"
-import * as Results from "./Results.ts"
-import * as Script from "./Script.ts"
+import * as Results from "./ResultFormats.ts"
+import * as Script from "./StatementSplitter.ts"
 
 export interface Options {
   readonly format: Results.Format

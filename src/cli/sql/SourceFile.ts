@@ -1,6 +1,6 @@
 /** Reads a SQLite file, and returns the statements that rebuild it. */
 import type { DatabaseSync, DatabaseSyncOptions, SQLOutputValue } from "node:sqlite"
-import { openWith } from "../../layers/sql/engine/Additions.ts"
+import { openWith } from "../../layers/sql/engine/UserFunctions.ts"
 import type { Statement } from "../../layers/sql/model/Messages.ts"
 import { quoted } from "../../layers/sql/model/SqlText.ts"
 import type { Value } from "../../layers/sql/model/Values.ts"

@@ -5,8 +5,8 @@ import * as ChildProcess from "effect/process/ChildProcess"
 import * as Stream from "effect/Stream"
 import { keyJson } from "../../layers/api/store/KeyRanges.ts"
 import type { Change } from "../../layers/kv/KeyValueClient.ts"
-import { CommandFailed, failed } from "../Outcome.ts"
-import * as Shown from "./Shown.ts"
+import { CommandFailed, failed } from "../ExitCodes.ts"
+import * as Shown from "./KeyFormatting.ts"
 
 /** A variable can't contain a zero byte, so such a key is only available in base64. */
 const changeVariables = (change: Change): Record<string, string> => {

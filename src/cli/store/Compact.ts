@@ -4,7 +4,7 @@ import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Client from "../Client.ts"
-import { usageError } from "../Outcome.ts"
+import { usageError } from "../ExitCodes.ts"
 
 const parseRevision = (text: string) =>
   /^[1-9]\d{0,15}$/.test(text)

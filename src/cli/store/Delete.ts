@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
-import { usageError } from "../Outcome.ts"
+import { usageError } from "../ExitCodes.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 

@@ -7,7 +7,7 @@ import type { Entry } from "../../layers/kv/KeyValueClient.ts"
 import * as Client from "../Client.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardOutput from "../text/StandardOutput.ts"
-import * as Shown from "./Shown.ts"
+import * as Shown from "./KeyFormatting.ts"
 import * as StoreJson from "./StoreJson.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Stdio from "effect/Stdio"
-import { type CommandFailed, usageError } from "../Outcome.ts"
+import { type CommandFailed, usageError } from "../ExitCodes.ts"
 import * as InputFile from "../text/InputFile.ts"
 import * as TextLines from "../text/TextLines.ts"
 import * as ExportLine from "./ExportLine.ts"

@@ -13,8 +13,8 @@ import * as Duration from "../text/Duration.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as Table from "../text/Table.ts"
+import * as Shown from "./KeyFormatting.ts"
 import * as LeaseId from "./LeaseId.ts"
-import * as Shown from "./Shown.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 
 const json = ({ id, remainingMs, ttlMs }: LeaseStatus) => ({

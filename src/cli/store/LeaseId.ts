@@ -1,6 +1,6 @@
 /** The ids of leases on the command line. */
 import * as Effect from "effect/Effect"
-import { type CommandFailed, usageError } from "../Outcome.ts"
+import { type CommandFailed, usageError } from "../ExitCodes.ts"
 
 /** `name` is the name of the argument or flag in error messages. */
 export const parse = (name: string, text: string): Effect.Effect<number, CommandFailed> =>

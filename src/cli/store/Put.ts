@@ -6,7 +6,7 @@ import * as Stdio from "effect/Stdio"
 import * as Stream from "effect/Stream"
 import { valueBytesMax, valueProblem } from "../../layers/kv/model/Limits.ts"
 import * as Client from "../Client.ts"
-import { usageError } from "../Outcome.ts"
+import { usageError } from "../ExitCodes.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as LeaseId from "./LeaseId.ts"
 

@@ -9,7 +9,7 @@ import { type KeyValueClient, make, type Reading } from "../../layers/kv/KeyValu
 import { range } from "../../layers/kv/model/OperationOptions.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import * as Client from "../Client.ts"
-import { type CommandFailed, usageError } from "../Outcome.ts"
+import { type CommandFailed, usageError } from "../ExitCodes.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 
 type Store = KeyValueClient["Service"]

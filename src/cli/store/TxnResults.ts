@@ -3,7 +3,7 @@ import type { Item } from "../../layers/api/store/Items.ts"
 import * as KeyRanges from "../../layers/api/store/KeyRanges.ts"
 import type { ResultJson } from "../../layers/api/store/TxnJson.ts"
 import { counted } from "../../services/text/Wording.ts"
-import * as Shown from "./Shown.ts"
+import * as Shown from "./KeyFormatting.ts"
 
 const decodeValue = (base64 = ""): Uint8Array => KeyRanges.decodeBase64(base64)
 

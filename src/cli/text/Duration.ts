@@ -1,7 +1,7 @@
 /** Durations on the command line: a number with its unit, such as `30s`. */
 import * as Effect from "effect/Effect"
 import * as Durations from "../../services/Durations.ts"
-import { type CommandFailed, usageError } from "../Outcome.ts"
+import { type CommandFailed, usageError } from "../ExitCodes.ts"
 
 /**
  * Returns the milliseconds, at least `msMin`. `name` is the name of the argument in error messages.

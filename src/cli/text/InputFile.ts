@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Stdio from "effect/Stdio"
 import * as Stream from "effect/Stream"
 import { readFileSync } from "node:fs"
-import { type CommandFailed, usageError } from "../Outcome.ts"
+import { type CommandFailed, usageError } from "../ExitCodes.ts"
 
 const isStdin = (file: string): boolean => file === "-"
 

@@ -5,7 +5,7 @@ import * as Stream from "effect/Stream"
 
 /**
  * Returns false if the output has failed or its reader, such as `head`, has ended early.
- * `Output.ts` reports failures when the command ends.
+ * `OutputErrors.ts` reports failures when the command ends.
  */
 export const write = Effect.fnUntraced(function*<E, R>(bytes: Stream.Stream<Uint8Array, E, R>) {
   const { stdout } = yield* Stdio.Stdio

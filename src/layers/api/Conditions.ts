@@ -4,8 +4,8 @@
  * quotes.
  */
 import * as Effect from "effect/Effect"
-import type { Request } from "./Answers.ts"
 import * as Api from "./Api.ts"
+import type { Request } from "./Responses.ts"
 
 /** Returns the entity tag of a key at `revision`. */
 export const formatTag = (revision: number): string => `"${revision}"`

@@ -2,10 +2,10 @@
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as RequestBody from "../http/RequestBody.ts"
-import { badRequest, type Request } from "./Answers.ts"
 import * as Conditions from "./Conditions.ts"
 import * as Errors from "./Errors.ts"
 import { jsonDepthMax, jsonValuesMax } from "./Limits.ts"
+import { badRequest, type Request } from "./Responses.ts"
 
 /**
  * Refuses unknown properties, because a misspelled one may have been meant to make the change

@@ -18,7 +18,7 @@ import type { ExpiryLeases } from "../expiring-state/ExpiryLeases.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import type { KeyValueClient, WriteError } from "../kv/KeyValueClient.ts"
 import { operationsMax } from "../kv/model/Limits.ts"
-import { prefixOf } from "../kv/Names.ts"
+import { prefixOf } from "../kv/ReservedPrefixes.ts"
 import { claimsMax, placeholderMs, readsMax, textMax } from "./Limits.ts"
 
 type PersistenceError = EffectPersistence.PersistenceError

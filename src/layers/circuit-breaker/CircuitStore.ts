@@ -5,7 +5,7 @@ import * as CircuitBreaker from "effect/persistence/CircuitBreaker"
 import * as Durations from "../../services/Durations.ts"
 import { describe, report } from "../expiring-state/ErrorMessages.ts"
 import type { TimedStates } from "../expiring-state/TimedStates.ts"
-import { prefixOf } from "../kv/Names.ts"
+import { prefixOf } from "../kv/ReservedPrefixes.ts"
 import { admit, type Circuit, type Moved, record, refusingMs, renew, type Times } from "./Circuit.ts"
 import { defaults, msMax } from "./Limits.ts"
 

@@ -6,8 +6,8 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as ErrorIdentity from "../../services/ErrorIdentity.ts"
 import type { Service } from "../kv/KeyValueClient.ts"
-import type { RequestError } from "./PassingFailures.ts"
-import { areMissing } from "./QueuePlace.ts"
+import type { RequestError } from "./TransientFailures.ts"
+import { areMissing } from "./WaitQueue.ts"
 
 /**
  * Programs that use a semaphore or a barrier at the moment give another number of permits or

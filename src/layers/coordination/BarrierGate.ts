@@ -18,9 +18,9 @@ import * as Txn from "../kv/client/Txn.ts"
 import type { Entry, Lease, Service } from "../kv/KeyValueClient.ts"
 import type { Taken } from "./Acquisition.ts"
 import { barrierGateMs } from "./Limits.ts"
-import type { RequestError } from "./PassingFailures.ts"
-import { nextChange } from "./QueuePlace.ts"
+import type { RequestError } from "./TransientFailures.ts"
 import type { Patience } from "./WaitLimit.ts"
+import { nextChange } from "./WaitQueue.ts"
 
 /** A waiting program reads the gate at this interval, and trusts a read for three intervals. */
 const lookMs = barrierGateMs / 6

@@ -7,10 +7,10 @@ import * as Effect from "effect/Effect"
 import { malformed, refuseIf } from "../kv/client/StoreAccess.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import { KeyValueClient } from "../kv/KeyValueClient.ts"
-import { prefixOf } from "../kv/Names.ts"
+import { prefixOf } from "../kv/ReservedPrefixes.ts"
 import { countMax } from "./Limits.ts"
 import { nameProblem } from "./LockOptions.ts"
-import type { RequestError } from "./PassingFailures.ts"
+import type { RequestError } from "./TransientFailures.ts"
 
 /**
  * Numbers that belong to the caller: `first`, `last` and all between them.

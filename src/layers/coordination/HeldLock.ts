@@ -15,12 +15,12 @@ import { refuseIf } from "../kv/client/StoreAccess.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import { type Lease, LockLost, type Service } from "../kv/KeyValueClient.ts"
 import * as FencedStore from "./FencedStore.ts"
-import { finishWithin, finishWithinProblem, unlessRequested } from "./Finishing.ts"
+import { finishWithin, finishWithinProblem, unlessRequested } from "./GracefulStop.ts"
 import { lookMs, untilLeft } from "./LeaseEnd.ts"
 import type { Options, WorkOptions } from "./LockOptions.ts"
-import { untilAnswered } from "./PassingFailures.ts"
-import { awaitDeletion } from "./QueuePlace.ts"
 import type { SharedLease } from "./SharedLeases.ts"
+import { untilAnswered } from "./TransientFailures.ts"
+import { awaitDeletion } from "./WaitQueue.ts"
 
 /**
  * A lock, a leadership or a permit that this program holds.

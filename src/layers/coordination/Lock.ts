@@ -16,7 +16,7 @@ import { acquire as acquireFor, type LockTimeout } from "./Acquisition.ts"
 import { type Standing, standingOf } from "./Contender.ts"
 import { type Held, whileAcquired, whileHeld, whileHolding } from "./HeldLock.ts"
 import * as Request from "./LockOptions.ts"
-import type { RequestError } from "./PassingFailures.ts"
+import type { RequestError } from "./TransientFailures.ts"
 
 export { LockLost } from "../kv/KeyValueClient.ts"
 export { LockTimeout } from "./Acquisition.ts"

@@ -7,7 +7,7 @@ import * as Arguments from "../kv/Arguments.ts"
 import { malformed } from "../kv/client/StoreAccess.ts"
 import type * as Txn from "../kv/client/Txn.ts"
 import type { Service } from "../kv/KeyValueClient.ts"
-import { type Area, prefixOf } from "../kv/Names.ts"
+import { type Area, prefixOf } from "../kv/ReservedPrefixes.ts"
 import { graceDivisor, nameBytesMax, namesMax, ttlMsMin, ttlSecondsDefault } from "./Limits.ts"
 
 /**

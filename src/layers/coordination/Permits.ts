@@ -13,10 +13,10 @@ import type { RangeError, Service } from "../kv/KeyValueClient.ts"
 import { awaitTurn, makeTimeout, PlaceLost, type Taken, transitMsMax, type Way } from "./Acquisition.ts"
 import { checkSize, hasOtherSize, sizeConditions, type SizeMismatch } from "./AgreedSize.ts"
 import type { Request } from "./LockOptions.ts"
-import type { RequestError } from "./PassingFailures.ts"
-import { nextChange, type Place, type View } from "./QueuePlace.ts"
-import { isHolder, takenBy } from "./SeatKeys.ts"
+import { isHolder, takenBy } from "./SemaphoreKeys.ts"
+import type { RequestError } from "./TransientFailures.ts"
 import type { Patience } from "./WaitLimit.ts"
+import { nextChange, type Place, type View } from "./WaitQueue.ts"
 
 /** The number of permits that are in use, and that waiters need, at one revision. */
 interface Demand {

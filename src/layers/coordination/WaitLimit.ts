@@ -3,7 +3,7 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
 import { NoLeader } from "../../services/RaftClient.ts"
-import { isPassing, pauses } from "./PassingFailures.ts"
+import { isPassing, pauses } from "./TransientFailures.ts"
 
 /**
  * The time for which a request can outlast the wait, to find out how the wait has ended. The caller

@@ -7,7 +7,7 @@ import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import type { Patience } from "../coordination/WaitLimit.ts"
 import type { Change, Entry, Service, Timeline } from "../kv/KeyValueClient.ts"
-import { nameIn } from "../kv/Names.ts"
+import { nameIn } from "../kv/ReservedPrefixes.ts"
 import type { Situation } from "./CronDecision.ts"
 import * as Records from "./CronRecords.ts"
 

@@ -14,7 +14,7 @@
  * | `done/TYPE/REPLY` | a completed request, in the order of its final reply |
  */
 import { createHash } from "node:crypto"
-import { nameIn, prefixOf } from "../kv/Names.ts"
+import { nameIn, prefixOf } from "../kv/ReservedPrefixes.ts"
 
 /** The keys of one shard. */
 export interface ShardKeys {

@@ -12,9 +12,9 @@ import type { ByteKey } from "../kv/store/ChangeLog.ts"
 import type { Call } from "./Call.ts"
 import * as Errors from "./Errors.ts"
 import { codes, EtcdError } from "./Errors.ts"
+import * as OwnState from "./LocalState.ts"
 import * as Messages from "./Messages.ts"
 import { type Method, somewhere, type Unary, unary } from "./Method.ts"
-import * as OwnState from "./OwnState.ts"
 
 const authenticate = unary({
   path: "/etcdserverpb.Auth/Authenticate",

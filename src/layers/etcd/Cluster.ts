@@ -7,9 +7,9 @@ import type { Status } from "../../services/RaftNode.ts"
 import { type Call, memberId } from "./Call.ts"
 import * as Errors from "./Errors.ts"
 import { codes, EtcdError } from "./Errors.ts"
+import * as OwnState from "./LocalState.ts"
 import * as Messages from "./Messages.ts"
 import { type Method, unary } from "./Method.ts"
-import * as OwnState from "./OwnState.ts"
 import type { Given, TypeOf } from "./Protobuf.ts"
 
 type Member = Given<TypeOf<typeof Messages.Member>>

@@ -9,10 +9,10 @@ import type { Call } from "./Call.ts"
 import * as Errors from "./Errors.ts"
 import { codes, EtcdError } from "./Errors.ts"
 import { run } from "./Kv.ts"
+import * as Waiters from "./LockQueue.ts"
 import * as Messages from "./Messages.ts"
 import { type Method, somewhere, streaming, unary } from "./Method.ts"
 import * as Operations from "./Operations.ts"
-import * as Waiters from "./Waiters.ts"
 
 const failure = (message: string) => (): EtcdError => new EtcdError({ code: codes.unknown, message })
 

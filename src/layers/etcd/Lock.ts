@@ -2,9 +2,9 @@
 import * as Effect from "effect/Effect"
 import * as Errors from "./Errors.ts"
 import { run } from "./Kv.ts"
+import * as Waiters from "./LockQueue.ts"
 import * as Messages from "./Messages.ts"
 import { type Method, somewhere, unary } from "./Method.ts"
-import * as Waiters from "./Waiters.ts"
 
 const lock = unary({
   path: "/v3lockpb.Lock/Lock",

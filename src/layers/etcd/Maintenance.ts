@@ -12,10 +12,10 @@ import { type Call, memberId, type Need } from "./Call.ts"
 import { findMember } from "./Cluster.ts"
 import * as Errors from "./Errors.ts"
 import { codes, EtcdError } from "./Errors.ts"
+import * as OwnState from "./LocalState.ts"
 import * as Messages from "./Messages.ts"
 import { type Method, somewhere, streaming, unary } from "./Method.ts"
 import * as Operations from "./Operations.ts"
-import * as OwnState from "./OwnState.ts"
 import * as StoreHash from "./StoreHash.ts"
 
 /**

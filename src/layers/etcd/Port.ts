@@ -8,7 +8,7 @@ import { Buffer } from "node:buffer"
 import type { Server as HttpServer } from "node:http"
 import * as Net from "node:net"
 import * as Tls from "node:tls"
-import { type Connections, serverOptions } from "../http/Connections.ts"
+import { type Connections, serverOptions } from "../http/ConnectionLimits.ts"
 import type { GrpcServer } from "./GrpcServer.ts"
 import { handshakeTimeout, silentMs, stopGraceMs } from "./Limits.ts"
 

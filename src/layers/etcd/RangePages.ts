@@ -10,8 +10,8 @@ import type { Keys, KeyValue, Operation, OperationResult } from "../kv/v2/Operat
 import type { Call } from "./Call.ts"
 import * as Errors from "./Errors.ts"
 import type { EtcdError } from "./Errors.ts"
+import * as OwnState from "./LocalState.ts"
 import { after } from "./Operations.ts"
-import * as OwnState from "./OwnState.ts"
 
 export type Get = Extract<Operation, { readonly _tag: "Get" }>
 type Got = Extract<OperationResult, { readonly _tag: "Got" }>

@@ -9,8 +9,8 @@ import * as StoreAccess from "../kv/client/StoreAccess.ts"
 import { keyValue } from "../kv/v2/Operations.ts"
 import { Output } from "../wire/MessageBytes.ts"
 import type { EtcdError } from "./Errors.ts"
+import * as OwnState from "./LocalState.ts"
 import { after, emptyRevision } from "./Operations.ts"
-import * as OwnState from "./OwnState.ts"
 
 const itemsPerPage = 1000
 const noBytes = new Uint8Array(0)

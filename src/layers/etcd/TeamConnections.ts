@@ -1,7 +1,7 @@
 /** Counts the etcd port's connections for their teams, together with those of the main port. */
 import type { IncomingMessage, Server } from "node:http"
 import type { Socket } from "node:net"
-import type { Connections } from "../http/Connections.ts"
+import type { Connections } from "../http/ConnectionLimits.ts"
 import { tokenIn } from "./Callers.ts"
 import type { Teams } from "./GrpcServer.ts"
 import { headOf } from "./WebSocketExchange.ts"

@@ -12,7 +12,7 @@ import type { Duplex } from "node:stream"
 import * as NodeWS from "ws"
 import { requestPath } from "../http/RequestUrl.ts"
 import { isFull } from "../http/WebSocketRoute.ts"
-import { type Exchange, headerIn, type Serve } from "./Exchange.ts"
+import { type Exchange, headerIn, type Serve } from "./GatewayExchange.ts"
 import * as JsonRequests from "./JsonRequests.ts"
 
 /** Returns the head of the `POST` that a WebSocket stands for. */

@@ -12,7 +12,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { bootMs } from "../../services/BootClock.ts"
-import { needsNewLease } from "../kv/client/PassingErrors.ts"
+import { needsNewLease } from "../kv/client/TransientErrors.ts"
 import type { KeyValueClient } from "../kv/KeyValueClient.ts"
 
 type Store = KeyValueClient["Service"]

@@ -2,9 +2,9 @@
 import type * as Clock from "effect/Clock"
 import type * as Effect from "effect/Effect"
 import type { KeyValueClient } from "../kv/KeyValueClient.ts"
+import { type Codec, type UpdateError, Updates } from "./AtomicUpdates.ts"
 import { ExpiryLeases } from "./ExpiryLeases.ts"
-import { FleetClock } from "./FleetClock.ts"
-import { type Codec, type UpdateError, Updates } from "./Updates.ts"
+import { FleetClock } from "./SharedClock.ts"
 
 /** The state as a change finds it. */
 export interface Present<S> {

@@ -9,7 +9,7 @@ export const clientPath = "/rpc"
 
 /**
  * Called when the caller of a connection is identified as a server. The connection then counts as a
- * server's (`Connections.ts`).
+ * server's (`ConnectionLimits.ts`).
  */
 export const OnPeerIdentified = Context.Reference<() => void>("titan/layers/PeerRpc/Introduced", {
   defaultValue: () => () => {}

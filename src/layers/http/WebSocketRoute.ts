@@ -34,7 +34,7 @@ const unreadBytesMax = 1 << 20
 
 /**
  * The number of bytes that had arrived on a connection with its last complete message or request.
- * Later bytes wait in memory for the rest of theirs (`Connections.ts`).
+ * Later bytes wait in memory for the rest of theirs (`ConnectionLimits.ts`).
  */
 export const completedBytes = new WeakMap<Stream, number>()
 

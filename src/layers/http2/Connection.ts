@@ -6,12 +6,12 @@
  */
 import { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
+import { Turns } from "./FramePacing.ts"
 import * as Frames from "./Frames.ts"
 import { errors, flags, headBytes, types } from "./Frames.ts"
 import { Decoder, headerBytesMax, type Headers, InvalidHeaders, noTable } from "./Hpack.ts"
 import { Output } from "./Output.ts"
 import { type Receiver, type Shared, Stream, streamWindow } from "./Streams.ts"
-import { Turns } from "./Turns.ts"
 
 /** Takes a request. */
 export type Accept = (headers: Headers, stream: Stream) => Receiver

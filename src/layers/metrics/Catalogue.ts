@@ -10,7 +10,7 @@ import * as BackupMetrics from "./BackupMetrics.ts"
 import * as DatabaseMetrics from "./DatabaseMetrics.ts"
 import { counter, each, gauge, histogram, type Metric, type Seen } from "./Metric.ts"
 import * as ProcessMetrics from "./ProcessMetrics.ts"
-import type { Family } from "./Text.ts"
+import type { Family } from "./PrometheusText.ts"
 import * as WorkloadMetrics from "./WorkloadMetrics.ts"
 
 type Read = Metric["read"]

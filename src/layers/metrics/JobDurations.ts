@@ -3,12 +3,12 @@
  * So it covers workers of all versions, whatever their clocks say.
  */
 import * as Histogram from "../../services/Histogram.ts"
-import { nameIn, prefixOf } from "../kv/Names.ts"
+import { nameIn, prefixOf } from "../kv/ReservedPrefixes.ts"
 import * as ByteKeys from "../kv/store/ByteKeys.ts"
 import type { ChangeLog, KeyChange } from "../kv/store/ChangeLog.ts"
 import * as StoredValue from "../kv/store/StoredValue.ts"
+import { goneMs, namesMax, shortened } from "./CardinalityLimit.ts"
 import type { IndexAges } from "./IndexAges.ts"
-import { goneMs, namesMax, shortened } from "./NameLimit.ts"
 import type { Durations } from "./Workload.ts"
 
 const allQueues = prefixOf("queues")

@@ -4,7 +4,7 @@ import type { Histogram } from "../../services/Histogram.ts"
 import type { Measures } from "../../services/Measures.ts"
 import type { Status } from "../../services/RaftNode.ts"
 import type { ProcessUse } from "./ProcessUse.ts"
-import type { Family, Sample } from "./Text.ts"
+import type { Family, Sample } from "./PrometheusText.ts"
 import type { Workload } from "./Workload.ts"
 
 /**

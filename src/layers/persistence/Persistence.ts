@@ -6,7 +6,7 @@
  */
 export * from "../cache/Caches.ts"
 export * from "../circuit-breaker/CircuitBreakers.ts"
-export { Contended } from "../expiring-state/Updates.ts"
+export { Contended } from "../expiring-state/AtomicUpdates.ts"
 export * from "../queue/PersistedQueueStore.ts"
 export * from "../rate-limit/RateLimits.ts"
 export * from "./Values.ts"

@@ -5,11 +5,11 @@ import * as Option from "effect/Option"
 import * as EffectStore from "effect/persistence/KeyValueStore"
 import * as Stream from "effect/Stream"
 import * as KnownOptions from "../../services/KnownOptions.ts"
+import { Updates } from "../expiring-state/AtomicUpdates.ts"
 import { describe } from "../expiring-state/ErrorMessages.ts"
 import { ExpiryLeases } from "../expiring-state/ExpiryLeases.ts"
-import { Updates } from "../expiring-state/Updates.ts"
 import { KeyValueClient } from "../kv/KeyValueClient.ts"
-import { prefixOf } from "../kv/Names.ts"
+import { prefixOf } from "../kv/ReservedPrefixes.ts"
 import * as StoredValue from "./StoredValue.ts"
 
 /**

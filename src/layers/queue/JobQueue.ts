@@ -10,9 +10,9 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Malformed } from "../../services/StateMachine.ts"
-import { namesBelow } from "../coordination/NamesBelow.ts"
+import { namesBelow } from "../coordination/NameListing.ts"
 import * as KeyValueClient from "../kv/KeyValueClient.ts"
-import { prefixOf } from "../kv/Names.ts"
+import { prefixOf } from "../kv/ReservedPrefixes.ts"
 import { formatsOf, type JobQueue, makeWith, type Options } from "./client/Jobs.ts"
 
 export {

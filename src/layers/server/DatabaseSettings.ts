@@ -165,7 +165,7 @@ const readMigrations = Effect.fnUntraced(function*(given: DatabaseOptions["migra
 
 const loadAdditions = Effect.fnUntraced(function*(options: DatabaseOptions, setting: string) {
   if (options.functions === undefined && options.extensions === undefined) return {}
-  const { make } = yield* Effect.promise(() => import("../sql/server/Additions.ts"))
+  const { make } = yield* Effect.promise(() => import("../sql/server/UserFunctions.ts"))
   return yield* Effect.try({
     try: () => ({ additions: make(options) }),
     catch: (error) => invalid(`${setting}: ${Object(error).message}`)

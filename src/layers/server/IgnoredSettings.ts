@@ -7,8 +7,8 @@ import * as Configuration from "../../domain/Configuration.ts"
 import { RaftNode } from "../../services/RaftNode.ts"
 import { listed } from "../../services/text/Wording.ts"
 import { isSame } from "../peer/membership/Addresses.ts"
-import type { Cluster, Joining } from "./Cluster.ts"
 import * as ClusterName from "./ClusterName.ts"
+import type { Cluster, Joining } from "./ClusterSettings.ts"
 import { type Name, SettingNames } from "./SettingNames.ts"
 
 const peersText = ({ url, urls }: Cluster, members: ReadonlyArray<string>, name: Name): string | undefined => {

@@ -4,8 +4,8 @@
  */
 import * as Raft from "../../domain/Settings.ts"
 import { shown } from "../kv/Arguments.ts"
-import * as Expected from "./Expected.ts"
 import { describe, type Key, keys, type settings, type Values } from "./ServerSettings.ts"
+import * as Expected from "./ValidValues.ts"
 
 type Table = typeof settings
 

@@ -9,13 +9,13 @@ import type { SettingsError } from "../../services/RaftErrors.ts"
 import { shown } from "../kv/Arguments.ts"
 import * as NamedLayers from "../kv/machine/NamedLayers.ts"
 import type { Databases } from "../sql/model/Options.ts"
-import type { PeerProtocol } from "./Composition.ts"
 import * as DatabaseSettings from "./DatabaseSettings.ts"
 import * as OptionNames from "./OptionNames.ts"
-import type { Description } from "./Preparation.ts"
 import * as SecretFile from "./SecretFile.ts"
 import { invalid } from "./ServerError.ts"
+import type { PeerProtocol } from "./ServerLayer.ts"
 import * as SettingNames from "./SettingNames.ts"
+import type { Description } from "./Startup.ts"
 
 /**
  * The options of a server. Only `id`, `directory`, and either `peers` or `join` are needed. Every

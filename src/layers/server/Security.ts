@@ -1,7 +1,7 @@
 /**
  * Secures a server with TLS and tokens, and checks the address where it listens without them. The
  * content of the files is checked before anything is opened, and reloaded while the server runs
- * (`Renewal.ts`).
+ * (`FileReload.ts`).
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -19,8 +19,8 @@ import * as TokenFile from "../http/TokenFile.ts"
 import * as Tokens from "../http/Tokens.ts"
 import * as PemText from "../wire/PemText.ts"
 import * as Certificates from "./Certificates.ts"
-import { type Cluster, type Place, placeText } from "./Cluster.ts"
-import * as Renewal from "./Renewal.ts"
+import { type Cluster, type Place, placeText } from "./ClusterSettings.ts"
+import * as Renewal from "./FileReload.ts"
 import * as SecretFile from "./SecretFile.ts"
 import { invalid } from "./ServerError.ts"
 import { type Name, SettingNames } from "./SettingNames.ts"

@@ -4,7 +4,7 @@
  */
 import * as Raft from "../../domain/Settings.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
-import * as Connections from "../http/Connections.ts"
+import * as Connections from "../http/ConnectionLimits.ts"
 import { valueBytesMax, valueBytesMaxDefault } from "../kv/model/Limits.ts"
 import { databaseDefaults, statementMsLongest } from "../sql/model/Limits.ts"
 import { segmentBytesDefault, segmentBytesMax } from "../storage/Limits.ts"

@@ -8,8 +8,8 @@ import type { Machines } from "../KeyValueStore.ts"
 import type { PeerInbox } from "../peer/connections/PeerInbox.ts"
 import * as TransportSocket from "../peer/TransportSocket.ts"
 import type { Described } from "../sql/server/Databases.ts"
-import type { Cluster } from "./Cluster.ts"
-import * as OwnClient from "./OwnClient.ts"
+import type { Cluster } from "./ClusterSettings.ts"
+import * as OwnClient from "./EmbeddedClient.ts"
 import type * as Security from "./Security.ts"
 
 export interface Options {

@@ -46,9 +46,9 @@ import * as DisposableFolders from "./DisposableFolders.ts"
 import * as LostQuorum from "./LostQuorum.ts"
 import * as SnapshotFile from "./SnapshotFile.ts"
 import * as StorageFile from "./StorageFile.ts"
+import { lock } from "./wal/DirectoryLock.ts"
 import * as File from "./wal/File.ts"
 import { refused } from "./wal/File.ts"
-import { lock } from "./wal/Lock.ts"
 import * as Segment from "./wal/Segment.ts"
 
 export interface Options extends LostQuorum.Options {
@@ -81,8 +81,8 @@ export const indexMax = 2 ** 47
 
 /**
  * Returns true for files that don't belong to a server: those that file systems and the directory
- * lock (`storage/wal/Lock.ts`) create, and hidden ones. The directory may be the home of the
- * server's user, where this command itself has put its cache of compiled code.
+ * lock (`storage/wal/DirectoryLock.ts`) create, and hidden ones. The directory may be the home of
+ * the server's user, where this command itself has put its cache of compiled code.
  */
 const isOtherFile = (name: string): boolean => name === "lost+found" || name === "lock" || name.startsWith(".")
 

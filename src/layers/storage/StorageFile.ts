@@ -6,7 +6,7 @@
  * - `storage/wal/Record.ts`: the format of a record, and how to tell a torn tail from damage
  * - `storage/wal/Segment.ts`: the format of a segment file, and what a crash can leave of it
  * - `storage/wal/Recovery.ts`, `storage/wal/Writer.ts`: reading the log back, and appending to it
- * - `storage/wal/Lock.ts`: the lock against a second process
+ * - `storage/wal/DirectoryLock.ts`: the lock against a second process
  * - `SnapshotFormat.ts`: the format of a snapshot, and its verification
  * - `DisksFile.ts`: the known disks of the other servers
  * - `MachineFile.ts`: the schemas of the state machines that wrote the log
@@ -41,13 +41,13 @@ import { Verifying } from "./SnapshotBlocks.ts"
 import * as SnapshotFile from "./SnapshotFile.ts"
 import * as SnapshotRecovery from "./SnapshotRecovery.ts"
 import { failed } from "./SnapshotRecovery.ts"
+import * as WalIdentity from "./wal/ClusterIdCorrection.ts"
+import { lock } from "./wal/DirectoryLock.ts"
 import * as File from "./wal/File.ts"
-import * as WalIdentity from "./wal/Identity.ts"
-import { lock } from "./wal/Lock.ts"
 import * as Recovery from "./wal/Recovery.ts"
 import * as Segment from "./wal/Segment.ts"
+import { WriteWatch } from "./wal/SlowWrites.ts"
 import * as Writer from "./wal/Writer.ts"
-import { WriteWatch } from "./wal/WriteWatch.ts"
 
 export { segmentBytesDefault, segmentBytesMax } from "./Limits.ts"
 

@@ -8,7 +8,7 @@ import { readFile } from "node:fs/promises"
 import { join } from "node:path"
 import { promisify } from "node:util"
 import { brotliCompress, constants, gzip } from "node:zlib"
-import type { Answer, Request } from "../api/Answers.ts"
+import type { Answer, Request } from "../api/Responses.ts"
 
 interface PageFile {
   readonly name: string

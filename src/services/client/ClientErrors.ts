@@ -3,7 +3,7 @@
  * the command, and `message` says what to do.
  */
 import * as Schema from "effect/Schema"
-import { describeRefusals } from "../Distrust.ts"
+import { describeRefusals } from "../CertificateProblems.ts"
 import * as ErrorIdentity from "../ErrorIdentity.ts"
 import * as ErrorResponse from "../ErrorResponse.ts"
 import type { ChangeRefused, DiskFull, OutcomeUnknown, Overloaded, SessionExpired, TooLarge } from "../RaftErrors.ts"

@@ -3,7 +3,7 @@
  * causes, and each has its own remedy.
  */
 import { majority } from "../../domain/Quorum.ts"
-import { faults } from "../Distrust.ts"
+import { faults } from "../CertificateProblems.ts"
 import {
   answeredStatus,
   answeredStatuses,

@@ -23,13 +23,13 @@ import {
 } from "../RaftErrors.ts"
 import * as Reads from "../Reads.ts"
 import { currentTeam, type Team } from "../Teams.ts"
+import { gathered } from "./BatchAnswers.ts"
+import * as Slab from "./ByteArena.ts"
 import * as EarlierAttempts from "./EarlierAttempts.ts"
 import type { EarlyCommands } from "./EarlyCommands.ts"
-import { gathered } from "./Gathered.ts"
 import { isSettled } from "./Leadership.ts"
 import type { Asked, NodeRequests, Parts } from "./NodeRequests.ts"
 import type { Resume } from "./PendingRequests.ts"
-import * as Slab from "./Slab.ts"
 
 const hasValidNumbers = (sequenced: Sequenced): boolean =>
   [sequenced.session, sequenced.sequence, sequenced.firstUnanswered].every((number) =>

@@ -12,7 +12,7 @@ import { isRefusal } from "../Refusal.ts"
 import type * as Applier from "./Applier.ts"
 import { isSettled } from "./Leadership.ts"
 import type * as TurnLoop from "./TurnLoop.ts"
-import type { WriteWindows } from "./WriteWindows.ts"
+import type { WriteWindows } from "./WritePacing.ts"
 
 /** The most entries that are searched for an earlier attempt. */
 const searchedMax = 1024

@@ -21,7 +21,7 @@ import type { CommandTraces } from "./CommandTraces.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 import type * as TurnLoop from "./TurnLoop.ts"
-import type { WriteWindows } from "./WriteWindows.ts"
+import type { WriteWindows } from "./WritePacing.ts"
 
 /**
  * One of several commands that are proposed together.

@@ -16,7 +16,7 @@ import { MachineOpenings } from "./MachineOpenings.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 import { Subscriptions } from "./Subscriptions.ts"
 import { newId, Timelines } from "./Timelines.ts"
-import { WriteWindows } from "./WriteWindows.ts"
+import { WriteWindows } from "./WritePacing.ts"
 
 /**
  * Returns why a server learns about no new commands, or `undefined` if it does, or if its cluster

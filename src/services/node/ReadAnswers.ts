@@ -9,11 +9,11 @@ import { CurrentRead, type ReadContext } from "../machine/Machine.ts"
 import * as PromptQueries from "../machine/PromptQueries.ts"
 import type { StateMachine } from "../StateMachine.ts"
 import { CurrentTeam } from "../Teams.ts"
-import type { ApplyWatch } from "./ApplyWatch.ts"
+import type { ApplyWatch } from "./ApplyMonitor.ts"
+import type { ReadTurns, ReadyRead } from "./FairReads.ts"
 import type { LongQueries } from "./LongQueries.ts"
 import { noQuery } from "./NoQuery.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
-import type { ReadTurns, ReadyRead } from "./ReadTurns.ts"
 import type { Read } from "./WaitingReads.ts"
 
 export interface Parts {

@@ -9,7 +9,7 @@ import { Behind, Cut, Overloaded, type ReadError, Stopped } from "../RaftErrors.
 import * as Reads from "../Reads.ts"
 import type { Answered } from "../Reads.ts"
 import { currentTeam } from "../Teams.ts"
-import { gathered } from "./Gathered.ts"
+import { gathered } from "./BatchAnswers.ts"
 import type { NodeRequests, Parts } from "./NodeRequests.ts"
 import type { Resume } from "./PendingRequests.ts"
 

@@ -4,7 +4,7 @@ import type { LogIndex } from "../../domain/Entry.ts"
 import type { Renumbering } from "../../domain/Numbering.ts"
 import type { Sessions } from "../../domain/Session.ts"
 import type { StateMachine } from "../StateMachine.ts"
-import type { ApplyWatch } from "./ApplyWatch.ts"
+import type { ApplyWatch } from "./ApplyMonitor.ts"
 
 interface Parts {
   readonly stateMachine: StateMachine["Service"]

@@ -27,7 +27,7 @@ import * as Pull from "effect/Pull"
 import * as Stream from "effect/Stream"
 import type { Raised } from "../../domain/Levels.ts"
 import type { Captured, Saved, SavedSession } from "../../domain/Session.ts"
-import * as ContentEnd from "../ContentEnd.ts"
+import * as ContentEnd from "../SnapshotSeek.ts"
 
 const format = 1
 const initialFormat = 2

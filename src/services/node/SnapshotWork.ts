@@ -6,7 +6,7 @@ import * as Compactor from "./Compactor.ts"
 import * as FailedCommands from "./FailedCommands.ts"
 import type { Parts } from "./Interpreter.ts"
 import * as SnapshotReceiver from "./SnapshotReceiver.ts"
-import * as SnapshotRenewal from "./SnapshotRenewal.ts"
+import * as SnapshotRenewal from "./SnapshotRepair.ts"
 import * as SnapshotSender from "./SnapshotSender.ts"
 
 export const make = Effect.fnUntraced(function*(

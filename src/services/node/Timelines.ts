@@ -23,7 +23,7 @@ import * as EarlierSessions from "./EarlierSessions.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
 import { isSettled } from "./Leadership.ts"
 import type { NodeRequests } from "./NodeRequests.ts"
-import { type Parts as WaitingParts, Waiting } from "./Waiting.ts"
+import { type Parts as WaitingParts, Waiting } from "./StateWaiters.ts"
 
 /** The longest time that requests wait for members that don't connect, in milliseconds. */
 const waitMsMax = 3000

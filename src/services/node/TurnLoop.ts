@@ -32,7 +32,7 @@ import { diskStallMs } from "../../domain/Settings.ts"
 import * as Step from "../../domain/Step.ts"
 import type { Stall, Work } from "../status/NodeStatus.ts"
 import * as Timer from "../Timer.ts"
-import { Delays } from "./Delays.ts"
+import { Delays } from "./DelayMonitor.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 
 type Interpret = (command: Command) => Effect.Effect<void>

@@ -26,8 +26,8 @@ import { StateMachine } from "../../services/StateMachine.ts"
 import { Storage, type StorageError } from "../../services/Storage.ts"
 import { Transport } from "../../services/Transport.ts"
 import type { Options as ClusterOptions } from "./ClusterOptions.ts"
+import type { Watch } from "./InvariantChecks.ts"
 import type { Process } from "./Process.ts"
-import type { Watch } from "./Watch.ts"
 
 type Options = ClusterOptions & Required<Pick<ClusterOptions, "stateMachine">>
 

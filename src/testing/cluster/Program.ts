@@ -42,7 +42,7 @@ const loadSql = Effect.promise(() =>
     import("../../layers/sql/server/Machine.ts"),
     import("../../layers/sql/server/Databases.ts"),
     import("../../layers/sql/server/MigrationFiles.ts"),
-    import("../../layers/sql/server/Additions.ts")
+    import("../../layers/sql/server/UserFunctions.ts")
   ])
 )
 

@@ -1,7 +1,7 @@
 /** Returns the values of a server that each step has changed, by their paths (`RecordedEvent`). */
+import { electionDeadlineMs } from "../../domain/AdaptiveTimeouts.ts"
 import type { Command } from "../../domain/Command.ts"
 import type { Entry } from "../../domain/Entry.ts"
-import { electionDeadlineMs } from "../../domain/Grace.ts"
 import * as Log from "../../domain/Log.ts"
 import { knownLeader, type NodeState } from "../../domain/NodeState.ts"
 import type { Progress } from "../../domain/Progress.ts"

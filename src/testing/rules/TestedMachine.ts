@@ -1,5 +1,5 @@
 /** Accepts both kinds of state machines that users can test. */
-import * as PlainMachine from "../../services/machines/PlainMachine.ts"
+import * as PlainMachine from "../../services/named-machines/PlainMachine.ts"
 import { SettingsError } from "../../services/RaftErrors.ts"
 import type { Machine } from "../../services/StateMachine.ts"
 

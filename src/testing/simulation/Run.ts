@@ -22,13 +22,13 @@ import { Deployment } from "./Deployment.ts"
 import { Draws } from "./Draws.ts"
 import { Injector } from "./Faults.ts"
 import { recordFaults } from "./FaultTexts.ts"
+import { becomeWhole, patienceMs, recover, type Recovered, type Running } from "./LivenessCheck.ts"
 import { Operator } from "./Operator.ts"
-import { becomeWhole, patienceMs, recover, type Recovered, type Running } from "./Recovery.ts"
 import { Deadlock, Livelock, Simulator } from "./Simulator.ts"
 import type { Plan } from "./Swarm.ts"
 import type { Workload } from "./Workload.ts"
 
-export { recoveryMsMax } from "./Recovery.ts"
+export { recoveryMsMax } from "./LivenessCheck.ts"
 
 /**
  * Statistics of a run.

@@ -2,8 +2,8 @@
 import { render, type VNode } from "preact"
 import { useEffect, useState } from "preact/hooks"
 import { databasesOf } from "./databases/Summaries.ts"
+import { Jobs } from "./pages/Cron.tsx"
 import { Databases } from "./pages/Databases.tsx"
-import { Jobs } from "./pages/Jobs.tsx"
 import { Keys } from "./pages/Keys.tsx"
 import { Locks } from "./pages/Locks.tsx"
 import { Members } from "./pages/Members.tsx"
@@ -13,11 +13,11 @@ import { ConnectionNotice, UpgradeNotice } from "./parts/Connection.tsx"
 import { Header } from "./parts/Header.tsx"
 import { Login } from "./parts/Login.tsx"
 import { NoRight } from "./rights/Rights.tsx"
-import { ChangesProvider } from "./state/Changes.ts"
+import { ChangesProvider } from "./state/AllowChanges.ts"
 import { ClusterProvider, useConnection } from "./state/Cluster.ts"
-import { seesPage, writesSomewhere } from "./state/Limits.ts"
 import { type RequestFailed, token } from "./state/Requests.ts"
 import { useRoute } from "./state/Route.ts"
+import { seesPage, writesSomewhere } from "./state/TokenRights.ts"
 
 const pages = [
   ["", "Overview", Overview],

@@ -6,7 +6,7 @@ import { describeCommand } from "../../../src/cli/data/LoggedCommand.ts"
 import { codecs, type StoreCommand } from "../../../src/layers/kv/v2/Messages.ts"
 import type { Operation } from "../../../src/layers/kv/v2/Operations.ts"
 import { encodeCommand, type Outcome, replies } from "../../../src/layers/sql/model/Messages.ts"
-import { newPage, PartWriter } from "../../../src/layers/sql/pages/Parts.ts"
+import { newPage, PartWriter } from "../../../src/layers/sql/pages/ChangedPages.ts"
 import * as NamedRequests from "../../../src/services/machine/NamedRequests.ts"
 import * as Titan from "../titan.ts"
 

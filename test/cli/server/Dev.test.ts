@@ -4,7 +4,7 @@ import * as Fs from "node:fs"
 import * as Net from "node:net"
 import { join } from "node:path"
 import * as Process from "node:process"
-import { lock } from "../../../src/layers/storage/wal/Lock.ts"
+import { lock } from "../../../src/layers/storage/wal/DirectoryLock.ts"
 import * as Titan from "../titan.ts"
 
 /** Listens until the scope closes. */

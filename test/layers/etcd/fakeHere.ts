@@ -1,8 +1,8 @@
 /** A fake server for the modules that admit callers. */
 import * as Effect from "effect/Effect"
 import type { Here } from "../../../src/layers/etcd/Call.ts"
-import * as OwnState from "../../../src/layers/etcd/OwnState.ts"
-import * as Places from "../../../src/layers/etcd/Places.ts"
+import * as OwnState from "../../../src/layers/etcd/LocalState.ts"
+import * as Places from "../../../src/layers/etcd/WaitingCalls.ts"
 import type { Tokens } from "../../../src/layers/http/Tokens.ts"
 import type { FakeNode } from "../fakeNode.ts"
 

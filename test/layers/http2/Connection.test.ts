@@ -6,11 +6,11 @@ import { Buffer } from "node:buffer"
 import * as Http2 from "node:http2"
 import * as Net from "node:net"
 import { type Accept, Connection } from "../../../src/layers/http2/Connection.ts"
+import { Turns } from "../../../src/layers/http2/FramePacing.ts"
 import { errors, flags, make, makeSettings, numbers, types } from "../../../src/layers/http2/Frames.ts"
-import { HeldData } from "../../../src/layers/http2/HeldData.ts"
 import * as Hpack from "../../../src/layers/http2/Hpack.ts"
+import { HeldData } from "../../../src/layers/http2/MemoryBudget.ts"
 import type { Receiver, Stream } from "../../../src/layers/http2/Streams.ts"
-import { Turns } from "../../../src/layers/http2/Turns.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
 
 const started = Hpack.encode({ ":status": "200" })

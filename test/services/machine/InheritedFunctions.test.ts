@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as KeyValueStore from "../../../src/layers/KeyValueStore.ts"
-import * as PlainMachine from "../../../src/services/machines/PlainMachine.ts"
+import * as PlainMachine from "../../../src/services/named-machines/PlainMachine.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 
 const { whileTimePasses } = TestCluster

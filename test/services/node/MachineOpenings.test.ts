@@ -6,7 +6,7 @@ import * as KeyValueStore from "../../../src/layers/KeyValueStore.ts"
 import * as NamedRequests from "../../../src/services/machine/NamedRequests.ts"
 import { whileTimePasses } from "../../../src/testing/TestCluster.ts"
 import { leaderOf } from "../cluster.ts"
-import { clusterOf, Counter, counter, failureOf, named, onlyOrders } from "../machines/deployments.ts"
+import { clusterOf, Counter, counter, failureOf, named, onlyOrders } from "../named-machines/deployments.ts"
 
 describe("a machine that is added while a member is down", () => {
   it.effect("stays closed, so that the member can return with its old program", () =>

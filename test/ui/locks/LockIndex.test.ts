@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { prefixOf } from "../../../src/layers/kv/Names.ts"
+import { prefixOf } from "../../../src/layers/kv/ReservedPrefixes.ts"
 import { type Lock, LockIndex } from "../../../src/ui/dashboard/locks/LockIndex.ts"
 import { etcdOwnerOf, leaseBeganMs, ownerOf, toContender } from "../../../src/ui/dashboard/locks/LockKeys.ts"
 

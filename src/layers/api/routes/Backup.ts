@@ -9,8 +9,8 @@ import type * as Scope from "effect/Scope"
 import * as Backup from "../../../services/Backup.ts"
 import { noQuery } from "../../../services/node/NoQuery.ts"
 import type { ReadUnconfirmed, Service, SnapshotFailed, Stopped } from "../../../services/RaftNode.ts"
-import type { Answer } from "../Answers.ts"
-import { atFollower } from "../Requests.ts"
+import { atFollower } from "../RequestOptions.ts"
+import type { Answer } from "../Responses.ts"
 
 const takeAndSend = Effect.fnUntraced(function*(
   node: Service

@@ -1,10 +1,10 @@
 /** Writes of one key under the conditions of a request (`Conditions.ts`). */
 import * as Effect from "effect/Effect"
 import * as StoreAccess from "../../kv/client/StoreAccess.ts"
-import type { Request } from "../Answers.ts"
 import * as Conditions from "../Conditions.ts"
 import * as Errors from "../Errors.ts"
-import { bad, type Node, parseSession, type SessionHeaders, write as writeInSession } from "../Requests.ts"
+import { bad, type Node, parseSession, type SessionHeaders, write as writeInSession } from "../RequestOptions.ts"
+import type { Request } from "../Responses.ts"
 
 /** A write request without its key and its value. */
 export interface Asked {

@@ -8,11 +8,11 @@ import * as Schedule from "effect/Schedule"
 import * as Configuration from "../../../domain/Configuration.ts"
 import * as RaftNode from "../../../services/RaftNode.ts"
 import { faultTolerance, listMembers } from "../../../services/status/ServerStatus.ts"
-import * as Answers from "../Answers.ts"
 import * as Api from "../Api.ts"
 import * as Conditions from "../Conditions.ts"
 import * as JsonBody from "../JsonBody.ts"
 import { successorMs } from "../Limits.ts"
+import * as Answers from "../Responses.ts"
 
 type Node = RaftNode.RaftNode["Service"]
 type Request = Answers.Request

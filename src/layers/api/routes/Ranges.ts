@@ -10,11 +10,20 @@ import * as Options from "../../kv/model/OperationOptions.ts"
 import type { BasicQuery } from "../../kv/v2/Messages.ts"
 import type { Operation, OperationResult } from "../../kv/v2/Operations.ts"
 import { isSet } from "../Parameters.ts"
-import { bad, type Mode, type Node, parseSession, type Read, read, type SessionHeaders, write } from "../Requests.ts"
+import {
+  bad,
+  type Mode,
+  type Node,
+  parseSession,
+  type Read,
+  read,
+  type SessionHeaders,
+  write
+} from "../RequestOptions.ts"
 import * as HttpOptions from "../store/HttpOptions.ts"
-import * as JsonText from "../store/JsonText.ts"
 import * as KeyRanges from "../store/KeyRanges.ts"
 import type { deletionQuery, listQuery } from "../store/KeysApi.ts"
+import * as JsonText from "../store/SlicedJson.ts"
 
 const basicParameters: ReadonlySet<string> = new Set(["prefix", "after", "limit", "consistency", "min-index"])
 

@@ -6,14 +6,23 @@ import * as SqlAccess from "../../sql/client/Access.ts"
 import { conflict } from "../../sql/client/DatabaseError.ts"
 import * as Database from "../../sql/Database.ts"
 import { nameProblem } from "../../sql/model/Limits.ts"
-import * as Access from "../Access.ts"
-import type { Request } from "../Answers.ts"
+import * as Access from "../AccessControl.ts"
 import * as Errors from "../Errors.ts"
 import * as JsonBody from "../JsonBody.ts"
-import { bad, type Mode, type Node, parseSession, read, type SessionHeaders, type Target, write } from "../Requests.ts"
+import {
+  bad,
+  type Mode,
+  type Node,
+  parseSession,
+  read,
+  type SessionHeaders,
+  type Target,
+  write
+} from "../RequestOptions.ts"
+import type { Request } from "../Responses.ts"
 import { Body } from "../sql/SqlApi.ts"
 import * as SqlJson from "../sql/SqlJson.ts"
-import * as JsonText from "../store/JsonText.ts"
+import * as JsonText from "../store/SlicedJson.ts"
 import { bodyBytesMax, type Options } from "./Transactions.ts"
 
 export interface Asked {

@@ -2,7 +2,7 @@
 import * as Result from "effect/Result"
 import { Buffer } from "node:buffer"
 import type * as Sql from "../../sql/Database.ts"
-import * as JsonText from "../store/JsonText.ts"
+import * as JsonText from "../store/SlicedJson.ts"
 
 /** Many parsers of JSON round larger numbers. */
 const isPlain = (number: number): boolean => Math.abs(number) <= Number.MAX_SAFE_INTEGER

@@ -17,7 +17,7 @@ import { startAfter } from "../../kv/v2/ResumePosition.ts"
 import type { Change, WatchEvent } from "../../kv/v2/WatchFrames.ts"
 import { text } from "../Parameters.ts"
 import { Item } from "./Items.ts"
-import { itemText, keyText } from "./JsonText.ts"
+import { itemText, keyText } from "./SlicedJson.ts"
 
 const compactedForm = /^compacted@(\d{1,16})$/
 

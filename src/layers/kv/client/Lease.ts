@@ -18,14 +18,14 @@ import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { toMs } from "../Arguments.ts"
 import type { StoreResult } from "../v2/Messages.ts"
-import { briefly, type Client } from "./ClosingTime.ts"
 import { decodeKey, type Key } from "./KeyRange.ts"
 import { LeaseId } from "./LeaseId.ts"
 import { instant, KeptLease, LeaseRenewals, retryMs } from "./LeaseRenewals.ts"
-import { passing } from "./PassingErrors.ts"
+import { briefly, type Client } from "./ShutdownDeadline.ts"
 import { refuseIf, type StoreAccess } from "./StoreAccess.ts"
 import * as Arguments from "./StoreArguments.ts"
 import { LeaseNotFound, type StoreError } from "./StoreErrors.ts"
+import { passing } from "./TransientErrors.ts"
 
 /**
  * The lease has ended, or this client could not renew it in time. Its keys are deleted, or will be

@@ -1,5 +1,5 @@
 /** Estimates how a command changes the sizes of keys, before it is in the log. */
-import { allMarks } from "../Names.ts"
+import { allMarks } from "../ReservedPrefixes.ts"
 import { unwrap } from "../rights/Scope.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"

@@ -3,7 +3,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { isNodeId, nodeIdRule } from "../../../domain/NodeId.ts"
-import * as PlainMachine from "../../../services/machines/PlainMachine.ts"
+import * as PlainMachine from "../../../services/named-machines/PlainMachine.ts"
 import { SettingsError } from "../../../services/RaftErrors.ts"
 import { StateMachine } from "../../../services/StateMachine.ts"
 

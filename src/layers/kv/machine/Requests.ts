@@ -4,7 +4,7 @@
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { copied, type Steps } from "../../../services/SlicedWork.ts"
 import type { ReadContext } from "../../../services/StateMachine.ts"
-import { allQueues } from "../Names.ts"
+import { allQueues } from "../ReservedPrefixes.ts"
 import type { Scope } from "../rights/Scope.ts"
 import { restrict } from "../rights/VisibleKeys.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"

@@ -2,7 +2,7 @@
  * The room beyond a limit, of the store or of a quota, for the commands that lead out of a full
  * queue. New jobs get none of it.
  */
-import { allQueues } from "../Names.ts"
+import { allQueues } from "../ReservedPrefixes.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { isWorkerKey } from "../store/JobIndex.ts"
 import { type Change, type Changes, flatten, growthOf, most } from "./Growth.ts"

@@ -2,7 +2,7 @@
  * Tells operators how full the store of this server is, and the leader which commands to refuse.
  */
 import type { Limit } from "../../../services/status/LimitAdvice.ts"
-import { allFlows, allQueues } from "../Names.ts"
+import { allFlows, allQueues } from "../ReservedPrefixes.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import { grantBytes } from "../store/Grants.ts"
 import { historyShareMin, type LocalStore } from "../store/LocalStore.ts"

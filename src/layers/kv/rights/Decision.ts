@@ -8,7 +8,7 @@
 import type { RequestKind } from "../../../services/machine/Machine.ts"
 import * as Rights from "../../../services/machine/Rights.ts"
 import { Forbidden, type Role } from "../../../services/RaftErrors.ts"
-import { allMarks } from "../Names.ts"
+import { allMarks } from "../ReservedPrefixes.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { type Range, toRange } from "../store/Reads.ts"

@@ -1,6 +1,6 @@
 /** The keys that belong to a part of the data, such as a queue. */
 import { formatPart, type NamedKind, namedKinds, type Part } from "../../../services/machine/Rights.ts"
-import { escape, prefixOf, unescape } from "../Names.ts"
+import { escape, prefixOf, unescape } from "../ReservedPrefixes.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 
@@ -29,7 +29,8 @@ const ownPrefixes = ({ isPrefix, kind, name }: Part): ReadonlyArray<string> =>
     : places[kind].map((place) => `${place}${escape(name)}${isPrefix ? "" : "/"}`)
 
 /**
- * Programs take turns when they update the same key in these places (`expiring-state/Updates.ts`).
+ * Programs take turns when they update the same key in these places
+ * (`expiring-state/AtomicUpdates.ts`).
  */
 const updated = [...places["rate-limit"], ...places.breaker, ...places.values]
 

@@ -2,7 +2,7 @@
  * The replicated part of leases: their time to live, and the keys that are attached to them. Only
  * the leader counts the time.
  */
-import { allMarks } from "../Names.ts"
+import { allMarks } from "../ReservedPrefixes.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 import type { Grant } from "./Replica.ts"
 import { makeTree, type Tree } from "./Tree.ts"

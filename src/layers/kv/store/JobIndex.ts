@@ -1,7 +1,7 @@
 /**
  * The index that one server derives from the keys of queues. Commands depend only on `find`.
  */
-import { allQueues } from "../Names.ts"
+import { allQueues } from "../ReservedPrefixes.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 
 /**

@@ -7,7 +7,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ChangeLog, KeyChange } from "../store/ChangeLog.ts"
 import * as StoredValue from "../store/StoredValue.ts"
 import { hasPreviousFlag, headerBytes, isLastFlag, itemHeaderBytes, kinds } from "../v2/WatchFrames.ts"
-import type { SliceRoom } from "./SliceRoom.ts"
+import type { SliceRoom } from "./SliceBudget.ts"
 import type { Delivered, Form } from "./Watcher.ts"
 
 /** Writes the beginning of a frame of `length` bytes, which is at `at`. */

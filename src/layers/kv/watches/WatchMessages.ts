@@ -4,7 +4,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ChangeLog } from "../store/ChangeLog.ts"
 import { headerBytes, kinds } from "../v2/WatchFrames.ts"
 import { type Block, ChangeBlocks, writeHeader } from "./ChangeBlocks.ts"
-import type { SliceRoom } from "./SliceRoom.ts"
+import type { SliceRoom } from "./SliceBudget.ts"
 import type { Watcher } from "./Watcher.ts"
 
 /** Returns an event without changes. */

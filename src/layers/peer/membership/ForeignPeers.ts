@@ -1,8 +1,8 @@
 /** Recognizes servers of another cluster that has the same id, by the disks that they have met. */
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { DiskId, Identity } from "../../../services/Storage.ts"
+import * as TwoClusters from "../ClusterMismatch.ts"
 import type * as PeerRpc from "../connections/PeerRpc.ts"
-import * as TwoClusters from "../TwoClusters.ts"
 import type { Addresses } from "./Addresses.ts"
 import { type PeerDisks, validDisks } from "./PeerDisks.ts"
 

@@ -18,7 +18,7 @@ import type { Contact } from "../../../services/Transport.ts"
 import type { PeerConnection } from "../connections/PeerConnection.ts"
 import type { Greeting } from "../connections/PeerRpc.ts"
 import { type Addresses, isSame } from "./Addresses.ts"
-import type { Copy } from "./SameId.ts"
+import type { Copy } from "./DuplicateId.ts"
 
 /** The process that this server is connected to under the id of a peer. */
 export interface Reached {

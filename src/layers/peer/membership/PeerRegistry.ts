@@ -20,11 +20,11 @@ import * as PeerRpc from "../connections/PeerRpc.ts"
 import { Addresses } from "./Addresses.ts"
 import { Admission } from "./Admission.ts"
 import { ClusterDiscovery, type EmptyLog } from "./ClusterDiscovery.ts"
+import * as SameId from "./DuplicateId.ts"
 import { foreignProblem } from "./ForeignPeers.ts"
 import { lostDiskText, OtherDisk, PeerDisks, validDisks } from "./PeerDisks.ts"
 import { PeerLevels } from "./PeerLevels.ts"
 import { PeerProcesses } from "./PeerProcesses.ts"
-import * as SameId from "./SameId.ts"
 
 export interface PeerRegistry {
   readonly id: NodeId

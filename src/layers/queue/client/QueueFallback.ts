@@ -6,7 +6,7 @@
 import * as Array from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { namesBelow } from "../../coordination/NamesBelow.ts"
+import { namesBelow } from "../../coordination/NameListing.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import type { Action, Given, JobCommand } from "../model/JobCommands.ts"

@@ -8,7 +8,7 @@ import * as FiberSet from "effect/FiberSet"
 import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
-import { briefly } from "../../kv/client/ClosingTime.ts"
+import { briefly } from "../../kv/client/ShutdownDeadline.ts"
 import {
   type Given,
   jobsMax,

@@ -9,7 +9,7 @@
  * `expiring` ends it after five minutes.
  */
 import { keyBytesMax } from "../../kv/model/Limits.ts"
-import { allSuspects, prefixOf } from "../../kv/Names.ts"
+import { allSuspects, prefixOf } from "../../kv/ReservedPrefixes.ts"
 import type { Keys, Stored } from "./JobMoves.ts"
 import { type QueueKeys, splitKey } from "./QueueKeys.ts"
 import { decodeTicket, decodeTimed, type Terms, textOf, type Ticket } from "./QueueRecords.ts"

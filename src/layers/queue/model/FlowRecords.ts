@@ -10,7 +10,7 @@
  * | `done/N` | the child has completed or was removed | the child, and which of the two |
  * | `results/N` | the child has completed | its record, from level 4 on without the element |
  */
-import { allFlows, prefixOf, unescape } from "../../kv/Names.ts"
+import { allFlows, prefixOf, unescape } from "../../kv/ReservedPrefixes.ts"
 import type { JobRef } from "./JobCommands.ts"
 import { textOf } from "./QueueRecords.ts"
 

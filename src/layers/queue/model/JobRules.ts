@@ -5,7 +5,7 @@
  */
 import { Buffer } from "node:buffer"
 import { valueBytesMax } from "../../kv/model/Limits.ts"
-import { unescape } from "../../kv/Names.ts"
+import { unescape } from "../../kv/ReservedPrefixes.ts"
 import * as Suspects from "./CrashRules.ts"
 import * as Groups from "./GroupRules.ts"
 import {

@@ -27,7 +27,7 @@
  */
 import { Buffer } from "node:buffer"
 import { keyBytesMax } from "../../kv/model/Limits.ts"
-import { allQueues, escape, prefixOf } from "../../kv/Names.ts"
+import { allQueues, escape, prefixOf } from "../../kv/ReservedPrefixes.ts"
 
 const digits = 16
 

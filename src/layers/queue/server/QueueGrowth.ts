@@ -1,7 +1,7 @@
 /** Estimates how a command of a queue changes the sizes of keys, before it is in the log. */
 import * as Result from "effect/Result"
 import type { Change, Growth } from "../../kv/machine/Growth.ts"
-import { allQueues, unescape } from "../../kv/Names.ts"
+import { allQueues, unescape } from "../../kv/ReservedPrefixes.ts"
 import * as ByteKeys from "../../kv/store/ByteKeys.ts"
 import type { ByteKey } from "../../kv/store/ChangeLog.ts"
 import { sizeOf, storedSize } from "../../kv/store/PartSizes.ts"

@@ -27,9 +27,9 @@ import {
   type Work
 } from "../model/Messages.ts"
 import { DatabaseError, full, type SqlFailure } from "./DatabaseError.ts"
-import { Groups } from "./Groups.ts"
 import * as SlowQueries from "./SlowQueries.ts"
-import { Waiters } from "./Waiters.ts"
+import { Waiters } from "./TransactionQueue.ts"
+import { Groups } from "./WriteBatching.ts"
 
 /** A database of the server that runs in the client's own process. */
 export interface OwnDatabase {
@@ -60,7 +60,7 @@ const secureSeed = (): Uint8Array => {
 /**
  * Most requests share batches. The holder of a turn must wait for no other request, because that
  * may be waiting for the turn. A request for a turn must get its answer at once. A write whose
- * result has no rows may also share its command and its revision (`Groups.ts`).
+ * result has no rows may also share its command and its revision (`WriteBatching.ts`).
  */
 export type Way = "grouped" | "shared" | "holder" | "waiter"
 

@@ -13,9 +13,9 @@ import { isCatchable, type Statement, type StatementResult } from "../model/Mess
 import { type Access, unexpected } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
 import { conflict, type DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
+import { Steps } from "./OpenTransaction.ts"
 import type * as Service from "./Service.ts"
 import * as Statements from "./Statements.ts"
-import { Steps } from "./Steps.ts"
 import { StorePart, storeRefusal, toStorePart } from "./StorePart.ts"
 
 const ended = "this transaction has ended; await all its statements before its function returns"

@@ -7,10 +7,10 @@ import type { DatabaseSync } from "../model/Sqlite.ts"
 import { firstOf, fromStatement, keywordOf } from "../model/SqlText.ts"
 import { TextCache } from "../model/TextCache.ts"
 import type { Value } from "../model/Values.ts"
-import { type Additions, openWith, toBound } from "./Additions.ts"
 import { type Authorizer, mentionsOwn, ownPrefix, recorderName, Sightings } from "./Authorizer.ts"
-import { type Cost, costOf, type Instruction } from "./Cost.ts"
 import { codeOf, Refusal } from "./Failures.ts"
+import { type Cost, costOf, type Instruction } from "./StatementCost.ts"
+import { type Additions, openWith, toBound } from "./UserFunctions.ts"
 
 /** A compiled statement. */
 export interface Prepared extends Readonly<Sightings> {

@@ -6,9 +6,9 @@ import type { Failure, Seen, Statement, StatementResult } from "../model/Message
 import { wholeRealsOf } from "../model/Rows.ts"
 import { fromStatement } from "../model/SqlText.ts"
 import { narrowed } from "../model/Values.ts"
+import type { Recorder } from "./ChangeRecorder.ts"
 import { argumentsOf, type Budget, type Connection, type Prepared } from "./Connection.ts"
 import { Refusal } from "./Failures.ts"
-import type { Recorder } from "./Recorder.ts"
 
 /** After a failure, `results` has those of the statements before. */
 export type Executed =

@@ -1,7 +1,7 @@
 /** Copies a database into a plain SQLite file, while other connections go on writing. */
 import { DatabaseSync } from "../model/Sqlite.ts"
-import { type Additions, openWith } from "./Additions.ts"
 import { ownPrefix } from "./Authorizer.ts"
+import { type Additions, openWith } from "./UserFunctions.ts"
 
 export class Exporter {
   readonly #source: DatabaseSync

@@ -4,11 +4,11 @@ import { type Outcome, replies, type Statement } from "../model/Messages.ts"
 import { wholeRealsOf } from "../model/Rows.ts"
 import { quoted } from "../model/SqlText.ts"
 import { narrowed } from "../model/Values.ts"
-import type { Additions } from "./Additions.ts"
 import { Authorizer, onlyInTransaction } from "./Authorizer.ts"
 import { Connection, type Prepared } from "./Connection.ts"
-import { scannedBy } from "./Cost.ts"
 import { Refusal, toFailure } from "./Failures.ts"
+import { scannedBy } from "./StatementCost.ts"
+import type { Additions } from "./UserFunctions.ts"
 
 /** The state of a server's file. */
 export interface Head {

@@ -10,8 +10,8 @@ import type { Work } from "../model/Messages.ts"
 import { DatabaseSync } from "../model/Sqlite.ts"
 import { codeOf } from "../model/SqlText.ts"
 import type { Connection, Prepared } from "./Connection.ts"
-import { calledBy } from "./Cost.ts"
 import { Refusal } from "./Failures.ts"
+import { calledBy } from "./StatementCost.ts"
 
 /** The position of the time among the arguments of each function. */
 const timeFunctions = { date: 0, time: 0, datetime: 0, julianday: 0, unixepoch: 0, strftime: 1 } as const

@@ -11,13 +11,13 @@ import {
   pragmaNames,
   totalChanges
 } from "./Authorizer.ts"
+import type { Recorder } from "./ChangeRecorder.ts"
 import { type Connection, countersTable, type Prepared } from "./Connection.ts"
-import { calledBy } from "./Cost.ts"
 import { changingRows, changingSchema, Execution } from "./Execution.ts"
 import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.ts"
-import type { Recorder } from "./Recorder.ts"
-import type { Room } from "./Room.ts"
 import { checkClock, type SeededFunctions } from "./SeededFunctions.ts"
+import type { Room } from "./SpaceLimit.ts"
+import { calledBy } from "./StatementCost.ts"
 
 export interface Parts {
   readonly connection: Connection

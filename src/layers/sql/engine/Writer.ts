@@ -22,16 +22,16 @@ import {
   type Work
 } from "../model/Messages.ts"
 import { codeOf, keywordOf } from "../model/SqlText.ts"
-import type { Additions, WithOptions } from "./Additions.ts"
 import { Authorizer } from "./Authorizer.ts"
+import { Recorder } from "./ChangeRecorder.ts"
 import { Connection, tooMuch } from "./Connection.ts"
-import { Differences } from "./Differences.ts"
 import { type Executed, noResult } from "./Execution.ts"
 import { toFailure } from "./Failures.ts"
-import { Recorder } from "./Recorder.ts"
-import { Room } from "./Room.ts"
+import { Differences } from "./PageDiff.ts"
 import { SeededFunctions } from "./SeededFunctions.ts"
+import { Room } from "./SpaceLimit.ts"
 import { type Parts, Transaction } from "./Transaction.ts"
+import type { Additions, WithOptions } from "./UserFunctions.ts"
 
 const task = struct({ work: bytes }, {
   /** Continues the open transaction, after so many statements of `work`. */

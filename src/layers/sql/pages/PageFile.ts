@@ -9,9 +9,9 @@ import type { Buffer } from "node:buffer"
 import { closeSync, fstatSync, openSync, readSync, statSync } from "node:fs"
 import { orUndefined } from "../model/Messages.ts"
 import { DatabaseSync } from "../model/Sqlite.ts"
-import type { Ledger, Stamp } from "./Ledger.ts"
-import { Numbers } from "./Numbers.ts"
-import { applyPatch, checksumOf, newPage, pageBytes, type Patch, stampAt } from "./Parts.ts"
+import { applyPatch, checksumOf, newPage, pageBytes, type Patch, stampAt } from "./ChangedPages.ts"
+import type { Ledger, Stamp } from "./PageLedger.ts"
+import { Numbers } from "./Uint32List.ts"
 import { readPage, Wal, walBytes } from "./Wal.ts"
 
 export class Damaged extends Error {

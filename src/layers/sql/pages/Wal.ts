@@ -5,8 +5,8 @@
 import { Buffer } from "node:buffer"
 import { readSync, writeSync } from "node:fs"
 import { endianness } from "node:os"
-import { Numbers } from "./Numbers.ts"
-import { newPage, pageBytes, unstamp, wordsOf } from "./Parts.ts"
+import { newPage, pageBytes, unstamp, wordsOf } from "./ChangedPages.ts"
+import { Numbers } from "./Uint32List.ts"
 
 export const [walHeadBytes, frameHeadBytes] = [32, 24]
 export const frameBytes = frameHeadBytes + pageBytes

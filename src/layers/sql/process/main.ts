@@ -5,10 +5,10 @@
 import { Buffer } from "node:buffer"
 import { readSync, writeSync } from "node:fs"
 import { Worker } from "node:worker_threads"
-import { type Additions, type Returned, withCall } from "../engine/Additions.ts"
-import { type Answer, type Call, Frames, holdUpMs, passedOver, perform, toFrame } from "../engine/Calls.ts"
-import { Writer } from "../statements/Writer.ts"
-import { addStatements, open, type Opened, type Opening, type Role } from "./Roles.ts"
+import { type Answer, type Call, Frames, holdUpMs, passedOver, perform, toFrame } from "../engine/ProcessCalls.ts"
+import { type Additions, type Returned, withCall } from "../engine/UserFunctions.ts"
+import { Writer } from "../legacy/Writer.ts"
+import { addStatements, open, type Opened, type Opening, type Role } from "./ConnectionKinds.ts"
 
 const [input, output, lifeline, callbacks] = [3, 4, 5, 6]
 

@@ -9,8 +9,8 @@ import { rmSync } from "node:fs"
 import { type FileHandle, open, rm, statfs } from "node:fs/promises"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import { exportHeads } from "../model/Messages.ts"
-import { inProcess } from "./Host.ts"
 import type { Replica } from "./Replica.ts"
+import { inProcess } from "./SqliteProcess.ts"
 
 /** Each piece takes a round trip to the client. */
 const pieceBytes = 1 << 20

@@ -13,7 +13,7 @@ import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import * as Fs from "node:fs"
 import { dirname } from "node:path"
-import type { Position } from "../pages/Ledger.ts"
+import type { Position } from "../pages/PageLedger.ts"
 
 const format = 1
 const headerBytes = 25

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type { Outcome, Statement } from "../model/Messages.ts"
 import type { Replica } from "./Replica.ts"
-import type { Usage } from "./Usage.ts"
+import type { Usage } from "./SizeLimit.ts"
 
 /** Returns `undefined` if this server has not applied `minIndex`, or has no file at the moment. */
 export type Read = (statement: Statement, minIndex: number) => Effect.Effect<Outcome | Uint8Array> | undefined

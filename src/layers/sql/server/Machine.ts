@@ -11,7 +11,7 @@ import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import { type ReadContext, StateMachine } from "../../../services/StateMachine.ts"
-import type { Additions } from "../engine/Additions.ts"
+import type { Additions } from "../engine/UserFunctions.ts"
 import { databaseDefaults } from "../model/Limits.ts"
 import {
   failed,
@@ -27,14 +27,14 @@ import {
   withStoreCommand
 } from "../model/Messages.ts"
 import { type DatabaseOptions } from "../model/Options.ts"
-import { removeCopy } from "./Conversion.ts"
 import { Exports } from "./Exports.ts"
-import { lacksRoom } from "./Lead.ts"
+import { lacksRoom } from "./Leader.ts"
 import * as LocalReads from "./LocalReads.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
+import { removeCopy } from "./PageConversion.ts"
 import { Replica } from "./Replica.ts"
-import { Tickets } from "./Tickets.ts"
-import { Usage } from "./Usage.ts"
+import { Usage } from "./SizeLimit.ts"
+import { Tickets } from "./SlowQueryTickets.ts"
 import { Writes } from "./Writes.ts"
 
 export interface Options extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax" | "recordsChanges"> {

@@ -12,7 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { slowReadsMax } from "../model/Limits.ts"
 import { TextCache } from "../model/TextCache.ts"
-import type { HostError, Timed } from "./Host.ts"
+import type { HostError, Timed } from "./SqliteProcess.ts"
 
 /** A text is quick if SQLite has needed at most so many milliseconds. */
 const quickMs = 10

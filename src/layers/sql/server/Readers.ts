@@ -4,13 +4,13 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Latch from "effect/Latch"
-import type { Additions } from "../engine/Additions.ts"
 import { type Head, Reader } from "../engine/Reader.ts"
+import type { Additions } from "../engine/UserFunctions.ts"
 import type { Outcome, Statement } from "../model/Messages.ts"
 import { TextCache } from "../model/TextCache.ts"
 import type { Checkpoints } from "./Checkpoints.ts"
-import { closed, type Host, HostError, inThread, type MakeHost } from "./Host.ts"
 import { ReadQueue } from "./ReadQueue.ts"
+import { closed, type Host, HostError, inThread, type MakeHost } from "./SqliteProcess.ts"
 
 export class Readers {
   readonly #options: { readonly path: string; readonly additions: Additions | undefined }

@@ -7,12 +7,12 @@ import * as Scope from "effect/Scope"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import type { StorageError } from "../../../services/Storage.ts"
 import { type Command, decodeCommand } from "../model/Messages.ts"
-import { Ledger, type Position } from "../pages/Ledger.ts"
+import { firstPage, pageBytes, type Part, parts, type Patch, patchesOf } from "../pages/ChangedPages.ts"
 import { type PageFile, stamped } from "../pages/PageFile.ts"
-import { firstPage, pageBytes, type Part, parts, type Patch, patchesOf } from "../pages/Parts.ts"
-import * as Content from "./Content.ts"
-import type { Copy } from "./Copy.ts"
+import { Ledger, type Position } from "../pages/PageLedger.ts"
 import type { Files } from "./Files.ts"
+import type { Copy } from "./ReplicaFile.ts"
+import * as Content from "./SnapshotContent.ts"
 
 export type PagesCommand = Extract<Command, { readonly _tag: "Pages" }>
 

@@ -2,12 +2,12 @@
 import * as Effect from "effect/Effect"
 import { readFileSync } from "node:fs"
 import { type FileHandle, open } from "node:fs/promises"
-import type { Additions } from "../engine/Additions.ts"
+import type { Additions } from "../engine/UserFunctions.ts"
 import { answers, type Options, type Task, tasks } from "../engine/Writer.ts"
 import { orUndefined } from "../model/Messages.ts"
-import type { Copy } from "./Copy.ts"
 import type { Files } from "./Files.ts"
-import type { Host, HostError, MakeHost } from "./Host.ts"
+import type { Copy } from "./ReplicaFile.ts"
+import type { Host, HostError, MakeHost } from "./SqliteProcess.ts"
 
 const ends = ["", "-wal"]
 

@@ -17,7 +17,7 @@ import {
   type Version,
   type Work
 } from "../model/Messages.ts"
-import { Lead, type Parts } from "./Lead.ts"
+import { Lead, type Parts } from "./Leader.ts"
 
 /** No version reads a command with this first byte. */
 const voided = Uint8Array.of(255)

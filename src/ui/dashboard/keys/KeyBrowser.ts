@@ -3,8 +3,8 @@
  * with a watch.
  */
 import { type Key, parentOf } from "../state/KeyNames.ts"
-import { seesBelow, tokenLimits } from "../state/Limits.ts"
 import { RequestFailed, subscribe } from "../state/Requests.ts"
+import { seesBelow, tokenLimits } from "../state/TokenRights.ts"
 import * as Listing from "./Listing.ts"
 import { RecentChanges } from "./RecentChanges.ts"
 import { messageOf, readListing } from "./StoreRequests.ts"

@@ -2,8 +2,8 @@
 import type { VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
 import { type Key, ofText, toRoute, toText } from "../state/KeyNames.ts"
-import { permits, tokenLimits } from "../state/Limits.ts"
 import { linkTo } from "../state/Route.ts"
+import { permits, tokenLimits } from "../state/TokenRights.ts"
 import { begin, drafts, setDraft } from "./Drafts.ts"
 import { messageOf, readKey } from "./StoreRequests.ts"
 

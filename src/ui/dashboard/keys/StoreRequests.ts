@@ -4,8 +4,8 @@
  */
 import { decodeBase64 } from "../../Base64.ts"
 import { endOf, type Key, ofItem, toBase64 } from "../state/KeyNames.ts"
-import { seesBetween, tokenLimits } from "../state/Limits.ts"
 import { json } from "../state/Requests.ts"
+import { seesBetween, tokenLimits } from "../state/TokenRights.ts"
 import * as Listing from "./Listing.ts"
 
 /** A key without its value. */

@@ -5,9 +5,9 @@
  * locks and elections. Everything else is asked for again and again, like the leases, whose
  * remaining time no watch tells.
  */
-import { seesBelow, tokenLimits } from "../state/Limits.ts"
 import { json, RequestFailed, subscribe } from "../state/Requests.ts"
 import { serverNow } from "../state/ServerClock.ts"
+import { seesBelow, tokenLimits } from "../state/TokenRights.ts"
 import { EtcdLocks, type LeaseKeys } from "./EtcdLocks.ts"
 import { type Lock, LockIndex } from "./LockIndex.ts"
 import { type Item, type KeyFields, keyText, ownerOf, toContender } from "./LockKeys.ts"

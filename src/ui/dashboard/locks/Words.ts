@@ -1,7 +1,7 @@
 /** The words for locks, programs and times. */
 import type { Contender } from "../../../layers/coordination/Contender.ts"
 import { counted } from "../../../services/text/Wording.ts"
-import { absolute } from "../jobs/Times.tsx"
+import { absolute } from "../parts/Times.tsx"
 import { serverNow } from "../state/ServerClock.ts"
 import type { Lock } from "./LockIndex.ts"
 import { type Kind, leaseBeganMs } from "./LockKeys.ts"

@@ -1,10 +1,10 @@
 /** Shows the effect of a change, and makes it if the user confirms it. */
 import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks"
-import { useChanges } from "../state/Changes.ts"
+import { useChanges } from "../state/AllowChanges.ts"
 import { toFailure } from "../state/Requests.ts"
 import type { RequestFailed } from "../state/Requests.ts"
-import { doneText, titleOf } from "./Effects.ts"
+import { doneText, titleOf } from "./ChangeEffects.ts"
 import { isInForce, make, type MemberChange } from "./MemberChange.ts"
 import { failureText, PreviewText, usePreview } from "./PreviewText.tsx"
 import type { Members } from "./useSituation.ts"

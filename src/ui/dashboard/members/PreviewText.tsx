@@ -3,7 +3,7 @@ import type { VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
 import type { Member } from "../../../services/status/ServerStatus.ts"
 import { type RequestFailed, toFailure } from "../state/Requests.ts"
-import { describeVoters, judge, notesOn, type Situation } from "./Effects.ts"
+import { describeVoters, judge, notesOn, type Situation } from "./ChangeEffects.ts"
 import { type MemberChange, type Preview, preview } from "./MemberChange.ts"
 
 export type Asked =

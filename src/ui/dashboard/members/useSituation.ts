@@ -5,7 +5,7 @@ import type { Member, ServerStatus } from "../../../services/status/ServerStatus
 import { answering, toAnswers, toFound } from "../overview/Answers.ts"
 import { useCluster } from "../state/Cluster.ts"
 import { token } from "../state/Requests.ts"
-import type { Situation } from "./Effects.ts"
+import type { Situation } from "./ChangeEffects.ts"
 import { currentMembers } from "./MemberChange.ts"
 import type { Needs } from "./NewServer.ts"
 

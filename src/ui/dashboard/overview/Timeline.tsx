@@ -2,9 +2,9 @@
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
 import type { ClusterEvent, ClusterView } from "../../../layers/ui/Protocol.ts"
+import { type Line, tell } from "./ElectionStory.ts"
 import { findGaps, findOutages, findReigns } from "./History.ts"
 import { Lane } from "./Lane.tsx"
-import { type Line, tell } from "./Story.ts"
 
 const minuteMs = 60_000
 const lengths = [1, 5, 15]

@@ -9,8 +9,8 @@ import { databasesOf } from "../databases/Summaries.ts"
 import { Tables } from "../databases/Tables.tsx"
 import { Changing, NoRight } from "../rights/Rights.tsx"
 import { useCluster } from "../state/Cluster.ts"
-import { permits } from "../state/Limits.ts"
 import { linkTo, useRoute } from "../state/Route.ts"
+import { permits } from "../state/TokenRights.ts"
 
 const Database = ({ name }: { readonly name: string }): VNode => {
   const [version, setVersion] = useState(0)

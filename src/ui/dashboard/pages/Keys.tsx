@@ -10,11 +10,11 @@ import { SearchResults } from "../keys/SearchResults.tsx"
 import { Tree } from "../keys/Tree.tsx"
 import { TryCommand } from "../parts/TryCommand.tsx"
 import { Changing } from "../rights/Rights.tsx"
-import { useChanges, whyDisabled } from "../state/Changes.ts"
+import { useChanges, whyDisabled } from "../state/AllowChanges.ts"
 import { useCluster } from "../state/Cluster.ts"
 import { type Key, ofRoute, parentOf, toRoute } from "../state/KeyNames.ts"
-import { permits, seesBelow } from "../state/Limits.ts"
 import { linkTo, useRoute } from "../state/Route.ts"
+import { permits, seesBelow } from "../state/TokenRights.ts"
 
 /** Returns the tree of keys, which is updated as long as the page is open. */
 const useBrowser = (): KeyBrowser => {

@@ -9,10 +9,10 @@ import { LockTable } from "../locks/LockTable.tsx"
 import { NoLocks } from "../locks/NoLocks.tsx"
 import { useLocks } from "../locks/useLocks.ts"
 import { kindWords, search } from "../locks/Words.ts"
-import { useChanges } from "../state/Changes.ts"
+import { useChanges } from "../state/AllowChanges.ts"
 import { useCluster } from "../state/Cluster.ts"
-import { mayDelete } from "../state/Limits.ts"
 import type { RequestFailed } from "../state/Requests.ts"
+import { mayDelete } from "../state/TokenRights.ts"
 
 const kinds: ReadonlyArray<Kind> = ["lock", "election", "semaphore", "barrier", "etcd"]
 

@@ -11,8 +11,8 @@ import { Store } from "../overview/Store.tsx"
 import { Timeline } from "../overview/Timeline.tsx"
 import { useLostServer } from "../overview/ViewAge.ts"
 import { useCluster } from "../state/Cluster.ts"
-import { permits } from "../state/Limits.ts"
 import { linkTo, useRoute } from "../state/Route.ts"
+import { permits } from "../state/TokenRights.ts"
 
 const Load = ({ view: { commitMs, writesPerSecond } }: { readonly view: ClusterView }): VNode => {
   const recorded = samples()

@@ -4,8 +4,8 @@ import { QueueDetails } from "../queues/QueueDetails.tsx"
 import { QueueList } from "../queues/QueueList.tsx"
 import { parseRoute } from "../queues/States.ts"
 import { Permitted } from "../rights/Rights.tsx"
-import { queue } from "../state/Limits.ts"
 import { useRoute } from "../state/Route.ts"
+import { queue } from "../state/TokenRights.ts"
 
 export const Queues = (): VNode => {
   const { rest } = useRoute()

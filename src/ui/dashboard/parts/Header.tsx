@@ -14,7 +14,7 @@ import {
 import { useRecorder } from "../overview/Samples.ts"
 import { useLostServer } from "../overview/ViewAge.ts"
 import { TokenRights } from "../rights/Rights.tsx"
-import { useChanges } from "../state/Changes.ts"
+import { useChanges } from "../state/AllowChanges.ts"
 import { useCluster } from "../state/Cluster.ts"
 import { linkTo } from "../state/Route.ts"
 

@@ -3,7 +3,7 @@ import type { VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
 import type { Added } from "../../../layers/queue/JobQueue.ts"
 import { table } from "../../../layers/queue/model/JobOptions.ts"
-import { type Actions, ResultNotice, useActions } from "../jobs/Actions.tsx"
+import { type Actions, ResultNotice, useActions } from "../parts/Actions.tsx"
 import { json, RequestFailed } from "../state/Requests.ts"
 import { type Form, toRequest } from "./JobForm.ts"
 

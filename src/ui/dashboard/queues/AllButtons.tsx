@@ -3,8 +3,8 @@ import type { VNode } from "preact"
 import type { JobState } from "../../../layers/queue/JobQueue.ts"
 import type { JobsChanged, QueueView } from "../../../layers/ui/jobs/Messages.ts"
 import { counted } from "../../../services/text/Wording.ts"
-import { ActionButton, type Actions, ConfirmedButton } from "../jobs/Actions.tsx"
 import { count } from "../overview/Numbers.ts"
+import { ActionButton, type Actions, ConfirmedButton } from "../parts/Actions.tsx"
 import { json, RequestFailed, toFailure } from "../state/Requests.ts"
 
 /** Adds what earlier steps have changed, so that the page does not say that nothing has. */

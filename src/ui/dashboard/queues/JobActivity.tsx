@@ -1,10 +1,10 @@
 /** The flow and the log of a job, which the page asks for only while the job is open. */
 import type { VNode } from "preact"
 import type { JobActivity as Activity } from "../../../layers/ui/jobs/Messages.ts"
-import { Fact } from "../jobs/Fact.tsx"
-import { usePolled } from "../jobs/Polling.ts"
-import { Problem } from "../jobs/Problem.tsx"
 import { count } from "../overview/Numbers.ts"
+import { Fact } from "../parts/Fact.tsx"
+import { Problem } from "../parts/ListProblem.tsx"
+import { usePolled } from "../state/Polling.ts"
 import { Text } from "./JobFacts.tsx"
 import { linkToJob, states } from "./States.ts"
 

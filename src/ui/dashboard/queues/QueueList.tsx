@@ -2,11 +2,11 @@
 import type { VNode } from "preact"
 import { useState } from "preact/hooks"
 import type { Queues, QueueView } from "../../../layers/ui/jobs/Messages.ts"
-import { usePolled } from "../jobs/Polling.ts"
-import { Problem } from "../jobs/Problem.tsx"
 import { count } from "../overview/Numbers.ts"
+import { Problem } from "../parts/ListProblem.tsx"
 import { TryCommand } from "../parts/TryCommand.tsx"
 import { useCluster } from "../state/Cluster.ts"
+import { usePolled } from "../state/Polling.ts"
 import { Pager } from "./Pager.tsx"
 import { linkToQueue, states } from "./States.ts"
 

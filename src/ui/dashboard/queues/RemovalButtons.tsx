@@ -2,7 +2,7 @@
 import type { VNode } from "preact"
 import type { QueueView } from "../../../layers/ui/jobs/Messages.ts"
 import { counted } from "../../../services/text/Wording.ts"
-import { type Actions, ConfirmedButton } from "../jobs/Actions.tsx"
+import { type Actions, ConfirmedButton } from "../parts/Actions.tsx"
 import { json, RequestFailed, toFailure } from "../state/Requests.ts"
 
 /** The server removes jobs in steps, so only a refusal at the start has changed nothing. */

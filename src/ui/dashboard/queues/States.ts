@@ -1,5 +1,5 @@
 /** The states of jobs as the page shows them, and links to their lists. */
-import { escape, unescape } from "../../../layers/kv/Names.ts"
+import { escape, unescape } from "../../../layers/kv/ReservedPrefixes.ts"
 import type { JobState } from "../../../layers/queue/JobQueue.ts"
 import type { QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
 import { linkTo } from "../state/Route.ts"

@@ -1,8 +1,8 @@
 /** Shows the rights of a limited token, and applies them to parts of a page. */
 import type { ComponentChildren, VNode } from "preact"
-import { ChangesProvider, useChanges, whyDisabled } from "../state/Changes.ts"
+import { ChangesProvider, useChanges, whyDisabled } from "../state/AllowChanges.ts"
 import { useCluster } from "../state/Cluster.ts"
-import { permits, type Target } from "../state/Limits.ts"
+import { permits, type Target } from "../state/TokenRights.ts"
 
 /** More rights are shown on request, because the header stays on the screen. */
 const shownMax = 6

@@ -2,9 +2,9 @@
 import { createContext } from "preact"
 import { useContext, useEffect, useState } from "preact/hooks"
 import { type Cluster, nothing, receive } from "./ClusterMessages.ts"
-import { tokenLimits } from "./Limits.ts"
 import { RequestFailed, subscribe } from "./Requests.ts"
 import { setServerTime } from "./ServerClock.ts"
+import { tokenLimits } from "./TokenRights.ts"
 
 const Context = createContext<Cluster>(nothing)
 

@@ -2,7 +2,7 @@
  * Names of keys. A key is any sequence of bytes. Here it is a string with one character per byte,
  * so that comparing two such strings compares their bytes, and `/` is always a separator.
  */
-import type { Area } from "../../../layers/kv/Names.ts"
+import type { Area } from "../../../layers/kv/ReservedPrefixes.ts"
 
 /** A key or a prefix, with one character from U+0000 to U+00FF for each byte. */
 export type Key = string

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest"
 import { digestOf } from "../../../../src/layers/sql/model/Digests.ts"
 import type { Statement } from "../../../../src/layers/sql/model/Messages.ts"
-import * as Statements from "../statements/opened.ts"
+import * as Statements from "../legacy/opened.ts"
 import * as Pages from "./opened.ts"
 import { workOf } from "./work.ts"
 

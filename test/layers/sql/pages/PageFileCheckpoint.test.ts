@@ -3,9 +3,9 @@ import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { DatabaseSync } from "node:sqlite"
-import { Ledger } from "../../../../src/layers/sql/pages/Ledger.ts"
+import { firstPage, newPage, parts, PartWriter, patchesOf } from "../../../../src/layers/sql/pages/ChangedPages.ts"
 import { PageFile } from "../../../../src/layers/sql/pages/PageFile.ts"
-import { firstPage, newPage, parts, PartWriter, patchesOf } from "../../../../src/layers/sql/pages/Parts.ts"
+import { Ledger } from "../../../../src/layers/sql/pages/PageLedger.ts"
 import { temporaryDirectory } from "../../../processes/withCluster.ts"
 
 it.live("a file finds its pages while a checkpoint empties the WAL", () =>

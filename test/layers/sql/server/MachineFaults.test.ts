@@ -2,7 +2,7 @@
 import { assert, describe, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { existsSync, fstatSync, rmSync, statSync } from "node:fs"
-import { Differences } from "../../../../src/layers/sql/engine/Differences.ts"
+import { Differences } from "../../../../src/layers/sql/engine/PageDiff.ts"
 import { Writer, Writers } from "../../../../src/layers/sql/engine/Writer.ts"
 import { PageFile } from "../../../../src/layers/sql/pages/PageFile.ts"
 import { Files } from "../../../../src/layers/sql/server/Files.ts"

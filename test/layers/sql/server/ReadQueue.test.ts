@@ -2,9 +2,9 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type { Trouble } from "../../../../src/layers/sql/engine/Calls.ts"
-import { HostError } from "../../../../src/layers/sql/server/Host.ts"
+import type { Trouble } from "../../../../src/layers/sql/engine/ProcessCalls.ts"
 import { ReadQueue, trialMs } from "../../../../src/layers/sql/server/ReadQueue.ts"
+import { HostError } from "../../../../src/layers/sql/server/SqliteProcess.ts"
 
 const limitMs = 5000
 const timeout = { isTimeout: true }

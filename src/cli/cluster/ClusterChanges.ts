@@ -1,0 +1,201 @@
+/**
+ * Shared code of the commands that change a cluster: finding the leader, making changes, explaining
+ * refusals, and describing the voters.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import type { Change, Configuration } from "../../domain/Configuration.ts"
+import { isNodeId, nodeIdRule } from "../../domain/NodeId.ts"
+import { serverUrlProblem } from "../../layers/http/RequestUrl.ts"
+import type { ChangeError } from "../../services/client/ClientErrors.ts"
+import { type EndpointStatus, RaftClient } from "../../services/RaftClient.ts"
+import { type ChangeRefused, isPassing } from "../../services/RaftErrors.ts"
+import { contactAgeMs } from "../../services/status/ClusterHealth.ts"
+import { type FaultTolerance, faultTolerance, type ServerStatus } from "../../services/status/ServerStatus.ts"
+import { counted } from "../../services/text/Wording.ts"
+import * as Client from "../Client.ts"
+import { type CommandFailed, usageError } from "../ExitCodes.ts"
+import * as PlainFlag from "../text/PlainFlag.ts"
+import * as Table from "../text/Table.ts"
+
+export const dryRun = PlainFlag.boolean(
+  "dry-run",
+  "Print the outcome, or the reason for a refusal, without changing anything"
+)
+
+export const validId = (id: string): Effect.Effect<string, CommandFailed> =>
+  isNodeId(id)
+    ? Effect.succeed(id)
+    : Effect.fail(usageError(`${id}: an id has ${nodeIdRule}`))
+
+export const validUrl = (url: string): Effect.Effect<string, CommandFailed> => {
+  const problem = serverUrlProblem(url)
+  return problem === undefined ? Effect.succeed(new URL(url).origin) : Effect.fail(usageError(`${url}: ${problem}`))
+}
+
+/** An error for a change that the current state of the cluster does not allow. */
+export const refused = (message: string): CommandFailed =>
+  Client.toFailed({ _tag: "ChangeRefused", message, outcome: "not-applied" })
+
+const pollMs = 50
+
+/**
+ * Returns the status of the leader with the highest term. If no leader is among `endpoints`,
+ * returns the URL at which the others know it.
+ */
+export const findLeader = (endpoints: ReadonlyArray<EndpointStatus>): ServerStatus | string | undefined => {
+  const up = endpoints.flatMap((endpoint) => endpoint._tag === "Up" ? [endpoint.status] : [])
+  const newestFirst = up.toSorted((a, b) => b.term - a.term)
+  const [newest] = newestFirst
+  if (newest === undefined) return undefined
+  const leader = newestFirst.find(({ role, term }) => role === "Leader" && term === newest.term)
+  return leader ?? newestFirst.find(({ leader: known }) => known?.url)?.leader?.url ?? undefined
+}
+
+const statuses = Effect.flatMap(RaftClient, (client) => client.status)
+
+/** Asks the leader for its current status. Returns `undefined` while no leader is known. */
+export const leaderNow = (flags: Client.Flags): Effect.Effect<ServerStatus | undefined, CommandFailed, RaftClient> =>
+  Effect.gen(function*() {
+    const found = findLeader(yield* statuses)
+    if (typeof found !== "string") return found
+    // The endpoints don't include members that joined later.
+    const there = findLeader(yield* Client.withClient({ ...flags, endpoints: [found] }, statuses))
+    return typeof there === "string" ? undefined : there
+  })
+
+/** Explains why the answer of a server didn't lead to the leader. */
+const explain = (endpoint: EndpointStatus): string => {
+  if (endpoint._tag === "Down") return `${endpoint.url}: ${endpoint.reason}`
+  const { id, leader: known, members } = endpoint.status
+  if (!members.some((member) => member.id === id)) return `${endpoint.url}: ${id} is not a member of its cluster`
+  return `${endpoint.url}: ${id} knows ${
+    known === null ? "no leader" : `${known.id} as its leader, which does not answer`
+  }`
+}
+
+const noLeader = (flags: Client.Flags): Effect.Effect<never, CommandFailed, RaftClient> =>
+  Effect.flatMap(statuses, (endpoints) =>
+    Effect.fail(
+      Client.toFailed({
+        _tag: "NoLeader",
+        message: [`no leader was found within ${flags.timeoutMs} ms`, ...endpoints.map(explain)].join("\n  ")
+      })
+    ))
+
+/** Polls the leader until `found` returns a value. Returns `undefined` at the timeout. */
+export const pollLeader = <A>(
+  flags: Client.Flags,
+  found: (leader: ServerStatus) => A | undefined
+): Effect.Effect<A | undefined, CommandFailed, RaftClient> =>
+  Effect.gen(function*() {
+    const untilMs = (yield* Clock.currentTimeMillis) + flags.timeoutMs
+    for (;;) {
+      const leader = yield* leaderNow(flags)
+      const made = leader === undefined ? undefined : found(leader)
+      if (made !== undefined || (yield* Clock.currentTimeMillis) + pollMs > untilMs) return made
+      yield* Effect.sleep(pollMs)
+    }
+  })
+
+export const leader = (flags: Client.Flags): Effect.Effect<ServerStatus, CommandFailed, RaftClient> =>
+  Effect.gen(function*() {
+    return (yield* pollLeader(flags, (status) => status)) ?? (yield* noLeader(flags))
+  })
+
+/**
+ * `soon`: retry only refusals that pass within moments. `any`: also wait for a server to catch up,
+ * which may take long. Meanwhile, a voter that pauses for an election timeout counts as silent.
+ */
+type Patience = "soon" | "any"
+
+const shouldRetry = ({ reason }: ChangeRefused, patience: Patience): boolean =>
+  patience === "any" ? isPassing(reason) || reason === "QuorumLost" : isPassing(reason) && reason !== "NotCaughtUp"
+
+/** Requests a change, and retries until the timeout if it is refused for a temporary reason. */
+const retryChange = (
+  flags: Client.Flags,
+  ask: (client: RaftClient["Service"]) => Effect.Effect<Configuration, ChangeError>,
+  patience: Patience
+): Effect.Effect<Configuration, CommandFailed, RaftClient> =>
+  Effect.gen(function*() {
+    const client = yield* RaftClient
+    const untilMs = (yield* Clock.currentTimeMillis) + flags.timeoutMs
+    for (;;) {
+      const made = yield* Effect.result(ask(client))
+      if (Result.isSuccess(made)) return made.success
+      const error = made.failure
+      const isDue = error._tag === "ChangeRefused" && shouldRetry(error, patience)
+      if (!isDue || (yield* Clock.currentTimeMillis) + 2 * pollMs > untilMs) return yield* Client.toFailed(error)
+      yield* Effect.sleep(2 * pollMs)
+    }
+  })
+
+/** Makes the changes and returns the configuration that is then in force. */
+export const change = (
+  flags: Client.Flags,
+  changes: ReadonlyArray<Change>,
+  patience: Patience = "soon"
+): Effect.Effect<Configuration, CommandFailed, RaftClient> =>
+  retryChange(flags, (client) => client.reconfigure(changes), patience)
+
+/**
+ * Adds the URLs of all members to the endpoints, because the given endpoints may belong to servers
+ * that were removed.
+ */
+export const withMembers = <F extends Client.Flags>(flags: F, { addresses }: Configuration): F => ({
+  ...flags,
+  endpoints: [...flags.endpoints, ...[...addresses.values()].filter((url) => serverUrlProblem(url) === undefined)]
+})
+
+export const toleranceIn = ({ learners, voters }: Configuration): FaultTolerance => faultTolerance(voters, learners)
+
+export const countVoters = ({ members }: ServerStatus): FaultTolerance => {
+  const withRoles = (...roles: ReadonlyArray<string>) =>
+    members.filter(({ role }) => roles.includes(role)).map(({ id }) => id)
+  return faultTolerance(withRoles("voter"), withRoles("learner", "joining"))
+}
+
+const listed = (ids: ReadonlyArray<string>): string => ids.length === 0 ? "-" : ids.join(" ")
+
+/** Example: "4 voters (n1 n2 n3 n4): 3 must be up, 1 may fail". */
+export const inWords = ({ mayFail, quorum, voters }: FaultTolerance): string =>
+  `${counted(voters.length, "voter")} (${voters.join(" ")}): ${quorum} must be up, ${mayFail} may fail`
+
+export const compared = (before: FaultTolerance, after: FaultTolerance): string =>
+  Table.format([
+    ["", "BEFORE", "AFTER"],
+    ["VOTERS", listed(before.voters), listed(after.voters)],
+    ["LEARNERS", listed(before.learners), listed(after.learners)],
+    ["MUST BE UP", String(before.quorum), String(after.quorum)],
+    ["MAY FAIL", String(before.mayFail), String(after.mayFail)]
+  ])
+
+/**
+ * Prints the result of `changes`, counting the servers in `voting` as voters. Fails if the leader
+ * would refuse the changes.
+ */
+export const preview = (flags: Client.Flags, changes: ReadonlyArray<Change>, voting: ReadonlyArray<string> = []) =>
+  Effect.gen(function*() {
+    const next = yield* retryChange(flags, (client) => client.previewReconfigure(changes), "soon")
+    const before = countVoters(yield* leader(flags))
+    const becoming = [...next.joining, ...voting.filter((id) => !next.voters.includes(id))]
+    const after = faultTolerance(
+      [...new Set([...next.voters, ...becoming])],
+      next.learners.filter((id) => !becoming.includes(id))
+    )
+    yield* Client.print(flags, { dryRun: true, before, after }, compared(before, after))
+  })
+
+/** Longer than any election. A server that has been silent for this long counts as gone. */
+const silentMs = 3000
+
+export const isUp = (status: ServerStatus, id: string): boolean => (contactAgeMs(status, id) ?? Infinity) < silentMs
+
+/** Formats the time since a member last answered the leader. Example: "12 ms ago". */
+export const formatContactAge = (status: ServerStatus, id: string): string => {
+  const ageMs = contactAgeMs(status, id)
+  if (ageMs === undefined) return "not yet"
+  return status.id === id ? "-" : `${ageMs} ms ago`
+}

@@ -1,0 +1,125 @@
+/**
+ * Runs a command once in each period of time, although cron starts it on several machines. The lock
+ * alone is not enough: a short command may have ended on one machine before another one starts it.
+ *
+ * Times are those of the leader's clock, so that machines need not agree. Runs are compared by the
+ * times at which cron called `titan lock`, because the command may begin much later.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import { type Held, whileHeld } from "../../layers/coordination/HeldLock.ts"
+import * as Lock from "../../layers/coordination/Lock.ts"
+import { enter } from "../../layers/coordination/SharedLeases.ts"
+import { isPassing, pauses, type RequestError, untilAnswered } from "../../layers/coordination/TransientFailures.ts"
+import { Patience } from "../../layers/coordination/WaitLimit.ts"
+import { KeyValueClient, type RevisionMismatch, type Value } from "../../layers/kv/KeyValueClient.ts"
+import { prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
+import { bootMs } from "../../services/BootClock.ts"
+import { duration } from "../../services/text/Wording.ts"
+import * as StandardError from "../text/StandardError.ts"
+import * as Relay from "./SignalRelay.ts"
+
+/** When this program was called. */
+export interface Call {
+  readonly periodMs: number
+  /** The time by the leader's clock. */
+  readonly atMs: number
+  /** The time by which the clock of this machine is ahead of the leader's. */
+  readonly aheadMs: number
+}
+
+/**
+ * Returns the call that began `sinceMs` ago. Needs no request, because the lock has a lease with
+ * the same time to live, and its renewals tell the leader's time.
+ */
+const recordCall = Effect.fnUntraced(function*(ttlMs: number, periodMs: number, sinceMs: number) {
+  const shared = yield* Effect.acquireRelease(enter(yield* KeyValueClient, ttlMs), ({ leave }) => leave)
+  const leaderMs = yield* (yield* shared.granted).leaderTimeMs
+  return { periodMs, atMs: leaderMs - sinceMs, aheadMs: (yield* Clock.currentTimeMillis) - leaderMs }
+}, Effect.scoped)
+
+/**
+ * A record is the time of the call, divided by the period. Version 0.1.0 writes and compares only
+ * whole periods since 1970.
+ */
+export const formatRecord = ({ atMs, periodMs }: Call): string => (atMs / periodMs).toFixed(12)
+
+/** Returns whether the recorded run belongs to the same period as this call. */
+export const isSamePeriod = (record: string, { atMs, periodMs }: Call): boolean => {
+  const [ran, called] = [Number(record), atMs / periodMs]
+  return record.includes(".") ? Math.abs(called - ran) < 0.5 : ran === Math.floor(called)
+}
+
+const runKey = ({ name }: Held): string => prefixOf("runs", name)
+
+const canPass = (error: RequestError | RevisionMismatch): boolean => isPassing(error) || error._tag === "DiskFull"
+
+/**
+ * Stores that the command has ended. Without this record, the next machine would run it again. So
+ * the lock is kept until a server answers, or a full store has room.
+ *
+ * If the lock is lost meanwhile, the record is still written, unless a later run has changed it. A
+ * signal that asks this program to stop ends the wait.
+ */
+const record = Effect.fnUntraced(function*(held: Held, call: Call, found: Option.Option<Value>) {
+  const store = yield* KeyValueClient
+  const [key, value] = [runKey(held), formatRecord(call)]
+  const ifRevision = Option.match(found, { onNone: () => 0, onSome: ({ revision }) => revision })
+  const patience = new Patience(held.name, Infinity, yield* Clock.Clock)
+  yield* held.store.put(key, value).pipe(
+    Effect.catchTag("LockLost", () => store.put(key, value, { ifRevision })),
+    Effect.tapError((error) => canPass(error) ? patience.warn(error) : Effect.void),
+    Effect.retry({ while: (error) => canPass(error) && !Relay.isStopAsked(), schedule: pauses }),
+    Effect.catchTag("RevisionMismatch", () => Effect.void),
+    Effect.catch(({ message }) => warnOfRepetition(message)),
+    Effect.onInterrupt(() => warnOfRepetition("this program was stopped before a server answered"))
+  )
+})
+
+const warnOfRepetition = (reason: string): Effect.Effect<void> =>
+  StandardError.warn(
+    `the command has ended, but that could not be recorded, so the next call runs it again: ${reason}`
+  )
+
+/**
+ * Runs `work`, unless a command that was called in the same period has ended under this lock. Then
+ * returns the exit code 0. If a machine dies before its command has ended, the next one runs it
+ * again.
+ *
+ * The loss of the lock interrupts `work`, but not the record of its end.
+ */
+export const runIn = <E, R>(held: Held, call: Call, work: Effect.Effect<number, E, R>) =>
+  Effect.gen(function*() {
+    const { aheadMs, periodMs } = call
+    if (Math.abs(aheadMs) >= periodMs / 2) {
+      yield* StandardError.warn(
+        `the clock of this machine is ${duration(Math.abs(aheadMs))} ${
+          aheadMs > 0 ? "ahead of" : "behind"
+        } the clock of the cluster's leader, so --once-per is ignored and the command runs; set both clocks, for example by NTP`
+      )
+      return yield* whileHeld(held, work)
+    }
+    const found = yield* whileHeld(held, untilAnswered(held.store.get(runKey(held))))
+    if (Option.isSome(found) && isSamePeriod(new TextDecoder().decode(found.value.value), call)) return 0
+    const exitCode = yield* whileHeld(held, work)
+    yield* record(held, call, found)
+    return exitCode
+  })
+
+/**
+ * Returns a function that runs a command under a lock once in each period. Call it when the program
+ * begins.
+ */
+export const oncePer = (periodMs: number, ttlMs: number) =>
+  Effect.clockWith((clock) => {
+    const startMs = bootMs(clock)
+    return Effect.succeed(
+      <E, R>(name: string, work: (held: Held) => Effect.Effect<number, E, R>, options: Lock.Options) =>
+        Effect.scoped(Effect.gen(function*() {
+          const held = yield* Lock.acquire(name, options)
+          const call = yield* whileHeld(held, recordCall(ttlMs, periodMs, bootMs(clock) - startMs))
+          return yield* runIn(held, call, work(held))
+        }))
+    )
+  })

@@ -1,0 +1,207 @@
+/**
+ * Runs a command while a lock, a leadership or a job is held, and ends it before others can get
+ * that.
+ */
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import { type Held, LockTimeout } from "../../layers/coordination/Lock.ts"
+import { KeyValueClient, make } from "../../layers/kv/KeyValueClient.ts"
+import { bootTimeMs } from "../../services/BootTime.ts"
+import { NoLeader, RaftClient } from "../../services/RaftClient.ts"
+import * as Client from "../Client.ts"
+import * as Executable from "../Executable.ts"
+import { asRunner, CommandExited, CommandFailed, heldByOthers } from "../ExitCodes.ts"
+import { stopOnHangUps, Stopping } from "../Signals.ts"
+import * as StandardError from "../text/StandardError.ts"
+import { Child, type Ended, type Options } from "./Child.ts"
+import * as Relay from "./SignalRelay.ts"
+
+/** A command with its arguments, and the time to live of its lock. */
+export interface Command {
+  readonly words: ReadonlyArray<string>
+  /** Variables of its environment, besides those of the lock. */
+  readonly environment?: Readonly<Record<string, string>>
+  readonly ttlMs: number
+  readonly graceMs: number
+  /** The time for which the command may go on after this program was asked to stop. */
+  readonly finishMs: number
+}
+
+/** The pause between two messages to the watchdog, relative to the time to live. */
+const informPart = 1 / 20
+
+/** The longest such pause, because Node's timers are limited. */
+const informMsMax = 60_000
+
+/** The time that is kept for SIGKILL, relative to the time to live. */
+const killPart = 1 / 20
+
+/** The watchdog acts this much later than a healthy `titan lock`. */
+const watchdogDelayPart = 1 / 40
+
+/** The pause between two looks at processes that have to end. */
+const lookMs = 20
+
+/** The pause between two looks at background jobs. */
+const jobLookMs = 200
+
+/** Background jobs that end within this time are not mentioned. */
+const jobNoticeMs = 2000
+
+/** The purpose of a command. */
+export interface Purpose {
+  /** Variables of its environment. */
+  readonly environment: Readonly<Record<string, string>>
+  /** The variable of these that no other command has. */
+  readonly mark: string
+  /** The time after which others may get the lock or the job. */
+  readonly remainingMs: Effect.Effect<number>
+  readonly onStart?: Options["onStart"]
+  /** Waits for whatever must end after the command. */
+  readonly afterwards: (child: Child) => Effect.Effect<void>
+}
+
+const start = Effect.fnUntraced(function*(given: Command, purpose: Purpose) {
+  const { environment, finishMs, graceMs, ttlMs, words: [command = "", ...args] } = given
+  const askedMs = bootTimeMs()
+  const remainingMs = yield* purpose.remainingMs
+  const options = {
+    command,
+    args,
+    environment: { ...environment, ...purpose.environment },
+    mark: `${purpose.mark}=${purpose.environment[purpose.mark]}`,
+    graceMs: graceMs - ttlMs * watchdogDelayPart,
+    killMs: ttlMs * killPart,
+    finishMs,
+    askedMs,
+    remainingMs,
+    onStart: purpose.onStart
+  }
+  const ended = yield* Deferred.make<Ended>()
+  const child = new Child(options)
+  child.start(options, (how) => Deferred.doneUnsafe(ended, Effect.succeed(how)))
+  return { child, ended: Deferred.await(ended) }
+})
+
+/** Tells the watchdog about renewals of the lock. */
+const inform = (child: Child, { remainingMs }: Purpose, ttlMs: number): Effect.Effect<never> =>
+  Effect.forever(Effect.gen(function*() {
+    yield* Effect.sleep(Math.min(ttlMs * informPart, informMsMax))
+    const askedMs = bootTimeMs()
+    child.extend(askedMs, yield* remainingMs)
+  }))
+
+/** Waits for background jobs, because they may still do the work that the lock protects. */
+const jobsEnded = Effect.fnUntraced(function*(child: Child, { words: [command = ""] }: Command) {
+  for (let waitedMs = 0; child.isRunning; waitedMs += jobLookMs) {
+    if (waitedMs === jobNoticeMs) {
+      yield* StandardError.warn(
+        `${command} has ended, but the lock is kept until its background jobs end, too. Start them with setsid if they don't need the lock`
+      )
+    }
+    yield* Effect.sleep(jobLookMs)
+  }
+})
+
+/** Ends the command and its background jobs within the time that is left. */
+const end = Effect.fnUntraced(function*(child: Child, { remainingMs }: Purpose, { graceMs, ttlMs }: Command) {
+  child.terminate()
+  const sinceMs = bootTimeMs()
+  while (child.isRunning) {
+    // A lock that is still renewed gives no deadline.
+    const isOver = bootTimeMs() - sinceMs >= graceMs || (yield* remainingMs) <= ttlMs * killPart
+    if (isOver) child.signal("SIGKILL")
+    yield* Effect.sleep(lookMs)
+  }
+})
+
+/** The end of a command. */
+export interface Outcome {
+  readonly exitCode: number
+  /** True if the command has failed after it got the signal that stops this program. */
+  readonly isStopped: boolean
+}
+
+/**
+ * Runs the command until it has ended by itself. An interruption ends the command before the lock's
+ * deadline.
+ */
+export const runFor = (command: Command, purpose: Purpose): Effect.Effect<Outcome, CommandFailed> =>
+  Effect.uninterruptibleMask((restore) =>
+    Effect.gen(function*() {
+      const { child, ended } = yield* start(command, purpose)
+      const all = ended.pipe(
+        Effect.tap((how) => "exitCode" in how ? Relay.awaitSameSignal(how.exitCode) : Effect.void),
+        Effect.tap(() => purpose.afterwards(child))
+      )
+      const how = yield* restore(Effect.raceFirst(all, inform(child, purpose, command.ttlMs))).pipe(
+        Effect.onInterrupt(() => end(child, purpose, command)),
+        Effect.ensuring(Effect.sync(() => child.close()))
+      )
+      if ("exitCode" in how) {
+        const { exitCode } = how
+        return { exitCode, isStopped: exitCode !== 0 && (child.isAskedToStop || Relay.hasCaused(exitCode)) }
+      }
+      return yield* new CommandFailed({
+        exitCode: Executable.notExecutable,
+        message: `${JSON.stringify(command.words[0])} could not be started: ${how.problem}`,
+        tag: "NotExecutable"
+      })
+    })
+  )
+
+/** Runs the command, and waits for its background jobs, too. */
+export const run = (command: Command, { key, name, remainingMs, token }: Held): Effect.Effect<Outcome, CommandFailed> =>
+  runFor(command, {
+    environment: { TITAN_LOCK_NAME: name, TITAN_LOCK_KEY: key, TITAN_LOCK_TOKEN: String(token) },
+    mark: "TITAN_LOCK_KEY",
+    remainingMs,
+    afterwards: (child) => jobsEnded(child, command)
+  })
+
+/**
+ * Keeps the exit code of a command that has ended. A signal that arrives before the release of the
+ * lock must not change it.
+ */
+export const keepExitCode = (exitCode: number): Effect.Effect<void> =>
+  Effect.map(Stopping, (stopping) => void (stopping.exitCode = exitCode))
+
+/**
+ * A lock that others hold is expected with `--wait`. It is only mentioned on terminals and with
+ * `--json`, because cron would send a mail otherwise.
+ */
+const toFailure = (error: Client.Refusal, { json }: Client.Flags): CommandFailed | CommandExited => {
+  if (!(error instanceof LockTimeout)) return Client.toFailed(error)
+  if (!json && !process.stderr.isTTY) return new CommandExited({ exitCode: heldByOthers })
+  return new CommandFailed({
+    exitCode: heldByOthers,
+    message: `the command was not run, because others hold the lock ${JSON.stringify(error.name)}`,
+    tag: error._tag,
+    outcome: error.outcome
+  })
+}
+
+/** Adds the state of each server to an error that came before the client's own, which has it. */
+const withReasons = <E>(error: E): Effect.Effect<never, E | NoLeader, RaftClient> =>
+  Effect.gen(function*() {
+    if (!(error instanceof NoLeader) || error.attempts.length > 0) return yield* Effect.fail(error)
+    const servers = yield* (yield* RaftClient).status
+    const attempts = servers.flatMap((one) => one._tag === "Down" ? [{ url: one.url, reason: one.reason }] : [])
+    return yield* new NoLeader({ deadlineMs: error.deadlineMs, attempts })
+  })
+
+/** Runs `work` with a client for the cluster. Ends with the exit code that `work` returns. */
+export const withStore = Effect.fnUntraced(function*<E extends Client.Refusal>(
+  flags: Client.Flags,
+  work: Effect.Effect<number, E, KeyValueClient>
+) {
+  yield* stopOnHangUps
+  const withClient = Effect.provideServiceEffect(work, KeyValueClient, Effect.map(RaftClient, make)).pipe(
+    Effect.catch(withReasons)
+  )
+  const exitCode = yield* Effect.mapError(
+    Client.withClient(flags, Effect.mapError(withClient, (error) => toFailure(error, flags)), flags.timeoutMs),
+    (error) => error instanceof CommandFailed ? asRunner(error) : error
+  )
+  if (exitCode !== 0) return yield* new CommandExited({ exitCode })
+})

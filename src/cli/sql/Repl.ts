@@ -1,0 +1,164 @@
+/** Runs statements that a person types. */
+import * as Console from "effect/Console"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Queue from "effect/Queue"
+import { createInterface } from "node:readline"
+import type { Database, OpenTransaction } from "../../layers/sql/Database.ts"
+import { codeOf, keywordOf } from "../../layers/sql/model/SqlText.ts"
+import type * as Client from "../Client.ts"
+import { usageError } from "../ExitCodes.ts"
+import * as Results from "./ResultFormats.ts"
+import type { Options } from "./Run.ts"
+import * as Script from "./StatementSplitter.ts"
+
+const help = `End each statement with a semicolon. begin, commit and rollback make a transaction.
+Other writes go on while you type; if they change what it has read, it fails.
+.tables         list the tables and views
+.schema [NAME]  show how everything was created, or one table with its indexes and triggers
+.quit           leave, as does Ctrl-D
+Ctrl-C drops the input, or stops waiting for a statement.`
+
+/** Includes the habits from other prompts, which would otherwise wait for a semicolon. */
+const command = /^[.\\]|^(?:help|quit|exit);?$/
+
+const ofUsers = "from sqlite_schema where name not glob 'sqlite_*' and name not glob '_titan*'"
+
+class Session {
+  readonly #database: Database
+  readonly #options: Options
+  transaction: OpenTransaction | undefined
+  /** The lines of a statement that has no semicolon yet. */
+  pending = ""
+  isOver = false
+
+  constructor(database: Database, options: Options) {
+    this.#database = database
+    this.#options = options
+  }
+
+  get prompt(): string {
+    const prompt = `${this.#database.name}${this.transaction === undefined ? "" : "*"}> `
+    return this.pending === "" ? prompt : "…> ".padStart(prompt.length)
+  }
+
+  #execute(sql: string, values: ReadonlyArray<string | null> = []) {
+    return this.transaction?.execute(sql, values) ?? this.#database.execute(sql, values, this.#options.reading)
+  }
+
+  #statement(sql: string): Effect.Effect<void, Client.Refusal> {
+    const [control, { transaction }] = [Script.controlOf(codeOf(sql)), this]
+    if (control === undefined) {
+      return Effect.flatMap(this.#execute(sql), (result) => Results.print(this.#options.format, [result]))
+    }
+    if (control === "begin") {
+      return transaction === undefined
+        ? Effect.map(this.#database.begin, (begun) => void (this.transaction = begun))
+        : Effect.fail(usageError("a transaction is open; end it with commit or rollback"))
+    }
+    if (transaction === undefined) return Effect.fail(usageError("no transaction is open"))
+    this.transaction = undefined
+    return control === "commit" ? transaction.commit : transaction.rollback
+  }
+
+  #list(sql: string, values: ReadonlyArray<string | null>, none: string): Effect.Effect<void, Client.Refusal> {
+    return Effect.flatMap(this.#execute(sql, values), ({ rows }) => {
+      const lines = rows.flatMap(([text]) => String(text).replaceAll("\t", "  ").split(/\r?\n/))
+      return Console.log(lines.length === 0 ? none : lines.map(Results.visible).join("\n"))
+    })
+  }
+
+  #command(line: string): Effect.Effect<void, Client.Refusal> {
+    const [, word, name = null] = /^(\S+?)(?:\s+(.+?))?;?$/.exec(line) ?? []
+    switch (word) {
+      case "help":
+      case ".help":
+        return Console.log(help)
+      case ".tables":
+        return this.#list(`select name ${ofUsers} and type in ('table', 'view') order by name`, [], "no tables")
+      case ".schema": {
+        const chosen = "sql is not null and (?1 is null or ?1 collate nocase in (name, tbl_name))"
+        return this.#list(`select sql || ';' ${ofUsers} and ${chosen} order by rowid`, [name], "nothing found")
+      }
+      case "quit":
+      case "exit":
+      case "\\q":
+      case ".quit":
+      case ".exit":
+        this.isOver = true
+        return Effect.void
+      default:
+        return Effect.fail(usageError(`there is no command ${word}; see .help`))
+    }
+  }
+
+  /** Runs the statements that a line completes, up to the first that fails. */
+  take(line: string): Effect.Effect<void, Client.Refusal> {
+    if (this.pending === "" && command.test(line.trim())) return this.#command(line.trim())
+    const pieces = Script.split(`${this.pending}${line}\n`)
+    this.pending = pieces.at(-1)?.isEnded === false ? pieces.pop()?.sql ?? "" : ""
+    return Effect.forEach(pieces, ({ sql }) => Effect.onInterrupt(this.#statement(sql), () => this.#stopped(sql)), {
+      discard: true
+    })
+  }
+
+  #stopped(sql: string): Effect.Effect<void> {
+    const isHarmless = this.transaction !== undefined || keywordOf(sql) === "select"
+    return Console.error(
+      isHarmless ? "stopped" : "stopped waiting; the outcome is unknown, so check before you repeat it"
+    )
+  }
+}
+
+export interface Terminal {
+  readonly input: NodeJS.ReadableStream
+  readonly output: NodeJS.WritableStream
+}
+
+export const run = Effect.fnUntraced(function*(database: Database, options: Options, terminal: Terminal) {
+  // A wrong name or address ends the command at once.
+  yield* Effect.mapError(database.execute("select 1", [], options.reading), (error) => Results.toFailed(error))
+  const session = new Session(database, options)
+  const lines = yield* Queue.unbounded<string | undefined>()
+  const editor = yield* Effect.acquireRelease(
+    Effect.sync(() => createInterface({ ...terminal, terminal: true, historySize: 1000 })),
+    (opened) => Effect.sync(() => opened.close())
+  )
+  let running: Fiber.Fiber<void> | undefined
+  let isClosed = false
+  const prompt = (): void => {
+    editor.setPrompt(session.prompt)
+    if (!isClosed) editor.prompt(true)
+  }
+  editor.on("line", (line) => Queue.offerUnsafe(lines, line)).on("close", () => {
+    isClosed = true
+    Queue.offerUnsafe(lines, undefined)
+  }).on("SIGINT", () => {
+    session.pending = ""
+    editor.write(null, { ctrl: true, name: "e" })
+    terminal.output.write("^C\n")
+    editor.write(null, { ctrl: true, name: "u" })
+    if (running === undefined) prompt()
+    else running.interruptUnsafe()
+  })
+  yield* Console.log("End statements with a semicolon. See .help for more, and leave with Ctrl-D.")
+  while (!session.isOver) {
+    if (Queue.sizeUnsafe(lines) === 0) prompt()
+    const line = yield* Queue.take(lines)
+    if (line === undefined) break
+    // The editor shows its prompt again for keys that are typed ahead.
+    editor.setPrompt("")
+    running = yield* Effect.forkChild(
+      Effect.catch(session.take(line), (error) => Console.error(`error: ${Results.toFailed(error).message}`))
+    )
+    const exit = yield* Fiber.await(running)
+    running = undefined
+    if (Exit.hasInterrupts(exit)) session.isOver = (yield* Queue.clear(lines)).includes(undefined)
+    else yield* exit
+  }
+  if (isClosed) terminal.output.write("\n")
+  if (session.pending !== "") yield* Console.error("the last statement had no semicolon, and was not run")
+  if (session.transaction === undefined) return
+  yield* Effect.andThen(session.transaction.rollback, Console.error("the open transaction was rolled back"))
+}, Effect.scoped)

@@ -1,0 +1,78 @@
+/** Formats the results of statements. */
+import * as Console from "effect/Console"
+import * as Effect from "effect/Effect"
+import * as SqlJson from "../../layers/api/sql/SqlJson.ts"
+import type { Result, Value } from "../../layers/sql/Database.ts"
+import { counted } from "../../services/text/Wording.ts"
+import * as Client from "../Client.ts"
+import { CommandFailed } from "../ExitCodes.ts"
+
+export type Format = "table" | "json" | "csv"
+
+const shortEscapes: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" }
+
+/** Escapes the characters that a terminal would obey, including those that reverse text. */
+export const visible = (text: string): string =>
+  text.replaceAll(
+    /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu,
+    (one) => shortEscapes[one] ?? `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`
+  )
+
+/** Returns the error that ends a command. SQLite's messages can quote stored text. */
+export const toFailed = (error: Client.Refusal, reword = (message: string) => message): CommandFailed => {
+  const failed = Client.toFailed(error)
+  return new CommandFailed({ ...failed, message: visible(reword(failed.message)) })
+}
+
+const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex")
+
+const blobBytesMax = 32
+
+const cell = (value: Value): string => {
+  if (!(value instanceof Uint8Array)) return value === null ? "NULL" : visible(String(value))
+  return value.length <= blobBytesMax ? `x'${hex(value)}'` : `(${value.length} bytes)`
+}
+
+/** Returns about the number of columns that a terminal takes for a text. */
+const widthOf = (text: string): number =>
+  /^[ -~]*$/.test(text) ? text.length : text.replaceAll(/\p{M}/gu, "")
+    .replaceAll(/[\p{Emoji_Presentation}\p{Ideographic}\u3000-\u30ff\uac00-\ud7a3\uff01-\uff60]/gu, "..")
+    .replaceAll(/[\u{10000}-\u{10ffff}]/gu, ".").length
+
+/** A longer cell shifts the rest of its own row, instead of widening all rows. */
+const widthMax = 60
+
+const table = ({ columns, rows }: Result): string => {
+  const [heading, body] = [columns.map(visible), rows.map((row) => row.map(cell))]
+  const widths = heading.map((name, i) =>
+    Math.min(widthMax, body.reduce((width, row) => Math.max(width, widthOf(row[i] ?? "")), widthOf(name)))
+  )
+  const padded = (text: string, i: number): string =>
+    i === widths.length - 1 ? text : text + " ".repeat(Math.max(0, (widths[i] ?? 0) - widthOf(text)))
+  return [heading, widths.map((width) => "-".repeat(width)), ...body].map((row) => row.map(padded).join("  ")).join(
+    "\n"
+  )
+}
+
+/** Null is an empty field, and the empty text has quotes. */
+const field = (value: Value): string => {
+  if (value === null) return ""
+  const text = value instanceof Uint8Array ? hex(value) : String(value)
+  return /^$|[",\r\n]|^\s|\s$/.test(text) ? `"${text.replaceAll("\"", "\"\"")}"` : text
+}
+
+/** Returns the line about statements that have returned no columns. */
+export const summary = (changes: number, revision: number): string =>
+  `${counted(changes, "row")} changed${revision === 0 ? "" : `, revision ${revision}`}`
+
+/** Prints the rows of each result. A table without any is replaced by a summary. */
+export const print = Effect.fnUntraced(function*(format: Format, results: ReadonlyArray<Result>) {
+  for (const result of results) {
+    if (format === "json") yield* Console.log([...SqlJson.resultText(result, result.revision)].join(""))
+    else if (result.columns.length === 0) continue
+    else if (format === "table") yield* Console.log(table(result))
+    else yield* Console.log([result.columns, ...result.rows].map((row) => row.map(field).join()).join("\n"))
+  }
+  if (format !== "table" || results.some(({ columns }) => columns.length > 0)) return
+  yield* Console.log(summary(results.reduce((sum, { changes }) => sum + changes, 0), results[0]?.revision ?? 0))
+})

@@ -1,0 +1,44 @@
+/**
+ * Grace: the time that a server adds to its timeouts while it observes delays, so that a busy
+ * machine causes no elections. The driver measures the delays (`services/node/DelayMonitor.ts`).
+ *
+ * Grace only postpones timeouts and denies pre-votes, which a slow clock and a lossy network may
+ * also do. So safety does not depend on it, and the servers need not agree on it. Leases, and the
+ * loyalty that they rely on, use the configured minimum alone.
+ */
+import type { NodeId } from "./NodeId.ts"
+import type { NodeState } from "./NodeState.ts"
+
+/**
+ * Returns the share of the grace for a timeout. The longest timeout gets all of it, and shorter
+ * ones less, so that the range widens too. A narrow range would split the votes of slow servers.
+ */
+const shareOf = ({ graceMs, settings }: NodeState, timeoutMs: number): number =>
+  Math.floor(graceMs * timeoutMs / settings.electionTimeoutMsMax)
+
+/**
+ * Returns when a server that does not lead starts an election. It gets grace only while it waits
+ * for a certain server. Otherwise there is nobody whom an election could disturb.
+ */
+export const electionDeadlineMs = (state: NodeState): number => {
+  const { awaited, deadlineMs, graceMs } = state
+  return graceMs === 0 || awaited === undefined ? deadlineMs : deadlineMs + shareOf(state, deadlineMs - awaited.sinceMs)
+}
+
+/**
+ * Returns true if this server denies `candidate` a pre-vote, because it still waits for another
+ * server. So the servers that have seen delays also hold back those that have not. A request from
+ * the awaited server itself shows that it does not lead.
+ */
+export const objectsTo = (state: NodeState, candidate: NodeId, nowMs: number): boolean => {
+  const { awaited, graceMs, settings: { electionTimeoutMsMin, leaderStickiness } } = state
+  return leaderStickiness && graceMs > 0 && awaited !== undefined && awaited.id !== candidate
+    && nowMs < awaited.sinceMs + electionTimeoutMsMin + shareOf(state, electionTimeoutMsMin)
+}
+
+/**
+ * Handles a broken connection on a server that does not lead. A slow process keeps its connections
+ * and a dead one doesn't, so the peer gets no grace until it is heard again.
+ */
+export const onPeerLost = (state: NodeState, peer: NodeId): NodeState =>
+  state.awaited?.id === peer ? { ...state, awaited: undefined } : state

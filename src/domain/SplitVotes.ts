@@ -1,0 +1,58 @@
+/**
+ * Rivals: servers that want to lead the same term. This module makes split votes rare, and the
+ * election after one prompt.
+ *
+ * Two servers whose timeouts end within one message delay grant each other's pre-votes, and would
+ * both stand. So one of them yields: it ignores the grants for its own pre-vote. A lossy network
+ * may also withhold grants, so safety does not depend on this. A server yields only once while it
+ * keeps asking, so a rival that cannot win, as in a partial partition, costs one election timeout
+ * with its grace.
+ *
+ * If the vote is split all the same, the candidates give up their grace (`AdaptiveTimeouts.ts`).
+ */
+import * as Configuration from "./Configuration.ts"
+import { type EntryId, isUpToDate } from "./Entry.ts"
+import * as Log from "./Log.ts"
+import type { NodeId } from "./NodeId.ts"
+import { listPeers, type NodeState } from "./NodeState.ts"
+
+/**
+ * Handles a rival that got this server's pre-vote, and whose log ends with `last`. The rival goes
+ * first if its log is ahead, or else if its id is lower.
+ */
+export const onPreCandidate = (state: NodeState, id: NodeId, last: EntryId, nowMs: number): NodeState => {
+  if (state.role._tag !== "PreCandidate" || state.rival !== undefined) return state
+  const goesFirst = id < state.id || !isUpToDate(Log.lastId(state.log), last)
+  return goesFirst ? { ...state, rival: { id, sinceMs: nowMs } } : state
+}
+
+/** Returns true while this pre-candidate lets its rival stand first. */
+export const isYielding = ({ graceMs, rival, settings }: NodeState, nowMs: number): boolean =>
+  rival !== undefined && nowMs < rival.sinceMs + settings.electionTimeoutMsMax + graceMs
+
+/** Stops yielding to a rival whose connection has broken, because it is dead or lacks the grant. */
+export const onPeerLost = (state: NodeState, peer: NodeId): NodeState =>
+  state.rival?.id === peer ? { ...state, rival: { id: peer, sinceMs: -Infinity } } : state
+
+/** Handles a rival whose request for a vote in this server's term was denied. */
+export const onCandidate = (state: NodeState, id: NodeId, nowMs: number): NodeState =>
+  state.role._tag === "Candidate" ? noticeSplit({ ...state, rival: { id, sinceMs: nowMs } }) : state
+
+/**
+ * Ends the grace of a candidate whose vote is evidently split: it has a rival, and all other voters
+ * but one have answered. The last one is probably the dead leader. Any earlier, a candidate would
+ * give up elections that slow voters are about to decide.
+ */
+export const noticeSplit = (state: NodeState): NodeState => {
+  const { configuration, rival, role } = state
+  if (role._tag !== "Candidate" || rival === undefined) return state
+  const silent = listPeers(state)
+    .filter((id) => id !== rival.id && !role.votes.has(id) && Configuration.isVoter(configuration.latest, id))
+  return silent.length <= 1 ? giveUp(state) : state
+}
+
+/**
+ * Stops waiting for this server's own election. Without pre-vote no server yields, and only the
+ * wide range of timeouts with grace separates the candidates.
+ */
+export const giveUp = (state: NodeState): NodeState => state.settings.preVote ? { ...state, awaited: undefined } : state

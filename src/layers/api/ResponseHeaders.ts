@@ -1,0 +1,35 @@
+/** Completes the responses of a server just before it sends them. */
+import * as Effect from "effect/Effect"
+import * as HttpEffect from "effect/http/HttpEffect"
+import * as HttpServerRespondable from "effect/http/HttpServerRespondable"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as RaftNode from "../../services/RaftNode.ts"
+import { type Answer, isRead, type Request } from "./Responses.ts"
+
+/**
+ * Corrects the response of a request that was interrupted because the server stops. Effect answers
+ * it with an empty 503, which in this API means that nothing was applied. That is true only for
+ * reads. For a write, the outcome is unknown (rule R4).
+ */
+const reportUnknownOutcome = (
+  request: Request,
+  response: Answer
+): Effect.Effect<Answer> => {
+  if (response.status !== 503 || response.body._tag !== "Empty") return Effect.succeed(response)
+  return HttpServerRespondable.toResponse(isRead(request) ? new RaftNode.Stopped() : new RaftNode.OutcomeUnknown())
+}
+
+/**
+ * Completes the headers of every response. Caches must not keep responses, because they would then
+ * answer with old values.
+ */
+export const completeHeaders = HttpEffect.appendPreResponseHandler((request, response) =>
+  Effect.map(reportUnknownOutcome(request, response), (known) => {
+    const headers = {
+      ...(known.headers["cache-control"] === undefined ? { "cache-control": "no-store" } : {}),
+      // Closes the connection, because a body without a length would be read as the next request.
+      ...(known.status === 411 ? { connection: "close" } : {})
+    }
+    return HttpServerResponse.setHeaders(known, headers)
+  })
+)

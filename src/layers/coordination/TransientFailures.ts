@@ -1,0 +1,32 @@
+/**
+ * Failures of requests that pass by themselves, because the cluster elects a leader or restarts.
+ */
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import * as Pauses from "../../services/Backoff.ts"
+import { untilLevelPart } from "../../services/Refusal.ts"
+import { passing } from "../kv/client/TransientErrors.ts"
+import type { RangeError, WriteError } from "../kv/KeyValueClient.ts"
+
+export type RequestError = RangeError | WriteError
+
+/** Returns whether the same request can succeed later, although nothing else changes. */
+export const isPassing = (error: { readonly _tag: string; readonly isStoreFull?: unknown }): boolean =>
+  passing.has(error._tag) || (error._tag === "DiskFull" && error.isStoreFull !== true)
+
+/**
+ * Returns whether the servers have not agreed on the feature level that the request needs. In a new
+ * cluster, that takes until its last server has started.
+ */
+export const isNotReady = (
+  error: { readonly _tag: string; readonly reason?: unknown; readonly part?: unknown }
+): boolean =>
+  (error._tag === "Malformed" && error.reason === "TooNew") ||
+  (error._tag === "Unauthorized" && String(error.part).startsWith(untilLevelPart))
+
+/** The pause before a request is sent again grows from 100 ms to 2 s. */
+export const pauses = Schedule.jittered(Pauses.growing({ firstMs: 100, longestMs: 2000 }))
+
+/** Repeats a request until the cluster has answered it. */
+export const untilAnswered = <A, E extends RequestError, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.retry(request, { while: isPassing, schedule: pauses })

@@ -1,0 +1,209 @@
+/**
+ * A place in a queue: a key whose `createRevision` is its number in the order of arrival. Every
+ * attempt has a key of its own, and deletes it at the end until that is confirmed.
+ */
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as Txn from "../kv/client/Txn.ts"
+import type { KeyRange, Lease, Service } from "../kv/KeyValueClient.ts"
+import { prefixOf } from "../kv/ReservedPrefixes.ts"
+import type { Request } from "./LockOptions.ts"
+import type { SharedLease } from "./SharedLeases.ts"
+import { type RequestError, untilAnswered } from "./TransientFailures.ts"
+
+/** The queue before a place, as it was at `revision`. */
+export interface View {
+  readonly revision: number
+  /** The `createRevision` of the place, or `undefined` if its key does not exist. */
+  readonly token: number | undefined
+  /** The nearest rival before the place. */
+  readonly before: string | undefined
+}
+
+/** Reads the nearest keys first. */
+const nearest = { sortBy: "createRevision", descending: true, keysOnly: true } as const
+
+/** A condition that is true if none of the keys exists. */
+export const areMissing = (keys: KeyRange): Txn.Condition =>
+  Txn.version(typeof keys === "string" ? { prefix: keys } : keys).is(0)
+
+export class Place {
+  readonly #request: Request
+  readonly #shared: SharedLease
+  readonly #lease: Lease
+  readonly #id: string
+  readonly key: string
+  /** The keys in further queues. They have the same token, because they are written together. */
+  readonly others: ReadonlyArray<{ readonly key: string; readonly rivals: string }>
+  /** The key after a move. */
+  #movedTo: string | undefined
+  #isWritten = false
+  /** The number of requests to write the key that were not answered, and may still arrive. */
+  #unanswered = 0
+
+  constructor(request: Request, shared: SharedLease, lease: Lease) {
+    this.#request = request
+    this.#shared = shared
+    this.#lease = lease
+    this.#id = shared.nextId(lease)
+    this.key = request.prefix + this.#id
+    this.others = (request.others ?? []).map(({ prefix, rivals }) => ({ key: prefix + this.#id, rivals }))
+  }
+
+  /** The key that forbids a late request to write the place. */
+  get #abandoned(): string {
+    return prefixOf("abandoned") + this.#id
+  }
+
+  /**
+   * Writes the key if the request's conditions and `others` hold, and looks at the queue. A caller
+   * that does not wait writes it only if there are no rivals. `also` is done in the same step. The
+   * same request can be sent again.
+   */
+  join(
+    others: ReadonlyArray<Txn.Condition> = [],
+    also: ReadonlyArray<Txn.Operation<unknown>> = []
+  ): Effect.Effect<View, RequestError> {
+    const { label, rivals, store, waitMs } = this.#request
+    const conditions = [...this.#request.conditions ?? [], ...others]
+    const queues = [rivals, ...this.others.map((one) => one.rivals)]
+    const free = waitMs === 0 ? queues.map(areMissing) : []
+    const txn = Txn.if(Txn.isMissing(this.key), Txn.isMissing(this.#abandoned), ...conditions, ...free)
+      .then(
+        Txn.all(...queues.map((keys) => Txn.range(keys, { ...nearest, limit: 1 }))),
+        Txn.put(this.key, label, { lease: this.#lease }),
+        Txn.get(this.key),
+        ...this.others.map(({ key }) => Txn.put(key, label, { lease: this.#lease })),
+        ...also
+      )
+      .else(Txn.get(this.key))
+    return Effect.suspend(() => {
+      this.#unanswered++
+      const answered = Effect.tapError(
+        store.txn(txn),
+        ({ outcome }) => Effect.sync(() => outcome === "not-applied" && this.#unanswered--)
+      )
+      return Effect.flatMap(answered, (done) => {
+        const own = done.succeeded ? done.results[2] : done.results[0]
+        const { revision } = done
+        this.#unanswered--
+        this.#isWritten = own !== undefined
+        // An earlier attempt of this request has written the key.
+        if (!done.succeeded && own !== undefined) return this.look(own.createRevision)
+        const [before] = done.succeeded ? done.results[0].results.flatMap(({ items }) => items) : []
+        return Effect.succeed({ revision, token: own?.createRevision, before: before?.key })
+      })
+    })
+  }
+
+  /** Looks at all queues again, up to the first one that has a rival before the place. */
+  readonly look = Effect.fnUntraced(
+    { self: this },
+    function*(this: Place, token: number): Effect.fn.Return<View, RequestError> {
+      let view = yield* this.#lookAt(token, this.key, this.#request.rivals)
+      for (const { key, rivals } of this.others) {
+        if (view.token === undefined || view.before !== undefined) break
+        view = yield* this.#lookAt(token, key, rivals)
+      }
+      return view
+    }
+  )
+
+  #lookAt(token: number, key: string, rivals: string): Effect.Effect<View, RequestError> {
+    const before = { ...nearest, limit: 1, maxCreateRevision: token - 1 }
+    return Effect.map(
+      this.#request.store.txn(Txn.all(Txn.get(key), Txn.range(rivals, before))),
+      ({ results: [own, page], revision }) => ({
+        revision,
+        // A recovered cluster may have given the place another token, and the queue before it, too.
+        token: own?.createRevision === token ? token : undefined,
+        before: page?.items[0]?.key
+      })
+    )
+  }
+
+  /**
+   * Moves the place to another prefix, where it gets a new token. Returns `undefined` if the place
+   * was lost. The same request can be sent again.
+   */
+  move(
+    token: number,
+    prefix: string
+  ): Effect.Effect<{ readonly key: string; readonly token: number } | undefined, RequestError> {
+    const { label, store } = this.#request
+    const key = prefix + this.#id
+    const txn = Txn.if(Txn.createRevision(this.key).is(token))
+      .then(Txn.delete(this.key), Txn.put(key, label, { lease: this.#lease }), Txn.get(key))
+      .else(Txn.get(key))
+    return Effect.suspend(() => {
+      this.#movedTo = key
+      return Effect.map(store.txn(txn), (done) => {
+        const own = done.succeeded ? done.results[2] : done.results[0]
+        return own === undefined ? undefined : { key, token: own.createRevision }
+      })
+    })
+  }
+
+  /**
+   * Deletes the key until that is confirmed or the lease has ended. If the request to write it may
+   * still arrive, another key forbids that. A lease that was not renewed can go on after an outage.
+   */
+  get remove(): Effect.Effect<void, RequestError> {
+    const { store } = this.#request
+    return Effect.clockWith((clock) => {
+      if (!this.#isWritten && this.#unanswered === 0) return Effect.void
+      const moved = this.#movedTo === undefined ? [] : [Txn.delete(this.#movedTo)]
+      const removal = [this.key, ...this.others.map(({ key }) => key)].map((key) => Txn.delete(key)).concat(moved)
+      const former = this.#unanswered > 0 ? this.#shared.forbid(this.#abandoned, clock) : []
+      const forbid = this.#unanswered > 0 ? [Txn.put(this.#abandoned, "", { lease: this.#lease })] : []
+      const removed = untilAnswered(store.txn(Txn.all(...removal, ...forbid, ...former.map((key) => Txn.delete(key)))))
+      const removedFromFull = Effect.catchIf(
+        removed,
+        // A full store also refuses the late request.
+        (error) => error._tag === "DiskFull",
+        () => untilAnswered(store.txn(Txn.all(...removal)))
+      )
+      const ended = Effect.flatMap(
+        Effect.flip(this.#lease.lost),
+        ({ reason }) => reason === "Ended" ? Effect.void : Effect.never
+      )
+      return Effect.raceFirst(removedFromFull, ended).pipe(
+        Effect.catchTag("LeaseNotFound", () => Effect.void),
+        Effect.asVoid
+      )
+    })
+  }
+}
+
+/** The pause before keys are read again, while no server accepts a watch. */
+const lookAgainMs = 1000
+
+/** The time in which a watch should begin. Afterwards, the keys are read again. */
+const startMsMax = 5000
+
+/**
+ * Waits for the next change of some keys, from a revision on. Can also end earlier, when the
+ * history is compacted or no server accepts the watch, so read the keys again afterwards.
+ */
+export const nextChange = (
+  store: Service,
+  keys: KeyRange,
+  only: "put" | "delete",
+  from: number
+): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    let hasStarted = false
+    const changed = store.watchRevisions(keys, { from, only, atLeader: true }).pipe(
+      Stream.tap(() => Effect.sync(() => hasStarted = true)),
+      Stream.filter(({ changes }) => changes.length > 0),
+      Stream.runHead,
+      Effect.asVoid,
+      Effect.catch((error) => error._tag === "Compacted" ? Effect.void : Effect.sleep(lookAgainMs))
+    )
+    const late = Effect.flatMap(Effect.sleep(startMsMax), () => hasStarted ? Effect.never : Effect.void)
+    return Effect.raceFirst(changed, late)
+  })
+
+/** Waits until a key is deleted, as `nextChange` does. */
+export const awaitDeletion = (store: Service, key: string, from: number): Effect.Effect<void> =>
+  nextChange(store, { key }, "delete", from)

@@ -1,0 +1,309 @@
+/** Builds one server as a Layer from storage, transport, node and HTTP. */
+import * as Effect from "effect/Effect"
+import * as HttpRouter from "effect/http/HttpRouter"
+import type { ServeError } from "effect/http/HttpServerError"
+import * as Layer from "effect/Layer"
+import { hostname } from "node:os"
+import { performance } from "node:perf_hooks"
+import * as Configuration from "../../domain/Configuration.ts"
+import type { NodeId } from "../../domain/NodeId.ts"
+import { defaults, type Settings } from "../../domain/Settings.ts"
+import { teamOf } from "../../services/client/GuardedNode.ts"
+import * as RaftNode from "../../services/RaftNode.ts"
+import * as RecentEvents from "../../services/RecentEvents.ts"
+import type { UrlOf } from "../../services/status/ServerStatus.ts"
+import type { StorageError } from "../../services/Storage.ts"
+import * as Access from "../api/AccessControl.ts"
+import * as KvHttp from "../api/KeyValueHttp.ts"
+import * as ClientHttp from "../client-protocol/ClientHttp.ts"
+import * as Connections from "../http/ConnectionLimits.ts"
+import * as LogLevel from "../http/LogLevel.ts"
+import * as OtherProtocols from "../http/OtherProtocols.ts"
+import * as RequestBody from "../http/RequestBody.ts"
+import * as Store from "../KeyValueStore.ts"
+import { keyBytesMax } from "../kv/model/Limits.ts"
+import * as EventLoop from "../metrics/EventLoop.ts"
+import * as Metrics from "../metrics/Metrics.ts"
+import * as WorkloadSource from "../metrics/WorkloadSource.ts"
+import type { PeerInbox } from "../peer/connections/PeerInbox.ts"
+import * as RaftHttp from "../peer/RaftHttp.ts"
+import * as TransportHttp from "../peer/TransportHttp.ts"
+import * as TransportSocket from "../peer/TransportSocket.ts"
+import { Verifying } from "../storage/SnapshotBlocks.ts"
+import * as StorageFile from "../storage/StorageFile.ts"
+import * as AutomaticBackups from "./AutomaticBackups.ts"
+import { type Cluster, etcdUrl } from "./ClusterSettings.ts"
+import * as DashboardRoutes from "./DashboardRoutes.ts"
+import * as EtcdPort from "./EtcdPort.ts"
+import * as LeaderReport from "./LeaderReport.ts"
+import * as ServerLimits from "./LimitReport.ts"
+import { listener, listening, type Upgrades, withoutListening } from "./Listener.ts"
+import type * as Limits from "./OpenFileLimit.ts"
+import type { ProgramServers } from "./ProgramServers.ts"
+import * as QuickStart from "./QuickStart.ts"
+import type * as Security from "./Security.ts"
+import type { ServerError } from "./ServerError.ts"
+import type { Values } from "./ServerSettings.ts"
+import { SettingNames } from "./SettingNames.ts"
+import * as SqlDatabases from "./SqlDatabases.ts"
+import * as SymptomReport from "./SymptomReport.ts"
+
+/** A protocol for calling other servers. Every server accepts all. */
+export type PeerProtocol = NonNullable<Values["peerProtocol"]>
+
+const transports = { rpc: TransportHttp.layer, frames: TransportSocket.layer }
+
+export interface Options {
+  readonly cluster: Cluster
+  /**
+   * The cluster id of the data directory, or of the cluster that this server creates or has joined.
+   */
+  readonly clusterId: string
+  /** The server waits until the cluster adds it, even if its flags list peers. */
+  readonly isToBeAdded?: boolean
+  readonly directory: string
+  readonly backups?: AutomaticBackups.Options | undefined
+  /** Further host names that clients may use for this server, such as a load balancer's. */
+  readonly allowedHosts: ReadonlyArray<string>
+  readonly settings: Partial<Settings>
+  /** The longest value of the key-value store. Absent if the server has another state machine. */
+  readonly valueBytesMax?: number | undefined
+  /** The longest command of another state machine. */
+  readonly commandBytesMax?: number | undefined
+  readonly logSegmentBytes: number
+  readonly peerProtocol: PeerProtocol
+  readonly limits: Limits.Limits
+  readonly security: Pick<Security.Open, "tls" | "tokens">
+  /** Servers of the program that pass on requests. */
+  readonly programServers?: ProgramServers | undefined
+}
+
+/** The options of a server with the key-value store. */
+export interface StoreOptions extends Options, Pick<SqlDatabases.Options, "databases" | "token"> {
+  readonly valueBytesMax: number
+  readonly storeLimits: Store.Limits
+}
+
+/**
+ * Returns where servers are while this one starts: the URLs of its flags, which are its own view of
+ * the network, before those of the configuration in force.
+ */
+const findUrl = (urls: ReadonlyMap<NodeId, string>, { status }: RaftNode.RaftNode["Service"]): UrlOf => (id) =>
+  urls.get(id) ?? Effect.runSync(status).configuration.addresses.get(id)
+
+/**
+ * Warns about members without a known address. This server can't connect to them, or send clients
+ * there. It starts anyway, because a majority may be reachable and the log may bring the addresses.
+ */
+const warnOfUnknownAddresses = (urls: ReadonlyMap<NodeId, string>) =>
+  Layer.effectDiscard(Effect.gen(function*() {
+    const node = yield* RaftNode.RaftNode
+    const urlOf = findUrl(urls, node)
+    const { configuration, id } = yield* node.status
+    const missing = Configuration.members(configuration).filter((one) => urlOf(one) === undefined)
+    if (missing.length === 0) return
+    const text = `cannot connect to members without a known address: add ${
+      (yield* SettingNames)("peers")
+    } ID=URL for each, or run titan member add ID URL`
+    yield* Effect.annotateLogs(Effect.logWarning(text), { node: id, members: missing.join(" ") })
+  }))
+
+/**
+ * Returns a function that recognizes the host names of this server: those in its flags, those in
+ * the configuration in force, and its machine's.
+ */
+const ownHosts = (
+  { allowedHosts, cluster: { etcd, listen, urls } }: Options,
+  { status }: RaftNode.RaftNode["Service"]
+) => {
+  const known = new Set([
+    ...Access.parseHosts(urls.values()),
+    ...allowedHosts.map(Access.parseHost),
+    listen.host.toLowerCase(),
+    ...(etcd === undefined ? [] : [etcd.host.toLowerCase()]),
+    hostname().toLowerCase()
+  ])
+  return (host: string): boolean =>
+    known.has(host) || Access.parseHosts(Effect.runSync(status).configuration.addresses.values()).has(host)
+}
+
+/** The metrics of a server. */
+const observed = (connections: Connections.Connections, eventLoop: EventLoop.EventLoop, { valueBytesMax }: Options) =>
+  Layer.unwrap(Effect.gen(function*() {
+    return Metrics.layer({
+      connections: () => connections.counts,
+      eventLoop,
+      ...(valueBytesMax === undefined ? {} : yield* WorkloadSource.make(yield* RaftNode.RaftNode))
+    })
+  }))
+
+/** An upper bound for the size of an encoded command without its key and value. */
+const commandOverheadBytes = 256
+
+/**
+ * Returns the longest command. Clients of `/rpc` send encoded commands, so the limit for values
+ * becomes a limit for commands there.
+ */
+const longestCommand = ({ commandBytesMax, valueBytesMax }: Options): number =>
+  valueBytesMax === undefined
+    ? commandBytesMax ?? RaftNode.defaults.commandBytesMax
+    : valueBytesMax + keyBytesMax + commandOverheadBytes
+
+/** Returns the node, which stores its log in the data directory. It needs a state machine. */
+export const node = (options: Options, verifying: Verifying) => {
+  const { begins, id, urls } = options.cluster
+  const { clusterId, directory, logSegmentBytes: segmentBytes } = options
+  const { electionTimeoutMsMin: slowWriteMs = defaults.electionTimeoutMsMin } = options.settings
+  const storage = StorageFile.layer({ directory, clusterId, nodeId: id, segmentBytes, slowWriteMs }).pipe(
+    Layer.provide(Layer.succeed(Verifying, verifying))
+  )
+  const transport = transports[options.peerProtocol]({
+    id,
+    urls,
+    tls: options.security.tls,
+    etcdUrl: etcdUrl(options.cluster)
+  })
+  const configuration = begins._tag === "Join" || options.isToBeAdded === true
+    ? Configuration.unknown
+    : Configuration.ofVoters([...urls.keys()].toSorted(), urls)
+  const { waitingBytesMax, waitingRequestsMax } = options.limits
+  const raft = RaftNode.layer({
+    configuration,
+    settings: options.settings,
+    commandBytesMax: longestCommand(options),
+    waitingRequestsMax,
+    waitingBytesMax
+  })
+  return AutomaticBackups.layer(options.backups).pipe(
+    Layer.provideMerge(raft),
+    Layer.provideMerge(transport),
+    Layer.provide(storage)
+  )
+}
+
+const makeListener = (
+  { cluster: { listen }, limits, programServers, security: { tls, tokens } }: Options,
+  upgrades?: Upgrades
+) => {
+  const connections = new Connections.Connections(
+    { ...Connections.defaults, clientsMax: limits.connectionsMax },
+    () => performance.now(),
+    (authorization) => teamOf(tokens?.grantOf(authorization))
+  )
+  const others: { report: OtherProtocols.OnFound } = { report: () => undefined }
+  const make = () => {
+    const server = connections.guard(listener(tls, upgrades))
+    OtherProtocols.observe(server, (protocol, address) => others.report(protocol, address))
+    programServers?.answerWith(server, connections)
+    return server
+  }
+  return {
+    connections,
+    others,
+    port: programServers?.options.isOnly === true ? withoutListening(make) : listening(listen, make)
+  }
+}
+
+/**
+ * Serves the routes of Titan and those in `further`, which get the server's connections. All
+ * services that the routes need are provided outside of `HttpRouter.serve`. A layer that is first
+ * built inside of it would be built a second time.
+ */
+export const served = <E, R>(
+  options: Options,
+  further: (connections: Connections.Connections) => Layer.Layer<never, E, R>,
+  upgrades?: Upgrades
+) => {
+  const { cluster: { id, urls }, security: { tls, tokens } } = options
+  const { connections, others, port } = makeListener(options, upgrades)
+  const routes = Layer.unwrap(Effect.gen(function*() {
+    const limited = yield* ServerLimits.watched(yield* RaftNode.RaftNode, {
+      directory: options.directory,
+      connections,
+      certificates: () => tls?.certificates()
+    })
+    const electionMs = options.settings.electionTimeoutMsMin ?? defaults.electionTimeoutMsMin
+    const isAlone = Effect.map(limited.status, ({ configuration }) => Configuration.members(configuration).length === 1)
+    const eventLoop = yield* EventLoop.make({ node: id, electionMs, isAlone })
+    const counted = yield* SymptomReport.watched(limited, {
+      eventLoop,
+      connectionsRefused: () => connections.counts.refused,
+      backups: yield* AutomaticBackups.AutomaticBackups
+    })
+    const { events, node: raftNode } = yield* RecentEvents.record(counted)
+    const urlOf = yield* TransportSocket.urlOf
+    yield* LeaderReport.watch(raftNode, urlOf)
+    const name = yield* SettingNames
+    others.report = yield* OtherProtocols.makeLog(id, {
+      TLS: OtherProtocols.noTls,
+      "HTTP/2": `this is the port of Titan's own API: clients of etcd need the address of ${name("etcdListen")}`
+    })
+    const isOwnHost = tls === undefined && tokens === undefined ? ownHosts(options, raftNode) : undefined
+    return Layer.mergeAll(
+      options.valueBytesMax === undefined
+        ? KvHttp.layerWithoutStore({ urlOf, tokens, isOwnHost })
+        : KvHttp.layer({ urlOf, valueBytesMax: options.valueBytesMax, tokens, isOwnHost }),
+      ClientHttp.layer({ urlOf, tokens }),
+      RaftHttp.layer,
+      observed(connections, eventLoop, options)
+    ).pipe(
+      // A request passes the limits, then the dashboard, then the access control of the API.
+      Layer.provideMerge(DashboardRoutes.layer(options, urlOf)),
+      Layer.provideMerge(Connections.layer({ connections, node: id, drain: RequestBody.drain })),
+      Layer.provide(Layer.succeed(RaftNode.RaftNode, raftNode)),
+      Layer.provide(Layer.succeed(RecentEvents.RecentEvents, events))
+    )
+  }))
+  return HttpRouter.serve(Layer.provideMerge(routes, further(connections)), {
+    routerConfig: KvHttp.routerConfig,
+    disableLogger: true,
+    disableListenLog: true
+  }).pipe(
+    Layer.merge(EtcdPort.layer(options.cluster, options.security, connections, (node) => ownHosts(options, node))),
+    Layer.provide(port),
+    Layer.provide(warnOfUnknownAddresses(urls))
+  )
+}
+
+/**
+ * Returns the store, with the machines beside it. Warns if it could not hold a single one of the
+ * longest values, because such a limit is probably in the wrong unit. The server starts anyway, as
+ * earlier versions do.
+ */
+export const store = (
+  { cluster: { id }, storeLimits, valueBytesMax }: StoreOptions,
+  machines: Store.Machines = {}
+) => {
+  const { storeBytesMax = Infinity } = storeLimits
+  const warning = Effect.gen(function*() {
+    const name = yield* SettingNames
+    const text =
+      `${name("storeBytesMax")} ${storeBytesMax} is less than one value may have (${
+        name("valueBytesMax")
+      } ${valueBytesMax}), so the store ` +
+      "is soon full: give the limit in bytes, the same on every server"
+    yield* Effect.annotateLogs(Effect.logWarning(text), { node: id })
+  })
+  return Layer.merge(
+    Store.layerWithMachines(machines, storeLimits),
+    storeBytesMax < valueBytesMax ? Layer.effectDiscard(warning) : Layer.empty
+  )
+}
+
+/** Returns a whole server with the key-value store, as `titan serve` runs it. */
+export const layer = (
+  options: StoreOptions
+): Layer.Layer<RaftNode.RaftNode | PeerInbox, StorageError | RaftNode.SettingsError | ServerError | ServeError> =>
+  Layer.unwrap(
+    Effect.map(
+      SqlDatabases.open(options),
+      ({ machines, migrating }) =>
+        QuickStart.layer(options, (verifying) =>
+          migrating.pipe(
+            Layer.provide(served(options, () => LogLevel.layer)),
+            // Built first, so that the log is read before any request is accepted.
+            Layer.provideMerge(node(options, verifying)),
+            Layer.provide(store(options, machines))
+          ))
+    )
+  )

@@ -1,0 +1,162 @@
+/**
+ * Prepares the start of a server, for `titan serve` and for `Server.layer`: checks its settings,
+ * loads its certificates and tokens, and finds out which cluster it belongs to.
+ */
+import * as Effect from "effect/Effect"
+import * as Raft from "../../domain/Settings.ts"
+import type { SettingsError } from "../../services/RaftErrors.ts"
+import type { StorageError } from "../../services/Storage.ts"
+import type * as RaftClientHttp from "../client-protocol/RaftClientHttp.ts"
+import * as Quota from "../kv/rights/Quota.ts"
+import type { Databases } from "../sql/model/Options.ts"
+import * as DisposableFolders from "../storage/DisposableFolders.ts"
+import { permissionProblem } from "../storage/wal/File.ts"
+import * as AutomaticBackups from "./AutomaticBackups.ts"
+import * as Membership from "./ClusterLookup.ts"
+import * as Cluster from "./ClusterSettings.ts"
+import * as DatabaseSettings from "./DatabaseSettings.ts"
+import * as Limits from "./OpenFileLimit.ts"
+import * as Security from "./Security.ts"
+import { invalid, type ServerError } from "./ServerError.ts"
+import type * as Composition from "./ServerLayer.ts"
+import { type Complete, complete, describe, givenIn, keys, type Values } from "./ServerSettings.ts"
+import { type Name, SettingNames } from "./SettingNames.ts"
+import { awaitPredecessor } from "./Takeover.ts"
+
+/** A server as its flags, variables or options describe it. */
+export interface Description {
+  readonly values: Values
+  /** Settings of Raft in a program, which may have no flag. */
+  readonly raft?: Partial<Raft.Settings> | undefined
+  /** The databases of a program, with options that have no flag. */
+  readonly databases?: Databases | undefined
+}
+
+const rangeProblem = (values: Values, name: Name): string | undefined => {
+  for (const key of keys) {
+    const { max, min } = describe(key)
+    const value = values[key]
+    if (value === undefined || min === undefined) continue
+    if (Number.isSafeInteger(value) && Number(value) >= min && Number(value) <= (max ?? Infinity)) continue
+    return `${name(key)} ${value}: expected ${max === undefined ? "a whole number above 0" : `${min} to ${max}`}`
+  }
+  const { historyBytesMax: history, storeBytesMax: most } = values
+  return most !== undefined && history !== undefined && history >= most
+    ? `${name("historyBytesMax")} ${history}: expected less than ${
+      name("storeBytesMax")
+    } ${most}, which includes the history`
+    : undefined
+}
+
+const electionTimeout = (text: string, name: Name): Effect.Effect<Partial<Raft.Settings>, SettingsError> => {
+  const [, min, max] = /^(\d{1,9})-(\d{1,9})$/.exec(text) ?? []
+  return min === undefined
+    ? Effect.fail(
+      invalid(`${name("electionTimeoutMs")} ${text}: expected MIN-MAX in milliseconds, such as 150-300`)
+    )
+    : Effect.succeed({ electionTimeoutMsMin: Number(min), electionTimeoutMsMax: Number(max) })
+}
+
+const parseCluster = Effect.fnUntraced(function*(values: Complete, isTls: boolean) {
+  const { id, join = [], learner, peers = [] } = values
+  const name = yield* SettingNames
+  if (id === undefined) return yield* invalid(`${name("id")}: missing; give each server an id, such as n1`)
+  const parsed = Cluster.parse({ ...values, id, join, peers, isTls, name })
+  if ("problem" in parsed) return yield* invalid(parsed.problem)
+  if (learner && join.length === 0) {
+    return yield* invalid(
+      `${name("learner")} needs ${name("join")}, because the first servers of a cluster are its voters`
+    )
+  }
+  return parsed.value
+})
+
+/**
+ * Checks the numbers, and returns the settings of Raft that aren't defaults, if all of them are
+ * valid together.
+ */
+export const checkNumbers = Effect.fnUntraced(function*({ raft, values }: Description) {
+  const name = yield* SettingNames
+  const problem = rangeProblem(values, name)
+  if (problem !== undefined) return yield* invalid(problem)
+  const quotas = Quota.parseAll(values.quotas ?? [])
+  if ("problem" in quotas) return yield* invalid(`${name("quotas")} ${quotas.problem}`)
+  const { electionTimeoutMs } = values
+  const overrides: Partial<Raft.Settings> = {
+    ...Object.fromEntries(Object.entries(givenIn(values)).filter(([key]) => Object.hasOwn(Raft.defaults, key))),
+    ...(electionTimeoutMs === undefined ? {} : yield* electionTimeout(electionTimeoutMs, name)),
+    ...raft
+  }
+  const made = Raft.make(overrides, name)
+  return "problems" in made ? yield* invalid(made.problems.join("; ")) : overrides
+})
+
+/** Checks all settings, and reads the migrations. Changes nothing. */
+export const check = Effect.fnUntraced(function*(description: Description) {
+  const denied = permissionProblem()
+  if (denied !== undefined) return yield* invalid(denied)
+  const values = complete(description.values)
+  const cluster = yield* parseCluster(values, (yield* Security.tlsFiles(values)) !== undefined)
+  const raft = yield* checkNumbers(description)
+  const backups = yield* AutomaticBackups.parse(values, yield* SettingNames)
+  const databases = yield* DatabaseSettings.check(values, description.databases)
+  return { cluster, values, givenName: description.values.cluster, raft, backups, databases }
+})
+
+export type Checked = Effect.Success<ReturnType<typeof check>>
+
+/** A server that can start. */
+export interface Prepared<E = never> {
+  readonly composition: Composition.StoreOptions & { readonly security: Security.Open }
+  readonly membership: Membership.Options<E>
+  /** The server has no data yet. */
+  readonly isNew: boolean
+}
+
+/**
+ * Loads the files. A server that joins a cluster asks it with the token, and waits for the answer.
+ */
+export const prepare = Effect.fnUntraced(function*<E = never>(
+  { backups, cluster, databases, givenName, raft, values }: Checked,
+  token: Effect.Effect<RaftClientHttp.Security["token"], E>
+): Effect.fn.Return<Prepared<E>, StorageError | SettingsError | ServerError | E> {
+  const { connectionsMax, waitingBytesMax, waitingRequestsMax } = values
+  const limits = yield* Limits.withinFileLimit({ connectionsMax, waitingRequestsMax, waitingBytesMax }, cluster.id)
+  const security = yield* Security.open(cluster, values)
+  const { allowedHosts = [], directory, learner, logSegmentBytes, peerProtocol, valueBytesMax } = values
+  const membership: Membership.Options<E> = {
+    cluster,
+    directory,
+    name: values.cluster,
+    givenName,
+    learner,
+    credentials: Effect.map(
+      token,
+      (token) => ({ tls: { ca: security.tls && String(security.tls.options().ca) }, token })
+    )
+  }
+  yield* awaitPredecessor(directory, cluster)
+  const { clusterId, isNew } = yield* Membership.findClusterId(membership)
+  if (backups !== undefined) yield* DisposableFolders.warn(backups.directory)
+  const composition = {
+    cluster,
+    clusterId,
+    directory,
+    backups,
+    databases,
+    token: databases.some(({ migrations }) => migrations.length > 0) ? yield* token : undefined,
+    allowedHosts,
+    settings: raft,
+    valueBytesMax,
+    logSegmentBytes,
+    peerProtocol,
+    limits,
+    storeLimits: {
+      storeBytesMax: values.storeBytesMax,
+      historyBytesMax: values.historyBytesMax,
+      quotas: values.quotas
+    },
+    security
+  }
+  return { composition, membership, isNew }
+})

@@ -1,0 +1,155 @@
+/** Reads the committed pages from the writer's WAL, and compares them with those before. */
+import { Buffer } from "node:buffer"
+import { closeSync, fstatSync, ftruncateSync, openSync, readSync } from "node:fs"
+import { checksumOf, type End, newPage, pageBytes, PartWriter, unstamp, zeros } from "../pages/ChangedPages.ts"
+import { Numbers } from "../pages/Uint32List.ts"
+import { frameBytes, frameHeadBytes, readPage, walBytes } from "../pages/Wal.ts"
+
+/** Most transactions have at most so many frames, and need one read. */
+const windowFrames = 16
+
+const knownMax = 1024
+
+/** Stands for the frame of a page that SQLite has added without writing it. Copies have zeros. */
+const hole = 2 ** 32 - 1
+
+interface Known {
+  readonly page: Buffer
+  checksum: number
+}
+
+export class Differences {
+  readonly #files: { readonly main: number; readonly wal: number }
+  /** Asks SQLite for the number of committed frames. */
+  readonly #committed: () => number
+  readonly #out = new PartWriter()
+  /** The latest frame of each page, or 0 if the main file has it. */
+  readonly #frameOf = new Numbers()
+  readonly #known = new Map<number, Known>()
+  readonly #spare: Array<Buffer> = []
+  readonly #window = Buffer.allocUnsafeSlow(windowFrames * frameBytes)
+  #windowFirst = 0
+  #windowCount = 0
+  #frames = 0
+  size: number
+  freePages: number
+
+  constructor(path: string, size: number, freePages: number, committed: () => number) {
+    this.#files = { main: openSync(path, "r"), wal: openSync(`${path}-wal`, "r+") }
+    this.#committed = committed
+    this.size = size
+    this.freePages = freePages
+    for (const last = committed(); this.#frames < last;) this.#frameOf.set(this.#pageIn(++this.#frames), this.#frames)
+  }
+
+  /** The size of the WAL, with the frames of open and abandoned transactions. */
+  get walBytes(): number {
+    return fstatSync(this.#files.wal).size
+  }
+
+  get uncommittedBytes(): number {
+    return this.walBytes - walBytes(this.#frames)
+  }
+
+  get usedBytes(): number {
+    return (this.size - this.freePages) * pageBytes
+  }
+
+  #load(first: number): void {
+    const length = readSync(this.#files.wal, this.#window, 0, this.#window.length, walBytes(first - 1))
+    this.#windowFirst = first
+    this.#windowCount = Math.floor(length / frameBytes)
+  }
+
+  /** Returns the position of a frame in the window. */
+  #find(frame: number): number {
+    if (frame < this.#windowFirst || frame >= this.#windowFirst + this.#windowCount) this.#load(frame)
+    return (frame - this.#windowFirst) * frameBytes
+  }
+
+  #pageIn(frame: number): number {
+    return this.#window.readUInt32BE(this.#find(frame))
+  }
+
+  /** Returns the size of the database if the frame ends a transaction, and otherwise 0. */
+  #sizeIn(frame: number): number {
+    return this.#window.readUInt32BE(this.#find(frame) + 4)
+  }
+
+  /** A rollback can leave frames behind the last commit, but none that ends a transaction. */
+  #lastFrame(hasSeveral: boolean): number {
+    this.#load(this.#frames + 1)
+    if (hasSeveral) return this.#committed()
+    for (let frame = this.#frames + 1; frame <= this.#frames + this.#windowCount; frame++) {
+      if (this.#sizeIn(frame) > 0) return frame
+    }
+    return this.#windowCount < windowFrames ? this.#frames : this.#committed()
+  }
+
+  /** Returns a page of zeros. It uses old ones again, so that no transaction needs much memory. */
+  #blank(): Buffer {
+    if (this.#known.size >= knownMax) {
+      for (const { page } of this.#known.values()) this.#spare.push(page)
+      this.#known.clear()
+    }
+    return this.#spare.pop()?.fill(0) ?? newPage()
+  }
+
+  #before(number: number, frame: number): Known {
+    const known = this.#known.get(number)
+    if (known !== undefined) return known
+    const page = frame === hole ? this.#blank() : readPage(this.#files, number, frame, this.#blank())
+    return { page, checksum: checksumOf(page) }
+  }
+
+  #add(number: number, frameBefore: number, isNew: boolean): void {
+    const at = this.#find(this.#frameOf.get(number))
+    const page = this.#window.subarray(at + frameHeadBytes, at + frameBytes)
+    unstamp(number, page)
+    if (number === 1) this.freePages = page.readUInt32BE(36)
+    const before = isNew ? undefined : this.#before(number, frameBefore)
+    const known = before ?? { page: this.#blank(), checksum: 0 }
+    known.checksum = this.#out.add(number, page, before)
+    known.page.set(page)
+    this.#known.set(number, known)
+  }
+
+  /** Yields the parts of the commits since the previous call, and returns the last part. */
+  *parts(changes: ReadonlyArray<Uint8Array>, end: End, hasSeveral: boolean): Generator<Uint8Array, Uint8Array> {
+    const [first, last, sizeBefore, out] = [this.#frames + 1, this.#lastFrame(hasSeveral), this.size, this.#out]
+    if (last < first) return out.take(changes, end)
+    const [numbers, framesBefore] = [new Numbers(), new Numbers()]
+    for (let frame = first; frame <= last; frame++) {
+      const number = this.#pageIn(frame)
+      const before = this.#frameOf.get(number)
+      if (before < first || before === hole) {
+        numbers.push(number)
+        framesBefore.push(before)
+      }
+      this.#frameOf.set(number, frame)
+    }
+    this.#frames = last
+    const size = this.size = this.#sizeIn(last)
+    for (const piece of changes.slice(0, -1)) yield out.take([piece])
+    for (let i = 0; i < numbers.length; i++) {
+      if (out.isFull) yield out.take()
+      if (numbers.get(i) <= size) this.#add(numbers.get(i), framesBefore.get(i), numbers.get(i) > sizeBefore)
+    }
+    for (let number = sizeBefore + 1; number <= size; number++) {
+      const frame = this.#frameOf.get(number)
+      if (frame >= first && frame !== hole) continue
+      if (out.isFull) yield out.take()
+      this.#frameOf.set(number, hole)
+      this.#known.delete(number)
+      out.add(number, zeros)
+    }
+    return out.take(changes.slice(-1), { ...end, size, freePages: this.freePages })
+  }
+
+  /** Empties the WAL, so that SQLite can't copy it into the main file when it closes. */
+  close(): void {
+    ftruncateSync(this.#files.wal)
+    closeSync(this.#files.wal)
+    closeSync(this.#files.main)
+  }
+}

@@ -1,0 +1,92 @@
+/** Runs the statements of one command under the rules that make all servers compute the same. */
+import { ownPrefix } from "../engine/Authorizer.ts"
+import type { Recorder } from "../engine/ChangeRecorder.ts"
+import type { Connection, Prepared } from "../engine/Connection.ts"
+import { changingRows, changingSchema, type Executed, Execution } from "../engine/Execution.ts"
+import { codeOf, exhausted, fullCode, Refusal, toFailure } from "../engine/Failures.ts"
+import { checkClock, type SeededFunctions } from "../engine/SeededFunctions.ts"
+import { resultBytesMax } from "../model/Limits.ts"
+import type { Failure, Statement, StatementResult, Work } from "../model/Messages.ts"
+import { checkDefinition, checkReads, checkRowids, checkSchema, configuresIndex, writesVirtualTable } from "./Rules.ts"
+
+export class CommandExecution extends Execution {
+  readonly #recorder: Recorder
+  readonly #functions: SeededFunctions
+  /** True if no statement writes to a disk, so that none can find it full. */
+  readonly #isInMemory: boolean
+  #hasVirtualWrites = false
+  /** SQLite's message for a statement that it could not compile, and that should have run. */
+  uncompiled: string | undefined
+
+  constructor(connection: Connection, functions: SeededFunctions, recorder: Recorder, isInMemory: boolean) {
+    super(connection, recorder)
+    this.#functions = functions
+    this.#recorder = recorder
+    this.#isInMemory = isInMemory
+  }
+
+  protected override isWrite(prepared: Prepared): boolean {
+    return this.connection.costOf(prepared).isWrite
+  }
+
+  protected override failure(error: unknown, position: number): Failure {
+    const isExhausted = this.#isInMemory && codeOf(error) === fullCode
+    return toFailure(isExhausted ? new Refusal("Limit", exhausted) : error, position)
+  }
+
+  protected override compile<A>({ seen }: Statement, prepare: () => A): A {
+    try {
+      return prepare()
+    } catch (error) {
+      if (codeOf(error) === 1 && seen?.code === undefined) this.uncompiled = (error as Error).message
+      throw error
+    }
+  }
+
+  #checkRows(prepared: Prepared): void {
+    checkClock(this.connection, prepared, this.#functions.clockReaders)
+    if (!changingRows.has(prepared.keyword)) return
+    checkRowids(this.connection, prepared)
+    this.#hasVirtualWrites ||= writesVirtualTable(this.connection, prepared)
+  }
+
+  protected override step(prepared: Prepared, perform: () => StatementResult): StatementResult {
+    const { connection } = this
+    if (prepared.keyword === "explain") {
+      throw new Refusal("Refused", "explain is possible only outside of a transaction")
+    }
+    const isDefinition = changingSchema.has(prepared.keyword)
+    if (isDefinition) checkDefinition(prepared)
+    else if (prepared.mentionsOwn) checkReads(connection, prepared)
+    this.mayChangeSchema ||= isDefinition || prepared.changesStatistics || configuresIndex(connection, prepared)
+    if (this.#functions.clockReaders.size > 0) this.#functions.clockReaders.clear()
+    let result: StatementResult
+    try {
+      result = perform()
+    } catch (error) {
+      // `or fail` keeps the rows before the error.
+      if (this.failure(error, 0).reason === "Constraint" && connection.database.isTransaction) this.#checkRows(prepared)
+      throw error
+    }
+    if (isDefinition) checkSchema(connection, prepared)
+    this.#checkRows(prepared)
+    return result
+  }
+
+  /** After a failure or a conflict, the caller must take the statements back. */
+  runCommand({ isMigration = false, isUnchecked = false, statements }: Work): Executed {
+    const { connection } = this
+    const [first] = statements
+    this.#recorder.begin(statements.length > 1 || first?.isScript === true || first?.seen !== undefined)
+    connection.authorizer.isMigration = isMigration
+    try {
+      return this.run(statements, resultBytesMax, () => {
+        // A savepoint makes fts5 flush its index, so that its errors belong to this command.
+        if (this.#hasVirtualWrites) connection.own(`savepoint ${ownPrefix}_flush`).run()
+        if (isMigration && !isUnchecked) this.checkForeignKeys()
+      })
+    } finally {
+      connection.authorizer.isMigration = false
+    }
+  }
+}

@@ -1,0 +1,39 @@
+/** Changes settings of the writer's connection for some statements. */
+import { type Connection, countersTable } from "../engine/Connection.ts"
+import { toBound } from "../engine/UserFunctions.ts"
+import { answerBytesMax } from "../model/Limits.ts"
+
+/** Lets one of Titan's own statements use rows that are longer than those of programs. */
+export const unlimited = <A>({ database }: Connection, call: () => A): A => {
+  database.limits.length = Infinity
+  try {
+    return call()
+  } finally {
+    database.limits.length = answerBytesMax
+  }
+}
+
+/**
+ * Decides whether statements write nothing to a disk before their transaction ends. This drops
+ * everything temporary, so it creates that again.
+ */
+export const setInMemory = (connection: Connection, isOn: boolean): void => {
+  const temporary = connection.own("select type, name, sql from temp.sqlite_schema where sql is not null").all().map(
+    ({ name, sql, type }) => ({
+      name,
+      sql,
+      rows: type === "table" ? connection.own(`select * from temp.${name}`).all() : []
+    })
+  )
+  connection.database.exec(`pragma temp_store = ${isOn ? "memory" : "default"}; pragma cache_spill = ${!isOn}`)
+  for (const { name, rows, sql } of temporary) {
+    connection.database.exec(`${sql}`.replace(/^CREATE (TABLE|TRIGGER|VIEW)/, "CREATE TEMP $1"))
+    for (const row of rows.map(Object.values)) {
+      connection.own(`insert into temp.${name} values (${row.map(() => "?").join()})`).run(...row.map(toBound))
+    }
+  }
+}
+
+/** `pragma table_list` shows the order in which Titan has created its temporary tables. */
+export const listCountersLast = ({ database }: Connection): void =>
+  database.exec(`drop table temp.${countersTable}; create temp table ${countersTable} (id integer primary key)`)

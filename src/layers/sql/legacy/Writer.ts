@@ -1,0 +1,398 @@
+/** Applies the commands of logs up to feature level 3, whose statements every server runs. */
+import { rmSync, statfsSync, statSync } from "node:fs"
+import type { Committed } from "../../../services/StateMachine.ts"
+import { Authorizer, ownPrefix } from "../engine/Authorizer.ts"
+import { Recorder } from "../engine/ChangeRecorder.ts"
+import { Connection } from "../engine/Connection.ts"
+import type { Executed } from "../engine/Execution.ts"
+import { codeOf, fullCode, syncCodes } from "../engine/Failures.ts"
+import type { Head } from "../engine/Reader.ts"
+import { SeededFunctions } from "../engine/SeededFunctions.ts"
+import { resultBytesMax } from "../model/Limits.ts"
+import {
+  type Command,
+  decodeCommand,
+  orUndefined,
+  type Outcome,
+  replies,
+  storeCommandOf,
+  type Work
+} from "../model/Messages.ts"
+import type { Position } from "../pages/PageLedger.ts"
+import { StatementAuthorizer } from "./Authorizer.ts"
+import { CommandExecution } from "./Execution.ts"
+import { History } from "./History.ts"
+import { type Entry, Journal, nextSchema } from "./Journal.ts"
+import { checkLoss } from "./Rules.ts"
+import { listCountersLast, setInMemory } from "./Settings.ts"
+
+export interface State extends Head {
+  /** The size of the pages in use, without journal and history, which users can't make smaller. */
+  readonly bytes: number
+}
+
+/** The reply of the store to its part of a command. */
+export interface StoreReply {
+  readonly isDone: boolean
+  readonly reply: Uint8Array
+}
+
+export type Progress =
+  /** The statements of this command have succeeded, and wait for the reply of the store. */
+  | { readonly _tag: "Store"; readonly index: number }
+  | { readonly _tag: "Applied"; readonly replies: ReadonlyArray<Uint8Array>; readonly state: State }
+
+/** This server must stop, because trying again won't help. */
+export class Fatal extends Error {
+  override readonly name = "Fatal"
+}
+
+class FailedSync extends Error {
+  override readonly name = "FailedSync"
+  override readonly message =
+    "a sync has failed with an I/O error, so the contents of the file are unknown. Check the disk, and start the server again, which rebuilds the file"
+}
+
+type Write = Extract<Command, { readonly _tag: "Write" }>
+
+type Applying<A> = Generator<number, A, StoreReply>
+
+const unreadable = Uint8Array.of(1)
+const conflict = replies.encode({ _tag: "Conflict" })
+
+/** One transaction of SQLite ends after so many commands, or bytes of results. */
+const [groupCommandsMax, groupBytesMax] = [256, resultBytesMax]
+
+/** The write-ahead log is copied into the main file when it has so many pages. */
+const checkpointPages = 4000
+
+/** The journal is trimmed once in so many transactions. */
+const trimEvery = 64
+
+/** With less free space, a full disk is the likely cause of an error. */
+const roomBytesMin = 1 << 20
+
+const savepoint = `${ownPrefix}_command`
+
+const sqlite = (process.versions["sqlite"] ?? "").split(".").reduce((number, part) => 1000 * number + Number(part), 0)
+
+const foreign = (): Fatal =>
+  new Fatal("the file does not belong to this server's log. Delete it and start the server again, which rebuilds it")
+
+const tooOld = (index: number, message: string): Fatal =>
+  new Fatal(
+    `the statement of entry ${index} was accepted by a newer version of SQLite than this server's ${
+      process.versions["sqlite"]
+    }, which says: ${message}. Start this server with the newest version of Node that the cluster has`
+  )
+
+export class Writer {
+  readonly #path: string
+  readonly #connection: Connection
+  readonly #functions: SeededFunctions
+  readonly #journal: Journal
+  readonly #history: History
+  readonly #recorder: Recorder
+  #head: Head
+  #applying: Applying<Array<Uint8Array>> | undefined
+  #groups = 0
+  #pageBytes: number | undefined
+  /** The size of the pages in use at `head`. */
+  #size: { readonly head: Head; readonly bytes: number } | undefined
+  /** True if the open transaction has run a statement that may change the schema. */
+  #mayChangeSchema = false
+  /** See `Execution.uncompiled`. */
+  #uncompiled: string | undefined
+  #isFrozen: boolean
+  #isInMemory = false
+  #hasFailedSync = false
+
+  constructor({ isFrozen, path }: { readonly path: string; readonly isFrozen: boolean }) {
+    this.#path = path
+    // After a power loss, the file lacks the last commands at worst, and the log has them.
+    // SQLite ignores the errors of its automatic checkpoints, so `#checkpointIfDue` replaces them.
+    const settings = `pragma journal_mode = wal; pragma synchronous = normal; pragma journal_size_limit = ${
+      32 << 20
+    }; pragma cache_size = -32768; pragma wal_autocheckpoint = 0`
+    this.#connection = this.#syncing(() => new Connection(path, new StatementAuthorizer(), settings))
+    this.#functions = new SeededFunctions(this.#connection.database, false)
+    this.#isFrozen = isFrozen
+    this.#journal = this.#syncing(() => new Journal(this.#connection))
+    this.#history = this.#syncing(() => new History(this.#connection))
+    this.#recorder = new Recorder(this.#connection)
+    this.#recorder.onLoss = (table) => checkLoss(this.#connection, table)
+    listCountersLast(this.#connection)
+    this.#head = this.#journal.head()
+  }
+
+  #run(sql: string): void {
+    this.#connection.own(sql).run()
+  }
+
+  #pragma(name: string): number {
+    return Number(this.#connection.own(`pragma ${name}`).get()?.[name])
+  }
+
+  /**
+   * Deletes the file if `error` is a failed sync. The system may have dropped pages that it still
+   * shows, and the next sync would succeed without them, also after a restart of the server.
+   */
+  #checkSync(error: unknown): void {
+    if (!syncCodes.has(codeOf(error))) return
+    this.#hasFailedSync = true
+    orUndefined(() => rmSync(this.#path))
+    throw new FailedSync()
+  }
+
+  /** Runs a call that may sync, unless a sync has failed. */
+  #syncing<A>(call: () => A): A {
+    if (this.#hasFailedSync) throw new FailedSync()
+    try {
+      return call()
+    } catch (error) {
+      this.#checkSync(error)
+      throw error
+    }
+  }
+
+  /** SQLite compiles a pragma for each use, which takes as long as a short statement. */
+  #usedBytes(): number {
+    this.#pageBytes ??= this.#pragma("page_size")
+    return (this.#pragma("page_count") - this.#pragma("freelist_count")) * this.#pageBytes
+  }
+
+  #committedBytes(): number {
+    if (this.#size?.head !== this.#head) this.#size = { head: this.#head, bytes: this.#usedBytes() }
+    return this.#size.bytes
+  }
+
+  state(): State {
+    const bytes = this.#committedBytes()
+    return {
+      ...this.#head,
+      bytes: Math.max(0, bytes - this.#journal.bytesAt(this.#head.revision) - this.#history.bytes)
+    }
+  }
+
+  /** Returns the last command. Refuses a file with other tables, which may be their only copy. */
+  last(): Position {
+    const others = this.#connection.own(`select 1 from sqlite_schema where tbl_name not glob '${ownPrefix}*'`)
+    if (this.#head.revision === 0 && others.get() !== undefined) {
+      throw new Fatal(
+        "Titan has not written this file. Move it out of the data directory, and load it with titan sql NAME --import FILE"
+      )
+    }
+    return this.#journal.last()
+  }
+
+  continues(position: Position): boolean {
+    return this.#journal.continues(position)
+  }
+
+  /**
+   * Leaves the main file unchanged until `thaw`, and lets its write-ahead log only grow. Returns
+   * how many bytes of both hold the present state, which must have `revision`.
+   */
+  freeze(revision: number): readonly [number, number] {
+    if (this.#head.revision < revision) throw foreign()
+    this.#isFrozen = true
+    const { checkpointed, log } = this.checkpoint()
+    if (log < 0) throw new Error("another program is using the file")
+    // A long read has kept the checkpoint from copying everything.
+    const logBytes = log === checkpointed ? 0 : 32 + log * (24 + this.#pragma("page_size"))
+    return [statSync(this.#path).size, logBytes]
+  }
+
+  thaw(): void {
+    this.#isFrozen = false
+  }
+
+  /** Copies the write-ahead log into the main file, as far as reads allow. */
+  checkpoint(): { readonly log: number; readonly checkpointed: number } {
+    return this.#syncing(() => this.#connection.own("pragma wal_checkpoint(passive)").get() as never)
+  }
+
+  #checkpointIfDue(): void {
+    try {
+      if (Number(this.#connection.own("pragma wal_checkpoint(noop)").get()?.["log"]) >= checkpointPages) {
+        this.checkpoint()
+      }
+    } catch (error) {
+      // After other errors, such as a full disk, the next checkpoint writes the same pages again.
+      if (error instanceof FailedSync) throw error
+    }
+  }
+
+  #begin(isMigration: boolean): void {
+    if (isMigration) this.#connection.database.exec("pragma foreign_keys = off")
+    this.#run("begin immediate")
+  }
+
+  /** Takes back a transaction that is still open. */
+  #end(isMigration: boolean): void {
+    if (this.#connection.database.isTransaction) this.#run("rollback")
+    if (isMigration) this.#connection.database.exec("pragma foreign_keys = on")
+    if (this.#mayChangeSchema) this.#connection.reload()
+    this.#mayChangeSchema = false
+  }
+
+  #execute(work: Work): Executed {
+    const execution = new CommandExecution(this.#connection, this.#functions, this.#recorder, this.#isInMemory)
+    this.#functions.begin(work)
+    try {
+      return execution.runCommand(work)
+    } finally {
+      this.#mayChangeSchema ||= execution.mayChangeSchema
+      this.#uncompiled = execution.uncompiled
+    }
+  }
+
+  /**
+   * Throws the error, unless it may have another cause than a full disk. The caller then tries
+   * again in memory: if a statement has the same error there, it has it on every server.
+   */
+  #suspectStatement(error: unknown): void {
+    this.#checkSync(error)
+    if (codeOf(error) !== fullCode) throw error
+    const { bavail, bsize } = statfsSync(this.#path)
+    if (bavail * bsize < roomBytesMin) throw error
+    setInMemory(this.#connection, this.#isInMemory = true)
+  }
+
+  /** Applies one command. Returns its entry, and whether it has changed the schema. */
+  *#write(committed: Committed, { proof, work }: Write, head: Head): Applying<readonly [Entry, boolean]> {
+    const { index, term } = committed
+    if (proof.schema !== head.schema || (proof.revision ?? head.revision) !== head.revision) {
+      return [{ index, term, reply: conflict, usedStore: false }, false]
+    }
+    this.#run(`savepoint ${savepoint}`)
+    const ran = this.#execute(work)
+    const executed = ran._tag === "Ran" && ran.failure !== undefined ? { _tag: "Failed" as const, ...ran.failure } : ran
+    // The rehearsal has compiled the same texts with the same schema.
+    if (this.#uncompiled !== undefined && proof.sqlite > sqlite) throw tooOld(index, this.#uncompiled)
+    const stored = executed._tag === "Ran" && storeCommandOf(committed.command) !== undefined ? yield index : undefined
+    const outcome: Outcome = executed._tag !== "Ran"
+      ? executed
+      : stored?.isDone === false
+      ? { _tag: "StoreRefused", reply: stored.reply }
+      : { _tag: "Done", revision: index, results: executed.results }
+    if (this.#connection.database.isTransaction) {
+      if (outcome._tag !== "Done") this.#run(`rollback to ${savepoint}`)
+      else this.#history.add(index, this.#recorder.end())
+      this.#run(`release ${savepoint}`)
+    }
+    const hasNewSchema = outcome._tag === "Done" && this.#mayChangeSchema
+    return [{ index, term, reply: replies.encode(outcome), usedStore: stored !== undefined }, hasNewSchema]
+  }
+
+  /**
+   * Applies the first commands in one transaction, and returns their entries. Returns none if a
+   * command has rolled back the transaction, as `or rollback` does. `failed` then has its entry.
+   */
+  *#group(commands: ReadonlyArray<Committed>, failed: Map<number, Entry>, trimTo: number): Applying<Array<Entry>> {
+    const entries: Array<Entry> = []
+    let [head, bytes, isMigration] = [this.#head, 0, false]
+    this.#history.begin()
+    try {
+      for (const committed of commands) {
+        const { index, term } = committed
+        const decoded = decodeCommand(committed.command)
+        const command = decoded?._tag === "Write" ? decoded : undefined
+        const isAlone = command?.work.isMigration === true
+        if (entries.length === 0) this.#begin(isMigration = isAlone)
+        else if (isAlone || isMigration || this.#mayChangeSchema || bytes > groupBytesMax) break
+        const [entry, hasNewSchema] = command === undefined || failed.has(index)
+          ? [failed.get(index) ?? { index, term, reply: unreadable, usedStore: false }, false]
+          : yield* this.#write(committed, command, head)
+        if (!this.#connection.database.isTransaction) {
+          failed.set(index, entry)
+          return []
+        }
+        entries.push(entry)
+        bytes += entry.reply.length
+        head = {
+          revision: index,
+          schema: hasNewSchema && command ? nextSchema(head.schema, command.work) : head.schema
+        }
+        // A later rollback must not make these commands run yet again.
+        if (failed.has(index)) break
+      }
+      this.#history.flush(head.revision)
+      this.#journal.append(this.#head.revision, head, entries)
+      if (++this.#groups % trimEvery === 0) this.#journal.trim(trimTo)
+      this.#run("commit")
+      this.#history.commit()
+      this.#head = head
+      return entries
+    } finally {
+      this.#end(isMigration)
+    }
+  }
+
+  *#groupOrFull(
+    commands: ReadonlyArray<Committed>,
+    failed: Map<number, Entry>,
+    trimTo: number
+  ): Applying<Array<Entry>> {
+    try {
+      return yield* this.#group(commands, failed, trimTo)
+    } catch (error) {
+      this.#suspectStatement(error)
+      return yield* this.#group(commands, failed, trimTo)
+    } finally {
+      if (this.#isInMemory) setInMemory(this.#connection, this.#isInMemory = false)
+    }
+  }
+
+  *#all(commands: ReadonlyArray<Committed>, after: number, trimTo: number): Applying<Array<Uint8Array>> {
+    const results: Array<Uint8Array> = []
+    for (const committed of commands) {
+      if (committed.index > this.#head.revision) break
+      const entry = this.#journal.find(committed)
+      if (entry === undefined) throw foreign()
+      if (entry.usedStore) yield committed.index
+      results.push(entry.reply)
+    }
+    const previous = commands[results.length - 1]?.index ?? after
+    if (results.length < commands.length && previous !== this.#head.revision) throw foreign()
+    const failed = new Map<number, Entry>()
+    while (results.length < commands.length) {
+      const next = commands.slice(results.length, results.length + groupCommandsMax)
+      for (const { reply } of yield* this.#groupOrFull(next, failed, trimTo)) results.push(reply)
+      if (!this.#isFrozen) this.#checkpointIfDue()
+    }
+    return results
+  }
+
+  #progress(step: IteratorResult<number, Array<Uint8Array>>): Progress {
+    return step.done === true
+      ? { _tag: "Applied", replies: step.value, state: this.state() }
+      : { _tag: "Store", index: step.value }
+  }
+
+  /**
+   * Begins to apply the commands that follow entry `after`. It may ask for the same reply of the
+   * store several times. The journal may forget the commands before `trimTo`.
+   */
+  apply(commands: ReadonlyArray<Committed>, after: number, trimTo: number): Progress {
+    this.#applying?.return([])
+    const applying = this.#applying = this.#all(commands, after, trimTo)
+    return this.#progress(this.#syncing(() => applying.next()))
+  }
+
+  resume(reply: StoreReply): Progress {
+    const applying = this.#applying
+    if (applying === undefined) throw new Error("no command waits for the store")
+    return this.#progress(this.#syncing(() => applying.next(reply)))
+  }
+
+  /** Leaves the files as the end of a process does, because a snapshot may be reading them. */
+  close(): void {
+    // The last connection would copy the log into the main file, unless it can only read.
+    const last = orUndefined(() => new Connection(this.#path, new Authorizer(false)))
+    orUndefined(() => last?.own("pragma schema_version").get())
+    this.#functions.close()
+    this.#connection.database.close()
+    last?.database.close()
+  }
+}

@@ -1,0 +1,117 @@
+/**
+ * The replicated state of a database besides its pages: its version, and a checksum of each page.
+ * Only the log decides it, so applying a command never depends on a file. The checksums tell a
+ * server whether its own file is right.
+ */
+import type { Version } from "../model/Messages.ts"
+import { isSame } from "../model/Messages.ts"
+import { checksumOf, firstPage, pageBytes, type Part, type Patch } from "./ChangedPages.ts"
+import { Numbers } from "./Uint32List.ts"
+
+/** A command of the log. Both numbers are 0 before the first one. */
+export interface Position {
+  readonly index: number
+  readonly term: number
+}
+
+export const beginning: Position = { index: 0, term: 0 }
+
+/** The last command that has changed pages, and the combined checksum of all pages after it. */
+export interface Stamp extends Position {
+  readonly sum: number
+}
+
+/** The parts of a transaction that has not ended yet. */
+export interface Staged {
+  /** The version and the index of the latest part. */
+  version: Version
+  index: number
+  readonly pages: Numbers
+  readonly checksums: Numbers
+  readonly changes: Array<Uint8Array>
+}
+
+export class Ledger {
+  version: Version = { term: 0, serial: 0 }
+  /** The index of the last command that has ended a transaction. */
+  revision = 0
+  /** The number of pages. */
+  size = 1
+  freePages = 0
+  /** By the numbers of the pages. */
+  checksums = new Numbers(Uint32Array.of(0, checksumOf(firstPage())))
+  stamp: Stamp = { ...beginning, sum: this.checksums.get(1) }
+  /** False while each server still has the pages that it has made from statements. */
+  isShared = true
+  staged: Staged | undefined
+
+  get usedBytes(): number {
+    return (this.size - this.freePages) * pageBytes
+  }
+
+  continuesStaged(base: Version): boolean {
+    return isSame(base, this.staged?.version)
+  }
+
+  /** Returns the reason why a part must change nothing. "Damaged" blames its leader's file. */
+  misfit(base: Version, { before }: Part, patches: ReadonlyArray<Patch>): "Stale" | "Damaged" | undefined {
+    if (!isSame(base, this.version) && !this.continuesStaged(base)) return "Stale"
+    const expected = patches.reduce((sum, { isNew, number }) => isNew ? sum : sum ^ this.checksums.get(number), 0)
+    return expected >>> 0 === before ? undefined : "Damaged"
+  }
+
+  /** Applies a part that fits. Returns the recorded changes if it ends its transaction. */
+  apply(
+    { index, term }: Position,
+    { base, serial }: { readonly base: Version; readonly serial: number },
+    { changes, end }: Part,
+    patches: ReadonlyArray<Patch>
+  ): ReadonlyArray<Uint8Array> {
+    const version = { term, serial }
+    const earlier = this.continuesStaged(base) ? this.staged : undefined
+    if (end === undefined) {
+      const staged = this.staged = earlier ??
+        { version, index, pages: new Numbers(), checksums: new Numbers(), changes: [] }
+      staged.version = version
+      staged.index = index
+      for (const { checksum, number } of patches) {
+        staged.pages.push(number)
+        staged.checksums.push(checksum)
+      }
+      // A view would keep a block of the log in memory.
+      for (const piece of changes) staged.changes.push(new Uint8Array(piece))
+      return []
+    }
+    this.version = version
+    this.revision = index
+    this.staged = undefined
+    if (end.size !== undefined) {
+      let { sum } = this.stamp
+      const set = (number: number, checksum: number): void => {
+        sum ^= this.checksums.get(number) ^ checksum
+        this.checksums.set(number, checksum)
+      }
+      for (let i = 0; i < (earlier?.pages.length ?? 0); i++) {
+        set(earlier?.pages.get(i) ?? 0, earlier?.checksums.get(i) ?? 0)
+      }
+      for (const { checksum, number } of patches) set(number, checksum)
+      for (let number = end.size + 1; number < this.checksums.length; number++) set(number, 0)
+      this.checksums.length = end.size + 1
+      this.size = end.size
+      this.freePages = end.freePages ?? 0
+      this.stamp = { index, term, sum: sum >>> 0 }
+      this.isShared = true
+    }
+    return earlier === undefined ? changes : [...earlier.changes, ...changes]
+  }
+
+  /** Returns a copy that later commands leave unchanged. */
+  copy(): Ledger {
+    const { checksums, staged } = this
+    return Object.assign(new Ledger(), this, {
+      checksums: checksums.copy(),
+      staged: staged &&
+        { ...staged, pages: staged.pages.copy(), checksums: staged.checksums.copy(), changes: [...staged.changes] }
+    })
+  }
+}

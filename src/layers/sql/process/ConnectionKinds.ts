@@ -1,0 +1,27 @@
+/** The kinds of connections that a server can open. */
+import { Checkpointer } from "../engine/Checkpointer.ts"
+import { Exporter } from "../engine/Exporter.ts"
+import { Reader } from "../engine/Reader.ts"
+import { Writers } from "../engine/Writer.ts"
+import type { Writer as Statements } from "../legacy/Writer.ts"
+
+const present = { Checkpointer, Exporter, Reader, Writers }
+
+type Roles = typeof present & { Statements: typeof Statements }
+
+const roles: Partial<Roles> = present
+
+/** Adds the writer for old logs, which a server loads only if it has one. */
+export const addStatements = (writer: typeof Statements): void => void (roles.Statements = writer)
+
+export type Role = keyof Roles
+
+export type Opened<R extends Role> = InstanceType<Roles[R]>
+
+/** The first message to a process. */
+export interface Opening<R extends Role = Role> {
+  readonly role: R
+  readonly options: ConstructorParameters<Roles[R]>[0]
+}
+
+export const open = ({ options, role }: Opening): Opened<Role> => new (roles[role] as Roles[Role])(options as never)

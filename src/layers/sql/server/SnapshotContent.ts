@@ -1,0 +1,169 @@
+/**
+ * A database in a snapshot, from feature level 4 on. `Files.ts` has the earlier format. A start
+ * that can keep its file reads only the state.
+ *
+ * ```
+ * content = 2 · (length u32 · Piece)…     the state, then `Pages` in order, then those that are staged
+ * ```
+ */
+import * as Effect from "effect/Effect"
+import * as Pull from "effect/Pull"
+import * as Stream from "effect/Stream"
+import { Buffer } from "node:buffer"
+import { bytes, count, flag, type Format, struct, type TypeOf, union } from "../../wire/Encoding.ts"
+import { codecOf, version } from "../model/Messages.ts"
+import type { Block, History } from "../pages/ChangeHistory.ts"
+import { Ledger } from "../pages/PageLedger.ts"
+import { Numbers } from "../pages/Uint32List.ts"
+
+export const format = 2
+
+const key: Format<bigint> = {
+  write: (out, value) => {
+    out.number(Number(value >> 12n))
+    out.number(Number(value & 4095n))
+  },
+  read: (input) => (BigInt(input.number()) << 12n) + BigInt(input.number())
+}
+
+const piece = union({
+  Ledger: struct({
+    version,
+    revision: count,
+    size: count,
+    freePages: count,
+    stamp: struct({ index: count, term: count, sum: count }),
+    isShared: flag
+  }, { staged: struct({ version, index: count }) }),
+  /** The next numbers of a list of the ledger, each with four bytes in little-endian order. */
+  Numbers: struct({ list: count, bytes }),
+  StagedChanges: struct({ bytes }),
+  Changes: struct({ key, previous: key, bytes }),
+  /** Ends the state. */
+  LastChange: struct({ key }),
+  Pages: struct({ bytes })
+})
+type Piece = TypeOf<typeof piece>
+
+const pieces = codecOf(format, piece)
+
+const framed = (one: Piece): Uint8Array => {
+  const body = pieces.encode(one)
+  const frame = Buffer.allocUnsafe(4 + body.length)
+  frame.set(body, frame.writeUInt32BE(body.length))
+  return frame
+}
+
+const listsOf = ({ checksums, staged }: Ledger): ReadonlyArray<Numbers> =>
+  staged === undefined ? [checksums] : [checksums, staged.pages, staged.checksums]
+
+const numbersPerPiece = 16 << 10
+
+function* stateOf(ledger: Ledger, blocks: ReadonlyArray<Block>, last: bigint): Generator<Piece> {
+  const { freePages, isShared, revision, size, staged, stamp } = ledger
+  yield {
+    _tag: "Ledger",
+    version: ledger.version,
+    revision,
+    size,
+    freePages,
+    stamp,
+    isShared,
+    ...(staged && { staged })
+  }
+  for (const [list, numbers] of listsOf(ledger).entries()) {
+    for (let first = 0; first < numbers.length; first += numbersPerPiece) {
+      const out = Buffer.alloc(4 * Math.min(numbersPerPiece, numbers.length - first))
+      for (let at = 0; at < out.length; at += 4) out.writeUInt32LE(numbers.get(first + at / 4), at)
+      yield { _tag: "Numbers", list, bytes: out }
+    }
+  }
+  for (const one of staged?.changes ?? []) yield { _tag: "StagedChanges", bytes: one }
+  for (const block of blocks) {
+    const stored = block.read()
+    if (stored !== undefined) yield { _tag: "Changes", key: block.key, previous: block.previous, bytes: stored }
+  }
+  yield { _tag: "LastChange", key: last }
+}
+
+/** Takes the history as it is now. `ledger` must not change any more. */
+export const write = (
+  ledger: Ledger,
+  history: History,
+  pages: Stream.Stream<Uint8Array>
+): Stream.Stream<Uint8Array> => {
+  const state = stateOf(ledger, history.blocksAfter(-1n), history.last)
+  const all = Stream.concat(
+    Stream.fromIterable(state, { chunkSize: 4 }),
+    Stream.map(pages, (some): Piece => ({ _tag: "Pages", bytes: some }))
+  )
+  return Stream.concat(Stream.succeed(Uint8Array.of(format)), Stream.map(all, framed))
+}
+
+const piecesIn = <E>(content: Stream.Stream<Uint8Array, E>): Stream.Stream<Piece, E> =>
+  Stream.suspend(() => {
+    let [rest, at] = [Buffer.alloc(0), 1]
+    return Stream.flattenIterable(Stream.map(content, (next) => {
+      const complete: Array<Piece> = []
+      rest = Buffer.concat([rest, next])
+      while (rest.length >= at + 4 && rest.length >= at + 4 + rest.readUInt32BE(at)) {
+        complete.push(pieces.decode(rest.subarray(at + 4, at += 4 + rest.readUInt32BE(at))))
+      }
+      if (complete.length > 0) [rest, at] = [rest.subarray(at), 0]
+      return complete
+    }))
+  })
+
+const take = (ledger: Ledger, history: History | undefined, one: Exclude<Piece, { readonly _tag: "Pages" }>): void => {
+  switch (one._tag) {
+    case "Ledger": {
+      const { _tag, staged, ...rest } = one
+      const parts = staged && { ...staged, pages: new Numbers(), checksums: new Numbers(), changes: [] }
+      Object.assign(ledger, rest, { checksums: new Numbers(), staged: parts })
+      return history?.clear(0n)
+    }
+    case "Numbers": {
+      const [numbers, stored] = [listsOf(ledger)[one.list], Buffer.from(one.bytes)]
+      for (let at = 0; at < stored.length; at += 4) numbers?.push(stored.readUInt32LE(at))
+      return
+    }
+    case "StagedChanges":
+      return void ledger.staged?.changes.push(new Uint8Array(one.bytes))
+    case "Changes":
+      return history?.addBlock({ key: one.key, previous: one.previous }, one.bytes)
+    case "LastChange":
+      if (history?.last !== one.key) history?.clear(one.key)
+  }
+}
+
+/** Reads the state into `history` and the ledger that it returns, and leaves the pages unread. */
+export const readState = <E>(content: Stream.Stream<Uint8Array, E>, history: History): Effect.Effect<Ledger, E> => {
+  const ledger = new Ledger()
+  const state = Stream.takeUntil(piecesIn(content), ({ _tag }) => _tag === "LastChange")
+  return Effect.as(
+    Stream.runForEach(state, (one) => Effect.sync(() => one._tag === "Pages" || take(ledger, history, one))),
+    ledger
+  )
+}
+
+/** Reads the state into `ledger`, and then passes the pages to `onPages`. */
+export const readAll = <E>(
+  content: Stream.Stream<Uint8Array, E>,
+  ledger: Ledger,
+  onPages: (pages: Uint8Array) => Effect.Effect<void>
+): Effect.Effect<void, E> =>
+  Stream.runForEach(
+    piecesIn(content),
+    (one) => one._tag === "Pages" ? onPages(one.bytes) : Effect.sync(() => take(ledger, undefined, one))
+  )
+
+/** Passes the format, and then the whole content, to `read`. */
+export const byFormat = <E>(
+  content: Stream.Stream<Uint8Array, E>,
+  read: (format: number | undefined, content: Stream.Stream<Uint8Array, E>) => Effect.Effect<void, E>
+): Effect.Effect<void, E> =>
+  Effect.scoped(Effect.gen(function*() {
+    const pull = yield* Stream.toPull(Stream.filter(content, ({ length }) => length > 0))
+    const first = yield* Pull.catchDone(pull, () => Effect.die(new Error("a database of the snapshot is empty")))
+    yield* read(first[0][0], Stream.concat(Stream.fromArray(first), Stream.fromPull(Effect.succeed(pull))))
+  }))

@@ -1,0 +1,127 @@
+/** The routes of queues and their jobs. */
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
+import { namesBelow } from "../../coordination/NameListing.ts"
+import { KeyValueClient } from "../../kv/KeyValueClient.ts"
+import { prefixOf } from "../../kv/ReservedPrefixes.ts"
+import * as FailedJobs from "../../queue/client/FailedJobs.ts"
+import { JobNotFound } from "../../queue/client/JobErrors.ts"
+import * as Pages from "../../queue/client/JobPages.ts"
+import * as States from "../../queue/client/JobStates.ts"
+import { makeKeys } from "../../queue/client/QueueAccess.ts"
+import * as JobQueue from "../../queue/JobQueue.ts"
+import { answer, body, live, query } from "./JobAnswers.ts"
+import type { QueuedJobView, QueueView, WithNulls } from "./Messages.ts"
+
+/** Requests that run at the same time. */
+const concurrency = 16
+
+/** The number of queues in one answer. */
+const queuesMax = 100
+
+/** The number of jobs in one answer. */
+const jobsMax = 50
+
+/** Longer payloads and results are left out of lists, in characters or bytes. */
+const shownMax = 4096
+
+const Live = { since: Schema.optionalKey(Schema.String), after: Schema.optionalKey(Schema.String) }
+
+const countsOf = (name: string) =>
+  Effect.flatMap(
+    JobQueue.make({ name }),
+    ({ counts }) => Effect.map(counts, (found): QueueView => ({ name, ...found }))
+  )
+
+/** `GET /ui/queues` */
+export const list = Effect.flatMap(query(Schema.Struct(Live)), ({ after, since }) => {
+  const read = Effect.gen(function*() {
+    const names = namesBelow(yield* KeyValueClient, prefixOf("queues"), after)
+    const found = yield* Stream.runCollect(Stream.take(names, queuesMax + 1))
+    const shown = found.slice(0, queuesMax)
+    const queues = yield* Effect.forEach(shown, countsOf, { concurrency })
+    return { queues, next: found.length > queuesMax ? shown.at(-1) ?? null : null }
+  })
+  return live(since, read)
+}).pipe(answer)
+
+const unlessLong = (text: string | undefined, max: number): string | null =>
+  text === undefined || text.length > max ? null : text
+
+const withNulls = <A extends object>(fields: A) =>
+  Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, value ?? null])) as WithNulls<A>
+
+const toJob = ({ at, element, result, ticket, ...job }: States.StoredJob, max: number): QueuedJobView => ({
+  ...withNulls({ ...job, terms: ticket?.terms, atMs: at?.getTime() }),
+  attemptsMax: ticket?.terms?.attempts ?? (ticket?.maxAttempts || null),
+  payload: unlessLong(element, max),
+  result: unlessLong(result, max),
+  isCut: [ticket?.elementBytes ?? 0, element?.length ?? 0, result?.length ?? 0].some((length) => length > max)
+})
+
+const JobsOfQueue = Schema.Struct({ ...Live, queue: Schema.String, state: Schema.Literals(States.states) })
+
+/** `GET /ui/queues/jobs?queue=emails&state=failed` */
+export const jobs = Effect.flatMap(query(JobsOfQueue), ({ after, queue, since, state }) => {
+  const read = Effect.gen(function*() {
+    const keys = yield* makeKeys(queue)
+    const options = { after, limit: jobsMax, bytesMax: shownMax }
+    const page = yield* Pages.page(yield* KeyValueClient, keys, state, options)
+    return {
+      queue: yield* countsOf(queue),
+      jobs: page.jobs.map((job) => toJob(job, shownMax)),
+      next: page.next ?? null
+    }
+  })
+  return live(since, read)
+}).pipe(answer)
+
+const OneJob = Schema.Struct({ queue: Schema.String, id: Schema.String })
+
+/** `GET /ui/queues/job?queue=emails&id=welcome-ada` */
+export const job = Effect.gen(function*() {
+  const { id, queue } = yield* query(OneJob)
+  const found = yield* States.get(yield* KeyValueClient, yield* makeKeys(queue), id)
+  return found !== undefined ? toJob(found, Infinity) : yield* new JobNotFound({ queue, id })
+}).pipe(answer)
+
+/** `POST /ui/queues/retry` and `/ui/queues/remove`, with the queue and the id in the body. */
+export const changeJob = (action: "retry" | "remove") =>
+  Effect.gen(function*() {
+    const { id, queue } = yield* body(OneJob)
+    yield* (yield* JobQueue.make({ name: queue }))[action](id)
+    return {}
+  }).pipe(answer)
+
+/** `POST /ui/queues/pause` and `/ui/queues/resume`, with the queue in the body. */
+export const changeQueue = (action: "pause" | "resume") =>
+  Effect.gen(function*() {
+    const { queue } = yield* body(Schema.Struct({ queue: Schema.String }))
+    yield* (yield* JobQueue.make({ name: queue }))[action]
+    return {}
+  }).pipe(answer)
+
+const Removal = Schema.Struct({ queue: Schema.String, force: Schema.optionalKey(Schema.Boolean) })
+
+/** `POST /ui/queues/drain` and `/ui/queues/delete`, with the queue in the body. */
+export const removeJobs = (action: "drain" | "delete") =>
+  Effect.gen(function*() {
+    const { force, queue: name } = yield* body(Removal)
+    const queue = yield* JobQueue.make({ name })
+    return { count: yield* action === "drain" ? queue.drain : queue.delete({ force }) }
+  }).pipe(answer)
+
+/** The number of jobs after which the answer reports the progress. */
+const changedMax = 1000
+
+const AllJobs = Schema.Struct({ queue: Schema.String, upTo: Schema.optionalKey(Schema.String) })
+
+/** `POST /ui/queues/retry-failed`, `remove-failed` and `retry-delayed`. */
+export const changeAll = (action: "retry" | "remove", state: "failed" | "delayed") =>
+  Effect.gen(function*() {
+    const { queue, upTo } = yield* body(AllJobs)
+    const keys = yield* makeKeys(queue)
+    const done = yield* FailedJobs.change(yield* KeyValueClient, keys, action, { state, upTo, limit: changedMax })
+    return { count: done.count, upTo: done.upTo ?? null }
+  }).pipe(answer)

@@ -1,0 +1,231 @@
+/**
+ * Writes and reads the state of several state machines as one snapshot.
+ *
+ * ```
+ * content = "tsm" · 1 · length u32 · JSON of the machines · store · machine × machines · sizes   (big-endian)
+ *         | the content of the store alone, if no machine is open
+ * store, machine = (length u32 · bytes) × pieces · 0 u32
+ * sizes   = size of a machine u48 × machines · "tsms", or nothing if no machine is a database
+ * ```
+ *
+ * The sizes let a reader jump over the pages of a database. Earlier versions neither write nor read
+ * them.
+ */
+import * as Effect from "effect/Effect"
+import * as Pull from "effect/Pull"
+import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
+import { databaseOf } from "../machine/MachineNames.ts"
+import { SchemaLayout } from "../machine/SchemaLayout.ts"
+import { jsonBytes } from "../machine/SchemaNotes.ts"
+import * as ContentEnd from "../SnapshotSeek.ts"
+
+const Head = Schema.Struct({
+  name: Schema.String,
+  /** The feature level of the machine. */
+  level: Schema.Int,
+  /** The entry that has opened the machine or raised its level. */
+  index: Schema.Int,
+  /** The schema of its latest commands. */
+  command: Schema.optionalKey(SchemaLayout),
+  /** The schema with which its state was written. */
+  state: Schema.optionalKey(SchemaLayout)
+})
+
+/** An open machine, as all servers know it. */
+export type Head = typeof Head.Type
+
+const heads = jsonBytes(Schema.Array(Head))
+
+const mark = new TextEncoder().encode("tsm")
+const format = 1
+
+const sizesMark = new TextEncoder().encode("tsms")
+const sizeBytes = 6
+
+const framed = (bytes: Uint8Array): Uint8Array => {
+  const frame = new Uint8Array(4 + bytes.length)
+  new DataView(frame.buffer).setUint32(0, bytes.length)
+  frame.set(bytes, 4)
+  return frame
+}
+
+const framedContent = (content: Stream.Stream<Uint8Array>): Stream.Stream<Uint8Array> =>
+  content.pipe(
+    Stream.filter(({ length }) => length > 0),
+    Stream.map(framed),
+    Stream.concat(Stream.succeed(framed(new Uint8Array())))
+  )
+
+const encodeSizes = (sizes: ReadonlyArray<number>): Uint8Array => {
+  const bytes = new Uint8Array(sizeBytes * sizes.length + sizesMark.length)
+  const view = new DataView(bytes.buffer)
+  for (const [i, size] of sizes.entries()) {
+    view.setUint16(sizeBytes * i, Math.floor(size / 2 ** 32))
+    view.setUint32(sizeBytes * i + 2, size % 2 ** 32)
+  }
+  bytes.set(sizesMark, sizeBytes * sizes.length)
+  return bytes
+}
+
+/** Returns the content of a snapshot with machines. The store is the first of `contents`. */
+export const write = (
+  machines: ReadonlyArray<Head>,
+  contents: ReadonlyArray<Stream.Stream<Uint8Array>>
+): Stream.Stream<Uint8Array> =>
+  Stream.suspend(() => {
+    const sizes = contents.map(() => 0)
+    const counted = (content: Stream.Stream<Uint8Array>, i: number): Stream.Stream<Uint8Array> =>
+      Stream.map(framedContent(content), (frame) => {
+        sizes[i] = (sizes[i] ?? 0) + frame.length
+        return frame
+      })
+    const parts = contents.map(counted).reduce(
+      (before, content) => Stream.concat(before, content),
+      Stream.make(Uint8Array.of(...mark, format), framed(heads.encode(machines)))
+    )
+    const hasDatabase = machines.some(({ name }) => databaseOf(name) !== undefined)
+    return hasDatabase ? Stream.concat(parts, Stream.sync(() => encodeSizes(sizes.slice(1)))) : parts
+  })
+
+const unreadable = (problem: string): Error => new Error(`the snapshot cannot be restored: ${problem}`)
+
+/** Reads the pieces of a stream in other lengths. */
+class Incoming<E> {
+  readonly #pull: Pull.Pull<ReadonlyArray<Uint8Array>, E>
+  #pieces: Array<Uint8Array> = []
+  #bytes = 0
+
+  constructor(pull: Pull.Pull<ReadonlyArray<Uint8Array>, E>) {
+    this.#pull = pull
+  }
+
+  /** Waits until `count` bytes are there, or the end. */
+  #fill(count: number): Effect.Effect<void, E> {
+    return Effect.suspend(() =>
+      this.#bytes >= count ? Effect.void : this.#pull.pipe(
+        Effect.flatMap((pieces) => {
+          for (const piece of pieces) {
+            this.#pieces.push(piece)
+            this.#bytes += piece.length
+          }
+          return this.#fill(count)
+        }),
+        Pull.catchDone(() => Effect.void)
+      )
+    )
+  }
+
+  /** Returns the next bytes without taking them: fewer than `count` at the end. */
+  peek(count: number): Effect.Effect<Uint8Array, E> {
+    return Effect.map(this.#fill(count), () => {
+      const [first = new Uint8Array()] = this.#pieces
+      if (first.length >= count) return first.subarray(0, count)
+      const all = new Uint8Array(this.#bytes)
+      let at = 0
+      for (const piece of this.#pieces) {
+        all.set(piece, at)
+        at += piece.length
+      }
+      this.#pieces = [all]
+      return all.subarray(0, count)
+    })
+  }
+
+  take(count: number): Effect.Effect<Uint8Array, E> {
+    return Effect.map(this.peek(count), (bytes) => {
+      if (bytes.length < count) throw unreadable("it ends too early")
+      const [first = bytes, ...others] = this.#pieces
+      this.#pieces = first.length === count ? others : [first.subarray(count), ...others]
+      this.#bytes -= count
+      return bytes
+    })
+  }
+
+  readonly frame: Effect.Effect<Uint8Array, E> = Effect.flatMap(
+    Effect.suspend(() => this.take(4)),
+    (bytes) => this.take(new DataView(bytes.buffer, bytes.byteOffset).getUint32(0))
+  )
+
+  /** Everything that is left. */
+  get rest(): Stream.Stream<Uint8Array, E> {
+    return Stream.concat(
+      Stream.fromArray(this.#pieces),
+      Stream.fromPull(Effect.succeed(this.#pull as Pull.Pull<readonly [Uint8Array, ...Array<Uint8Array>], E>))
+    )
+  }
+}
+
+const noBytes = Effect.succeed(new Uint8Array())
+
+/** Passes one framed content to `receive`. Returns what it has left, unless it has read the end. */
+const readContent = <E>(
+  incoming: Incoming<E>,
+  receive: (content: Stream.Stream<Uint8Array, E>) => Effect.Effect<void, E>
+): Effect.Effect<Stream.Stream<Uint8Array, E> | undefined, E> => {
+  let isEnded = false
+  const next = Effect.suspend((): Effect.Effect<readonly [Uint8Array, undefined] | undefined, E> =>
+    Effect.map(isEnded ? noBytes : incoming.frame, (bytes) => {
+      isEnded = bytes.length === 0
+      return isEnded ? undefined : [bytes, undefined]
+    })
+  )
+  const content = Stream.unfold(undefined, () => next)
+  return Effect.map(receive(content), () => isEnded ? undefined : content)
+}
+
+/**
+ * Returns the content from the machine at `position` on, which is one of `count`. Returns
+ * `undefined` if the snapshot has no sizes.
+ */
+const jump = Effect.fnUntraced(function*<E>(end: ContentEnd.ContentEnd<E>, position: number, count: number) {
+  const sizesBytes = sizeBytes * count + sizesMark.length
+  const sizes = yield* new Incoming(yield* Stream.toPull(end(sizesBytes))).peek(sizesBytes)
+  if (!sizesMark.every((byte, i) => sizes[sizeBytes * count + i] === byte)) return undefined
+  const view = new DataView(sizes.buffer, sizes.byteOffset)
+  let bytes = sizesBytes
+  for (let at = sizeBytes * position; at < sizeBytes * count; at += sizeBytes) {
+    bytes += view.getUint16(at) * 2 ** 32 + view.getUint32(at + 2)
+  }
+  return new Incoming(yield* Stream.toPull(end(bytes)))
+})
+
+/**
+ * Passes the content of the store and those of the machines to `receive`, in the order of the
+ * snapshot. `begin` first gets the machines. If `content` allows it (`SnapshotSeek.ts`), the bytes
+ * that a receiver leaves are not read.
+ */
+export const read = <E>(
+  content: Stream.Stream<Uint8Array, E>,
+  receive: {
+    readonly begin: (machines: ReadonlyArray<Head>) => void
+    readonly store: (content: Stream.Stream<Uint8Array, E>) => Effect.Effect<void, E>
+    readonly machine: (machine: Head, content: Stream.Stream<Uint8Array, E>) => Effect.Effect<void, E>
+  }
+): Effect.Effect<void, E> =>
+  Effect.scoped(Effect.gen(function*() {
+    let incoming = new Incoming(yield* Stream.toPull(content))
+    const beginning = yield* incoming.peek(mark.length + 1)
+    if (!mark.every((byte, i) => beginning[i] === byte)) {
+      receive.begin([])
+      return yield* receive.store(incoming.rest)
+    }
+    const found = beginning[mark.length]
+    if (found !== format) {
+      throw unreadable(`its state machines have format ${found}, and this version of Titan reads format ${format}`)
+    }
+    yield* incoming.take(mark.length + 1)
+    const machines = heads.decode(yield* incoming.frame)
+    receive.begin(machines)
+    const end = ContentEnd.of(content)
+    let left = yield* readContent(incoming, receive.store)
+    for (const [position, machine] of machines.entries()) {
+      if (left !== undefined) {
+        const ahead = end && (yield* jump(end, position, machines.length))
+        if (ahead === undefined) yield* Stream.runDrain(left)
+        else incoming = ahead
+      }
+      left = yield* readContent(incoming, (part) => receive.machine(machine, part))
+    }
+    if (left !== undefined && end === undefined) yield* Stream.runDrain(left)
+  }))

@@ -1,0 +1,34 @@
+import { assert, describe, it } from "@effect/vitest"
+import { spawnSync } from "node:child_process"
+import { join } from "node:path"
+import { isCi } from "../../tools/Tools.ts"
+
+const source = join(import.meta.dirname, "../../../src/cli/server/GarbageCollection.ts")
+
+/** Returns how often a process that receives 3,000 MiB looks through its whole heap. */
+const countCollections = (before: string): number => {
+  const program = `
+    import { constants, PerformanceObserver } from "node:perf_hooks"
+    import { configureCollector } from ${JSON.stringify(source)}
+    ${before}
+    let count = 0
+    const isMajor = ({ detail: { kind } }) => kind === constants.NODE_PERFORMANCE_GC_MAJOR
+    new PerformanceObserver((list) => count += list.getEntries().filter(isMajor).length).observe({ entryTypes: ["gc"] })
+    for (let i = 0; i < 3000; i++) {
+      Buffer.allocUnsafeSlow(1 << 20)
+      await new Promise((resolve) => setImmediate(resolve))
+    }
+    await new Promise((resolve) => setTimeout(resolve, 10))
+    console.log(count)`
+  const { stderr, stdout } = spawnSync(process.execPath, ["--input-type=module", "-e", program], { encoding: "utf8" })
+  assert.strictEqual(stderr, "")
+  return Number(stdout)
+}
+
+describe("a server that receives large values", () => {
+  it.runIf(isCi || process.versions.v8.startsWith("13.6."))("seldom looks through its whole heap", () => {
+    const without = countCollections("")
+    assert.isAtLeast(without, 20)
+    assert.isAtMost(2 * countCollections("configureCollector()"), without)
+  })
+})

@@ -1,0 +1,73 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as Fs from "node:fs"
+import { chunks, keyOf, reachedBy } from "../../../../src/layers/sql/model/Changes.ts"
+import { historyBytesMax } from "../../../../src/layers/sql/model/Limits.ts"
+import { History } from "../../../../src/layers/sql/pages/ChangeHistory.ts"
+import { Ledger } from "../../../../src/layers/sql/pages/PageLedger.ts"
+import * as Content from "../../../../src/layers/sql/server/SnapshotContent.ts"
+import { newPath, spoil } from "../server/rig.ts"
+
+const opened = Effect.flatMap(newPath, (path) =>
+  Effect.acquireRelease(
+    Effect.sync(() => ({ path, history: new History(path) })),
+    ({ history }) => Effect.sync(() => history.close())
+  ))
+
+const add = (history: History, from: number, to: number, bytes: number): void => {
+  for (let revision = from; revision <= to; revision++) {
+    const runs = [{ revision: 0, rows: new Uint8Array(bytes).fill(revision) }]
+    history.addAll(revision, [chunks.encode([{ table: "t", columns: [], runs }])])
+  }
+}
+
+/** Returns the revision that the chunks follow, and their own revisions. */
+const after = (history: History, revision: number): readonly [number, Array<number>] => {
+  const [found] = history.chunksAfter(keyOf(revision), Infinity)
+  const runs = found.flatMap(({ sections }) => sections).flatMap((section) => section.runs)
+  for (const run of runs) assert.strictEqual(run.rows.at(-1), run.revision % 256)
+  return [Math.max(0, reachedBy(found[0]?.previous ?? 0n)), runs.map((run) => run.revision)]
+}
+
+const range = (from: number, to: number): Array<number> => Array.from({ length: to - from + 1 }, (_, i) => from + i)
+
+describe("the history", () => {
+  it.effect("keeps the latest 64 MiB in a file of limited size", () =>
+    Effect.gen(function*() {
+      const { history, path } = yield* opened
+      add(history, 1, 200, 1e6)
+      assert.deepEqual(after(history, 0), [133, range(134, 200)])
+      assert.deepEqual(after(history, 198), [198, [199, 200]])
+      assert.isBelow(Fs.statSync(path).size, 1.3 * historyBytesMax)
+    }), { tags: "slow" })
+
+  it.effect("tells a watch that it has missed the changes of a damaged block", () =>
+    Effect.gen(function*() {
+      const { history, path } = yield* opened
+      add(history, 1, 7, 20_000)
+      spoil(path, 15)
+      assert.deepEqual([0, 2, 4].map((from) => after(history, from)), [[0, [1, 2]], [4, []], [4, [5, 6, 7]]])
+    }))
+
+  it.effect("tells a watch that it has missed writes that were not recorded", () =>
+    Effect.gen(function*() {
+      const { history } = yield* opened
+      add(history, 1, 2, 10)
+      history.clear(keyOf(3))
+      assert.deepEqual(after(history, 2), [3, []])
+      add(history, 4, 4, 10)
+      assert.deepEqual([after(history, 2), after(history, 3)], [[3, [4]], [3, [4]]])
+    }))
+
+  it.effect("is in a snapshot as it was at that moment, without its damaged blocks", () =>
+    Effect.gen(function*() {
+      const [{ history, path }, other] = [yield* opened, yield* opened]
+      add(history, 1, 7, 20_000)
+      const content = Content.write(new Ledger(), history, Stream.empty)
+      add(history, 8, 9, 20_000)
+      spoil(path, 15)
+      yield* Content.readState(content, other.history)
+      assert.deepEqual([0, 2].map((from) => after(other.history, from)), [[0, [1, 2]], [4, [5, 6, 7]]])
+    }))
+})

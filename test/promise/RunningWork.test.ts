@@ -1,0 +1,27 @@
+import { assert, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as TestClock from "effect/testing/TestClock"
+import { Workload } from "../../src/promise/RunningWork.ts"
+import { latch } from "../layers/coordination/promiseClients.ts"
+
+it.effect("names the work that close waits for after a second, and the work that it aborts", () =>
+  Effect.gen(function*() {
+    const workload = new Workload()
+    const job = latch()
+    void workload.run({ kind: "lock", name: "report" }, undefined, () => new Promise(() => {}))
+    const worker = workload.run({ kind: "jobs of queue", name: "emails" }, undefined, () => job.promise)
+    const lines: Array<string> = []
+    const finishing = yield* Effect.forkChild(workload.finish(30_000, (line) => lines.push(line)))
+    yield* TestClock.adjust(999)
+    assert.isEmpty(lines)
+    yield* TestClock.adjust(1)
+    assert.match(lines.join(), /^close waits up to 30s for lock "report", jobs of queue "emails";/)
+    job.resolve()
+    yield* Effect.promise(() => worker)
+    yield* TestClock.adjust(29_000)
+    yield* Fiber.join(finishing)
+    assert.deepStrictEqual(lines.slice(1), ["close aborts the work that has not finished within 30s: lock \"report\""])
+  }))
+
+it.effect("logs nothing without running work", () => new Workload().finish(30_000, assert.fail))
