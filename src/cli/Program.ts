@@ -14,15 +14,15 @@ import * as NodeRuntime from "../layers/http/platform/NodeRuntime.ts"
 import * as NodeServices from "../layers/http/platform/NodeServices.ts"
 import { version } from "../services/status/ServerStatus.ts"
 import type * as Commands from "./Commands.ts"
-import * as EtcdNames from "./CommandSuggestions.ts"
+import * as CommandSuggestions from "./CommandSuggestions.ts"
 import * as Completions from "./Completions.ts"
 import { CommandExited, CommandFailed, exitCodes, failed, usage } from "./ExitCodes.ts"
-import * as Effective from "./server/EffectiveSettings.ts"
+import * as EffectiveSettings from "./server/EffectiveSettings.ts"
 import { inFewTurns } from "./server/FiberScheduler.ts"
 import { OnServing } from "./server/OnServing.ts"
 import * as Sources from "./settings/Sources.ts"
 import { Stopping } from "./Signals.ts"
-import * as Output from "./text/OutputErrors.ts"
+import * as OutputErrors from "./text/OutputErrors.ts"
 import * as StandardError from "./text/StandardError.ts"
 
 /** There is no command in the command line. */
@@ -77,8 +77,11 @@ const presenter = CliOutput.layerPresenter({
           [
             ...event.errors.map((error) =>
               `titan: ${
-                Effective.withOrigins(EtcdNames.withSuggestion(error, sources.command !== undefined), sources)
-              }${error._tag === "MissingOption" ? Effective.describePlaces(error.option) : ""}`
+                EffectiveSettings.withOrigins(
+                  CommandSuggestions.withSuggestion(error, sources.command !== undefined),
+                  sources
+                )
+              }${error._tag === "MissingOption" ? EffectiveSettings.describePlaces(error.option) : ""}`
             ),
             ...(event.commandPath.includes("token") && event.errors.some(({ _tag }) => _tag === "UnexpectedArgument")
               ? ["Repeat --only for each right. Put a * in quotes, or the shell replaces it by names of files."]
@@ -102,7 +105,7 @@ const reported = ({ exitCode, message, outcome, tag }: CommandFailed): Effect.Ef
   )
 
 const explained = (error: CommandFailed, sources: Sources.Opened): CommandFailed =>
-  new CommandFailed({ ...error, message: Effective.withOrigins(error.message, sources) })
+  new CommandFailed({ ...error, message: EffectiveSettings.withOrigins(error.message, sources) })
 
 /** The defaults of `titan serve` without settings: the only server of its own cluster. */
 const alone = { id: "n1", peer: ["n1=http://127.0.0.1:7100"] }
@@ -167,7 +170,7 @@ const writeFailure = (args: ReadonlyArray<string>, message: string): void => {
  */
 const ended = (args: ReadonlyArray<string>, exitCode: number, onExit: (exitCode: number) => void): void =>
   void setImmediate(() => {
-    const problem = exitCode === 0 ? Output.lost() : undefined
+    const problem = exitCode === 0 ? OutputErrors.lost() : undefined
     if (problem !== undefined) writeFailure(args, problem)
     onExit(problem === undefined ? exitCode : failed)
   })
@@ -186,7 +189,7 @@ export const main = (
   load: Load,
   onServing = (): void => {}
 ): void => {
-  Output.guard()
+  OutputErrors.guard()
   const stopping = { exitCode: 130 }
   const running = program(args, environment, load).pipe(
     Effect.provideService(Stopping, stopping),

@@ -2,7 +2,7 @@
  * Leader election (paper §5.2, §5.4.1) with pre-vote (thesis §9.6) and leader stickiness (thesis
  * §4.2.3).
  */
-import * as Grace from "./AdaptiveTimeouts.ts"
+import * as AdaptiveTimeouts from "./AdaptiveTimeouts.ts"
 import { type EntryId, isUpToDate, type Term } from "./Entry.ts"
 import * as Log from "./Log.ts"
 import type { RequestPreVote, RequestPreVoteResponse, RequestVote, RequestVoteResponse } from "./Message.ts"
@@ -21,7 +21,7 @@ import { hasBegun } from "./Numbering.ts"
 import * as Quorum from "./Quorum.ts"
 import type { Votes } from "./Role.ts"
 import { becomeFollower, becomeLeader } from "./RoleChange.ts"
-import * as Rivals from "./SplitVotes.ts"
+import * as SplitVotes from "./SplitVotes.ts"
 import * as Turn from "./Turn.ts"
 
 /**
@@ -58,11 +58,11 @@ const standBy = (state: NodeState, turn: Turn.Turn): NodeState =>
  * same entry, none of them stands, and the first one that recovers becomes leader.
  */
 export const onApplyStalled = (state: NodeState, turn: Turn.Turn): NodeState =>
-  turn.nowMs < Grace.electionDeadlineMs(state) ? state : standBy(state, turn)
+  turn.nowMs < AdaptiveTimeouts.electionDeadlineMs(state) ? state : standBy(state, turn)
 
 /** Handles a broken connection on a server that does not lead: it stops waiting for that peer. */
 export const onPeerLost = (state: NodeState, peer: NodeId): NodeState =>
-  Rivals.onPeerLost(Grace.onPeerLost(state, peer), peer)
+  SplitVotes.onPeerLost(AdaptiveTimeouts.onPeerLost(state, peer), peer)
 
 const becomePreCandidate = (state: NodeState, turn: Turn.Turn): NodeState => {
   const votes = new Map([[state.id, true]])
@@ -120,7 +120,7 @@ export const onRequestVote = (state: NodeState, from: NodeId, message: RequestVo
   const response: RequestVoteResponse = { _tag: "RequestVoteResponse", term: state.term, voteGranted }
   if (!voteGranted) {
     Turn.send(turn, from, response)
-    return Rivals.onCandidate(state, from, turn.nowMs)
+    return SplitVotes.onCandidate(state, from, turn.nowMs)
   }
   Turn.sendAfterSync(turn, from, response)
   if (repeated) return state
@@ -146,9 +146,9 @@ export const onRequestVoteResponse = (
     case "won":
       return becomeLeader(state, turn)
     case "lost":
-      return Rivals.giveUp(becomeFollower(state, undefined, turn))
+      return SplitVotes.giveUp(becomeFollower(state, undefined, turn))
     case "pending":
-      return Rivals.noticeSplit({ ...state, role: { ...state.role, votes } })
+      return SplitVotes.noticeSplit({ ...state, role: { ...state.role, votes } })
   }
 }
 
@@ -163,13 +163,13 @@ export const onRequestPreVote = (
   turn: Turn.Turn
 ): NodeState => {
   const voteGranted = message.term > state.term
-    && !Grace.objectsTo(state, from, turn.nowMs)
+    && !AdaptiveTimeouts.objectsTo(state, from, turn.nowMs)
     && !believesInLeader(state, turn.nowMs)
     && mayLead(state, message.last)
   const term = voteGranted ? message.term : state.term
   Turn.send(turn, from, { _tag: "RequestPreVoteResponse", term, voteGranted })
   const isRival = voteGranted && message.term === nextTerm(state)
-  return isRival ? Rivals.onPreCandidate(state, from, message.last, turn.nowMs) : state
+  return isRival ? SplitVotes.onPreCandidate(state, from, message.last, turn.nowMs) : state
 }
 
 export const onRequestPreVoteResponse = (
@@ -180,7 +180,7 @@ export const onRequestPreVoteResponse = (
 ): NodeState => {
   if (state.role._tag !== "PreCandidate") return state
   if (message.voteGranted && message.term !== nextTerm(state)) return state
-  if (message.voteGranted && Rivals.isYielding(state, turn.nowMs)) return state
+  if (message.voteGranted && SplitVotes.isYielding(state, turn.nowMs)) return state
   const votes = withVote(state.role.votes, from, message.voteGranted)
   switch (Quorum.tally(state.configuration.latest, votes)) {
     case "won":

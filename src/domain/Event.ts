@@ -57,15 +57,12 @@ export type Event =
    * `Configuration.unknown` if an existing cluster has to add this server.
    */
   | { readonly _tag: "Begins"; readonly configuration: Configuration }
-  /**
-   * The delays that this server has observed call for this grace, in milliseconds
-   * (`AdaptiveTimeouts.ts`).
-   */
+  /** Observed delays call for this grace, in milliseconds (`AdaptiveTimeouts.ts`). */
   | { readonly _tag: "GraceChanged"; readonly graceMs: number }
   /** One write to the disk has taken longer than `Settings.diskStallMs`. */
   | { readonly _tag: "DiskStalled" }
   /**
-   * The state machine has worked on one batch or query for too long (`ApplyWatch` sets the limit).
+   * The state machine has worked on one batch or query for too long (`ApplyMonitor` has the limit).
    * The driver repeats this event in every turn until the stall ends.
    */
   | { readonly _tag: "ApplyStalled" }

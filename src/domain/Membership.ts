@@ -11,7 +11,7 @@
  * leaves it, once its own no-op is committed under both majorities (rule M4). A leader that finds a
  * learner which should become a voter promotes it.
  */
-import * as Moves from "./AddressChange.ts"
+import * as AddressChange from "./AddressChange.ts"
 import type { Impossible, Refusal } from "./Command.ts"
 import * as Configuration from "./Configuration.ts"
 import type { Entry } from "./Entry.ts"
@@ -221,7 +221,7 @@ export const onMoved = (
   turn: Turn.Turn
 ): LeaderState => {
   const { latest } = state.configuration
-  const next = Moves.moved(latest, addresses)
+  const next = AddressChange.moved(latest, addresses)
   return next === latest || notNow(state) !== undefined || tooLarge(next) !== undefined
     ? state
     : append(state, next, turn)

@@ -58,9 +58,7 @@ export interface NodeState {
    * election, unless grace postpones it. In monotonic milliseconds.
    */
   readonly deadlineMs: number
-  /**
-   * The time that this server adds to its longest timeout, in milliseconds (`AdaptiveTimeouts.ts`).
-   */
+  /** The milliseconds that this server adds to its longest timeout (`AdaptiveTimeouts.ts`). */
   readonly graceMs: number
   /**
    * The server that this one has waited for since it drew its election deadline: its leader, or the

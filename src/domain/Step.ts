@@ -11,8 +11,8 @@
  */
 
 // Start reading here: this file calls all other files of the core.
-import * as Grace from "./AdaptiveTimeouts.ts"
-import * as Moves from "./AddressChange.ts"
+import * as AdaptiveTimeouts from "./AdaptiveTimeouts.ts"
+import * as AddressChange from "./AddressChange.ts"
 import * as Bootstrap from "./Bootstrap.ts"
 import { type Command, isEmptyWrite, type Write } from "./Command.ts"
 import * as Compaction from "./Compaction.ts"
@@ -66,7 +66,7 @@ export interface Stepped {
  * @since 0.1.0
  */
 export const nextDeadlineMs = (state: NodeState): number =>
-  isLeader(state) ? Math.min(state.deadlineMs, state.role.announceMs) : Grace.electionDeadlineMs(state)
+  isLeader(state) ? Math.min(state.deadlineMs, state.role.announceMs) : AdaptiveTimeouts.electionDeadlineMs(state)
 
 /**
  * Returns the next state of a server after `event`, which it handles at monotonic time `nowMs`, and
@@ -364,7 +364,7 @@ const collectCommands = (before: NodeState, after: NodeState, turn: Turn.Turn): 
   if (latest !== before.configuration.latest) {
     const committed = committedConfiguration(after).configuration
     const wasMember = Configuration.isMember(before.configuration.latest, before.id)
-    const stayed = Moves.membersThroughout(before.configuration, after.configuration)
+    const stayed = AddressChange.membersThroughout(before.configuration, after.configuration)
     commands.push({
       _tag: "AnnounceConfiguration",
       configuration: latest,

@@ -17,7 +17,7 @@ import type { Malformed } from "../services/StateMachine.ts"
 import { StopRequest } from "../services/StopRequest.ts"
 import { type CallSite, callSite, Closed, forCaller, passOn, withStatus } from "./Errors.ts"
 import * as Iterators from "./Iterators.ts"
-import { type Work, Workload } from "./RunningWork.ts"
+import { RunningWork, type Work } from "./RunningWork.ts"
 
 /**
  * Options that every request takes.
@@ -137,7 +137,7 @@ const endLeases = Effect.fnUntraced(function*(workEnded: Effect.Effect<void>, le
 /** Returns `close`. If it is called several times, the shortest time applies. */
 const closeWith = (
   runtime: Runtime,
-  workload: Workload,
+  workload: RunningWork,
   closed: AbortController,
   leases: Scope.Closeable
 ) => {
@@ -233,7 +233,7 @@ const iterating = (runtime: Runtime, closed: AbortSignal) => {
 /** Runs the operations of the store as promises and async iterables, until `close`. */
 export const make = (runtime: Runtime) => {
   const closed = new AbortController()
-  const workload = new Workload()
+  const workload = new RunningWork()
   const leases = Scope.makeUnsafe("parallel")
   const run = async <A, E, O extends Abortable>(
     ask: (store: Store, others: Others<O>) => Effect.Effect<A, E>,

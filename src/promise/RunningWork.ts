@@ -21,7 +21,7 @@ export interface Work {
 /** Work that ends within this time after `close` is not worth a line in the log. */
 const quietMs = 1000
 
-export class Workload {
+export class RunningWork {
   readonly #closing = new AbortController()
   readonly #stopping = new AbortController()
   readonly #ending = new AbortController()

@@ -18,7 +18,7 @@ import type { Options, StoreLimits } from "../layers/server/Options.ts"
 import * as ProgramServers from "../layers/server/ProgramServers.ts"
 import * as Server from "../layers/server/Server.ts"
 import { invalid } from "../layers/server/ServerError.ts"
-import * as Expected from "../layers/server/ValidValues.ts"
+import * as ValidValues from "../layers/server/ValidValues.ts"
 import type { Databases } from "../layers/sql/model/Options.ts"
 import { announceStop } from "../layers/storage/wal/DirectoryLock.ts"
 import type { PlainMachine } from "../services/named-machines/PlainMachine.ts"
@@ -150,7 +150,7 @@ const report = (error: Server.Failure) =>
 const wordProblem = (name: string, given: string | undefined, words: ReadonlyArray<string>): string | undefined =>
   given === undefined || words.includes(given)
     ? undefined
-    : `${name}: expected ${Expected.oneOf(words)}, but it is ${Arguments.shown(given)}`
+    : `${name}: expected ${ValidValues.oneOf(words)}, but it is ${Arguments.shown(given)}`
 
 const logProblem = ({ log, logFormat, logLevel }: ProcessOptions): string | undefined => {
   if (log !== undefined && typeof log !== "function") return "log: must be a function"

@@ -4,7 +4,7 @@ import * as Option from "effect/Option"
 import * as Json from "../layers/kv/client/Json.ts"
 import type { Service } from "../layers/kv/client/Service.ts"
 import type { RangeOptions } from "../layers/kv/client/Txn.ts"
-import * as Typed from "../layers/kv/client/TypedValues.ts"
+import * as TypedValues from "../layers/kv/client/TypedValues.ts"
 import * as WatchStart from "../layers/kv/client/WatchStart.ts"
 import type {
   Condition,
@@ -83,7 +83,7 @@ const describe = (issues: ReadonlyArray<Issue>): string =>
     return place === "" ? message : `${place}: ${message}`
   }).join("; ")
 
-const problemOf = (error: unknown): Typed.Problem => error instanceof Error ? error : { message: String(error) }
+const problemOf = (error: unknown): TypedValues.Problem => error instanceof Error ? error : { message: String(error) }
 
 export type Given<In, Out> = StandardSchema<In, Out> | ((value: unknown) => Out)
 
@@ -106,7 +106,7 @@ const parserOf = <In, Out>(given: Given<In, Out>): (value: unknown) => Out | Pro
 }
 
 /** Returns the format of a schema. A value is stored as it is given, and converted when read. */
-export const formatOf = <In, Out>(given: Given<In, Out>): Typed.Format<In, Out> => {
+export const formatOf = <In, Out>(given: Given<In, Out>): TypedValues.Format<In, Out> => {
   const parse = parserOf(given)
   const decode = (text: string) => Effect.tryPromise({ try: async () => parse(JSON.parse(text)), catch: problemOf })
   return {
@@ -124,7 +124,7 @@ export const make = <In, Out>(
   given: Given<In, Out>
 ): PromiseTypedStore<In, Out> => {
   const format = formatOf<In, Out>(given)
-  const typed = (store: Service) => Typed.make(store, format)
+  const typed = (store: Service) => TypedValues.make(store, format)
   return {
     put: (key, value, options) => run((store, others) => typed(store).put(key, value, others), options),
     get: (key, options) =>

@@ -25,7 +25,7 @@ import type { StorageError } from "../services/Storage.ts"
 import type { Options } from "./cluster/ClusterOptions.ts"
 import { ClusterPicture } from "./cluster/ClusterPicture.ts"
 import { connect } from "./cluster/Connection.ts"
-import { Watch } from "./cluster/InvariantChecks.ts"
+import { InvariantChecks } from "./cluster/InvariantChecks.ts"
 import { Nodes } from "./cluster/Nodes.ts"
 import { Process } from "./cluster/Process.ts"
 import * as Program from "./cluster/Program.ts"
@@ -219,7 +219,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   const diskOf = (id: NodeId) => options.storage === undefined ? disks.get(id)?.durable() : undefined
   const figure3 = new Figure3(diskOf)
   figure3.configuration = first
-  const watch = new Watch(figure3, diskOf, options.observe, recorder)
+  const watch = new InvariantChecks(figure3, diskOf, options.observe, recorder)
   const { databaseFile, prepare, stateMachine } = yield* Program.make(options)
   const parent = yield* Scope.Scope
   const nodes = new Nodes({ ...options, stateMachine }, { ids, first, network, watch, disks, processes, parent })

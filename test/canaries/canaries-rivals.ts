@@ -16,7 +16,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V4",
     bug: "no pre-candidate yields to its rival",
     file: "src/domain/Election.ts",
-    find: "if (message.voteGranted && Rivals.isYielding(state, turn.nowMs)) return state",
+    find: "if (message.voteGranted && SplitVotes.isYielding(state, turn.nowMs)) return state",
     replace: "",
     caughtBy: "tests",
     tests: ["test/services/RaftNodeFailover.test.ts"],

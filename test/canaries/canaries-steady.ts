@@ -15,7 +15,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "limits",
     bug: "each small piece of an incomplete frame stays in memory as an object of its own",
     file: "src/layers/wire/ChunkBuffer.ts",
-    find: "piece.length >= largeBytes && ",
+    find: "chunk.length >= largeBytes && ",
     replace: "",
     caughtBy: "tests",
     tests: ["test/layers/wire/Frames.test.ts"],

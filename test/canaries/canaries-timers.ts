@@ -138,7 +138,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V10",
     bug: "a denied vote postpones the election",
     file: "src/domain/Election.ts",
-    find: "Turn.send(turn, from, response)\n    return Rivals.onCandidate(state, from, turn.nowMs)",
+    find: "Turn.send(turn, from, response)\n    return SplitVotes.onCandidate(state, from, turn.nowMs)",
     replace: "Turn.send(turn, from, response)\n    return withElectionDeadline(state, turn.nowMs)",
     caughtBy: "simulation",
     property: /^only the events of rule V10 postpone an election \(V10\)/
@@ -232,8 +232,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "L9",
     bug: "a server whose state machine has stalled becomes a candidate",
     file: "src/domain/Election.ts",
-    find: "turn.nowMs < Grace.electionDeadlineMs(state) ? state : standBy(state, turn)",
-    replace: "turn.nowMs < Grace.electionDeadlineMs(state) ? state : onElectionTimeout(state, turn)",
+    find: "turn.nowMs < AdaptiveTimeouts.electionDeadlineMs(state) ? state : standBy(state, turn)",
+    replace: "turn.nowMs < AdaptiveTimeouts.electionDeadlineMs(state) ? state : onElectionTimeout(state, turn)",
     caughtBy: "tests",
     tests: ["test/services/node/ApplyMonitor.test.ts"],
     property: /no server stands for election until one of them continues/

@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { spawn } from "node:child_process"
 import { text } from "node:stream/consumers"
 import { setTimeout } from "node:timers/promises"
-import * as Relay from "../../src/cli/coordination/SignalRelay.ts"
+import * as SignalRelay from "../../src/cli/coordination/SignalRelay.ts"
 
 /** Returns the signals that a command on a terminal gets from a program that gets two of them. */
 const passedOn = (isFirstOfSession: boolean) => {
@@ -43,7 +43,7 @@ describe("a signal that arrives", () => {
     process.on("SIGUSR2", ofProgram)
     try {
       arrives()
-      const leave = Relay.add(command)
+      const leave = SignalRelay.add(command)
       await delivered(1)
       arrives()
       leave()

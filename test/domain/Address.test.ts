@@ -1,7 +1,7 @@
 /** Addresses in the configuration: how members change them, and which ones are not valid. */
 import { assert, describe, it } from "@effect/vitest"
 import { addressProblem } from "../../src/domain/Address.ts"
-import * as Moves from "../../src/domain/AddressChange.ts"
+import * as AddressChange from "../../src/domain/AddressChange.ts"
 import * as Configuration from "../../src/domain/Configuration.ts"
 import { configurationOf, leading, promote } from "./Changes.ts"
 
@@ -16,9 +16,9 @@ const situated = (index: number, configuration: Configuration.Configuration) => 
 
 describe("a member that has moved", () => {
   it("gets its new address by an entry that changes nothing else; a server that is not a member gets none", () => {
-    const next = Moves.moved(three, new Map([["n3", place(33)], ["n9", place(9)]]))
+    const next = AddressChange.moved(three, new Map([["n3", place(33)], ["n9", place(9)]]))
     assert.deepStrictEqual(next, { ...three, addresses: new Map([...three.addresses, ["n3", place(33)]]) })
-    assert.strictEqual(Moves.moved(three, new Map([["n3", place(3)]])), three)
+    assert.strictEqual(AddressChange.moved(three, new Map([["n3", place(3)]])), three)
   })
 
   it("gets its new address written by the leader only, once, and not during another change", () => {
@@ -40,24 +40,24 @@ describe("a member that has moved", () => {
   })
 
   it("is still the same server, unless it was removed in between", () => {
-    const moved = Moves.moved(three, new Map([["n3", place(33)]]))
+    const moved = AddressChange.moved(three, new Map([["n3", place(33)]]))
     const without = Configuration.ofVoters(["n1", "n2"])
     const before = Configuration.beginning(situated(0, three))
     const [readded, gone] = [situated(5, moved), situated(4, without)]
-    assert.deepStrictEqual(Moves.membersThroughout(before, Configuration.appended(before, [readded])), [
+    assert.deepStrictEqual(AddressChange.membersThroughout(before, Configuration.appended(before, [readded])), [
       "n1",
       "n2",
       "n3"
     ])
-    assert.deepStrictEqual(Moves.membersThroughout(before, Configuration.appended(before, [gone, readded])), [
+    assert.deepStrictEqual(AddressChange.membersThroughout(before, Configuration.appended(before, [gone, readded])), [
       "n1",
       "n2"
     ])
     // A change that is rolled back, and another one in its place.
     const changed = Configuration.appended(before, [gone])
-    assert.deepStrictEqual(Moves.membersThroughout(changed, Configuration.truncated(changed, 3)), ["n1", "n2"])
+    assert.deepStrictEqual(AddressChange.membersThroughout(changed, Configuration.truncated(changed, 3)), ["n1", "n2"])
     // A snapshot hides the configurations in between.
-    assert.deepStrictEqual(Moves.membersThroughout(before, Configuration.beginning(readded)), [])
+    assert.deepStrictEqual(AddressChange.membersThroughout(before, Configuration.beginning(readded)), [])
   })
 })
 

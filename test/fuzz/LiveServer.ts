@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Schedule from "effect/Schedule"
-import * as Cluster from "../../src/layers/server/ClusterSettings.ts"
+import * as ClusterSettings from "../../src/layers/server/ClusterSettings.ts"
 import * as Server from "../../src/layers/server/ServerLayer.ts"
 import * as RaftNode from "../../src/services/RaftNode.ts"
 import { temporaryDirectory } from "../layers/storageDirectory.ts"
@@ -54,7 +54,7 @@ export const make = Effect.gen(function*() {
   const logger = Logger.make(({ logLevel, message }) => {
     if (logLevel === "Error" || logLevel === "Fatal") errors.push(String(message))
   })
-  const cluster: Cluster.Cluster = {
+  const cluster: ClusterSettings.Cluster = {
     id: "n1",
     listen: { host: "127.0.0.1", port },
     url,

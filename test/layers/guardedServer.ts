@@ -6,7 +6,7 @@ import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Layer from "effect/Layer"
 import { createServer, type Server } from "node:http"
-import * as Connections from "../../src/layers/http/ConnectionLimits.ts"
+import * as ConnectionLimits from "../../src/layers/http/ConnectionLimits.ts"
 import * as RpcPaths from "../../src/layers/http/RpcPaths.ts"
 import * as FakeNode from "./fakeNode.ts"
 
@@ -18,11 +18,11 @@ export const largeBytes = 40 << 20
  * response.
  */
 export const serving = Effect.fnUntraced(function*(
-  limits: Partial<Connections.Limits> = {},
+  limits: Partial<ConnectionLimits.Limits> = {},
   server: () => Server = createServer
 ) {
   const time = { nowMs: 0 }
-  const connections = new Connections.Connections({ ...Connections.defaults, ...limits }, () => time.nowMs)
+  const connections = new ConnectionLimits.Connections({ ...ConnectionLimits.defaults, ...limits }, () => time.nowMs)
   const gate = yield* Deferred.make<void>()
   const asked = { held: 0 }
   const text = HttpServerResponse.text
@@ -56,7 +56,7 @@ export const serving = Effect.fnUntraced(function*(
       "/held",
       Effect.suspend(() => (asked.held++, Effect.as(Deferred.await(gate), text("held"))))
     ),
-    Connections.layer({ connections, node: "n1", drain: () => Effect.void })
+    ConnectionLimits.layer({ connections, node: "n1", drain: () => Effect.void })
   )
   const url = yield* FakeNode.serve(FakeNode.make(), routes, { server: () => connections.guard(server()) })
   return { url, connections, time, asked, letGo: Deferred.succeed(gate, undefined) }

@@ -19,7 +19,7 @@ import * as Store from "../../src/layers/KeyValueStore.ts"
 import * as EventLoop from "../../src/layers/metrics/EventLoop.ts"
 import * as RaftHttp from "../../src/layers/peer/RaftHttp.ts"
 import * as TransportHttp from "../../src/layers/peer/TransportHttp.ts"
-import * as Cluster from "../../src/layers/server/ClusterSettings.ts"
+import * as ClusterSettings from "../../src/layers/server/ClusterSettings.ts"
 import * as Logging from "../../src/layers/server/Logging.ts"
 import * as StorageFile from "../../src/layers/storage/StorageFile.ts"
 import * as RaftNode from "../../src/services/RaftNode.ts"
@@ -35,7 +35,13 @@ const { values } = parseArgs({
   }
 })
 
-const parsed = Cluster.parse({ id: values.id, listen: values.listen, peers: values.peer, cluster: "slow", join: [] })
+const parsed = ClusterSettings.parse({
+  id: values.id,
+  listen: values.listen,
+  peers: values.peer,
+  cluster: "slow",
+  join: []
+})
 if ("problem" in parsed || parsed.value.begins._tag !== "Bootstrap") throw new Error(JSON.stringify(parsed))
 const { begins: { clusterId }, id, listen, urls } = parsed.value
 

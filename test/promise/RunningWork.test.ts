@@ -2,12 +2,12 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
-import { Workload } from "../../src/promise/RunningWork.ts"
+import { RunningWork } from "../../src/promise/RunningWork.ts"
 import { latch } from "../layers/coordination/promiseClients.ts"
 
 it.effect("names the work that close waits for after a second, and the work that it aborts", () =>
   Effect.gen(function*() {
-    const workload = new Workload()
+    const workload = new RunningWork()
     const job = latch()
     void workload.run({ kind: "lock", name: "report" }, undefined, () => new Promise(() => {}))
     const worker = workload.run({ kind: "jobs of queue", name: "emails" }, undefined, () => job.promise)
@@ -24,4 +24,4 @@ it.effect("names the work that close waits for after a second, and the work that
     assert.deepStrictEqual(lines.slice(1), ["close aborts the work that has not finished within 30s: lock \"report\""])
   }))
 
-it.effect("logs nothing without running work", () => new Workload().finish(30_000, assert.fail))
+it.effect("logs nothing without running work", () => new RunningWork().finish(30_000, assert.fail))

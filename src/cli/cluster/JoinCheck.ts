@@ -7,7 +7,7 @@ import { lostDataAdvice } from "../../layers/peer/LostData.ts"
 import * as ClusterHealth from "../../services/status/ClusterHealth.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { CommandFailed, failed } from "../ExitCodes.ts"
-import * as Administer from "./ClusterChanges.ts"
+import * as ClusterChanges from "./ClusterChanges.ts"
 
 /** Example: `another cluster, 4802a96fdc480826, with the voters n2 n3`. */
 const describeCluster = ({ clusterId, configuration: { voters } }: ServerStatus): string =>
@@ -32,7 +32,7 @@ const hasData = (server: ServerStatus): boolean => server.lastLogIndex > 0
 export const checkCluster = (leader: ServerStatus, server: ServerStatus): CommandFailed | undefined =>
   leader.clusterId === server.clusterId || !hasData(server)
     ? undefined
-    : Administer.refused(
+    : ClusterChanges.refused(
       `${server.id} was not added: it belongs to ${describeCluster(server)}. ${advice(leader, server.id)}`
     )
 

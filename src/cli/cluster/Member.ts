@@ -11,14 +11,14 @@ import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
-import * as Administer from "./ClusterChanges.ts"
-import * as Acceptance from "./JoinCheck.ts"
+import * as ClusterChanges from "./ClusterChanges.ts"
+import * as JoinCheck from "./JoinCheck.ts"
 import * as Replace from "./Replace.ts"
 
 const idArgument = Argument.String("ID").pipe(Argument.withDescription("Id of a server, such as n4"))
 
 const membersJson = (status: ServerStatus) => {
-  const { mayFail, quorum } = Administer.countVoters(status)
+  const { mayFail, quorum } = ClusterChanges.countVoters(status)
   const members = status.members.map((member) => ({
     ...member,
     behind: ClusterHealth.behind(status, member.id) ?? null
@@ -37,16 +37,16 @@ const table = (status: ServerStatus): string =>
         id === status.id ? `${roles[role]}, leads` : roles[role],
         url ?? "-",
         String(ClusterHealth.behind(status, id) ?? "-"),
-        Administer.formatContactAge(status, id)
+        ClusterChanges.formatContactAge(status, id)
       ])
     ]),
-    Administer.inWords(Administer.countVoters(status))
+    ClusterChanges.inWords(ClusterChanges.countVoters(status))
   ].join("\n")
 
 const list = Command.make("list", Client.flags, (flags) =>
   Client.withClient(
     flags,
-    Effect.flatMap(Administer.leader(flags), (status) => Client.print(flags, membersJson(status), table(status)))
+    Effect.flatMap(ClusterChanges.leader(flags), (status) => Client.print(flags, membersJson(status), table(status)))
   )).pipe(Command.withDescription("List the members with their roles, URLs and how many entries they are behind"))
 
 interface Flags extends Client.Flags {
@@ -56,7 +56,7 @@ interface Flags extends Client.Flags {
 /** Returns true if the leader is known and has no member `id`. */
 const isUnknown = (flags: Flags, id: string) =>
   Effect.map(
-    Administer.leaderNow(flags),
+    ClusterChanges.leaderNow(flags),
     (status) => status !== undefined && !status.members.some((member) => member.id === id)
   )
 
@@ -65,19 +65,19 @@ const changeMember = (flags: Flags, asked: Configuration.Change, what: string) =
   Client.withClient(
     flags,
     Effect.gen(function*() {
-      if (flags.dryRun) return yield* Administer.preview(flags, [asked])
+      if (flags.dryRun) return yield* ClusterChanges.preview(flags, [asked])
       // Removing an unknown server is no error, so that a removal can be repeated.
       const hadNone = asked._tag === "Remove" && (yield* isUnknown(flags, asked.id))
-      const configuration = yield* Administer.change(flags, [asked])
-      const after = Administer.withMembers(flags, configuration)
-      const found = yield* Effect.result(Client.withClient(after, Administer.leader(after)))
-      const stands = Administer.toleranceIn(configuration)
+      const configuration = yield* ClusterChanges.change(flags, [asked])
+      const after = ClusterChanges.withMembers(flags, configuration)
+      const found = yield* Effect.result(Client.withClient(after, ClusterChanges.leader(after)))
+      const stands = ClusterChanges.toleranceIn(configuration)
       const json = Result.isSuccess(found) ? membersJson(found.success) : { leader: null, ...stands }
       const text = hadNone
         ? `${asked.id} is not a member; the members are ${
           Configuration.members(configuration).join(" ")
         }. Nothing was changed`
-        : `${what}; ${Administer.inWords(stands)}`
+        : `${what}; ${ClusterChanges.inWords(stands)}`
       yield* Client.print(flags, json, text)
     })
   )
@@ -85,9 +85,9 @@ const changeMember = (flags: Flags, asked: Configuration.Change, what: string) =
 const single = (name: string, tag: "Promote" | "Demote" | "Remove", what: string, description: string) =>
   Command.make(
     name,
-    { id: idArgument, dryRun: Administer.dryRun, ...Client.flags },
+    { id: idArgument, dryRun: ClusterChanges.dryRun, ...Client.flags },
     (flags) =>
-      Effect.flatMap(Administer.validId(flags.id), (id) => changeMember(flags, { _tag: tag, id }, `${id} ${what}`))
+      Effect.flatMap(ClusterChanges.validId(flags.id), (id) => changeMember(flags, { _tag: tag, id }, `${id} ${what}`))
   ).pipe(Command.withDescription(description))
 
 const describeProgress = (leader: ServerStatus, id: string): string => {
@@ -103,23 +103,23 @@ const reportAdded = (flags: Flags, id: string, learner: boolean, server: ServerS
   Effect.gen(function*() {
     const isSettled = (status: ServerStatus): boolean =>
       status.members.some((member) => member.id === id && (learner || member.role === "voter")) &&
-      (server === undefined || Acceptance.isHeard(status, id))
-    const seen = yield* Administer.pollLeader(
+      (server === undefined || JoinCheck.isHeard(status, id))
+    const seen = yield* ClusterChanges.pollLeader(
       flags,
-      (status) => isSettled(status) || Acceptance.isInOtherCluster(status, id) ? status : undefined
+      (status) => isSettled(status) || JoinCheck.isInOtherCluster(status, id) ? status : undefined
     )
-    const status = seen ?? (yield* Administer.leader(flags))
+    const status = seen ?? (yield* ClusterChanges.leader(flags))
     const hasSettled = isSettled(status)
-    const problem = hasSettled ? undefined : Acceptance.acceptanceProblem(status, id, server)
+    const problem = hasSettled ? undefined : JoinCheck.acceptanceProblem(status, id, server)
     if (problem !== undefined) return yield* problem
     const role = status.members.find((member) => member.id === id)?.role ?? "learner"
     // An earlier voter whose server has lost its data stays silent.
-    const isSilent = Acceptance.isVoter(status, id) && !Administer.isUp(status, id)
+    const isSilent = JoinCheck.isVoter(status, id) && !ClusterChanges.isUp(status, id)
     const silence = isSilent
       ? `, but the leader does not hear from it: start it with its data directory. ${lostDataAdvice(id)}`
       : ""
     const text = hasSettled
-      ? `${id} is a ${role}; ${Administer.inWords(Administer.countVoters(status))}${silence}`
+      ? `${id} is a ${role}; ${ClusterChanges.inWords(ClusterChanges.countVoters(status))}${silence}`
       : `${id} was added and ${describeProgress(status, id)}${
         learner ? "" : ". It becomes a voter by itself once it has caught up"
       }`
@@ -136,13 +136,13 @@ const serverAt = (flags: Flags, id: string, address: string) =>
     const [one] = yield* Client.withClient(there, Effect.flatMap(RaftClient, (client) => client.status))
     if (one?._tag !== "Up") return undefined
     if (one.status.id === id) return one.status
-    return yield* Administer.refused(`the server at ${address} is ${one.status.id}: give the address of ${id}`)
+    return yield* ClusterChanges.refused(`the server at ${address} is ${one.status.id}: give the address of ${id}`)
   })
 
 const checkCluster = (flags: Flags, server: ServerStatus) =>
   Effect.gen(function*() {
-    const leader = yield* Administer.leaderNow(flags)
-    const refusal = leader === undefined ? undefined : Acceptance.checkCluster(leader, server)
+    const leader = yield* ClusterChanges.leaderNow(flags)
+    const refusal = leader === undefined ? undefined : JoinCheck.checkCluster(leader, server)
     if (refusal !== undefined) return yield* refusal
   })
 
@@ -150,20 +150,20 @@ const add = Command.make("add", {
   id: idArgument,
   url: Argument.String("URL").pipe(Argument.withDescription("URL of the server, such as http://127.0.0.1:7104")),
   learner: PlainFlag.boolean("learner", "Add it as a learner, which gets the log but never votes"),
-  dryRun: Administer.dryRun,
+  dryRun: ClusterChanges.dryRun,
   ...Client.flags
 }, (flags) =>
   Effect.gen(function*() {
-    const id = yield* Administer.validId(flags.id)
-    const address = yield* Administer.validUrl(flags.url)
+    const id = yield* ClusterChanges.validId(flags.id)
+    const address = yield* ClusterChanges.validUrl(flags.url)
     const asked: Configuration.Change = { _tag: "Add", id, address, becomes: flags.learner ? "Learner" : "Voter" }
     const server = yield* serverAt(flags, id, address)
     return yield* Client.withClient(
       flags,
       Effect.gen(function*() {
         if (server !== undefined) yield* checkCluster(flags, server)
-        if (flags.dryRun) return yield* Administer.preview(flags, [asked])
-        yield* Administer.change(flags, [asked])
+        if (flags.dryRun) return yield* ClusterChanges.preview(flags, [asked])
+        yield* ClusterChanges.change(flags, [asked])
         return yield* reportAdded(flags, id, flags.learner, server)
       })
     )

@@ -14,7 +14,7 @@ import type { RaftClient } from "../../services/RaftClient.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import * as Client from "../Client.ts"
 import { type CommandFailed, notMet, usageError } from "../ExitCodes.ts"
-import * as Administer from "./ClusterChanges.ts"
+import * as ClusterChanges from "./ClusterChanges.ts"
 
 interface Flags extends Client.Flags {
   readonly old: string
@@ -29,14 +29,14 @@ interface Successor {
 
 const parseFlags = Effect.fnUntraced(function*({ new: text, old }: Flags): Effect.fn.Return<Successor, CommandFailed> {
   const at = text.indexOf("=")
-  yield* Administer.validId(old)
-  const id = yield* Administer.validId(at === -1 ? text : text.slice(0, at))
+  yield* ClusterChanges.validId(old)
+  const id = yield* ClusterChanges.validId(at === -1 ? text : text.slice(0, at))
   if (id === old) {
     return yield* usageError(
       `${old} cannot replace itself: a server that has lost its data needs a new id, because it has also lost its votes and acknowledged entries`
     )
   }
-  return { id, address: at === -1 ? undefined : yield* Administer.validUrl(text.slice(at + 1)) }
+  return { id, address: at === -1 ? undefined : yield* ClusterChanges.validUrl(text.slice(at + 1)) }
 })
 
 const findRole = ({ members }: ServerStatus, id: string): string | undefined =>
@@ -52,7 +52,7 @@ const replacementProblem = (status: ServerStatus, old: string, { address, id }: 
   if (known?.url && address !== undefined && known.url !== address) {
     return `${id} is already a member, at ${known.url}: give its id without a URL, or choose another id for a different server`
   }
-  return isThere && known?.role === "voter" && Administer.isUp(status, old)
+  return isThere && known?.role === "voter" && ClusterChanges.isUp(status, old)
     ? `${id} already votes and ${old} is up, so this would only remove ${old}: to do that, run titan member remove ${old}`
     : undefined
 }
@@ -63,11 +63,11 @@ const replacementProblem = (status: ServerStatus, old: string, { address, id }: 
  */
 const untilKnown = (flags: Flags, { address, id }: Successor): Effect.Effect<ServerStatus, CommandFailed, RaftClient> =>
   Effect.gen(function*() {
-    const status = yield* Administer.pollLeader(
+    const status = yield* ClusterChanges.pollLeader(
       flags,
       (leader) => findRole(leader, id) !== undefined || address !== undefined ? leader : undefined
     )
-    return status ?? (yield* Administer.refused(
+    return status ?? (yield* ClusterChanges.refused(
       `${id} is not a member and its URL is unknown: start it with --join, or give ${id}=URL`
     ))
   })
@@ -83,30 +83,30 @@ const swap = (old: string, { id }: Successor): ReadonlyArray<Change> => [
 /** Adds advice to a refusal, because it may pass once the new server has caught up. */
 const withAdvice = ({ old }: Flags, { id }: Successor) => (error: CommandFailed): CommandFailed =>
   error.exitCode === notMet
-    ? Administer.refused(
+    ? ClusterChanges.refused(
       `${error.message}. ${old} was not removed: check that ${id} runs, and run this command again; --timeout-ms allows more time`
     )
     : error
 
 const replace = Effect.fnUntraced(function*(flags: Flags, successor: Successor) {
-  const before = yield* Administer.leader(flags)
+  const before = yield* ClusterChanges.leader(flags)
   const problem = replacementProblem(before, flags.old, successor)
-  if (problem !== undefined) return yield* Administer.refused(problem)
+  if (problem !== undefined) return yield* ClusterChanges.refused(problem)
   const status = yield* untilKnown(flags, successor)
   if (flags.dryRun) {
     const changes: ReadonlyArray<Change> = [...adding(successor), { _tag: "Remove", id: flags.old }]
-    return yield* Administer.preview(flags, changes, [successor.id])
+    return yield* ClusterChanges.preview(flags, changes, [successor.id])
   }
-  if (findRole(status, successor.id) === undefined) yield* Administer.change(flags, adding(successor))
-  const made = yield* Administer.change(flags, swap(flags.old, successor), "any").pipe(
+  if (findRole(status, successor.id) === undefined) yield* ClusterChanges.change(flags, adding(successor))
+  const made = yield* ClusterChanges.change(flags, swap(flags.old, successor), "any").pipe(
     Effect.mapError(withAdvice(flags, successor))
   )
   // Taken from the change itself, because it may have removed the servers that the flags name.
-  const tolerance = Administer.toleranceIn(made)
+  const tolerance = ClusterChanges.toleranceIn(made)
   yield* Client.print(
     flags,
     { replaced: flags.old, by: successor.id, ...tolerance },
-    `${successor.id} is a voter and ${flags.old} is no longer a member; ${Administer.inWords(tolerance)}`
+    `${successor.id} is a voter and ${flags.old} is no longer a member; ${ClusterChanges.inWords(tolerance)}`
   )
 })
 
@@ -115,7 +115,7 @@ export const command = Command.make("replace", {
   new: Argument.String("NEW").pipe(
     Argument.withDescription("Id of the new server, which was started with --join; or NEW=URL")
   ),
-  dryRun: Administer.dryRun,
+  dryRun: ClusterChanges.dryRun,
   ...Client.flags
 }, (flags) => Effect.flatMap(parseFlags(flags), (successor) => Client.withClient(flags, replace(flags, successor))))
   .pipe(

@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { RaftClient } from "../../services/RaftClient.ts"
 import * as Client from "../Client.ts"
-import * as Administer from "./ClusterChanges.ts"
+import * as ClusterChanges from "./ClusterChanges.ts"
 
 export const command = Command.make("transfer-leader", {
   to: Argument.String("ID").pipe(
@@ -16,13 +16,13 @@ export const command = Command.make("transfer-leader", {
 }, (flags) =>
   Effect.gen(function*() {
     const to = Option.getOrUndefined(flags.to)
-    if (to !== undefined) yield* Administer.validId(to)
+    if (to !== undefined) yield* ClusterChanges.validId(to)
     return yield* Client.withClient(
       flags,
       Effect.gen(function*() {
-        const before = yield* Administer.leader(flags)
+        const before = yield* ClusterChanges.leader(flags)
         yield* Effect.mapError((yield* RaftClient).transferLeadership(to), Client.toFailed)
-        const after = yield* Administer.pollLeader(
+        const after = yield* ClusterChanges.pollLeader(
           flags,
           (status) =>
             (to ?? status.id) === status.id && (status.term > before.term || to === before.id) ? status : undefined

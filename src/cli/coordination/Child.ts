@@ -5,8 +5,8 @@ import { type ChildProcess, spawn } from "node:child_process"
 import { closeSync, openSync } from "node:fs"
 import { constants } from "node:os"
 import { sameSignalMs } from "../Signals.ts"
-import * as Processes from "./ProcessTree.ts"
-import * as Relay from "./SignalRelay.ts"
+import * as ProcessTree from "./ProcessTree.ts"
+import * as SignalRelay from "./SignalRelay.ts"
 import type * as Watchdog from "./Watchdog.ts"
 import * as WatchdogStarter from "./WatchdogStarter.ts"
 
@@ -48,7 +48,7 @@ export interface Options {
 export type Ended = { readonly exitCode: number } | { readonly problem: string }
 
 /** A command that runs with its watchdog. */
-export class Child implements Relay.Recipient {
+export class Child implements SignalRelay.Recipient {
   readonly isLeader: boolean = !hasTerminal()
   /** True if the command has got a signal that asks this program to stop. */
   isAskedToStop = false
@@ -60,7 +60,7 @@ export class Child implements Relay.Recipient {
   #postponed: { readonly timer: NodeJS.Timeout; readonly sinceMs: number } | undefined
 
   constructor({ askedMs, finishMs, graceMs, killMs, mark, remainingMs }: Options) {
-    const session = this.isLeader ? undefined : Processes.ownSession()
+    const session = this.isLeader ? undefined : ProcessTree.ownSession()
     const target = { pid: undefined, isLeader: this.isLeader, session, mark }
     this.#finishMs = finishMs
     this.#order = { target, endMs: askedMs + remainingMs, graceMs, killMs, isTerminated: false }
@@ -69,7 +69,7 @@ export class Child implements Relay.Recipient {
   /** Starts the watchdog and then the command. Calls `onEnd` when the command has ended. */
   start({ args, command, environment, onStart }: Options, onEnd: (ended: Ended) => void): void {
     this.#tell({})
-    this.#leaveRelay = Relay.add(this)
+    this.#leaveRelay = SignalRelay.add(this)
     const child = spawn(command, args, {
       detached: this.isLeader,
       env: { ...process.env, ...environment },
@@ -110,7 +110,7 @@ export class Child implements Relay.Recipient {
    */
   receive(name: NodeJS.Signals, isDelivered: boolean): void {
     const pass = (): void => {
-      this.isAskedToStop ||= Relay.stops.has(name)
+      this.isAskedToStop ||= SignalRelay.stops.has(name)
       if (!isDelivered) this.signal(name)
     }
     if (isDelivered || !postponable.has(name) || this.#finishMs === 0 || this.isEnding) return pass()
@@ -124,12 +124,12 @@ export class Child implements Relay.Recipient {
   }
 
   signal(name: NodeJS.Signals): void {
-    if (this.#process?.pid !== undefined) Processes.signal(this.#order.target, name)
+    if (this.#process?.pid !== undefined) ProcessTree.signal(this.#order.target, name)
   }
 
   /** Returns whether processes of the command still run, such as its background jobs. */
   get isRunning(): boolean {
-    return this.#process?.pid !== undefined && Processes.running(this.#order.target).length > 0
+    return this.#process?.pid !== undefined && ProcessTree.running(this.#order.target).length > 0
   }
 
   /** Forgets the command, once the command and its background jobs have ended. */

@@ -4,7 +4,7 @@ import type { Contender, Standing } from "../../layers/coordination/Contender.ts
 import { KeyValueClient, type RangeError } from "../../layers/kv/KeyValueClient.ts"
 import * as Client from "../Client.ts"
 import { usageError } from "../ExitCodes.ts"
-import * as Shown from "../store/KeyFormatting.ts"
+import * as KeyFormatting from "../store/KeyFormatting.ts"
 import * as StoreRequest from "../store/StoreRequest.ts"
 import * as Table from "../text/Table.ts"
 import type { Given } from "./LockFlags.ts"
@@ -17,7 +17,7 @@ const row = (state: string, kindOf: typeof lockKind) => (one: Contender): Readon
   state,
   String(one.token),
   kindOf(one),
-  Shown.text(one.label),
+  KeyFormatting.text(one.label),
   String(one.lease)
 ]
 

@@ -18,16 +18,16 @@ import * as Executable from "../Executable.ts"
 import { CommandFailed, usageError } from "../ExitCodes.ts"
 import * as Sources from "../settings/Sources.ts"
 import { Stopping } from "../Signals.ts"
-import * as Shown from "../store/KeyFormatting.ts"
+import * as KeyFormatting from "../store/KeyFormatting.ts"
 import * as StoreRequest from "../store/StoreRequest.ts"
 import * as Duration from "../text/Duration.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
-import * as Options from "./LockFlags.ts"
-import * as Refusal from "./RefusalMonitor.ts"
-import * as Run from "./RunWhileHeld.ts"
-import * as Relay from "./SignalRelay.ts"
+import * as LockFlags from "./LockFlags.ts"
+import * as RefusalMonitor from "./RefusalMonitor.ts"
+import * as RunWhileHeld from "./RunWhileHeld.ts"
+import * as SignalRelay from "./SignalRelay.ts"
 
 /** The number of planned runs that are shown. */
 const plannedMax = 3
@@ -47,7 +47,7 @@ const whyNone = ({ isPaused }: Pick<CronJob.JobStatus, "isPaused">): string =>
 const list = Effect.fnUntraced(function*(flags: Client.Flags) {
   const jobs = yield* read(flags, CronJob.list)
   const rows = jobs.map(({ isPaused, last, name, next, schedule, timeZone }) => [
-    Shown.text(name),
+    KeyFormatting.text(name),
     schedule,
     timeZone,
     last === undefined ? "-" : time(last.at),
@@ -80,9 +80,9 @@ const show = Effect.fnUntraced(function*(flags: Client.Flags, name: string) {
   const rows = runs.toReversed().map((run) => [
     time(run.at),
     run.status,
-    Shown.text(run.label) || "-",
+    KeyFormatting.text(run.label) || "-",
     took(run),
-    run.error === undefined ? "" : Shown.text(run.error)
+    run.error === undefined ? "" : KeyFormatting.text(run.error)
   ])
   const next = planned.map((at) => [time(at), "planned"])
   yield* Client.print(
@@ -114,17 +114,19 @@ interface Change {
 const changes: Readonly<Record<"delete" | "start" | "pause" | "resume", Change>> = {
   delete: {
     ask: CronJob.remove,
-    done: (name: string) => [{ deleted: name }, `${Shown.text(name)} and its past runs are deleted`]
+    done: (name: string) => [{ deleted: name }, `${KeyFormatting.text(name)} and its past runs are deleted`]
   },
   start: {
     ask: CronJob.start,
-    done: (name: string) => [{ started: name }, `${Shown.text(name)} runs now, if a program has it and no run lasts`]
+    done: (
+      name: string
+    ) => [{ started: name }, `${KeyFormatting.text(name)} runs now, if a program has it and no run lasts`]
   },
   pause: {
     ask: CronJob.pause,
-    done: (name: string) => [{ paused: name }, `${Shown.text(name)} begins no more runs until --resume`]
+    done: (name: string) => [{ paused: name }, `${KeyFormatting.text(name)} begins no more runs until --resume`]
   },
-  resume: { ask: CronJob.resume, done: (name: string) => [{ resumed: name }, `${Shown.text(name)} goes on`] }
+  resume: { ask: CronJob.resume, done: (name: string) => [{ resumed: name }, `${KeyFormatting.text(name)} goes on`] }
 }
 
 const change = Effect.fnUntraced(function*(flags: Client.Flags, name: string, { ask, done }: Change) {
@@ -134,7 +136,7 @@ const change = Effect.fnUntraced(function*(flags: Client.Flags, name: string, { 
   yield* Client.print(flags, json, text)
 })
 
-interface RunFlags extends Client.Flags, Options.Given {
+interface RunFlags extends Client.Flags, LockFlags.Given {
   readonly schedule: string
   readonly timeZone: string
   readonly missed: number
@@ -158,24 +160,24 @@ const run = Effect.fnUntraced(function*(flags: RunFlags) {
       } "0 3 * * *" -- COMMAND`
     )
   }
-  const command = yield* Options.readCommand("cron", { ...flags, name: `${shellWord(name)} "0 3 * * *"` })
+  const command = yield* LockFlags.readCommand("cron", { ...flags, name: `${shellWord(name)} "0 3 * * *"` })
   // A service manager that stops this program gets a success.
   const stopping = yield* Stopping
   stopping.exitCode = 0
   const perform = Effect.fnUntraced(function*(held: CronJob.Run) {
     const environment = { TITAN_CRON_TIME: time(held.at) }
-    const { exitCode, isStopped } = yield* Run.run({ ...command, environment }, held)
+    const { exitCode, isStopped } = yield* RunWhileHeld.run({ ...command, environment }, held)
     if (isStopped) return yield* Effect.interrupt
     if (exitCode !== 0) return yield* new CommandFailed({ exitCode, message: `exit code ${exitCode}` })
   })
   const limit = Option.isNone(flags.timeLimit)
     ? {}
     : { timeLimit: yield* Duration.parseMs("--time-limit", flags.timeLimit.value) }
-  const options = { ...Options.ofLock(flags, command), timeZone, missed, overlap, restarts, ...limit }
+  const options = { ...LockFlags.ofLock(flags, command), timeZone, missed, overlap, restarts, ...limit }
   const job = CronRun.run(name, schedule, perform, options).pipe(
-    Effect.provideService(StopRequest, Relay.stopAsked)
+    Effect.provideService(StopRequest, SignalRelay.stopAsked)
   )
-  yield* Run.withStore(flags, Effect.as(Effect.raceFirst(job, Refusal.refusal(jobKey(name))), 0))
+  yield* RunWhileHeld.withStore(flags, Effect.as(Effect.raceFirst(job, RefusalMonitor.refusal(jobKey(name))), 0))
 })
 
 export const command = Command.make("cron", {
@@ -189,7 +191,7 @@ export const command = Command.make("cron", {
       "Cron expression, such as \"0 3 * * *\". The command gets the time of its run as TITAN_CRON_TIME"
     )
   ),
-  command: Options.command,
+  command: LockFlags.command,
   timeZone: Flag.String("time-zone").pipe(
     Flag.withDefault("UTC"),
     Flag.withDescription("Time zone of the schedule, such as Europe/Berlin; default UTC")
@@ -221,7 +223,7 @@ export const command = Command.make("cron", {
     "delete",
     "Delete the job and its past runs. Programs that still have the job create it again"
   ),
-  ...Options.flags,
+  ...LockFlags.flags,
   ...Client.flags
 }, (flags) =>
   Effect.gen(function*() {

@@ -10,11 +10,11 @@ import * as Client from "../Client.ts"
 import { Stopping } from "../Signals.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Contenders from "./Contenders.ts"
-import * as Options from "./LockFlags.ts"
-import * as Run from "./RunWhileHeld.ts"
-import * as Relay from "./SignalRelay.ts"
+import * as LockFlags from "./LockFlags.ts"
+import * as RunWhileHeld from "./RunWhileHeld.ts"
+import * as SignalRelay from "./SignalRelay.ts"
 
-interface Flags extends Client.Flags, Options.Given {
+interface Flags extends Client.Flags, LockFlags.Given {
   readonly list: boolean
 }
 
@@ -26,29 +26,29 @@ const elect = Effect.fnUntraced(function*(flags: Flags) {
       "leads"
     )
   }
-  const command = yield* Options.readCommand("elect", flags)
+  const command = yield* LockFlags.readCommand("elect", flags)
   // A service manager that stops this program gets a success, on the leader and elsewhere.
   const stopping = yield* Stopping
   stopping.exitCode = 0
   const lead = (term: Held) =>
-    Run.run(command, term).pipe(
-      Effect.map(({ exitCode }) => Relay.hasCaused(exitCode) ? 0 : exitCode),
-      Effect.tap(Run.keepExitCode),
-      Effect.onInterrupt(() => Relay.stopIfAsked)
+    RunWhileHeld.run(command, term).pipe(
+      Effect.map(({ exitCode }) => SignalRelay.hasCaused(exitCode) ? 0 : exitCode),
+      Effect.tap(RunWhileHeld.keepExitCode),
+      Effect.onInterrupt(() => SignalRelay.stopIfAsked)
     )
-  yield* Run.withStore(flags, Election.whileElected(flags.name, lead, Options.ofLock(flags, command)))
+  yield* RunWhileHeld.withStore(flags, Election.whileElected(flags.name, lead, LockFlags.ofLock(flags, command)))
 })
 
 export const command = Command.make("elect", {
   name: Argument.String("NAME").pipe(Argument.withDescription("Name of the election, any text")),
-  command: Options.command,
+  command: LockFlags.command,
   list: PlainFlag.boolean("list", "Print who leads and who waits, instead of running a command"),
-  ...Options.flags,
+  ...LockFlags.flags,
   ...Client.flags
 }, elect).pipe(
   Command.withDescription(
     "Run a command on one of the machines that call this with the same name. If the machine dies or loses its connection, another one runs the command. Ends " +
-      `when the command ends by itself. ${Options.exitCodes}`
+      `when the command ends by itself. ${LockFlags.exitCodes}`
   ),
   Command.withExamples([{
     command: "titan elect scheduler -- ./scheduler",

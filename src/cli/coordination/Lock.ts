@@ -13,11 +13,11 @@ import * as Duration from "../text/Duration.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as Contenders from "./Contenders.ts"
-import * as Options from "./LockFlags.ts"
-import * as Once from "./OncePerPeriod.ts"
-import * as Run from "./RunWhileHeld.ts"
+import * as LockFlags from "./LockFlags.ts"
+import * as OncePerPeriod from "./OncePerPeriod.ts"
+import * as RunWhileHeld from "./RunWhileHeld.ts"
 
-interface Flags extends Client.Flags, Options.Given {
+interface Flags extends Client.Flags, LockFlags.Given {
   readonly wait: Option.Option<string>
   readonly oncePer: Option.Option<string>
   readonly shared: boolean
@@ -52,23 +52,23 @@ const lock = Effect.fnUntraced(function*(given: Flags) {
       ? Contenders.print(flags, Semaphore.list, "holds", () => "permit")
       : Contenders.print(flags, Lock.list, "holds")
   }
-  const command = yield* Options.readCommand("lock", flags)
+  const command = yield* LockFlags.readCommand("lock", flags)
   const problem = conflict(flags, names)
   if (problem !== undefined) return yield* usageError(problem)
   const wait = yield* parseWait(flags.wait)
   const periodMs = yield* Effect.transposeOption(
     Option.map(flags.oncePer, (text) => Duration.parseMs("--once-per", text))
   )
-  const once = yield* Effect.transposeOption(Option.map(periodMs, (ms) => Once.oncePer(ms, command.ttlMs)))
+  const once = yield* Effect.transposeOption(Option.map(periodMs, (ms) => OncePerPeriod.oncePer(ms, command.ttlMs)))
   const run = (held: Lock.Held) =>
-    Run.run(command, held).pipe(Effect.map(({ exitCode }) => exitCode), Effect.tap(Run.keepExitCode))
-  const options = { ...Options.ofLock(flags, command), wait }
+    RunWhileHeld.run(command, held).pipe(Effect.map(({ exitCode }) => exitCode), Effect.tap(RunWhileHeld.keepExitCode))
+  const options = { ...LockFlags.ofLock(flags, command), wait }
   const whileLocked = flags.shared ? Lock.withReadLock : Lock.withLock
   if (Option.isSome(flags.permits)) {
     const permits = { permits: flags.permits.value }
-    return yield* Run.withStore(flags, Semaphore.withPermits(flags.name, permits, run, options))
+    return yield* RunWhileHeld.withStore(flags, Semaphore.withPermits(flags.name, permits, run, options))
   }
-  yield* Run.withStore(
+  yield* RunWhileHeld.withStore(
     flags,
     Option.isSome(once) ? once.value(flags.name, run, options) : whileLocked(names, run, options)
   )
@@ -80,7 +80,7 @@ export const command = Command.make("lock", {
       "Name of the lock, any text. Several names before -- are several locks, which the command gets together"
     )
   ),
-  command: Options.command,
+  command: LockFlags.command,
   wait: PlainFlag.optionalText(
     "wait",
     "Longest time to wait for the lock, or for a cluster that can't be reached, such as 30s or 5min; 0: don't wait; default: no limit"
@@ -97,11 +97,11 @@ export const command = Command.make("lock", {
     )
   ),
   list: PlainFlag.boolean("list", "Print who holds the lock and who waits for it, instead of running a command"),
-  ...Options.flags,
+  ...LockFlags.flags,
   ...Client.flags
 }, lock).pipe(
   Command.withDescription(
-    `Run a command while no other one runs under the same lock, on any machine. Prints nothing unless something fails. ${Options.exitCodes}`
+    `Run a command while no other one runs under the same lock, on any machine. Prints nothing unless something fails. ${LockFlags.exitCodes}`
   ),
   Command.withExamples([
     {

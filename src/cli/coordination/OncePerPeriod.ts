@@ -18,7 +18,7 @@ import { prefixOf } from "../../layers/kv/ReservedPrefixes.ts"
 import { bootMs } from "../../services/BootClock.ts"
 import { duration } from "../../services/text/Wording.ts"
 import * as StandardError from "../text/StandardError.ts"
-import * as Relay from "./SignalRelay.ts"
+import * as SignalRelay from "./SignalRelay.ts"
 
 /** When this program was called. */
 export interface Call {
@@ -70,7 +70,7 @@ const record = Effect.fnUntraced(function*(held: Held, call: Call, found: Option
   yield* held.store.put(key, value).pipe(
     Effect.catchTag("LockLost", () => store.put(key, value, { ifRevision })),
     Effect.tapError((error) => canPass(error) ? patience.warn(error) : Effect.void),
-    Effect.retry({ while: (error) => canPass(error) && !Relay.isStopAsked(), schedule: pauses }),
+    Effect.retry({ while: (error) => canPass(error) && !SignalRelay.isStopAsked(), schedule: pauses }),
     Effect.catchTag("RevisionMismatch", () => Effect.void),
     Effect.catch(({ message }) => warnOfRepetition(message)),
     Effect.onInterrupt(() => warnOfRepetition("this program was stopped before a server answered"))

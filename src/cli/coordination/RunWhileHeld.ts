@@ -14,7 +14,7 @@ import { asRunner, CommandExited, CommandFailed, heldByOthers } from "../ExitCod
 import { stopOnHangUps, Stopping } from "../Signals.ts"
 import * as StandardError from "../text/StandardError.ts"
 import { Child, type Ended, type Options } from "./Child.ts"
-import * as Relay from "./SignalRelay.ts"
+import * as SignalRelay from "./SignalRelay.ts"
 
 /** A command with its arguments, and the time to live of its lock. */
 export interface Command {
@@ -131,7 +131,7 @@ export const runFor = (command: Command, purpose: Purpose): Effect.Effect<Outcom
     Effect.gen(function*() {
       const { child, ended } = yield* start(command, purpose)
       const all = ended.pipe(
-        Effect.tap((how) => "exitCode" in how ? Relay.awaitSameSignal(how.exitCode) : Effect.void),
+        Effect.tap((how) => "exitCode" in how ? SignalRelay.awaitSameSignal(how.exitCode) : Effect.void),
         Effect.tap(() => purpose.afterwards(child))
       )
       const how = yield* restore(Effect.raceFirst(all, inform(child, purpose, command.ttlMs))).pipe(
@@ -140,7 +140,7 @@ export const runFor = (command: Command, purpose: Purpose): Effect.Effect<Outcom
       )
       if ("exitCode" in how) {
         const { exitCode } = how
-        return { exitCode, isStopped: exitCode !== 0 && (child.isAskedToStop || Relay.hasCaused(exitCode)) }
+        return { exitCode, isStopped: exitCode !== 0 && (child.isAskedToStop || SignalRelay.hasCaused(exitCode)) }
       }
       return yield* new CommandFailed({
         exitCode: Executable.notExecutable,

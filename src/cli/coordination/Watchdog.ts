@@ -8,14 +8,14 @@
  * parent and the terminal. `WatchdogStarter.ts` starts it, and kills it when no command is left.
  */
 import { bootTimeMs } from "../../services/BootTime.ts"
-import * as Processes from "./ProcessTree.ts"
+import * as ProcessTree from "./ProcessTree.ts"
 
 /** The first argument of a process that is a watchdog. */
 export const argument = "--guard-command"
 
 /** A message to the watchdog about one command, which `target.mark` identifies. */
 export interface Order {
-  readonly target: Processes.Target
+  readonly target: ProcessTree.Target
   /** The time since the start of the machine at which others may get the lock. */
   readonly endMs: number
   /** The watchdog sends SIGTERM when only this time is left. */
@@ -62,10 +62,10 @@ class Watchdog {
       const leftMs = endMs - bootTimeMs()
       if (!isTerminated && (this.#isAlone || leftMs <= graceMs)) {
         this.#orders.set(mark, { ...order, isTerminated: true })
-        Processes.signal(target, "SIGTERM")
+        ProcessTree.signal(target, "SIGTERM")
       }
-      if (leftMs <= killMs) Processes.signal(target, "SIGKILL")
-      if (this.#isAlone && Processes.running(target).length === 0) this.#orders.delete(mark)
+      if (leftMs <= killMs) ProcessTree.signal(target, "SIGKILL")
+      if (this.#isAlone && ProcessTree.running(target).length === 0) this.#orders.delete(mark)
     }
     if (this.#isAlone && this.#orders.size === 0) process.exit()
   }

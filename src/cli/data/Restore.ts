@@ -13,7 +13,7 @@ import { resolve } from "node:path"
 import { termAt } from "../../domain/Numbering.ts"
 import { summarize, type Summary } from "../../layers/kv/store/Summary.ts"
 import { timelineLevel } from "../../layers/kv/v2/Messages.ts"
-import * as Cluster from "../../layers/server/ClusterSettings.ts"
+import * as ClusterSettings from "../../layers/server/ClusterSettings.ts"
 import * as BackupFile from "../../layers/storage/BackupFile.ts"
 import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
 import * as RestoreFiles from "../../layers/storage/Restore.ts"
@@ -28,7 +28,7 @@ import * as StandardError from "../text/StandardError.ts"
 import * as Table from "../text/Table.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import { toFailed } from "./SnapshotSave.ts"
-import * as NoBackup from "./WrongFileTypes.ts"
+import * as WrongFileTypes from "./WrongFileTypes.ts"
 
 const file = Argument.String("FILE").pipe(
   Argument.withDescription(
@@ -45,9 +45,9 @@ const print = (flags: { readonly json: boolean }, value: unknown, text: string) 
  */
 const examine = Effect.fnUntraced(function*(path: string, spare?: string) {
   const name = path === "-" ? "standard input" : path
-  const beginning = yield* NoBackup.readFirstBytes(path)
+  const beginning = yield* WrongFileTypes.readFirstBytes(path)
   const backup = yield* Effect.mapError(BackupFile.open(path, spare), (error) => {
-    const problem = error.reason === "Corrupt" ? NoBackup.describeOtherFile(beginning) : undefined
+    const problem = error.reason === "Corrupt" ? WrongFileTypes.describeOtherFile(beginning) : undefined
     return problem === undefined
       ? toFailed("standard input")(error)
       : new CommandFailed({ exitCode: failed, message: `${name} is not a backup: ${problem}`, tag: error._tag })
@@ -130,12 +130,12 @@ const chooseTime = Effect.fnUntraced(function*({ restoredAt }: Flags, servers: n
 })
 
 /** Parses the flags like `serve`, so that both get the same cluster id. */
-const parseCluster = ({ id, peers, skipRevisions }: Flags): Effect.Effect<Cluster.Cluster, CommandFailed> => {
+const parseCluster = ({ id, peers, skipRevisions }: Flags): Effect.Effect<ClusterSettings.Cluster, CommandFailed> => {
   if (skipRevisions < 0) {
     return Effect.fail(usageError(`--skip-revisions ${skipRevisions}: expected a whole number from 0`))
   }
   const isTls = peers.some((peer) => /=https:/i.test(peer))
-  const parsed = Cluster.parse({ id, listen: undefined, peers, cluster: "", join: [], isTls })
+  const parsed = ClusterSettings.parse({ id, listen: undefined, peers, cluster: "", join: [], isTls })
   return "problem" in parsed ? Effect.fail(usageError(parsed.problem)) : Effect.succeed(parsed.value)
 }
 

@@ -6,7 +6,7 @@ import * as Client from "../Client.ts"
 import { CommandFailed, failed } from "../ExitCodes.ts"
 import * as Table from "../text/Table.ts"
 import * as Restore from "./Restore.ts"
-import * as Save from "./SnapshotSave.ts"
+import * as SnapshotSave from "./SnapshotSave.ts"
 
 const heading = ["ENDPOINT", "INDEX", "TERM", "BYTES", "TOOK"]
 
@@ -58,5 +58,5 @@ export const command = Command.make("snapshot").pipe(
   Command.withDescription(
     "Save, inspect and restore backups; take snapshots, which servers also do by themselves as their logs grow"
   ),
-  Command.withSubcommands([Save.command, Restore.status, Restore.command, take])
+  Command.withSubcommands([SnapshotSave.command, Restore.status, Restore.command, take])
 )

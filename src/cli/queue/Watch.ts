@@ -9,9 +9,9 @@ import * as JobEvents from "../../layers/queue/client/JobEvents.ts"
 import { keysOf } from "../../layers/queue/model/QueueKeys.ts"
 import * as Client from "../Client.ts"
 import { stopGracefully, stopOnHangUps } from "../Signals.ts"
-import * as Shown from "../store/KeyFormatting.ts"
+import * as KeyFormatting from "../store/KeyFormatting.ts"
 import * as StoreRequest from "../store/StoreRequest.ts"
-import * as Output from "../text/OutputErrors.ts"
+import * as OutputErrors from "../text/OutputErrors.ts"
 import * as Options from "./Options.ts"
 
 const detail = (event: JobEvents.JobEvent): ReadonlyArray<string> => {
@@ -29,7 +29,7 @@ const detail = (event: JobEvents.JobEvent): ReadonlyArray<string> => {
 
 /** Example: `completed  welcome-ada`. */
 const text = (event: JobEvents.JobEvent): string =>
-  [event.type.padEnd("completed".length), Shown.text(event.id), ...detail(event)].join("  ")
+  [event.type.padEnd("completed".length), KeyFormatting.text(event.id), ...detail(event)].join("  ")
 
 export const command = Command.make(
   "watch",
@@ -42,14 +42,14 @@ export const command = Command.make(
         flags,
         Effect.fnUntraced(function*(store) {
           const { name } = yield* Effect.provideService(Options.open(flags.name), KeyValueClient, store)
-          const announce = Console.error(`watching the jobs of ${Shown.text(name)}; Ctrl-C ends it`)
+          const announce = Console.error(`watching the jobs of ${KeyFormatting.text(name)}; Ctrl-C ends it`)
           // Scripts wait for this line before they add jobs, so the start must be fixed by then.
           const start = Effect.tap(Effect.flatten(WatchStart.begin(store)), flags.json ? Effect.void : announce)
           const all = WatchStart.openAt(start, (from) => JobEvents.events(store, keysOf(name), from))
           yield* Stream.runForEach(all, (event) => Client.print(flags, event, text(event)))
         })
       )
-      yield* Effect.raceFirst(events, Output.closed)
+      yield* Effect.raceFirst(events, OutputErrors.closed)
     })
 ).pipe(
   Command.withDescription("Print what happens to the jobs of a queue from now on, until Ctrl-C")

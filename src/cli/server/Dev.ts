@@ -13,7 +13,7 @@ import { basename, join, resolve } from "node:path"
 import * as RaftClientHttp from "../../layers/client-protocol/RaftClientHttp.ts"
 import * as DatabaseSettings from "../../layers/server/DatabaseSettings.ts"
 import type { Values } from "../../layers/server/ServerSettings.ts"
-import * as Preparation from "../../layers/server/Startup.ts"
+import * as Startup from "../../layers/server/Startup.ts"
 import * as DisposableFolders from "../../layers/storage/DisposableFolders.ts"
 import { awaitKilled, lock } from "../../layers/storage/wal/DirectoryLock.ts"
 import { makeDirectory, permissionProblem } from "../../layers/storage/wal/File.ts"
@@ -23,7 +23,7 @@ import { CommandFailed, failed, invalidSettings, usageError } from "../ExitCodes
 import * as Sources from "../settings/Sources.ts"
 import { stopGracefully, stopOnHangUps } from "../Signals.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
-import * as Children from "./DevProcesses.ts"
+import * as DevProcesses from "./DevProcesses.ts"
 import * as ServerFlags from "./SettingFlags.ts"
 
 interface Member {
@@ -197,7 +197,7 @@ export const restart = (args: ReadonlyArray<string>, environment: NodeJS.Process
 }
 
 /** Reports each server that ends and keeps the others running. Fails when all have ended. */
-const watch = (children: ReadonlyArray<Children.Child>) =>
+const watch = (children: ReadonlyArray<DevProcesses.Child>) =>
   Effect.forEach(
     children,
     ({ args, gone, id }) =>
@@ -257,7 +257,7 @@ export const command = Command.make("dev", {
         )
       }
     }
-    yield* Effect.mapError(Preparation.checkNumbers({ values }), invalidSettings)
+    yield* Effect.mapError(Startup.checkNumbers({ values }), invalidSettings)
     const [database] = yield* Effect.mapError(DatabaseSettings.check(values), invalidSettings)
     const problem = permissionProblem() ?? DisposableFolders.problem(directory, "--data-dir", join(directory, "n1"))
     if (problem !== undefined) return yield* usageError(problem)
@@ -279,7 +279,7 @@ export const command = Command.make("dev", {
       id: member.id,
       args: serveCommand(member, { directory, members, semiSpace, values })
     }))
-    const children = yield* Children.start(servers)
+    const children = yield* DevProcesses.start(servers)
     const running = members.map((member, i) => ({ ...member, pid: children[i]?.pid }))
     const client = Layer.orDie(RaftClientHttp.layer({ endpoints: members.map(({ url }) => url) }))
     const announce = awaitLeader(members).pipe(

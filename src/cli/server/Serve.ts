@@ -15,10 +15,10 @@ import * as Logging from "../../layers/server/Logging.ts"
 import { beforeStop, describeOtherCluster, runUntilStopped } from "../../layers/server/RunningServer.ts"
 import * as Security from "../../layers/server/Security.ts"
 import { invalid, type ServerError } from "../../layers/server/ServerError.ts"
-import * as Composition from "../../layers/server/ServerLayer.ts"
+import * as ServerLayer from "../../layers/server/ServerLayer.ts"
 import type { Values } from "../../layers/server/ServerSettings.ts"
 import * as SettingNames from "../../layers/server/SettingNames.ts"
-import * as Preparation from "../../layers/server/Startup.ts"
+import * as Startup from "../../layers/server/Startup.ts"
 import * as Tracing from "../../layers/server/Tracing.ts"
 import * as PemText from "../../layers/wire/PemText.ts"
 import type { StorageError } from "../../services/Storage.ts"
@@ -27,7 +27,7 @@ import * as Credentials from "../settings/Credentials.ts"
 import * as Sources from "../settings/Sources.ts"
 import { ignoreHangUps, stopGracefully } from "../Signals.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
-import * as Effective from "./EffectiveSettings.ts"
+import * as EffectiveSettings from "./EffectiveSettings.ts"
 import { configureCollector } from "./GarbageCollection.ts"
 import { OnServing } from "./OnServing.ts"
 import * as ServerFlags from "./SettingFlags.ts"
@@ -98,11 +98,11 @@ const check = Effect.fnUntraced(function*(values: Values) {
       "--tls-key: give the path of the file, not its content, because all users of a machine can read command lines"
     )
   }
-  return yield* Preparation.check({ values })
+  return yield* Startup.check({ values })
 }, Effect.mapError(invalidSettings))
 
 /** Checks the files of the settings, and logs the warnings with which the server would start. */
-const checkFiles = ({ cluster, values }: Preparation.Checked, flags: Flags) =>
+const checkFiles = ({ cluster, values }: Startup.Checked, flags: Flags) =>
   Security.open(cluster, values).pipe(
     Effect.mapError(invalidSettings),
     Effect.andThen(Credentials.token(flags)),
@@ -114,7 +114,7 @@ const checkFiles = ({ cluster, values }: Preparation.Checked, flags: Flags) =>
  * Runs a server until it is interrupted, its parent process ends, or its disk fails or is refused.
  */
 export const serve = Effect.fnUntraced(function*(flags: Flags) {
-  if (flags.printConfig) yield* Console.log(Effective.print(yield* Sources.Sources))
+  if (flags.printConfig) yield* Console.log(EffectiveSettings.print(yield* Sources.Sources))
   const checked = yield* check(flags.values)
   yield* Effect.mapError(Tracing.checkEndpoint(flags.otlpEndpoint, "--otlp-endpoint"), invalidSettings)
   if (flags.printConfig) return yield* checkFiles(checked, flags)
@@ -124,13 +124,13 @@ export const serve = Effect.fnUntraced(function*(flags: Flags) {
   yield* stopGracefully
   yield* ignoreHangUps
   const served = Effect.gen(function*() {
-    yield* Effective.log(cluster.id, Logging.resolveFormat(flags.logFormat))
-    const { composition, isNew, membership } = yield* Preparation.prepare(checked, Credentials.token(flags))
+    yield* EffectiveSettings.log(cluster.id, Logging.resolveFormat(flags.logFormat))
+    const { composition, isNew, membership } = yield* Startup.prepare(checked, Credentials.token(flags))
     const untilHalted = runUntilStopped(membership, isNew, composition.security.follow)
     const run = (options: typeof composition, isToBeAdded: boolean) =>
       (flags.stopWithParent ? Effect.raceFirst(untilHalted, parentGone) : untilHalted).pipe(
         Effect.onInterrupt(() => beforeStop(options.directory)),
-        Effect.provide(Composition.layer({ ...options, isToBeAdded }), { local: true })
+        Effect.provide(ServerLayer.layer({ ...options, isToBeAdded }), { local: true })
       )
     const found = yield* run(composition, false)
     if (found === undefined) return

@@ -4,7 +4,7 @@
  * docs/reference/settings.md.
  */
 
-import * as Expected from "../../layers/server/ValidValues.ts"
+import * as ValidValues from "../../layers/server/ValidValues.ts"
 
 /** The type of a setting's value, and its parsers. They return `undefined` for an invalid value. */
 export interface Type<A> {
@@ -54,14 +54,14 @@ const trueOrFalse = (given: string): boolean | undefined => {
 
 export const number: Type<number> = {
   kind: "number",
-  words: Expected.wholeNumber,
+  words: ValidValues.wholeNumber,
   ofText: wholeNumber,
   ofFile: orQuoted(wholeNumber, (value) => Number.isSafeInteger(value) ? Number(value) : undefined)
 }
 
 export const onOff: Type<boolean> = {
   kind: "switch",
-  words: Expected.trueOrFalse,
+  words: ValidValues.trueOrFalse,
   ofText: trueOrFalse,
   ofFile: orQuoted(trueOrFalse, (value) => typeof value === "boolean" ? value : undefined)
 }
@@ -69,7 +69,7 @@ export const onOff: Type<boolean> = {
 export const oneOf = <W extends string>(words: ReadonlyArray<W>): Type<W> => {
   const find = (given: unknown): W | undefined =>
     words.find((one) => typeof given === "string" && one === unquoted(given))
-  return { kind: "word", words: Expected.oneOf(words), choices: words, ofText: find, ofFile: find }
+  return { kind: "word", words: ValidValues.oneOf(words), choices: words, ofText: find, ofFile: find }
 }
 
 export const list: Type<ReadonlyArray<string>> = {
@@ -120,11 +120,11 @@ export const inFiles = (key: string): Setting | undefined => all().find((setting
 
 /** Returns the unit of a number or of a range of times, and an empty text for other settings. */
 export const findUnit = ({ name, type }: Setting): string =>
-  type.kind === "number" || name.endsWith("-ms") ? Expected.unitOf(name) : ""
+  type.kind === "number" || name.endsWith("-ms") ? ValidValues.unitOf(name) : ""
 
 /** Describes valid values for error messages, such as "a whole number of bytes". */
 export const expected = ({ name, type }: Setting): string =>
-  type.kind === "number" ? Expected.wholeNumberOf(name) : type.words
+  type.kind === "number" ? ValidValues.wholeNumberOf(name) : type.words
 
 /** Describes the default value. Switches have none to describe, because they are off. */
 export const describeDefault = ({ default: value, otherwise, type }: Setting): string | undefined =>

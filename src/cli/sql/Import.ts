@@ -14,7 +14,7 @@ import { counted } from "../../services/text/Wording.ts"
 import type * as Client from "../Client.ts"
 import { CommandFailed, notMet, usageError } from "../ExitCodes.ts"
 import * as StandardError from "../text/StandardError.ts"
-import * as Results from "./ResultFormats.ts"
+import * as ResultFormats from "./ResultFormats.ts"
 import { type Definition, plain, SourceFile } from "./SourceFile.ts"
 
 const reading = <A>(file: string, read: () => A): Effect.Effect<A, CommandFailed> =>
@@ -23,7 +23,7 @@ const reading = <A>(file: string, read: () => A): Effect.Effect<A, CommandFailed
     catch: (error) => {
       const { message } = Object(error)
       const advice = /not a database/.test(message) ? "; for a text with statements, use --file" : ""
-      return usageError(Results.visible(`cannot read ${file}: ${message}${advice}`))
+      return usageError(ResultFormats.visible(`cannot read ${file}: ${message}${advice}`))
     }
   })
 
@@ -32,7 +32,7 @@ const refusal = (file: string, problem: string): CommandFailed =>
     exitCode: notMet,
     tag: "ImportRefused",
     outcome: "not-applied",
-    message: Results.visible(`cannot import ${file}, and nothing was changed: ${problem}`)
+    message: ResultFormats.visible(`cannot import ${file}, and nothing was changed: ${problem}`)
   })
 
 /** Opens and checks a file, which stays open until the scope closes. */
@@ -166,7 +166,7 @@ export class Import {
   })
 
   #state(): string {
-    return Results.visible(
+    return ResultFormats.visible(
       `The import has stopped at ${this.#step}, after ${
         counted(this.#rows, "row")
       }. The database keeps the tables so far, ` +
@@ -175,9 +175,9 @@ export class Import {
   }
 
   #failed(error: Client.Refusal): CommandFailed {
-    const { exitCode, message, tag = "Failed" } = Results.toFailed(error)
+    const { exitCode, message, tag = "Failed" } = ResultFormats.toFailed(error)
     return this.#step === undefined
-      ? Results.toFailed(error)
+      ? ResultFormats.toFailed(error)
       : new CommandFailed({ exitCode, tag, message: `${message.replace(/^not applied: /, "")}. ${this.#state()}` })
   }
 
@@ -185,7 +185,7 @@ export class Import {
     const progress = Effect.suspend(() =>
       this.#step === undefined || !process.stderr.isTTY
         ? Effect.void
-        : Console.error(Results.visible(`${counted(this.#rows, "row")} so far; now at ${this.#step}`))
+        : Console.error(ResultFormats.visible(`${counted(this.#rows, "row")} so far; now at ${this.#step}`))
     )
     return Effect.gen({ self: this }, function*() {
       const drops = yield* this.#drops(mayOverwrite)

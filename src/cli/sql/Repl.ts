@@ -9,9 +9,9 @@ import type { Database, OpenTransaction } from "../../layers/sql/Database.ts"
 import { codeOf, keywordOf } from "../../layers/sql/model/SqlText.ts"
 import type * as Client from "../Client.ts"
 import { usageError } from "../ExitCodes.ts"
-import * as Results from "./ResultFormats.ts"
+import * as ResultFormats from "./ResultFormats.ts"
 import type { Options } from "./Run.ts"
-import * as Script from "./StatementSplitter.ts"
+import * as StatementSplitter from "./StatementSplitter.ts"
 
 const help = `End each statement with a semicolon. begin, commit and rollback make a transaction.
 Other writes go on while you type; if they change what it has read, it fails.
@@ -48,9 +48,9 @@ class Session {
   }
 
   #statement(sql: string): Effect.Effect<void, Client.Refusal> {
-    const [control, { transaction }] = [Script.controlOf(codeOf(sql)), this]
+    const [control, { transaction }] = [StatementSplitter.controlOf(codeOf(sql)), this]
     if (control === undefined) {
-      return Effect.flatMap(this.#execute(sql), (result) => Results.print(this.#options.format, [result]))
+      return Effect.flatMap(this.#execute(sql), (result) => ResultFormats.print(this.#options.format, [result]))
     }
     if (control === "begin") {
       return transaction === undefined
@@ -65,7 +65,7 @@ class Session {
   #list(sql: string, values: ReadonlyArray<string | null>, none: string): Effect.Effect<void, Client.Refusal> {
     return Effect.flatMap(this.#execute(sql, values), ({ rows }) => {
       const lines = rows.flatMap(([text]) => String(text).replaceAll("\t", "  ").split(/\r?\n/))
-      return Console.log(lines.length === 0 ? none : lines.map(Results.visible).join("\n"))
+      return Console.log(lines.length === 0 ? none : lines.map(ResultFormats.visible).join("\n"))
     })
   }
 
@@ -96,7 +96,7 @@ class Session {
   /** Runs the statements that a line completes, up to the first that fails. */
   take(line: string): Effect.Effect<void, Client.Refusal> {
     if (this.pending === "" && command.test(line.trim())) return this.#command(line.trim())
-    const pieces = Script.split(`${this.pending}${line}\n`)
+    const pieces = StatementSplitter.split(`${this.pending}${line}\n`)
     this.pending = pieces.at(-1)?.isEnded === false ? pieces.pop()?.sql ?? "" : ""
     return Effect.forEach(pieces, ({ sql }) => Effect.onInterrupt(this.#statement(sql), () => this.#stopped(sql)), {
       discard: true
@@ -118,7 +118,7 @@ export interface Terminal {
 
 export const run = Effect.fnUntraced(function*(database: Database, options: Options, terminal: Terminal) {
   // A wrong name or address ends the command at once.
-  yield* Effect.mapError(database.execute("select 1", [], options.reading), (error) => Results.toFailed(error))
+  yield* Effect.mapError(database.execute("select 1", [], options.reading), (error) => ResultFormats.toFailed(error))
   const session = new Session(database, options)
   const lines = yield* Queue.unbounded<string | undefined>()
   const editor = yield* Effect.acquireRelease(
@@ -150,7 +150,7 @@ export const run = Effect.fnUntraced(function*(database: Database, options: Opti
     // The editor shows its prompt again for keys that are typed ahead.
     editor.setPrompt("")
     running = yield* Effect.forkChild(
-      Effect.catch(session.take(line), (error) => Console.error(`error: ${Results.toFailed(error).message}`))
+      Effect.catch(session.take(line), (error) => Console.error(`error: ${ResultFormats.toFailed(error).message}`))
     )
     const exit = yield* Fiber.await(running)
     running = undefined

@@ -9,29 +9,32 @@ import { codeOf, keywordOf } from "../../layers/sql/model/SqlText.ts"
 import { counted } from "../../services/text/Wording.ts"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"
 import * as LongScript from "./LongScript.ts"
-import * as Results from "./ResultFormats.ts"
-import * as Script from "./StatementSplitter.ts"
+import * as ResultFormats from "./ResultFormats.ts"
+import * as StatementSplitter from "./StatementSplitter.ts"
 
 export interface Options {
-  readonly format: Results.Format
+  readonly format: ResultFormats.Format
   readonly reading: Reading
   readonly values?: Database.Values | undefined
 }
 
 const readingWords: ReadonlySet<string> = new Set(["select", "values", "explain"])
 
-const isRead = ({ sql }: Script.Piece): boolean => readingWords.has(keywordOf(sql))
+const isRead = ({ sql }: StatementSplitter.Piece): boolean => readingWords.has(keywordOf(sql))
 
 /** Dumps of `sqlite3` have this statement, and so have scripts that rebuild a table. */
-const turnsOffKeys = ({ sql }: Script.Piece): boolean =>
+const turnsOffKeys = ({ sql }: StatementSplitter.Piece): boolean =>
   /^pragma\s+(?:main\.)?foreign_keys\s*[=(]\s*['"]?(?:off|0|false|no)\b/i.test(sql)
 
 /** Returns the statements without `begin` and `commit`, because they all run as one transaction. */
-export const parse = (text: string, name: string): Effect.Effect<ReadonlyArray<Script.Piece>, CommandFailed> => {
-  const statements: Array<Script.Piece> = []
-  let begun: Script.Piece | undefined
-  for (const piece of Script.split(text)) {
-    const control = Script.controlOf(codeOf(piece.sql))
+export const parse = (
+  text: string,
+  name: string
+): Effect.Effect<ReadonlyArray<StatementSplitter.Piece>, CommandFailed> => {
+  const statements: Array<StatementSplitter.Piece> = []
+  let begun: StatementSplitter.Piece | undefined
+  for (const piece of StatementSplitter.split(text)) {
+    const control = StatementSplitter.controlOf(codeOf(piece.sql))
     if (control === "rollback" || piece.sql.startsWith(".")) {
       const what = control ?? "a command with a dot"
       return Effect.fail(usageError(`${name}, line ${piece.line}: ${what} works only at the prompt; nothing was run`))
@@ -46,8 +49,8 @@ export const parse = (text: string, name: string): Effect.Effect<ReadonlyArray<S
 }
 
 /** Names the line of the statement that has failed. */
-const located = (pieces: ReadonlyArray<Script.Piece>) => (error: Database.SqlFailure): CommandFailed =>
-  Results.toFailed(error, (message) => {
+const located = (pieces: ReadonlyArray<StatementSplitter.Piece>) => (error: Database.SqlFailure): CommandFailed =>
+  ResultFormats.toFailed(error, (message) => {
     if (error._tag === "TooLarge") {
       return `${message.split(";")[0]}; split the longest statement, or raise --value-bytes-max on every server`
     }
@@ -57,7 +60,7 @@ const located = (pieces: ReadonlyArray<Script.Piece>) => (error: Database.SqlFai
     )
   })
 
-const problemOf = ({ line, sql }: Script.Piece): string | undefined => {
+const problemOf = ({ line, sql }: StatementSplitter.Piece): string | undefined => {
   const statement = toStatement(sql)
   return typeof statement === "string" ? `line ${line}: ${statement}` : undefined
 }
@@ -65,7 +68,7 @@ const problemOf = ({ line, sql }: Script.Piece): string | undefined => {
 export const run = Effect.fnUntraced(function*(
   client: Access.Client,
   name: string,
-  pieces: ReadonlyArray<Script.Piece>,
+  pieces: ReadonlyArray<StatementSplitter.Piece>,
   { format, reading, values }: Options
 ) {
   const database = Database.make(client, name)
@@ -79,9 +82,9 @@ export const run = Effect.fnUntraced(function*(
       const outcome = isRead(piece) ? place : "$&"
       const result = yield* Effect.mapError(
         database.execute(piece.sql, values, reading),
-        (error) => Results.toFailed(error, (message) => message.replace(/^not applied: /, outcome))
+        (error) => ResultFormats.toFailed(error, (message) => message.replace(/^not applied: /, outcome))
       )
-      yield* Results.print(format, [result])
+      yield* ResultFormats.print(format, [result])
     }
     return
   }
@@ -97,6 +100,6 @@ export const run = Effect.fnUntraced(function*(
     ? Effect.as(database.migrate(pieces.map(({ sql }) => sql).join("\n;")), [])
     : database.batch(pieces.map(({ sql }) => ({ sql })))
   const results = yield* Effect.mapError(ran, located(pieces))
-  if (!isMigration) yield* Results.print(format, results)
+  if (!isMigration) yield* ResultFormats.print(format, results)
   else if (format === "table") yield* Console.log(`ran ${counted(pieces.length, "statement")}`)
 })

@@ -19,7 +19,7 @@ import * as InputFile from "../text/InputFile.ts"
 import * as JsonText from "../text/JsonText.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Export from "./Export.ts"
-import * as Prompt from "./Repl.ts"
+import * as Repl from "./Repl.ts"
 import * as Run from "./Run.ts"
 
 const parameters = {
@@ -132,7 +132,7 @@ const runStatements = Effect.fnUntraced(function*(flags: Flags, minIndex: { read
   }
   if (Option.isNone(sql) && Option.isNone(file) && options.values === undefined && process.stdin.isTTY) {
     const terminal = { input: process.stdin, output: process.stdout.isTTY ? process.stdout : process.stderr }
-    return yield* connected(flags, (client) => Prompt.run(Database.make(client, name), options, terminal))
+    return yield* connected(flags, (client) => Repl.run(Database.make(client, name), options, terminal))
   }
   const pieces = Option.isSome(sql) && sql.value !== "-"
     ? yield* Run.parse(sql.value, "SQL")

@@ -6,7 +6,7 @@ import * as Stream from "effect/Stream"
 import { keyJson } from "../../layers/api/store/KeyRanges.ts"
 import type { Change } from "../../layers/kv/KeyValueClient.ts"
 import { CommandFailed, failed } from "../ExitCodes.ts"
-import * as Shown from "./KeyFormatting.ts"
+import * as KeyFormatting from "./KeyFormatting.ts"
 
 /** A variable can't contain a zero byte, so such a key is only available in base64. */
 const changeVariables = (change: Change): Record<string, string> => {
@@ -25,7 +25,7 @@ const changeCommandFailed = (command: string, change: Change, problem: string): 
   new CommandFailed({
     exitCode: failed,
     message: `${command} ${problem} for the change of ${
-      Shown.key(change)
+      KeyFormatting.key(change)
     }, and the watch has ended. To repeat this change, add --from ${change.revision}`
   })
 

@@ -7,7 +7,7 @@ import type { Entry } from "../../layers/kv/KeyValueClient.ts"
 import * as Client from "../Client.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardOutput from "../text/StandardOutput.ts"
-import * as Shown from "./KeyFormatting.ts"
+import * as KeyFormatting from "./KeyFormatting.ts"
 import * as StoreJson from "./StoreJson.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 
@@ -29,7 +29,7 @@ const lineBreak = new TextEncoder().encode("\n")
 
 /** Returns the key and its unchanged value, each with a line break. */
 const formatEntry = (item: Entry): Uint8Array =>
-  Buffer.concat([new TextEncoder().encode(Shown.key(item)), lineBreak, item.value, lineBreak])
+  Buffer.concat([new TextEncoder().encode(KeyFormatting.key(item)), lineBreak, item.value, lineBreak])
 
 const withPrefix = Effect.fnUntraced(function*(flags: Flags) {
   const prefix = yield* StoreRequest.validPrefix(flags.key)

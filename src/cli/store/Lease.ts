@@ -13,7 +13,7 @@ import * as Duration from "../text/Duration.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as Table from "../text/Table.ts"
-import * as Shown from "./KeyFormatting.ts"
+import * as KeyFormatting from "./KeyFormatting.ts"
 import * as LeaseId from "./LeaseId.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 
@@ -99,7 +99,7 @@ const one = Effect.fnUntraced(function*(flags: Client.Flags, id: number) {
   yield* Client.print(
     flags,
     { ...json(status), keys: named.map(({ keyBytes }) => keyJson(keyBytes)) },
-    [Table.format([heading, row(status)]), ...named.map(Shown.key)].join("\n")
+    [Table.format([heading, row(status)]), ...named.map(KeyFormatting.key)].join("\n")
   )
 })
 

@@ -13,7 +13,7 @@ import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
-import * as Shown from "./KeyFormatting.ts"
+import * as KeyFormatting from "./KeyFormatting.ts"
 import * as StoreJson from "./StoreJson.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 
@@ -40,8 +40,9 @@ interface Flags extends Client.Flags, Client.Reading {
 type Row = Pick<Entry, "key" | "revision" | "version" | "value"> & Partial<Pick<Entry, "keyBytes">>
 
 const print = Effect.fnUntraced(function*(flags: Flags, items: ReadonlyArray<Row>, json: { readonly more: boolean }) {
-  const name = ({ key, keyBytes }: Row) => keyBytes === undefined ? Shown.text(key) : Shown.key({ key, keyBytes })
-  const rows = items.map((item) => [name(item), `${item.revision}`, `${item.version}`, Shown.value(item.value)])
+  const name = ({ key, keyBytes }: Row) =>
+    keyBytes === undefined ? KeyFormatting.text(key) : KeyFormatting.key({ key, keyBytes })
+  const rows = items.map((item) => [name(item), `${item.revision}`, `${item.version}`, KeyFormatting.value(item.value)])
   const text = flags.keysOnly
     ? items.map(name).join("\n")
     : Table.format([["KEY", "REVISION", "VERSION", "VALUE"], ...rows])
@@ -49,7 +50,9 @@ const print = Effect.fnUntraced(function*(flags: Flags, items: ReadonlyArray<Row
   if (flags.json || text !== "") yield* Client.print(flags, json, text)
   if (!json.more || flags.json) return
   const isByKey = (flags.selection["sortBy"] ?? "key") === "key"
-  yield* Console.error(isByKey ? Shown.more(items.at(-1)?.key ?? "") : "more keys: raise --limit, or sort by key")
+  yield* Console.error(
+    isByKey ? KeyFormatting.more(items.at(-1)?.key ?? "") : "more keys: raise --limit, or sort by key"
+  )
 })
 
 const listRange = Effect.fnUntraced(function*(flags: Flags, page: { readonly limit: number; readonly after?: string }) {

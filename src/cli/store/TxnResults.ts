@@ -3,14 +3,14 @@ import type { Item } from "../../layers/api/store/Items.ts"
 import * as KeyRanges from "../../layers/api/store/KeyRanges.ts"
 import type { ResultJson } from "../../layers/api/store/TxnJson.ts"
 import { counted } from "../../services/text/Wording.ts"
-import * as Shown from "./KeyFormatting.ts"
+import * as KeyFormatting from "./KeyFormatting.ts"
 
 const decodeValue = (base64 = ""): Uint8Array => KeyRanges.decodeBase64(base64)
 
 /** Example: `config/port = 8080 (revision 7)`. */
 const entry = ({ key = "", keyBase64, revision, value }: Item): string => {
-  const name = Shown.key({ key, keyBytes: decodeValue(keyBase64) })
-  return `${name}${value === undefined ? "" : ` = ${Shown.value(decodeValue(value))}`} (revision ${revision})`
+  const name = KeyFormatting.key({ key, keyBytes: decodeValue(keyBase64) })
+  return `${name}${value === undefined ? "" : ` = ${KeyFormatting.value(decodeValue(value))}`} (revision ${revision})`
 }
 
 const before = (entries: ReadonlyArray<Item>): string =>

@@ -14,21 +14,21 @@ import * as Executable from "../Executable.ts"
 import { CommandFailed, failed, usageError } from "../ExitCodes.ts"
 import * as Sources from "../settings/Sources.ts"
 import { stopGracefully, stopOnHangUps } from "../Signals.ts"
-import * as Output from "../text/OutputErrors.ts"
+import * as OutputErrors from "../text/OutputErrors.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
 import * as ChangeHandler from "./ChangeHandler.ts"
-import * as Shown from "./KeyFormatting.ts"
+import * as KeyFormatting from "./KeyFormatting.ts"
 import * as StoreJson from "./StoreJson.ts"
 import * as StoreRequest from "./StoreRequest.ts"
 
 /** Example: `12  put     config/port  8080  (before: 80)`. */
 const text = (change: Change): string => {
   const { previous, revision, type } = change
-  const before = previous === undefined ? [] : [`(before: ${Shown.value(previous.value)})`]
-  const value = type === "put" ? [Shown.value(change.value)] : []
-  return [revision, type.padEnd("delete".length), Shown.key(change), ...value, ...before].join("  ")
+  const before = previous === undefined ? [] : [`(before: ${KeyFormatting.value(previous.value)})`]
+  const value = type === "put" ? [KeyFormatting.value(change.value)] : []
+  return [revision, type.padEnd("delete".length), KeyFormatting.key(change), ...value, ...before].join("  ")
 }
 
 interface Flags extends Client.Flags {
@@ -94,7 +94,7 @@ const watch = Effect.fnUntraced(function*(flags: Flags) {
       while: waits,
       schedule: Schedule.spaced("1 second")
     })
-  yield* Effect.raceFirst(StoreRequest.read(flags, watching), Output.closed)
+  yield* Effect.raceFirst(StoreRequest.read(flags, watching), OutputErrors.closed)
 })
 
 export const command = Command.make("watch", {

@@ -23,8 +23,8 @@ import * as SnapshotReport from "../../services/status/SnapshotReport.ts"
 import * as RequestBody from "../http/RequestBody.ts"
 import type * as Tokens from "../http/Tokens.ts"
 import * as Limits from "../kv/model/Limits.ts"
-import * as Access from "./AccessControl.ts"
-import * as Methods from "./AllowedMethods.ts"
+import * as AccessControl from "./AccessControl.ts"
+import * as AllowedMethods from "./AllowedMethods.ts"
 import * as Api from "./Api.ts"
 import { completeHeaders } from "./ResponseHeaders.ts"
 import { type Answer, answerErrors, badRequest, discardBody, errorAnswer, type Urls } from "./Responses.ts"
@@ -94,7 +94,7 @@ const node = (options: Urls & Pick<Options, "tokens">) =>
     Effect.gen(function*() {
       const raftNode = yield* RaftNode.RaftNode
       const { status, takeSnapshot } = raftNode
-      const nodeOf = yield* Access.nodes(options.tokens)
+      const nodeOf = yield* AccessControl.nodes(options.tokens)
       const recentEvents = yield* RecentEvents.RecentEvents
       return handlers
         .handle("status", ({ request }) =>
@@ -139,7 +139,7 @@ const node = (options: Urls & Pick<Options, "tokens">) =>
 const sql = (options: Store.Options) =>
   HttpApiBuilder.group(Api.Api, "sql", (handlers) =>
     Effect.gen(function*() {
-      const nodeOf = yield* Access.nodes(options.tokens)
+      const nodeOf = yield* AccessControl.nodes(options.tokens)
       let loading: Promise<typeof import("./routes/Sql.ts")> | undefined
       const route = Effect.promise(() => loading ??= import("./routes/Sql.ts"))
       return handlers.handleRaw("execute", (asked) =>
@@ -165,7 +165,7 @@ const jsonError = (error: Api.BadRequest | Api.NotFound) =>
   })
 
 const unknownRoute = (request: HttpServerRequest.HttpServerRequest) => {
-  const refused = Methods.refused(request)
+  const refused = AllowedMethods.refused(request)
   return refused === undefined
     ? jsonError(new Api.NotFound({ message: `there is no route for ${request.method} here; see /openapi.json` }))
     : Effect.as(RequestBody.drain(request), refused)
@@ -187,8 +187,8 @@ const guard = (options: Options, hasStore: boolean) =>
       Effect.gen(function*() {
         const request = yield* HttpServerRequest.HttpServerRequest
         yield* completeHeaders
-        const refused = Access.refuseWebPage(request, isOwnHost) ??
-          (tokens === undefined ? undefined : Access.refuseRoute(tokens, request, hasStore))
+        const refused = AccessControl.refuseWebPage(request, isOwnHost) ??
+          (tokens === undefined ? undefined : AccessControl.refuseRoute(tokens, request, hasStore))
         if (refused !== undefined) return yield* refused
         const checked = UrlCheck.check(request.url, request.method)
         if (checked._tag === "Invalid") return yield* jsonError(new Api.BadRequest({ message: checked.problem }))

@@ -121,7 +121,7 @@ class Connected {
   }
 }
 
-export class MessageFlow {
+export class SubscriptionFlow {
   readonly #connected = new Map<number, Connected>()
   readonly #beginning = perTurn(begunMax)
 

@@ -9,7 +9,7 @@ import type * as Arguments from "../kv/Arguments.ts"
 import { deleteProblem, putProblem } from "../kv/client/KeyOperations.ts"
 import { conditional, refuseIf } from "../kv/client/StoreAccess.ts"
 import * as Txn from "../kv/client/Txn.ts"
-import * as Typed from "../kv/client/TypedValues.ts"
+import * as TypedValues from "../kv/client/TypedValues.ts"
 import { type LockLost, RevisionMismatch, type Service } from "../kv/KeyValueClient.ts"
 import { mayWrite } from "../kv/v2/Operations.ts"
 import { untilLeft } from "./LeaseEnd.ts"
@@ -68,7 +68,7 @@ export const make = (store: Service, { fail, isHeld, remainingMs }: Fence): Serv
       }
       return Effect.map(held(txn), ({ result, revision }) => ({ ...result, revision }))
     },
-    schema: (schema) => Typed.make(fenced, Typed.formatOf(schema))
+    schema: (schema) => TypedValues.make(fenced, TypedValues.formatOf(schema))
   }
   return fenced
 }

@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
-import * as Pauses from "../../services/Backoff.ts"
+import * as Backoff from "../../services/Backoff.ts"
 import { untilLevelPart } from "../../services/Refusal.ts"
 import { passing } from "../kv/client/TransientErrors.ts"
 import type { RangeError, WriteError } from "../kv/KeyValueClient.ts"
@@ -25,7 +25,7 @@ export const isNotReady = (
   (error._tag === "Unauthorized" && String(error.part).startsWith(untilLevelPart))
 
 /** The pause before a request is sent again grows from 100 ms to 2 s. */
-export const pauses = Schedule.jittered(Pauses.growing({ firstMs: 100, longestMs: 2000 }))
+export const pauses = Schedule.jittered(Backoff.growing({ firstMs: 100, longestMs: 2000 }))
 
 /** Repeats a request until the cluster has answered it. */
 export const untilAnswered = <A, E extends RequestError, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>

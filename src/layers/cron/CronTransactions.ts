@@ -23,7 +23,7 @@ export interface Started extends Records.Begun {
 /** The end of a run. */
 export type End = Required<Pick<Records.Record, "endedAt" | "result">> & Pick<Records.Record, "error">
 
-export class CronChanges {
+export class CronTransactions {
   readonly #store: Service
   readonly #view: CronView
   readonly #name: string
@@ -74,7 +74,7 @@ export class CronChanges {
   }
 
   /** Lets a job of an earlier timeline go on. */
-  readonly proceed = Effect.fnUntraced({ self: this }, function*(this: CronChanges) {
+  readonly proceed = Effect.fnUntraced({ self: this }, function*(this: CronTransactions) {
     const { job, timeline } = this.#view
     if (job === undefined || timeline === undefined) return
     const next = Decision.continued(job, timeline.timeMs)
@@ -87,13 +87,16 @@ export class CronChanges {
   })
 
   /** Lets a job go on that has run for times in the future. */
-  readonly setBack = Effect.fnUntraced({ self: this }, function*(this: CronChanges, job: Records.Job, nowMs: number) {
-    if (!(yield* this.#change([this.#putJob(Decision.setBack(job, nowMs))]))) return
-    const [doneUntil, now] = [job.doneUntil, nowMs].map((ms) => new Date(ms).toISOString())
-    yield* Effect.logWarning(
-      `the job ${this.#name} has already run for ${doneUntil}, but the clocks now show ${now}, so they were wrong; it goes on from now, and times that come again are run again`
-    )
-  })
+  readonly setBack = Effect.fnUntraced(
+    { self: this },
+    function*(this: CronTransactions, job: Records.Job, nowMs: number) {
+      if (!(yield* this.#change([this.#putJob(Decision.setBack(job, nowMs))]))) return
+      const [doneUntil, now] = [job.doneUntil, nowMs].map((ms) => new Date(ms).toISOString())
+      yield* Effect.logWarning(
+        `the job ${this.#name} has already run for ${doneUntil}, but the clocks now show ${now}, so they were wrong; it goes on from now, and times that come again are run again`
+      )
+    }
+  )
 
   /** Starts a run, unless another copy has changed the job. Every attempt needs its own id. */
   start(
@@ -124,7 +127,7 @@ export class CronChanges {
   readonly #close = Effect.fnUntraced(
     { self: this },
     function*(
-      this: CronChanges,
+      this: CronTransactions,
       { id, key, record: { number }, token }: Started,
       change: (job: Records.Job) => Records.Job,
       record?: Txn.Operation<unknown>

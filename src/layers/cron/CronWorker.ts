@@ -26,7 +26,7 @@ import * as Decision from "./CronDecision.ts"
 import { type Claimant, claimant } from "./CronLease.ts"
 import * as Records from "./CronRecords.ts"
 import { isSame, Occurrences, type StoredSchedule } from "./CronSchedule.ts"
-import { CronChanges, type End, type Started } from "./CronTransactions.ts"
+import { CronTransactions, type End, type Started } from "./CronTransactions.ts"
 import { CronView } from "./CronView.ts"
 import { clockMsWarn, errorCharactersMax, retryMs, stopMsMax } from "./Limits.ts"
 
@@ -72,7 +72,7 @@ class Worker<E, R> {
   readonly #work: Work<E, R>
   readonly #claimants: RcRef.RcRef<Claimant, RequestError>
   readonly #runs: FiberSet.FiberSet<void>
-  readonly #changes: CronChanges
+  readonly #changes: CronTransactions
   readonly #view: CronView
   readonly #clocks = new CronClocks()
   #hasRegistered = false
@@ -98,7 +98,7 @@ class Worker<E, R> {
     this.#claimants = claimants
     this.#runs = runs
     this.#view = new CronView(options.name, patience)
-    this.#changes = new CronChanges(store, this.#view, options)
+    this.#changes = new CronTransactions(store, this.#view, options)
     this.#schedule = options.schedule
     this.#occurrences = new Occurrences(options.schedule)
   }

@@ -12,7 +12,7 @@ import type { ByteKey } from "../kv/store/ChangeLog.ts"
 import type { Call } from "./Call.ts"
 import * as Errors from "./Errors.ts"
 import { codes, EtcdError } from "./Errors.ts"
-import * as OwnState from "./LocalState.ts"
+import * as LocalState from "./LocalState.ts"
 import * as Messages from "./Messages.ts"
 import { type Method, somewhere, type Unary, unary } from "./Method.ts"
 
@@ -26,7 +26,7 @@ const authenticate = unary({
   Effect.gen(function*() {
     if (call.tokens === undefined) return yield* Errors.authNotEnabled()
     if (call.tokens.grantOf(`Bearer ${password}`)?.name !== name) return yield* Errors.authFailed()
-    return { header: yield* OwnState.header(call), token: password }
+    return { header: yield* LocalState.header(call), token: password }
   }))
 
 const status = unary({
@@ -36,7 +36,7 @@ const status = unary({
   response: Messages.AuthStatusResponse,
   needs: undefined
 }, (_, call) =>
-  Effect.map(OwnState.header(call), (header) => ({
+  Effect.map(LocalState.header(call), (header) => ({
     header,
     enabled: call.tokens !== undefined,
     // Clients only compare it with an earlier one, and 0 stands for a server that has no users.
@@ -59,7 +59,7 @@ const listUsers = unary(
   },
   (_, call) =>
     Effect.map(
-      OwnState.header(call),
+      LocalState.header(call),
       (header) => ({ header, users: [...call.tokens?.roles().keys() ?? []].toSorted() })
     )
 )
@@ -82,7 +82,7 @@ const getUser = unary({
 }, ({ name }, call) => {
   const user = visibleGrants(call).find((grant) => grant.name === name)
   if (user === undefined) return Effect.fail(isAdmin(call) ? Errors.userNotFound() : Errors.permissionDenied())
-  return Effect.map(OwnState.header(call), (header) => ({ header, roles: [roleOf(user)] }))
+  return Effect.map(LocalState.header(call), (header) => ({ header, roles: [roleOf(user)] }))
 })
 
 /** The general roles are no secret, and programs list them to see whether the server answers. */
@@ -96,7 +96,7 @@ const listRoles = unary(
   },
   (_, call) => {
     const names = new Set(call.tokens === undefined ? [] : [...roles, ...visibleGrants(call).map(roleOf)])
-    return Effect.map(OwnState.header(call), (header) => ({ header, roles: [...names].toSorted() }))
+    return Effect.map(LocalState.header(call), (header) => ({ header, roles: [...names].toSorted() }))
   }
 )
 
@@ -136,7 +136,7 @@ const getRole = unary({
 }, ({ role }, call) => {
   const rights = rightsOf(call, role)
   if (rights === undefined) return Effect.fail(isLimited(call) ? Errors.permissionDenied() : Errors.roleNotFound())
-  return Effect.map(OwnState.header(call), (header) => ({ header, perm: permissionsOf(rights) }))
+  return Effect.map(LocalState.header(call), (header) => ({ header, perm: permissionsOf(rights) }))
 })
 
 const refusalOfChange = (call: Call): EtcdError => isLimited(call) ? Errors.permissionDenied() : managed
@@ -151,7 +151,7 @@ const disable = unary(
   },
   (_, call) =>
     call.tokens === undefined
-      ? Effect.map(OwnState.header(call), (header) => ({ header }))
+      ? Effect.map(LocalState.header(call), (header) => ({ header }))
       : Effect.fail(refusalOfChange(call))
 )
 

@@ -7,7 +7,7 @@ import type { Status } from "../../services/RaftNode.ts"
 import { type Call, memberId } from "./Call.ts"
 import * as Errors from "./Errors.ts"
 import { codes, EtcdError } from "./Errors.ts"
-import * as OwnState from "./LocalState.ts"
+import * as LocalState from "./LocalState.ts"
 import * as Messages from "./Messages.ts"
 import { type Method, unary } from "./Method.ts"
 import type { Given, TypeOf } from "./Protobuf.ts"
@@ -42,7 +42,7 @@ const memberList = unary({
 }, ({ linearizable }, call) =>
   Effect.gen(function*() {
     if (linearizable) yield* call.catchUp
-    const header = yield* OwnState.header(call)
+    const header = yield* LocalState.header(call)
     return { header, members: describe(call, yield* call.node.status) }
   }))
 
@@ -121,7 +121,7 @@ const change = (call: Call, ID: bigint, toChange: (id: NodeId) => Configuration.
   Effect.gen(function*() {
     const { id, status } = yield* locate(call, ID)
     const next = yield* Effect.mapError(call.client.reconfigure([toChange(id)]), toError)
-    return { header: yield* OwnState.header(call), members: describe(call, status, next) }
+    return { header: yield* LocalState.header(call), members: describe(call, status, next) }
   })
 
 const memberRemove = unary({
@@ -163,7 +163,7 @@ const memberUpdate = unary({
         }`
       )
     }
-    return { header: yield* OwnState.header(call), members: describe(call, status) }
+    return { header: yield* LocalState.header(call), members: describe(call, status) }
   }))
 
 export const methods: ReadonlyArray<Method> = [memberList, memberAdd, memberRemove, memberUpdate, memberPromote]

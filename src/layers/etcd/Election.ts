@@ -9,7 +9,7 @@ import type { Call } from "./Call.ts"
 import * as Errors from "./Errors.ts"
 import { codes, EtcdError } from "./Errors.ts"
 import { run } from "./Kv.ts"
-import * as Waiters from "./LockQueue.ts"
+import * as LockQueue from "./LockQueue.ts"
 import * as Messages from "./Messages.ts"
 import { type Method, somewhere, streaming, unary } from "./Method.ts"
 import * as Operations from "./Operations.ts"
@@ -23,13 +23,13 @@ const missingLeader = failure("\"leader\" field must be provided")
 /** Changes the value of a leader, or of a candidate. Returns the revision. */
 const proclaimAs = (
   call: Call,
-  place: Waiters.Place,
+  place: LockQueue.Place,
   value: Uint8Array
 ): Effect.Effect<number, EtcdError> => {
   const { key, lease } = place
   const put = { _tag: "Put", key, value, lease } as const
   return Effect.flatMap(
-    run(call, { _tag: "Txn", compare: [Waiters.isStill(place)], then: [put], else: [] }, "Ran"),
+    run(call, { _tag: "Txn", compare: [LockQueue.isStill(place)], then: [put], else: [] }, "Ran"),
     ({ result: { succeeded }, revision }) => succeeded ? Effect.succeed(revision) : Effect.fail(notLeader())
   )
 }
@@ -39,14 +39,14 @@ const campaign = unary({
   routes: ["/v3/election/campaign"],
   request: Messages.CampaignRequest,
   response: Messages.CampaignResponse,
-  needs: somewhere("write", Waiters.denied)
+  needs: somewhere("write", LockQueue.denied)
 }, (request, call) =>
-  Waiters.acquire(call, request).pipe(
+  LockQueue.acquire(call, request).pipe(
     Effect.map(({ place: { createRevision, key, lease }, revision }) => ({
       header: call.header(revision),
       leader: { name: request.name, key, rev: BigInt(createRevision), lease: BigInt(lease) }
     })),
-    Effect.mapError(Waiters.toError)
+    Effect.mapError(LockQueue.toError)
   ))
 
 /** Returns the key that a request names. */
@@ -60,15 +60,15 @@ const proclaim = unary({
   routes: ["/v3/election/proclaim"],
   request: Messages.ProclaimRequest,
   response: Messages.ProclaimResponse,
-  needs: somewhere("write", Waiters.denied)
+  needs: somewhere("write", LockQueue.denied)
 }, ({ leader, value }, call) =>
   keyOf(leader).pipe(
     Effect.flatMap(({ key, lease: given, rev }) =>
-      Waiters.withLease(call, given, (lease) =>
+      LockQueue.withLease(call, given, (lease) =>
         proclaimAs(call, { key, lease, createRevision: Operations.toNumber(rev) }, value))
     ),
     Effect.map((revision) => ({ header: call.header(revision) })),
-    Effect.mapError(Waiters.toError)
+    Effect.mapError(LockQueue.toError)
   ))
 
 const resign = unary({
@@ -76,12 +76,12 @@ const resign = unary({
   routes: ["/v3/election/resign"],
   request: Messages.ResignRequest,
   response: Messages.ResignResponse,
-  needs: somewhere("write", Waiters.denied)
+  needs: somewhere("write", LockQueue.denied)
 }, ({ leader }, call) =>
   keyOf(leader).pipe(
-    Effect.flatMap(({ key, rev }) => Waiters.leave(call, { key, createRevision: Operations.toNumber(rev) })),
+    Effect.flatMap(({ key, rev }) => LockQueue.leave(call, { key, createRevision: Operations.toNumber(rev) })),
     Effect.map((revision) => ({ header: call.header(revision) })),
-    Effect.mapError(Waiters.toError)
+    Effect.mapError(LockQueue.toError)
   ))
 
 const leader = unary({
@@ -89,15 +89,15 @@ const leader = unary({
   routes: ["/v3/election/leader"],
   request: Messages.LeaderRequest,
   response: Messages.LeaderResponse,
-  needs: somewhere("read", Waiters.denied)
+  needs: somewhere("read", LockQueue.denied)
 }, ({ name }, call) =>
-  Waiters.owner(call, name).pipe(
+  LockQueue.owner(call, name).pipe(
     Effect.flatMap(({ item, revision }) =>
       item === undefined
         ? Effect.fail(noLeader())
         : Effect.succeed({ header: call.header(revision), kv: Operations.toKeyValue(item) })
     ),
-    Effect.mapError(Waiters.toError)
+    Effect.mapError(LockQueue.toError)
   ))
 
 interface Leading {
@@ -124,12 +124,12 @@ const observe = streaming({
   routes: ["/v3/election/observe"],
   request: Messages.LeaderRequest,
   response: Messages.LeaderResponse,
-  needs: somewhere("read", Waiters.denied)
+  needs: somewhere("read", LockQueue.denied)
 }, (requests, call) =>
   requests.pipe(
     Stream.flatMap(({ name }) =>
-      Stream.forever(Stream.unwrap(Effect.map(Waiters.nextOwner(call, name), (first) => valuesOf(call, first)))).pipe(
-        Stream.mapError(Waiters.toError)
+      Stream.forever(Stream.unwrap(Effect.map(LockQueue.nextOwner(call, name), (first) => valuesOf(call, first)))).pipe(
+        Stream.mapError(LockQueue.toError)
       )
     ),
     Stream.map(({ item, revision }) => ({ header: call.header(revision), kv: Operations.toKeyValue(item) }))

@@ -12,7 +12,7 @@ import type { Socket } from "node:net"
 import type { Team } from "../../services/Teams.ts"
 import * as Http2 from "../http2/Connection.ts"
 import * as Hpack from "../http2/Hpack.ts"
-import { HeldData } from "../http2/MemoryBudget.ts"
+import { MemoryBudget } from "../http2/MemoryBudget.ts"
 import { nobody, type Receiver, type Stream as Http2Stream } from "../http2/Streams.ts"
 import type { Call } from "./Call.ts"
 import { codes, EtcdError } from "./Errors.ts"
@@ -260,7 +260,7 @@ export const make = (
     return nobody
   }
   const connections = new Set<Http2.Connection>()
-  const held = new HeldData(heldBytesMax, teams?.teamOf)
+  const held = new MemoryBudget(heldBytesMax, teams?.teamOf)
   let isLeaving = false
   return {
     connect: (socket, cut) => {

@@ -10,7 +10,7 @@ import * as ErrorReporter from "effect/ErrorReporter"
 import * as Stream from "effect/Stream"
 import { createServer, type Server, STATUS_CODES } from "node:http"
 import * as Readiness from "../../services/status/Readiness.ts"
-import * as Connections from "../http/ConnectionLimits.ts"
+import * as ConnectionLimits from "../http/ConnectionLimits.ts"
 import * as OtherProtocols from "../http/OtherProtocols.ts"
 import type { Accept } from "../http2/Connection.ts"
 import type { Here } from "./Call.ts"
@@ -181,7 +181,7 @@ export const make = (options: Options, context: Context.Context<never>): Gateway
     const fiber = run(Effect.catchCause(answer(exchange), onDefect(exchange)))
     return () => fiber.interruptUnsafe()
   }
-  const { connectionsCheckingInterval, headersTimeout, keepAliveTimeout } = Connections.serverOptions
+  const { connectionsCheckingInterval, headersTimeout, keepAliveTimeout } = ConnectionLimits.serverOptions
   const http1 = createServer(
     // A watch may go on sending requests for any time.
     { connectionsCheckingInterval, headersTimeout, keepAliveTimeout, requestTimeout: 0 },

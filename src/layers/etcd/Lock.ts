@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Errors from "./Errors.ts"
 import { run } from "./Kv.ts"
-import * as Waiters from "./LockQueue.ts"
+import * as LockQueue from "./LockQueue.ts"
 import * as Messages from "./Messages.ts"
 import { type Method, somewhere, unary } from "./Method.ts"
 
@@ -11,11 +11,11 @@ const lock = unary({
   routes: ["/v3/lock/lock"],
   request: Messages.LockRequest,
   response: Messages.LockResponse,
-  needs: somewhere("write", Waiters.denied)
+  needs: somewhere("write", LockQueue.denied)
 }, ({ lease, name }, call) =>
-  Waiters.acquire(call, { name, lease }).pipe(
+  LockQueue.acquire(call, { name, lease }).pipe(
     Effect.map(({ place, revision }) => ({ header: call.header(revision), key: place.key })),
-    Effect.mapError(Waiters.toError)
+    Effect.mapError(LockQueue.toError)
   ))
 
 const unlock = unary(
@@ -24,13 +24,13 @@ const unlock = unary(
     routes: ["/v3/lock/unlock"],
     request: Messages.UnlockRequest,
     response: Messages.UnlockResponse,
-    needs: somewhere("write", Waiters.denied)
+    needs: somewhere("write", LockQueue.denied)
   },
   ({ key }, call) =>
     (key.length === 0 ? Effect.fail(Errors.emptyKey()) : run(call, { _tag: "Delete", keys: { from: key } }, "Deleted"))
       .pipe(
         Effect.map(({ revision }) => ({ header: call.header(revision) })),
-        Effect.mapError(Waiters.toError)
+        Effect.mapError(LockQueue.toError)
       )
 )
 

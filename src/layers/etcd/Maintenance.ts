@@ -12,7 +12,7 @@ import { type Call, memberId, type Need } from "./Call.ts"
 import { findMember } from "./Cluster.ts"
 import * as Errors from "./Errors.ts"
 import { codes, EtcdError } from "./Errors.ts"
-import * as OwnState from "./LocalState.ts"
+import * as LocalState from "./LocalState.ts"
 import * as Messages from "./Messages.ts"
 import { type Method, somewhere, streaming, unary } from "./Method.ts"
 import * as Operations from "./Operations.ts"
@@ -55,7 +55,7 @@ const status = unary({
   needs: somewhere("read")
 }, (_, call) =>
   Effect.gen(function*() {
-    const { bytes, revision } = yield* OwnState.summary(call)
+    const { bytes, revision } = yield* LocalState.summary(call)
     const node = yield* call.node.status
     const errors = [
       ...node.leaderId === undefined ? [Errors.noLeader().message] : [],
@@ -113,7 +113,7 @@ const alarm = unary({
           "etcdserver: the alarm ends by itself as soon as there is room: delete keys and compact the history, or free space on the disk"
       })
     }
-    const header = yield* OwnState.header(call)
+    const header = yield* LocalState.header(call)
     return { header, alarms: asked.map((id) => ({ memberID: id, alarm: noSpace })) }
   }))
 
@@ -124,7 +124,7 @@ const defragment = unary({
   request: Messages.DefragmentRequest,
   response: Messages.DefragmentResponse,
   needs: everywhere("admin")
-}, (_, call) => Effect.map(OwnState.header(call), (header) => ({ header })))
+}, (_, call) => Effect.map(LocalState.header(call), (header) => ({ header })))
 
 const hash = unary({
   path: "/etcdserverpb.Maintenance/Hash",
@@ -134,7 +134,7 @@ const hash = unary({
   needs: everywhere("read")
 }, (_, call) =>
   Effect.gen(function*() {
-    yield* OwnState.catchUpOrFail(call)
+    yield* LocalState.catchUpOrFail(call)
     const computed = yield* StoreHash.compute(yield* call.unguarded("read"), 0)
     return { header: call.header(computed.revision), hash: computed.hash }
   }))
@@ -147,7 +147,7 @@ const hashKv = unary({
   needs: everywhere("read")
 }, ({ revision }, call) =>
   Effect.gen(function*() {
-    yield* OwnState.catchUpOrFail(call)
+    yield* LocalState.catchUpOrFail(call)
     const { compactedRevision, revision: last } = yield* call.described
     const computed = yield* StoreHash.compute(yield* call.unguarded("read"), Operations.toNumber(revision))
     return { header: call.header(last), hash: computed.hash, compactRevision: BigInt(compactedRevision) }
@@ -163,7 +163,7 @@ const snapshot = streaming({
 }, (requests, call) =>
   Stream.flatMap(Stream.take(requests, 1), () =>
     Stream.unwrap(Effect.gen(function*() {
-      yield* OwnState.catchUpOrFail(call)
+      yield* LocalState.catchUpOrFail(call)
       const { keys, revision } = yield* call.described
       const reader = yield* Backup.open(yield* call.unguarded("admin"))
       const { sizeBytes: backupBytes } = reader.snapshot
@@ -189,7 +189,7 @@ const moveLeader = unary({
     const target = findMember(configuration, targetID)
     if (target === undefined || !configuration.voters.includes(target)) return yield* Errors.badLeaderTransferee()
     yield* Effect.mapError(call.node.transferLeadership(target), Errors.from)
-    return { header: yield* OwnState.header(call) }
+    return { header: yield* LocalState.header(call) }
   }))
 
 /** `SERVING` in `HealthStatus`. */

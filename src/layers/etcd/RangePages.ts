@@ -10,7 +10,7 @@ import type { Keys, KeyValue, Operation, OperationResult } from "../kv/v2/Operat
 import type { Call } from "./Call.ts"
 import * as Errors from "./Errors.ts"
 import type { EtcdError } from "./Errors.ts"
-import * as OwnState from "./LocalState.ts"
+import * as LocalState from "./LocalState.ts"
 import { after } from "./Operations.ts"
 
 export type Get = Extract<Operation, { readonly _tag: "Get" }>
@@ -34,7 +34,7 @@ const readOwn = (call: Call, operation: Get): Effect.Effect<Page, EtcdError> => 
   const store = StoreAccess.direct(call.node)
   const ask = (options: { readonly minIndex: number }) => store.readStale({ _tag: "Run", operation }, ["Done"], options)
   const { revision } = operation
-  return Effect.flatMap(revision ? OwnState.readAt(call, revision, ask) : OwnState.readTold(call, ask), toPage)
+  return Effect.flatMap(revision ? LocalState.readAt(call, revision, ask) : LocalState.readTold(call, ask), toPage)
 }
 
 /** Returns the keys that follow `last` in the order of the request. */

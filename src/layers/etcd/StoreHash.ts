@@ -9,7 +9,7 @@ import * as StoreAccess from "../kv/client/StoreAccess.ts"
 import { keyValue } from "../kv/v2/Operations.ts"
 import { Output } from "../wire/MessageBytes.ts"
 import type { EtcdError } from "./Errors.ts"
-import * as OwnState from "./LocalState.ts"
+import * as LocalState from "./LocalState.ts"
 import { after, emptyRevision } from "./Operations.ts"
 
 const itemsPerPage = 1000
@@ -34,7 +34,7 @@ export const compute = Effect.fnUntraced(function*(
       limit: itemsPerPage,
       revision: at
     } as const
-    const { result, revision: last } = yield* OwnState.read(store.readStale({ _tag: "Run", operation }, ["Done"]))
+    const { result, revision: last } = yield* LocalState.read(store.readStale({ _tag: "Run", operation }, ["Done"]))
     if (result._tag !== "Got") return yield* Effect.die(new Error(`the store answered ${result._tag}`))
     const out = new Output()
     for (const item of result.items) keyValue.write(out, item)

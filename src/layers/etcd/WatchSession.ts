@@ -17,7 +17,7 @@ import { groupedRequest, type WatchRequest as Subscribed } from "../kv/v2/Messag
 import type { Call } from "./Call.ts"
 import { type EtcdError, permissionDenied } from "./Errors.ts"
 import { progressInterval } from "./Limits.ts"
-import * as OwnState from "./LocalState.ts"
+import * as LocalState from "./LocalState.ts"
 import type * as Messages from "./Messages.ts"
 import { emptyRevision, keysOf, toNumber } from "./Operations.ts"
 import type { Given, TypeOf } from "./Protobuf.ts"
@@ -160,7 +160,7 @@ export class WatchSession {
   /** The state of this server's store. */
   get #described(): Effect.Effect<{ readonly revision: number; readonly compactedRevision: number }, EtcdError> {
     const store = StoreAccess.direct(this.#call.node)
-    return OwnState.readTold(this.#call, (options) => store.readStale({ _tag: "Describe" }, ["Description"], options))
+    return LocalState.readTold(this.#call, (options) => store.readStale({ _tag: "Describe" }, ["Description"], options))
   }
 
   #send(revision: number, response: WatchResponse): Effect.Effect<void> {

@@ -145,7 +145,7 @@ interface Written<S> {
   readonly pauseMs: number
 }
 
-export class Updates<S> {
+export class AtomicUpdates<S> {
   readonly #store: KeyValueClient["Service"]
   readonly #leases: ExpiryLeases
   readonly #codec: Codec<S>
@@ -188,7 +188,7 @@ export class Updates<S> {
 
   readonly #serve = Effect.fnUntraced(
     { self: this },
-    function*(this: Updates<S>, key: string, waiting: Array<Call<S>>) {
+    function*(this: AtomicUpdates<S>, key: string, waiting: Array<Call<S>>) {
       for (;;) {
         // Calls of the same tick share the transaction.
         yield* Effect.yieldNow
@@ -205,7 +205,11 @@ export class Updates<S> {
   /** Returns the results of the calls once they are certain. */
   readonly #settle = Effect.fnUntraced(
     { self: this },
-    function*(this: Updates<S>, key: string, calls: ReadonlyArray<Call<S>>): Effect.fn.Return<Settled, UpdateError> {
+    function*(
+      this: AtomicUpdates<S>,
+      key: string,
+      calls: ReadonlyArray<Call<S>>
+    ): Effect.fn.Return<Settled, UpdateError> {
       const clock = yield* Clock.Clock
       let waitMs = 0
       let known = this.#known.get(key)
@@ -242,7 +246,7 @@ export class Updates<S> {
     }
   )
 
-  readonly #read = Effect.fnUntraced({ self: this }, function*(this: Updates<S>, key: string) {
+  readonly #read = Effect.fnUntraced({ self: this }, function*(this: AtomicUpdates<S>, key: string) {
     const { results: [entry], revision } = yield* this.#store.txn(Txn.all(Txn.get(key)))
     return this.#knownOf(key, entry, revision)
   })
@@ -252,7 +256,7 @@ export class Updates<S> {
    * turn if `waitMs` is positive.
    */
   readonly #write = Effect.fnUntraced({ self: this }, function*(
-    this: Updates<S>,
+    this: AtomicUpdates<S>,
     { key, keyRevision }: Known<S>,
     { ttlMs, value }: NonNullable<Changed<S, unknown>["next"]>,
     waitMs: number

@@ -8,7 +8,7 @@
 import type * as Clock from "effect/Clock"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
 
-export class FleetClock {
+export class SharedClock {
   readonly #clock: Clock.Clock
   /** The latest time of another program that was ahead, and when this one read it. */
   #aheadMs = -Infinity

@@ -2,9 +2,9 @@
 import type * as Clock from "effect/Clock"
 import type * as Effect from "effect/Effect"
 import type { KeyValueClient } from "../kv/KeyValueClient.ts"
-import { type Codec, type UpdateError, Updates } from "./AtomicUpdates.ts"
+import { AtomicUpdates, type Codec, type UpdateError } from "./AtomicUpdates.ts"
 import { ExpiryLeases } from "./ExpiryLeases.ts"
-import { FleetClock } from "./SharedClock.ts"
+import { SharedClock } from "./SharedClock.ts"
 
 /** The state as a change finds it. */
 export interface Present<S> {
@@ -42,12 +42,12 @@ const codec = <S>(): Codec<Stored<S>> => ({
 })
 
 export class TimedStates<S> {
-  readonly #updates: Updates<Stored<S>>
-  readonly #clock: FleetClock
+  readonly #updates: AtomicUpdates<Stored<S>>
+  readonly #clock: SharedClock
 
   constructor(store: KeyValueClient["Service"], clock: Clock.Clock) {
-    this.#updates = new Updates(store, new ExpiryLeases(store), codec<S>(), knownMax)
-    this.#clock = new FleetClock(clock)
+    this.#updates = new AtomicUpdates(store, new ExpiryLeases(store), codec<S>(), knownMax)
+    this.#clock = new SharedClock(clock)
   }
 
   /**

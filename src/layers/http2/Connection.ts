@@ -6,7 +6,7 @@
  */
 import { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
-import { Turns } from "./FramePacing.ts"
+import { FramePacing } from "./FramePacing.ts"
 import * as Frames from "./Frames.ts"
 import { errors, flags, headBytes, types } from "./Frames.ts"
 import { Decoder, headerBytesMax, type Headers, InvalidHeaders, noTable } from "./Hpack.ts"
@@ -83,14 +83,14 @@ const checkLength = ({ payload }: Frame, length: number): void => {
 }
 
 /** The turns of all connections of this process. */
-const allTurns = new Turns()
+const allTurns = new FramePacing()
 
 export class Connection {
   readonly #socket: Socket
   readonly #accept: Accept
   readonly #shared: Shared
   readonly #decoder = new Decoder()
-  readonly #turns: Turns
+  readonly #turns: FramePacing
   /** The beginning of a frame, or all frames that wait for their turn. */
   #rest: Buffer = none
   #isWaiting = false

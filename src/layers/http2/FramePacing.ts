@@ -9,7 +9,7 @@ const turnMs = 5
 /** Reading the clock takes time, too, so one reading is for this many frames. */
 const framesPerReading = 16
 
-export class Turns {
+export class FramePacing {
   readonly #nowMs: () => number
   readonly #waiting = new Set<() => void>()
   #framesLeft = framesPerReading

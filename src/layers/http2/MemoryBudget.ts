@@ -11,7 +11,7 @@ interface Held {
   bytes: number
 }
 
-export class HeldData {
+export class MemoryBudget {
   readonly #bytesMax: number
   readonly #connections = new Set<Held>()
   readonly #teamOf: (socket: Socket) => Team

@@ -8,12 +8,12 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { RaftClient } from "../../services/RaftClient.ts"
-import * as Basics from "./client/KeyOperations.ts"
+import * as KeyOperations from "./client/KeyOperations.ts"
 import * as Lease from "./client/Lease.ts"
 import * as Ranges from "./client/Ranges.ts"
 import type { Service } from "./client/Service.ts"
 import * as StoreAccess from "./client/StoreAccess.ts"
-import * as Typed from "./client/TypedValues.ts"
+import * as TypedValues from "./client/TypedValues.ts"
 import * as Watch from "./client/Watch.ts"
 import * as WatchStart from "./client/WatchStart.ts"
 
@@ -126,7 +126,7 @@ export const make = (client: RaftClient["Service"]): Service => WatchStart.order
 const storeOn = (client: RaftClient["Service"]): Service => {
   const store = StoreAccess.on(client)
   const self: Service = KeyValueClient.of({
-    ...Basics.make(client, store),
+    ...KeyOperations.make(client, store),
     ...Ranges.make(store),
     timeline: Effect.map(
       store.timeline,
@@ -137,7 +137,7 @@ const storeOn = (client: RaftClient["Service"]): Service => {
     leaderTimeMs: Lease.leaderTimeMs(store),
     lease: Lease.scoped(store),
     leases: Lease.leases(store),
-    schema: (schema) => Typed.make(self, Typed.formatOf(schema))
+    schema: (schema) => TypedValues.make(self, TypedValues.formatOf(schema))
   })
   return Object.assign(self, { [StoreAccess.connection]: client })
 }

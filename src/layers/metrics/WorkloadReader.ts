@@ -15,7 +15,7 @@ import { KeyValueClient, type RangeError, type Service } from "../kv/KeyValueCli
 import { prefixOf, unescape } from "../kv/ReservedPrefixes.ts"
 import * as JobQueue from "../queue/JobQueue.ts"
 import { keysOf, type QueueKeys, splitKey } from "../queue/model/QueueKeys.ts"
-import * as NameLimit from "./CardinalityLimit.ts"
+import * as CardinalityLimit from "./CardinalityLimit.ts"
 import type { CronField, LockField, QueueField, Row, Workload } from "./Workload.ts"
 
 /** Returns how long ago a revision was written, in milliseconds. */
@@ -172,13 +172,13 @@ const longMs = 60_000
 /** Returns an effect that reads the workload. It must not run twice at the same time. */
 export const make = (store: Service, ageOf: AgeOf): Effect.Effect<Workload, { readonly _tag: string }> => {
   const readLocks = makeLockReader(store, ageOf)
-  const limitQueues = NameLimit.make<QueueField>(({ failed = 0, oldestMs = 0, paused }) =>
+  const limitQueues = CardinalityLimit.make<QueueField>(({ failed = 0, oldestMs = 0, paused }) =>
     failed + (paused === 1 ? 0 : Math.floor(oldestMs / longMs))
   )
-  const limitCron = NameLimit.make<CronField>(({ failed = 0, overdueMs = 0 }) =>
+  const limitCron = CardinalityLimit.make<CronField>(({ failed = 0, overdueMs = 0 }) =>
     failed + Math.floor(overdueMs / longMs)
   )
-  const limitLocks = NameLimit.make<LockField>(({ waitedMs = 0 }) => Math.floor(waitedMs / longMs))
+  const limitLocks = CardinalityLimit.make<LockField>(({ waitedMs = 0 }) => Math.floor(waitedMs / longMs))
   return Effect.gen(function*() {
     const nowMs = Number(yield* Clock.monotonicTimeNanos) / 1e6
     return {

@@ -5,7 +5,7 @@ import * as Option from "effect/Option"
 import * as EffectStore from "effect/persistence/KeyValueStore"
 import * as Stream from "effect/Stream"
 import * as KnownOptions from "../../services/KnownOptions.ts"
-import { Updates } from "../expiring-state/AtomicUpdates.ts"
+import { AtomicUpdates } from "../expiring-state/AtomicUpdates.ts"
 import { describe } from "../expiring-state/ErrorMessages.ts"
 import { ExpiryLeases } from "../expiring-state/ExpiryLeases.ts"
 import { KeyValueClient } from "../kv/KeyValueClient.ts"
@@ -30,7 +30,7 @@ const make = (store: KeyValueClient["Service"], prefix: string): EffectStore.Key
     const message = describe(method, cause, prefix, key)
     return new EffectStore.KeyValueStoreError({ method, ...(key === undefined ? {} : { key }), message, cause })
   }
-  const updates = new Updates(store, new ExpiryLeases(store), { encode: identity, decode: identity }, 0)
+  const updates = new AtomicUpdates(store, new ExpiryLeases(store), { encode: identity, decode: identity }, 0)
   const read = <A>(method: string, key: string, convert: (stored: Uint8Array) => A) =>
     Effect.mapBoth(store.get(prefix + key), {
       onFailure: failed(method, key),

@@ -14,11 +14,11 @@ import type { Security } from "../client-protocol/RaftClientHttp.ts"
 import { lostDataAdvice } from "../peer/LostData.ts"
 import * as DisposableFolders from "../storage/DisposableFolders.ts"
 import * as LostQuorum from "../storage/LostQuorum.ts"
-import * as WalIdentity from "../storage/wal/ClusterIdCorrection.ts"
+import * as ClusterIdCorrection from "../storage/wal/ClusterIdCorrection.ts"
 import * as Recovery from "../storage/wal/Recovery.ts"
 import * as Segment from "../storage/wal/Segment.ts"
 import * as ClusterName from "./ClusterName.ts"
-import type * as Cluster from "./ClusterSettings.ts"
+import type * as ClusterSettings from "./ClusterSettings.ts"
 import * as Join from "./Join.ts"
 import * as RefusedCopy from "./RefusedCopy.ts"
 import { invalid, ServerError } from "./ServerError.ts"
@@ -26,7 +26,7 @@ import { type Name, SettingNames } from "./SettingNames.ts"
 
 /** The options that decide to which cluster a server belongs. */
 export interface Options<E> {
-  readonly cluster: Cluster.Cluster
+  readonly cluster: ClusterSettings.Cluster
   readonly directory: string
   /** The name of the cluster, or `undefined` if the operator has given none. */
   readonly givenName: string | undefined
@@ -39,7 +39,10 @@ export interface Options<E> {
 }
 
 /** Returns the request of a server that wants to join a cluster. */
-const joinRequest = <E>({ cluster: { id, url }, credentials, learner }: Options<E>, { servers }: Cluster.Joining) =>
+const joinRequest = <E>(
+  { cluster: { id, url }, credentials, learner }: Options<E>,
+  { servers }: ClusterSettings.Joining
+) =>
   Effect.map(credentials, (read): Join.Request => ({
     id,
     url,
@@ -90,7 +93,7 @@ const identityIn = Effect.fnUntraced(function*(directory: string, nodeId: NodeId
   if (first === undefined) return undefined
   const { clusterId, nodeId: owner } = (yield* Segment.readHeader(first)).identity
   if (rest.length > 0) return { clusterId, isCorrectable: false }
-  const unusedBy = (id: NodeId) => Effect.flatMap(Recovery.readHeaders([first], id), WalIdentity.unused)
+  const unusedBy = (id: NodeId) => Effect.flatMap(Recovery.readHeaders([first], id), ClusterIdCorrection.unused)
   const unused = yield* Effect.catch(unusedBy(nodeId), (error) =>
     Effect.flatMap(
       owner === nodeId ? Effect.undefined : Effect.orElseSucceed(unusedBy(owner), () => undefined),

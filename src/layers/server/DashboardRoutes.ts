@@ -11,7 +11,7 @@ import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import type * as Dashboard from "../ui/Dashboard.ts"
 import * as ClusterName from "./ClusterName.ts"
 import type { Cluster } from "./ClusterSettings.ts"
-import * as OwnClient from "./EmbeddedClient.ts"
+import * as EmbeddedClient from "./EmbeddedClient.ts"
 import type * as Security from "./Security.ts"
 import { isDashboardPath } from "./UserRoutes.ts"
 
@@ -39,7 +39,10 @@ const load = Effect.fnUntraced(function*(
     tokens,
     valueBytesMax,
     clientOf: (token) =>
-      Layer.provide(OwnClient.ofCaller(cluster, { tls, tokens }, own.urlOf, token), Layer.succeed(RaftNode, own.node))
+      Layer.provide(
+        EmbeddedClient.ofCaller(cluster, { tls, tokens }, own.urlOf, token),
+        Layer.succeed(RaftNode, own.node)
+      )
   })
 })
 

@@ -7,7 +7,7 @@ import * as Schema from "effect/Schema"
 import * as Options from "./Options.ts"
 import { describe, type Key, keys, type Values } from "./ServerSettings.ts"
 import * as SettingNames from "./SettingNames.ts"
-import * as Expected from "./ValidValues.ts"
+import * as ValidValues from "./ValidValues.ts"
 import { variableName } from "./VariableName.ts"
 
 const optional = <A>(config: Config.Config<A>): Config.Config<A | undefined> =>
@@ -17,7 +17,7 @@ const split = (given: string): ReadonlyArray<string> =>
   given.split(",").map((item) => item.trim()).filter((item) => item !== "")
 
 const Text = Schema.NonEmptyString.check(
-  Schema.makeFilter((text) => text.endsWith("\r") ? Expected.unixLines : undefined)
+  Schema.makeFilter((text) => text.endsWith("\r") ? ValidValues.unixLines : undefined)
 )
 
 const makeConfig = (key: Key): Config.Config<unknown> => {
@@ -35,7 +35,7 @@ const configError = (message: string): Config.ConfigError =>
 
 /** Leaves out the text, because it may be the PEM text of a key. */
 const invalidText = (variable: string) =>
-  Effect.fail(configError(`Invalid value for ${variable}. Expected: ${Expected.unixLines}`))
+  Effect.fail(configError(`Invalid value for ${variable}. Expected: ${ValidValues.unixLines}`))
 
 /** Fails with the reason why the value of a setting is invalid. */
 const invalid = (key: Key) => {
@@ -47,9 +47,9 @@ const invalid = (key: Key) => {
       (text) =>
         Effect.fail(configError(`Invalid value for ${variable}: ${JSON.stringify(text)}. Expected: ${expected}`))
     )
-  if (type === "number") return refuse(Expected.wholeNumberOf(flag))
-  if (type === "switch") return refuse(Expected.trueOrFalse)
-  return typeof type === "string" ? invalidText(variable) : refuse(Expected.oneOf(type))
+  if (type === "number") return refuse(ValidValues.wholeNumberOf(flag))
+  if (type === "switch") return refuse(ValidValues.trueOrFalse)
+  return typeof type === "string" ? invalidText(variable) : refuse(ValidValues.oneOf(type))
 }
 
 /** Reads an optional value. `refuse` replaces the error of its schema. */

@@ -2,13 +2,13 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { RaftNode } from "../../services/RaftNode.ts"
-import * as Access from "../api/AccessControl.ts"
+import * as AccessControl from "../api/AccessControl.ts"
 import type { Connections } from "../http/ConnectionLimits.ts"
 import * as Metrics from "../metrics/Metrics.ts"
 import type { PeerInbox } from "../peer/connections/PeerInbox.ts"
 import * as TransportSocket from "../peer/TransportSocket.ts"
 import { type Cluster, etcdUrl } from "./ClusterSettings.ts"
-import * as OwnClient from "./EmbeddedClient.ts"
+import * as EmbeddedClient from "./EmbeddedClient.ts"
 import { listenProblem } from "./Listener.ts"
 import type * as Security from "./Security.ts"
 import { ServerError } from "./ServerError.ts"
@@ -16,8 +16,8 @@ import { SettingNames } from "./SettingNames.ts"
 
 /** Returns a function that checks a `Host` header as the server's own API does. */
 const acceptHosts = (isOwn: (host: string) => boolean) => (header: string): boolean => {
-  const host = Access.parseHost(header)
-  return Access.isLocal(host) || isOwn(host)
+  const host = AccessControl.parseHost(header)
+  return AccessControl.isLocal(host) || isOwn(host)
 }
 
 export const layer = (
@@ -41,7 +41,7 @@ export const layer = (
       url: etcdUrl(cluster),
       metrics: Effect.provideService(Metrics.text({ connections: () => connections.counts }), RaftNode, node),
       isOwnHost: tls === undefined && tokens === undefined ? acceptHosts(ownHosts(node)) : () => true,
-      clientOf: (token) => OwnClient.ofCaller(cluster, { tls, tokens }, urlOf, token)
+      clientOf: (token) => EmbeddedClient.ofCaller(cluster, { tls, tokens }, urlOf, token)
     })
     return Layer.catch(served, (error) => {
       const message = listenProblem(place, error, name, "etcdListen")

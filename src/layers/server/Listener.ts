@@ -6,11 +6,11 @@ import { createServer as createTlsServer } from "node:https"
 import type { TLSSocket } from "node:tls"
 import * as ErrorTable from "../../services/ErrorTable.ts"
 import { maxHeaderSize } from "../api/Limits.ts"
-import * as Connections from "../http/ConnectionLimits.ts"
+import * as ConnectionLimits from "../http/ConnectionLimits.ts"
 import * as NodeHttpServer from "../http/platform/NodeHttpServer.ts"
 import * as RaftHttp from "../peer/RaftHttp.ts"
 import { type Place, placeText } from "./ClusterSettings.ts"
-import * as Loopback from "./LocalhostListener.ts"
+import * as LocalhostListener from "./LocalhostListener.ts"
 import type * as Security from "./Security.ts"
 import type * as SettingNames from "./SettingNames.ts"
 
@@ -39,7 +39,7 @@ const handshakeTimeoutMs = 10_000
  */
 const httpServer = (tls: Security.ServerTls | undefined, upgrades: Upgrades): Server => {
   const limits = {
-    ...Connections.serverOptions,
+    ...ConnectionLimits.serverOptions,
     maxHeaderSize: maxHeaderSize,
     shouldUpgradeCallback: upgrades
   }
@@ -62,7 +62,7 @@ const httpServer = (tls: Security.ServerTls | undefined, upgrades: Upgrades): Se
  */
 export const listener = (
   tls?: Security.ServerTls,
-  upgrades: Upgrades = Connections.serverOptions.shouldUpgradeCallback
+  upgrades: Upgrades = ConnectionLimits.serverOptions.shouldUpgradeCallback
 ): Server => {
   const server = httpServer(tls, upgrades)
   const onNewListener = (event: string | symbol): void => {
@@ -97,9 +97,9 @@ export const withoutListening = (make: () => Server) =>
 
 /** Listens for HTTP requests. `localhost` stands for two addresses. */
 export const listening = ({ host, port }: Place, make: () => Server) => {
-  const isLocal = Loopback.isLocalhost(host)
+  const isLocal = LocalhostListener.isLocalhost(host)
   let server: Server | undefined
-  const second = isLocal ? Loopback.listenOnSecond(port, () => server) : Effect.void
+  const second = isLocal ? LocalhostListener.listenOnSecond(port, () => server) : Effect.void
   const first = NodeHttpServer.layer(() => server = make(), {
     // Without a host, Node listens on all addresses, also on a machine that has no IPv6.
     ...(host === everywhere ? {} : { host: isLocal ? "127.0.0.1" : host }),

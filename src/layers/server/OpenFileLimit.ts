@@ -1,6 +1,6 @@
 /** Keeps the number of client connections within the system's limit of open files. */
 import * as Effect from "effect/Effect"
-import * as Connections from "../http/ConnectionLimits.ts"
+import * as ConnectionLimits from "../http/ConnectionLimits.ts"
 import { SettingNames } from "./SettingNames.ts"
 
 /** Limits for the load that a server accepts from its clients. */
@@ -27,7 +27,7 @@ export const openFilesMax = (): number | undefined => {
  * stop if it couldn't open its log.
  */
 export const withinFileLimit = Effect.fnUntraced(function*(given: Limits, node: string, filesMax = openFilesMax()) {
-  const connectionsMax = Connections.limitClients(given.connectionsMax, filesMax ?? Infinity)
+  const connectionsMax = ConnectionLimits.limitClients(given.connectionsMax, filesMax ?? Infinity)
   if (connectionsMax < given.connectionsMax) {
     const text = `the limit of open files allows fewer client connections than ${
       (yield* SettingNames)("connectionsMax")

@@ -5,7 +5,7 @@
 import * as Raft from "../../domain/Settings.ts"
 import { shown } from "../kv/Arguments.ts"
 import { describe, type Key, keys, type settings, type Values } from "./ServerSettings.ts"
-import * as Expected from "./ValidValues.ts"
+import * as ValidValues from "./ValidValues.ts"
 
 type Table = typeof settings
 
@@ -55,9 +55,9 @@ const examples: { readonly [K in Key]?: string } = {
 /** Describes the valid values of a setting if `value` is invalid. */
 const expected = (key: Key, value: unknown): string | undefined => {
   const { flag, type } = describe(key)
-  if (typeof type !== "string") return type.includes(value as string) ? undefined : Expected.oneOf(type)
-  if (type === "number") return typeof value === "number" ? undefined : Expected.wholeNumberOf(flag)
-  if (type === "switch") return typeof value === "boolean" ? undefined : Expected.trueOrFalse
+  if (typeof type !== "string") return type.includes(value as string) ? undefined : ValidValues.oneOf(type)
+  if (type === "number") return typeof value === "number" ? undefined : ValidValues.wholeNumberOf(flag)
+  if (type === "switch") return typeof value === "boolean" ? undefined : ValidValues.trueOrFalse
   if (type === "list") return [value].flat().every((one) => typeof one === "string") ? undefined : "a list of texts"
   if (typeof value === "string") return undefined
   return Object.hasOwn(examples, key) ? `text, such as "${examples[key]}"` : "text"

@@ -12,7 +12,7 @@ import { Buffer } from "node:buffer"
 import { type IncomingMessage, type Server, ServerResponse } from "node:http"
 import { Server as NetServer, type Socket } from "node:net"
 import { TLSSocket } from "node:tls"
-import * as Connections from "../http/ConnectionLimits.ts"
+import * as ConnectionLimits from "../http/ConnectionLimits.ts"
 import { isLoopbackAddress } from "../http/LoopbackAddress.ts"
 import { answerEarly } from "./Listener.ts"
 import { isOwnPath } from "./UserRoutes.ts"
@@ -39,7 +39,7 @@ type Request = readonly [IncomingMessage, ServerResponse | Socket, rest?: Buffer
 
 /** Returns true for a request that must open a connection of servers or clients. */
 const opensConnection = (request: IncomingMessage): boolean =>
-  request.headers.upgrade !== undefined && Connections.serverOptions.shouldUpgradeCallback(request)
+  request.headers.upgrade !== undefined && ConnectionLimits.serverOptions.shouldUpgradeCallback(request)
 
 /**
  * Serves a request for another protocol as an ordinary one, as Node does if nobody listens for
@@ -58,7 +58,7 @@ const ignoreUpgrade = (server: Server, request: IncomingMessage, stream: Socket,
 
 interface Titan {
   readonly server: Server
-  readonly connections: Connections.Connections
+  readonly connections: ConnectionLimits.Connections
 }
 
 export class ProgramServers {
@@ -72,7 +72,7 @@ export class ProgramServers {
   }
 
   /** Passes requests to `server` from now on. It need not listen. */
-  answerWith(server: Server, connections: Connections.Connections): void {
+  answerWith(server: Server, connections: ConnectionLimits.Connections): void {
     this.#titan = { server, connections }
   }
 
@@ -128,7 +128,7 @@ export class ProgramServers {
     const [message, to] = request
     if (!this.#admits(message.socket)) {
       if (to instanceof ServerResponse) to.writeHead(403, { connection: "close" }).end(forbidden)
-      else Connections.refuseUpgrade(to, `HTTP/1.1 403 Forbidden\r\nconnection: close\r\n\r\n${forbidden}`)
+      else ConnectionLimits.refuseUpgrade(to, `HTTP/1.1 403 Forbidden\r\nconnection: close\r\n\r\n${forbidden}`)
       return
     }
     this.#titan?.connections.adopt(message.socket)

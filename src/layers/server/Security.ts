@@ -20,7 +20,7 @@ import * as Tokens from "../http/Tokens.ts"
 import * as PemText from "../wire/PemText.ts"
 import * as Certificates from "./Certificates.ts"
 import { type Cluster, type Place, placeText } from "./ClusterSettings.ts"
-import * as Renewal from "./FileReload.ts"
+import * as FileReload from "./FileReload.ts"
 import * as SecretFile from "./SecretFile.ts"
 import { invalid } from "./ServerError.ts"
 import { type Name, SettingNames } from "./SettingNames.ts"
@@ -166,7 +166,7 @@ const openTls = Effect.fnUntraced(function*(files: Certificates.Files, id: NodeI
   yield* report(current)
   const listeners: Array<(options: SecureContextOptions) => void> = []
   const { failed, log } = yield* makeHandshakes(id)
-  const renewal = Renewal.follow<Certificates.Loaded>({
+  const renewal = FileReload.follow<Certificates.Loaded>({
     what: "certificates",
     paths,
     load: Effect.flatMap(Certificates.load(files, id), (loaded) => Certificates.refuseExpired(loaded, files)),
@@ -219,7 +219,7 @@ const openTokens = Effect.fnUntraced(function*(path: string) {
   const seen = yield* SecretFile.fingerprint([path])
   const load = loadTokens(path, TokenFile.makeParser())
   const tokens = new Tokens.Tokens(yield* load)
-  const follow = Renewal.follow({
+  const follow = FileReload.follow({
     what: "tokens",
     paths: [path],
     load,

@@ -13,10 +13,10 @@ import * as RaftNode from "../../services/RaftNode.ts"
 import * as RecentEvents from "../../services/RecentEvents.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import type { StorageError } from "../../services/Storage.ts"
-import * as Access from "../api/AccessControl.ts"
+import * as AccessControl from "../api/AccessControl.ts"
 import * as KvHttp from "../api/KeyValueHttp.ts"
 import * as ClientHttp from "../client-protocol/ClientHttp.ts"
-import * as Connections from "../http/ConnectionLimits.ts"
+import * as ConnectionLimits from "../http/ConnectionLimits.ts"
 import * as LogLevel from "../http/LogLevel.ts"
 import * as OtherProtocols from "../http/OtherProtocols.ts"
 import * as RequestBody from "../http/RequestBody.ts"
@@ -38,7 +38,7 @@ import * as EtcdPort from "./EtcdPort.ts"
 import * as LeaderReport from "./LeaderReport.ts"
 import * as ServerLimits from "./LimitReport.ts"
 import { listener, listening, type Upgrades, withoutListening } from "./Listener.ts"
-import type * as Limits from "./OpenFileLimit.ts"
+import type * as OpenFileLimit from "./OpenFileLimit.ts"
 import type { ProgramServers } from "./ProgramServers.ts"
 import * as QuickStart from "./QuickStart.ts"
 import type * as Security from "./Security.ts"
@@ -72,7 +72,7 @@ export interface Options {
   readonly commandBytesMax?: number | undefined
   readonly logSegmentBytes: number
   readonly peerProtocol: PeerProtocol
-  readonly limits: Limits.Limits
+  readonly limits: OpenFileLimit.Limits
   readonly security: Pick<Security.Open, "tls" | "tokens">
   /** Servers of the program that pass on requests. */
   readonly programServers?: ProgramServers | undefined
@@ -117,18 +117,22 @@ const ownHosts = (
   { status }: RaftNode.RaftNode["Service"]
 ) => {
   const known = new Set([
-    ...Access.parseHosts(urls.values()),
-    ...allowedHosts.map(Access.parseHost),
+    ...AccessControl.parseHosts(urls.values()),
+    ...allowedHosts.map(AccessControl.parseHost),
     listen.host.toLowerCase(),
     ...(etcd === undefined ? [] : [etcd.host.toLowerCase()]),
     hostname().toLowerCase()
   ])
   return (host: string): boolean =>
-    known.has(host) || Access.parseHosts(Effect.runSync(status).configuration.addresses.values()).has(host)
+    known.has(host) || AccessControl.parseHosts(Effect.runSync(status).configuration.addresses.values()).has(host)
 }
 
 /** The metrics of a server. */
-const observed = (connections: Connections.Connections, eventLoop: EventLoop.EventLoop, { valueBytesMax }: Options) =>
+const observed = (
+  connections: ConnectionLimits.Connections,
+  eventLoop: EventLoop.EventLoop,
+  { valueBytesMax }: Options
+) =>
   Layer.unwrap(Effect.gen(function*() {
     return Metrics.layer({
       connections: () => connections.counts,
@@ -185,8 +189,8 @@ const makeListener = (
   { cluster: { listen }, limits, programServers, security: { tls, tokens } }: Options,
   upgrades?: Upgrades
 ) => {
-  const connections = new Connections.Connections(
-    { ...Connections.defaults, clientsMax: limits.connectionsMax },
+  const connections = new ConnectionLimits.Connections(
+    { ...ConnectionLimits.defaults, clientsMax: limits.connectionsMax },
     () => performance.now(),
     (authorization) => teamOf(tokens?.grantOf(authorization))
   )
@@ -211,7 +215,7 @@ const makeListener = (
  */
 export const served = <E, R>(
   options: Options,
-  further: (connections: Connections.Connections) => Layer.Layer<never, E, R>,
+  further: (connections: ConnectionLimits.Connections) => Layer.Layer<never, E, R>,
   upgrades?: Upgrades
 ) => {
   const { cluster: { id, urls }, security: { tls, tokens } } = options
@@ -249,7 +253,7 @@ export const served = <E, R>(
     ).pipe(
       // A request passes the limits, then the dashboard, then the access control of the API.
       Layer.provideMerge(DashboardRoutes.layer(options, urlOf)),
-      Layer.provideMerge(Connections.layer({ connections, node: id, drain: RequestBody.drain })),
+      Layer.provideMerge(ConnectionLimits.layer({ connections, node: id, drain: RequestBody.drain })),
       Layer.provide(Layer.succeed(RaftNode.RaftNode, raftNode)),
       Layer.provide(Layer.succeed(RecentEvents.RecentEvents, events))
     )

@@ -4,7 +4,7 @@
  */
 import * as Raft from "../../domain/Settings.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
-import * as Connections from "../http/ConnectionLimits.ts"
+import * as ConnectionLimits from "../http/ConnectionLimits.ts"
 import { valueBytesMax, valueBytesMaxDefault } from "../kv/model/Limits.ts"
 import { databaseDefaults, statementMsLongest } from "../sql/model/Limits.ts"
 import { segmentBytesDefault, segmentBytesMax } from "../storage/Limits.ts"
@@ -127,7 +127,7 @@ const server = {
   connectionsMax: {
     flag: "connections-max",
     type: "number",
-    default: Connections.defaults.clientsMax,
+    default: ConnectionLimits.defaults.clientsMax,
     min: 1,
     meaning: "Maximum number of client connections, not counting other servers"
   },

@@ -9,7 +9,7 @@ import type { PeerInbox } from "../peer/connections/PeerInbox.ts"
 import * as TransportSocket from "../peer/TransportSocket.ts"
 import type { Described } from "../sql/server/Databases.ts"
 import type { Cluster } from "./ClusterSettings.ts"
-import * as OwnClient from "./EmbeddedClient.ts"
+import * as EmbeddedClient from "./EmbeddedClient.ts"
 import type * as Security from "./Security.ts"
 
 export interface Options {
@@ -44,7 +44,7 @@ export const open = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
   const Databases = yield* Effect.promise(() => import("../sql/server/Databases.ts"))
   const { machines, migrate, own } = Databases.make(databases, directory)
   const migrating = Effect.gen(function*() {
-    const toLeader = yield* clientOf(OwnClient.layer(cluster, tls, yield* TransportSocket.urlOf, { token }))
+    const toLeader = yield* clientOf(EmbeddedClient.layer(cluster, tls, yield* TransportSocket.urlOf, { token }))
     yield* migrate(toLeader, yield* clientOf(RaftClient.layerNode({ deadlineMs: localDeadlineMs })))
   }).pipe(Effect.scoped, Effect.tapDefect(Effect.logError), Effect.annotateLogs({ node: cluster.id }))
   return {

@@ -12,13 +12,13 @@ import type { Databases } from "../sql/model/Options.ts"
 import * as DisposableFolders from "../storage/DisposableFolders.ts"
 import { permissionProblem } from "../storage/wal/File.ts"
 import * as AutomaticBackups from "./AutomaticBackups.ts"
-import * as Membership from "./ClusterLookup.ts"
-import * as Cluster from "./ClusterSettings.ts"
+import * as ClusterLookup from "./ClusterLookup.ts"
+import * as ClusterSettings from "./ClusterSettings.ts"
 import * as DatabaseSettings from "./DatabaseSettings.ts"
-import * as Limits from "./OpenFileLimit.ts"
+import * as OpenFileLimit from "./OpenFileLimit.ts"
 import * as Security from "./Security.ts"
 import { invalid, type ServerError } from "./ServerError.ts"
-import type * as Composition from "./ServerLayer.ts"
+import type * as ServerLayer from "./ServerLayer.ts"
 import { type Complete, complete, describe, givenIn, keys, type Values } from "./ServerSettings.ts"
 import { type Name, SettingNames } from "./SettingNames.ts"
 import { awaitPredecessor } from "./Takeover.ts"
@@ -61,7 +61,7 @@ const parseCluster = Effect.fnUntraced(function*(values: Complete, isTls: boolea
   const { id, join = [], learner, peers = [] } = values
   const name = yield* SettingNames
   if (id === undefined) return yield* invalid(`${name("id")}: missing; give each server an id, such as n1`)
-  const parsed = Cluster.parse({ ...values, id, join, peers, isTls, name })
+  const parsed = ClusterSettings.parse({ ...values, id, join, peers, isTls, name })
   if ("problem" in parsed) return yield* invalid(parsed.problem)
   if (learner && join.length === 0) {
     return yield* invalid(
@@ -107,8 +107,8 @@ export type Checked = Effect.Success<ReturnType<typeof check>>
 
 /** A server that can start. */
 export interface Prepared<E = never> {
-  readonly composition: Composition.StoreOptions & { readonly security: Security.Open }
-  readonly membership: Membership.Options<E>
+  readonly composition: ServerLayer.StoreOptions & { readonly security: Security.Open }
+  readonly membership: ClusterLookup.Options<E>
   /** The server has no data yet. */
   readonly isNew: boolean
 }
@@ -121,10 +121,13 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
   token: Effect.Effect<RaftClientHttp.Security["token"], E>
 ): Effect.fn.Return<Prepared<E>, StorageError | SettingsError | ServerError | E> {
   const { connectionsMax, waitingBytesMax, waitingRequestsMax } = values
-  const limits = yield* Limits.withinFileLimit({ connectionsMax, waitingRequestsMax, waitingBytesMax }, cluster.id)
+  const limits = yield* OpenFileLimit.withinFileLimit(
+    { connectionsMax, waitingRequestsMax, waitingBytesMax },
+    cluster.id
+  )
   const security = yield* Security.open(cluster, values)
   const { allowedHosts = [], directory, learner, logSegmentBytes, peerProtocol, valueBytesMax } = values
-  const membership: Membership.Options<E> = {
+  const membership: ClusterLookup.Options<E> = {
     cluster,
     directory,
     name: values.cluster,
@@ -136,7 +139,7 @@ export const prepare = Effect.fnUntraced(function*<E = never>(
     )
   }
   yield* awaitPredecessor(directory, cluster)
-  const { clusterId, isNew } = yield* Membership.findClusterId(membership)
+  const { clusterId, isNew } = yield* ClusterLookup.findClusterId(membership)
   if (backups !== undefined) yield* DisposableFolders.warn(backups.directory)
   const composition = {
     cluster,

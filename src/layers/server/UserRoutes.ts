@@ -17,7 +17,7 @@ import type * as Types from "effect/Types"
 import type { IncomingMessage } from "node:http"
 import * as ErrorResponse from "../../services/ErrorResponse.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
-import * as Connections from "../http/ConnectionLimits.ts"
+import * as ConnectionLimits from "../http/ConnectionLimits.ts"
 import { requestPath } from "../http/RequestUrl.ts"
 import type { PeerInbox } from "../peer/connections/PeerInbox.ts"
 import * as TransportSocket from "../peer/TransportSocket.ts"
@@ -36,7 +36,7 @@ export const isDashboardPath = (url: string): boolean => dashboardPath.test(url)
 
 /** Lets requests for the program's own paths open WebSockets. */
 export const upgrades = (request: IncomingMessage): boolean =>
-  Connections.serverOptions.shouldUpgradeCallback(request) ||
+  ConnectionLimits.serverOptions.shouldUpgradeCallback(request) ||
   (request.method === "GET" && !isOwnPath(request.url ?? "") &&
     request.headers.upgrade?.toLowerCase() === "websocket")
 

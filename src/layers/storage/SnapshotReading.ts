@@ -4,7 +4,7 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import type { Snapshot } from "../../domain/Snapshot.ts"
-import * as ContentEnd from "../../services/SnapshotSeek.ts"
+import * as SnapshotSeek from "../../services/SnapshotSeek.ts"
 import type { SnapshotReader, StorageError } from "../../services/Storage.ts"
 import { checkedBytesPerSecond } from "./Limits.ts"
 import { blockBytes, Blocks, type Checksums, corrupt, damageIn, describe, type Read } from "./SnapshotBlocks.ts"
@@ -56,7 +56,7 @@ const afterCheck = (path: string, read: Read, sizeBytes: number): SnapshotReader
 
 const inBlocks = (path: string, read: Read, { checksums, contentAt }: Layout): SnapshotReader["content"] => {
   const blocks = new Blocks(path, read, checksums)
-  return ContentEnd.attach(blocks.content(contentAt, Infinity), (bytes) => blocks.content(contentAt, bytes))
+  return SnapshotSeek.attach(blocks.content(contentAt, Infinity), (bytes) => blocks.content(contentAt, bytes))
 }
 
 /** Opens a snapshot. Without `layout`, its content begins with a check of the whole file. */

@@ -41,12 +41,12 @@ import { Verifying } from "./SnapshotBlocks.ts"
 import * as SnapshotFile from "./SnapshotFile.ts"
 import * as SnapshotRecovery from "./SnapshotRecovery.ts"
 import { failed } from "./SnapshotRecovery.ts"
-import * as WalIdentity from "./wal/ClusterIdCorrection.ts"
+import * as ClusterIdCorrection from "./wal/ClusterIdCorrection.ts"
 import { lock } from "./wal/DirectoryLock.ts"
 import * as File from "./wal/File.ts"
 import * as Recovery from "./wal/Recovery.ts"
 import * as Segment from "./wal/Segment.ts"
-import { WriteWatch } from "./wal/SlowWrites.ts"
+import { SlowWrites } from "./wal/SlowWrites.ts"
 import * as Writer from "./wal/Writer.ts"
 
 export { segmentBytesDefault, segmentBytesMax } from "./Limits.ts"
@@ -110,10 +110,10 @@ const correctCluster = Effect.fnUntraced(function*(
   const stored = yield* Recovery.readHeaders(segments, wanted.nodeId)
   const identity = stored[0]?.header.identity
   if (identity === undefined || identity.clusterId === wanted.clusterId) return
-  if ((yield* WalIdentity.unused(stored)) === undefined) return
+  if ((yield* ClusterIdCorrection.unused(stored)) === undefined) return
   yield* DisksFile.read(directory, identity)
   yield* DisksFile.remove(directory)
-  yield* WalIdentity.renew(directory, { ...identity, clusterId: wanted.clusterId }, segmentBytes)
+  yield* ClusterIdCorrection.renew(directory, { ...identity, clusterId: wanted.clusterId }, segmentBytes)
 })
 
 /**
@@ -164,7 +164,7 @@ interface Directory {
   readonly identity: Identity
   readonly segmentBytes: number
   readonly scope: Scope.Scope
-  readonly watch: WriteWatch
+  readonly watch: SlowWrites
   readonly verifying: Verifying
 }
 
@@ -330,7 +330,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   if (problem !== undefined) return yield* failed(directory, problem)
   const { identity, knownDisks, ...files } = yield* openDirectory(directory, wanted, segmentBytes)
   const [scope, verifying] = [yield* Effect.scope, yield* Verifying]
-  const watch = new WriteWatch(directory, options.slowWriteMs ?? slowWriteMsDefault)
+  const watch = new SlowWrites(directory, options.slowWriteMs ?? slowWriteMsDefault)
   const writing = Semaphore.makeUnsafe(1)
   const deleting = Semaphore.makeUnsafe(1)
   const writingThen = makeWritingThen(writing)

@@ -13,7 +13,7 @@ import type { RaftClient } from "../../services/RaftClient.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
 import type * as RaftNode from "../../services/RaftNode.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
-import * as Access from "../api/AccessControl.ts"
+import * as AccessControl from "../api/AccessControl.ts"
 import * as Errors from "../api/Errors.ts"
 import { completeHeaders } from "../api/ResponseHeaders.ts"
 import { type Answer, errorAnswer, isRead, type Request } from "../api/Responses.ts"
@@ -148,7 +148,7 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
     }
     const job = options.valueBytesMax === undefined ? undefined : JobRoutes.find(request)
     // The client of a limited token refuses the data for which it has no right.
-    const unauthorized = tokens && Access.refuseRole(tokens, request, job?.role ?? "read", "part")
+    const unauthorized = tokens && AccessControl.refuseRole(tokens, request, job?.role ?? "read", "part")
     if (unauthorized !== undefined) return unauthorized
     if (job !== undefined) return Effect.provideService(Clients.provideClient(job.handler), Clients.Clients, clients)
     return Effect.succeed(path === "/ui/cluster" && isRead(request) ? cluster(request) : notFound(request))

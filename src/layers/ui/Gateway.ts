@@ -12,7 +12,7 @@ import type { IncomingMessage } from "node:http"
 import * as ErrorResponse from "../../services/ErrorResponse.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
-import * as Access from "../api/AccessControl.ts"
+import * as AccessControl from "../api/AccessControl.ts"
 import * as Errors from "../api/Errors.ts"
 import { type Answer, errorAnswer, isRead, type Request } from "../api/Responses.ts"
 import * as NodeStream from "../http/platform/NodeStream.ts"
@@ -179,7 +179,7 @@ export const answer = <E, R>(
 ): Effect.Effect<Answer, E, R> => {
   const request = toApi(page)
   const { tokens } = options
-  const refused = tokens === undefined ? undefined : Access.refuseRoute(tokens, request, options.hasStore)
+  const refused = tokens === undefined ? undefined : AccessControl.refuseRoute(tokens, request, options.hasStore)
   if (refused !== undefined) return refused
   return isUnsized(request)
     ? Effect.succeed(errorAnswer(new Errors.LengthRequired({ message: RequestBody.noLength })))

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Option from "effect/Option"
 import * as ErrorResponse from "../../services/ErrorResponse.ts"
-import * as Access from "../api/AccessControl.ts"
+import * as AccessControl from "../api/AccessControl.ts"
 import { type Answer, isRead, type Request } from "../api/Responses.ts"
 import { isLoopbackAddress } from "../http/LoopbackAddress.ts"
 import * as RequestBody from "../http/RequestBody.ts"
@@ -63,7 +63,7 @@ const isLinkToPage = (request: Request): boolean =>
   request.headers["sec-fetch-mode"] === "navigate" && request.headers["sec-fetch-dest"] === "document"
 
 const isLocalHost = (header: string): boolean => {
-  const host = Access.parseHost(header)
+  const host = AccessControl.parseHost(header)
   return host === "localhost" || host.endsWith(".localhost") || isLoopbackAddress(host.replace(/^\[|\]$/g, ""))
 }
 

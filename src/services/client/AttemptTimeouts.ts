@@ -7,7 +7,7 @@
 /** The limit may grow to this multiple of `attemptMs`, or to half the deadline if that is more. */
 const growthMax = 8
 
-export class AttemptLimits {
+export class AttemptTimeouts {
   readonly #attemptMs: number
   readonly #msMax: number
   /** The limits of servers whose attempts have timed out since any server last answered. */

@@ -11,7 +11,7 @@ import * as Exit from "effect/Exit"
 import * as Stream from "effect/Stream"
 import type { RequestKind } from "../machine/Machine.ts"
 import * as Reply from "../machine/Reply.ts"
-import * as Roles from "../machine/RequiredRoles.ts"
+import * as RequiredRoles from "../machine/RequiredRoles.ts"
 import * as Rights from "../machine/Rights.ts"
 import type { OwnedRequests } from "../node/NodeRequests.ts"
 import type { Service } from "../NodeService.ts"
@@ -81,7 +81,7 @@ export const hasSomewhere = (holder: Holder | undefined, needed: Role): holder i
   holder !== undefined && Rights.includes(holder.role, needed) &&
   (!isLimited(holder) || Rights.coverSomething(holder.rights, needed))
 
-const usualRole = Roles.roleFor({})
+const usualRole = RequiredRoles.roleFor({})
 
 /** Returns the bytes that the node must get instead of `request`, or the refusal. */
 const decide = (

@@ -1,6 +1,4 @@
-/**
- * Lets typed state machines require higher roles for some of their requests (`RequiredRoles.ts`).
- */
+/** Lets typed state machines require higher roles for some requests (`RequiredRoles.ts`). */
 import type { Role } from "../RaftErrors.ts"
 import type { Codecs, StateMachine } from "./Machine.ts"
 import type { Codec } from "./ValueCodec.ts"

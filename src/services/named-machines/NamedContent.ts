@@ -18,7 +18,7 @@ import * as Stream from "effect/Stream"
 import { databaseOf } from "../machine/MachineNames.ts"
 import { SchemaLayout } from "../machine/SchemaLayout.ts"
 import { jsonBytes } from "../machine/SchemaNotes.ts"
-import * as ContentEnd from "../SnapshotSeek.ts"
+import * as SnapshotSeek from "../SnapshotSeek.ts"
 
 const Head = Schema.Struct({
   name: Schema.String,
@@ -178,7 +178,7 @@ const readContent = <E>(
  * Returns the content from the machine at `position` on, which is one of `count`. Returns
  * `undefined` if the snapshot has no sizes.
  */
-const jump = Effect.fnUntraced(function*<E>(end: ContentEnd.ContentEnd<E>, position: number, count: number) {
+const jump = Effect.fnUntraced(function*<E>(end: SnapshotSeek.ContentEnd<E>, position: number, count: number) {
   const sizesBytes = sizeBytes * count + sizesMark.length
   const sizes = yield* new Incoming(yield* Stream.toPull(end(sizesBytes))).peek(sizesBytes)
   if (!sizesMark.every((byte, i) => sizes[sizeBytes * count + i] === byte)) return undefined
@@ -217,7 +217,7 @@ export const read = <E>(
     yield* incoming.take(mark.length + 1)
     const machines = heads.decode(yield* incoming.frame)
     receive.begin(machines)
-    const end = ContentEnd.of(content)
+    const end = SnapshotSeek.of(content)
     let left = yield* readContent(incoming, receive.store)
     for (const [position, machine] of machines.entries()) {
       if (left !== undefined) {

@@ -19,7 +19,7 @@ import { refusing } from "../machine/StartupCheck.ts"
 import { inSlices } from "../Slices.ts"
 import type { Committed } from "../StateMachine.ts"
 import type { Storage, StorageError } from "../Storage.ts"
-import { ReadTurns } from "./FairReads.ts"
+import { FairReads } from "./FairReads.ts"
 import * as FeatureLevels from "./FeatureLevels.ts"
 import { LongQueries } from "./LongQueries.ts"
 import type { Outcome, PendingRequests } from "./PendingRequests.ts"
@@ -313,7 +313,7 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
   const tasks = yield* Queue.unbounded<Task>()
   let { last, level, sessions } = given.restored
   const long = new LongQueries(() => Queue.offerUnsafe(tasks, { _tag: "Query" }))
-  const turns = new ReadTurns(given.now)
+  const turns = new FairReads(given.now)
   const parts: Parts = { ...given, long, turns, sessions: () => sessions }
   const waiting = new WaitingReads((id) => parts.requests.queryOf(id) !== undefined)
   const renumber = Renumbering.make(parts)

@@ -13,7 +13,7 @@ import type { Stall } from "../status/NodeStatus.ts"
  */
 const patienceMsMax = 30_000
 
-export class ApplyWatch {
+export class ApplyMonitor {
   #current: Omit<Stall, "ms"> = { work: "Apply", from: 0, to: 0 }
   #sinceMs = Infinity
   /** The duration of the slowest completed work. */

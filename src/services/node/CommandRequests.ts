@@ -24,7 +24,7 @@ import {
 import * as Reads from "../Reads.ts"
 import { currentTeam, type Team } from "../Teams.ts"
 import { gathered } from "./BatchAnswers.ts"
-import * as Slab from "./ByteArena.ts"
+import * as ByteArena from "./ByteArena.ts"
 import * as EarlierAttempts from "./EarlierAttempts.ts"
 import type { EarlyCommands } from "./EarlyCommands.ts"
 import { isSettled } from "./Leadership.ts"
@@ -226,7 +226,7 @@ const ownAnswer = <E>(exit: Exit.Exit<Uint8Array, E>): Exit.Exit<Uint8Array, E> 
  * it is, because a client could forge the entries that only leaders may write.
  */
 const runningEarly = ({ applier, requests, turns: { state } }: Parts, early: EarlyCommands) => {
-  const copy = Slab.make()
+  const copy = ByteArena.make()
   return (
     work: EarlyWork,
     { command, sequenced }: Asked,
@@ -314,7 +314,7 @@ export const make = (parts: Parts, early: EarlyCommands): CommandRequests => {
   const full = refusalWhenFull(parts)
   const register = registering(parts, full, early)
   const open = openingSession(parts, full)
-  const copy = Slab.make()
+  const copy = ByteArena.make()
   const submit = (proposals: ReadonlyArray<Proposal>, team: Team): void =>
     team === undefined ? offer({ _tag: "Propose", proposals }) : windows.add(team, proposals)
   /**

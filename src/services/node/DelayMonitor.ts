@@ -33,7 +33,7 @@ const stepMs = 20
 
 const none: ReadonlyArray<Event> = []
 
-export class Delays {
+export class DelayMonitor {
   readonly #settings: Required<Settings>
   /** The time at which the grace will have fallen to 0. */
   #calmAtMs = -Infinity

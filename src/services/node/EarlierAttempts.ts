@@ -12,7 +12,7 @@ import { isRefusal } from "../Refusal.ts"
 import type * as Applier from "./Applier.ts"
 import { isSettled } from "./Leadership.ts"
 import type * as TurnLoop from "./TurnLoop.ts"
-import type { WriteWindows } from "./WritePacing.ts"
+import type { WritePacing } from "./WritePacing.ts"
 
 /** The most entries that are searched for an earlier attempt. */
 const searchedMax = 1024
@@ -20,7 +20,7 @@ const searchedMax = 1024
 interface Parts {
   readonly applier: Pick<Applier.Applier, "lastApplied" | "sessions">
   readonly turns: Pick<TurnLoop.TurnLoop, "hasProposals" | "state">
-  readonly windows: Pick<WriteWindows, "holds">
+  readonly windows: Pick<WritePacing, "holds">
 }
 
 /**

@@ -18,7 +18,7 @@ export interface ReadyRead {
 /** A slice ends after this time, in milliseconds, unless the apply loop ends it earlier. */
 const sliceMs = 5
 
-export class ReadTurns {
+export class FairReads {
   readonly #queues = new Map<Team, LinkedSet<ReadyRead>>()
   readonly #now: () => number
   #dueUntilMs = -Infinity

@@ -21,7 +21,7 @@ import type { CommandTraces } from "./CommandTraces.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 import type * as TurnLoop from "./TurnLoop.ts"
-import type { WriteWindows } from "./WritePacing.ts"
+import type { WritePacing } from "./WritePacing.ts"
 
 /**
  * One of several commands that are proposed together.
@@ -170,7 +170,7 @@ export type Entrance = NodeRequests
 export interface Parts {
   readonly requests: PendingRequests
   readonly turns: TurnLoop.TurnLoop
-  readonly windows: WriteWindows
+  readonly windows: WritePacing
   readonly applier: Applier.Applier
   readonly now: () => number
   readonly isStopped: () => boolean

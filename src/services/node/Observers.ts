@@ -16,7 +16,7 @@ import { MachineOpenings } from "./MachineOpenings.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 import { Subscriptions } from "./Subscriptions.ts"
 import { newId, Timelines } from "./Timelines.ts"
-import { WriteWindows } from "./WritePacing.ts"
+import { WritePacing } from "./WritePacing.ts"
 
 /**
  * Returns why a server learns about no new commands, or `undefined` if it does, or if its cluster
@@ -51,7 +51,7 @@ export const make = Effect.fnUntraced(function*(
   const subscriptions = new Subscriptions({ ...served, timeline: timelines.awaited, outage, run })
   const leadership = new Leadership()
   const openings = new MachineOpenings({ ...node, machine, levels, transport })
-  const windows = new WriteWindows({ ...node, requests, run })
+  const windows = new WritePacing({ ...node, requests, run })
   const onTurn = (latest: NodeState.NodeState): void => {
     transport.useGrace?.(latest.graceMs)
     leaderless.observe(latest)

@@ -9,8 +9,8 @@ import { CurrentRead, type ReadContext } from "../machine/Machine.ts"
 import * as PromptQueries from "../machine/PromptQueries.ts"
 import type { StateMachine } from "../StateMachine.ts"
 import { CurrentTeam } from "../Teams.ts"
-import type { ApplyWatch } from "./ApplyMonitor.ts"
-import type { ReadTurns, ReadyRead } from "./FairReads.ts"
+import type { ApplyMonitor } from "./ApplyMonitor.ts"
+import type { FairReads, ReadyRead } from "./FairReads.ts"
 import type { LongQueries } from "./LongQueries.ts"
 import { noQuery } from "./NoQuery.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
@@ -19,9 +19,9 @@ import type { Read } from "./WaitingReads.ts"
 export interface Parts {
   readonly stateMachine: StateMachine["Service"]
   readonly requests: PendingRequests
-  readonly watch: ApplyWatch
+  readonly watch: ApplyMonitor
   readonly long: LongQueries
-  readonly turns: ReadTurns
+  readonly turns: FairReads
 }
 
 /** The most bytes of answers between two yields, and in the slice of a team. */

@@ -4,12 +4,12 @@ import type { LogIndex } from "../../domain/Entry.ts"
 import type { Renumbering } from "../../domain/Numbering.ts"
 import type { Sessions } from "../../domain/Session.ts"
 import type { StateMachine } from "../StateMachine.ts"
-import type { ApplyWatch } from "./ApplyMonitor.ts"
+import type { ApplyMonitor } from "./ApplyMonitor.ts"
 
 interface Parts {
   readonly stateMachine: StateMachine["Service"]
   readonly sessions: () => Sessions
-  readonly watch: ApplyWatch
+  readonly watch: ApplyMonitor
 }
 
 /** Returns an effect for the state after entry `lastApplied`. It changes the state only once. */

@@ -27,7 +27,7 @@ import * as Pull from "effect/Pull"
 import * as Stream from "effect/Stream"
 import type { Raised } from "../../domain/Levels.ts"
 import type { Captured, Saved, SavedSession } from "../../domain/Session.ts"
-import * as ContentEnd from "../SnapshotSeek.ts"
+import * as SnapshotSeek from "../SnapshotSeek.ts"
 
 const format = 1
 const initialFormat = 2
@@ -286,7 +286,7 @@ export const read = <E, E2>(
     const { saved } = reader
     if (reader.isInitial) return { ...saved, isInitial: true }
     const rest = Stream.concat(Stream.fromIterable(early), Stream.fromPull(Effect.succeed(pull)))
-    yield* restore(ContentEnd.attach(rest, ContentEnd.of(content)), saved.level)
+    yield* restore(SnapshotSeek.attach(rest, SnapshotSeek.of(content)), saved.level)
     return saved
   }))
 

@@ -6,7 +6,7 @@ import * as Compactor from "./Compactor.ts"
 import * as FailedCommands from "./FailedCommands.ts"
 import type { Parts } from "./Interpreter.ts"
 import * as SnapshotReceiver from "./SnapshotReceiver.ts"
-import * as SnapshotRenewal from "./SnapshotRepair.ts"
+import * as SnapshotRepair from "./SnapshotRepair.ts"
 import * as SnapshotSender from "./SnapshotSender.ts"
 
 export const make = Effect.fnUntraced(function*(
@@ -20,6 +20,6 @@ export const make = Effect.fnUntraced(function*(
   const failedCommands = FailedCommands.make(compactor, () => shared.state().snapshot.last.index)
   const loops = [compactor.run, failedCommands.run, sender.run, receiver.run]
   const { checkSnapshot, identity: { nodeId } } = shared.storage
-  if (checkSnapshot !== undefined) loops.push(SnapshotRenewal.run(nodeId, checkSnapshot, compactor))
+  if (checkSnapshot !== undefined) loops.push(SnapshotRepair.run(nodeId, checkSnapshot, compactor))
   return { compactor, sender, receiver, failedCommands, loops }
 })

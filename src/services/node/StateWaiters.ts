@@ -12,7 +12,7 @@ export interface Parts {
 /** The most callers that go on together. Resuming 20,000 watches at once would take a second. */
 const resumedMax = 200
 
-export class Waiting {
+export class StateWaiters {
   readonly #parts: Parts
   readonly #mustWait: (state: NodeState) => boolean
   readonly #callers = new Set<() => void>()

@@ -23,7 +23,7 @@ import * as EarlierSessions from "./EarlierSessions.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
 import { isSettled } from "./Leadership.ts"
 import type { NodeRequests } from "./NodeRequests.ts"
-import { type Parts as WaitingParts, Waiting } from "./StateWaiters.ts"
+import { type Parts as WaitingParts, StateWaiters } from "./StateWaiters.ts"
 
 /** The longest time that requests wait for members that don't connect, in milliseconds. */
 const waitMsMax = 3000
@@ -62,9 +62,9 @@ const isReader = (consistency: string | undefined) => (state: NodeState): boolea
 
 export class Timelines {
   readonly #parts: Parts
-  readonly #requests: Waiting
+  readonly #requests: StateWaiters
   /** Subscriptions, by whether they need the timeline even in an upgraded cluster. */
-  readonly #subscriptions: { readonly any: Waiting; readonly needing: Waiting }
+  readonly #subscriptions: { readonly any: StateWaiters; readonly needing: StateWaiters }
   /** The size of the commands that wait. */
   #waitingBytes = 0
   /** The feature level that the command needs. */
@@ -85,10 +85,10 @@ export class Timelines {
 
   constructor(parts: Parts) {
     this.#parts = parts
-    this.#requests = new Waiting(parts, (state) => this.#mustWait(state))
+    this.#requests = new StateWaiters(parts, (state) => this.#mustWait(state))
     this.#subscriptions = {
-      any: new Waiting(parts, (state) => !this.#isUpgraded(state) && this.#isComing(state)),
-      needing: new Waiting(parts, (state) => this.#isComing(state))
+      any: new StateWaiters(parts, (state) => !this.#isUpgraded(state) && this.#isComing(state)),
+      needing: new StateWaiters(parts, (state) => this.#isComing(state))
     }
     const { clusterId, id, machine: { levels, timelines } } = parts
     const command = timelines?.begin({ id, clusterId, timeMs: 0 })

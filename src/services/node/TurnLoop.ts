@@ -32,7 +32,7 @@ import { diskStallMs } from "../../domain/Settings.ts"
 import * as Step from "../../domain/Step.ts"
 import type { Stall, Work } from "../status/NodeStatus.ts"
 import * as Timer from "../Timer.ts"
-import { Delays } from "./DelayMonitor.ts"
+import { DelayMonitor } from "./DelayMonitor.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 
 type Interpret = (command: Command) => Effect.Effect<void>
@@ -220,7 +220,7 @@ const makeTiming = (
   heldUntilMs: (state: NodeState) => number,
   onDue: () => void
 ) => {
-  const delays = new Delays(initial.settings)
+  const delays = new DelayMonitor(initial.settings)
   const timer = Timer.make(now, onDue, (lateMs) => delays.late(lateMs, now()))
   const arm = (state: NodeState): void =>
     timer.arm(Math.min(Step.nextDeadlineMs(state), requests.nextDeadlineMs(), heldUntilMs(state)))

@@ -46,7 +46,7 @@ interface Growth {
   readonly bytes: Shares
 }
 
-export class WriteWindows {
+export class WritePacing {
   readonly #parts: Parts
   /** Only teams with waiting commands have a queue. */
   readonly #queues = new Map<string, LinkedSet<Proposal>>()

@@ -37,7 +37,7 @@ const checkStepped = ({ after, before, commands, event }: Observed): void => {
 const IsRebuilding = Context.Reference("titan/testing/IsRebuilding", { defaultValue: () => false })
 
 /** All checks of one cluster. */
-export class Watch {
+export class InvariantChecks {
   readonly figure3: Figure3
   readonly #votes = new VoteRules()
   readonly #timers = new TimerRules()

@@ -26,7 +26,7 @@ import { StateMachine } from "../../services/StateMachine.ts"
 import { Storage, type StorageError } from "../../services/Storage.ts"
 import { Transport } from "../../services/Transport.ts"
 import type { Options as ClusterOptions } from "./ClusterOptions.ts"
-import type { Watch } from "./InvariantChecks.ts"
+import type { InvariantChecks } from "./InvariantChecks.ts"
 import type { Process } from "./Process.ts"
 
 type Options = ClusterOptions & Required<Pick<ClusterOptions, "stateMachine">>
@@ -43,8 +43,8 @@ interface Starting {
 
 /** Observes every step, message, write and applied command of the nodes. */
 export type Watching =
-  & Pick<Watch, "halted" | "machine" | "started" | "step" | "storage" | "transport">
-  & Partial<Pick<Watch, "crashed">>
+  & Pick<InvariantChecks, "halted" | "machine" | "started" | "step" | "storage" | "transport">
+  & Partial<Pick<InvariantChecks, "crashed">>
 
 interface Running {
   readonly node: RaftNode.RaftNode["Service"]

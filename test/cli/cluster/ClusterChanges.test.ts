@@ -4,7 +4,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
-import * as Administer from "../../../src/cli/cluster/ClusterChanges.ts"
+import * as ClusterChanges from "../../../src/cli/cluster/ClusterChanges.ts"
 import { unknown } from "../../../src/domain/Configuration.ts"
 import { RaftClient } from "../../../src/services/RaftClient.ts"
 import { ChangeRefused } from "../../../src/services/RaftErrors.ts"
@@ -22,11 +22,11 @@ describe("a change of the members", () => {
             : Effect.succeed(unknown)
         )
       const client = Layer.mock(RaftClient, { reconfigure })
-      const patient = yield* Effect.forkChild(Effect.provide(Administer.change(flags, [], "any"), client))
+      const patient = yield* Effect.forkChild(Effect.provide(ClusterChanges.change(flags, [], "any"), client))
       yield* TestClock.adjust("30 seconds")
       assert.strictEqual(yield* Fiber.join(patient), unknown)
       refusals = 0
-      const refused = yield* Effect.flip(Effect.provide(Administer.change(flags, []), client))
+      const refused = yield* Effect.flip(Effect.provide(ClusterChanges.change(flags, []), client))
       assert.strictEqual(refused.message, "n1 does not answer")
     }))
 })

@@ -4,7 +4,7 @@ import * as Fiber from "effect/Fiber"
 import * as Queue from "effect/Queue"
 import * as TestConsole from "effect/testing/TestConsole"
 import { PassThrough } from "node:stream"
-import * as Prompt from "../../../src/cli/sql/Repl.ts"
+import * as Repl from "../../../src/cli/sql/Repl.ts"
 import * as RaftClientHttp from "../../../src/layers/client-protocol/RaftClientHttp.ts"
 import * as Database from "../../../src/layers/sql/Database.ts"
 import { start } from "./shopServer.ts"
@@ -15,7 +15,7 @@ const typed = Effect.fnUntraced(function*(texts: ReadonlyArray<string>) {
   const prompts = yield* Queue.unbounded<string>()
   terminal.output.on("data", (text) => String(text).endsWith("> ") && Queue.offerUnsafe(prompts, String(text)))
   const options = { format: "csv", reading: {} } as const
-  const running = yield* Effect.forkChild(Prompt.run(yield* Database.named("shop"), options, terminal))
+  const running = yield* Effect.forkChild(Repl.run(yield* Database.named("shop"), options, terminal))
   const shown: Array<string> = []
   for (const text of [...texts, "\u0004"]) {
     shown.push((yield* Queue.take(prompts)).trim())

@@ -15,7 +15,7 @@ import { connect, createServer as createRelay } from "node:net"
 import * as ClientHttp from "../../../src/layers/client-protocol/ClientHttp.ts"
 import { ClientRpcs, path, serialization } from "../../../src/layers/client-protocol/ClientRpc.ts"
 import * as RaftClientHttp from "../../../src/layers/client-protocol/RaftClientHttp.ts"
-import * as Connections from "../../../src/layers/http/ConnectionLimits.ts"
+import * as ConnectionLimits from "../../../src/layers/http/ConnectionLimits.ts"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
 import * as WebSocketRoute from "../../../src/layers/http/WebSocketRoute.ts"
 import * as RaftClient from "../../../src/services/RaftClient.ts"
@@ -137,8 +137,8 @@ describe("a subscription over the network", () => {
   it.live("stays open while it is quiet: both sides send something, and the server closes nothing", () =>
     Effect.gen(function*() {
       const time = { nowMs: 0 }
-      const connections = new Connections.Connections(Connections.defaults, () => time.nowMs)
-      const guard = Connections.layer({ connections, node: "n1", drain: () => Effect.void })
+      const connections = new ConnectionLimits.Connections(ConnectionLimits.defaults, () => time.nowMs)
+      const guard = ConnectionLimits.layer({ connections, node: "n1", drain: () => Effect.void })
       const node = FakeNode.make()
       const [began, late] = [yield* Deferred.make<void>(), yield* Deferred.make<Uint8Array>()]
       node.onSubscribe = () =>

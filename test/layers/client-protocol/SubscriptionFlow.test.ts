@@ -10,7 +10,11 @@ import { RequestId } from "effect/rpc/RpcMessage"
 import * as Stream from "effect/Stream"
 import * as ClientHttp from "../../../src/layers/client-protocol/ClientHttp.ts"
 import { callsMax } from "../../../src/layers/client-protocol/ClientRpc.ts"
-import { messageBytesMax, MessageFlow, subscriptionsMax } from "../../../src/layers/client-protocol/SubscriptionFlow.ts"
+import {
+  messageBytesMax,
+  SubscriptionFlow,
+  subscriptionsMax
+} from "../../../src/layers/client-protocol/SubscriptionFlow.ts"
 import * as ByteLists from "../../../src/layers/wire/ByteLists.ts"
 import * as FakeNode from "../fakeNode.ts"
 import { connect, settled } from "../pausableClient.ts"
@@ -30,7 +34,7 @@ const endless = (messageBytes: number) => {
 describe("the subscriptions of a connection", () => {
   it.effect("have a limit, which counts only open ones of this connection", () =>
     Effect.gen(function*() {
-      const flow = new MessageFlow()
+      const flow = new SubscriptionFlow()
       const open = (id: number, client?: number) =>
         Effect.forkChild(Effect.exit(Stream.runDrain(flow.batches(call(id, client), Stream.never))), {
           startImmediately: true
@@ -48,12 +52,12 @@ describe("the subscriptions of a connection", () => {
     Effect.gen(function*() {
       const sizes = [...Array.from({ length: 3000 }, () => 100), 1 << 20, 1 << 20, 5]
       const messages = Stream.fromArray(sizes.map((size) => new Uint8Array(size)))
-      const batches = yield* Stream.runCollect(new MessageFlow().batches(call(1), messages))
+      const batches = yield* Stream.runCollect(new SubscriptionFlow().batches(call(1), messages))
       const received = batches.map((batch) => ByteLists.decode(batch, Infinity).map(({ length }) => length))
       assert.deepStrictEqual(received.flat(), sizes)
       assert.deepStrictEqual(received.map(({ length }) => length), [2520, 480, 1, 1, 1])
       const large = Stream.succeed(new Uint8Array(messageBytesMax + 1))
-      const error = yield* Effect.flip(Stream.runDrain(new MessageFlow().batches(call(1), large)))
+      const error = yield* Effect.flip(Stream.runDrain(new SubscriptionFlow().batches(call(1), large)))
       assert.strictEqual(error.reason, "Refused")
     }))
 
@@ -122,7 +126,7 @@ describe("the subscriptions of a connection", () => {
 
   it.effect("encode only a few batches at a time, in turn, while nothing can be sent", () =>
     Effect.gen(function*() {
-      const flow = new MessageFlow()
+      const flow = new SubscriptionFlow()
       const waiting: Array<number> = []
       const open = (id: number) => {
         const batches = flow.batches(call(id), Stream.forever(Stream.succeed(new Uint8Array(1 << 20))))

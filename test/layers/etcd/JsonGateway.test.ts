@@ -8,7 +8,7 @@ import * as Http from "node:http"
 import type { AddressInfo } from "node:net"
 import * as Callers from "../../../src/layers/etcd/Callers.ts"
 import * as Errors from "../../../src/layers/etcd/Errors.ts"
-import * as Gateway from "../../../src/layers/etcd/JsonGateway.ts"
+import * as JsonGateway from "../../../src/layers/etcd/JsonGateway.ts"
 import * as Messages from "../../../src/layers/etcd/Messages.ts"
 import { type Method, streaming, unary } from "../../../src/layers/etcd/Method.ts"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
@@ -35,7 +35,7 @@ const start = (given: { readonly methods: ReadonlyArray<Method>; readonly tokens
       onOtherProtocol: () => undefined
     }
     const server = yield* Effect.acquireRelease(
-      Effect.map(Effect.context<never>(), (context) => Gateway.make(options, context).http1),
+      Effect.map(Effect.context<never>(), (context) => JsonGateway.make(options, context).http1),
       (server) => Effect.sync(() => server.close().closeAllConnections())
     )
     yield* Effect.callback<void>((resume) => void server.listen(0, "127.0.0.1", () => resume(Effect.void)))

@@ -5,7 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { join } from "node:path"
 import { codes } from "../../../src/layers/etcd/Errors.ts"
-import * as OwnState from "../../../src/layers/etcd/LocalState.ts"
+import * as LocalState from "../../../src/layers/etcd/LocalState.ts"
 import * as Messages from "../../../src/layers/etcd/Messages.ts"
 import * as Reply from "../../../src/services/machine/Reply.ts"
 import { directory } from "../../cli/titan.ts"
@@ -88,7 +88,7 @@ it.effect("a new cluster with a leader has a header for its members before its s
   Effect.gen(function*() {
     const readStale = () => Effect.succeed({ answer: Reply.unreadable, appliedIndex: 1, leaderContactAgeMs: 0 })
     const here = FakeHere.make({ service: { ...FakeNode.make().service, readStale } })
-    const asked = yield* Effect.forkChild(Effect.all([OwnState.header(here), Effect.flip(here.described)]))
+    const asked = yield* Effect.forkChild(Effect.all([LocalState.header(here), Effect.flip(here.described)]))
     yield* TestClock.adjust("3 seconds")
     const [header, { code, message }] = yield* Fiber.join(asked)
     assert.deepStrictEqual([header, code], [here.header(0), codes.unavailable])

@@ -9,7 +9,7 @@ import * as Callers from "../../../src/layers/etcd/Callers.ts"
 import * as Errors from "../../../src/layers/etcd/Errors.ts"
 import type { EtcdError } from "../../../src/layers/etcd/Errors.ts"
 import { run } from "../../../src/layers/etcd/Kv.ts"
-import * as Waiters from "../../../src/layers/etcd/LockQueue.ts"
+import * as LockQueue from "../../../src/layers/etcd/LockQueue.ts"
 import * as RaftClient from "../../../src/services/RaftClient.ts"
 import { RaftNode } from "../../../src/services/RaftNode.ts"
 import { start } from "./etcdServer.ts"
@@ -43,8 +43,8 @@ describe("a call for a lock that repeats another one", () => {
   it.live("keeps the place when the client gives up the first", () =>
     withCall(Effect.fnUntraced(function*(call) {
       const [owner, lease] = [yield* grant(call), yield* grant(call)]
-      const { place } = yield* Waiters.acquire(call, { name, lease: owner })
-      const acquired = Waiters.acquire(call, { name, lease })
+      const { place } = yield* LockQueue.acquire(call, { name, lease: owner })
+      const acquired = LockQueue.acquire(call, { name, lease })
       const written = (times: number) =>
         Effect.repeat(queue(call), { until: ([, own]) => own?.[1] === times, schedule: Schedule.spaced(5) })
       const first = yield* Effect.forkChild(acquired)
@@ -52,7 +52,7 @@ describe("a call for a lock that repeats another one", () => {
       const second = yield* Effect.forkChild(acquired)
       yield* written(2)
       yield* Fiber.interrupt(first)
-      yield* Waiters.leave(call, place)
+      yield* LockQueue.leave(call, place)
       yield* Fiber.join(second)
       assert.deepStrictEqual(yield* queue(call), [[lease, 2]])
     })))
@@ -60,7 +60,7 @@ describe("a call for a lock that repeats another one", () => {
   it.live("does not release a lock that the client holds", () =>
     withCall(Effect.fnUntraced(function*(call) {
       const lease = yield* grant(call)
-      const acquired = Waiters.acquire(call, { name, lease })
+      const acquired = LockQueue.acquire(call, { name, lease })
       yield* acquired
       yield* Fiber.interrupt(yield* Effect.forkChild(acquired, { startImmediately: true }))
       assert.deepStrictEqual(yield* queue(call), [[lease, 2]])
@@ -69,16 +69,16 @@ describe("a call for a lock that repeats another one", () => {
   it.live("leaves the lock to the first when the client gives it up after that has got the lock", () =>
     withCall(Effect.fnUntraced(function*(call) {
       const [owner, lease] = [yield* grant(call), yield* grant(call)]
-      const { place } = yield* Waiters.acquire(call, { name, lease: owner })
-      const acquired = Waiters.acquire(call, { name, lease })
+      const { place } = yield* LockQueue.acquire(call, { name, lease: owner })
+      const acquired = LockQueue.acquire(call, { name, lease })
       const first = yield* Effect.forkChild(acquired)
       yield* Effect.repeat(queue(call), { until: ({ length }) => length === 2, schedule: Schedule.spaced(5) })
       // Another server does this for the second call.
       const key = new TextEncoder().encode(`job/${lease.toString(16)}`)
       const { revision } = yield* run(call, { _tag: "Put", key, lease: Number(lease) }, "Wrote")
-      yield* Waiters.leave(call, place)
+      yield* LockQueue.leave(call, place)
       const held = yield* Fiber.join(first)
-      yield* Waiters.leave(call, held.place, revision)
+      yield* LockQueue.leave(call, held.place, revision)
       assert.deepStrictEqual(yield* queue(call), [[lease, 3]])
     })))
 })

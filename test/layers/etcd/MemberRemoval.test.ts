@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import * as Configuration from "../../../src/domain/Configuration.ts"
-import * as Removal from "../../../src/layers/etcd/MemberRemoval.ts"
+import * as MemberRemoval from "../../../src/layers/etcd/MemberRemoval.ts"
 import type { Status } from "../../../src/services/RaftNode.ts"
 import * as FakeNode from "../fakeNode.ts"
 
@@ -29,7 +29,7 @@ it.effect("a server counts as removed once the removal is committed, or nobody l
         // The removal was not committed, and the next leader has replaced it.
         { ...member, ...alone(1e6), isConfigurationCommitted: true }
       ]
-      const waiting = yield* Effect.forkChild(Removal.awaited(fake.service))
+      const waiting = yield* Effect.forkChild(MemberRemoval.awaited(fake.service))
       for (const state of states) {
         fake.status = state
         yield* TestClock.adjust("10 seconds")

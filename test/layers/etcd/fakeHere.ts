@@ -1,8 +1,8 @@
 /** A fake server for the modules that admit callers. */
 import * as Effect from "effect/Effect"
 import type { Here } from "../../../src/layers/etcd/Call.ts"
-import * as OwnState from "../../../src/layers/etcd/LocalState.ts"
-import * as Places from "../../../src/layers/etcd/WaitingCalls.ts"
+import * as LocalState from "../../../src/layers/etcd/LocalState.ts"
+import * as WaitingCalls from "../../../src/layers/etcd/WaitingCalls.ts"
 import type { Tokens } from "../../../src/layers/http/Tokens.ts"
 import type { FakeNode } from "../fakeNode.ts"
 
@@ -13,8 +13,8 @@ export const make = ({ service }: Pick<FakeNode, "service">, tokens?: Tokens): H
   tokens,
   told: () => 0,
   caughtUp: Effect.void,
-  catchUp: OwnState.catchUp(service),
-  described: OwnState.describe(service),
-  places: Places.make(),
+  catchUp: LocalState.catchUp(service),
+  described: LocalState.describe(service),
+  places: WaitingCalls.make(),
   header: (revision) => ({ clusterId: 1n, memberId: 2n, revision: BigInt(revision), raftTerm: 3n })
 })

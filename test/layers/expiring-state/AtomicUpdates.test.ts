@@ -3,7 +3,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { Updates } from "../../../src/layers/expiring-state/AtomicUpdates.ts"
+import { AtomicUpdates } from "../../../src/layers/expiring-state/AtomicUpdates.ts"
 import { ExpiryLeases } from "../../../src/layers/expiring-state/ExpiryLeases.ts"
 import type * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
@@ -26,7 +26,7 @@ describe("changes of one key", () => {
           ...store,
           txn: (txn, reading) => Effect.delay(store.txn(txn, reading), latencyMs)
         }
-        const updates = new Updates(distant, new ExpiryLeases(store), codec, 10)
+        const updates = new AtomicUpdates(distant, new ExpiryLeases(store), codec, 10)
         const add = updates.update("count", ({ value = 0 }) => ({ result: value + 1, next: { value: value + 1 } }))
         const caller = Effect.gen(function*() {
           while (makers.length < 300) makers[(yield* add) - 1] = id

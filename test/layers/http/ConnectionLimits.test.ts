@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import { createServer } from "node:http"
 import * as Https from "node:https"
 import * as Tls from "node:tls"
-import * as Connections from "../../../src/layers/http/ConnectionLimits.ts"
+import * as ConnectionLimits from "../../../src/layers/http/ConnectionLimits.ts"
 import { connect, endOf, get, until, upgrade } from "../connectionEnds.ts"
 import { largeBytes, serving } from "../guardedServer.ts"
 
@@ -225,7 +225,7 @@ describe("a connection with an unfinished request", () => {
   for (const [what, text] of Object.entries(sent)) {
     it.live(`is closed if it ${what}`, () =>
       Effect.gen(function*() {
-        const { url } = yield* serving({}, () => createServer({ ...Connections.serverOptions, ...hasty }))
+        const { url } = yield* serving({}, () => createServer({ ...ConnectionLimits.serverOptions, ...hasty }))
         const end = yield* connect(url)
         end.say(text)
         const heard = yield* end.closed

@@ -2,7 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { createServer, type Server } from "node:http"
 import * as Net from "node:net"
-import * as Connections from "../../../src/layers/http/ConnectionLimits.ts"
+import * as ConnectionLimits from "../../../src/layers/http/ConnectionLimits.ts"
 import { connect, endOf, until, upgrade } from "../connectionEnds.ts"
 import { serving } from "../guardedServer.ts"
 
@@ -13,12 +13,12 @@ const connectForGood = (url: string) =>
     (socket) => Effect.sync(() => void socket.destroy())
   ).pipe(Effect.flatMap(endOf))
 
-const total = ({ counts: { client, peer, surplus } }: Connections.Connections): number => client + peer + surplus
+const total = ({ counts: { client, peer, surplus } }: ConnectionLimits.Connections): number => client + peer + surplus
 
 describe("a connection with a request for another protocol", () => {
   it.live("is an ordinary one at a path without other protocols", () =>
     Effect.gen(function*() {
-      const { connections, url } = yield* serving({}, () => createServer({ ...Connections.serverOptions }))
+      const { connections, url } = yield* serving({}, () => createServer({ ...ConnectionLimits.serverOptions }))
       const end = yield* connect(url)
       for (const times of [1, 2]) {
         end.say(upgrade("/quick", "foo"))
@@ -117,7 +117,7 @@ describe("a caller at /raft", () => {
 describe("a server before its routes exist", () => {
   it.live("answers a request for another protocol", () =>
     Effect.gen(function*() {
-      const connections = new Connections.Connections(Connections.defaults, () => 0)
+      const connections = new ConnectionLimits.Connections(ConnectionLimits.defaults, () => 0)
       const server = yield* Effect.acquireRelease(
         Effect.callback<Server>((resume) => {
           const made = connections.guard(createServer())
@@ -132,7 +132,7 @@ describe("a server before its routes exist", () => {
     }))
 
   it("survives a reset of the connection", () => {
-    const server = new Connections.Connections(Connections.defaults, () => 0).guard(createServer())
+    const server = new ConnectionLimits.Connections(ConnectionLimits.defaults, () => 0).guard(createServer())
     const socket = new Net.Socket()
     server.emit("upgrade", { socket, url: "/raft" }, socket)
     // Throws without a listener, as it does in the event loop.

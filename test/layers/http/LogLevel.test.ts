@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
-import * as Access from "../../../src/layers/api/AccessControl.ts"
+import * as AccessControl from "../../../src/layers/api/AccessControl.ts"
 import * as LogLevel from "../../../src/layers/http/LogLevel.ts"
 import * as FakeNode from "../fakeNode.ts"
 import { send } from "../httpRequests.ts"
@@ -30,6 +30,6 @@ describe("the log level", () => {
     }))
 
   it("can be changed only by administrators", () => {
-    assert.strictEqual(Access.requiredRole("PUT", "/v1/log-level"), "admin")
+    assert.strictEqual(AccessControl.requiredRole("PUT", "/v1/log-level"), "admin")
   })
 })

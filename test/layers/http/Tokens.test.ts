@@ -7,7 +7,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
-import * as Access from "../../../src/layers/api/AccessControl.ts"
+import * as AccessControl from "../../../src/layers/api/AccessControl.ts"
 import * as RaftClientHttp from "../../../src/layers/client-protocol/RaftClientHttp.ts"
 import { makeParser } from "../../../src/layers/http/TokenFile.ts"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
@@ -183,7 +183,7 @@ describe("a request over HTTP", () => {
     Effect.gen(function*() {
       const { node, url } = yield* start({ tokens: known() })
       for (const [method, path, needed] of table) {
-        assert.strictEqual(Access.requiredRole(method, path), needed, `${method} ${path}`)
+        assert.strictEqual(AccessControl.requiredRole(method, path), needed, `${method} ${path}`)
         const statusWith = (headers: Record<string, string>) =>
           Effect.map(send(`${url}${path}`, method, undefined, headers), ({ status }) => status)
         assert.strictEqual((yield* statusWith({})) === 401, needed !== undefined, `${method} ${path} without a token`)

@@ -6,10 +6,10 @@ import { Buffer } from "node:buffer"
 import * as Http2 from "node:http2"
 import * as Net from "node:net"
 import { type Accept, Connection } from "../../../src/layers/http2/Connection.ts"
-import { Turns } from "../../../src/layers/http2/FramePacing.ts"
+import { FramePacing } from "../../../src/layers/http2/FramePacing.ts"
 import { errors, flags, make, makeSettings, numbers, types } from "../../../src/layers/http2/Frames.ts"
 import * as Hpack from "../../../src/layers/http2/Hpack.ts"
-import { HeldData } from "../../../src/layers/http2/MemoryBudget.ts"
+import { MemoryBudget } from "../../../src/layers/http2/MemoryBudget.ts"
 import type { Receiver, Stream } from "../../../src/layers/http2/Streams.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
 
@@ -30,19 +30,21 @@ const echo = (headers: Hpack.Headers, stream: Stream): Receiver => {
   }
 }
 
-const listen = Effect.fnUntraced(function*(accept: Accept = echo, held = new HeldData(Infinity), turns = new Turns()) {
-  const port = yield* freePorts(1)
-  const connections: Array<Connection> = []
-  const server = Net.createServer((socket) => {
-    socket.on("error", () => {})
-    connections.push(new Connection(socket, accept, held.count(socket), turns))
-  })
-  yield* Effect.acquireRelease(
-    Effect.callback<void>((resume) => void server.listen(port, "127.0.0.1", () => resume(Effect.void))),
-    () => Effect.sync(() => server.close())
-  )
-  return { port, connections }
-})
+const listen = Effect.fnUntraced(
+  function*(accept: Accept = echo, held = new MemoryBudget(Infinity), turns = new FramePacing()) {
+    const port = yield* freePorts(1)
+    const connections: Array<Connection> = []
+    const server = Net.createServer((socket) => {
+      socket.on("error", () => {})
+      connections.push(new Connection(socket, accept, held.count(socket), turns))
+    })
+    yield* Effect.acquireRelease(
+      Effect.callback<void>((resume) => void server.listen(port, "127.0.0.1", () => resume(Effect.void))),
+      () => Effect.sync(() => server.close())
+    )
+    return { port, connections }
+  }
+)
 
 const connect = (port: number, options: Http2.ClientSessionOptions = {}) =>
   Effect.acquireRelease(
@@ -142,7 +144,7 @@ describe("a connection of HTTP/2", () => {
       const { port } = yield* listen((_headers, stream) => {
         let held = 0
         return { onData: (bytes) => stream.holds(held += bytes.length), onEnd: () => {}, onReset: () => {} }
-      }, new HeldData(100_000))
+      }, new MemoryBudget(100_000))
       const session = yield* connect(port)
       const closed = new Promise((resolve) => session.once("close", resolve))
       for (let i = 0; i < 3; i++) {
@@ -153,7 +155,7 @@ describe("a connection of HTTP/2", () => {
 
   it.live("is closed if its client leaves more data unread than all clients may", () =>
     Effect.gen(function*() {
-      const { port } = yield* listen(echo, new HeldData(1_000_000))
+      const { port } = yield* listen(echo, new MemoryBudget(1_000_000))
       const [greedy, modest] = [yield* connect(port), yield* connect(port)]
       const closed = new Promise((resolve) => greedy.once("close", resolve))
       const ask = (session: Http2.ClientHttp2Session, length: number) =>
@@ -317,7 +319,7 @@ describe("frames", () => {
   /** Each reading of the clock ends a turn. */
   const shortTurns = () => {
     let nowMs = 0
-    return new Turns(() => nowMs += 10)
+    return new FramePacing(() => nowMs += 10)
   }
 
   it.live("cancel many requests in several turns of the event loop when their client is gone", () =>
@@ -333,7 +335,7 @@ describe("frames", () => {
           if (--left === 0) finish()
         }
       })
-      const { port } = yield* listen(accept, new HeldData(Infinity), shortTurns())
+      const { port } = yield* listen(accept, new MemoryBudget(Infinity), shortTurns())
       const requests = Array.from({ length: left }, (_, i) => make(headers, endHeaders | endStream, 2 * i + 1, block))
       yield* exchange(port, ping, preface, ...requests, make(ping, 0, 0, Buffer.alloc(8)))
       yield* Effect.promise(() => allCancelled)
@@ -347,7 +349,7 @@ describe("frames", () => {
         count()
         return echo(headers, stream)
       }
-      const { port } = yield* listen(accept, new HeldData(Infinity), shortTurns())
+      const { port } = yield* listen(accept, new MemoryBudget(Infinity), shortTurns())
       const requests = Array.from({ length: 200 }, (_, i) => make(headers, endHeaders | endStream, 2 * i + 1, block))
       const frames = yield* exchange(port, ping, preface, ...requests, make(ping, 0, 0, Buffer.alloc(8)))
       assert.lengthOf(frames.filter(({ type }) => type === headers), 400)

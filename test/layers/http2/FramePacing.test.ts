@@ -1,12 +1,12 @@
 /** Connections that share the turns of the event loop. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { Turns } from "../../../src/layers/http2/FramePacing.ts"
+import { FramePacing } from "../../../src/layers/http2/FramePacing.ts"
 
 it.live("takes connections in order, and each frame once", () =>
   Effect.gen(function*() {
     let nowMs = 0
-    const turns = new Turns(() => nowMs)
+    const turns = new FramePacing(() => nowMs)
     const log: Array<string> = []
     const take = (name: string, frames: number, done: () => void): void => {
       for (let left = frames; left > 0; left--) {

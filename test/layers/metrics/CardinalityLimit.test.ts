@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
-import * as NameLimit from "../../../src/layers/metrics/CardinalityLimit.ts"
+import * as CardinalityLimit from "../../../src/layers/metrics/CardinalityLimit.ts"
 
-const make = () => NameLimit.make<"failed" | "waiting" | "oldestMs">(({ failed = 0 }) => failed)
+const make = () => CardinalityLimit.make<"failed" | "waiting" | "oldestMs">(({ failed = 0 }) => failed)
 
 const rows = (prefix: string, count: number, failed: (i: number) => number = () => 0) =>
   Array.from({ length: count }, (_, i) => ({

@@ -9,7 +9,7 @@ import * as KvHttp from "../../../src/layers/api/KeyValueHttp.ts"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
 import { catalogue } from "../../../src/layers/metrics/Catalogue.ts"
 import * as Metrics from "../../../src/layers/metrics/Metrics.ts"
-import * as Text from "../../../src/layers/metrics/PrometheusText.ts"
+import * as PrometheusText from "../../../src/layers/metrics/PrometheusText.ts"
 import * as Histogram from "../../../src/services/Histogram.ts"
 import { RaftNode } from "../../../src/services/RaftNode.ts"
 import * as FakeNode from "../fakeNode.ts"
@@ -186,7 +186,7 @@ describe("GET /metrics", () => {
   it("escapes the values of labels", () => {
     const samples = [{ labels: { peer: "a\"b\\c\nd" }, value: 1 }]
     assert.strictEqual(
-      Text.format([{ name: "one", type: "gauge", help: "One", samples }]),
+      PrometheusText.format([{ name: "one", type: "gauge", help: "One", samples }]),
       "# HELP one One\n# TYPE one gauge\none{peer=\"a\\\"b\\\\c\\nd\"} 1\n"
     )
   })

@@ -3,12 +3,12 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Http from "node:http"
 import * as Net from "node:net"
-import * as Cluster from "../../../src/layers/server/ClusterSettings.ts"
-import * as Loopback from "../../../src/layers/server/LocalhostListener.ts"
+import * as ClusterSettings from "../../../src/layers/server/ClusterSettings.ts"
+import * as LocalhostListener from "../../../src/layers/server/LocalhostListener.ts"
 import * as Titan from "../../cli/titan.ts"
 
-const problemOf = (flags: Partial<Cluster.Given>): string => {
-  const parsed = Cluster.parse({ id: "n1", listen: undefined, peers: [], cluster: "titan", join: [], ...flags })
+const problemOf = (flags: Partial<ClusterSettings.Given>): string => {
+  const parsed = ClusterSettings.parse({ id: "n1", listen: undefined, peers: [], cluster: "titan", join: [], ...flags })
   return "problem" in parsed ? parsed.problem : ""
 }
 
@@ -30,7 +30,7 @@ describe("an unspecified address", () => {
 
 it("clients of etcd get an address that they can call", () => {
   const urlOf = (etcdListen: string | undefined, peer = "http://10.0.0.1:7101") => {
-    const parsed = Cluster.parse({
+    const parsed = ClusterSettings.parse({
       id: "n1",
       etcdListen,
       peers: [`n1=${peer}`],
@@ -38,7 +38,7 @@ it("clients of etcd get an address that they can call", () => {
       join: [],
       isTls: peer.startsWith("https")
     })
-    return "problem" in parsed ? parsed.problem : Cluster.etcdUrl(parsed.value)
+    return "problem" in parsed ? parsed.problem : ClusterSettings.etcdUrl(parsed.value)
   }
   assert.strictEqual(urlOf("10.0.0.9:2379"), "http://10.0.0.9:2379")
   assert.strictEqual(urlOf("0.0.0.0:2379"), "http://10.0.0.1:2379")
@@ -57,7 +57,7 @@ describe("a published port", () => {
         { ...mapped, peers: ["n1=http://10.0.0.1:17100"], join: ["http://10.0.0.2:17100"] }
       ]
     ) {
-      const parsed = Cluster.parse(flags)
+      const parsed = ClusterSettings.parse(flags)
       assert("value" in parsed)
       assert.deepStrictEqual(parsed.value.listen, { host: "0.0.0.0", port: 7100 })
       assert.strictEqual(parsed.value.url, "http://10.0.0.1:17100")
@@ -107,7 +107,7 @@ describe("localhost", () => {
         ),
         () => Effect.sync(() => void other.close())
       )
-      const error = yield* Effect.flip(Loopback.listenOnSecond(port, () => undefined))
+      const error = yield* Effect.flip(LocalhostListener.listenOnSecond(port, () => undefined))
       assert.include(String(error.cause), "EADDRINUSE")
     }))
 })

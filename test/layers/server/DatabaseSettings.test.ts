@@ -7,10 +7,10 @@ import * as Schema from "effect/Schema"
 import { existsSync } from "node:fs"
 import { join, resolve } from "node:path"
 import { runtimeProblem, withAbsolutePath } from "../../../src/layers/server/DatabaseSettings.ts"
-import * as Variables from "../../../src/layers/server/EnvironmentSettings.ts"
+import * as EnvironmentSettings from "../../../src/layers/server/EnvironmentSettings.ts"
 import type { Given } from "../../../src/layers/server/Options.ts"
 import * as Server from "../../../src/layers/server/Server.ts"
-import * as Preparation from "../../../src/layers/server/Startup.ts"
+import * as Startup from "../../../src/layers/server/Startup.ts"
 import * as Database from "../../../src/layers/sql/Database.ts"
 import * as StateMachine from "../../../src/services/StateMachine.ts"
 import { directory, runHere } from "../../cli/titan.ts"
@@ -25,8 +25,8 @@ const oneServer = Effect.gen(function*() {
 })
 
 const databasesOf = (options: Given, env: Record<string, string>) =>
-  Variables.read({ id: "n1", peers: { n1: "http://127.0.0.1:7101" }, ...options }).pipe(
-    Effect.flatMap(({ description }) => Preparation.check(description)),
+  EnvironmentSettings.read({ id: "n1", peers: { n1: "http://127.0.0.1:7101" }, ...options }).pipe(
+    Effect.flatMap(({ description }) => Startup.check(description)),
     Effect.map(({ databases }) => Object.fromEntries(databases.map(({ name, ...others }) => [name, others]))),
     Effect.provide(ConfigProvider.layer(ConfigProvider.fromEnv({ env })))
   )

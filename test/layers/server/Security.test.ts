@@ -12,16 +12,16 @@ import { join } from "node:path"
 import * as Certificate from "../../../src/cli/certs/Certificate.ts"
 import * as Credentials from "../../../src/cli/settings/Credentials.ts"
 import * as Tokens from "../../../src/layers/http/Tokens.ts"
-import * as Cluster from "../../../src/layers/server/ClusterSettings.ts"
+import * as ClusterSettings from "../../../src/layers/server/ClusterSettings.ts"
 import * as Security from "../../../src/layers/server/Security.ts"
 import * as IntermediateCa from "../../cli/intermediateCa.ts"
 import * as Titan from "../../cli/titan.ts"
 import { authority, pairOf } from "../certificates.ts"
 import { type Line, withLog } from "../peerNode.ts"
 
-const clusterOf = (listen: string, isTls = false): Cluster.Cluster => {
+const clusterOf = (listen: string, isTls = false): ClusterSettings.Cluster => {
   const scheme = isTls ? "https" : "http"
-  const parsed = Cluster.parse({
+  const parsed = ClusterSettings.parse({
     id: "n1",
     listen,
     peers: [`n1=${scheme}://127.0.0.1:7101`],
@@ -121,13 +121,13 @@ describe("the listen address", () => {
 
 describe("a cluster", () => {
   const parse = (isTls: boolean, peers: ReadonlyArray<string>, joins: ReadonlyArray<string> = []) =>
-    Cluster.parse({ id: "n1", listen: "127.0.0.1:7101", peers, join: joins, cluster: "titan", isTls })
+    ClusterSettings.parse({ id: "n1", listen: "127.0.0.1:7101", peers, join: joins, cluster: "titan", isTls })
 
   it("uses TLS on all servers or on none", () => {
     const [plain, secure] = ["n1=http://127.0.0.1:7101", "n1=https://127.0.0.1:7101"]
     assert.property(parse(false, [plain]), "value")
     assert.property(parse(true, [secure]), "value")
-    const says = (parsed: Cluster.Parsed<Cluster.Cluster>) => "problem" in parsed ? parsed.problem : ""
+    const says = (parsed: ClusterSettings.Parsed<ClusterSettings.Cluster>) => "problem" in parsed ? parsed.problem : ""
     assert.include(
       says(parse(true, [secure, "n2=http://10.0.0.2:7101"])),
       "--peer n2=http://10.0.0.2:7101: with --tls-cert"

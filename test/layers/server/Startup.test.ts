@@ -3,8 +3,8 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import { defaults } from "../../../src/domain/Settings.ts"
-import * as Connections from "../../../src/layers/http/ConnectionLimits.ts"
-import * as Limits from "../../../src/layers/server/OpenFileLimit.ts"
+import * as ConnectionLimits from "../../../src/layers/http/ConnectionLimits.ts"
+import * as OpenFileLimit from "../../../src/layers/server/OpenFileLimit.ts"
 import { describe as describeSetting, type Key, keys } from "../../../src/layers/server/ServerSettings.ts"
 import * as SettingNames from "../../../src/layers/server/SettingNames.ts"
 import { checkNumbers } from "../../../src/layers/server/Startup.ts"
@@ -63,9 +63,9 @@ describe("the maximum number of client connections", () => {
     withLog((lines) =>
       Effect.gen(function*() {
         const warnings = Effect.map(Queue.clear(lines), (all) => all.filter(({ level }) => level === "Warn"))
-        assert.strictEqual((yield* Limits.withinFileLimit(given, "n1", 1 << 20)).connectionsMax, 12_000)
+        assert.strictEqual((yield* OpenFileLimit.withinFileLimit(given, "n1", 1 << 20)).connectionsMax, 12_000)
         assert.deepStrictEqual(yield* warnings, [])
-        assert.strictEqual((yield* Limits.withinFileLimit(given, "n1", 1024)).connectionsMax, 640)
+        assert.strictEqual((yield* OpenFileLimit.withinFileLimit(given, "n1", 1024)).connectionsMax, 640)
         const [said] = yield* warnings
         assert.include(said?.text, "fewer client connections than --connections-max")
         assert.deepInclude(said?.annotations, { node: "n1", openFilesMax: 1024, connectionsMax: 640 })
@@ -73,9 +73,9 @@ describe("the maximum number of client connections", () => {
     ))
 
   it("leaves file descriptors for other servers and for the process's own files", () => {
-    assert.strictEqual(Connections.limitClients(12_000, 1 << 20), 12_000)
-    assert.strictEqual(Connections.limitClients(12_000, Infinity), 12_000)
-    assert.strictEqual(Connections.limitClients(12_000, 1024), 640)
-    assert.strictEqual(Connections.limitClients(12_000, 100), 16)
+    assert.strictEqual(ConnectionLimits.limitClients(12_000, 1 << 20), 12_000)
+    assert.strictEqual(ConnectionLimits.limitClients(12_000, Infinity), 12_000)
+    assert.strictEqual(ConnectionLimits.limitClients(12_000, 1024), 640)
+    assert.strictEqual(ConnectionLimits.limitClients(12_000, 100), 16)
   })
 })

@@ -11,7 +11,7 @@ import * as Fs from "node:fs"
 import { join } from "node:path"
 import { blockBytes, Verifying } from "../../../src/layers/storage/SnapshotBlocks.ts"
 import * as StorageFile from "../../../src/layers/storage/StorageFile.ts"
-import * as ContentEnd from "../../../src/services/SnapshotSeek.ts"
+import * as SnapshotSeek from "../../../src/services/SnapshotSeek.ts"
 import type { Storage } from "../../../src/services/Storage.ts"
 import { idOf, readLatest, receive, save, sent, textOf } from "../../contracts/sentSnapshots.ts"
 import { entriesOf, initial, session, writeOf } from "../../contracts/storage.ts"
@@ -55,7 +55,7 @@ const contentOf = (storage: Storage["Service"]) =>
 const lastOf = (storage: Storage["Service"], bytes: number) =>
   Effect.scoped(Effect.flatMap(
     contentOf(storage),
-    (content) => textOf(ContentEnd.of(content)?.(bytes) ?? assert.fail("no jumps"))
+    (content) => textOf(SnapshotSeek.of(content)?.(bytes) ?? assert.fail("no jumps"))
   ))
 
 const checked = (storage: Storage["Service"]) => storage.checkSnapshot ?? assert.fail("no check")

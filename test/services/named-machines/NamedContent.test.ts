@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import * as NamedContent from "../../../src/services/named-machines/NamedContent.ts"
-import * as ContentEnd from "../../../src/services/SnapshotSeek.ts"
+import * as SnapshotSeek from "../../../src/services/SnapshotSeek.ts"
 
 const machines: ReadonlyArray<NamedContent.Head> = [
   { name: "orders", level: 0, index: 7 },
@@ -98,7 +98,7 @@ describe("a snapshot in which a reader can jump", () => {
       Effect.map(joined(index === wanted ? part : Stream.take(part, take)), (found) => {
         assert.isTrue(parts[index]?.subarray(0, index === wanted ? Infinity : 1000 * take).equals(found))
       })
-    yield* NamedContent.read(ContentEnd.attach(last(bytes.length), last), {
+    yield* NamedContent.read(SnapshotSeek.attach(last(bytes.length), last), {
       begin: () => {},
       store: (part) => receive(0, part),
       machine: ({ index }, part) => receive(index, part)

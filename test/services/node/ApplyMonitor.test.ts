@@ -11,7 +11,7 @@ import * as Logger from "effect/Logger"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
 import type { NodeId } from "../../../src/domain/NodeId.ts"
-import { ApplyWatch } from "../../../src/services/node/ApplyMonitor.ts"
+import { ApplyMonitor } from "../../../src/services/node/ApplyMonitor.ts"
 import { make as makeMachine, StateMachine } from "../../../src/services/StateMachine.ts"
 import { Storage, type StorageError } from "../../../src/services/Storage.ts"
 import { type Cluster, during, leaderOf, on, settled } from "../cluster.ts"
@@ -224,7 +224,7 @@ describe("a batch", () => {
   it.effect("counts as stalled after the given time or twice the longest earlier batch, but after half a minute at most", () =>
     Effect.gen(function*() {
       let nowMs = 0
-      const watch = new ApplyWatch(() => nowMs)
+      const watch = new ApplyMonitor(() => nowMs)
       /**
        * Returns when a batch counts as stalled that begins at 0 and ends, successfully or not, at
        * `endsMs`.
@@ -254,7 +254,7 @@ describe("a batch", () => {
   it.effect("does not make the next one wait longer after an interruption", () =>
     Effect.gen(function*() {
       let nowMs = 0
-      const watch = new ApplyWatch(() => nowMs)
+      const watch = new ApplyMonitor(() => nowMs)
       const work = { work: "Query", from: 4, to: 4 } as const
       const first = yield* Effect.forkChild(watch.during(work, Effect.never), { startImmediately: true })
       nowMs = 5000
@@ -266,7 +266,7 @@ describe("a batch", () => {
   it.effect("has as much time as its state machine asks for", () =>
     Effect.gen(function*() {
       let patienceMs = 5000
-      const watch = new ApplyWatch(() => 0, () => patienceMs)
+      const watch = new ApplyMonitor(() => 0, () => patienceMs)
       const work = { work: "Apply", from: 4, to: 4 } as const
       yield* Effect.forkChild(watch.during(work, Effect.never), { startImmediately: true })
       assert.isUndefined(watch.stall(4999, 600))

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import type { NodeId } from "../../../src/domain/NodeId.ts"
 import * as Settings from "../../../src/domain/Settings.ts"
-import { Delays } from "../../../src/services/node/DelayMonitor.ts"
+import { DelayMonitor } from "../../../src/services/node/DelayMonitor.ts"
 import type * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { type Stage, stage as fixedStage } from "../../testing/stage.ts"
 import { type Cluster, leaderOf, others } from "../cluster.ts"
@@ -151,7 +151,7 @@ describe("a cluster on busy machines", () => {
 
 describe("the grace for a delay", () => {
   const graceAfter = (lateMs: number, laterMs = 0, settings: Partial<Settings.Settings> = {}): number => {
-    const delays = new Delays({ ...Settings.defaults, ...settings })
+    const delays = new DelayMonitor({ ...Settings.defaults, ...settings })
     delays.late(lateMs, 1000)
     return delays.graceMs(1000 + laterMs)
   }
@@ -169,7 +169,7 @@ describe("the grace for a delay", () => {
   })
 
   it("stays for two intervals if a pause recurs, and short pauses don't prolong that", () => {
-    const delays = new Delays(Settings.defaults)
+    const delays = new DelayMonitor(Settings.defaults)
     delays.late(1000, 0)
     delays.late(1000, 60_000)
     delays.late(110, 140_000)

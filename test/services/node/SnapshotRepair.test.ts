@@ -1,7 +1,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import * as SnapshotRenewal from "../../../src/services/node/SnapshotRepair.ts"
+import * as SnapshotRepair from "../../../src/services/node/SnapshotRepair.ts"
 import { SnapshotFailed } from "../../../src/services/RaftErrors.ts"
 import { quietly } from "../../layers/storageDirectory.ts"
 
@@ -12,7 +12,7 @@ it.effect.each([0, 1, 3])(
       let attempts = 0
       const check = Effect.sync(() => attempts < needed ? "it is damaged" : undefined)
       const renew = Effect.suspend(() => Effect.fail(new SnapshotFailed({ message: `attempt ${++attempts}` })))
-      yield* Effect.forkChild(SnapshotRenewal.run("n1", check, { renew }))
+      yield* Effect.forkChild(SnapshotRepair.run("n1", check, { renew }))
       yield* TestClock.adjust("1 second")
       assert.strictEqual(attempts, Math.min(1, needed))
       yield* TestClock.adjust("1 minute")

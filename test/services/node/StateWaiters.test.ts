@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { Waiting } from "../../../src/services/node/StateWaiters.ts"
+import { StateWaiters } from "../../../src/services/node/StateWaiters.ts"
 import { node } from "../../domain/Given.ts"
 
 /** Callers that wait until `end` is called. */
@@ -9,7 +9,7 @@ const make = Effect.gen(function*() {
   const state = node()
   let isOver = false
   const run = Effect.runForkWith(yield* Effect.context<never>())
-  const waiting = new Waiting({ state: () => state, run }, () => !isOver)
+  const waiting = new StateWaiters({ state: () => state, run }, () => !isOver)
   const end = () => {
     isOver = true
     waiting.observe()

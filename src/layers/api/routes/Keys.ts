@@ -6,10 +6,10 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as RequestBody from "../../http/RequestBody.ts"
 import type { Tokens } from "../../http/Tokens.ts"
 import type { KeyAnswer, KeyResult } from "../../kv/client/StoreAccess.ts"
-import * as Access from "../AccessControl.ts"
+import * as AccessControl from "../AccessControl.ts"
 import * as Api from "../Api.ts"
 import * as Conditions from "../Conditions.ts"
-import * as Requests from "../RequestOptions.ts"
+import * as RequestOptions from "../RequestOptions.ts"
 import { answerErrors, discardBody, errorAnswer, type Request, type Urls } from "../Responses.ts"
 import * as ConditionalWrites from "./ConditionalWrites.ts"
 import * as Ranges from "./Ranges.ts"
@@ -24,7 +24,7 @@ type Unchanged = Api.RevisionMismatch | Api.BadRequest
 
 const unchanged = (result: KeyResult): Effect.Effect<never, Unchanged> => {
   if (result._tag === "RevisionMismatch") return Effect.fail(new Api.RevisionMismatch({ revision: result.revision }))
-  return result._tag === "Invalid" ? Requests.bad(result.message.trimEnd()) : Requests.otherWrite
+  return result._tag === "Invalid" ? RequestOptions.bad(result.message.trimEnd()) : RequestOptions.otherWrite
 }
 
 const onPut = (result: KeyResult) =>
@@ -42,7 +42,7 @@ const onDelete = (
     ? Effect.succeed({ revision: result.revision, deleted: result.deleted })
     : unchanged(result)
 
-const onGet = (request: Request) => ([answer, staleness]: Requests.Read<KeyAnswer>) => {
+const onGet = (request: Request) => ([answer, staleness]: RequestOptions.Read<KeyAnswer>) => {
   if (answer._tag === "Missing") {
     return Effect.succeed(errorAnswer(new Api.KeyNotFound({ revision: answer.revision }), staleness))
   }
@@ -77,7 +77,7 @@ const readValue = Effect.fnUntraced(function*(
   return yield* new Api.TooLarge({ message: `a value has at most ${limitBytes} bytes`, limitBytes })
 })
 
-const openSession = Effect.fnUntraced(function*(node: Requests.Node) {
+const openSession = Effect.fnUntraced(function*(node: RequestOptions.Node) {
   const session = yield* node.openSession
   const { timeline } = yield* node.status
   return timeline === undefined ? { session } : { session, timeline }
@@ -86,7 +86,7 @@ const openSession = Effect.fnUntraced(function*(node: Requests.Node) {
 export const group = (options: Options) =>
   HttpApiBuilder.group(Api.Api, "kv", (handlers) =>
     Effect.gen(function*() {
-      const nodeOf = yield* Access.nodes(options.tokens)
+      const nodeOf = yield* AccessControl.nodes(options.tokens)
       return handlers
         .handleRaw("put", ({ headers, params: { key }, query, request }) =>
           Effect.gen(function*() {

@@ -12,10 +12,10 @@ import * as Api from "../Api.ts"
 import * as Conditions from "../Conditions.ts"
 import * as JsonBody from "../JsonBody.ts"
 import { successorMs } from "../Limits.ts"
-import * as Answers from "../Responses.ts"
+import * as Responses from "../Responses.ts"
 
 type Node = RaftNode.RaftNode["Service"]
-type Request = Answers.Request
+type Request = Responses.Request
 type Query = { readonly "dry-run"?: "true" | "false" }
 
 const addition = ({ becomes = "voter", id, url }: typeof Api.NewMember.Type): Configuration.Change => ({
@@ -31,7 +31,7 @@ const tags = { promote: "Promote", demote: "Demote", remove: "Remove" } as const
 const toChange = (asked: typeof Api.Changes.Type["changes"][number]): Configuration.Change =>
   asked.change === "add" ? addition(asked) : { _tag: tags[asked.change], id: asked.id }
 
-const report = (status: RaftNode.Status, { urlOf }: Answers.Urls) => ({
+const report = (status: RaftNode.Status, { urlOf }: Responses.Urls) => ({
   clusterId: status.clusterId,
   index: status.configurationIndex,
   committed: status.isConfigurationCommitted,
@@ -50,7 +50,7 @@ const preview = (now: Configuration.Configuration, next: Configuration.Configura
 })
 
 /** Makes the changes, or returns a preview of them. */
-const change = (node: Node, urls: Answers.Urls) =>
+const change = (node: Node, urls: Responses.Urls) =>
 (
   request: Request,
   query: Query,
@@ -63,10 +63,10 @@ const change = (node: Node, urls: Answers.Urls) =>
     }
     yield* node.reconfigure(changes)
     return report(yield* node.status, urls)
-  }).pipe(Answers.answerErrors(urls, request))
+  }).pipe(Responses.answerErrors(urls, request))
 
 /** Returns the next leader as soon as this server knows it. */
-const successor = (node: Node, { urlOf }: Answers.Urls) =>
+const successor = (node: Node, { urlOf }: Responses.Urls) =>
   node.status.pipe(
     Effect.repeat({ until: ({ leaderId }) => leaderId !== undefined, schedule: Schedule.spaced(10) }),
     Effect.timeoutOrElse({ duration: successorMs, orElse: () => node.status }),
@@ -76,13 +76,13 @@ const successor = (node: Node, { urlOf }: Answers.Urls) =>
     }))
   )
 
-const transfer = (node: Node, urls: Answers.Urls, request: Request, to: string | undefined) =>
+const transfer = (node: Node, urls: Responses.Urls, request: Request, to: string | undefined) =>
   node.transferLeadership(to).pipe(
     Effect.andThen(successor(node, urls)),
-    Answers.answerErrors(urls, request)
+    Responses.answerErrors(urls, request)
   )
 
-export const group = (urls: Answers.Urls) =>
+export const group = (urls: Responses.Urls) =>
   HttpApiBuilder.group(Api.Api, "cluster", (handlers) =>
     Effect.gen(function*() {
       const node = yield* RaftNode.RaftNode
@@ -95,7 +95,7 @@ export const group = (urls: Answers.Urls) =>
         readonly request: Request
       }) =>
         Effect.gen(function*() {
-          yield* Answers.discardBody(request)
+          yield* Responses.discardBody(request)
           yield* Conditions.refuseAll(request)
           return yield* changed(request, query, [{ _tag: tag, id }])
         })

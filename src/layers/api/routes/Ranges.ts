@@ -23,17 +23,17 @@ import {
 import * as HttpOptions from "../store/HttpOptions.ts"
 import * as KeyRanges from "../store/KeyRanges.ts"
 import type { deletionQuery, listQuery } from "../store/KeysApi.ts"
-import * as JsonText from "../store/SlicedJson.ts"
+import * as SlicedJson from "../store/SlicedJson.ts"
 
 const basicParameters: ReadonlySet<string> = new Set(["prefix", "after", "limit", "consistency", "min-index"])
 
 const onBasicList = ([answer, headers]: Read<StoreAccess.KeyAnswer>) => {
   if (answer._tag !== "Listed") return Effect.die(new Error(`the store answered ${answer._tag}`))
   const { items, more, revision } = answer
-  const listed = JsonText.list(items, (item) => [
-    `{"key":${JSON.stringify(item.key)},${JsonText.valueText(item.value)},"revision":${item.revision}}`
+  const listed = SlicedJson.list(items, (item) => [
+    `{"key":${JSON.stringify(item.key)},${SlicedJson.valueText(item.value)},"revision":${item.revision}}`
   ])
-  return JsonText.respond(JsonText.object({ items: listed, revision, more }), headers)
+  return SlicedJson.respond(SlicedJson.object({ items: listed, revision, more }), headers)
 }
 
 const run = (operation: Operation): BasicQuery => ({ _tag: "Run", operation })
@@ -70,7 +70,7 @@ export const list = Effect.fnUntraced(function*(node: Node, query: typeof listQu
   const get = HttpOptions.toGet(query, { ...HttpOptions.fromQuery(HttpOptions.range, query), limit })
   const [{ result, revision }, headers] = yield* readOperation(node, query, get, query.timeline)
   return result._tag === "Got"
-    ? yield* JsonText.respond(JsonText.result(get, result, revision), headers)
+    ? yield* SlicedJson.respond(SlicedJson.result(get, result, revision), headers)
     : yield* unexpected(result)
 })
 
@@ -119,7 +119,7 @@ export const deleteRange = Effect.fnUntraced(function*(node: Node, headers: Sess
         StoreAccess.direct(target).write({ _tag: "Write", operation }, ["Done"]),
         ({ result, revision }) =>
           result._tag === "Deleted"
-            ? JsonText.respond(JsonText.result(operation, result, revision))
+            ? SlicedJson.respond(SlicedJson.result(operation, result, revision))
             : unexpected(result)
       )
   )

@@ -6,7 +6,7 @@ import * as SqlAccess from "../../sql/client/Access.ts"
 import { conflict } from "../../sql/client/DatabaseError.ts"
 import * as Database from "../../sql/Database.ts"
 import { nameProblem } from "../../sql/model/Limits.ts"
-import * as Access from "../AccessControl.ts"
+import * as AccessControl from "../AccessControl.ts"
 import * as Errors from "../Errors.ts"
 import * as JsonBody from "../JsonBody.ts"
 import {
@@ -22,7 +22,7 @@ import {
 import type { Request } from "../Responses.ts"
 import { Body } from "../sql/SqlApi.ts"
 import * as SqlJson from "../sql/SqlJson.ts"
-import * as JsonText from "../store/SlicedJson.ts"
+import * as SlicedJson from "../store/SlicedJson.ts"
 import { bodyBytesMax, type Options } from "./Transactions.ts"
 
 export interface Asked {
@@ -98,7 +98,7 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
   }
   const isReadOnly = request.headers[readOnlyHeader] !== undefined
   const mayWrite = !isReadOnly &&
-    (options.tokens === undefined || Access.refuseRole(options.tokens, request, "write", "part") === undefined)
+    (options.tokens === undefined || AccessControl.refuseRole(options.tokens, request, "write", "part") === undefined)
   const inSession = yield* parseSession(headers)
   const on = (client: Target, reading?: Parameters<Database.Database["execute"]>[2]): Results => {
     const database = Database.make(asClient(client), name)
@@ -124,8 +124,8 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
   const revision = first?.revision ?? 0
   const text = single !== undefined && first !== undefined
     ? SqlJson.resultText(first, revision)
-    : JsonText.object({ results: JsonText.list(results, (one) => SqlJson.resultText(one)), revision })
-  return yield* JsonText.respond(text, staleness)
+    : SlicedJson.object({ results: SlicedJson.list(results, (one) => SqlJson.resultText(one)), revision })
+  return yield* SlicedJson.respond(text, staleness)
 })
 
 /** These errors hide their messages from a program's clients, but this caller needs them. */

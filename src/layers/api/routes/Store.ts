@@ -4,7 +4,7 @@ import * as HttpApiBuilder from "effect/http-api/HttpApiBuilder"
 import { ReadUnconfirmed } from "../../../services/RaftErrors.ts"
 import * as StoreAccess from "../../kv/client/StoreAccess.ts"
 import { LeaseNotFound } from "../../kv/client/StoreErrors.ts"
-import * as Access from "../AccessControl.ts"
+import * as AccessControl from "../AccessControl.ts"
 import * as Api from "../Api.ts"
 import * as Conditions from "../Conditions.ts"
 import * as JsonBody from "../JsonBody.ts"
@@ -12,7 +12,7 @@ import { listedBytesMax } from "../Limits.ts"
 import { isSet } from "../Parameters.ts"
 import { type Node, parseSession, type SessionHeaders, write } from "../RequestOptions.ts"
 import { answerErrors, discardBody, type Request, type Urls } from "../Responses.ts"
-import * as JsonText from "../store/SlicedJson.ts"
+import * as SlicedJson from "../store/SlicedJson.ts"
 import { Compaction, NewLease } from "../store/StoreApi.ts"
 import * as Transactions from "./Transactions.ts"
 import * as Watches from "./Watches.ts"
@@ -42,7 +42,7 @@ const grant = Effect.fnUntraced(function*(node: Node, request: Request, headers:
   return formatLease(granted)
 })
 
-const listKeys = (keys: ReadonlyArray<Uint8Array>) => JsonText.list(keys, (key) => [`{${JsonText.keyText(key)}}`])
+const listKeys = (keys: ReadonlyArray<Uint8Array>) => SlicedJson.list(keys, (key) => [`{${SlicedJson.keyText(key)}}`])
 
 /** The room for a key in an answer, beyond its own bytes. */
 const keyOverheadBytes = 32
@@ -71,19 +71,19 @@ const readKeys = Effect.fnUntraced(function*(node: Node, leases: ReadonlyArray<L
 const leases = Effect.fnUntraced(function*(node: Node, withKeys: boolean) {
   const { leases, revision } = yield* StoreAccess.direct(node).read({ _tag: "Leases" }, ["Leases"])
   const keysOf = yield* readKeys(node, withKeys ? leases : [])
-  const listed = JsonText.list(leases, (lease) => {
+  const listed = SlicedJson.list(leases, (lease) => {
     const keys = keysOf.get(lease.lease)
     return keys === undefined
       ? [JSON.stringify(formatLease(lease))]
-      : JsonText.object({ ...formatLease(lease), keys: listKeys(keys) })
+      : SlicedJson.object({ ...formatLease(lease), keys: listKeys(keys) })
   })
-  return yield* JsonText.respond(JsonText.object({ leases: listed, revision }))
+  return yield* SlicedJson.respond(SlicedJson.object({ leases: listed, revision }))
 })
 
 const oneLease = Effect.fnUntraced(function*(node: Node, lease: number) {
   const { leases: [found] } = yield* StoreAccess.direct(node).read({ _tag: "Leases", lease }, ["Leases"])
   if (found === undefined) return yield* new LeaseNotFound({ lease })
-  return yield* JsonText.respond(JsonText.object({ ...formatLease(found), keys: listKeys(found.keys ?? []) }))
+  return yield* SlicedJson.respond(SlicedJson.object({ ...formatLease(found), keys: listKeys(found.keys ?? []) }))
 })
 
 /** Renews a lease. The leader answers, because only it counts the time. */
@@ -135,7 +135,7 @@ const revoke = Effect.fnUntraced(function*(node: Node, request: Request, headers
 export const group = (options: Options) =>
   HttpApiBuilder.group(Api.Api, "store", (handlers) =>
     Effect.gen(function*() {
-      const nodeOf = yield* Access.nodes(options.tokens)
+      const nodeOf = yield* AccessControl.nodes(options.tokens)
       return handlers
         .handleRaw(
           "txn",

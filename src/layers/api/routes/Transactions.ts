@@ -6,11 +6,11 @@ import type { Tokens } from "../../http/Tokens.ts"
 import * as StoreAccess from "../../kv/client/StoreAccess.ts"
 import type { StoreAnswer } from "../../kv/v2/Messages.ts"
 import { mayWrite, type Operation } from "../../kv/v2/Operations.ts"
-import * as Access from "../AccessControl.ts"
+import * as AccessControl from "../AccessControl.ts"
 import * as JsonBody from "../JsonBody.ts"
 import { type Node, parseSession, type SessionHeaders, write } from "../RequestOptions.ts"
 import type { Request } from "../Responses.ts"
-import * as JsonText from "../store/SlicedJson.ts"
+import * as SlicedJson from "../store/SlicedJson.ts"
 import { parseTxn, TxnJson } from "../store/TxnJson.ts"
 
 export interface Options {
@@ -23,7 +23,7 @@ export const bodyBytesMax = ({ valueBytesMax }: Options): number => 2 * valueByt
 
 const respond = (operation: Operation) => ({ result, revision }: Extract<StoreAnswer, { readonly _tag: "Done" }>) =>
   result._tag === "Ran"
-    ? JsonText.respond(JsonText.result(operation, result, revision))
+    ? SlicedJson.respond(SlicedJson.result(operation, result, revision))
     : Effect.die(new Error(`the store answered ${result._tag} to a transaction`))
 
 export const run = Effect.fnUntraced(function*(
@@ -37,7 +37,9 @@ export const run = Effect.fnUntraced(function*(
   if (!mayWrite(operation)) {
     return yield* onDone(StoreAccess.direct(node).read({ _tag: "Run", operation }, ["Done"]))
   }
-  const refused = options.tokens === undefined ? undefined : Access.refuseRole(options.tokens, request, "write", "part")
+  const refused = options.tokens === undefined
+    ? undefined
+    : AccessControl.refuseRole(options.tokens, request, "write", "part")
   if (refused !== undefined) return yield* refused
   return yield* write(
     node,

@@ -21,7 +21,7 @@ import { Compacted } from "../../kv/client/StoreErrors.ts"
 import { type WatchRequest, watchRequest } from "../../kv/v2/Messages.ts"
 import { startAfter } from "../../kv/v2/ResumePosition.ts"
 import * as WatchFrames from "../../kv/v2/WatchFrames.ts"
-import * as Access from "../AccessControl.ts"
+import * as AccessControl from "../AccessControl.ts"
 import * as Errors from "../Errors.ts"
 import { watchHeartbeat } from "../Limits.ts"
 import { isSet } from "../Parameters.ts"
@@ -90,7 +90,7 @@ const endOnInterrupt = (request: Request) => (events: Stream.Stream<string>): St
 
 /** Ends a watch when the token of its request is revoked. */
 const untilRevoked = (tokens: Tokens.Tokens | undefined, request: Request) => (events: Stream.Stream<string>) => {
-  const grant = tokens === undefined ? undefined : Access.grantOf(tokens, request)
+  const grant = tokens === undefined ? undefined : AccessControl.grantOf(tokens, request)
   return grant === undefined ? events : Stream.interruptWhen(events, grant.revoked)
 }
 

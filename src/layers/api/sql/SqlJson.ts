@@ -2,7 +2,7 @@
 import * as Result from "effect/Result"
 import { Buffer } from "node:buffer"
 import type * as Sql from "../../sql/Database.ts"
-import * as JsonText from "../store/SlicedJson.ts"
+import * as SlicedJson from "../store/SlicedJson.ts"
 
 /** Many parsers of JSON round larger numbers. */
 const isPlain = (number: number): boolean => Math.abs(number) <= Number.MAX_SAFE_INTEGER
@@ -17,9 +17,9 @@ export const valueText = (value: Sql.Value): string => {
 
 /** Returns the JSON text of a result, in pieces. */
 export const resultText = ({ changes, columns, lastInsertRowid, rows }: Sql.Result, revision?: number) =>
-  JsonText.object({
+  SlicedJson.object({
     columns: [JSON.stringify(columns)],
-    rows: JsonText.list(rows, (row) => [`[${row.map(valueText).join()}]`]),
+    rows: SlicedJson.list(rows, (row) => [`[${row.map(valueText).join()}]`]),
     changes,
     lastInsertRowid: [valueText(lastInsertRowid)],
     revision

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import * as Pauses from "../../../services/Backoff.ts"
+import * as Backoff from "../../../services/Backoff.ts"
 import type { KeyRange } from "./KeyRange.ts"
 import type { Service } from "./Service.ts"
 import type { RangeError } from "./StoreErrors.ts"
@@ -17,7 +17,7 @@ export interface LiveKeys {
 const decoder = new TextDecoder()
 
 /** The pause before the keys are read again, after the watch could not go on. */
-const pauses = Schedule.jittered(Pauses.growing({ firstMs: 100, longestMs: 10_000 }))
+const pauses = Schedule.jittered(Backoff.growing({ firstMs: 100, longestMs: 10_000 }))
 
 /**
  * Reads the keys, and then follows their changes until the scope closes. Fails only if the first

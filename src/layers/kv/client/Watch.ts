@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
-import * as Pauses from "../../../services/Backoff.ts"
+import * as Backoff from "../../../services/Backoff.ts"
 import * as RaftClient from "../../../services/RaftClient.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
@@ -279,7 +279,7 @@ class Start {
 export const serverEnded = new SubscriptionFailed({ reason: "Interrupted", message: "the server ended the watch" })
 
 /** The pause before a watch connects again grows from 50 ms to 2 s. */
-export const pauses = Schedule.jittered(Pauses.growing({ firstMs: 50, longestMs: 2000 }))
+export const pauses = Schedule.jittered(Backoff.growing({ firstMs: 50, longestMs: 2000 }))
 
 /** Servers of earlier versions refuse `valuesOf`, so they are asked again for all values. */
 const subscribe = (

@@ -7,7 +7,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ChangeLog, KeyChange } from "../store/ChangeLog.ts"
 import * as StoredValue from "../store/StoredValue.ts"
 import { hasPreviousFlag, headerBytes, isLastFlag, itemHeaderBytes, kinds } from "../v2/WatchFrames.ts"
-import type { SliceRoom } from "./SliceBudget.ts"
+import type { SliceBudget } from "./SliceBudget.ts"
 import type { Delivered, Form } from "./Watcher.ts"
 
 /** Writes the beginning of a frame of `length` bytes, which is at `at`. */
@@ -80,12 +80,12 @@ const idOf = (changes: number, { hasPrevious, valuesOf }: Form): BlockId => {
 
 export class ChangeBlocks {
   readonly #changes: ChangeLog
-  readonly #room: SliceRoom
+  readonly #room: SliceBudget
   /** By position and form. A position never stands for two changes. */
   readonly #kept = new Map<BlockId, Block>()
   #keptBytes = 0
 
-  constructor(changes: ChangeLog, room: SliceRoom) {
+  constructor(changes: ChangeLog, room: SliceBudget) {
     this.#changes = changes
     this.#room = room
   }

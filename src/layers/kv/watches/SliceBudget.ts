@@ -10,7 +10,7 @@
 const changeCost = 128
 const messageCost = 8 << 10
 
-export class SliceRoom {
+export class SliceBudget {
   readonly #bytesMax: number
   #left: number
 

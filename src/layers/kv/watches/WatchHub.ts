@@ -27,7 +27,7 @@ import { LinkedSet } from "../../../support/LinkedMap.ts"
 import type { KeySet } from "../rights/KeySet.ts"
 import type { ChangeLog } from "../store/ChangeLog.ts"
 import type { WatchRequest } from "../v2/Messages.ts"
-import { SliceRoom } from "./SliceBudget.ts"
+import { SliceBudget } from "./SliceBudget.ts"
 import { type Place, Watcher } from "./Watcher.ts"
 import * as WatchMessages from "./WatchMessages.ts"
 import { WatchProgress } from "./WatchProgress.ts"
@@ -37,7 +37,7 @@ import { isSkipped, WatchScan } from "./WatchScan.ts"
 export interface Limits {
   /** The maximum work of a scan in one slice. See `WatchScan.advance`. */
   readonly steps: number
-  /** The size of the messages after which readers wait for the next slice. See `SliceRoom`. */
+  /** The size of the messages after which readers wait for the next slice. See `SliceBudget`. */
   readonly sliceBytes: number
   /** Returns the size at which a message ends. Each watcher may have one that is not sent yet. */
   readonly messageBytes: (watchers: number) => number
@@ -85,7 +85,7 @@ export const make = (
 class Hub {
   readonly #changes: ChangeLog
   readonly #limits: Limits
-  readonly #room: SliceRoom
+  readonly #room: SliceBudget
   readonly #messages: WatchMessages.WatchMessages
   readonly #progress: WatchProgress
   readonly #watchers = new Set<Watcher>()
@@ -112,7 +112,7 @@ class Hub {
     this.#changes = changes
     this.#limits = limits
     this.#context = context
-    this.#room = new SliceRoom(limits.sliceBytes)
+    this.#room = new SliceBudget(limits.sliceBytes)
     this.#messages = new WatchMessages.WatchMessages(changes, this.#room)
     this.#progress = new WatchProgress(changes)
     this.#live = new WatchScan(changes, changes.endPosition)

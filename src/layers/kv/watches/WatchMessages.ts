@@ -4,7 +4,7 @@ import type { LogIndex } from "../../../domain/Entry.ts"
 import type { ChangeLog } from "../store/ChangeLog.ts"
 import { headerBytes, kinds } from "../v2/WatchFrames.ts"
 import { type Block, ChangeBlocks, writeHeader } from "./ChangeBlocks.ts"
-import type { SliceRoom } from "./SliceBudget.ts"
+import type { SliceBudget } from "./SliceBudget.ts"
 import type { Watcher } from "./Watcher.ts"
 
 /** Returns an event without changes. */
@@ -25,9 +25,9 @@ interface Size {
 export class WatchMessages {
   readonly #changes: ChangeLog
   readonly #blocks: ChangeBlocks
-  readonly #room: SliceRoom
+  readonly #room: SliceBudget
 
-  constructor(changes: ChangeLog, room: SliceRoom) {
+  constructor(changes: ChangeLog, room: SliceBudget) {
     this.#changes = changes
     this.#blocks = new ChangeBlocks(changes, room)
     this.#room = room

@@ -16,7 +16,7 @@ import { type DiskId, isDiskId } from "../../../services/Storage.ts"
 import * as Tls from "../../http/Tls.ts"
 import * as MessageCodec from "../../wire/MessageCodec.ts"
 import * as MessageFrame from "../../wire/MessageFrame.ts"
-import * as TwoClusters from "../ClusterMismatch.ts"
+import * as ClusterMismatch from "../ClusterMismatch.ts"
 import { lostDataAdvice } from "../LostData.ts"
 import { strangersMax } from "../PeerLimits.ts"
 import { PeerInbox } from "./PeerInbox.ts"
@@ -34,7 +34,7 @@ const otherLists = checkPlaces +
   + "grown, add the new servers (titan member add ID URL, or start them with --join URL); where two lists differ by mistake, even in spelling, correct them and start again; a "
   + "server that has voted by the wrong list needs an empty data directory"
 
-const noDataAdvice = (id: NodeId): string => `${TwoClusters.wrongListAdvice(id)}. ${lostDataAdvice(id)}`
+const noDataAdvice = (id: NodeId): string => `${ClusterMismatch.wrongListAdvice(id)}. ${lostDataAdvice(id)}`
 
 /**
  * Refuses a server of another cluster. The refusal tells a new server which cluster exists already
@@ -49,7 +49,7 @@ const otherCluster = (inbox: PeerInbox["Service"], hello: PeerRpc.Greeting) => {
   // Members call only members of their cluster, so this server need not be added.
   const isOwnMember = own !== undefined && own !== "Member" && hello.standing === "Member"
   const advice = own === "Member" && hello.standing === "Member"
-    ? TwoClusters.otherId({ id, clusterId }, { id: from, clusterId: hello.clusterId })
+    ? ClusterMismatch.otherId({ id, clusterId }, { id: from, clusterId: hello.clusterId })
     : isMember
     ? `${checkPlaces}. The cluster of ${id} has a member ${from} already. ${noDataAdvice(hello.from)}`
     : isOwnMember

@@ -1,7 +1,7 @@
 /** Recognizes servers of another cluster that has the same id, by the disks that they have met. */
 import type { NodeId } from "../../../domain/NodeId.ts"
 import type { DiskId, Identity } from "../../../services/Storage.ts"
-import * as TwoClusters from "../ClusterMismatch.ts"
+import * as ClusterMismatch from "../ClusterMismatch.ts"
 import type * as PeerRpc from "../connections/PeerRpc.ts"
 import type { Addresses } from "./Addresses.ts"
 import { type PeerDisks, validDisks } from "./PeerDisks.ts"
@@ -52,7 +52,7 @@ export const foreignProblem = (
     return `${known.id} is still joining its cluster, and does not know ${peer} yet. This passes by itself once ${known.id} has caught up with the leader`
   }
   const { clusterId } = known.identity
-  if (standing === "Member") return TwoClusters.sameId(peer, voters, { clusterId, id: known.id })
+  if (standing === "Member") return ClusterMismatch.sameId(peer, voters, { clusterId, id: known.id })
   return `${peer} is not part of the cluster of ${known.id}, although both have the id ${
     JSON.stringify(clusterId)
   }, so neither takes anything from the other. If ${peer} is new, add it: titan member add ${peer} URL, or reconfigure in a program. If two clusters were begun, ` +

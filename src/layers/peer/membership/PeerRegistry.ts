@@ -20,7 +20,7 @@ import * as PeerRpc from "../connections/PeerRpc.ts"
 import { Addresses } from "./Addresses.ts"
 import { Admission } from "./Admission.ts"
 import { ClusterDiscovery, type EmptyLog } from "./ClusterDiscovery.ts"
-import * as SameId from "./DuplicateId.ts"
+import * as DuplicateId from "./DuplicateId.ts"
 import { foreignProblem } from "./ForeignPeers.ts"
 import { lostDiskText, OtherDisk, PeerDisks, validDisks } from "./PeerDisks.ts"
 import { PeerLevels } from "./PeerLevels.ts"
@@ -180,7 +180,7 @@ const refuseOwnId = (known: Known): PeerRegistry["refuseOwnId"] => (hello) => {
   if (isSameProcess && known.discovery.standing !== "New") {
     return refuse("Target", `this is ${known.id}, not "${hello.to}": ${known.id} itself listens at that address`)
   }
-  const message = SameId.ownIdAt(hello, isSameProcess)
+  const message = DuplicateId.ownIdAt(hello, isSameProcess)
   if (isSameProcess) stop(known, new DiskRefused({ message }))
   return refuse("Target", message)
 }
@@ -211,13 +211,13 @@ const rememberCaller = Effect.fnUntraced(function*(known: Known, hello: PeerRpc.
   const { from } = hello
   const other = yield* known.processes.findOther(hello)
   if (other?.connection.welcome.diskId === diskId) {
-    const { copy, refusal } = SameId.copiedDisk(hello, other.url, known.addresses)
+    const { copy, refusal } = DuplicateId.copiedDisk(hello, other.url, known.addresses)
     known.processes.metCopy(from, copy)
     return yield* refusal
   }
   yield* Effect.mapError(
     remember(known, from, diskId, "CallerDisk", validDisks(hello.disks), hello.standing === "New"),
-    (refusal) => other !== undefined && refusal.reason === "CallerDisk" ? SameId.takenId(from, other.url) : refusal
+    (refusal) => other !== undefined && refusal.reason === "CallerDisk" ? DuplicateId.takenId(from, other.url) : refusal
   )
 })
 

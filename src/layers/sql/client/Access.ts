@@ -28,8 +28,8 @@ import {
 } from "../model/Messages.ts"
 import { DatabaseError, full, type SqlFailure } from "./DatabaseError.ts"
 import * as SlowQueries from "./SlowQueries.ts"
-import { Waiters } from "./TransactionQueue.ts"
-import { Groups } from "./WriteBatching.ts"
+import { TransactionQueue } from "./TransactionQueue.ts"
+import { WriteBatching } from "./WriteBatching.ts"
 
 /** A database of the server that runs in the client's own process. */
 export interface OwnDatabase {
@@ -106,7 +106,7 @@ const releasingIfInterrupted = (access: Pick<Access, "run">, sent: ReturnType<Ac
 const direct = (client: Client, name: string): Access => {
   const machine = machinePrefix + name
   const own = client.ownDatabases?.get(name)
-  const waiters = new Waiters()
+  const waiters = new TransactionQueue()
   const accept = (outcome: Outcome): Effect.Effect<Outcome, SqlFailure> =>
     outcome._tag === "Failed" && outcome.reason === "Full" && outcome.message === ""
       ? Effect.fail(full(name))
@@ -132,7 +132,7 @@ const direct = (client: Client, name: string): Access => {
           : decode(reply)
     )
   }
-  const groups = new Groups((given) => send(given, "shared"))
+  const groups = new WriteBatching((given) => send(given, "shared"))
   const run: Access["run"] = (given, way, store) => {
     const isWrite = given.holdMs === undefined && store === undefined
     if (isWrite && (way === "grouped" || way === "shared")) return groups.run(given, way === "grouped")

@@ -71,7 +71,7 @@ const unanswered = (): DatabaseError =>
       `not applied: the leader did not answer this statement in ${lossesMax} attempts; try again, or raise deadlineMs`
   })
 
-export class Steps {
+export class OpenTransaction {
   readonly #access: Access
   readonly #circumstances: Pick<Work, "timeMs" | "seed">
   /** The time for which others wait for the next statement. With 0, they don't. */
@@ -179,7 +179,7 @@ export class Steps {
   }
 
   /** Runs the steps that the leader lacks, in as many requests as they need, and then `end`. */
-  readonly #send = Effect.fnUntraced(function*(this: Steps, end: End) {
+  readonly #send = Effect.fnUntraced(function*(this: OpenTransaction, end: End) {
     this.#losses = 0
     const endBytes = end._tag === "Statement" ? sizeOf(end.statement) : end.store?.length ?? 0
     if (this.#steps.length >= shortSteps || this.#bytes + endBytes > shortBytes) this.#holdMs ||= longHoldMs

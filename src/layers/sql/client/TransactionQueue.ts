@@ -15,7 +15,7 @@ const outages: ReadonlySet<string> = new Set([
   "OutcomeUnknown"
 ])
 
-export class Waiters {
+export class TransactionQueue {
   readonly #order = new CallOrder()
   #asked = 0
   #outage: { readonly asked: number; readonly error: SqlFailure } | undefined

@@ -13,7 +13,7 @@ import { isCatchable, type Statement, type StatementResult } from "../model/Mess
 import { type Access, unexpected } from "./Access.ts"
 import { CallOrder } from "./CallOrder.ts"
 import { conflict, type DatabaseError, fromFailure, type SqlFailure } from "./DatabaseError.ts"
-import { Steps } from "./OpenTransaction.ts"
+import { OpenTransaction } from "./OpenTransaction.ts"
 import type * as Service from "./Service.ts"
 import * as Statements from "./Statements.ts"
 import { StorePart, storeRefusal, toStorePart } from "./StorePart.ts"
@@ -23,7 +23,7 @@ const ended = "this transaction has ended; await all its statements before its f
 const takenBack = "a rollback to an earlier savepoint has taken back this one; create it again"
 
 class Attempt {
-  readonly #steps: Steps
+  readonly #steps: OpenTransaction
   readonly #store = new StorePart()
   readonly #order = new CallOrder()
   /** The savepoints that no rollback has taken back. */
@@ -32,7 +32,7 @@ class Attempt {
   #isOver = false
   hasConflict = false
 
-  constructor(steps: Steps) {
+  constructor(steps: OpenTransaction) {
     this.#steps = steps
   }
 
@@ -168,7 +168,7 @@ const [beginHoldMs, secondHoldMs] = [1000, 500]
 
 export const make = (access: Access): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
   const begin = (holdMs: number): Effect.Effect<Attempt> =>
-    Effect.map(access.circumstances, (given) => new Attempt(new Steps(access, given, holdMs)))
+    Effect.map(access.circumstances, (given) => new Attempt(new OpenTransaction(access, given, holdMs)))
   /** The share of recent first attempts with a conflict. Above a half, all hold the turn. */
   let contention = 0
   const attempts: Service.Database["attempts"] = Effect.fnUntraced(function*(body) {

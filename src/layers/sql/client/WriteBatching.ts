@@ -28,7 +28,7 @@ const outcomeAt = (outcome: Outcome, position: number): Outcome | undefined => {
   return own._tag === "Done" ? { ...own, revision: outcome.revision } : own
 }
 
-export class Groups {
+export class WriteBatching {
   readonly #send: (run: Run) => Effect.Effect<Outcome, SqlFailure>
   readonly #waiting = new Set<Member>()
 

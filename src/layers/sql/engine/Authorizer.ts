@@ -4,9 +4,7 @@ import { constants } from "../model/Sqlite.ts"
 /** The names of Titan's own temporary tables and functions begin with this. */
 export const ownPrefix = "_titan"
 
-/**
- * The table, function and triggers of `ChangeRecorder.ts`. No text of a program may have this name.
- */
+/** The table, function and triggers of `ChangeRecorder.ts`. Programs may not use this name. */
 export const recorderName = `${ownPrefix}_recorder`
 
 export const ownNames = `names that begin with ${ownPrefix} belong to Titan`

@@ -14,7 +14,7 @@ import { quoted } from "../model/SqlText.ts"
 import { type Value, value } from "../model/Values.ts"
 import { ownPrefix, recorderName } from "./Authorizer.ts"
 import type { Connection, Prepared } from "./Connection.ts"
-import { Replacements } from "./ReplacedRows.ts"
+import { ReplacedRows } from "./ReplacedRows.ts"
 
 /** Changes of one table that follow each other in the record. */
 interface Span {
@@ -61,9 +61,9 @@ const failing = /\bfail\b/i
 
 const noRows = new Uint8Array()
 
-export class Recorder {
+export class ChangeRecorder {
   readonly #connection: Connection
-  readonly #replacements: Replacements
+  readonly #replacements: ReplacedRows
   /** Triggers name their shapes by position. A rollback can bring back earlier triggers. */
   readonly #shapes: Array<Shape> = []
   /** The positions of the shapes, by the definitions of their tables. */
@@ -86,7 +86,7 @@ export class Recorder {
 
   constructor(connection: Connection) {
     this.#connection = connection
-    this.#replacements = new Replacements(connection)
+    this.#replacements = new ReplacedRows(connection)
     const { database } = connection
     database.exec(`create temp table ${recorderName} (id integer primary key, length)`)
     database.exec(`insert into temp.${recorderName} values (0, 0)`)

@@ -6,7 +6,7 @@ import type { Failure, Seen, Statement, StatementResult } from "../model/Message
 import { wholeRealsOf } from "../model/Rows.ts"
 import { fromStatement } from "../model/SqlText.ts"
 import { narrowed } from "../model/Values.ts"
-import type { Recorder } from "./ChangeRecorder.ts"
+import type { ChangeRecorder } from "./ChangeRecorder.ts"
 import { argumentsOf, type Budget, type Connection, type Prepared } from "./Connection.ts"
 import { Refusal } from "./Failures.ts"
 
@@ -31,10 +31,10 @@ const createsSequence = /^CREATE TABLE IF NOT EXISTS sqlite_sequence\(name,seq\)
 
 export abstract class Execution {
   protected readonly connection: Connection
-  readonly #recorder: Recorder | undefined
+  readonly #recorder: ChangeRecorder | undefined
   mayChangeSchema = false
 
-  constructor(connection: Connection, recorder: Recorder | undefined) {
+  constructor(connection: Connection, recorder: ChangeRecorder | undefined) {
     this.connection = connection
     this.#recorder = recorder
     // `last_insert_rowid()` and `changes()` must not tell what this connection has run before.

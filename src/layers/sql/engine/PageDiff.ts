@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync } from "node:fs"
 import { checksumOf, type End, newPage, pageBytes, PartWriter, unstamp, zeros } from "../pages/ChangedPages.ts"
-import { Numbers } from "../pages/Uint32List.ts"
+import { Uint32List } from "../pages/Uint32List.ts"
 import { frameBytes, frameHeadBytes, readPage, walBytes } from "../pages/Wal.ts"
 
 /** Most transactions have at most so many frames, and need one read. */
@@ -18,13 +18,13 @@ interface Known {
   checksum: number
 }
 
-export class Differences {
+export class PageDiff {
   readonly #files: { readonly main: number; readonly wal: number }
   /** Asks SQLite for the number of committed frames. */
   readonly #committed: () => number
   readonly #out = new PartWriter()
   /** The latest frame of each page, or 0 if the main file has it. */
-  readonly #frameOf = new Numbers()
+  readonly #frameOf = new Uint32List()
   readonly #known = new Map<number, Known>()
   readonly #spare: Array<Buffer> = []
   readonly #window = Buffer.allocUnsafeSlow(windowFrames * frameBytes)
@@ -118,7 +118,7 @@ export class Differences {
   *parts(changes: ReadonlyArray<Uint8Array>, end: End, hasSeveral: boolean): Generator<Uint8Array, Uint8Array> {
     const [first, last, sizeBefore, out] = [this.#frames + 1, this.#lastFrame(hasSeveral), this.size, this.#out]
     if (last < first) return out.take(changes, end)
-    const [numbers, framesBefore] = [new Numbers(), new Numbers()]
+    const [numbers, framesBefore] = [new Uint32List(), new Uint32List()]
     for (let frame = first; frame <= last; frame++) {
       const number = this.#pageIn(frame)
       const before = this.#frameOf.get(number)

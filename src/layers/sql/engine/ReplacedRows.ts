@@ -43,7 +43,7 @@ const isOnDelete = ({ sql }: Definition): boolean =>
 
 const isOn = ({ owner }: Definition, table: string): boolean => owner.toLowerCase() === table.toLowerCase()
 
-export class Replacements {
+export class ReplacedRows {
   readonly #connection: Connection
   readonly #plans = new WeakMap<Prepared, Plan>()
   #isOn = false

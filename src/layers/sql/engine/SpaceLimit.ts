@@ -5,7 +5,7 @@ import { codeOf } from "../model/SqlText.ts"
 import { pageBytes } from "../pages/ChangedPages.ts"
 import type { Connection } from "./Connection.ts"
 import { exhausted, Refusal } from "./Failures.ts"
-import type { Differences } from "./PageDiff.ts"
+import type { PageDiff } from "./PageDiff.ts"
 
 export const diskFull = "the leader's disk has no room for this write; free some space on every server"
 
@@ -33,16 +33,16 @@ const isAdding = ({ isMigration, statements }: Work): boolean =>
 /** The client has the words for this failure, because it knows the name of the database. */
 const overLimit = (): Refusal => new Refusal("Full", "")
 
-export class Room {
+export class SpaceLimit {
   readonly #folder: string
   readonly #bytesMax: number
   readonly #connection: Connection
-  readonly #differences: Differences
+  readonly #differences: PageDiff
   /** True if the disk stops a statement before the limit does. */
   readonly #isDiskTighter: boolean
   freeBytes = 0
 
-  constructor(folder: string, bytesMax: number, connection: Connection, differences: Differences) {
+  constructor(folder: string, bytesMax: number, connection: Connection, differences: PageDiff) {
     this.#folder = folder
     this.#bytesMax = bytesMax
     this.#connection = connection

@@ -11,20 +11,20 @@ import {
   pragmaNames,
   totalChanges
 } from "./Authorizer.ts"
-import type { Recorder } from "./ChangeRecorder.ts"
+import type { ChangeRecorder } from "./ChangeRecorder.ts"
 import { type Connection, countersTable, type Prepared } from "./Connection.ts"
 import { changingRows, changingSchema, Execution } from "./Execution.ts"
 import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.ts"
 import { checkClock, type SeededFunctions } from "./SeededFunctions.ts"
-import type { Room } from "./SpaceLimit.ts"
+import type { SpaceLimit } from "./SpaceLimit.ts"
 import { calledBy } from "./StatementCost.ts"
 
 export interface Parts {
   readonly connection: Connection
-  readonly recorder: Recorder | undefined
+  readonly recorder: ChangeRecorder | undefined
   /** Present if the time and the random numbers come from the request. */
   readonly functions: SeededFunctions | undefined
-  readonly room: Room
+  readonly room: SpaceLimit
 }
 
 /** The authorizer doesn't see the new name of a table. */

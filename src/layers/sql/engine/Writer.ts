@@ -23,13 +23,13 @@ import {
 } from "../model/Messages.ts"
 import { codeOf, keywordOf } from "../model/SqlText.ts"
 import { Authorizer } from "./Authorizer.ts"
-import { Recorder } from "./ChangeRecorder.ts"
+import { ChangeRecorder } from "./ChangeRecorder.ts"
 import { Connection, tooMuch } from "./Connection.ts"
 import { type Executed, noResult } from "./Execution.ts"
 import { toFailure } from "./Failures.ts"
-import { Differences } from "./PageDiff.ts"
+import { PageDiff } from "./PageDiff.ts"
 import { SeededFunctions } from "./SeededFunctions.ts"
-import { Room } from "./SpaceLimit.ts"
+import { SpaceLimit } from "./SpaceLimit.ts"
 import { type Parts, Transaction } from "./Transaction.ts"
 import type { Additions, WithOptions } from "./UserFunctions.ts"
 
@@ -109,7 +109,7 @@ interface Ended {
 export class Writer {
   readonly #options: Options
   readonly #parts: Parts
-  readonly #differences: Differences
+  readonly #differences: PageDiff
   /** Has the position of the running task, so that the server knows which one was too slow. */
   readonly #progress: number
   readonly #firstBytes: number
@@ -132,14 +132,14 @@ export class Writer {
       additions
     )
     const committed = (): number => Number(connection.own("pragma wal_checkpoint(noop)").get()?.["log"])
-    this.#differences = new Differences(path, size, freePages, committed)
+    this.#differences = new PageDiff(path, size, freePages, committed)
     this.#firstBytes = this.#differences.walBytes
     this.#progress = openSync(`${path}-task`, "w")
     this.#parts = {
       connection,
       functions: isSeeded ? new SeededFunctions(connection.database, true) : undefined,
-      recorder: isRecorded ? new Recorder(connection) : undefined,
-      room: new Room(dirname(path), bytesMax, connection, this.#differences)
+      recorder: isRecorded ? new ChangeRecorder(connection) : undefined,
+      room: new SpaceLimit(dirname(path), bytesMax, connection, this.#differences)
     }
   }
 

@@ -1,6 +1,6 @@
 /** Runs the statements of one command under the rules that make all servers compute the same. */
 import { ownPrefix } from "../engine/Authorizer.ts"
-import type { Recorder } from "../engine/ChangeRecorder.ts"
+import type { ChangeRecorder } from "../engine/ChangeRecorder.ts"
 import type { Connection, Prepared } from "../engine/Connection.ts"
 import { changingRows, changingSchema, type Executed, Execution } from "../engine/Execution.ts"
 import { codeOf, exhausted, fullCode, Refusal, toFailure } from "../engine/Failures.ts"
@@ -10,7 +10,7 @@ import type { Failure, Statement, StatementResult, Work } from "../model/Message
 import { checkDefinition, checkReads, checkRowids, checkSchema, configuresIndex, writesVirtualTable } from "./Rules.ts"
 
 export class CommandExecution extends Execution {
-  readonly #recorder: Recorder
+  readonly #recorder: ChangeRecorder
   readonly #functions: SeededFunctions
   /** True if no statement writes to a disk, so that none can find it full. */
   readonly #isInMemory: boolean
@@ -18,7 +18,7 @@ export class CommandExecution extends Execution {
   /** SQLite's message for a statement that it could not compile, and that should have run. */
   uncompiled: string | undefined
 
-  constructor(connection: Connection, functions: SeededFunctions, recorder: Recorder, isInMemory: boolean) {
+  constructor(connection: Connection, functions: SeededFunctions, recorder: ChangeRecorder, isInMemory: boolean) {
     super(connection, recorder)
     this.#functions = functions
     this.#recorder = recorder

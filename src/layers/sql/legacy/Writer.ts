@@ -2,7 +2,7 @@
 import { rmSync, statfsSync, statSync } from "node:fs"
 import type { Committed } from "../../../services/StateMachine.ts"
 import { Authorizer, ownPrefix } from "../engine/Authorizer.ts"
-import { Recorder } from "../engine/ChangeRecorder.ts"
+import { ChangeRecorder } from "../engine/ChangeRecorder.ts"
 import { Connection } from "../engine/Connection.ts"
 import type { Executed } from "../engine/Execution.ts"
 import { codeOf, fullCode, syncCodes } from "../engine/Failures.ts"
@@ -92,7 +92,7 @@ export class Writer {
   readonly #functions: SeededFunctions
   readonly #journal: Journal
   readonly #history: History
-  readonly #recorder: Recorder
+  readonly #recorder: ChangeRecorder
   #head: Head
   #applying: Applying<Array<Uint8Array>> | undefined
   #groups = 0
@@ -119,7 +119,7 @@ export class Writer {
     this.#isFrozen = isFrozen
     this.#journal = this.#syncing(() => new Journal(this.#connection))
     this.#history = this.#syncing(() => new History(this.#connection))
-    this.#recorder = new Recorder(this.#connection)
+    this.#recorder = new ChangeRecorder(this.#connection)
     this.#recorder.onLoss = (table) => checkLoss(this.#connection, table)
     listCountersLast(this.#connection)
     this.#head = this.#journal.head()

@@ -97,10 +97,7 @@ const command = union({
   Write: struct({ work, proof }),
   /** Asks the leader to run statements. The log never has it. */
   Run: run,
-  /**
-   * Only leaders write it. See `ChangedPages.ts`. Its version is `serial` with the term of its
-   * entry.
-   */
+  /** Only leaders write it (`ChangedPages.ts`). Its version is `serial` with its entry's term. */
   Pages: struct({ base: version, serial: count, part: bytes }, { isForLevel3: flag })
 })
 export type Command = TypeOf<typeof command>

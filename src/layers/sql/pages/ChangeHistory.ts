@@ -40,7 +40,7 @@ const inMemory = (span: Span, bytes: Uint8Array): Block => ({ ...span, length: b
 const numbered = (sections: ReadonlyArray<Section>, revision: number): ReadonlyArray<Section> =>
   sections.map((one) => ({ ...one, runs: one.runs.map((run) => run.revision === 0 ? { ...run, revision } : run) }))
 
-export class History {
+export class ChangeHistory {
   readonly #path: string
   #file: number | undefined
   #blocks: Array<Block> = []

@@ -10,8 +10,8 @@ import { closeSync, fstatSync, openSync, readSync, statSync } from "node:fs"
 import { orUndefined } from "../model/Messages.ts"
 import { DatabaseSync } from "../model/Sqlite.ts"
 import { applyPatch, checksumOf, newPage, pageBytes, type Patch, stampAt } from "./ChangedPages.ts"
-import type { Ledger, Stamp } from "./PageLedger.ts"
-import { Numbers } from "./Uint32List.ts"
+import type { PageLedger, Stamp } from "./PageLedger.ts"
+import { Uint32List } from "./Uint32List.ts"
 import { readPage, Wal, walBytes } from "./Wal.ts"
 
 export class Damaged extends Error {
@@ -57,7 +57,7 @@ export class PageFile {
   readonly #anchor: DatabaseSync
   readonly #wal: Wal
   /** The latest committed frame of each page. */
-  #frameOf = new Numbers()
+  #frameOf = new Uint32List()
   readonly #clean = new Map<number, Buffer>()
   readonly #dirty = new Map<number, Buffer>()
   /** The pages of the unfinished transaction: those in memory follow those in the last frames. */
@@ -106,7 +106,7 @@ export class PageFile {
   /** Reads the state of the WAL, which a checkpoint may have emptied. All frames must be shown. */
   reload(): void {
     this.#wal.load()
-    this.#frameOf = new Numbers()
+    this.#frameOf = new Uint32List()
     this.#noteFrames(0)
   }
 
@@ -136,7 +136,7 @@ export class PageFile {
   }
 
   /** Reads a page from the disk. Throws `Damaged` if it is not the one of the ledger. */
-  read(number: number, { checksums }: Ledger): Buffer {
+  read(number: number, { checksums }: PageLedger): Buffer {
     const page = this.#dirty.get(number) ?? readPage(this.descriptors, number, this.#frameOf.get(number))
     if (checksumOf(page) === checksums.get(number)) return page
     // The checkpoint may have moved the page to the main file, and emptied the WAL.
@@ -146,7 +146,7 @@ export class PageFile {
   }
 
   /** Patches pages for the unfinished transaction. With `isLast`, `commit` must follow at once. */
-  stage(pages: Uint8Array, patches: ReadonlyArray<Patch>, ledger: Ledger, isLast: boolean): void {
+  stage(pages: Uint8Array, patches: ReadonlyArray<Patch>, ledger: PageLedger, isLast: boolean): void {
     for (const patch of patches) {
       const { isNew, number } = patch
       const known = isNew ? newPage() : this.#dirty.get(number) ?? this.#clean.get(number) ?? this.read(number, ledger)
@@ -179,7 +179,7 @@ export class PageFile {
   }
 
   /** Ends the transaction, which `ledger` has applied. */
-  commit(ledger: Ledger): void {
+  commit(ledger: PageLedger): void {
     const isLarge = this.#stagedFrames > 0
     if (isLarge) {
       this.#noteFrames(this.#wal.frames - this.#stagedFrames)

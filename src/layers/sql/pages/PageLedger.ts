@@ -6,7 +6,7 @@
 import type { Version } from "../model/Messages.ts"
 import { isSame } from "../model/Messages.ts"
 import { checksumOf, firstPage, pageBytes, type Part, type Patch } from "./ChangedPages.ts"
-import { Numbers } from "./Uint32List.ts"
+import { Uint32List } from "./Uint32List.ts"
 
 /** A command of the log. Both numbers are 0 before the first one. */
 export interface Position {
@@ -26,12 +26,12 @@ export interface Staged {
   /** The version and the index of the latest part. */
   version: Version
   index: number
-  readonly pages: Numbers
-  readonly checksums: Numbers
+  readonly pages: Uint32List
+  readonly checksums: Uint32List
   readonly changes: Array<Uint8Array>
 }
 
-export class Ledger {
+export class PageLedger {
   version: Version = { term: 0, serial: 0 }
   /** The index of the last command that has ended a transaction. */
   revision = 0
@@ -39,7 +39,7 @@ export class Ledger {
   size = 1
   freePages = 0
   /** By the numbers of the pages. */
-  checksums = new Numbers(Uint32Array.of(0, checksumOf(firstPage())))
+  checksums = new Uint32List(Uint32Array.of(0, checksumOf(firstPage())))
   stamp: Stamp = { ...beginning, sum: this.checksums.get(1) }
   /** False while each server still has the pages that it has made from statements. */
   isShared = true
@@ -71,7 +71,7 @@ export class Ledger {
     const earlier = this.continuesStaged(base) ? this.staged : undefined
     if (end === undefined) {
       const staged = this.staged = earlier ??
-        { version, index, pages: new Numbers(), checksums: new Numbers(), changes: [] }
+        { version, index, pages: new Uint32List(), checksums: new Uint32List(), changes: [] }
       staged.version = version
       staged.index = index
       for (const { checksum, number } of patches) {
@@ -106,9 +106,9 @@ export class Ledger {
   }
 
   /** Returns a copy that later commands leave unchanged. */
-  copy(): Ledger {
+  copy(): PageLedger {
     const { checksums, staged } = this
-    return Object.assign(new Ledger(), this, {
+    return Object.assign(new PageLedger(), this, {
       checksums: checksums.copy(),
       staged: staged &&
         { ...staged, pages: staged.pages.copy(), checksums: staged.checksums.copy(), changes: [...staged.changes] }

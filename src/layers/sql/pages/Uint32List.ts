@@ -1,5 +1,5 @@
 /** A list of 32-bit numbers that grows by itself. It has one for each of millions of pages. */
-export class Numbers {
+export class Uint32List {
   #all: Uint32Array
   /** The number of positions up to the highest that was set. Lowering it leaves their values. */
   length: number
@@ -28,7 +28,7 @@ export class Numbers {
     this.set(this.length, value)
   }
 
-  copy(): Numbers {
-    return new Numbers(this.#all.slice(0, this.length))
+  copy(): Uint32List {
+    return new Uint32List(this.#all.slice(0, this.length))
   }
 }

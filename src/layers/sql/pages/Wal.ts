@@ -6,7 +6,7 @@ import { Buffer } from "node:buffer"
 import { readSync, writeSync } from "node:fs"
 import { endianness } from "node:os"
 import { newPage, pageBytes, unstamp, wordsOf } from "./ChangedPages.ts"
-import { Numbers } from "./Uint32List.ts"
+import { Uint32List } from "./Uint32List.ts"
 
 export const [walHeadBytes, frameHeadBytes] = [32, 24]
 export const frameBytes = frameHeadBytes + pageBytes
@@ -62,7 +62,7 @@ export class Wal {
   readonly #file: number
   readonly #index: number
   /** The page of each frame, from position 0. */
-  #pages = new Numbers()
+  #pages = new Uint32List()
   /** The number of frames that readers see. */
   published = 0
   #salt: Buffer = aligned(8)
@@ -95,7 +95,7 @@ export class Wal {
     this.published = words[word.frames] ?? 0
     this.#sum = this.#publishedSum = [words[word.frameSum] ?? 0, words[word.frameSum + 1] ?? 0]
     this.#salt = head.subarray(4 * word.salt, 4 * word.sum)
-    this.#pages = new Numbers()
+    this.#pages = new Uint32List()
     for (let block = 0; this.frames < this.published; block++) {
       const pages = wordsOf(this.#readIndex(4 * blockFrames, block * blockBytes)).subarray(
         block === 0 ? skippedFrames : 0

@@ -16,7 +16,7 @@ interface Held {
   readonly release: (isCommitted: boolean) => void
 }
 
-export class Chain {
+export class CommandChain {
   readonly #node: NodeAccess
   readonly #newVersion: () => Version
   readonly #onBreak: () => void

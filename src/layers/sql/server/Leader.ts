@@ -13,17 +13,17 @@ import type { Answer, Task } from "../engine/Writer.ts"
 import { migrationMsMax } from "../model/Limits.ts"
 import { failed, replies, timeLimit, type Version } from "../model/Messages.ts"
 import { emptyPart, parts } from "../pages/ChangedPages.ts"
-import { Chain } from "./CommandChain.ts"
+import { CommandChain } from "./CommandChain.ts"
 import { Files } from "./Files.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
 import { convert } from "./PageConversion.ts"
 import { again } from "./PageReplica.ts"
 import type { Replica } from "./Replica.ts"
-import { Endings } from "./RequestOutcomes.ts"
-import type { Usage } from "./SizeLimit.ts"
+import { RequestOutcomes } from "./RequestOutcomes.ts"
+import type { SizeLimit } from "./SizeLimit.ts"
 import { type HostError, inProcess, inThread, type MakeHost } from "./SqliteProcess.ts"
 import { precheck } from "./StoreParts.ts"
-import { type Batch, hasOnlyNewStatements, type Request, Turns } from "./WriteQueue.ts"
+import { type Batch, hasOnlyNewStatements, type Request, WriteQueue } from "./WriteQueue.ts"
 import { WriterFiles } from "./WriterFiles.ts"
 
 export interface Parts {
@@ -33,7 +33,7 @@ export interface Parts {
   readonly statementMsMax: number
   readonly gate: MigrationGate | undefined
   readonly replica: Replica
-  readonly usage: Usage
+  readonly usage: SizeLimit
   readonly node: NodeAccess
   readonly handOver: Effect.Effect<void>
   readonly now: () => number
@@ -57,14 +57,14 @@ type Committed = Extract<Answer, { readonly _tag: "Committed" }>
 
 const withoutPages = (reply: Uint8Array): Uint8Array => parts.encode({ ...emptyPart, end: { reply } })
 
-export class Lead {
+export class Leader {
   readonly #parts: Parts
   readonly #files: Files
   readonly #makeHost: MakeHost
   readonly #writer: WriterFiles
-  readonly #turns: Turns
-  readonly #endings: Endings
-  #chain: Chain | undefined
+  readonly #turns: WriteQueue
+  readonly #endings: RequestOutcomes
+  #chain: CommandChain | undefined
   #resigning: Fiber.Fiber<unknown> | undefined
   #isSeeded: boolean
   /** True while requests would wait in vain. */
@@ -79,8 +79,8 @@ export class Lead {
     this.#files = new Files(path, isInThread, Effect.orDie)
     this.#makeHost = isInThread ? inThread : inProcess
     this.#writer = new WriterFiles(this.#files, this.#makeHost, given.replica.additions)
-    this.#turns = new Turns(now)
-    this.#endings = new Endings(given, this.#turns)
+    this.#turns = new WriteQueue(now)
+    this.#endings = new RequestOutcomes(given, this.#turns)
     this.#isSeeded = isInThread
   }
 
@@ -103,12 +103,12 @@ export class Lead {
   }
 
   /** Waits for the commands on their way, and begins a chain at the applied state. */
-  readonly #newChain: Effect.Effect<Chain> = Effect.gen({ self: this }, function*() {
+  readonly #newChain: Effect.Effect<CommandChain> = Effect.gen({ self: this }, function*() {
     const { newVersion, node, replica } = this.#parts
     yield* this.#chain?.settled.await ?? Effect.void
     this.#chain?.break()
     this.#writer.state = "Closed"
-    return this.#chain = new Chain(node, replica.pages.ledger.version, newVersion, () => this.#turns.release())
+    return this.#chain = new CommandChain(node, replica.pages.ledger.version, newVersion, () => this.#turns.release())
   })
 
   readonly #open = Effect.gen({ self: this }, function*() {
@@ -136,30 +136,32 @@ export class Lead {
    * A request that could have committed gets an entry all the same. Its session then decides
    * between its copies. Another leader may have received one.
    */
-  #endUnchanged(chain: Chain, request: Request, reply: Uint8Array, isCurrent: boolean): void {
+  #endUnchanged(chain: CommandChain, request: Request, reply: Uint8Array, isCurrent: boolean): void {
     const canCommit = request.run.holdMs === undefined && request.old !== "Rehearsal"
     if (canCommit) this.#endings.append(chain, request, withoutPages(reply))
     else this.#endings.answerAfterCommit(chain, request, reply, isCurrent)
   }
 
   /** A statement that has missed a table runs once more after the migrations. */
-  #endAtGate(chain: Chain, request: Request, gate: MigrationGate, reply: Uint8Array, isCurrent: boolean): void {
+  #endAtGate(chain: CommandChain, request: Request, gate: MigrationGate, reply: Uint8Array, isCurrent: boolean): void {
     if (request.hasAwaitedMigrations === true) return this.#endUnchanged(chain, request, gate.explain(reply), isCurrent)
     request.hasAwaitedMigrations = true
     this.#parts.fork(Effect.map(gate.settled, () => this.#turns.add(request)))
   }
 
   /** Sends the parts of a large transaction. Returns the last one. */
-  readonly #sendParts = Effect.fnUntraced(function*(this: Lead, chain: Chain, request: Request, first: Committed) {
-    let next: Omit<Committed, "_tag"> = first
-    while (next.hasMore && !chain.isBroken) {
-      // A failure of the writer must not interrupt `send`, because that would break the chain.
-      const [, read] = yield* Effect.all([chain.send(next.part), Effect.exit(this.#writer.next)], { concurrency: 2 })
-      next = yield* read
+  readonly #sendParts = Effect.fnUntraced(
+    function*(this: Leader, chain: CommandChain, request: Request, first: Committed) {
+      let next: Omit<Committed, "_tag"> = first
+      while (next.hasMore && !chain.isBroken) {
+        // A failure of the writer must not interrupt `send`, because that would break the chain.
+        const [, read] = yield* Effect.all([chain.send(next.part), Effect.exit(this.#writer.next)], { concurrency: 2 })
+        next = yield* read
+      }
+      if (chain.isBroken && ++request.failures >= failuresMax) this.#endings.refuse([request], new Overloaded())
+      return { ...first, ...next }
     }
-    if (chain.isBroken && ++request.failures >= failuresMax) this.#endings.refuse([request], new Overloaded())
-    return { ...first, ...next }
-  })
+  )
 
   #toTask(request: Request, isContinued: boolean): Task {
     const { old, run: { holdMs, isGroup, skip = 0, work }, store } = request
@@ -177,7 +179,7 @@ export class Lead {
   }
 
   /** Only the transaction of the writer's last answer is still open. */
-  #conclude(chain: Chain, request: Request, { open, skip }: Task, answer: Answer, isLast: boolean): void {
+  #conclude(chain: CommandChain, request: Request, { open, skip }: Task, answer: Answer, isLast: boolean): void {
     const { gate, replica } = this.#parts
     const { old, run: { holdMs = 0, isLong, revision = Infinity }, store } = request
     if (answer._tag === "Committed") return this.#endings.append(chain, request, answer.part, store)
@@ -194,7 +196,7 @@ export class Lead {
   }
 
   /** Decides about the request that was running when the writer failed. The others run again. */
-  readonly #blame = Effect.fnUntraced(function*(this: Lead, request: Request, error: HostError, limitMs: number) {
+  readonly #blame = Effect.fnUntraced(function*(this: Leader, request: Request, error: HostError, limitMs: number) {
     const { isDamaged = false, isTimeout = false, message } = error
     // The client then sends each write alone, which shows the one to blame.
     if (request.run.isGroup === true) request.reply = again
@@ -206,7 +208,7 @@ export class Lead {
   })
 
   /** Lets the writer run the first requests. Puts the others back. */
-  readonly #runAll = Effect.fnUntraced(function*(this: Lead, chain: Chain, batch: Batch) {
+  readonly #runAll = Effect.fnUntraced(function*(this: Leader, chain: CommandChain, batch: Batch) {
     const { isContinued, requests } = batch
     const all = requests.map((request, i) => this.#toTask(request, i === 0 && isContinued))
     const limitMs = requests[0]?.run.isLong === true ? migrationMsMax : this.#parts.statementMsMax
@@ -234,7 +236,7 @@ export class Lead {
     this.#turns.putBack(requests.slice(ended).filter((request) => this.#endings.open.has(request)))
   })
 
-  #runNext(chain: Chain, first: Request): Effect.Effect<void> {
+  #runNext(chain: CommandChain, first: Request): Effect.Effect<void> {
     const batch = this.#turns.take()
     const reply = first.reply ?? (hasOnlyNewStatements(first) && !batch.isContinued ? again : undefined)
     if (reply === undefined) return this.#runAll(chain, batch)
@@ -253,13 +255,13 @@ export class Lead {
   }
 
   /** Lets another server lead, or refuses requests unless `repaired` ends soon. */
-  readonly #giveWay = Effect.fnUntraced(function*(this: Lead, repaired: Effect.Effect<void>) {
+  readonly #giveWay = Effect.fnUntraced(function*(this: Leader, repaired: Effect.Effect<void>) {
     yield* this.#parts.handOver
     if ((yield* Effect.timeoutOption(repaired, handOverMs))._tag === "None") this.#refuseAll()
   })
 
   /** Sends a transaction of the leader itself. */
-  #sendOwn<E>(send: (chain: Chain) => Effect.Effect<void, E>): Effect.Effect<void, E> {
+  #sendOwn<E>(send: (chain: CommandChain) => Effect.Effect<void, E>): Effect.Effect<void, E> {
     return Effect.flatMap(
       this.#newChain,
       (chain) => Effect.andThen(send(chain), () => chain.isBroken ? Effect.sleep(retryMs) : Effect.void)
@@ -295,7 +297,7 @@ export class Lead {
   }
 
   /** Handles an error that no request has caused, such as a full disk. */
-  readonly #recover = Effect.fnUntraced(function*(this: Lead, cause: Cause.Cause<unknown>) {
+  readonly #recover = Effect.fnUntraced(function*(this: Leader, cause: Cause.Cause<unknown>) {
     const { path, replica } = this.#parts
     const { isDamaged, message: problem } = Object(Cause.squash(cause))
     this.#chain?.break()

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type { Outcome, Statement } from "../model/Messages.ts"
 import type { Replica } from "./Replica.ts"
-import type { Usage } from "./SizeLimit.ts"
+import type { SizeLimit } from "./SizeLimit.ts"
 
 /** Returns `undefined` if this server has not applied `minIndex`, or has no file at the moment. */
 export type Read = (statement: Statement, minIndex: number) => Effect.Effect<Outcome | Uint8Array> | undefined
@@ -13,7 +13,7 @@ const sliceMs = 2
 /** `answer` runs a statement that may take long, and returns its reply. */
 export const make = (
   replica: Replica,
-  usage: Usage,
+  usage: SizeLimit,
   answer: (statement: Statement) => Effect.Effect<Uint8Array>
 ): Read => {
   let endMs: number | undefined

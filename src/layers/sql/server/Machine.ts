@@ -33,8 +33,8 @@ import * as LocalReads from "./LocalReads.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
 import { removeCopy } from "./PageConversion.ts"
 import { Replica } from "./Replica.ts"
-import { Usage } from "./SizeLimit.ts"
-import { Tickets } from "./SlowQueryTickets.ts"
+import { SizeLimit } from "./SizeLimit.ts"
+import { SlowQueryTickets } from "./SlowQueryTickets.ts"
 import { Writes } from "./Writes.ts"
 
 export interface Options extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax" | "recordsChanges"> {
@@ -71,7 +71,7 @@ const reading = (replica: Replica, { resign }: Writes, limitMs: number) => {
   return read
 }
 
-const answering = (replica: Replica, writes: Writes, tickets: Tickets, usage: Usage, options: Options) => {
+const answering = (replica: Replica, writes: Writes, tickets: SlowQueryTickets, usage: SizeLimit, options: Options) => {
   const { gate, onLocalReads, statementMsMax = databaseDefaults.statementMsMax } = options
   const read = reading(replica, writes, statementMsMax)
   const counted = (statement: Statement): Effect.Effect<Uint8Array> =>
@@ -123,14 +123,14 @@ const make = Effect.fnUntraced(function*(options: Options) {
     options
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
   removeCopy(path)
-  const tickets = new Tickets()
+  const tickets = new SlowQueryTickets()
   let close = Effect.void
   // Finalizers run in reverse, so the background work ends before the files close.
   yield* Effect.addFinalizer(() => Effect.andThen(Effect.sync(() => tickets.close()), () => close))
   const fork = yield* FiberSet.makeRuntime<never, unknown, never>()
   const replica: Replica = new Replica({ path, isInThread, fork }, options.additions)
   close = replica.close
-  const usage = new Usage(replica, options.bytesMax ?? databaseDefaults.bytesMax)
+  const usage = new SizeLimit(replica, options.bytesMax ?? databaseDefaults.bytesMax)
   const writes = new Writes({ path, isInThread, isRecorded: recordsChanges, statementMsMax, gate, replica, usage })
   return StateMachine.of({
     apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),

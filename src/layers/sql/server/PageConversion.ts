@@ -7,7 +7,7 @@ import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, openSync, rmSync } from "node:fs"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { pageBytes, partPages, PartWriter } from "../pages/ChangedPages.ts"
-import type { Chain } from "./CommandChain.ts"
+import type { CommandChain } from "./CommandChain.ts"
 import type { Files } from "./Files.ts"
 import type { MakeHost } from "./SqliteProcess.ts"
 
@@ -29,7 +29,7 @@ export const removeCopy = (path: string): void => {
 }
 
 /** Sends a copy without Titan's own tables, as one large transaction. */
-export const convert = Effect.fnUntraced(function*(files: Files, makeHost: MakeHost, chain: Chain) {
+export const convert = Effect.fnUntraced(function*(files: Files, makeHost: MakeHost, chain: CommandChain) {
   const name = copyOf(files.path)
   yield* Effect.acquireRelease(files.unlink(name, [""]), () => files.unlink(name, [""]))
   const host = makeHost(() => ({ role: "Exporter", options: { path: files.path } }))

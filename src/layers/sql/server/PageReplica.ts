@@ -17,13 +17,13 @@ import { StorageError } from "../../../services/Storage.ts"
 import { keyOf } from "../model/Changes.ts"
 import { replies, storeCommandOf, type Version, withRevision } from "../model/Messages.ts"
 import { partPages } from "../pages/ChangedPages.ts"
-import { History } from "../pages/ChangeHistory.ts"
+import { ChangeHistory } from "../pages/ChangeHistory.ts"
 import { Damaged, type PageFile } from "../pages/PageFile.ts"
-import { Ledger } from "../pages/PageLedger.ts"
+import { PageLedger } from "../pages/PageLedger.ts"
 import { Files } from "./Files.ts"
 import { applyStep, rebuild, type Step, toStep } from "./Rebuilding.ts"
-import { Copy, deletion } from "./ReplicaFile.ts"
-import * as Content from "./SnapshotContent.ts"
+import { deletion, ReplicaFile } from "./ReplicaFile.ts"
+import * as SnapshotContent from "./SnapshotContent.ts"
 import type { HostError } from "./SqliteProcess.ts"
 import { applyPart } from "./StoreParts.ts"
 
@@ -70,10 +70,10 @@ const trustMs = 60_000
 export class PageReplica {
   readonly #parts: Parts
   readonly #files: Files
-  readonly history: History
-  ledger = new Ledger()
+  readonly history: ChangeHistory
+  ledger = new PageLedger()
   /** Absent while the file is rebuilt. After a restart, it can be ahead of the ledger. */
-  copy: Copy | undefined
+  copy: ReplicaFile | undefined
   /** The reason why the file is rebuilt, if that is an error. */
   problem: string | undefined
   observer: Observer | undefined
@@ -87,15 +87,15 @@ export class PageReplica {
   constructor(parts: Parts) {
     this.#parts = parts
     this.#files = new Files(parts.path, parts.isInThread, Effect.orDie)
-    this.history = new History(`${parts.path}-changes`)
+    this.history = new ChangeHistory(`${parts.path}-changes`)
     const checked = Effect.suspend(() => this.#check(Effect.sleep(slicePauseMs)))
     if (!parts.isInThread) {
       parts.fork(Effect.delay(Effect.forever(Effect.andThen(checked, Effect.sleep(checkMs))), firstCheckMs))
     }
   }
 
-  openCopy(): Copy {
-    return new Copy(this.#files, this.#parts.isInThread)
+  openCopy(): ReplicaFile {
+    return new ReplicaFile(this.#files, this.#parts.isInThread)
   }
 
   /** Stops using the file. */
@@ -110,7 +110,7 @@ export class PageReplica {
   })
 
   #attempt(node: NodeAccess): Effect.Effect<void, unknown> {
-    let made: Copy | undefined
+    let made: ReplicaFile | undefined
     const given = { node, files: this.#files, applied: () => this.#applied, open: () => made = this.openCopy() }
     const rebuilt = rebuild(given, ({ revision, staged, stamp }) => {
       const { ledger } = this
@@ -154,7 +154,7 @@ export class PageReplica {
   }
 
   /** Rebuilds the file if an operation on the present one has failed. */
-  #lose(copy: Copy, error: unknown): void {
+  #lose(copy: ReplicaFile, error: unknown): void {
     if (copy === this.copy) this.rebuild(Object(error).message)
   }
 
@@ -183,7 +183,7 @@ export class PageReplica {
   })
 
   /** A full disk only delays such work. After a failed sync, nothing in the file is certain. */
-  #syncing(work: (copy: Copy) => Effect.Effect<unknown, HostError>): Effect.Effect<void> {
+  #syncing(work: (copy: ReplicaFile) => Effect.Effect<unknown, HostError>): Effect.Effect<void> {
     const { copy } = this
     if (copy === undefined) return Effect.void
     return Effect.catchCause(Effect.asVoid(work(copy)), (cause) =>
@@ -308,11 +308,11 @@ export class PageReplica {
       if (error.name !== "Error") this.#lose(copy, error)
       return postponed(error.message)
     })
-    return Stream.ensuring(Content.write(ledger, this.history, pages), Effect.sync(release))
+    return Stream.ensuring(SnapshotContent.write(ledger, this.history, pages), Effect.sync(release))
   })
 
   /** Returns true if the file has the state of `ledger`, or a later one that the log leads to. */
-  fits(ledger: Ledger, isInLog: boolean): boolean {
+  fits(ledger: PageLedger, isInLog: boolean): boolean {
     const own = this.copy?.file.stamp
     const isAhead = own !== undefined && isInLog && own.index > (ledger.staged?.index ?? ledger.revision)
     const isSame = ledger.staged === undefined && ledger.isShared && own?.index === ledger.stamp.index &&
@@ -321,7 +321,7 @@ export class PageReplica {
   }
 
   /** Goes on from `ledger`. The file is rebuilt unless it fits. */
-  use(ledger: Ledger, isInLog: boolean): void {
+  use(ledger: PageLedger, isInLog: boolean): void {
     const [{ copy }, { fork, node, present }] = [this, this.#parts]
     this.ledger = ledger
     this.#applied = []

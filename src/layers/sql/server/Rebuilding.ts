@@ -9,10 +9,10 @@ import type { StorageError } from "../../../services/Storage.ts"
 import { type Command, decodeCommand } from "../model/Messages.ts"
 import { firstPage, pageBytes, type Part, parts, type Patch, patchesOf } from "../pages/ChangedPages.ts"
 import { type PageFile, stamped } from "../pages/PageFile.ts"
-import { Ledger, type Position } from "../pages/PageLedger.ts"
+import { PageLedger, type Position } from "../pages/PageLedger.ts"
 import type { Files } from "./Files.ts"
-import type { Copy } from "./ReplicaFile.ts"
-import * as Content from "./SnapshotContent.ts"
+import type { ReplicaFile } from "./ReplicaFile.ts"
+import * as SnapshotContent from "./SnapshotContent.ts"
 
 export type PagesCommand = Extract<Command, { readonly _tag: "Pages" }>
 
@@ -34,7 +34,7 @@ export const toStep = (at: Position, bytes: Uint8Array): Step | undefined => {
 /** Applies a step to the ledger, also if the file fails. Returns the recorded changes. */
 export const applyStep = (
   { at, command, part, patches }: Step,
-  ledger: Ledger,
+  ledger: PageLedger,
   withFile: (change: (file: PageFile) => void) => void
 ): ReadonlyArray<Uint8Array> => {
   withFile((file) => {
@@ -52,13 +52,13 @@ export interface Parts {
   /** The indices of the commands that have taken effect, as far back as the log reaches. */
   readonly applied: () => ReadonlyArray<number>
   /** Opens the new file. The caller closes it after a failure. */
-  readonly open: () => Copy
+  readonly open: () => ReplicaFile
 }
 
 /** Writes the pages of the snapshot, or those of an empty database if it has none. */
-const fromSnapshot = Effect.fnUntraced(function*({ files, node, open }: Parts, ledger: Ledger) {
+const fromSnapshot = Effect.fnUntraced(function*({ files, node, open }: Parts, ledger: PageLedger) {
   const target = yield* files.incoming(Infinity)
-  let [count, copy] = [0, undefined as Copy | undefined]
+  let [count, copy] = [0, undefined as ReplicaFile | undefined]
   const onPages = Effect.fnUntraced(function*(pages: Uint8Array) {
     if (count === 0 && ledger.isShared) pages.set(stamped(pages.subarray(0, pageBytes), ledger.stamp))
     if (copy === undefined) yield* target.write(pages)
@@ -70,13 +70,14 @@ const fromSnapshot = Effect.fnUntraced(function*({ files, node, open }: Parts, l
   })
   // The log has all pages since the change from statements, so a snapshot before it isn't needed.
   yield* node.readSnapshot((content) =>
-    Content.byFormat(
+    SnapshotContent.byFormat(
       content,
-      (format, whole) => format === Content.format ? Content.readAll(whole, ledger, onPages) : Effect.void
+      (format, whole) =>
+        format === SnapshotContent.format ? SnapshotContent.readAll(whole, ledger, onPages) : Effect.void
     )
   )
   if (count === 0) yield* onPages(firstPage())
-  return copy as Copy
+  return copy as ReplicaFile
 })
 
 /** So many pages are patched between two yields. */
@@ -85,9 +86,9 @@ const slicePages = 256
 /** Calls `onDone` at a moment at which the file has all commands that the node has applied. */
 export const rebuild = Effect.fnUntraced(function*(
   given: Parts,
-  onDone: (ledger: Ledger) => void
+  onDone: (ledger: PageLedger) => void
 ): Effect.fn.Return<void, StorageError> {
-  const ledger = new Ledger()
+  const ledger = new PageLedger()
   yield* given.files.remove()
   const copy = yield* Effect.scopedWith((scope) => Scope.provide(fromSnapshot(given, ledger), scope))
   let pages = 0

@@ -16,12 +16,12 @@ import type { Additions } from "../engine/UserFunctions.ts"
 import { chunks } from "../model/Changes.ts"
 import { pagesLevel } from "../model/Limits.ts"
 import { orUndefined, type Outcome, type Statement } from "../model/Messages.ts"
-import { Ledger, type Position } from "../pages/PageLedger.ts"
-import { Numbers } from "../pages/Uint32List.ts"
+import { PageLedger, type Position } from "../pages/PageLedger.ts"
+import { Uint32List } from "../pages/Uint32List.ts"
 import { Checkpoints } from "./Checkpoints.ts"
 import { PageReplica, type Parts } from "./PageReplica.ts"
 import { Readers } from "./Readers.ts"
-import * as Content from "./SnapshotContent.ts"
+import * as SnapshotContent from "./SnapshotContent.ts"
 import { inProcess, inThread } from "./SqliteProcess.ts"
 import type { StatementReplica } from "./StatementReplica.ts"
 import { Watches } from "./Watches.ts"
@@ -168,7 +168,7 @@ export class Replica {
     if (this.statements !== undefined) return Effect.map(this.statements.open, () => void (this.isOpen = true))
     if (this.isOpen) return Effect.void
     return this.#opening.withPermit(Effect.sync(() => {
-      if (!this.isOpen) this.pages.use(new Ledger(), this.#isInLog)
+      if (!this.isOpen) this.pages.use(new PageLedger(), this.#isInLog)
       this.isOpen = true
     }))
   })
@@ -197,11 +197,11 @@ export class Replica {
     this.statements = undefined
     const own = {
       isShared: false,
-      checksums: new Numbers(),
+      checksums: new Uint32List(),
       stamp: { index: 0, term: 0, sum: 0 },
       size: copy?.file.size ?? 1
     }
-    this.pages.ledger = Object.assign(new Ledger(), { revision }, revision === 0 ? {} : own)
+    this.pages.ledger = Object.assign(new PageLedger(), { revision }, revision === 0 ? {} : own)
     this.pages.copy = copy
     if (copy === undefined) this.pages.rebuild()
   })
@@ -244,15 +244,17 @@ export class Replica {
       this.statements = undefined
       yield* statements?.close ?? Effect.void
       if (this.pages.copy === undefined) yield* this.pages.drop
-      const ledger = yield* Content.readState(whole, this.pages.history)
+      const ledger = yield* SnapshotContent.readState(whole, this.pages.history)
       // A start that needs the pages verifies them, while it can still do without this snapshot.
       if (!this.isOpen && !this.pages.fits(ledger, this.#isInLog)) yield* Stream.runDrain(whole)
       this.pages.use(ledger, this.#isInLog)
     })
-    const restored = Content.byFormat(
+    const restored = SnapshotContent.byFormat(
       content,
       (format, whole) =>
-        format === Content.format ? ofPages(whole) : Effect.flatMap(this.#useStatements, (old) => old.restore(whole))
+        format === SnapshotContent.format
+          ? ofPages(whole)
+          : Effect.flatMap(this.#useStatements, (old) => old.restore(whole))
     )
     return this.#opening.withPermit(Effect.map(this.watches.without(restored), () => void (this.isOpen = true)))
   }

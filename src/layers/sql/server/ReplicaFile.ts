@@ -9,7 +9,7 @@ import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import { checksumOf, pageBytes, unstamp } from "../pages/ChangedPages.ts"
 import { Damaged, PageFile, type View } from "../pages/PageFile.ts"
-import type { Ledger } from "../pages/PageLedger.ts"
+import type { PageLedger } from "../pages/PageLedger.ts"
 import type { Files } from "./Files.ts"
 import { type Host, type HostError, inProcess, inThread } from "./SqliteProcess.ts"
 
@@ -35,7 +35,7 @@ const deleted = Effect.die(new Damaged(deletion))
 
 const pageIn = (slice: Buffer, i: number): Buffer => slice.subarray(i * pageBytes, (i + 1) * pageBytes)
 
-export class Copy {
+export class ReplicaFile {
   readonly file: PageFile
   readonly #files: Files
   readonly #isInThread: boolean
@@ -145,7 +145,7 @@ export class Copy {
   }
 
   /** Compares all pages with their checksums. Dies with `Damaged` if one differs. */
-  check(ledger: () => Ledger, pause: Effect.Effect<void>): Effect.Effect<void> {
+  check(ledger: () => PageLedger, pause: Effect.Effect<void>): Effect.Effect<void> {
     if (this.file.isDeleted) return deleted
     const checkSlice = ([first, count]: readonly [number, number]): Effect.Effect<void> =>
       Effect.map(this.#readMain(first, count), (slice) => {
@@ -169,7 +169,7 @@ export class Copy {
   }
 
   /** Returns the present pages, and then the staged ones. The caller must hold this copy. */
-  pages(view: View, { checksums, isShared, size, staged }: Ledger): Stream.Stream<Uint8Array> {
+  pages(view: View, { checksums, isShared, size, staged }: PageLedger): Stream.Stream<Uint8Array> {
     const committed = Stream.mapEffect(
       Stream.fromIterable(slices(size, 1), { chunkSize: 1 }),
       ([first, count]) =>

@@ -3,23 +3,23 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import { NotLeader, type Overloaded } from "../../../services/RaftErrors.ts"
-import type { Chain } from "./CommandChain.ts"
-import type { Usage } from "./SizeLimit.ts"
-import type { Request, Turns } from "./WriteQueue.ts"
+import type { CommandChain } from "./CommandChain.ts"
+import type { SizeLimit } from "./SizeLimit.ts"
+import type { Request, WriteQueue } from "./WriteQueue.ts"
 
 interface Parts {
   readonly node: Pick<NodeAccess, "confirm">
-  readonly usage: Pick<Usage, "count">
+  readonly usage: Pick<SizeLimit, "count">
   readonly fork: (work: Effect.Effect<unknown>) => unknown
 }
 
-export class Endings {
+export class RequestOutcomes {
   readonly #parts: Parts
-  readonly #turns: Turns
+  readonly #turns: WriteQueue
   /** The requests that have neither an entry nor an answer. */
   readonly open = new Set<Request>()
 
-  constructor(given: Parts, turns: Turns) {
+  constructor(given: Parts, turns: WriteQueue) {
     this.#parts = given
     this.#turns = turns
   }
@@ -33,7 +33,7 @@ export class Endings {
   }
 
   /** Appends the last part of a transaction, whose result is the answer. */
-  append(chain: Chain, request: Request, part: Uint8Array, store?: Uint8Array): void {
+  append(chain: CommandChain, request: Request, part: Uint8Array, store?: Uint8Array): void {
     if (this.open.delete(request)) chain.end(request.append, part, store, request.old !== undefined)
   }
 
@@ -41,7 +41,13 @@ export class Endings {
    * Answers without the log, once the reply is known to show only committed rows. Unless
    * `isCurrent`, a quorum must also confirm the leader. After a break, the request runs again.
    */
-  answerAfterCommit(chain: Chain, request: Request, reply: Uint8Array, isCurrent: boolean, onEnd?: () => void): void {
+  answerAfterCommit(
+    chain: CommandChain,
+    request: Request,
+    reply: Uint8Array,
+    isCurrent: boolean,
+    onEnd?: () => void
+  ): void {
     const { fork, node, usage } = this.#parts
     let [missing, isOver] = [isCurrent ? 1 : 2, false]
     const end = (how: () => void): void => {

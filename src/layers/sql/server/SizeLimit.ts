@@ -9,7 +9,7 @@ type Machine = StateMachine["Service"]
 const conflict = kindOf({ _tag: "Conflict" })
 const failed = kindOf({ _tag: "Failed", reason: "Full", code: 0, message: "", position: 0 })
 
-export class Usage {
+export class SizeLimit {
   readonly #replica: Replica
   readonly bytesMax: number
   /** Failures are counted under `failed.` and their reason. */

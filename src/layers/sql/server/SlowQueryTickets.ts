@@ -32,7 +32,7 @@ interface Ticket {
   readonly expiry: NodeJS.Timeout
 }
 
-export class Tickets {
+export class SlowQueryTickets {
   readonly #open = new Map<string, Ticket>()
 
   #end(ticket: string): void {

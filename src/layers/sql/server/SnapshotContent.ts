@@ -12,9 +12,9 @@ import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import { bytes, count, flag, type Format, struct, type TypeOf, union } from "../../wire/Encoding.ts"
 import { codecOf, version } from "../model/Messages.ts"
-import type { Block, History } from "../pages/ChangeHistory.ts"
-import { Ledger } from "../pages/PageLedger.ts"
-import { Numbers } from "../pages/Uint32List.ts"
+import type { Block, ChangeHistory } from "../pages/ChangeHistory.ts"
+import { PageLedger } from "../pages/PageLedger.ts"
+import { Uint32List } from "../pages/Uint32List.ts"
 
 export const format = 2
 
@@ -54,12 +54,12 @@ const framed = (one: Piece): Uint8Array => {
   return frame
 }
 
-const listsOf = ({ checksums, staged }: Ledger): ReadonlyArray<Numbers> =>
+const listsOf = ({ checksums, staged }: PageLedger): ReadonlyArray<Uint32List> =>
   staged === undefined ? [checksums] : [checksums, staged.pages, staged.checksums]
 
 const numbersPerPiece = 16 << 10
 
-function* stateOf(ledger: Ledger, blocks: ReadonlyArray<Block>, last: bigint): Generator<Piece> {
+function* stateOf(ledger: PageLedger, blocks: ReadonlyArray<Block>, last: bigint): Generator<Piece> {
   const { freePages, isShared, revision, size, staged, stamp } = ledger
   yield {
     _tag: "Ledger",
@@ -88,8 +88,8 @@ function* stateOf(ledger: Ledger, blocks: ReadonlyArray<Block>, last: bigint): G
 
 /** Takes the history as it is now. `ledger` must not change any more. */
 export const write = (
-  ledger: Ledger,
-  history: History,
+  ledger: PageLedger,
+  history: ChangeHistory,
   pages: Stream.Stream<Uint8Array>
 ): Stream.Stream<Uint8Array> => {
   const state = stateOf(ledger, history.blocksAfter(-1n), history.last)
@@ -114,12 +114,16 @@ const piecesIn = <E>(content: Stream.Stream<Uint8Array, E>): Stream.Stream<Piece
     }))
   })
 
-const take = (ledger: Ledger, history: History | undefined, one: Exclude<Piece, { readonly _tag: "Pages" }>): void => {
+const take = (
+  ledger: PageLedger,
+  history: ChangeHistory | undefined,
+  one: Exclude<Piece, { readonly _tag: "Pages" }>
+): void => {
   switch (one._tag) {
     case "Ledger": {
       const { _tag, staged, ...rest } = one
-      const parts = staged && { ...staged, pages: new Numbers(), checksums: new Numbers(), changes: [] }
-      Object.assign(ledger, rest, { checksums: new Numbers(), staged: parts })
+      const parts = staged && { ...staged, pages: new Uint32List(), checksums: new Uint32List(), changes: [] }
+      Object.assign(ledger, rest, { checksums: new Uint32List(), staged: parts })
       return history?.clear(0n)
     }
     case "Numbers": {
@@ -137,8 +141,11 @@ const take = (ledger: Ledger, history: History | undefined, one: Exclude<Piece, 
 }
 
 /** Reads the state into `history` and the ledger that it returns, and leaves the pages unread. */
-export const readState = <E>(content: Stream.Stream<Uint8Array, E>, history: History): Effect.Effect<Ledger, E> => {
-  const ledger = new Ledger()
+export const readState = <E>(
+  content: Stream.Stream<Uint8Array, E>,
+  history: ChangeHistory
+): Effect.Effect<PageLedger, E> => {
+  const ledger = new PageLedger()
   const state = Stream.takeUntil(piecesIn(content), ({ _tag }) => _tag === "LastChange")
   return Effect.as(
     Stream.runForEach(state, (one) => Effect.sync(() => one._tag === "Pages" || take(ledger, history, one))),
@@ -149,7 +156,7 @@ export const readState = <E>(content: Stream.Stream<Uint8Array, E>, history: His
 /** Reads the state into `ledger`, and then passes the pages to `onPages`. */
 export const readAll = <E>(
   content: Stream.Stream<Uint8Array, E>,
-  ledger: Ledger,
+  ledger: PageLedger,
   onPages: (pages: Uint8Array) => Effect.Effect<void>
 ): Effect.Effect<void, E> =>
   Stream.runForEach(

@@ -44,7 +44,7 @@ const [holdMsMin, holdMsMax] = [500, 5000]
 
 const [batchMax, batchBytesMax] = [256, 1 << 20]
 
-export class Turns {
+export class WriteQueue {
   readonly #now: () => number
   readonly #changed = Latch.makeUnsafe()
   #waiting: Array<Request> = []

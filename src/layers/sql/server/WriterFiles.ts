@@ -6,7 +6,7 @@ import type { Additions } from "../engine/UserFunctions.ts"
 import { answers, type Options, type Task, tasks } from "../engine/Writer.ts"
 import { orUndefined } from "../model/Messages.ts"
 import type { Files } from "./Files.ts"
-import type { Copy } from "./ReplicaFile.ts"
+import type { ReplicaFile } from "./ReplicaFile.ts"
 import type { Host, HostError, MakeHost } from "./SqliteProcess.ts"
 
 const ends = ["", "-wal"]
@@ -35,7 +35,7 @@ export class WriterFiles {
 
   /** Gives the writer the applied state: the main file, and a copy of the server's WAL. */
   readonly open = Effect.fnUntraced(
-    function*(this: WriterFiles, copy: Copy, options: Omit<Options, "path">, shortenWal: Effect.Effect<void>) {
+    function*(this: WriterFiles, copy: ReplicaFile, options: Omit<Options, "path">, shortenWal: Effect.Effect<void>) {
       const [files, path, { file }] = [this.#files, this.#name, copy]
       yield* this.close
       yield* files.unlink(path, ends)

@@ -9,7 +9,7 @@ import type { Writes } from "../../../services/Measures.ts"
  */
 const lineMs = 5000
 
-export class WriteWatch {
+export class SlowWrites {
   readonly writes: Writes = {
     seconds: Histogram.make(Histogram.secondsBounds),
     bytes: Histogram.make(Histogram.bytesBounds)

@@ -24,7 +24,7 @@ import { NextSegment } from "./NextSegment.ts"
 import * as Record from "./Record.ts"
 import type { Older, Recovery } from "./Recovery.ts"
 import * as Segment from "./Segment.ts"
-import type { WriteWatch } from "./SlowWrites.ts"
+import type { SlowWrites } from "./SlowWrites.ts"
 
 /**
  * Records up to this size, in bytes, are copied into one buffer that is reused. Larger ones are
@@ -91,7 +91,7 @@ interface Options {
   readonly identity: Identity
   readonly segmentBytes: number
   readonly scope: Scope.Scope
-  readonly watch: WriteWatch
+  readonly watch: SlowWrites
 }
 
 interface State {

@@ -11,7 +11,7 @@ const texts = {
   delete: "and its past runs are deleted."
 }
 
-export const JobButtons = ({ actions, job: { isPaused, name, programs } }: {
+export const CronButtons = ({ actions, job: { isPaused, name, programs } }: {
   readonly job: ScheduledJobView
   readonly actions: Actions
 }): VNode => {

@@ -5,12 +5,12 @@ import { duration, wholeDuration } from "../../../services/text/Wording.ts"
 import { ReadOnlyHint, ResultNotice, useActions } from "../parts/Actions.tsx"
 import { ErrorText } from "../parts/ErrorText.tsx"
 import { Fact } from "../parts/Fact.tsx"
-import { Problem } from "../parts/ListProblem.tsx"
+import { ListProblem } from "../parts/ListProblem.tsx"
 import { TableHead } from "../parts/TableHead.tsx"
 import { Time } from "../parts/Times.tsx"
 import { usePolled, useServerTime } from "../state/Polling.ts"
 import { linkTo } from "../state/Route.ts"
-import { JobButtons } from "./CronButtons.tsx"
+import { CronButtons } from "./CronButtons.tsx"
 import { NextRun, Schedule, Status } from "./RunStatus.tsx"
 
 const Run = ({ nowMs, run }: { readonly run: RunView; readonly nowMs: number }): VNode => (
@@ -49,7 +49,7 @@ const programsText = (programs: ReadonlyArray<string> | null): string => {
   return names.length === 0 ? "none; start a program that has this job" : names.join(", ")
 }
 
-export const JobDetails = ({ name }: { readonly name: string }): VNode => {
+export const CronDetails = ({ name }: { readonly name: string }): VNode => {
   const { aheadMs, data, problem, refresh } = usePolled<ScheduledJobRuns>(`jobs/runs?name=${encodeURIComponent(name)}`)
   const nowMs = useServerTime(aheadMs)
   const actions = useActions(refresh)
@@ -59,9 +59,9 @@ export const JobDetails = ({ name }: { readonly name: string }): VNode => {
       <a href={linkTo("jobs")}>← All scheduled jobs</a>
       <div class="jobs-title">
         <h2 id="job-title" class="jobs-name">{name}</h2>
-        {job !== undefined && <JobButtons job={job} actions={actions} />}
+        {job !== undefined && <CronButtons job={job} actions={actions} />}
       </div>
-      <Problem problem={problem} hasData={data !== undefined} />
+      <ListProblem problem={problem} hasData={data !== undefined} />
       <ResultNotice result={actions.result} />
       {data !== undefined && job === undefined && (
         <p class="empty">There is no job with this name. It may have been deleted.</p>

@@ -2,7 +2,7 @@
 import type { VNode } from "preact"
 import type { ScheduledJobs, ScheduledJobView } from "../../../layers/ui/jobs/Messages.ts"
 import { type Actions, ReadOnlyHint, ResultNotice, useActions } from "../parts/Actions.tsx"
-import { Problem } from "../parts/ListProblem.tsx"
+import { ListProblem } from "../parts/ListProblem.tsx"
 import { TableHead } from "../parts/TableHead.tsx"
 import { Time } from "../parts/Times.tsx"
 import { TryCommand } from "../parts/TryCommand.tsx"
@@ -11,7 +11,7 @@ import { useCluster } from "../state/Cluster.ts"
 import { usePolled, useServerTime } from "../state/Polling.ts"
 import { linkTo } from "../state/Route.ts"
 import { scheduledJob } from "../state/TokenRights.ts"
-import { JobButtons } from "./CronButtons.tsx"
+import { CronButtons } from "./CronButtons.tsx"
 import { NextRun, Schedule, Status } from "./RunStatus.tsx"
 
 const Row = ({ actions, job, nowMs }: {
@@ -39,7 +39,7 @@ const Row = ({ actions, job, nowMs }: {
     </td>
     <td>
       <Changing target={scheduledJob(job.name)}>
-        <JobButtons job={job} actions={actions} />
+        <CronButtons job={job} actions={actions} />
       </Changing>
     </td>
   </tr>
@@ -58,14 +58,14 @@ const NoJobs = (): VNode =>
       </div>
     )
 
-export const JobList = (): VNode => {
+export const CronList = (): VNode => {
   const { aheadMs, data, problem, refresh } = usePolled<ScheduledJobs>("jobs")
   const nowMs = useServerTime(aheadMs)
   const actions = useActions(refresh)
   return (
     <section class="panel jobs" aria-labelledby="jobs-title">
       <h2 id="jobs-title">Scheduled jobs</h2>
-      <Problem problem={problem} hasData={data !== undefined} />
+      <ListProblem problem={problem} hasData={data !== undefined} />
       <ResultNotice result={actions.result} />
       {data?.jobs.length === 0 && <NoJobs />}
       {data !== undefined && data.jobs.length > 0 && (

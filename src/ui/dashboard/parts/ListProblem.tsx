@@ -2,7 +2,7 @@
 import type { VNode } from "preact"
 import type { RequestFailed } from "../state/Requests.ts"
 
-export const Problem = ({ hasData, problem }: {
+export const ListProblem = ({ hasData, problem }: {
   readonly problem: RequestFailed | undefined
   readonly hasData: boolean
 }): VNode => (

@@ -3,7 +3,7 @@ import type { VNode } from "preact"
 import type { JobActivity as Activity } from "../../../layers/ui/jobs/Messages.ts"
 import { count } from "../overview/Numbers.ts"
 import { Fact } from "../parts/Fact.tsx"
-import { Problem } from "../parts/ListProblem.tsx"
+import { ListProblem } from "../parts/ListProblem.tsx"
 import { usePolled } from "../state/Polling.ts"
 import { Text } from "./JobFacts.tsx"
 import { linkToJob, states } from "./States.ts"
@@ -39,7 +39,7 @@ export const JobActivity = ({ id, queue }: { readonly queue: string; readonly id
   const { data, problem } = usePolled<Activity>(`queues/activity?${new URLSearchParams({ queue, id })}`)
   return (
     <>
-      <Problem problem={problem} hasData={data !== undefined} />
+      <ListProblem problem={problem} hasData={data !== undefined} />
       {data !== undefined && (
         <dl class="jobs-facts">
           {data.parent !== null && (

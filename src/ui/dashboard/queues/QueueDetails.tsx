@@ -6,7 +6,7 @@ import type { QueuedJobs, QueueView } from "../../../layers/ui/jobs/Messages.ts"
 import { counted, shellWord } from "../../../services/text/Wording.ts"
 import { count } from "../overview/Numbers.ts"
 import { ActionButton, type Actions, ReadOnlyHint, ResultNotice, useActions } from "../parts/Actions.tsx"
-import { Problem } from "../parts/ListProblem.tsx"
+import { ListProblem } from "../parts/ListProblem.tsx"
 import { usePolled, useServerTime } from "../state/Polling.ts"
 import { json } from "../state/Requests.ts"
 import { linkTo } from "../state/Route.ts"
@@ -113,7 +113,7 @@ export const QueueDetails = ({ route: { id, name, state } }: { readonly route: Q
       <FindJob linked={id} {...page}>
         {known !== undefined && <AllButtons queue={known} state={state} actions={actions} />}
       </FindJob>
-      <Problem problem={problem} hasData={data !== undefined} />
+      <ListProblem problem={problem} hasData={data !== undefined} />
       {data?.jobs.length === 0 && <p class="empty">{last === undefined ? empty[state] : "No more jobs."}</p>}
       <ul class="jobs-list">{data?.jobs.map((job) => <Job key={job.id} job={job} {...page} />)}</ul>
       <Pager after={after} next={data?.next ?? null} onChange={setAfter} />

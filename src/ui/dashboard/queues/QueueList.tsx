@@ -3,7 +3,7 @@ import type { VNode } from "preact"
 import { useState } from "preact/hooks"
 import type { Queues, QueueView } from "../../../layers/ui/jobs/Messages.ts"
 import { count } from "../overview/Numbers.ts"
-import { Problem } from "../parts/ListProblem.tsx"
+import { ListProblem } from "../parts/ListProblem.tsx"
 import { TryCommand } from "../parts/TryCommand.tsx"
 import { useCluster } from "../state/Cluster.ts"
 import { usePolled } from "../state/Polling.ts"
@@ -49,7 +49,7 @@ export const QueueList = (): VNode => {
   return (
     <section class="panel jobs" aria-labelledby="queues-title">
       <h2 id="queues-title">Queues</h2>
-      <Problem problem={problem} hasData={data !== undefined} />
+      <ListProblem problem={problem} hasData={data !== undefined} />
       {data?.queues.length === 0 && last === undefined && <NoQueues />}
       {data !== undefined && data.queues.length > 0 && (
         <table class="jobs-table counts">

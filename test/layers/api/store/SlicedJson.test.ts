@@ -4,7 +4,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import * as JsonText from "../../../../src/layers/api/store/SlicedJson.ts"
+import * as SlicedJson from "../../../../src/layers/api/store/SlicedJson.ts"
 import type { KeyValue, OperationResult } from "../../../../src/layers/kv/v2/Operations.ts"
 import { send } from "../../httpRequests.ts"
 import { base64, start } from "../../kv/http/storeServer.ts"
@@ -119,7 +119,7 @@ describe("a response with keys", () => {
       const others = yield* Effect.forkChild(
         Effect.forever(Effect.andThen(Effect.sync(() => turns++), Effect.yieldNow))
       )
-      const response = yield* JsonText.respond(JsonText.result(operation, result, 5))
+      const response = yield* SlicedJson.respond(SlicedJson.result(operation, result, 5))
       others.interruptUnsafe()
       assert.isAbove(turns, 10)
       assert(response.body._tag === "Stream")

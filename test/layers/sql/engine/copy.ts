@@ -7,9 +7,9 @@ import { encodeCommand, encodeWork, replies } from "../../../../src/layers/sql/m
 import type { Outcome, Version, Work } from "../../../../src/layers/sql/model/Messages.ts"
 import type { Value } from "../../../../src/layers/sql/model/Values.ts"
 import { firstPage } from "../../../../src/layers/sql/pages/ChangedPages.ts"
-import { History } from "../../../../src/layers/sql/pages/ChangeHistory.ts"
+import { ChangeHistory } from "../../../../src/layers/sql/pages/ChangeHistory.ts"
 import { PageFile, stamped } from "../../../../src/layers/sql/pages/PageFile.ts"
-import { Ledger } from "../../../../src/layers/sql/pages/PageLedger.ts"
+import { PageLedger } from "../../../../src/layers/sql/pages/PageLedger.ts"
 import { applyStep, toStep } from "../../../../src/layers/sql/server/Rebuilding.ts"
 import type { Committed } from "../../../../src/services/StateMachine.ts"
 import { brief, type Given, workOf } from "./work.ts"
@@ -18,8 +18,8 @@ export type Chosen = Partial<Pick<Options, "isRecorded" | "isSeeded">>
 
 export class Copy {
   readonly path: string
-  readonly ledger = new Ledger()
-  readonly history: History
+  readonly ledger = new PageLedger()
+  readonly history: ChangeHistory
   /** The commands so far. The first has the index 1. */
   readonly log: Array<Committed> = []
   readonly #chosen: Chosen
@@ -31,7 +31,7 @@ export class Copy {
     this.path = path
     this.#chosen = chosen
     Fs.writeFileSync(path, stamped(firstPage(), this.ledger.stamp))
-    this.history = new History(`${path}-changes`)
+    this.history = new ChangeHistory(`${path}-changes`)
     this.file = new PageFile(path)
     this.reader = new Reader({ path })
   }
@@ -146,7 +146,7 @@ export class Copy {
     return this.ledger.usedBytes
   }
 
-  chunksAfter(key: bigint): ReturnType<History["chunksAfter"]> {
+  chunksAfter(key: bigint): ReturnType<ChangeHistory["chunksAfter"]> {
     return this.history.chunksAfter(key, Infinity)
   }
 }

@@ -4,18 +4,18 @@ import * as Stream from "effect/Stream"
 import * as Fs from "node:fs"
 import { chunks, keyOf, reachedBy } from "../../../../src/layers/sql/model/Changes.ts"
 import { historyBytesMax } from "../../../../src/layers/sql/model/Limits.ts"
-import { History } from "../../../../src/layers/sql/pages/ChangeHistory.ts"
-import { Ledger } from "../../../../src/layers/sql/pages/PageLedger.ts"
-import * as Content from "../../../../src/layers/sql/server/SnapshotContent.ts"
+import { ChangeHistory } from "../../../../src/layers/sql/pages/ChangeHistory.ts"
+import { PageLedger } from "../../../../src/layers/sql/pages/PageLedger.ts"
+import * as SnapshotContent from "../../../../src/layers/sql/server/SnapshotContent.ts"
 import { newPath, spoil } from "../server/rig.ts"
 
 const opened = Effect.flatMap(newPath, (path) =>
   Effect.acquireRelease(
-    Effect.sync(() => ({ path, history: new History(path) })),
+    Effect.sync(() => ({ path, history: new ChangeHistory(path) })),
     ({ history }) => Effect.sync(() => history.close())
   ))
 
-const add = (history: History, from: number, to: number, bytes: number): void => {
+const add = (history: ChangeHistory, from: number, to: number, bytes: number): void => {
   for (let revision = from; revision <= to; revision++) {
     const runs = [{ revision: 0, rows: new Uint8Array(bytes).fill(revision) }]
     history.addAll(revision, [chunks.encode([{ table: "t", columns: [], runs }])])
@@ -23,7 +23,7 @@ const add = (history: History, from: number, to: number, bytes: number): void =>
 }
 
 /** Returns the revision that the chunks follow, and their own revisions. */
-const after = (history: History, revision: number): readonly [number, Array<number>] => {
+const after = (history: ChangeHistory, revision: number): readonly [number, Array<number>] => {
   const [found] = history.chunksAfter(keyOf(revision), Infinity)
   const runs = found.flatMap(({ sections }) => sections).flatMap((section) => section.runs)
   for (const run of runs) assert.strictEqual(run.rows.at(-1), run.revision % 256)
@@ -64,10 +64,10 @@ describe("the history", () => {
     Effect.gen(function*() {
       const [{ history, path }, other] = [yield* opened, yield* opened]
       add(history, 1, 7, 20_000)
-      const content = Content.write(new Ledger(), history, Stream.empty)
+      const content = SnapshotContent.write(new PageLedger(), history, Stream.empty)
       add(history, 8, 9, 20_000)
       spoil(path, 15)
-      yield* Content.readState(content, other.history)
+      yield* SnapshotContent.readState(content, other.history)
       assert.deepEqual([0, 2].map((from) => after(other.history, from)), [[0, [1, 2]], [4, [5, 6, 7]]])
     }))
 })

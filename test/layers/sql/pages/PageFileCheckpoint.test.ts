@@ -5,14 +5,14 @@ import { join } from "node:path"
 import { DatabaseSync } from "node:sqlite"
 import { firstPage, newPage, parts, PartWriter, patchesOf } from "../../../../src/layers/sql/pages/ChangedPages.ts"
 import { PageFile } from "../../../../src/layers/sql/pages/PageFile.ts"
-import { Ledger } from "../../../../src/layers/sql/pages/PageLedger.ts"
+import { PageLedger } from "../../../../src/layers/sql/pages/PageLedger.ts"
 import { temporaryDirectory } from "../../../processes/withCluster.ts"
 
 it.live("a file finds its pages while a checkpoint empties the WAL", () =>
   Effect.gen(function*() {
     const path = join(yield* temporaryDirectory, "shop.db")
     writeFileSync(path, firstPage())
-    const [file, ledger, out, page] = [new PageFile(path), new Ledger(), new PartWriter(), newPage().fill(7)]
+    const [file, ledger, out, page] = [new PageFile(path), new PageLedger(), new PartWriter(), newPage().fill(7)]
     yield* Effect.addFinalizer(() => Effect.sync(() => [file.disconnect(), file.closeDescriptors()]))
     out.add(2, page)
     const part = parts.decode(out.take([], { reply: new Uint8Array(), size: 2 }))

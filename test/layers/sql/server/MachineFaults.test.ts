@@ -2,7 +2,7 @@
 import { assert, describe, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { existsSync, fstatSync, rmSync, statSync } from "node:fs"
-import { Differences } from "../../../../src/layers/sql/engine/PageDiff.ts"
+import { PageDiff } from "../../../../src/layers/sql/engine/PageDiff.ts"
 import { Writer, Writers } from "../../../../src/layers/sql/engine/Writer.ts"
 import { PageFile } from "../../../../src/layers/sql/pages/PageFile.ts"
 import { Files } from "../../../../src/layers/sql/server/Files.ts"
@@ -79,7 +79,7 @@ shopTest(
   "a worn writer frees its WAL without a further request",
   Effect.fn(function*({ items, shop }) {
     const close = yield* during(vi.spyOn(Writer.prototype, "close"))
-    yield* during(vi.spyOn(Differences.prototype, "walBytes", "get").mockReturnValue(2 ** 30))
+    yield* during(vi.spyOn(PageDiff.prototype, "walBytes", "get").mockReturnValue(2 ** 30))
     yield* shop.run(order, ["tea"])
     yield* Effect.sleep(100)
     assert.deepEqual([close.mock.calls.length, yield* items], [1, ["tea"]])

@@ -12,7 +12,7 @@ import type { Value } from "../../../../src/layers/sql/model/Values.ts"
 import { Checkpoints } from "../../../../src/layers/sql/server/Checkpoints.ts"
 import { Readers } from "../../../../src/layers/sql/server/Readers.ts"
 import { inProcess, inThread, type MakeHost } from "../../../../src/layers/sql/server/SqliteProcess.ts"
-import * as Additions from "../../../../src/layers/sql/server/UserFunctions.ts"
+import * as UserFunctions from "../../../../src/layers/sql/server/UserFunctions.ts"
 import { temporaryDirectory } from "../../../processes/withCluster.ts"
 
 const schema = `
@@ -26,7 +26,7 @@ const schema = `
 const head = { revision: 1, schema: 1 }
 
 const start = Effect.fnUntraced(function*(makeHost: MakeHost, options: DatabaseOptions = {}) {
-  const [path, additions] = [join(yield* temporaryDirectory, "shop.db"), Additions.make(options)]
+  const [path, additions] = [join(yield* temporaryDirectory, "shop.db"), UserFunctions.make(options)]
   const file = openWith(path, {}, additions)
   file.exec(`pragma synchronous = off; pragma journal_mode = wal; ${schema}`)
   const present = Latch.makeUnsafe(true)

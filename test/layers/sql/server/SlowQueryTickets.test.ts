@@ -5,7 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import * as SlowQueries from "../../../../src/layers/sql/client/SlowQueries.ts"
 import { type Outcome, type Query, replies } from "../../../../src/layers/sql/model/Messages.ts"
-import { Tickets } from "../../../../src/layers/sql/server/SlowQueryTickets.ts"
+import { SlowQueryTickets } from "../../../../src/layers/sql/server/SlowQueryTickets.ts"
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] }))
 afterEach(() => void vi.useRealTimers())
@@ -14,12 +14,12 @@ const done: Outcome = { _tag: "Done", revision: 1, results: [] }
 const query: Query = { _tag: "Read", statement: { sql: "select 1", values: [] } }
 
 /** Asks the servers in turn, as a stale read does. Their statements end with `finish`. */
-const begin = Effect.fnUntraced(function*(servers: ReadonlyArray<Tickets>) {
+const begin = Effect.fnUntraced(function*(servers: ReadonlyArray<SlowQueryTickets>) {
   const result = yield* Deferred.make<Uint8Array>()
   const counts = { requests: 0, begun: 0, interrupted: 0 }
   const statement = Effect.onInterrupt(Deferred.await(result), () => Effect.sync(() => counts.interrupted++))
   const read = (one: Query) => {
-    const server = servers[counts.requests++ % servers.length] as Tickets
+    const server = servers[counts.requests++ % servers.length] as SlowQueryTickets
     if (one._tag !== "Fetch") counts.begun++
     return Effect.map(one._tag === "Fetch" ? server.fetch(one.ticket) : server.run(statement, 0), replies.decode)
   }
@@ -36,7 +36,11 @@ const pass = (ms: number) =>
 describe("a slow statement", () => {
   it.effect("runs once, although each request goes to another server", () =>
     Effect.gen(function*() {
-      const { client, counts, finish } = yield* begin([new Tickets(), new Tickets(), new Tickets()])
+      const { client, counts, finish } = yield* begin([
+        new SlowQueryTickets(),
+        new SlowQueryTickets(),
+        new SlowQueryTickets()
+      ])
       yield* Effect.all([pass(20_000), finish, pass(200)])
       assert.deepEqual(yield* Fiber.join(client), done)
       assert.deepInclude(counts, { begun: 1, interrupted: 0 })
@@ -45,7 +49,7 @@ describe("a slow statement", () => {
 
   it.effect("begins again if its server has lost it", () =>
     Effect.gen(function*() {
-      const server = new Tickets()
+      const server = new SlowQueryTickets()
       const { client, counts, finish } = yield* begin([server])
       yield* Effect.all([pass(200), Effect.sync(() => server.close()), pass(200), finish, pass(200)])
       assert.deepEqual(yield* Fiber.join(client), done)
@@ -54,7 +58,7 @@ describe("a slow statement", () => {
 
   it.effect("is given up when its client no longer asks", () =>
     Effect.gen(function*() {
-      const { client, counts } = yield* begin([new Tickets()])
+      const { client, counts } = yield* begin([new SlowQueryTickets()])
       yield* Effect.all([pass(200), Fiber.interrupt(client), pass(16_000)])
       assert.strictEqual(counts.interrupted, 1)
     }))

@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Run } from "../../../../src/layers/sql/model/Messages.ts"
-import { type Request, Turns } from "../../../../src/layers/sql/server/WriteQueue.ts"
+import { type Request, WriteQueue } from "../../../../src/layers/sql/server/WriteQueue.ts"
 
 const turn = { term: 1, serial: 1 }
 
@@ -17,7 +17,7 @@ const request = (run: Partial<Run> = { skip }): Request => ({
 })
 
 /** Returns the request that may run at once. */
-const ready = (turns: Turns): Request | undefined => {
+const ready = (turns: WriteQueue): Request | undefined => {
   const fiber = Effect.runFork(turns.next)
   const exit = fiber.pollUnsafe()
   fiber.interruptUnsafe()
@@ -27,7 +27,7 @@ const ready = (turns: Turns): Request | undefined => {
 /** A transaction holds the turn from the time 0, and another request waits. */
 const held = (holdMs: number) => {
   const [clock, other] = [{ nowMs: 0 }, request()]
-  const turns = new Turns(() => clock.nowMs)
+  const turns = new WriteQueue(() => clock.nowMs)
   const beginWait = turns.open(turn, true, holdMs)
   turns.add(other)
   return { beginWait, clock, other, turns }
@@ -35,7 +35,7 @@ const held = (holdMs: number) => {
 
 describe("turns", () => {
   it("end a batch after a request for the turn, and keep long and incomplete ones out of it", () => {
-    const turns = new Turns(() => 0)
+    const turns = new WriteQueue(() => 0)
     const runs = [{ skip }, { skip, holdMs: 0 }, { skip, holdMs: 1 }, { skip }, { skip, isLong: true }]
     for (const run of [...runs, { skip }, { turn }]) turns.add(request(run))
     assert.deepEqual(Array.from({ length: 5 }, () => turns.take().requests.length), [3, 1, 1, 1, 1])

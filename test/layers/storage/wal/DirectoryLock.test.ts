@@ -10,7 +10,7 @@ import * as Path from "node:path"
 import * as Process from "node:process"
 import { pathToFileURL } from "node:url"
 import * as StorageFile from "../../../../src/layers/storage/StorageFile.ts"
-import * as Lock from "../../../../src/layers/storage/wal/DirectoryLock.ts"
+import * as DirectoryLock from "../../../../src/layers/storage/wal/DirectoryLock.ts"
 import { reopen, session } from "../../../contracts/storage.ts"
 import { passTimeUntil } from "../../passTime.ts"
 import { temporaryDirectory } from "../../storageDirectory.ts"
@@ -144,10 +144,10 @@ describe("StorageFile's lock", () => {
         const directory = yield* temporaryDirectory
         // The query makes a second copy of the module, like the one in `titan-raft/promise`.
         const path = "../../../../src/layers/storage/wal/DirectoryLock.ts?copy"
-        const copy = yield* Effect.promise<typeof Lock>(() => import(path))
-        assert.notStrictEqual(copy.lock, Lock.lock)
+        const copy = yield* Effect.promise<typeof DirectoryLock>(() => import(path))
+        assert.notStrictEqual(copy.lock, DirectoryLock.lock)
         yield* copy.lock(directory)
-        assert.include((yield* Effect.flip(Lock.lock(directory))).message, "this process itself")
+        assert.include((yield* Effect.flip(DirectoryLock.lock(directory))).message, "this process itself")
       })
   )
 
