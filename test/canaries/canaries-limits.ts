@@ -1,6 +1,6 @@
 /**
- * Limits (`http/ConnectionLimits.ts`, `connections/UnidentifiedPeers.ts`, `PendingRequests.ts`) and the
- * effects of defects.
+ * Limits (`http/ConnectionLimits.ts`, `connections/UnidentifiedPeers.ts`, `PendingRequests.ts`) and
+ * the effects of defects.
  */
 import type { Canary } from "./canaries.ts"
 

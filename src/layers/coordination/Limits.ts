@@ -1,7 +1,9 @@
 /** The defaults and limits of locks, elections, semaphores, barriers and counters. */
 
-/** The default time to live. Divided by `graceDivisor`, a time to live gives the default `grace`. */
+/** The default time to live. */
 export const ttlSecondsDefault = 10
+
+/** The default `grace` is the time to live divided by this. */
 export const graceDivisor = 5
 
 /** The shortest time to live. Without renewals in time, a lease ends while it is used. */

@@ -11,7 +11,7 @@
  * Schema's own encoding inspects each value several times. It also has no limit on the depth of
  * nested values, so a damaged or hostile command could exhaust the stack of every server.
  *
- * Long lists are also written and read in slices (`SlicedWork.ts`), because one answer can have 160,000
+ * Long lists are written and read in slices (`SlicedWork.ts`), because one answer can have 160,000
  * items.
  *
  * This module uses nothing from Node, because clients also need it in browsers and other runtimes.

@@ -57,7 +57,7 @@ type Committed = Extract<Answer, { readonly _tag: "Committed" }>
 
 const withoutPages = (reply: Uint8Array): Uint8Array => parts.encode({ ...emptyPart, end: { reply } })
 
-export class Leader {
+export class DatabaseLeader {
   readonly #parts: Parts
   readonly #files: Files
   readonly #makeHost: MakeHost
@@ -151,7 +151,7 @@ export class Leader {
 
   /** Sends the parts of a large transaction. Returns the last one. */
   readonly #sendParts = Effect.fnUntraced(
-    function*(this: Leader, chain: CommandChain, request: Request, first: Committed) {
+    function*(this: DatabaseLeader, chain: CommandChain, request: Request, first: Committed) {
       let next: Omit<Committed, "_tag"> = first
       while (next.hasMore && !chain.isBroken) {
         // A failure of the writer must not interrupt `send`, because that would break the chain.
@@ -196,19 +196,21 @@ export class Leader {
   }
 
   /** Decides about the request that was running when the writer failed. The others run again. */
-  readonly #blame = Effect.fnUntraced(function*(this: Leader, request: Request, error: HostError, limitMs: number) {
-    const { isDamaged = false, isTimeout = false, message } = error
-    // The client then sends each write alone, which shows the one to blame.
-    if (request.run.isGroup === true) request.reply = again
-    else if (isTimeout) request.reply = timeLimit(limitMs)
-    else if (isDamaged && !(yield* this.#parts.replica.pages.suspect)) request.reply = failed("Statement", message)
-    else if (++request.failures < failuresMax) return
-    else if (lacksRoom(message)) request.reply = failed("Full", diskFull)
-    else request.reply = failed("Limit", `SQLite has failed ${failuresMax} times on the leader: ${message}`)
-  })
+  readonly #blame = Effect.fnUntraced(
+    function*(this: DatabaseLeader, request: Request, error: HostError, limitMs: number) {
+      const { isDamaged = false, isTimeout = false, message } = error
+      // The client then sends each write alone, which shows the one to blame.
+      if (request.run.isGroup === true) request.reply = again
+      else if (isTimeout) request.reply = timeLimit(limitMs)
+      else if (isDamaged && !(yield* this.#parts.replica.pages.suspect)) request.reply = failed("Statement", message)
+      else if (++request.failures < failuresMax) return
+      else if (lacksRoom(message)) request.reply = failed("Full", diskFull)
+      else request.reply = failed("Limit", `SQLite has failed ${failuresMax} times on the leader: ${message}`)
+    }
+  )
 
   /** Lets the writer run the first requests. Puts the others back. */
-  readonly #runAll = Effect.fnUntraced(function*(this: Leader, chain: CommandChain, batch: Batch) {
+  readonly #runAll = Effect.fnUntraced(function*(this: DatabaseLeader, chain: CommandChain, batch: Batch) {
     const { isContinued, requests } = batch
     const all = requests.map((request, i) => this.#toTask(request, i === 0 && isContinued))
     const limitMs = requests[0]?.run.isLong === true ? migrationMsMax : this.#parts.statementMsMax
@@ -255,7 +257,7 @@ export class Leader {
   }
 
   /** Lets another server lead, or refuses requests unless `repaired` ends soon. */
-  readonly #giveWay = Effect.fnUntraced(function*(this: Leader, repaired: Effect.Effect<void>) {
+  readonly #giveWay = Effect.fnUntraced(function*(this: DatabaseLeader, repaired: Effect.Effect<void>) {
     yield* this.#parts.handOver
     if ((yield* Effect.timeoutOption(repaired, handOverMs))._tag === "None") this.#refuseAll()
   })
@@ -297,7 +299,7 @@ export class Leader {
   }
 
   /** Handles an error that no request has caused, such as a full disk. */
-  readonly #recover = Effect.fnUntraced(function*(this: Leader, cause: Cause.Cause<unknown>) {
+  readonly #recover = Effect.fnUntraced(function*(this: DatabaseLeader, cause: Cause.Cause<unknown>) {
     const { path, replica } = this.#parts
     const { isDamaged, message: problem } = Object(Cause.squash(cause))
     this.#chain?.break()

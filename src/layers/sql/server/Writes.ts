@@ -1,4 +1,4 @@
-/** Takes the writes of clients, also in the form of level 3, and passes them to the `Leader`. */
+/** Takes the writes of clients, also in the form of level 3, for the `DatabaseLeader`. */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -17,7 +17,7 @@ import {
   type Version,
   type Work
 } from "../model/Messages.ts"
-import { Leader, type Parts } from "./Leader.ts"
+import { DatabaseLeader, type Parts } from "./Leader.ts"
 
 /** No version reads a command with this first byte. */
 const voided = Uint8Array.of(255)
@@ -37,7 +37,7 @@ type Lasting = Omit<Parts, "node" | "now" | "newVersion" | "fork" | "handOver">
 
 export class Writes implements EarlyWork {
   readonly #parts: Lasting
-  #lead: Leader | undefined
+  #lead: DatabaseLeader | undefined
   #serial = 0
   #handedOver = { term: 0, atMs: -Infinity }
 
@@ -102,7 +102,7 @@ export class Writes implements EarlyWork {
         return node.handOver
       })
       const newVersion = (): Version => ({ term, serial: ++this.#serial })
-      const lead = new Leader({ ...this.#parts, node, now, fork, handOver, newVersion })
+      const lead = new DatabaseLeader({ ...this.#parts, node, now, fork, handOver, newVersion })
       this.#lead = lead
       return yield* lead.run(() => this.#lead = undefined)
     }))
