@@ -2,7 +2,7 @@
 import type { Canary } from "./canaries.ts"
 
 const chain = "src/layers/sql/server/CommandChain.ts"
-const lead = "src/layers/sql/server/Leader.ts"
+const lead = "src/layers/sql/server/DatabaseLeader.ts"
 const replica = "src/layers/sql/server/StatementReplica.ts"
 const writer = "src/layers/sql/legacy/Writer.ts"
 
@@ -87,7 +87,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /Linearizability/
   },
   {
-    ...tested("layers/sql/server/Leader"),
+    ...tested("layers/sql/server/DatabaseLeader"),
     id: "DB14",
     bug: "a deposed leader takes back a commit without an entry, so its client commits twice",
     file: lead,
@@ -96,7 +96,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /not taken back by a deposed leader/
   },
   {
-    ...tested("layers/sql/server/Leader"),
+    ...tested("layers/sql/server/DatabaseLeader"),
     id: "DB15",
     bug: "a transaction whose chain has broken keeps the turn",
     file: chain,
@@ -105,7 +105,7 @@ export const canaries: ReadonlyArray<Canary> = [
     property: /run again without its rows/
   },
   {
-    ...tested("layers/sql/server/Leader"),
+    ...tested("layers/sql/server/DatabaseLeader"),
     id: "DB16",
     bug: "the log gets a client's pages if their session seems to have expired",
     file: "src/services/node/CommandRequests.ts",

@@ -27,8 +27,8 @@ import {
   withStoreCommand
 } from "../model/Messages.ts"
 import { type DatabaseOptions } from "../model/Options.ts"
+import { lacksRoom } from "./DatabaseLeader.ts"
 import { Exports } from "./Exports.ts"
-import { lacksRoom } from "./Leader.ts"
 import * as LocalReads from "./LocalReads.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
 import { removeCopy } from "./PageConversion.ts"

@@ -17,7 +17,7 @@ import {
   type Version,
   type Work
 } from "../model/Messages.ts"
-import { DatabaseLeader, type Parts } from "./Leader.ts"
+import { DatabaseLeader, type Parts } from "./DatabaseLeader.ts"
 
 /** No version reads a command with this first byte. */
 const voided = Uint8Array.of(255)

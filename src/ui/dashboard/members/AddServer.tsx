@@ -1,8 +1,8 @@
 /** The dialog that adds a server. It also shows the command that starts the server. */
 import type { VNode } from "preact"
 import { useId, useState } from "preact/hooks"
+import { Command } from "../parts/Command.tsx"
 import { ChangeDialog } from "./ChangeDialog.tsx"
-import { Command } from "./Command.tsx"
 import { type NewServer, problemOf, startCommand, suggest } from "./NewServer.ts"
 import { joinTargets, type Members } from "./useSituation.ts"
 

@@ -1,8 +1,8 @@
 /** The members with their roles, their progress and the changes that are possible. */
 import type { VNode } from "preact"
 import type { Member } from "../../../services/status/ServerStatus.ts"
+import { Command } from "../parts/Command.tsx"
 import { TableHead } from "../parts/TableHead.tsx"
-import { Command } from "./Command.tsx"
 import { type MemberChange, possibleChanges } from "./MemberChange.ts"
 import { startCommand } from "./NewServer.ts"
 import { progressOf } from "./Progress.ts"

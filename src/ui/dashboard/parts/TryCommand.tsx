@@ -1,7 +1,7 @@
 /** Commands that an empty page suggests, complete for the cluster of this page. */
 import type { VNode } from "preact"
-import { Command } from "../members/Command.tsx"
 import { useCluster } from "../state/Cluster.ts"
+import { Command } from "./Command.tsx"
 import { withEndpoint } from "./Endpoint.ts"
 
 export const TryCommand = ({ lines }: { readonly lines: ReadonlyArray<string> }): VNode => {
