@@ -6,6 +6,7 @@
  * ```
  */
 import { bytes, count, list, struct, text, type TypeOf, union } from "../../wire/Encoding.ts"
+import { historyBytesMax } from "./Limits.ts"
 import { codecOf } from "./Messages.ts"
 
 /** The kinds of changes, by their byte. */
