@@ -61,11 +61,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "PR7",
     rule: "programs",
     bug: "a worker does not read the jobs that it has got while it was not connected",
-    file: "src/layers/queue/client/QueueMembership.ts",
+    file: "src/layers/queue/client/WorkerLease.ts",
     find: "Effect.map(this.readJobs, ",
     replace: "Effect.map(Effect.void, ",
     caughtBy: "tests",
-    tests: ["test/layers/queue/client/QueueMembership.test.ts"],
+    tests: ["test/layers/queue/client/WorkerLease.test.ts"],
     property: /^a worker runs the jobs that were on their way/
   },
   {
@@ -73,7 +73,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "programs",
     bug: "the jobs of a worker that lives are given to another one",
     file: "src/layers/queue/model/JobRules.ts",
-    find: "this.#store.get(this.#keys.worker(part)) !== undefined || ",
+    find: "this.store.get(this.keys.worker(part)) !== undefined || ",
     replace: "",
     ...simulated("queues"),
     property: /^a job has one worker at a time|^a job is completed once/
@@ -126,11 +126,11 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "PR13",
     rule: "programs",
     bug: "a worker starts jobs that arrive after its lease has ended",
-    file: "src/layers/queue/client/QueueMembership.ts",
+    file: "src/layers/queue/client/WorkerLease.ts",
     find: "if (!this.#isAlive) return Effect.succeed(false)",
     replace: "",
     caughtBy: "tests",
-    tests: ["test/layers/queue/client/QueueMembership.test.ts"],
+    tests: ["test/layers/queue/client/WorkerLease.test.ts"],
     property: /doesn't start a job that others have done/
   }
 ]

@@ -16,15 +16,16 @@ import * as KnownOptions from "../../services/KnownOptions.ts"
 import { shown } from "../expiring-state/ErrorMessages.ts"
 import { briefly } from "../kv/client/ShutdownDeadline.ts"
 import * as KeyValueClient from "../kv/KeyValueClient.ts"
-import { cleanup } from "./client/FailedJobs.ts"
+import * as Adder from "./client/AddJob.ts"
 import { errorText } from "./client/JobErrors.ts"
-import { backoffDefault, ownPauseMs, pauseMs, toMs } from "./client/JobTerms.ts"
-import { delayed } from "./client/JobWork.ts"
 import { LeaderClock } from "./client/LeaderClock.ts"
-import { makeKeys, QueueAccess } from "./client/QueueAccess.ts"
-import * as Adder from "./client/QueueAdder.ts"
-import { QueueWorker, type Taken } from "./client/QueueWorker.ts"
+import { toMs } from "./client/OptionChecks.ts"
+import { makeKeys, QueueClient } from "./client/QueueClient.ts"
+import { type HeldJob, QueueWorker } from "./client/QueueWorker.ts"
+import { cleanup } from "./client/RetryAndRemove.ts"
+import { delayed, ownPauseMs, pauseMs } from "./client/RetryBackoff.ts"
 import type { Outcome } from "./model/JobCommands.ts"
+import { backoffDefault } from "./model/Limits.ts"
 import { keysOf } from "./model/QueueKeys.ts"
 import { textOf, wholeAttempts } from "./model/QueueRecords.ts"
 
@@ -63,21 +64,21 @@ const toError = (action: string) => (error: unknown): PersistedQueueError =>
 type TakeOptions = Parameters<PersistedQueueStore["Service"]["take"]>[0]
 
 const outcomeOf = Effect.fnUntraced(function*(
-  queue: QueueAccess,
-  { ticket }: Taken,
+  queue: QueueClient,
+  { header }: HeldJob,
   exit: Exit.Exit<unknown, unknown>,
   { maxAttempts, retryDelay }: TakeOptions
 ): Effect.fn.Return<Outcome> {
   if (exit._tag === "Success") return { _tag: "Completed" }
-  const { attempts, terms } = ticket
+  const { attempts, options } = header
   // The job must end even if the program's error or schedule throws.
   const dead = Result.getOrUndefined(Result.try(() => undecodable(exit.cause)))
   if (dead === undefined && Cause.hasInterruptsOnly(exit.cause)) return { _tag: "Released", isCounted: false }
-  if (dead !== undefined || attempts >= (terms?.attempts ?? maxAttempts)) {
+  if (dead !== undefined || attempts >= (options?.attempts ?? maxAttempts)) {
     return { _tag: "Failed", error: errorText(dead ?? exit.cause) }
   }
   const pause = yield* Effect.exit(retryDelay(attempts))
-  const delayMs = ownPauseMs(ticket)
+  const delayMs = ownPauseMs(header)
     ?? (pause._tag === "Success" ? Duration.toMillis(pause.value) : pauseMs(backoffDefault, attempts))
   return delayMs <= 0 ? { _tag: "Released", isCounted: true } : yield* delayed(queue, delayMs, errorText(exit.cause))
 })
@@ -86,7 +87,7 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
   const store = yield* KeyValueClient.KeyValueClient
   const clock = new LeaderClock(store, yield* Clock.Clock)
   const workers = yield* RcMap.make({
-    lookup: (name: string) => QueueWorker.make(new QueueAccess(store, clock, keysOf(name)), { ttl }),
+    lookup: (name: string) => QueueWorker.make(new QueueClient(store, clock, keysOf(name)), { ttl }),
     idleTimeToLive: "30 seconds"
   })
   const take = (options: TakeOptions): ReturnType<PersistedQueueStore["Service"]["take"]> =>
@@ -95,7 +96,7 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
       const worker = yield* RcMap.get(workers, options.name)
       for (;;) {
         const job = yield* worker.take(wholeAttempts(options.maxAttempts), restore)
-        const element = Result.try(() => Adder.parseElement(textOf(job.element)))
+        const element = Result.try(() => Adder.parsePayload(textOf(job.payload)))
         if (Result.isSuccess(element)) {
           yield* Effect.addFinalizer((exit) =>
             Effect.flatMap(
@@ -105,7 +106,7 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
                 briefly(store, Effect.interruptible(Deferred.await(worker.end(job, outcome, options.maxAttempts > 1))))
             )
           )
-          return { id: job.id, attempts: job.ticket.attempts, element: element.success }
+          return { id: job.id, attempts: job.header.attempts, element: element.success }
         }
         worker.end(job, { _tag: "Failed", error: errorText(Cause.die(element.failure)) })
       }
@@ -113,10 +114,11 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
   return PersistedQueueStore.of({
     offer: ({ deduplicate, delay, element, id, isCustomId, name }) =>
       Effect.gen(function*() {
-        const queue = new QueueAccess(store, clock, yield* makeKeys(name))
-        const [value, delayMs] = [JSON.stringify(element) ?? "", delay && toMs(delay)]
-        const offer = { id: id.toWellFormed(), value, isCustomId, delayMs, replaces: deduplicate === "untilExecuted" }
-        yield* queue.add([yield* Adder.toNewJob(queue, offer)])
+        const queue = new QueueClient(store, clock, yield* makeKeys(name))
+        const payload = JSON.stringify(element) ?? ""
+        const delayMs = delay && toMs(delay)
+        const job = { id: id.toWellFormed(), payload, isCustomId, delayMs, replaces: deduplicate === "untilExecuted" }
+        yield* queue.add([yield* Adder.toNewJob(queue, job)])
       }).pipe(Effect.mapError(toError(`job ${shown(id)} was not added to queue ${shown(name)}`))),
     take,
     cleanup: (options) => Effect.mapError(cleanup(store, clock, options), toError("old jobs were not removed"))
@@ -163,4 +165,4 @@ export const layerPersistedQueueStore = (
     KnownOptions.refused(options, { ttl: true }, "the store of queues") ?? makeStore(options)
   )
 
-export * from "./client/QueueJobs.ts"
+export * from "./client/PersistedQueueAdmin.ts"

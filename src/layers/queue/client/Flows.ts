@@ -1,6 +1,4 @@
-/**
- * Adds flows, and reads what their jobs know of each other. `FlowRules.ts` moves them on.
- */
+/** Adds flows, and reads what their jobs know of each other. `FlowRules.ts` moves them on. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -12,27 +10,19 @@ import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import { byteKey } from "../../kv/client/StoreArguments.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import * as Records from "../model/FlowRecords.ts"
-import {
-  type FlowJob,
-  type FlowStep,
-  type JobRef,
-  jobsMax as commandJobs,
-  toCommands,
-  weightOf
-} from "../model/JobCommands.ts"
+import type { Relatives } from "../model/Job.ts"
+import { type FlowJob, type FlowStep, type JobRef, toCommands, weightOf } from "../model/JobCommands.ts"
 import type { AddOptions, ChildJob } from "../model/JobOptions.ts"
+import { childKeepMs, flowJobsMax, flowLevelsMax, flowOpenMs, flowPartMax, jobsMax } from "../model/Limits.ts"
 import { keysOf } from "../model/QueueKeys.ts"
 import { decodeEnd } from "../model/QueueRecords.ts"
+import { anyJson, type Input, toCheckedJob, toNewJob } from "./AddJob.ts"
 import { named, Unrecoverable, withoutStack } from "./JobErrors.ts"
-import * as States from "./JobStates.ts"
-import { addProblem, inheritedFrom, overriding } from "./JobTerms.ts"
-import { count, isFull, makeKeys, QueueAccess, readAll, type RequestError } from "./QueueAccess.ts"
-import { anyJson, type Input, toNewJob, toOffer } from "./QueueAdder.ts"
+import * as Lookup from "./JobLookup.ts"
+import { addProblem, inheritedFrom, overriding } from "./OptionChecks.ts"
+import { count, isFull, makeKeys, QueueClient, readAll, type RequestError } from "./QueueClient.ts"
 
 type Store = KeyValueClient.Service
-
-/** The number of jobs in a flow. */
-const jobsMax = 10_000
 
 /** This program knows no schema and no defaults for other queues. */
 const ofOthers: Input = { encode: anyJson(Json.toText).encode, defaults: {} }
@@ -41,10 +31,12 @@ const ofOthers: Input = { encode: anyJson(Json.toText).encode, defaults: {} }
 const shapeProblem = (children: unknown, level: number, size: { jobs: number }): string | undefined => {
   if (children === undefined) return undefined
   if (!Array.isArray(children)) return `children must be an array, but is ${Arguments.shown(children)}`
-  if ((size.jobs += children.length) > jobsMax) return `a flow has at most ${jobsMax} jobs; give each child more work`
+  if ((size.jobs += children.length) > flowJobsMax) {
+    return `a flow has at most ${flowJobsMax} jobs; give each child more work`
+  }
   for (const child of children) {
-    const problem = level === Records.flowLevelsMax
-      ? `a flow has at most ${Records.flowLevelsMax} levels`
+    const problem = level === flowLevelsMax
+      ? `a flow has at most ${flowLevelsMax} levels`
       : typeof child === "object" && child !== null && "payload" in child
       ? shapeProblem(child.children, level + 1, size)
       : `a child must be an object such as { payload, queue }, but ${Arguments.shown(child)} has no field payload`
@@ -54,27 +46,27 @@ const shapeProblem = (children: unknown, level: number, size: { jobs: number }):
 }
 
 /** Returns the jobs of a flow as commands have them, each parent before its children. */
-const flatten = Effect.fnUntraced(function*({ clock, keys, store }: QueueAccess, input: Input, root: ChildJob) {
+const flatten = Effect.fnUntraced(function*({ clock, keys, store }: QueueClient, input: Input, root: ChildJob) {
   const jobs = new Map<string, FlowJob>()
   const visit = Effect.fnUntraced(function*(
     { children = [], payload, queue: name, ...options }: ChildJob,
     parent: FlowJob["parent"]
   ): Effect.fn.Return<void, RequestError> {
     const queue = name ?? parent?.queue ?? keys.name
-    const access = new QueueAccess(store, clock, yield* makeKeys(queue))
-    const offer = yield* toOffer(queue === keys.name ? input : ofOthers, payload, options)
-    const [job, keepMs] = [{ queue, id: offer.id }, offer.terms?.keepMs ?? 0]
+    const access = new QueueClient(store, clock, yield* makeKeys(queue))
+    const checked = yield* toCheckedJob(queue === keys.name ? input : ofOthers, payload, options)
+    const [job, keepMs] = [{ queue, id: checked.id }, checked.options?.keepMs ?? 0]
     const key = Records.childKey(Records.flowKeysOf(job).results, 0)
     yield* refuseIf(byteKey(key)?.replace(/^/, "the id of the job must fit into a key: "))
     yield* refuseIf(jobs.has(key) ? `the flow has ${named(job)} twice; give each job its own id` : undefined)
-    const terms = { ...offer.terms, children: children.length }
-    // Every version keeps a record of a job with its own id, even one that forgets the terms.
+    const stored = { ...checked.options, children: children.length }
+    // Every version keeps a record of a job with its own id, even one that forgets the options.
     const keep = {
-      keepMs: Math.max(keepMs, Records.childKeepMs),
-      ...(keepMs > 0 && keepMs < Records.childKeepMs && { shortKeepMs: keepMs })
+      keepMs: Math.max(keepMs, childKeepMs),
+      ...(keepMs > 0 && keepMs < childKeepMs && { shortKeepMs: keepMs })
     }
-    const kept = parent && { isCustomId: true, terms: { ...terms, ...keep } }
-    const made = yield* toNewJob(access, { ...offer, terms, ...kept })
+    const kept = parent && { isCustomId: true, options: { ...stored, ...keep } }
+    const made = yield* toNewJob(access, { ...checked, options: stored, ...kept })
     jobs.set(key, { ...made, queue, ...(parent && { parent, isBrief: keepMs === 0 }) })
     const inherited = inheritedFrom(overriding<AddOptions>(queue === keys.name ? input.defaults : {}, options))
     for (const [index, child] of children.entries()) {
@@ -96,31 +88,26 @@ const sizeOf = ({ element, id, parent, queue, ticket }: FlowJob): number =>
   element.length + ticket.length + 4 * (id.length + queue.length + (parent?.id.length ?? 0))
 
 const jobsOf = ({ id, parent, queue }: FlowJob): number =>
-  weightOf(queue + id + (parent?.id ?? "")) * commandJobs / Records.flowPartMax
+  weightOf(queue + id + (parent?.id ?? "")) * jobsMax / flowPartMax
 
 /**
  * Adds a job with its children. A large flow takes several commands, and no job begins before the
  * last one. The leader removes a flow whose last part never arrives.
  */
 export const add = Effect.fnUntraced(
-  function*(queue: QueueAccess, input: Input, payload: unknown, options: AddOptions) {
+  function*(queue: QueueClient, input: Input, payload: unknown, options: AddOptions) {
     yield* refuseIf(addProblem(options) ?? shapeProblem(options.children, 1, { jobs: 1 }))
     const all = yield* flatten(queue, input, { ...options, payload })
     const [parts, id, token] = [toCommands(all, sizeOf, jobsOf), all[0]?.id ?? "", randomUUID()]
     const send = (step: FlowStep) => queue.send({ _tag: "Flow", step })
     const addPart = Effect.fnUntraced(function*(jobs: ReadonlyArray<FlowJob>) {
       for (let waitedMs = 0;; waitedMs += busyMs) {
-        const [isAdded, isBusy, ...taken] = yield* send({
-          _tag: "Part",
-          id,
-          token,
-          jobs,
-          isLast: jobs === parts.at(-1)
-        })
-        if (isAdded === undefined) return yield* tooNew
-        const other = jobs[taken.indexOf(true)]
-        if (isAdded || (other === all[0] && isBusy !== true)) return isAdded
-        if (isBusy !== true || waitedMs > 2 * Records.flowOpenMs) {
+        const result = yield* send({ _tag: "Part", id, token, jobs, isLast: jobs === parts.at(-1) })
+        if (result._tag === "None") return yield* tooNew
+        if (result._tag === "PartAdded") return true
+        const other = "taken" in result ? result.taken[0] : undefined
+        if (result._tag === "IdsTaken" && other === all[0]) return false
+        if (result._tag !== "Busy" || waitedMs > 2 * flowOpenMs) {
           return yield* malformed(
             other === undefined
               ? "the flow was removed while it was being added, or that took too long; add it again"
@@ -184,10 +171,10 @@ export const results = (store: Store, job: JobRef, children: number) => {
 
 /** Returns the parent and the children of a job, and the error of a failed job below it. */
 export const relatives = Effect.fnUntraced(function*(
-  { keys: { name }, store }: Pick<QueueAccess, "keys" | "store">,
-  { id, ticket }: States.StoredJob
-): Effect.fn.Return<States.Relatives & { readonly error?: string }, KeyValueClient.RangeError> {
-  if (ticket?.terms?.children === undefined) return {}
+  { keys: { name }, store }: Pick<QueueClient, "keys" | "store">,
+  { id, header }: Lookup.StoredJob
+): Effect.fn.Return<Relatives & { readonly error?: string }, KeyValueClient.RangeError> {
+  if (header?.options?.children === undefined) return {}
   const job = { queue: name, id }
   const keys = Records.flowKeysOf(job)
   const { items: [stored], revision } = yield* store.range({ key: keys.member })
@@ -199,16 +186,16 @@ export const relatives = Effect.fnUntraced(function*(
   )
   const withState = Effect.fnUntraced(function*(entry: KeyValueClient.Entry) {
     const { id, queue, state } = Records.decodeChild(entry.value)
-    const found = state ?? (yield* States.find(store, keysOf(queue), id))?.state
+    const found = state ?? (yield* Lookup.find(store, keysOf(queue), id))?.state
     if (found !== undefined) return { queue, id, state: found }
     // The child has ended since the revision.
     const done = Option.getOrUndefined(yield* store.get(Records.childKey(keys.done, indexOf(entry))))
     return { queue, id, state: (done && Records.decodeChild(done.value).state) ?? "removed" }
   })
   const ifVisible = (entry: KeyValueClient.Entry) =>
-    Effect.catchIf(withState(entry), States.isHidden, () => Effect.undefined)
+    Effect.catchIf(withState(entry), Lookup.isHidden, () => Effect.undefined)
   const ordered = entries.toSorted((a, b) => indexOf(a) - indexOf(b))
   const children = (yield* Effect.forEach(ordered, ifVisible, { concurrency: 64 })).filter((one) => one !== undefined)
-  const failed = yield* States.failureBelow(store, job)
+  const failed = yield* Lookup.failureBelow(store, job)
   return { ...own, children, ...(failed && { error: failed.message }) }
 })

@@ -1,6 +1,4 @@
-/**
- * The errors of job queues.
- */
+/** The errors of job queues. */
 import * as Cause from "effect/Cause"
 import * as Schema from "effect/Schema"
 import * as Durations from "../../../services/Durations.ts"
@@ -8,7 +6,7 @@ import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import * as Arguments from "../../kv/Arguments.ts"
-import { errorMax } from "../model/JobMoves.ts"
+import { errorMax } from "../model/Limits.ts"
 
 export const named = ({ id, queue }: { readonly id: string; readonly queue: string }): string =>
   `job ${JSON.stringify(id)} of queue ${JSON.stringify(queue)}`

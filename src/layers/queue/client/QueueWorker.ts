@@ -9,21 +9,16 @@ import * as Latch from "effect/Latch"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import { briefly } from "../../kv/client/ShutdownDeadline.ts"
-import {
-  type Given,
-  jobsMax,
-  type Outcome,
-  shortTextMax,
-  textSize,
-  toCommands,
-  weightOf
-} from "../model/JobCommands.ts"
-import { decodeTimed, keepMsOf, type TimedTicket } from "../model/QueueRecords.ts"
-import { isRefused, type QueueAccess, type RequestError } from "./QueueAccess.ts"
-import { type Holder, type MemberOptions, Membership, nameOf } from "./QueueMembership.ts"
+import { keepMsOf } from "../model/Job.ts"
+import { type DispatchedJob, type Outcome, textSize, toCommands, weightOf } from "../model/JobCommands.ts"
+import type { WorkOptions } from "../model/JobOptions.ts"
+import { jobsMax, parkedMax, quickMs, shortTextMax, unstartedMs } from "../model/Limits.ts"
+import { decodeTimed, type TimedHeader } from "../model/QueueRecords.ts"
+import { isRefused, type QueueClient, type RequestError } from "./QueueClient.ts"
+import { type Holder, nameOf, WorkerLease } from "./WorkerLease.ts"
 
 /** A job that a worker has got. Its revision is the fencing token of the attempt. */
-export interface Taken extends Omit<Given, "ticket">, TimedTicket {
+export interface HeldJob extends Omit<DispatchedJob, "header">, TimedHeader {
   readonly worker: string
   /** When the job has arrived, and then when it has begun. */
   sinceMs: number
@@ -35,13 +30,13 @@ export interface Taken extends Omit<Given, "ticket">, TimedTicket {
 
 interface Taker {
   readonly attempts: number
-  readonly resume: (job: Effect.Effect<Taken>) => void
+  readonly resume: (job: Effect.Effect<HeldJob>) => void
   readonly onLost: (() => void) | undefined
-  job?: Taken
+  job?: HeldJob
 }
 
 interface Ended {
-  readonly job: Taken
+  readonly job: HeldJob
   readonly outcome: Outcome
   readonly isStored: Deferred.Deferred<void>
   readonly takesNext: boolean
@@ -49,32 +44,22 @@ interface Ended {
   readonly isAlone?: boolean
 }
 
-/** After quicker jobs, the worker asks for the next ones in advance. */
-const quickMs = 20
-
-/** The worker returns jobs that have not begun after this time. */
-const unstartedMs = 50
-
 const retryMs = 500
-
-/** The worker goes on with other jobs while up to so many results wait for room. */
-const parkedMax = 64
 const parkedMsMin = 10
-
 const warningMs = 60_000
 
 /** The end of an attempt that does not count. */
 export const released: Outcome = { _tag: "Released", isCounted: false }
 
 export class QueueWorker implements Holder {
-  readonly queue: QueueAccess
-  readonly #member: Membership
+  readonly queue: QueueClient
+  readonly #lease: WorkerLease
   readonly #later: (effect: Effect.Effect<void>) => void
   readonly #takers = new Set<Taker>()
   /** The jobs whose end is not stored, by revision and id. */
-  readonly held = new Map<string, Taken>()
-  readonly #running = new Set<Taken>()
-  #ready: Array<Taken> = []
+  readonly held = new Map<string, HeldJob>()
+  readonly #running = new Set<HeldJob>()
+  #prefetched: Array<HeldJob> = []
   #ended: Array<Ended> = []
   /** The ends that have found no room, and the pause before the next try. */
   readonly #parked: Array<Ended> = []
@@ -86,28 +71,28 @@ export class QueueWorker implements Holder {
   readonly #changed = Latch.makeUnsafe()
   readonly #isQuiet = Latch.makeUnsafe(true)
   /** The capacity that the servers know, or -1 if the worker must ask for jobs. */
-  #told = 0
+  #reported = 0
   #attempts = 1
   #quickEnds = 0
   /** A program that has called `take` only once may never call it again. */
   #takes = 0
   isStopping = false
 
-  private constructor(queue: QueueAccess, options: MemberOptions, later: (effect: Effect.Effect<void>) => void) {
+  private constructor(queue: QueueClient, options: WorkOptions, later: (effect: Effect.Effect<void>) => void) {
     this.queue = queue
     this.#later = later
-    this.#member = new Membership(queue, this, options)
+    this.#lease = new WorkerLease(queue, this, options)
   }
 
   /** Starts a worker. When the scope closes, it stores its ends and returns its other jobs. */
   static readonly make = Effect.fnUntraced(function*(
-    queue: QueueAccess,
-    options: MemberOptions
+    queue: QueueClient,
+    options: WorkOptions
   ): Effect.fn.Return<QueueWorker, never, Scope.Scope> {
     const later = yield* FiberSet.makeRuntime()
     const worker = new QueueWorker(queue, options, later)
-    later(worker.#member.run)
-    later(Effect.forever(worker.#tell()))
+    later(worker.#lease.run)
+    later(Effect.forever(worker.#report()))
     later(Effect.forever(worker.#retryParked()))
     yield* Effect.addFinalizer(() => worker.#stop())
     return worker
@@ -116,16 +101,16 @@ export class QueueWorker implements Holder {
   /** Waits for a job. Call it without interruption, and `end` afterwards. */
   take(
     attempts: number,
-    restore: (wait: Effect.Effect<Taken>) => Effect.Effect<Taken>,
+    restore: (wait: Effect.Effect<HeldJob>) => Effect.Effect<HeldJob>,
     onLost?: () => void
-  ): Effect.Effect<Taken> {
+  ): Effect.Effect<HeldJob> {
     return Effect.suspend(() => {
       if (this.isStopping) return Effect.interrupt
       this.#takes++
       this.#returnUnstarted()
-      const job = this.#ready.shift()
+      const job = this.#prefetched.shift()
       if (job !== undefined) return Effect.succeed(this.#begin(job, onLost))
-      const got = Deferred.makeUnsafe<Taken>()
+      const got = Deferred.makeUnsafe<HeldJob>()
       const taker: Taker = { attempts, onLost, resume: (given) => void Deferred.doneUnsafe(got, given) }
       this.#takers.add(taker)
       this.#change()
@@ -142,14 +127,14 @@ export class QueueWorker implements Holder {
    * Stores how an attempt has ended, and repeats that until the servers have confirmed it.
    * `takesNext` says that the caller waits for that, and then probably takes another job.
    */
-  end(job: Taken, outcome: Outcome, takesNext: boolean = false): Deferred.Deferred<void> {
+  end(job: HeldJob, outcome: Outcome, takesNext: boolean = false): Deferred.Deferred<void> {
     const isStored = Deferred.makeUnsafe<void>()
     job.isCompleted = outcome._tag === "Completed"
     const isQuick = this.#running.delete(job) && this.queue.clock.elapsedMs - job.sinceMs < quickMs
     if (isQuick && !takesNext) this.#quickEnds++
     this.#ended.push({ job, outcome, isStored, takesNext: takesNext && this.#takes > 1 })
     // More ends follow in a moment, or the unstarted jobs are returned.
-    if (this.#ready.length === 0 || takesNext) this.#change()
+    if (this.#prefetched.length === 0 || takesNext) this.#change()
     return isStored
   }
 
@@ -162,19 +147,19 @@ export class QueueWorker implements Holder {
     this.#change()
   }
 
-  receive(worker: string, jobs: ReadonlyArray<Given>): void {
+  receive(worker: string, jobs: ReadonlyArray<DispatchedJob>): void {
     const sinceMs = this.queue.clock.elapsedMs
-    for (const { element, id, revision, ticket } of jobs) {
-      const job = { id, revision, element, worker, sinceMs, ...decodeTimed(ticket) }
+    for (const { payload, id, revision, header } of jobs) {
+      const job = { id, revision, payload, worker, sinceMs, ...decodeTimed(header) }
       if (this.held.has(nameOf(job))) continue
       this.held.set(nameOf(job), job)
-      this.#ready.push(job)
+      this.#prefetched.push(job)
     }
     // The last of these jobs can be a slow one, for which the ends of the others must not wait.
     const settle = Effect.sync(() => (this.#returnUnstarted(), this.#change()))
-    if (this.#ready.length > this.#takers.size) this.#later(Effect.delay(settle, unstartedMs + 1))
+    if (this.#prefetched.length > this.#takers.size) this.#later(Effect.delay(settle, unstartedMs + 1))
     for (const taker of this.#takers) {
-      const job = this.#ready.shift()
+      const job = this.#prefetched.shift()
       if (job === undefined) break
       this.#takers.delete(taker)
       taker.job = this.#begin(job, taker.onLost)
@@ -183,9 +168,9 @@ export class QueueWorker implements Holder {
   }
 
   keepOnly(names: ReadonlySet<string>, revision: number): void {
-    const isLost = (job: Taken): boolean => job.revision <= revision && !names.has(nameOf(job))
-    for (const job of this.#ready.filter(isLost)) this.end(job, { _tag: "Returned" })
-    this.#ready = this.#ready.filter((job) => !isLost(job))
+    const isLost = (job: HeldJob): boolean => job.revision <= revision && !names.has(nameOf(job))
+    for (const job of this.#prefetched.filter(isLost)) this.end(job, { _tag: "Returned" })
+    this.#prefetched = this.#prefetched.filter((job) => !isLost(job))
     this.#change()
     for (const job of [...this.#running].filter(isLost)) {
       this.#running.delete(job)
@@ -195,7 +180,7 @@ export class QueueWorker implements Holder {
   }
 
   ask(): void {
-    this.#told = -1
+    this.#reported = -1
     this.#change()
   }
 
@@ -204,7 +189,7 @@ export class QueueWorker implements Holder {
     this.#changed.openUnsafe()
   }
 
-  #begin(job: Taken, onLost: (() => void) | undefined): Taken {
+  #begin(job: HeldJob, onLost: (() => void) | undefined): HeldJob {
     job.onLost = onLost
     job.sinceMs = this.queue.clock.elapsedMs
     this.#running.add(job)
@@ -212,16 +197,16 @@ export class QueueWorker implements Holder {
   }
 
   #returnUnstarted(): void {
-    const [first] = this.#ready
+    const [first] = this.#prefetched
     if (first === undefined || (!this.isStopping && this.queue.clock.elapsedMs - first.sinceMs < unstartedMs)) return
-    for (const job of this.#ready.splice(0)) this.end(job, { _tag: "Returned" })
+    for (const job of this.#prefetched.splice(0)) this.end(job, { _tag: "Returned" })
     this.#quickEnds = 0
     // If a running job was deleted, the servers see room for one more, and would fill it for ever.
-    if (!this.isStopping) this.#later(Effect.ignore(this.#member.readJobs))
+    if (!this.isStopping) this.#later(Effect.ignore(this.#lease.readJobs))
   }
 
-  /** Sends the next command, when there is something to tell. */
-  readonly #tell = Effect.fnUntraced({ self: this }, function*(this: QueueWorker) {
+  /** Sends the next command, when there is something to report. */
+  readonly #report = Effect.fnUntraced({ self: this }, function*(this: QueueWorker) {
     yield* this.#changed.await
     // A fiber that has ended a job asks for the next one in a moment.
     if (this.#takers.size === 0 || this.#running.size > 0) yield* Effect.yieldNow
@@ -234,8 +219,8 @@ export class QueueWorker implements Holder {
     const ended = this.#ended.splice(0, part.some(({ isAlone }) => isAlone) ? 1 : part.length)
     const capacity = this.isStopping ? 0 : this.#capacityAfter(ended)
     // The worker returns a job for which it has no room any more, so a lower capacity can wait.
-    const isKnown = this.isStopping ? this.#told === 0 : capacity <= this.#told
-    const { canReceive, id: worker } = this.#member
+    const isKnown = this.isStopping ? this.#reported === 0 : capacity <= this.#reported
+    const { canReceive, id: worker } = this.#lease
     if (worker === undefined || (ended.length === 0 && isKnown)) return void this.#isQuiet.openUnsafe()
     const [taker] = this.#takers
     const attempts = this.#attempts = taker?.attempts ?? this.#attempts
@@ -243,7 +228,7 @@ export class QueueWorker implements Holder {
       ? 0
       : Math.min(jobsMax, 2 * this.#quickEnds)
     this.#quickEnds = 0
-    this.#told = capacity
+    this.#reported = capacity
     const ends = ended.map(({ job: { id, revision }, outcome }) => ({ id, revision, outcome }))
     const sent = yield* Effect.result(
       this.queue.send({ _tag: "Work", worker, ends, capacity, ahead, attempts, canReceive })
@@ -257,8 +242,8 @@ export class QueueWorker implements Holder {
       this.#parkedMs = parkedMsMin
       this.#unpark(0)
     }
-    if (this.#ready.length === 0) this.#change()
-    if (capacity > 0) yield* this.#member.answered(sent.success.at(-1) === true)
+    if (this.#prefetched.length === 0) this.#change()
+    if (capacity > 0) yield* this.#lease.answered(sent.success.isRegistered)
   })
 
   /** Returns the number of jobs that the worker can hold once these ends are stored. */
@@ -334,18 +319,19 @@ export class QueueWorker implements Holder {
       this.refuseJobs()
       return this.#isQuiet.await
     })
-    const leave = Effect.all([flush, this.#member.readJobs, flush, this.#member.leave], { discard: true })
+    const leave = Effect.all([flush, this.#lease.readJobs, flush, this.#lease.leave], { discard: true })
     return Effect.ignore(briefly(this.queue.store, Effect.interruptible(leave), limitMs))
   }
 }
 
 /** A record or an error doubles the changes of an end, and so does the next turn of a group. */
 export const jobsOf = (
-  { root }: QueueAccess["keys"],
-  { id, ticket }: Pick<Taken, "id" | "ticket">,
+  { root }: QueueClient["keys"],
+  { id, header }: Pick<HeldJob, "id" | "header">,
   outcome: Outcome
-): number => weightOf(root + id) * (keepMsOf(ticket) > 0 || "error" in outcome ? 2 : 1) * (ticket.terms?.group ? 2 : 1)
+): number =>
+  weightOf(root + id) * (keepMsOf(header) > 0 || "error" in outcome ? 2 : 1) * (header.options?.group ? 2 : 1)
 
 /** The servers copy the payload into the record of a job. */
 const bytesOf = ({ job, outcome }: Ended): number =>
-  job.id.length + textSize(outcome) + (keepMsOf(job.ticket) > 0 ? job.element.length : 0)
+  job.id.length + textSize(outcome) + (keepMsOf(job.header) > 0 ? job.payload.length : 0)

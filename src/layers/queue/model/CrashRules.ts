@@ -10,30 +10,28 @@
  */
 import { keyBytesMax } from "../../kv/model/Limits.ts"
 import { allSuspects, prefixOf } from "../../kv/ReservedPrefixes.ts"
+import type { JobHeader } from "./Job.ts"
 import type { Keys, Stored } from "./JobMoves.ts"
-import { type QueueKeys, splitKey } from "./QueueKeys.ts"
-import { decodeTicket, decodeTimed, type Terms, textOf, type Ticket } from "./QueueRecords.ts"
+import { markMs, marksMax } from "./Limits.ts"
+import { type QueueKeys, rankOf, splitKey } from "./QueueKeys.ts"
+import { decodeHeader, decodeMark, decodeTimed, encodeMark, textOf } from "./QueueRecords.ts"
 
 type Company = "apart" | "together"
 
-/** The rules look at so many marks of a process to find one whose job still runs. */
-const marksMax = 16
+const crashesOf = ({ options }: Pick<JobHeader, "options">): number =>
+  typeof options?.crashes === "number" ? options.crashes : 0
 
-/** A suspect keeps others away for at most this time, because it may be waiting for one of them. */
-const markMs = 300_000
+const withCrashes = (header: JobHeader, crashes: number | undefined): JobHeader => (
+  { ...header, options: { ...header.options, crashes } }
+)
 
-const crashesOf = ({ terms }: Pick<Ticket, "terms">): number => typeof terms?.crashes === "number" ? terms.crashes : 0
+export const afterCrash = (header: JobHeader): JobHeader => withCrashes(header, crashesOf(header) + 1)
 
-const withTerms = (ticket: Ticket, terms: Terms): Ticket => ({ ...ticket, terms: { ...ticket.terms, ...terms } })
+/** Returns the header of a suspect whose attempt has ended without a crash. */
+export const cleared = (header: JobHeader): JobHeader => withCrashes(header, undefined)
 
-export const afterCrash = (ticket: Ticket): Ticket => withTerms(ticket, { crashes: crashesOf(ticket) + 1 })
-
-/** Returns the ticket of a job whose attempt has ended without a crash. */
-export const cleared = (ticket: Ticket): Ticket =>
-  ticket.terms?.crashes === undefined ? ticket : withTerms(ticket, { crashes: undefined })
-
-const companyOf = ({ attempts, maxAttempts, terms }: Ticket): Company =>
-  crashesOf({ terms }) > 1 || attempts + 1 >= maxAttempts ? "apart" : "together"
+const companyOf = ({ attempts, maxAttempts, options }: JobHeader): Company =>
+  crashesOf({ options }) > 1 || attempts + 1 >= maxAttempts ? "apart" : "together"
 
 const marksOf = (store: Keys, keys: QueueKeys, worker: string): string =>
   prefixOf("suspects", textOf(store.get(keys.hostOf(worker))?.value.subarray(0, 300)) || worker)
@@ -41,9 +39,9 @@ const marksOf = (store: Keys, keys: QueueKeys, worker: string): string =>
 const markOf = (store: Keys, keys: QueueKeys, worker: string, revision: number, id: string): string =>
   `${marksOf(store, keys, worker)}${revision}/${id.slice(-200).toWellFormed()}`
 
-/** A mark names the running key of its job, which an operator may have deleted since. */
+/** An operator may have deleted the running key since. */
 const readMark = (store: Keys, { createRevision, key, value }: Stored) => {
-  const [, company, running = ""] = /^(\w+) (.*)$/s.exec(textOf(value)) ?? []
+  const { company, running } = decodeMark(value)
   return { key, company, running, isLive: store.get(running)?.createRevision === createRevision }
 }
 
@@ -57,11 +55,11 @@ interface Attempt {
   readonly beganMs: number
 }
 
-/** Notes that a suspect begins in this command. `ticket` is the one with which it has waited. */
-export const mark = (store: Keys, keys: QueueKeys, { beganMs, id, worker }: Attempt, ticket: Ticket): void => {
+/** Notes that a suspect begins in this command. `header` is the one with which it has waited. */
+export const mark = (store: Keys, keys: QueueKeys, { beganMs, id, worker }: Attempt, header: JobHeader): void => {
   for (const { isLive, key } of marksAt(store, keys, worker)) if (!isLive) store.delete(key)
   const key = markOf(store, keys, worker, store.revision, id)
-  store.put(key, `${companyOf(ticket)} ${keys.runningAt(worker, id)}`, store.get(keys.worker(worker))?.lease)
+  store.put(key, encodeMark(companyOf(header), keys.runningAt(worker, id)), store.get(keys.worker(worker))?.lease)
   store.put(keys.expiringAt(beganMs + markMs, id), key)
 }
 
@@ -84,13 +82,10 @@ export const allowed = (store: Keys, keys: QueueKeys, worker: string, count: num
   const company = marksAt(store, keys, worker).find(({ isLive }) => isLive)?.company
   if (company === "apart") return []
   const suspects = store.first(keys.suspects, count)
-  const apart = suspects.findIndex(({ value }) => companyOf(decodeTicket(value)) === "apart")
+  const apart = suspects.findIndex(({ value }) => companyOf(decodeHeader(value)) === "apart")
   if (apart === -1) return suspects
   return suspects.slice(0, apart === 0 && company === undefined ? 1 : apart)
 }
-
-/** Returns a text that sorts suspects and other waiting jobs in one order. */
-const rankOf = (keys: QueueKeys, key: string): string => splitKey(keys.waiting, key).part.replace(/[!-]/g, "")
 
 /** Returns the next waiting jobs for a worker, without the suspects that it may not begin now. */
 export const nextJobs = (store: Keys, keys: QueueKeys, worker: string, count: number): ReadonlyArray<Stored> => {

@@ -8,22 +8,11 @@
  * | `pending/N` | the job waits for its child N | the child |
  * | `failed/N` | that child, or a job below it, has failed | the failed job |
  * | `done/N` | the child has completed or was removed | the child, and which of the two |
- * | `results/N` | the child has completed | its record, from level 4 on without the element |
+ * | `results/N` | the child has completed | its record, from level 4 on without the payload |
  */
 import { allFlows, prefixOf, unescape } from "../../kv/ReservedPrefixes.ts"
 import type { JobRef } from "./JobCommands.ts"
 import { textOf } from "./QueueRecords.ts"
-
-/** The number of jobs that one command adds to a flow, or follows. */
-export const flowPartMax = 32
-
-export const flowLevelsMax = 32
-
-/** The leader removes a flow that has waited so long for its next part. */
-export const flowOpenMs = 15_000
-
-/** A child has a record for at least this time, which ends when its parent has the result. */
-export const childKeepMs = 60_000
 
 export interface Member {
   readonly root: JobRef
@@ -41,6 +30,8 @@ export interface Member {
 export interface Child extends JobRef {
   readonly state?: "completed" | "removed"
 }
+
+export const encodeMember = (member: Partial<Member>): string => JSON.stringify(member)
 
 export const decodeMember = (value: Uint8Array): Member => JSON.parse(textOf(value))
 

@@ -4,23 +4,13 @@
  * keys. From feature level 4 on, a command that completes a job follows it itself. Every server
  * runs these rules, so what they compute is fixed for each feature level.
  */
-import {
-  childKeepMs,
-  childKey,
-  decodeMember,
-  encodeChild,
-  flowKeysOf,
-  flowOpenMs,
-  flowPartMax,
-  type Member
-} from "./FlowRecords.ts"
+import { childKey, decodeMember, encodeChild, encodeMember, flowKeysOf, type Member } from "./FlowRecords.ts"
 import { type FlowJob, type FlowPart, type FlowStep, type Followed, type JobRef, weightOf } from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
+import { type JobResult, noResult, type PartResult } from "./JobResults.ts"
+import { childKeepMs, flowChangesMax, flowOpenMs, flowPartMax, flowTokenMax } from "./Limits.ts"
 import { fits, keysOf, longestKey, placeAfter, type QueueKeys, splitKey } from "./QueueKeys.ts"
-import { decodeOutcome, decodeTicket, textOf, withoutElement } from "./QueueRecords.ts"
-
-/** A command follows no further job after so many changes. The leader proposes the rest again. */
-const changesMax = 192
+import { decodeHeader, decodeOutcome, textOf, withoutPayload } from "./QueueRecords.ts"
 
 /** Copying so many bytes counts as one change. */
 const changeBytes = 2048
@@ -33,9 +23,6 @@ interface Found extends JobRef {
   readonly ended: Stored | undefined
   readonly state: "present" | "completed" | "removed"
 }
-
-/** The longest token of a flow that is being added. */
-const tokenMax = 64
 
 const isSame = (a: JobRef, b: JobRef | undefined): boolean => a.id === b?.id && a.queue === b.queue
 
@@ -58,7 +45,7 @@ const outerParents = (root: JobRef, jobs: ReadonlyArray<FlowJob>): ReadonlyArray
 export class FlowRules {
   readonly #store: Keys
   readonly #timeMs: number
-  #left = changesMax
+  #left = flowChangesMax
   /** The queues that this command has used, by their names. */
   readonly queues = new Map<string, { readonly keys: QueueKeys; readonly moves: Moves }>()
 
@@ -77,11 +64,7 @@ export class FlowRules {
     }
   }
 
-  /**
-   * Returns the flags of the result. For a part, the first says whether it was added. Otherwise the
-   * second says whether to try again, and the others say which ids are taken.
-   */
-  execute(queue: string, step: FlowStep): ReadonlyArray<boolean> {
+  execute(queue: string, step: FlowStep): JobResult {
     if (step._tag !== "Abort" && step.jobs.length > flowPartMax) {
       throw new Error(`a command changes at most ${flowPartMax} jobs of flows`)
     }
@@ -90,7 +73,7 @@ export class FlowRules {
       const root = this.find({ queue, id: step.id })
       if (root?.member.open?.token === step.token) this.#remove(root, undefined)
     } else for (const job of step.jobs) if (this.#left > 0) this.follow(job)
-    return []
+    return noResult
   }
 
   #queue(name: string): { readonly keys: QueueKeys; readonly moves: Moves } {
@@ -121,48 +104,48 @@ export class FlowRules {
     return { queue, id, member, keys, blocked: undefined, ended, state }
   }
 
-  #addPart(root: JobRef, { isLast, jobs, token }: FlowPart): ReadonlyArray<boolean> {
+  #addPart(root: JobRef, { isLast, jobs, token }: FlowPart): PartResult {
     const store = this.#store
     const isFirst = jobs[0]?.parent === undefined
     const parents = outerParents(root, jobs)
-    if (token.length > tokenMax || (isFirst && parents.length > 0)) throw notTree()
+    if (token.length > flowTokenMax || (isFirst && parents.length > 0)) throw notTree()
     const before = this.find(root)
-    if (!isFirst && (before?.member.open?.token !== token || before.state === "removed")) return [false, false]
-    const taken = jobs.map(({ id, queue }) => {
+    if (!isFirst && (before?.member.open?.token !== token || before.state === "removed")) return { _tag: "FlowGone" }
+    const taken = jobs.filter(({ id, queue }) => {
       const { keys } = this.#queue(queue)
       return store.get(keys.job(id)) !== undefined || store.get(keys.endOf(id)) !== undefined
     })
     // An earlier flow holds its ids while it is being added, and until the leader has cleared it.
     const isBusy = isFirst && before?.member.open !== undefined
-      || !taken.includes(true) && jobs.some((job) => store.get(flowKeysOf(job).member) !== undefined)
-    if (isBusy || taken.includes(true)) return [false, isBusy, ...taken]
-    if (!parents.every((parent) => isSame(root, this.#member(parent)?.root))) return [false, false]
+      || taken.length === 0 && jobs.some((job) => store.get(flowKeysOf(job).member) !== undefined)
+    if (isBusy || taken.length > 0) return { _tag: isBusy ? "Busy" : "IdsTaken", taken }
+    if (!parents.every((parent) => isSame(root, this.#member(parent)?.root))) return { _tag: "FlowGone" }
     for (const [i, job] of jobs.entries()) this.#add(root, job, i, isFirst && isLast)
     const open = isLast ? undefined : { token, atMs: this.#timeMs }
-    if (!isFirst || !isLast) store.put(flowKeysOf(root).member, JSON.stringify({ ...this.#member(root), open }))
-    return [true]
+    if (!isFirst || !isLast) store.put(flowKeysOf(root).member, encodeMember({ ...this.#member(root), open }))
+    return { _tag: "PartAdded" }
   }
 
   #add(root: JobRef, job: FlowJob, next: number, isWhole: boolean): void {
-    const { dueMs, element, id, isBrief, parent, ticket } = job
-    const [store, { keys }, { terms }] = [this.#store, this.#queue(job.queue), decodeTicket(ticket)]
+    const { dueMs, element: payload, id, isBrief, parent, ticket: header } = job
+    const [store, { keys }, { options }] = [this.#store, this.#queue(job.queue), decodeHeader(header)]
     if (!fits(longestKey(keys, id)) || !fits(childKey(flowKeysOf(job).results, 0))) throw new Error("an id is too long")
-    const children = terms?.children ?? 0
+    const children = options?.children ?? 0
     const blocked = isWhole && children === 0
       ? undefined
-      : `${keys.blocked}${placeAfter(store.revision - 1, next, terms?.priority)}/${id}`
-    store.put(keys.job(id), element)
-    if (blocked === undefined) this.#release(job, dueMs, ticket)
-    else store.put(blocked, ticket)
+      : `${keys.blocked}${placeAfter(store.revision - 1, next, options?.priority)}/${id}`
+    store.put(keys.job(id), payload)
+    if (blocked === undefined) this.#release(job, dueMs, header)
+    else store.put(blocked, header)
     const member: Member = { root, parent, children, blocked, dueMs, isBrief }
-    store.put(flowKeysOf(job).member, JSON.stringify(member))
+    store.put(flowKeysOf(job).member, encodeMember(member))
     if (parent !== undefined) store.put(childKey(flowKeysOf(parent).pending, parent.index), encodeChild(job))
   }
 
-  #release({ id, queue }: JobRef, dueMs: number | undefined, ticket: Uint8Array, place?: string): void {
+  #release({ id, queue }: JobRef, dueMs: number | undefined, header: Uint8Array, place?: string): void {
     const { keys, moves } = this.#queue(queue)
-    if (dueMs !== undefined && dueMs > this.#timeMs) this.#store.put(keys.delayedUntil(dueMs, id), ticket)
-    else moves.wait(id, decodeTicket(ticket), place)
+    if (dueMs !== undefined && dueMs > this.#timeMs) this.#store.put(keys.delayedUntil(dueMs, id), header)
+    else moves.wait(id, decodeHeader(header), place)
   }
 
   follow({ place, ...ref }: Followed): void {
@@ -195,7 +178,7 @@ export class FlowRules {
     const [store, { blocked, keys, member }] = [this.#store, job]
     if (blocked === undefined || this.#hasPending(job) || this.#member(member.root)?.open !== undefined) return
     store.delete(blocked.key)
-    store.put(flowKeysOf(job).member, JSON.stringify({ ...member, blocked: undefined }))
+    store.put(flowKeysOf(job).member, encodeMember({ ...member, blocked: undefined }))
     // Behind the children of later flows, a parent would keep its results for the whole backlog.
     const place = store.level < 4 ? undefined : splitKey(keys.blocked, blocked.key).part
     this.#release(job, member.dueMs, blocked.value, place)
@@ -214,7 +197,7 @@ export class FlowRules {
     store.delete(stored.key)
     store.delete(keys.job(id))
     if (ended !== undefined) store.delete(ended.key)
-    else this.#queue(job.queue).moves.endTurn(id, decodeTicket(stored.value))
+    else this.#queue(job.queue).moves.endTurn(id, decodeHeader(stored.value))
   }
 
   #unlink({ member: { parent } }: Found): void {
@@ -234,7 +217,7 @@ export class FlowRules {
       const { done, results } = flowKeysOf(parent)
       store.put(childKey(done, parent.index), encodeChild({ ...job, state: ended ? "completed" : "removed" }))
       if (ended !== undefined) {
-        store.put(childKey(results, parent.index), store.level < 4 ? ended.value : withoutElement(ended.value))
+        store.put(childKey(results, parent.index), store.level < 4 ? ended.value : withoutPayload(ended.value))
       }
       if (store.level >= 4) this.#unblock(waiter)
     }

@@ -2,32 +2,16 @@
  * The messages of job queues, from feature level 3 on. `timeMs` is the time of the leader's clock,
  * as far as the sender knows it.
  */
-import {
-  bytes,
-  count,
-  decimal,
-  flag,
-  list,
-  literals,
-  shortList,
-  struct,
-  text,
-  type TypeOf,
-  union
-} from "../../wire/Encoding.ts"
-
-/** The number of jobs that one command adds, ends, moves or gives out, each. */
-export const jobsMax = 64
-
-/** A command is full with so many bytes, so that the servers execute it quickly. */
-export const commandBytes = 256 << 10
+import type { TypeOf } from "../../wire/Encoding.ts"
+import { bytes, count, decimal, flag, list, literals, shortList, struct, text, union } from "../../wire/Encoding.ts"
+import { commandBytes, jobsMax, shortTextMax } from "./Limits.ts"
 
 /**
- * Returns the number of plain jobs that take the servers as long as a job with this key and ticket.
- * A long ticket has options to parse, such as a group.
+ * Returns the number of plain jobs that take the servers as long as a job with this key and header.
+ * A long header has options to parse, such as a group.
  */
-export const weightOf = (key: string, ticket?: Uint8Array): number =>
-  1 + (key.length >> 8) + Number(ticket !== undefined && ticket.length > 40)
+export const weightOf = (key: string, header?: Uint8Array): number =>
+  1 + (key.length >> 8) + Number(header !== undefined && header.length > 40)
 
 /** Splits a list into parts that one command can have. */
 export const toCommands = <A>(
@@ -50,7 +34,7 @@ export const toCommands = <A>(
   return parts
 }
 
-/** `ticket` is the value of its waiting or delayed key. */
+/** `element` is the payload, and `ticket` the header. `titan inspect` shows these names. */
 const newJob = struct({ id: text, element: bytes, ticket: bytes }, {
   dueMs: count,
   /** The job replaces one with the same id that has ended. */
@@ -80,13 +64,14 @@ const work = struct({
   ends: shortList(() => end),
   /** The number of jobs that the worker can hold after these ends. */
   capacity: count,
-  /** The only worker of a queue gets so many more in advance. */
+  /** The only worker of a queue prefetches so many more. */
   ahead: count,
   /** The attempts of jobs that name none. */
   attempts: count,
   /** True if the leader would notice the end of the worker's connection. */
   canReceive: flag
 })
+export type Work = TypeOf<typeof work>
 
 const ref = { queue: text, id: text }
 export type JobRef = Readonly<Record<keyof typeof ref, string>>
@@ -137,9 +122,9 @@ export interface BulkResult {
 
 const action = union({
   Add: struct({ jobs: shortList(() => newJob) }),
-  /** Ends attempts, and gives the worker its next jobs. */
+  /** Ends attempts, and dispatches the next jobs to the worker. */
   Work: work,
-  /** Moves the jobs that are due, and corrects these keys if they need it. */
+  /** Maintenance: moves the jobs that are due, and corrects these keys if they need it. */
   Keep: struct({ keys: shortList(() => text) }, {
     /** The sender had applied this revision when it read its clock. */
     seen: count
@@ -154,22 +139,18 @@ export type Action = TypeOf<typeof action>
 /** Returns the feature level from which servers know an action. */
 export const levelOf = ({ _tag }: Action): number => _tag === "Bulk" ? 4 : 3
 
-/** The flags of the result say which ids `Add` found new, or if `Work` found its worker. */
 export const jobCommand = struct({ queue: text, timeMs: count, action })
 export type JobCommand = TypeOf<typeof jobCommand>
 
 export const jobSubscription = struct({ queue: text, worker: text })
 
-/** A job that a worker has got. `ticket` is the value of its running key. */
-const given = struct({ id: text, revision: count, ticket: bytes, element: bytes })
-export type Given = TypeOf<typeof given>
+/** A job that a worker has got. `header` is the value of its running key. */
+const given = struct({ id: text, revision: count, header: bytes, payload: bytes })
+export type DispatchedJob = TypeOf<typeof given>
 
 /** A message to a worker. The first one has no jobs. `isWoken` tells it to ask for jobs. */
 export const delivery = struct({ jobs: list(given), isWoken: flag, isLeading: flag })
 export type Delivery = TypeOf<typeof delivery>
-
-/** A full store accepts any end whose error or result is no longer, so that workers empty it. */
-export const shortTextMax = 256
 
 /** Returns true if a command needs room in the store. */
 export const grows = ({ action }: JobCommand): boolean =>

@@ -1,9 +1,10 @@
 /**
  * The options of jobs. Their checks, their flags and the dashboard's form come from the table at
- * the end. The dashboard bundles this module, so it imports only types.
+ * the end. The dashboard bundles this module, so it imports only types and limits.
  */
 import type * as Durations from "../../../services/Durations.ts"
-import type { Terms } from "./QueueRecords.ts"
+import type { StoredOptions } from "./Job.ts"
+import { attemptsDefault, backoffDefault, groupLimitDefault, keepMsDefault, priorityMax } from "./Limits.ts"
 
 /**
  * Pauses that grow with each attempt.
@@ -93,6 +94,39 @@ export interface Limit {
   readonly per: Durations.Input
 }
 
+/**
+ * Options of a worker. Those of the job, and those of the queue, take precedence.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "timeLimit"> {
+  /** The number of jobs that this program runs at the same time. Default: 1. */
+  readonly concurrency?: number
+  /**
+   * Limits the jobs that begin in a time, such as `{ jobs: 10, per: "1 second" }`. It binds all
+   * workers of the queue together while this one lives. Default: no limit.
+   */
+  readonly limit?: Limit | undefined
+  /**
+   * The number of jobs of one group that run at the same time, in all workers together. While this
+   * worker lives, it replaces the value with which the jobs were added.
+   */
+  readonly groupLimit?: number | undefined
+  /**
+   * The time that running jobs have to finish after an interruption. No job begins then. Jobs that
+   * have not finished run again elsewhere, and the attempt does not count. Default: 0.
+   */
+  readonly finishWithin?: Durations.Input | undefined
+  /**
+   * The time after which the jobs of a dead process run elsewhere. A process that is blocked for
+   * longer loses its jobs too. Default: 30 seconds.
+   */
+  readonly ttl?: Durations.Input | undefined
+  /** Names this program in lists of jobs. Default: the environment variable `HOSTNAME`. */
+  readonly label?: string | undefined
+}
+
 export type Taker = "job" | "queue" | "worker"
 
 export interface Row {
@@ -105,7 +139,7 @@ export interface Row {
   /** A duration for error messages. */
   readonly example?: string
   /** The field that stores the option with the job, unless it has the value `omitted`. */
-  readonly term?: keyof Terms
+  readonly field?: keyof StoredOptions
   readonly omitted?: number
   /** True if children without this option get their parent's value. */
   readonly isInherited?: boolean
@@ -114,6 +148,9 @@ export interface Row {
   /** The placeholder in the dashboard's form. */
   readonly hint: string
 }
+
+const pauses = `${backoffDefault.firstMs / 1000}s..${backoffDefault.longestMs / 60_000}min`
+const keepHours = keepMsDefault / 3_600_000
 
 /** Flags and the fields of stored records follow the order of these rows. */
 export const table: ReadonlyArray<Row> = [{
@@ -134,18 +171,18 @@ export const table: ReadonlyArray<Row> = [{
   name: "priority",
   type: "integer",
   takers: ["job", "queue"],
-  min: -1000,
-  max: 1000,
-  term: "priority",
+  min: -priorityMax,
+  max: priorityMax,
+  field: "priority",
   omitted: 0,
   isInherited: true,
-  text: "Jobs with a higher priority run first; from -1000 to 1000, default 0",
+  text: `Jobs with a higher priority run first; from ${-priorityMax} to ${priorityMax}, default 0`,
   hint: "0"
 }, {
   name: "group",
   type: "text",
   takers: ["job"],
-  term: "group",
+  field: "group",
   text: "Jobs of one group, such as those of one customer, take turns with the others",
   hint: "none"
 }, {
@@ -153,30 +190,30 @@ export const table: ReadonlyArray<Row> = [{
   type: "integer",
   takers: ["queue", "worker"],
   text:
-    "Number of jobs of one group that run at the same time; default 1. If a worker has it, it applies to all jobs of the queue",
-  hint: "1"
+    `Number of jobs of one group that run at the same time; default ${groupLimitDefault}. If a worker has it, it applies to all jobs of the queue`,
+  hint: `${groupLimitDefault}`
 }, {
   name: "attempts",
   type: "integer",
   takers: ["job", "queue", "worker"],
-  term: "attempts",
-  text: "Number of attempts after which a job that fails is not tried again; default 10",
-  hint: "10"
+  field: "attempts",
+  text: `Number of attempts after which a job that fails is not tried again; default ${attemptsDefault}`,
+  hint: `${attemptsDefault}`
 }, {
   name: "backoff",
   type: "backoff",
   takers: ["job", "queue", "worker"],
-  term: "backoff",
+  field: "backoff",
   text:
-    "Pause before the next attempt, such as 10s; 1s..10min: 1 second first, then each time twice as long, up to 10 minutes; default 1s..5min",
-  hint: "1s..5min"
+    `Pause before the next attempt, such as 10s; 1s..10min: 1 second first, then each time twice as long, up to 10 minutes; default ${pauses}`,
+  hint: pauses
 }, {
   name: "timeLimit",
   type: "duration",
   takers: ["job", "queue", "worker"],
   min: 1,
   example: "1 minute",
-  term: "timeLimitMs",
+  field: "timeLimitMs",
   text: "An attempt that takes longer is ended, and has failed; default: no limit",
   hint: "none"
 }, {
@@ -184,9 +221,10 @@ export const table: ReadonlyArray<Row> = [{
   type: "duration",
   takers: ["job", "queue"],
   example: "1 hour",
-  term: "keepMs",
-  text: "How long the result and the id of the completed job are kept, such as 1h; default: 24h with --id, otherwise 0",
-  hint: "1d with an id, else 0"
+  field: "keepMs",
+  text:
+    `How long the result and the id of the completed job are kept, such as 1h; default: ${keepHours}h with --id, otherwise 0`,
+  hint: `${keepHours / 24}d with an id, else 0`
 }]
 
 /** The values of options, before they are checked. */

@@ -3,14 +3,14 @@
  *
  * | key | exists while | value |
  * | --- | --- | --- |
- * | `jobs/ID` | the job is not completed | the element as JSON |
- * | `waiting/PLACE/ID` | a worker can get the job | its ticket |
- * | `waiting/!PLACE/ID` | the same, after a crash (`CrashRules.ts`) | its ticket |
- * | `groups/waiting/GROUP/PLACE/ID` | the job waits for its turn in its group | its ticket |
- * | `groups/turns/GROUP/ID` | the job has its turn: it waits for a worker, or runs | see `GroupRules.ts` |
- * | `blocked/PLACE/ID` | the job waits for its children (`FlowRecords.ts`) | its ticket |
- * | `delayed/TIME/ID` | the job must wait until this time | its ticket and its delay |
- * | `running/WORKER/ID` | a worker has the job | its ticket, its start and its progress |
+ * | `jobs/ID` | the job is not completed | the payload as JSON |
+ * | `waiting/PLACE/ID` | a worker can get the job | its header |
+ * | `waiting/!PLACE/ID` | the same, after a crash (`CrashRules.ts`) | its header |
+ * | `groups/waiting/GROUP/PLACE/ID` | the job waits for its turn in its group | its header |
+ * | `groups/turns/GROUP/ID` | the job has its turn: it waits for a worker, or runs | its place in the group |
+ * | `blocked/PLACE/ID` | the job waits for its children (`FlowRecords.ts`) | its header |
+ * | `delayed/TIME/ID` | the job must wait until this time | its header and its delay |
+ * | `running/WORKER/ID` | a worker has the job | its header, its start and its progress |
  * | `failed/TIME/ID` | the job is a dead letter | its failure |
  * | `ended/ID` | the job has failed, or completed and its record is kept | its end |
  * | `expiring/TIME/ID` | the record of the completed job is kept, or a suspect has a mark | empty, or the key of the mark |
@@ -18,7 +18,7 @@
  * | `hosts/WORKER` | the same, except for earlier versions | its process and its machine |
  * | `receiver` | the only worker gets jobs without asking | the worker, its capacity and its attempts |
  * | `logs/ID`, `older-logs/ID` | the job or its record has a log | see `LogRules.ts` |
- * | `limits/JOBS-MS` | a worker has this limit, or jobs have begun in its time | see `RateLimitRules.ts` |
+ * | `limits/JOBS-MS` | a worker has this limit, or jobs have begun in its time | their starts |
  * | `limited/JOBS-MS/WORKER` | the lease of a worker with this limit lasts | empty |
  * | `group-limits/JOBS/WORKER` | the lease of a worker with a `groupLimit` lasts | empty |
  * | `paused` | no job may begin | empty |
@@ -28,18 +28,13 @@
 import { Buffer } from "node:buffer"
 import { keyBytesMax } from "../../kv/model/Limits.ts"
 import { allQueues, escape, prefixOf } from "../../kv/ReservedPrefixes.ts"
+import { priorityMax, timeMax } from "./Limits.ts"
 
 const digits = 16
 
 const padded = (value: number): string => String(value).padStart(digits, "0")
 
-/** The latest time that a `Date` can have, in milliseconds. */
-export const timeMax = 8.64e15
-
 const time = (atMs: number): string => padded(Math.min(Math.max(0, Math.ceil(atMs)), timeMax))
-
-/** The highest priority. The lowest one is its negative. */
-export const priorityMax = 1000
 
 /**
  * Returns a prefix for places: those of higher priorities come first. Without one, a place begins
@@ -118,6 +113,9 @@ export const splitKey = (prefix: string, key: string): { readonly part: string; 
   const end = key.indexOf("/", prefix.length)
   return { part: key.slice(prefix.length, end), id: key.slice(end + 1) }
 }
+
+/** Returns a text that sorts suspects and other waiting jobs in one order. */
+export const rankOf = (keys: QueueKeys, key: string): string => splitKey(keys.waiting, key).part.replace(/[!-]/g, "")
 
 /** Returns the id in a key below a prefix that stands for a state. */
 export const idIn = (keys: QueueKeys, prefix: string, key: string): string => {

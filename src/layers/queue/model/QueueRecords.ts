@@ -1,68 +1,22 @@
-/**
- * The values of a queue's keys.
- */
+/** Encodes and decodes the values of a queue's keys. All versions share these bytes. */
+import * as Result from "effect/Result"
 import { Buffer } from "node:buffer"
-
-/** The pauses before further attempts: the first one, and then each `factor` times as long. */
-export interface Backoff {
-  readonly firstMs: number
-  readonly factor: number
-  readonly longestMs: number
-}
-
-/** A group of jobs, and the number of them that can run at the same time. */
-export interface Group {
-  readonly name: string
-  readonly limit: number
-}
+import { isLocal } from "../../../services/machine/Reply.ts"
+import { areValid, type JobHeader, type StoredOptions } from "./Job.ts"
+import type { Work } from "./JobCommands.ts"
+import { headerBytesMax } from "./Limits.ts"
+import type { JobWorker } from "./WorkerName.ts"
 
 /**
- * The options of one job, which replace the defaults of its workers. Earlier versions ignore them,
- * and forget them when they claim the job.
- */
-export interface Terms {
-  /** Jobs with a higher priority run first. Without one, it is 0. */
-  readonly priority?: number | undefined
-  readonly group?: Group | undefined
-  readonly attempts?: number | undefined
-  readonly backoff?: Backoff | undefined
-  readonly timeLimitMs?: number | undefined
-  /** The time for which the record of the completed job is kept. */
-  readonly keepMs?: number | undefined
-  /**
-   * The number of times that a worker has left the job to others, because its schema refused it.
-   */
-  readonly declines?: number | undefined
-  /** The number of children. Only the jobs of flows have it. */
-  readonly children?: number | undefined
-  /** The `keep` of a child, if it is shorter than the time that earlier levels need. */
-  readonly shortKeepMs?: number | undefined
-  /** The number of attempts in a row during which its worker has died. */
-  readonly crashes?: number | undefined
-}
-
-/** The part of a job that changes, without its element. */
-export interface Ticket {
-  /** The number of attempts that have begun. */
-  readonly attempts: number
-  readonly elementBytes: number
-  /** True if the caller chose the id, which then stays reserved after the job is completed. */
-  readonly isCustomId: boolean
-  /** The limit of the worker that has got the job. */
-  readonly maxAttempts: number
-  readonly terms?: Terms | undefined
-}
-
-/**
- * Returns `[attempts, elementBytes, isCustomId, maxAttempts, time, terms, detail]`, without the
+ * Returns `[attempts, payloadBytes, isCustomId, maxAttempts, time, options, detail]`, without the
  * parts at the end that are not needed. A delayed job has its delay and the error of its last
  * attempt there, and a running one its start and its progress.
  */
-export const encodeTicket = (ticket: Ticket, timeMs?: number, detail?: unknown): string => {
-  const { attempts, elementBytes, isCustomId, maxAttempts, terms } = ticket
-  const head = `[${attempts},${elementBytes},${isCustomId ? 1 : 0},${maxAttempts}`
-  if (detail !== undefined) return `${head},${timeMs ?? 0},${JSON.stringify([terms ?? null, detail]).slice(1)}`
-  if (terms !== undefined) return `${head},${timeMs ?? 0},${JSON.stringify(terms)}]`
+export const encodeHeader = (header: JobHeader, timeMs?: number, detail?: unknown): string => {
+  const { attempts, payloadBytes, isCustomId, maxAttempts, options } = header
+  const head = `[${attempts},${payloadBytes},${isCustomId ? 1 : 0},${maxAttempts}`
+  if (detail !== undefined) return `${head},${timeMs ?? 0},${JSON.stringify([options ?? null, detail]).slice(1)}`
+  if (options !== undefined) return `${head},${timeMs ?? 0},${JSON.stringify(options)}]`
   return timeMs === undefined ? `${head}]` : `${head},${timeMs}]`
 }
 
@@ -73,36 +27,24 @@ export const textOf = (value: Uint8Array | undefined): string => decoder.decode(
 /** Returns the last part of the value of a delayed or running job. */
 export const readDetail = (value: Uint8Array): unknown => JSON.parse(textOf(value))[6]
 
-/** A ticket with its delay or its start. Earlier versions have 0 or nothing there. */
-export interface TimedTicket {
-  readonly ticket: Ticket
+/** A header with its delay or its start. Earlier versions have 0 or nothing there. */
+export interface TimedHeader {
+  readonly header: JobHeader
   readonly timeMs: number | undefined
 }
 
 const plain = String.raw`"(?:[^"\\]|\\.)*"|[^"{}[\]]`
 
-/** Finds a ticket without its detail, which can be long and deep. Terms have two levels. */
-const ticketPattern = new RegExp(
+/** Finds a header without its detail, which can be long and deep. Options have two levels. */
+const headerPattern = new RegExp(
   String.raw`^\[(\d+),(\d+),([01]),(null|[\d.e+-]+)(?:,([\d.e+-]+)(?:,(\{(?:${plain}|\{(?:${plain})*\})*\}))?)?`,
   "s"
 )
 
-const ticketBytesMax = 32 << 10
-
-const isAmount = (value: unknown): boolean => typeof value === "number" && value >= 0 && value < Infinity
-
-/** Returns false for terms that no client writes. They could block a group, or stop a worker. */
-const areValid = (terms: Terms): boolean => {
-  const { attempts = 0, backoff, declines = 0, group, keepMs = 0, priority = 0, timeLimitMs = 0 } = terms
-  return [attempts, declines, keepMs, timeLimitMs].every(isAmount) && Number.isInteger(priority)
-    && (backoff === undefined || [backoff.firstMs, backoff.factor, backoff.longestMs].every(isAmount))
-    && (group === undefined || (group.name.isWellFormed() && isAmount(group.limit) && group.limit >= 1))
-}
-
-const parseTerms = (text: string | undefined): Terms | undefined => {
+const parseOptions = (text: string | undefined): StoredOptions | undefined => {
   try {
-    const terms: Terms | undefined = text === undefined ? undefined : JSON.parse(text)
-    return terms !== undefined && areValid(terms) ? terms : undefined
+    const options: StoredOptions | undefined = text === undefined ? undefined : JSON.parse(text)
+    return options !== undefined && areValid(options) ? options : undefined
   } catch {
     return undefined
   }
@@ -112,48 +54,51 @@ const parseTerms = (text: string | undefined): Terms | undefined => {
 export const wholeAttempts = (max: number): number =>
   max < Number.MAX_SAFE_INTEGER ? Math.max(0, Math.ceil(max)) : Number.MAX_SAFE_INTEGER
 
-/** Takes any value for a ticket, because a damaged one must not block the jobs behind it. */
-export const decodeTimed = (value: Uint8Array): TimedTicket => {
-  const head = textOf(value.length > ticketBytesMax ? value.subarray(0, ticketBytesMax) : value)
-  const [, attempts = 0, elementBytes = 0, isCustomId, maxAttempts = 0, time, text] = ticketPattern.exec(head) ?? []
-  const terms = parseTerms(text)
-  const ticket = {
+/** Takes any value for a header, because a damaged one must not block the jobs behind it. */
+export const decodeTimed = (value: Uint8Array): TimedHeader => {
+  const head = textOf(value.length > headerBytesMax ? value.subarray(0, headerBytesMax) : value)
+  const [, attempts = 0, payloadBytes = 0, isCustomId, maxAttempts = 0, time, text] = headerPattern.exec(head) ?? []
+  const options = parseOptions(text)
+  const header = {
     attempts: Number(attempts),
-    elementBytes: Number(elementBytes),
+    payloadBytes: Number(payloadBytes),
     isCustomId: isCustomId === "1",
     maxAttempts: wholeAttempts(Number(maxAttempts))
   }
   return {
-    ticket: terms === undefined ? ticket : { ...ticket, terms },
+    header: options === undefined ? header : { ...header, options },
     timeMs: time === undefined ? time : Number(time)
   }
 }
 
-export const decodeTicket = (value: Uint8Array): Ticket => decodeTimed(value).ticket
+export const decodeHeader = (value: Uint8Array): JobHeader => decodeTimed(value).header
 
-/** A dead letter. Its element is still in the job's own key. */
-export interface Failure extends Ticket {
-  readonly error: string
+/** Failures and results hold a header as an object, with the names and the order of `toJson`. */
+type HeaderJson = ReturnType<typeof toJson>
+
+const toJson = ({ attempts, isCustomId, maxAttempts, options, payloadBytes }: JobHeader) => (
+  { attempts, elementBytes: payloadBytes, isCustomId, maxAttempts, terms: options }
+)
+
+const fromJson = ({ attempts, elementBytes, isCustomId, maxAttempts, terms }: HeaderJson): JobHeader => (
+  { attempts, payloadBytes: elementBytes, isCustomId, maxAttempts, options: terms }
+)
+
+export const encodeFailure = (header: JobHeader, error: string): string => JSON.stringify({ ...toJson(header), error })
+
+/** Reads a dead letter. Its payload is still in the job's own key. */
+export const decodeFailure = (value: Uint8Array): { readonly header: JobHeader; readonly error: string } => {
+  const json = JSON.parse(textOf(value))
+  return { header: fromJson(json), error: json.error }
 }
-
-export const decodeFailure = (value: Uint8Array): Failure => JSON.parse(textOf(value))
-
-/** Returns the ticket with which a job waits after an operator has retried it. */
-export const forRetry = ({ attempts, elementBytes, isCustomId, maxAttempts, terms }: Ticket): Ticket => ({
-  attempts,
-  elementBytes,
-  isCustomId,
-  maxAttempts,
-  terms: terms && { ...terms, declines: undefined, crashes: undefined }
-})
 
 /** The content of the record of a completed job. Earlier versions ignore it. */
 export interface Kept {
   /** The result of the job, as JSON. */
   readonly result: string
-  /** The element of the job, as JSON. */
-  readonly element: string
-  readonly ticket: Ticket
+  /** The payload of the job, as JSON. */
+  readonly payload: string
+  readonly header: JobHeader
 }
 
 /** The outcome of a job, and the time of its end in milliseconds since 1970. */
@@ -163,19 +108,14 @@ export interface End {
   readonly kept?: Kept | undefined
 }
 
-/**
- * Returns the record of a completed job with its result. Servers copy the JSON without reading it.
- */
-export const encodeKept = (at: number, result: Uint8Array, element: Uint8Array, ticket: Ticket): Uint8Array => {
-  const parts = [
-    `completed ${at} [`,
-    result,
-    ",",
-    element.length === 0 ? "null" : element,
-    `,${JSON.stringify(ticket)}]`
-  ]
+/** Returns the record of a completed job with its result. Servers copy the JSON unread. */
+export const encodeKept = (at: number, result: Uint8Array, payload: Uint8Array, header: JobHeader): Uint8Array => {
+  const end = `,${JSON.stringify(toJson(header))}]`
+  const parts = [`completed ${at} [`, result, ",", payload.length === 0 ? "null" : payload, end]
   return Buffer.concat(parts.map((part) => typeof part === "string" ? Buffer.from(part) : part))
 }
+
+export const encodeOutcome = (type: End["type"], at: number): string => `${type} ${at}`
 
 /** Returns the outcome and its time, without reading the rest. */
 export const decodeOutcome = (value: Uint8Array): End => {
@@ -202,25 +142,107 @@ const endOfJson = (value: Uint8Array, from: number): number => {
 
 const startOfKept = (value: Uint8Array): number => value.indexOf("[".charCodeAt(0)) + 1
 
-export const decodeEnd = (value: Uint8Array): End => {
+/** Returns the JSON of the result, the payload and the header, if the record has them. */
+const splitKept = (value: Uint8Array): Readonly<Record<keyof Kept, string>> | undefined => {
   const start = startOfKept(value)
-  if (start === 0) return decodeOutcome(value)
+  if (start === 0) return undefined
   const first = endOfJson(value, start)
   const second = endOfJson(value, first + 1)
-  const [result, element] = [textOf(value.subarray(start, first)), textOf(value.subarray(first + 1, second))]
+  const text = (from: number, to: number): string => textOf(value.subarray(from, to))
+  return { result: text(start, first), payload: text(first + 1, second), header: text(second + 1, -1) }
+}
+
+export const decodeEnd = (value: Uint8Array): End => {
+  const kept = splitKept(value)
   return {
     ...decodeOutcome(value),
-    kept: { result, element, ticket: JSON.parse(textOf(value.subarray(second + 1, -1))) }
+    ...(kept && { kept: { ...kept, header: fromJson(JSON.parse(kept.header) ?? {}) } })
+  }
+}
+
+const isFlat = (value: unknown, levels: number): boolean =>
+  typeof value !== "object" || value === null
+  || (levels > 0 && !Object.hasOwn(value, "toString") && Object.values(value).every((one) => isFlat(one, levels - 1)))
+
+/** Returns the header of a job that has ended, unless it is damaged or could exhaust the stack. */
+export const decodeIfSound = (type: End["type"], value: Uint8Array): JobHeader | undefined => {
+  try {
+    const json = JSON.parse(type === "failed" ? textOf(value) : splitKept(value)?.header ?? "null")
+    return json !== null && isFlat(json, 3) ? fromJson(json) : undefined
+  } catch (cause) {
+    if (isLocal(cause)) throw cause
+    return undefined
   }
 }
 
 /** Returns a record with nothing but its outcome and its result. */
-export const withoutElement = (value: Uint8Array): Uint8Array => {
+export const withoutPayload = (value: Uint8Array): Uint8Array => {
   const start = startOfKept(value)
   return start === 0 ? value : Buffer.concat([value.subarray(0, endOfJson(value, start)), Buffer.from(",null,{}]")])
 }
 
-/** Returns how long the record of a completed job is kept. */
-export const keepMsOf = ({ isCustomId, terms }: Ticket): number => terms?.keepMs ?? (isCustomId ? Infinity : 0)
+/** The only worker of a queue, which gets jobs without asking. */
+export type Receiver = Pick<Work, "worker" | "capacity" | "attempts">
 
-export const priorityOf = ({ terms }: Ticket): number => terms?.priority ?? 0
+export const encodeReceiver = ({ attempts, capacity, worker }: Receiver): string => `${worker} ${capacity} ${attempts}`
+
+export const decodeReceiver = (text: string): Receiver | undefined => {
+  const [, worker, capacity, attempts] = /^(\S+) (\d+) (\d+)$/.exec(text) ?? []
+  return worker === undefined ? undefined : { worker, capacity: Number(capacity), attempts: Number(attempts) }
+}
+
+/** Returns the worker that a receiver names, also if the rest is damaged. */
+export const workerOfReceiver = (text: string): string => text.slice(0, Math.max(0, text.indexOf(" ")))
+
+export const encodeHost = (pid: number, host: string): string => `${pid} ${host}`
+
+export const decodeHost = (value: Uint8Array | undefined): Omit<JobWorker, "label"> => {
+  const [, pid, host] = /^(\d+) (.*)$/s.exec(textOf(value)) ?? []
+  return { host, pid: pid === undefined ? pid : Number(pid) }
+}
+
+/** An idle worker of an earlier version has one line, and more once it has got a job. */
+export const isAsleep = (idle: Uint8Array): boolean => !idle.includes(10)
+
+export const givesTurns = (coordinator: Uint8Array | undefined): boolean => textOf(coordinator).endsWith(" groups")
+
+/** A turn has its job's place in the group. It is borrowed if a worker's limit has allowed it. */
+export const encodeTurn = (place: string, isBorrowed: boolean): string => isBorrowed ? `${place} borrowed` : place
+
+export const decodeTurn = (value: Uint8Array | undefined) => {
+  const text = textOf(value?.subarray(0, 64))
+  return { place: /^[+~]?[\d-]{23,28}(?= |$)/.exec(text)?.[0], isBorrowed: text.endsWith(" borrowed") }
+}
+
+/** The mark of a suspect names the running key of its job. */
+export const encodeMark = (company: string, running: string): string => `${company} ${running}`
+
+export const decodeMark = (value: Uint8Array) => {
+  const [, company, running = ""] = /^(\w+) (.*)$/s.exec(textOf(value)) ?? []
+  return { company, running }
+}
+
+/** A revision or a time, and a number of jobs that have begun up to it. */
+export type Starts = readonly [at: number, count: number]
+
+/** A rate limit has its starts by revision, until the leader has seen them, and then by time. */
+export type RateWindow = Readonly<Record<"fresh" | "timed", ReadonlyArray<Starts>>>
+
+export const encodeWindow = ({ fresh, timed }: RateWindow): string =>
+  [fresh, timed].map((list) => list.map((starts) => starts.join(":")).join(" ")).join("\n")
+
+const startsIn = (text: string = ""): ReadonlyArray<Starts> =>
+  Array.from(text.matchAll(/(\d{1,16}):(\d{1,16})/g), ([, at, count]) => [Number(at), Number(count)])
+
+export const decodeWindow = (value: Uint8Array): RateWindow => {
+  const [fresh, timed] = textOf(value.subarray(0, 4096)).split("\n", 2)
+  return { fresh: startsIn(fresh), timed: startsIn(timed) }
+}
+
+export const encodeLogLine = (line: string): Uint8Array => Buffer.from(`${JSON.stringify(line.toWellFormed())}\n`)
+
+/** Any client of the store can have changed a log, so a line that is no JSON stays as it is. */
+export const decodeLog = (value: Uint8Array): Array<string> =>
+  textOf(value).split("\n").slice(0, -1).map((line) =>
+    Result.getOrElse(Result.try(() => String(JSON.parse(line))), () => line)
+  )

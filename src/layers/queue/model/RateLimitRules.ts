@@ -2,30 +2,19 @@
  * Limits the number of jobs that begin in a time. A limit applies to all workers while one of them
  * has it.
  *
- * The command that gives out jobs only counts them, because it can be applied long after its
+ * The command that dispatches jobs only counts them, because it can be applied long after its
  * sender has read the clock. The leader then adds its time with `Keep`, and removes them later.
  */
 import type { Keys, Stored } from "./JobMoves.ts"
+import { rateLimitsMax, rateLimitsReadMax } from "./Limits.ts"
 import { type QueueKeys, splitKey } from "./QueueKeys.ts"
-import { textOf } from "./QueueRecords.ts"
+import { decodeWindow, encodeWindow, type RateWindow, type Starts } from "./QueueRecords.ts"
 
-/** A revision or a time, and a number of jobs that have begun up to it. */
-type Starts = readonly [number, number]
-
-interface Limit {
+interface Limit extends RateWindow {
   readonly key: string
   readonly jobs: number
   readonly perMs: number
-  /** The starts by revision, until the leader has seen them, and then by time. */
-  readonly fresh: ReadonlyArray<Starts>
-  readonly timed: ReadonlyArray<Starts>
 }
-
-/** The number of limits that the rules read, beside those in force. */
-const limitsMax = 16
-
-/** The number of different limits that a queue obeys, from feature level 4 on. */
-const inForceMax = 256
 
 /** Starts in the same part of the time share an entry, so that a value stays short. */
 const parts = 50
@@ -35,12 +24,6 @@ const setBackMs = 1000
 
 /** Returns the time for which a start counts. A worker needs a moment to begin its job. */
 const countsMs = (perMs: number): number => perMs + Math.min(25, Math.ceil(perMs / 10))
-
-const startsIn = (text: string = ""): ReadonlyArray<Starts> =>
-  Array.from(text.matchAll(/(\d{1,16}):(\d{1,16})/g), ([, at, count]) => [Number(at), Number(count)])
-
-const encode = (...lists: ReadonlyArray<ReadonlyArray<Starts>>): string =>
-  lists.map((list) => list.map((starts) => starts.join(":")).join(" ")).join("\n")
 
 const sum = (list: ReadonlyArray<Starts>): number => list.reduce((total, [, count]) => total + count, 0)
 
@@ -54,11 +37,11 @@ const extended = (list: ReadonlyArray<Starts>, [at, count]: Starts, joins: (last
 
 /** The limits of earlier deployments stay until their time ends, and must hide no present one. */
 const storedLimits = (store: Keys, keys: QueueKeys): ReadonlyArray<Stored> => {
-  const first = store.first(keys.limits, limitsMax)
-  const last = first[limitsMax - 1]
+  const first = store.first(keys.limits, rateLimitsReadMax)
+  const last = first[rateLimitsReadMax - 1]
   if (last === undefined || store.level < 4) return first
   const all = [...first]
-  for (let [used] = store.first(keys.limited, 1), left = inForceMax; used !== undefined && left > 0; left--) {
+  for (let [used] = store.first(keys.limited, 1), left = rateLimitsMax; used !== undefined && left > 0; left--) {
     const { part } = splitKey(keys.limited, used.key)
     const limit = store.get(`${keys.limits}${part}`)
     if (limit !== undefined && !all.some(({ key }) => key === limit.key)) all.push(limit)
@@ -70,8 +53,8 @@ const storedLimits = (store: Keys, keys: QueueKeys): ReadonlyArray<Stored> => {
 const limitsOf = (store: Keys, keys: QueueKeys): ReadonlyArray<Limit> =>
   storedLimits(store, keys).map(({ key, value }) => {
     const [jobs = 0, perMs = 0] = key.slice(keys.limits.length).split("-").map(Number)
-    const [fresh, timed] = textOf(value.subarray(0, 4096)).split("\n", 2)
-    return { key, jobs: jobs || 0, perMs: perMs || 0, fresh: startsIn(fresh), timed: startsIn(timed) }
+    const { fresh, timed } = decodeWindow(value)
+    return { key, jobs: jobs || 0, perMs: perMs || 0, fresh, timed }
   })
 
 /** Returns true if a worker has the limit with this key. */
@@ -86,12 +69,12 @@ export const allowance = (limits: ReadonlyArray<Limit>): number =>
 
 export const count = (store: Keys, limits: ReadonlyArray<Limit>, jobs: number): void => {
   for (const { fresh, key, timed } of jobs === 0 ? [] : limits) {
-    store.put(key, encode(extended(fresh, [store.revision, jobs], () => fresh.length >= parts), timed))
+    store.put(key, encodeWindow({ fresh: extended(fresh, [store.revision, jobs], () => fresh.length >= parts), timed }))
   }
 }
 
 /** Gives this time to the starts up to the revision `seen`, and forgets old ones. */
-export const keep = (store: Keys, keys: QueueKeys, timeMs: number, seen: number = Infinity): void => {
+export const maintain = (store: Keys, keys: QueueKeys, timeMs: number, seen: number = Infinity): void => {
   for (const { fresh, key, perMs, timed } of limitsOf(store, keys)) {
     const isSeen = ([revision]: Starts): boolean => revision <= seen || revision > store.revision
     const isAhead = ([atMs]: Starts): boolean => atMs > timeMs + setBackMs
@@ -99,11 +82,12 @@ export const keep = (store: Keys, keys: QueueKeys, timeMs: number, seen: number 
     const left = timed.filter((starts) => !isAhead(starts) && starts[0] + countsMs(perMs) > timeMs)
     const partOf = (atMs: number): number => Math.floor(atMs / Math.ceil(perMs / parts))
     const next = jobs === 0 ? left : extended(left, [timeMs, jobs], (atMs) => partOf(atMs) >= partOf(timeMs))
+    const unseen = fresh.filter((one) => !isSeen(one))
     if (fresh.length + next.length === 0 && !isUsed(store, keys, key)) store.delete(key)
-    else if (jobs > 0 || left.length < timed.length) store.put(key, encode(fresh.filter((one) => !isSeen(one)), next))
+    else if (jobs > 0 || left.length < timed.length) store.put(key, encodeWindow({ fresh: unseen, timed: next }))
   }
 }
 
-/** Returns the times at which `keep` forgets the next starts. */
+/** Returns the times at which `maintain` forgets the next starts. */
 export const endsMs = (store: Keys, keys: QueueKeys): ReadonlyArray<number> =>
   limitsOf(store, keys).flatMap(({ perMs, timed: [first] }) => first === undefined ? [] : [first[0] + countsMs(perMs)])

@@ -1,6 +1,4 @@
-/**
- * Runs the rules of job queues on the state of a server.
- */
+/** Runs the rules of job queues on the state of a server. */
 import { Buffer } from "node:buffer"
 import { describe, isLocal } from "../../../services/machine/Reply.ts"
 import { finish } from "../../../services/SlicedWork.ts"
@@ -15,9 +13,13 @@ import type { StoreResult } from "../../kv/v2/Messages.ts"
 import { shortTextMax, writeAscii } from "../../wire/MessageBytes.ts"
 import * as Bulk from "../model/BulkRules.ts"
 import { FlowRules } from "../model/FlowRules.ts"
-import { type Action, type JobCommand, type JobRef, jobsMax } from "../model/JobCommands.ts"
-import { type Keys, Rules, type Stored } from "../model/JobRules.ts"
+import type { Action, JobCommand, JobRef } from "../model/JobCommands.ts"
+import type { Keys, Stored } from "../model/JobMoves.ts"
+import { encodeResult } from "../model/JobResults.ts"
+import { Rules } from "../model/JobRules.ts"
+import { jobsMax } from "../model/Limits.ts"
 import { fits, keysOf, longestKey, type QueueKeys, splitKey, workerPattern } from "../model/QueueKeys.ts"
+import { isAsleep } from "../model/QueueRecords.ts"
 
 type Queues = FlowRules["queues"]
 
@@ -96,8 +98,7 @@ const remove = (state: State, key: string, revision: number): void => {
  */
 const wakeEarlier = (store: Keys, idle: string, jobs: number): void => {
   const found = store.first(idle, jobsMax)
-  // A worker that has got a job has several lines there, and sleeps no more.
-  const sleeping = found.filter(({ value }) => !value.includes(10))
+  const sleeping = found.filter(({ value }) => isAsleep(value))
   for (const { key } of sleeping.length < jobs ? found : sleeping.slice(0, jobs)) store.delete(key)
 }
 
@@ -134,7 +135,7 @@ const runRules = (state: State, given: Keys, keys: QueueKeys, command: JobComman
   const newFlows = (): FlowRules => new FlowRules(keysIn(state, given.revision), timeMs)
   if (action._tag === "Flow") {
     flows = newFlows()
-    return [{ _tag: "Jobs", flags: flows.execute(queue, action.step) }, flows.queues]
+    return [{ _tag: "Jobs", flags: encodeResult(action, flows.execute(queue, action.step)) }, flows.queues]
   }
   const followEnd = (id: string): void => {
     if (flows === undefined) (flows = newFlows()).queues.set(queue, { keys, moves: rules.moves })
@@ -143,7 +144,7 @@ const runRules = (state: State, given: Keys, keys: QueueKeys, command: JobComman
   const store = state.level < 4 ? given : { ...given, follow: followEnd }
   const rules = new Rules(store, command)
   const changed = action._tag === "Bulk" ? Bulk.execute(store, keys, rules.moves, action) : undefined
-  const flags = rules.execute(action)
+  const flags = encodeResult(action, rules.execute(action))
   const result: StoreResult = changed === undefined ? { _tag: "Jobs", flags } : { _tag: "ChangedJobs", ...changed }
   return [result, flows?.queues ?? new Map([[queue, { keys, moves: rules.moves }]])]
 }

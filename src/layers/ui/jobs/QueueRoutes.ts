@@ -5,12 +5,13 @@ import * as Stream from "effect/Stream"
 import { namesBelow } from "../../coordination/NameListing.ts"
 import { KeyValueClient } from "../../kv/KeyValueClient.ts"
 import { prefixOf } from "../../kv/ReservedPrefixes.ts"
-import * as FailedJobs from "../../queue/client/FailedJobs.ts"
 import { JobNotFound } from "../../queue/client/JobErrors.ts"
+import * as Lookup from "../../queue/client/JobLookup.ts"
 import * as Pages from "../../queue/client/JobPages.ts"
-import * as States from "../../queue/client/JobStates.ts"
-import { makeKeys } from "../../queue/client/QueueAccess.ts"
+import { makeKeys } from "../../queue/client/QueueClient.ts"
+import * as RetryAndRemove from "../../queue/client/RetryAndRemove.ts"
 import * as JobQueue from "../../queue/JobQueue.ts"
+import { states } from "../../queue/model/Job.ts"
 import { answer, body, live, query } from "./JobAnswers.ts"
 import type { QueuedJobView, QueueView, WithNulls } from "./Messages.ts"
 
@@ -52,15 +53,15 @@ const unlessLong = (text: string | undefined, max: number): string | null =>
 const withNulls = <A extends object>(fields: A) =>
   Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, value ?? null])) as WithNulls<A>
 
-const toJob = ({ at, element, result, ticket, ...job }: States.StoredJob, max: number): QueuedJobView => ({
-  ...withNulls({ ...job, terms: ticket?.terms, atMs: at?.getTime() }),
-  attemptsMax: ticket?.terms?.attempts ?? (ticket?.maxAttempts || null),
-  payload: unlessLong(element, max),
+const toJob = ({ at, payload, result, header, ...job }: Lookup.StoredJob, max: number): QueuedJobView => ({
+  ...withNulls({ ...job, terms: header?.options, atMs: at?.getTime() }),
+  attemptsMax: header?.options?.attempts ?? (header?.maxAttempts || null),
+  payload: unlessLong(payload, max),
   result: unlessLong(result, max),
-  isCut: [ticket?.elementBytes ?? 0, element?.length ?? 0, result?.length ?? 0].some((length) => length > max)
+  isCut: [header?.payloadBytes ?? 0, payload?.length ?? 0, result?.length ?? 0].some((length) => length > max)
 })
 
-const JobsOfQueue = Schema.Struct({ ...Live, queue: Schema.String, state: Schema.Literals(States.states) })
+const JobsOfQueue = Schema.Struct({ ...Live, queue: Schema.String, state: Schema.Literals(states) })
 
 /** `GET /ui/queues/jobs?queue=emails&state=failed` */
 export const jobs = Effect.flatMap(query(JobsOfQueue), ({ after, queue, since, state }) => {
@@ -82,7 +83,7 @@ const OneJob = Schema.Struct({ queue: Schema.String, id: Schema.String })
 /** `GET /ui/queues/job?queue=emails&id=welcome-ada` */
 export const job = Effect.gen(function*() {
   const { id, queue } = yield* query(OneJob)
-  const found = yield* States.get(yield* KeyValueClient, yield* makeKeys(queue), id)
+  const found = yield* Lookup.get(yield* KeyValueClient, yield* makeKeys(queue), id)
   return found !== undefined ? toJob(found, Infinity) : yield* new JobNotFound({ queue, id })
 }).pipe(answer)
 
@@ -122,6 +123,10 @@ export const changeAll = (action: "retry" | "remove", state: "failed" | "delayed
   Effect.gen(function*() {
     const { queue, upTo } = yield* body(AllJobs)
     const keys = yield* makeKeys(queue)
-    const done = yield* FailedJobs.change(yield* KeyValueClient, keys, action, { state, upTo, limit: changedMax })
+    const done = yield* RetryAndRemove.changeMany(yield* KeyValueClient, keys, action, {
+      state,
+      upTo,
+      limit: changedMax
+    })
     return { count: done.count, upTo: done.upTo ?? null }
   }).pipe(answer)

@@ -1,18 +1,11 @@
-/**
- * Checks the options of jobs, and converts them into what a queue stores.
- */
+/** Checks the options of jobs, and converts them into what a queue stores. */
 import * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as Arguments from "../../kv/Arguments.ts"
+import type { Backoff, StoredOptions } from "../model/Job.ts"
 import type { AddOptions, GrowingPauses, JobOptions, Limit, Row, Taker, Values } from "../model/JobOptions.ts"
 import { rowsOf, table } from "../model/JobOptions.ts"
-import { timeMax } from "../model/QueueKeys.ts"
-import type { Backoff, Terms, Ticket } from "../model/QueueRecords.ts"
-
-/** The attempts of a job for which nobody has asked for another number. */
-export const attemptsDefault = 10
-
-export const backoffDefault: Backoff = { firstMs: 1000, factor: 2, longestMs: 300_000 }
+import { backoffDefault, backoffFactorMax, groupLimitDefault, keepMsDefault, timeMax } from "../model/Limits.ts"
 
 /** Returns a duration in milliseconds. JSON has no infinite numbers. */
 export const toMs = (input: Durations.Input): number => Math.min(Durations.toMs(input), timeMax)
@@ -32,14 +25,16 @@ const backoffProblem = (given: unknown): string | undefined => {
   return KnownOptions.problem(given, backoffNames, "backoff")
     ?? Arguments.duration("backoff.first", first, "1 second")
     ?? Arguments.duration("backoff.longest", longest, "5 minutes")
-    ?? (factor >= 1 && factor <= 1000 ? undefined : "backoff.factor must be a number from 1 to 1000")
+    ?? (factor >= 1 && factor <= backoffFactorMax
+      ? undefined
+      : `backoff.factor must be a number from 1 to ${backoffFactorMax}`)
 }
 
 const toBackoff = (given: NonNullable<JobOptions["backoff"]>): Backoff => {
   if (!isGrowing(given)) return { firstMs: toMs(given), factor: 1, longestMs: toMs(given) }
   const firstMs = toMs(given.first)
   const longestMs = given.longest === undefined ? Math.max(firstMs, backoffDefault.longestMs) : toMs(given.longest)
-  // A factor such as "2" passes the check, but workers ignore all terms if one of them is text.
+  // A factor such as "2" passes the check, but workers ignore all options if one of them is text.
   return { firstMs, factor: Number(given.factor ?? backoffDefault.factor), longestMs }
 }
 
@@ -84,9 +79,6 @@ const addNames = { ...namesOf("job"), children: true } as const
 export const addProblem = (given: AddOptions): string | undefined =>
   Arguments.options(given) ?? KnownOptions.problem(given, addNames, "a job") ?? problem(given)
 
-/** The record of a job whose id was chosen is kept for a day. */
-const keepMsDefault = 86_400_000
-
 /** Returns the given options, and the defaults for those that are missing. */
 export const overriding = <O extends object>(defaults: O, given: O): O => ({
   ...defaults,
@@ -98,27 +90,19 @@ export const inheritedFrom = (given: Values): AddOptions =>
   Object.fromEntries(table.filter(({ isInherited }) => isInherited).map(({ name }) => [name, given[name]]))
 
 /** Returns what to store with a job, or `undefined` if it has nothing but defaults. */
-export const toTerms = (options: AddOptions, groupLimit: number = 1): Terms | undefined => {
+export const toStoredOptions = (options: AddOptions, groupLimit?: number): StoredOptions | undefined => {
   const { group, id, keep = id === undefined ? 0 : keepMsDefault } = options
   const values: Values = {
     ...options,
-    group: group && { name: group, limit: groupLimit },
-    // Without this term, the record of a job whose id was chosen would stay forever.
+    group: group && { name: group, limit: groupLimit ?? groupLimitDefault },
+    // Without this field, the record of a job whose id was chosen would stay forever.
     keep: id === undefined && toMs(keep) === 0 ? undefined : keep
   }
-  const terms: Record<string, unknown> = {}
-  for (const { name, omitted, term, type } of table) {
+  const stored: Record<string, unknown> = {}
+  for (const { name, omitted, field, type } of table) {
     const value = values[name] as Durations.Input | undefined
-    if (term === undefined || value === undefined || value === omitted) continue
-    terms[term] = type === "duration" ? toMs(value) : type === "backoff" ? toBackoff(value) : value
+    if (field === undefined || value === undefined || value === omitted) continue
+    stored[field] = type === "duration" ? toMs(value) : type === "backoff" ? toBackoff(value) : value
   }
-  return Object.keys(terms).length === 0 ? undefined : terms
+  return Object.keys(stored).length === 0 ? undefined : stored
 }
-
-/** Returns the pause after so many attempts. */
-export const pauseMs = ({ factor, firstMs, longestMs }: Backoff, attempts: number): number =>
-  firstMs === 0 ? 0 : Math.min(longestMs, firstMs * factor ** (attempts - 1))
-
-/** Returns the pause that a job's own options ask for, if any. */
-export const ownPauseMs = ({ attempts, terms }: Ticket): number | undefined =>
-  terms?.backoff && pauseMs(terms.backoff, attempts)

@@ -1,16 +1,15 @@
-/**
- * Adds a list of jobs, with one command after the other, so that they keep their order.
- */
+/** Adds a list of jobs, with one command after the other, so that they keep their order. */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Arguments from "../../kv/Arguments.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
-import { commandBytes, type NewJob, toCommands, weightOf } from "../model/JobCommands.ts"
+import { type NewJob, toCommands, weightOf } from "../model/JobCommands.ts"
 import type { AddOptions } from "../model/JobOptions.ts"
+import { commandBytes } from "../model/Limits.ts"
+import { bytesOf, type Input, toSingleJob } from "./AddJob.ts"
 import { PartlyAdded } from "./JobErrors.ts"
-import type { QueueAccess, RequestError } from "./QueueAccess.ts"
-import { bytesOf, type Input, toSingleJob } from "./QueueAdder.ts"
+import type { QueueClient, RequestError } from "./QueueClient.ts"
 
 /**
  * A job in a list of new ones.
@@ -31,7 +30,7 @@ const at = (index: number) => (error: RequestError): RequestError =>
     : error
 
 /** Only the servers know their largest value, so this sends them one that is never put. */
-const checkSize = ({ keys, store }: QueueAccess, jobs: ReadonlyArray<NewJob>): Effect.Effect<unknown, RequestError> => {
+const checkSize = ({ keys, store }: QueueClient, jobs: ReadonlyArray<NewJob>): Effect.Effect<unknown, RequestError> => {
   const [first] = jobs
   if (first === undefined || jobs.length === 1) return Effect.void
   const { element, id } = jobs.reduce((a, b) => bytesOf(b) > bytesOf(a) ? b : a, first)
@@ -40,7 +39,7 @@ const checkSize = ({ keys, store }: QueueAccess, jobs: ReadonlyArray<NewJob>): E
 }
 
 export const addMany = Effect.fnUntraced(function*<A>(
-  queue: QueueAccess,
+  queue: QueueClient,
   input: Input,
   list: ReadonlyArray<JobToAdd<A>>
 ) {

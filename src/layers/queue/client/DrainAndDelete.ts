@@ -9,12 +9,13 @@ import { refuseIf } from "../../kv/client/StoreAccess.ts"
 import { flags } from "../../kv/client/StoreArguments.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import type { JobState } from "../model/Job.ts"
 import { type Bulk, bulkStates } from "../model/JobCommands.ts"
 import { idIn } from "../model/QueueKeys.ts"
-import { change, changeEach, type Changing, total } from "./FailedJobs.ts"
 import { QueueBusy } from "./JobErrors.ts"
-import * as States from "./JobStates.ts"
-import { count, isRefused, type QueueAccess, type RequestError, revisionNow, run } from "./QueueAccess.ts"
+import * as Lookup from "./JobLookup.ts"
+import { count, isRefused, type QueueClient, type RequestError, revisionNow, run } from "./QueueClient.ts"
+import { type Change, changeEach, changeMany, type Changing, changing, total } from "./RetryAndRemove.ts"
 
 /**
  * Options for deleting a queue.
@@ -27,7 +28,7 @@ export interface DeleteOptions {
   readonly force?: boolean | undefined
 }
 
-type Queue = Pick<QueueAccess, "keys" | "store" | "sendBulk">
+type Queue = Pick<QueueClient, "keys" | "store" | "sendBulk">
 
 /** The number of removals in one transaction, and the number of transactions under way. */
 const pace = { batch: 10, concurrency: 32 }
@@ -77,24 +78,24 @@ const inBulk = Effect.fnUntraced(function*(
 })
 
 /** Retries or removes the jobs that have failed by now, and returns their number. */
-export const changeFailed = (queue: Queue, how: States.Change): Effect.Effect<number, RequestError> =>
+export const changeFailed = (queue: Queue, how: Change): Effect.Effect<number, RequestError> =>
   inBulk(
     queue,
     { state: "failed", isRetry: how === "retry", addedUpTo: Number.MAX_SAFE_INTEGER },
-    Effect.flatMap(change(queue.store, queue.keys, how), total)
+    Effect.flatMap(changeMany(queue.store, queue.keys, how), total)
   )
 
 /** Removes the jobs in a state that were added up to a revision. */
-const removeState = Effect.fnUntraced(function*(queue: Queue, state: States.JobState, upTo: number) {
+const removeState = Effect.fnUntraced(function*(queue: Queue, state: JobState, upTo: number) {
   const { keys, store } = queue
   let removed = 0
   // Each removal from the first prefix would give a turn to a job from the others.
-  for (const prefix of (yield* States.prefixesAt(store, keys, state)).toReversed()) {
+  for (const prefix of (yield* Lookup.prefixesAt(store, keys, state)).toReversed()) {
     const { items } = yield* store.range({ prefix }, { limit: 1, keysOnly: true })
     if (items.length === 0) continue
     const inTransactions = removeEach(store, prefix, (entry, at) => {
       const id = idIn(keys, prefix, entry.key)
-      const removing = States.changing(keys, { at, state, id, entry }, "remove")
+      const removing = changing(keys, { at, state, id, entry }, "remove")
       return [when(Txn.createRevision(keys.job(id)).isBelow(upTo + 1), removing)]
     })
     const name = bulkStates.find((one) => keys[one] === prefix)
@@ -106,7 +107,7 @@ const removeState = Effect.fnUntraced(function*(queue: Queue, state: States.JobS
 })
 
 /** Jobs change their state meanwhile, so this repeats its work until it finds none. */
-const removeJobs = Effect.fnUntraced(function*(queue: Queue, states: ReadonlyArray<States.JobState>, upTo: number) {
+const removeJobs = Effect.fnUntraced(function*(queue: Queue, states: ReadonlyArray<JobState>, upTo: number) {
   // Parents go first, because the removal of their last child would let them run.
   for (let removed = yield* removeState(queue, "waiting", upTo);;) {
     const before = removed
@@ -121,7 +122,7 @@ export const drain = (queue: Queue) =>
 
 /** Pauses the queue unless jobs run, and returns the revision. A full store may refuse. */
 const stop = Effect.fnUntraced(function*({ keys, store }: Queue, force: boolean) {
-  const needsNone = (yield* States.hasWorkers(store, keys)) ? keys.running : keys.workers
+  const needsNone = (yield* Lookup.hasWorkers(store, keys)) ? keys.running : keys.workers
   const ifIdle = (...operations: ReadonlyArray<Txn.Operation<unknown>>) => {
     const conditions = force ? [] : [Txn.createRevision({ prefix: needsNone }).is(0)]
     return store.txn(Txn.if(...conditions).then(...operations).else(count(keys.running)))

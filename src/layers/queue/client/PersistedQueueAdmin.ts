@@ -1,15 +1,14 @@
-/**
- * Counts the jobs of a queue, and lets operators handle those that have failed.
- */
+/** Counts the jobs of a queue, and lets operators handle those that have failed. */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as KeyValueClient from "../../kv/KeyValueClient.ts"
-import * as States from "./JobStates.ts"
-import { count, makeKeys, run } from "./QueueAccess.ts"
-import { parseElement } from "./QueueAdder.ts"
+import { parsePayload } from "./AddJob.ts"
+import * as Lookup from "./JobLookup.ts"
+import { makeKeys } from "./QueueClient.ts"
+import { type Change, changeOne } from "./RetryAndRemove.ts"
 
 /**
  * A job that has failed in its last attempt, and is not tried again.
@@ -84,25 +83,12 @@ ErrorIdentity.share({ FailedJobNotFound })
 export const countJobs = Effect.fnUntraced(function*(queue: string) {
   const store = yield* KeyValueClient.KeyValueClient
   const keys = yield* makeKeys(queue)
-  const { results: [waiting, running, delayed, failed, workers] } = yield* run(
-    store,
-    count(keys.waiting),
-    count(keys.running),
-    count(keys.delayed),
-    count(keys.failed),
-    count(keys.workers)
-  )
-  const abandoned = workers.count === 0 ? running.count : 0
-  const counts: JobCounts = {
-    waiting: waiting.count + abandoned,
-    running: running.count - abandoned,
-    delayed: delayed.count,
-    failed: failed.count
-  }
+  const { delayed, failed, running, waiting } = yield* Lookup.counts(store, keys, [keys.waiting])
+  const counts: JobCounts = { waiting, running, delayed, failed }
   return counts
 })
 
-const parsed = (text: string): unknown => Result.getOrElse(Result.try(() => parseElement(text)), () => text)
+const parsed = (text: string): unknown => Result.getOrElse(Result.try(() => parsePayload(text)), () => text)
 
 /**
  * Returns the failed jobs of a queue, the oldest first. Reads them page by page.
@@ -129,15 +115,15 @@ export const failedJobs = (
     const store = yield* KeyValueClient.KeyValueClient
     const keys = yield* makeKeys(queue)
     return Stream.map(
-      States.list(store, keys, ["failed"]),
-      ({ at = new Date(0), attempts, element = "", error = "", id }): FailedJob => (
-        { id, element: parsed(element), attempts, error, failedAt: at }
+      Lookup.list(store, keys, ["failed"]),
+      ({ at = new Date(0), attempts, payload = "", error = "", id }): FailedJob => (
+        { id, element: parsed(payload), attempts, error, failedAt: at }
       )
     )
   }))
 
-const change = Effect.fnUntraced(function*(queue: string, id: string, how: States.Change) {
-  const changed = States.change(yield* KeyValueClient.KeyValueClient, yield* makeKeys(queue), id, how, "failed")
+const change = Effect.fnUntraced(function*(queue: string, id: string, how: Change) {
+  const changed = changeOne(yield* KeyValueClient.KeyValueClient, yield* makeKeys(queue), id, how, "failed")
   yield* Effect.catchTag(changed, ["JobNotFound", "JobRunning"], () => new FailedJobNotFound({ queue, id }))
 })
 

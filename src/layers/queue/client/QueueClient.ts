@@ -1,6 +1,4 @@
-/**
- * One queue as a program reaches it: its keys, the leader's clock, and its commands.
- */
+/** One queue as a program reaches it: its keys, the leader's clock, and its commands. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Semaphore from "effect/Semaphore"
@@ -18,10 +16,11 @@ import type { StoreQuery } from "../../kv/v2/Messages.ts"
 import { type CommandWithJobs, deliveries, deliveryRequest, protocol } from "../model/JobCodecs.ts"
 import type { Action, Bulk, BulkResult, Delivery, NewJob } from "../model/JobCommands.ts"
 import { Moves } from "../model/JobMoves.ts"
+import { decodeResult, type ResultOf } from "../model/JobResults.ts"
 import { keysOf, placeAfter, type QueueKeys } from "../model/QueueKeys.ts"
-import { decodeTicket } from "../model/QueueRecords.ts"
+import { decodeHeader } from "../model/QueueRecords.ts"
 import type { LeaderClock } from "./LeaderClock.ts"
-import * as Fallback from "./QueueFallback.ts"
+import * as Fallback from "./OldServerFallback.ts"
 
 /** The errors of a request to the store. */
 export type RequestError = KeyValueClient.WriteError | KeyValueClient.RangeError
@@ -57,6 +56,8 @@ export const readAll = run as <const Ops extends ReadonlyArray<Txn.Operation<unk
 
 /** Counts the keys below a prefix. */
 export const count = (prefix: string) => Txn.range({ prefix }, { countOnly: true })
+
+export const countKey = (key: string) => Txn.range({ key }, { countOnly: true })
 
 /** Returns the present revision of the store. */
 export const revisionNow = (store: KeyValueClient.Service, keys: QueueKeys) =>
@@ -101,7 +102,7 @@ export const upgradeMs = 5000
 
 const fallbackUntilMs = new WeakMap<KeyValueClient.Service, number>()
 
-export class QueueAccess {
+export class QueueClient {
   readonly store: KeyValueClient.Service
   readonly clock: LeaderClock
   readonly keys: QueueKeys
@@ -124,32 +125,30 @@ export class QueueAccess {
 
   /** Returns true if the queue has a job or a record with each of these ids. */
   hasAll(ids: ReadonlyArray<string>): Effect.Effect<boolean, RequestError> {
-    const has = (id: string) =>
-      Effect.map(
-        readAll(
-          this.store,
-          ...[this.keys.job(id), this.keys.endOf(id)].map((key) => Txn.range({ key }, { countOnly: true }))
-        ),
-        ({ results }) => results.some(({ count }) => count > 0)
-      )
+    const isMissing = (id: string) => {
+      const found = readAll(this.store, countKey(this.keys.job(id)), countKey(this.keys.endOf(id)))
+      return Effect.map(found, ({ results }) => results.every(({ count }) => count === 0))
+    }
     // The last job is the most likely one to be new.
-    return Effect.map(
-      Effect.findFirst(ids.toReversed(), (id) => Effect.map(has(id), (exists) => !exists)),
-      Option.isNone
-    )
+    return Effect.map(Effect.findFirst(ids.toReversed(), isMissing), Option.isNone)
   }
 
   /** Adds jobs, and returns which are new. A repeated call works although the queue is full. */
   add(jobs: ReadonlyArray<NewJob>): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
-    return Effect.catchIf(this.send({ _tag: "Add", jobs }), isFull, (error) => {
-      const mayExist = jobs.every(({ replaces, ticket }) => replaces !== true && decodeTicket(ticket).isCustomId)
+    const added = Effect.map(this.send({ _tag: "Add", jobs }), ({ areNew }) => areNew)
+    return Effect.catchIf(added, isFull, (error) => {
+      const mayExist = jobs.every(({ replaces, ticket }) => replaces !== true && decodeHeader(ticket).isCustomId)
       const exist = mayExist ? this.hasAll(jobs.map(({ id }) => id)) : Effect.succeed(false)
       return Effect.flatMap(exist, (all) => all ? Effect.succeed(jobs.map(() => false)) : Effect.fail(error))
     })
   }
 
-  /** Executes a command, at the servers if their feature level allows it. Returns its flags. */
-  send(action: Action): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
+  /** Executes a command, at the servers if their feature level allows it. */
+  send<A extends Action>(action: A): Effect.Effect<ResultOf<A>, RequestError> {
+    return Effect.map(this.#execute(action), (flags) => decodeResult(action, flags) as ResultOf<A>)
+  }
+
+  #execute(action: Action): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
     const { clock, keys, store } = this
     return Effect.flatMap(clock.nowMs, (nowMs) => {
       const command = { _tag: "Jobs", queue: keys.name, timeMs: Math.max(0, Math.ceil(nowMs)), action } as const

@@ -1,6 +1,4 @@
-/**
- * The implementation of job queues, for programs with and without Effect.
- */
+/** The implementation of job queues, for programs with and without Effect. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -14,20 +12,22 @@ import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import { type Format, formatOf } from "../../kv/client/TypedValues.ts"
 import * as KeyValueClient from "../../kv/KeyValueClient.ts"
-import { type AddOptions, type JobOptions, rowsOf, type Values } from "../model/JobOptions.ts"
+import { type Job, type JobState, states } from "../model/Job.ts"
+import { type AddOptions, type JobOptions, rowsOf, type Values, type WorkOptions } from "../model/JobOptions.ts"
+import { awaitedMs, groupLimitDefault } from "../model/Limits.ts"
+import * as Adder from "./AddJob.ts"
+import * as Many from "./AddMany.ts"
+import * as Removal from "./DrainAndDelete.ts"
 import * as Flows from "./Flows.ts"
 import type { JobFailed, JobNotFound, JobRunning, PartlyAdded, QueueBusy } from "./JobErrors.ts"
 import * as Events from "./JobEvents.ts"
 import * as Logs from "./JobLogs.ts"
-import type { Job } from "./JobStates.ts"
-import * as States from "./JobStates.ts"
-import { namesOf, overriding, problem } from "./JobTerms.ts"
-import * as Work from "./JobWork.ts"
+import * as Lookup from "./JobLookup.ts"
 import { LeaderClock } from "./LeaderClock.ts"
-import * as Many from "./ManyJobs.ts"
-import { count, makeKeys, QueueAccess, type RequestError, run } from "./QueueAccess.ts"
-import * as Adder from "./QueueAdder.ts"
-import * as Removal from "./QueueRemoval.ts"
+import { namesOf, overriding, problem } from "./OptionChecks.ts"
+import { makeKeys, QueueClient, type RequestError, run } from "./QueueClient.ts"
+import { changeOne } from "./RetryAndRemove.ts"
+import * as Work from "./WorkLoop.ts"
 
 /** Options of a queue that are the same with and without Effect. */
 export interface QueueDefaults extends JobOptions {
@@ -118,7 +118,7 @@ export interface JobQueue<A, B> {
   /** Runs jobs until it is interrupted. */
   readonly work: <E, R>(
     perform: (payload: A, job: Work.RunningJob) => Effect.Effect<B, E, R>,
-    options?: Work.WorkOptions
+    options?: WorkOptions
   ) => Effect.Effect<void, Malformed, R>
   /** Returns a job, or `Option.none()` if there is no record of it. */
   readonly get: (id: string) => Effect.Effect<Option.Option<Job<A, B>>, RequestError>
@@ -126,7 +126,7 @@ export interface JobQueue<A, B> {
    * Returns the jobs in one state, page by page: in the order in which they run, or in which they
    * have ended. With several states, returns each job once, in the state that it has now.
    */
-  readonly jobs: (state: States.JobState | ReadonlyArray<States.JobState>) => Stream.Stream<Job<A, B>, RequestError>
+  readonly jobs: (state: JobState | ReadonlyArray<JobState>) => Stream.Stream<Job<A, B>, RequestError>
   /** Returns the lines that the attempts of a job have logged. A job that is gone has none. */
   readonly logs: (id: string) => Effect.Effect<ReadonlyArray<string>, RequestError>
   /** Removes a job that does not run, or its record. */
@@ -168,49 +168,19 @@ export const asText: Work.Formats<string, string> = { payload: unchanged, result
  */
 export const inOneLine = (json: string): string => json.replace(/[\r\n][ \t]*/g, "")
 
-/**
- * The shortest time for which the record of a job is kept whose result somebody waits for, in
- * milliseconds.
- */
-const awaitedMs = 60_000
-
-const countsOf = Effect.fnUntraced(function*({ keys, store }: QueueAccess): Effect.fn.Return<Counts, RequestError> {
-  const { results: [paused, running, delayed, failed, ended, workers, ...waiting] } = yield* run(
-    store,
-    Txn.get(keys.paused),
-    count(keys.running),
-    count(keys.delayed),
-    count(keys.failed),
-    count(keys.ended),
-    count(keys.workers),
-    ...States.prefixes(keys, "waiting", true).map(count)
-  )
-  const abandoned = workers.count === 0 ? running.count : 0
-  return {
-    waiting: waiting.reduce((sum, { count }) => sum + count, abandoned),
-    running: running.count - abandoned,
-    delayed: delayed.count,
-    failed: failed.count,
-    // Failed jobs have both keys.
-    completed: Math.max(0, ended.count - failed.count),
-    workers: workers.count,
-    isPaused: paused !== undefined
-  }
-})
-
 /** Text that is no JSON is a defect, and must not end a list either. */
 const decodeIfValid = <A>({ decode }: Format<A, A>, text: string | undefined) =>
   text === undefined
     ? Effect.undefined
     : Effect.catchDefect(Effect.orElseSucceed(decode(text), () => undefined), () => Effect.undefined)
 
-const toJob = Effect.fnUntraced(function*<A, B>(formats: Work.Formats<A, B>, stored: States.StoredJob) {
-  const { element, result, ticket: _, ...job } = stored
-  const payload = yield* decodeIfValid(formats.payload, element)
+const toJob = Effect.fnUntraced(function*<A, B>(formats: Work.Formats<A, B>, stored: Lookup.StoredJob) {
+  const { payload: json, result, header: _, ...job } = stored
+  const payload = yield* decodeIfValid(formats.payload, json)
   return { ...job, payload, result: yield* decodeIfValid(formats.result, result) } as Job<A, B>
 })
 
-const queueOf = <A, B>(queue: QueueAccess, formats: Work.Formats<A, B>, defaults: Options<A, B>): JobQueue<A, B> => {
+const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults: Options<A, B>): JobQueue<A, B> => {
   const [{ keys, store }, { name }] = [queue, defaults]
   const ofWorkers = Object.fromEntries(rowsOf("worker").map((row) => [row.name, (defaults as Values)[row.name]]))
   const input: Adder.Input = { encode: (payload) => formats.payload.encode(payload as A), defaults }
@@ -222,7 +192,7 @@ const queueOf = <A, B>(queue: QueueAccess, formats: Work.Formats<A, B>, defaults
   })
   const result = Effect.fnUntraced(function*(id: string) {
     return yield* Effect.mapError(
-      formats.result.decode(yield* States.result(store, keys, id)),
+      formats.result.decode(yield* Lookup.result(store, keys, id)),
       ({ message }) => malformed(`the result of job ${JSON.stringify(id)} is not of this type: ${message}`)
     )
   })
@@ -245,30 +215,30 @@ const queueOf = <A, B>(queue: QueueAccess, formats: Work.Formats<A, B>, defaults
     work: (perform, options = {}) =>
       Effect.andThen(
         refuseIf(Arguments.optionsNotNull(options)),
-        () => Work.work(queue, { formats, perform }, overriding<Work.WorkOptions>(ofWorkers, options))
+        () => Work.work(queue, { formats, perform }, overriding<WorkOptions>(ofWorkers, options))
       ),
     get: Effect.fnUntraced(function*(id) {
-      const found = yield* States.get(store, keys, id)
+      const found = yield* Lookup.get(store, keys, id)
       if (found === undefined) return Option.none()
       return Option.some({ ...(yield* toJob(formats, found)), ...(yield* Flows.relatives(queue, found)) })
     }),
     jobs: (state) => {
       const chosen = typeof state === "string" ? [state] : state
-      return Array.isArray(chosen) && chosen.every((one) => States.states.includes(one))
-        ? Stream.mapEffect(States.list(store, keys, chosen), (job) => toJob(formats, job))
-        : Stream.fail(malformed(`the state must be one of ${States.states.join(", ")}`))
+      return Array.isArray(chosen) && chosen.every((one) => states.includes(one))
+        ? Stream.mapEffect(Lookup.list(store, keys, chosen), (job) => toJob(formats, job))
+        : Stream.fail(malformed(`the state must be one of ${states.join(", ")}`))
     },
     logs: (id) => Logs.read(queue, id),
     remove: Effect.fnUntraced(function*(id) {
-      const ticket = yield* States.change(store, keys, id, "remove")
-      if (ticket?.terms?.children !== undefined) yield* Flows.followed(store, { queue: name, id })
+      const header = yield* changeOne(store, keys, id, "remove")
+      if (header?.options?.children !== undefined) yield* Flows.followed(store, { queue: name, id })
     }),
-    retry: (id) => Effect.asVoid(States.change(store, keys, id, "retry")),
+    retry: (id) => Effect.asVoid(changeOne(store, keys, id, "retry")),
     retryFailed: Removal.changeFailed(queue, "retry"),
     removeFailed: Removal.changeFailed(queue, "remove"),
     drain: Removal.drain(queue),
     delete: (options) => Removal.deleteQueue(queue, options),
-    counts: countsOf(queue),
+    counts: Lookup.counts(store, keys, Lookup.prefixes(keys, "waiting", true)),
     pause: Effect.asVoid(store.put(keys.paused, "")),
     resume: Effect.asVoid(run(store, Txn.delete(keys.paused), Txn.delete({ prefix: keys.idle }))),
     events: Events.events(store, keys)
@@ -279,7 +249,7 @@ const optionNames = { ...namesOf("queue"), name: true, payload: true, result: tr
 
 /** Returns the first problem with the values of the options. */
 export const valueProblem = (options: QueueDefaults): string | undefined =>
-  problem({ ...options, groupLimit: options.groupLimit ?? 1 })
+  problem({ ...options, groupLimit: options.groupLimit ?? groupLimitDefault })
 
 /** Makes a queue with its own formats, or fails with the first problem of the options. */
 export const makeWith = <A, B>(
@@ -292,5 +262,5 @@ export const makeWith = <A, B>(
       Arguments.options(options) ?? KnownOptions.problem(options, optionNames, "a queue") ?? valueProblem(options)
     )
     const keys = yield* makeKeys(options.name)
-    return queueOf(new QueueAccess(store, new LeaderClock(store, yield* Clock.Clock), keys), formats, options)
+    return queueOf(new QueueClient(store, new LeaderClock(store, yield* Clock.Clock), keys), formats, options)
   })

@@ -1,12 +1,9 @@
-/**
- * Works on the jobs of a queue.
- */
+/** Works on the jobs of a queue. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import { Buffer } from "node:buffer"
-import type * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { finishWithin, finishWithinProblem } from "../../coordination/GracefulStop.ts"
@@ -17,16 +14,18 @@ import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type { Format } from "../../kv/client/TypedValues.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import { keepMsOf, type StoredOptions } from "../model/Job.ts"
 import type { Outcome } from "../model/JobCommands.ts"
-import type { JobOptions, Limit } from "../model/JobOptions.ts"
-import { timeMax } from "../model/QueueKeys.ts"
-import { encodeTicket, keepMsOf, type Terms, textOf } from "../model/QueueRecords.ts"
+import type { WorkOptions } from "../model/JobOptions.ts"
+import { attemptsDefault, concurrencyDefault, concurrencyMax } from "../model/Limits.ts"
+import { encodeHeader, textOf } from "../model/QueueRecords.ts"
 import * as Flows from "./Flows.ts"
-import { Declined, errorText, JobTimedOut, RetryLater, Unrecoverable, withoutStack } from "./JobErrors.ts"
+import { Declined, JobTimedOut, RetryLater, Unrecoverable, withoutStack } from "./JobErrors.ts"
 import * as Logs from "./JobLogs.ts"
-import * as JobTerms from "./JobTerms.ts"
-import { isFull, type QueueAccess, type RequestError, run } from "./QueueAccess.ts"
-import { QueueWorker, released, type Taken } from "./QueueWorker.ts"
+import * as OptionChecks from "./OptionChecks.ts"
+import { isFull, type QueueClient, type RequestError, run } from "./QueueClient.ts"
+import { type HeldJob, QueueWorker, released } from "./QueueWorker.ts"
+import { afterFailure } from "./RetryBackoff.ts"
 
 /**
  * A job that is running.
@@ -65,41 +64,8 @@ export interface RunningJob {
   readonly isLost?: () => boolean
 }
 
-/**
- * Options of a worker. Those of the job, and those of the queue, take precedence.
- *
- * @category options
- * @since 0.2.0
- */
-export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "timeLimit"> {
-  /** The number of jobs that this program runs at the same time. Default: 1. */
-  readonly concurrency?: number
-  /**
-   * Limits the jobs that begin in a time, such as `{ jobs: 10, per: "1 second" }`. It binds all
-   * workers of the queue together while this one lives. Default: no limit.
-   */
-  readonly limit?: Limit | undefined
-  /**
-   * The number of jobs of one group that run at the same time, in all workers together. While this
-   * worker lives, it replaces the value with which the jobs were added.
-   */
-  readonly groupLimit?: number | undefined
-  /**
-   * The time that running jobs have to finish after an interruption. No job begins then. Jobs that
-   * have not finished run again elsewhere, and the attempt does not count. Default: 0.
-   */
-  readonly finishWithin?: Durations.Input | undefined
-  /**
-   * The time after which the jobs of a dead process run elsewhere. A process that is blocked for
-   * longer loses its jobs too. Default: 30 seconds.
-   */
-  readonly ttl?: Durations.Input | undefined
-  /** Names this program in lists of jobs. Default: the environment variable `HOSTNAME`. */
-  readonly label?: string | undefined
-}
-
 const workNames: KnownOptions.Names<WorkOptions> = {
-  ...JobTerms.namesOf("worker"),
+  ...OptionChecks.namesOf("worker"),
   concurrency: true,
   limit: true,
   finishWithin: true,
@@ -107,13 +73,12 @@ const workNames: KnownOptions.Names<WorkOptions> = {
   label: true
 }
 
-const concurrencyMax = 1000
-
 const workProblem = (options: WorkOptions): string | undefined => {
-  const { concurrency = 1, finishWithin, label, limit, ttl } = options
-  return Arguments.options(options) ?? KnownOptions.problem(options, workNames, "a worker") ?? JobTerms.problem(options)
-    ?? JobTerms.wholeProblem("concurrency", concurrency, 1, concurrencyMax)
-    ?? JobTerms.limitProblem(limit) ?? finishWithinProblem(finishWithin) ??
+  const { concurrency = concurrencyDefault, finishWithin, label, limit, ttl } = options
+  return Arguments.options(options) ?? KnownOptions.problem(options, workNames, "a worker") ??
+    OptionChecks.problem(options)
+    ?? OptionChecks.wholeProblem("concurrency", concurrency, 1, concurrencyMax)
+    ?? OptionChecks.limitProblem(limit) ?? finishWithinProblem(finishWithin) ??
     (ttl === undefined ? undefined : ttlProblem(ttl))
     ?? (label === undefined ? undefined : Arguments.value(label)?.replace(/^value/, "label"))
 }
@@ -130,60 +95,21 @@ interface Performer<A, B, E, R> {
   readonly formats: Formats<A, B>
 }
 
-const find = <E extends Error>(cause: Cause.Cause<unknown>, kind: new(...args: never) => E): E | undefined =>
-  cause.reasons
-    .map((reason) => Cause.isFailReason(reason) ? reason.error : Cause.isDieReason(reason) && reason.defect)
-    .find((error): error is E => error instanceof kind)
-
-/** A job that the schemas of its workers refuse waits for a new version for about an hour. */
-const declines = { max: 70, pauses: { firstMs: 100, factor: 2, longestMs: 60_000 } }
-
-/** Returns the end of an attempt after which the job waits for some time. */
-export const delayed = ({ clock }: QueueAccess, ms: number, error: string | undefined, isCounted: boolean = true) =>
-  Effect.map(clock.after(ms), (dueMs) => {
-    const [dueAtMs, delayMs] = [Math.min(Math.ceil(dueMs), timeMax), Math.min(ms, timeMax / 1000)]
-    return { _tag: "Delayed", dueMs: dueAtMs, delayMs, isCounted, ...(error !== undefined && { error }) } as const
-  })
-
-const afterFailure = (
-  queue: QueueAccess,
-  { ticket }: Taken,
-  terms: Terms,
-  cause: Cause.Cause<unknown>
-): Effect.Effect<Outcome> => {
-  const when = find(cause, RetryLater)?.when
-  if (when !== undefined) {
-    return "delayMs" in when
-      ? delayed(queue, when.delayMs, undefined, false)
-      : Effect.succeed({ _tag: "Delayed", dueMs: when.atMs, isCounted: false })
-  }
-  const [error, count] = [errorText(cause), (terms.declines ?? 0) + 1]
-  if (find(cause, Declined) && count <= declines.max) {
-    return Effect.map(
-      delayed(queue, JobTerms.pauseMs(declines.pauses, count), error, false),
-      (end) => ({ ...end, isDeclined: true })
-    )
-  }
-  return ticket.attempts >= ticket.maxAttempts || find(cause, Unrecoverable)
-    ? Effect.succeed({ _tag: "Failed", error })
-    : delayed(queue, JobTerms.pauseMs(terms.backoff ?? JobTerms.backoffDefault, ticket.attempts), error)
-}
-
 /** A report for which there is no room must not fail the job, whose end may make room. */
 const unlessFull = <E extends RequestError>(worker: QueueWorker, report: Effect.Effect<unknown, E>) =>
   Effect.asVoid(Effect.catchIf(report, isFull, (error) => worker.warnOfRoom("progress and logs are dropped", error)))
 
-const viewOf = (worker: QueueWorker, job: Taken) => {
-  const [{ keys, store }, { id, revision, ticket, timeMs }] = [worker.queue, job]
+const viewOf = (worker: QueueWorker, job: HeldJob) => {
+  const [{ keys, store }, { id, revision, header, timeMs }] = [worker.queue, job]
   const key = keys.runningAt(job.worker, id)
   const isHeld = Txn.createRevision(key).is(revision)
   const progress = (value: unknown) =>
     Effect.gen(function*() {
       yield* Effect.mapError(Effect.fromResult(Json.toText(value)), malformed)
-      yield* unlessFull(worker, run(store, Txn.if(isHeld).then(Txn.put(key, encodeTicket(ticket, timeMs, value)))))
+      yield* unlessFull(worker, run(store, Txn.if(isHeld).then(Txn.put(key, encodeHeader(header, timeMs, value)))))
     })
   const isLost = (): boolean => job.isLost === true
-  return { id, attempt: ticket.attempts, attempts: ticket.maxAttempts, isHeld, progress, isLost }
+  return { id, attempt: header.attempts, attempts: header.maxAttempts, isHeld, progress, isLost }
 }
 
 const completed: Effect.Effect<Outcome> = Effect.succeed({ _tag: "Completed" })
@@ -194,20 +120,20 @@ const completed: Effect.Effect<Outcome> = Effect.succeed({ _tag: "Completed" })
  */
 const attempt = <A, B, E, R>(
   worker: QueueWorker,
-  job: Taken,
+  job: HeldJob,
   { formats, perform }: Performer<A, B, E, R>,
-  ofWorker: Terms | undefined,
+  ofWorker: StoredOptions | undefined,
   restore: <C, S>(work: Effect.Effect<C, never, S>) => Effect.Effect<C, never, S>
 ): Effect.Effect<Outcome, never, R> => {
-  const [{ queue }, terms] = [worker, { ...ofWorker, ...job.ticket.terms }]
-  const { children = 0, timeLimitMs } = terms
+  const [{ queue }, options] = [worker, { ...ofWorker, ...job.header.options }]
+  const { children = 0, timeLimitMs } = options
   let finished: Exit.Exit<B> | undefined
   const finish = (result: unknown) => void (finished = Exit.succeed(result as B))
   let logs: Logs.Writer | undefined
   const log = (text: string) =>
     unlessFull(worker, Effect.uninterruptibleMask((wait) => (logs ??= new Logs.Writer(queue, job)).add(text, wait)))
   const begin = (results: ReadonlyArray<unknown>) =>
-    formats.payload.decode(textOf(job.element)).pipe(
+    formats.payload.decode(textOf(job.payload)).pipe(
       Effect.mapError(({ message }) => withoutStack(new Declined(message))),
       Effect.flatMap((payload) => perform(payload, { ...viewOf(worker, job), children: results, finish, log }))
     )
@@ -221,7 +147,7 @@ const attempt = <A, B, E, R>(
   const complete = (result: B): Effect.Effect<Outcome, Error> => {
     // The work has forgotten to throw it, and is not done.
     if (result instanceof RetryLater) return Effect.fail(result)
-    return keepMsOf(job.ticket) === 0 ? completed : Effect.mapBoth(formats.result.encode(result), {
+    return keepMsOf(job.header) === 0 ? completed : Effect.mapBoth(formats.result.encode(result), {
       onSuccess: (text): Outcome => ({ _tag: "Completed", result: Buffer.from(text) }),
       // The work is done, so it must not be repeated.
       onFailure: ({ message }) => withoutStack(new Unrecoverable(message))
@@ -230,7 +156,7 @@ const attempt = <A, B, E, R>(
   const fail = (cause: Cause.Cause<unknown>) =>
     worker.isStopping && Cause.hasInterruptsOnly(cause)
       ? Effect.succeed(released)
-      : afterFailure(queue, job, terms, cause)
+      : afterFailure(queue, job.header, options, cause)
   // The outer exit fails only if the worker is interrupted.
   return Effect.flatMap(Effect.exit(restore(Effect.exit(inTime))), (outer) => {
     const exit = outer._tag === "Success" ? outer.value : finished
@@ -256,20 +182,21 @@ const untilStopped = Effect.fnUntraced(function*<R>(loop: (onLost: () => void) =
 
 /** Runs jobs until it is interrupted, or until the program asks to stop. */
 export const work = <A, B, E, R>(
-  queue: QueueAccess,
+  queue: QueueClient,
   performer: Performer<A, B, E, R>,
   options: WorkOptions
 ): Effect.Effect<void, Malformed, R> => {
-  const { attempts = JobTerms.attemptsDefault, concurrency = 1 } = options
+  const { attempts = attemptsDefault, concurrency = concurrencyDefault } = options
   const running = finishWithin(options.finishWithin, (requested) =>
     Effect.scoped(Effect.gen(function*() {
-      const [worker, terms] = [yield* QueueWorker.make(queue, options), JobTerms.toTerms(options)]
+      const worker = yield* QueueWorker.make(queue, options)
+      const ofWorker = OptionChecks.toStoredOptions(options)
       yield* Effect.forkScoped(Effect.andThen(requested, Effect.sync(() => worker.refuseJobs())))
       const next = (onLost: () => void) =>
         Effect.uninterruptibleMask((restore) =>
           Effect.flatMap(worker.take(attempts, restore, onLost), (job) =>
             // The wait for the leader's time can be interrupted, too.
-            Effect.map(Effect.exit(attempt(worker, job, performer, terms, restore)), (exit) => {
+            Effect.map(Effect.exit(attempt(worker, job, performer, ofWorker, restore)), (exit) => {
               worker.end(job, exit._tag === "Success" ? exit.value : released)
             }))
         )

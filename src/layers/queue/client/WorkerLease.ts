@@ -14,34 +14,28 @@ import * as Schedule from "effect/Schedule"
 import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import { hostname } from "node:os"
-import type * as Durations from "../../../services/Durations.ts"
 import * as FailureLog from "../../../services/FailureLog.ts"
 import { programLabel } from "../../coordination/ProgramLabel.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
-import { type Given, jobsMax } from "../model/JobCommands.ts"
-import type { Limit } from "../model/JobOptions.ts"
-import { toMs } from "./JobTerms.ts"
-import { isRefused, type QueueAccess, revisionNow, run, upgradeMs } from "./QueueAccess.ts"
-import { inOrder, suspects } from "./QueueFallback.ts"
-
-export interface MemberOptions {
-  readonly ttl?: Durations.Input | undefined
-  readonly label?: string | undefined
-  readonly limit?: Limit | undefined
-  readonly groupLimit?: number | undefined
-}
+import type { DispatchedJob } from "../model/JobCommands.ts"
+import type { WorkOptions } from "../model/JobOptions.ts"
+import { jobsMax, ttlMsDefault } from "../model/Limits.ts"
+import { encodeHost } from "../model/QueueRecords.ts"
+import { inOrder, keysToCheck } from "./OldServerFallback.ts"
+import { toMs } from "./OptionChecks.ts"
+import { isRefused, type QueueClient, revisionNow, run, upgradeMs } from "./QueueClient.ts"
 
 /** The part of a worker that holds its jobs. */
 export interface Holder {
   readonly held: ReadonlyMap<string, unknown>
-  readonly receive: (worker: string, jobs: ReadonlyArray<Given>) => void
+  readonly receive: (worker: string, jobs: ReadonlyArray<DispatchedJob>) => void
   /** Called with the jobs that the worker had at a revision. Others have taken over the rest. */
   readonly keepOnly: (names: ReadonlySet<string>, revision: number) => void
   readonly ask: () => void
 }
 
-export const nameOf = ({ id, revision }: Pick<Given, "id" | "revision">): string => `${revision}/${id}`
+export const nameOf = ({ id, revision }: Pick<DispatchedJob, "id" | "revision">): string => `${revision}/${id}`
 
 /** The part of its time for which a lease certainly lasts, even if clocks differ. */
 const certainPart = 0.8
@@ -64,13 +58,13 @@ const forever = Effect.fnUntraced(function*<E>(effect: Effect.Effect<unknown, E>
   }
 })
 
-export class Membership {
-  readonly #queue: QueueAccess
+export class WorkerLease {
+  readonly #queue: QueueClient
   readonly #holder: Holder
-  readonly #options: MemberOptions
+  readonly #options: WorkOptions
   readonly #isUnknown = Latch.makeUnsafe()
   readonly #reading = Semaphore.makeUnsafe(1)
-  #lease = 0
+  #leaseId = 0
   /** True while the keys of this worker exist, as far as it knows. */
   #hasJoined = false
   #aliveUntilMs = 0
@@ -85,7 +79,7 @@ export class Membership {
   id: string | undefined
   canReceive = false
 
-  constructor(queue: QueueAccess, holder: Holder, options: MemberOptions) {
+  constructor(queue: QueueClient, holder: Holder, options: WorkOptions) {
     this.#queue = queue
     this.#holder = holder
     this.#options = options
@@ -93,8 +87,8 @@ export class Membership {
 
   readonly run: Effect.Effect<never> = forever(Effect.gen({ self: this }, function*() {
     const sentMs = this.#queue.clock.elapsedMs
-    const lease = yield* this.#queue.store.leases.grant({ ttl: this.#options.ttl ?? "30 seconds" })
-    this.#lease = lease.id
+    const lease = yield* this.#queue.store.leases.grant({ ttl: this.#options.ttl ?? ttlMsDefault })
+    this.#leaseId = lease.id
     this.#hasJoined = false
     this.#aliveUntilMs = sentMs + certainPart * lease.ttlMs
     // Another cluster can grant the same id again.
@@ -129,7 +123,7 @@ export class Membership {
 
   /** Returns the operations that put the limits of this worker in force. */
   #limiting(id: string): ReadonlyArray<Txn.Operation<unknown>> {
-    const [{ keys }, { groupLimit, limit }, options] = [this.#queue, this.#options, { lease: this.#lease }]
+    const [{ keys }, { groupLimit, limit }, options] = [this.#queue, this.#options, { lease: this.#leaseId }]
     const ofGroups = groupLimit === undefined ? [] : [Txn.put(keys.groupLimitOf(id, groupLimit), "", options)]
     if (limit === undefined) return ofGroups
     const key = `${keys.limits}${limit.jobs}-${Math.ceil(toMs(limit.per))}`
@@ -141,13 +135,13 @@ export class Membership {
   }
 
   /** Joins the queue, and receives jobs until the connection ends. */
-  readonly #connect = Effect.fnUntraced({ self: this }, function*(this: Membership, id: string) {
+  readonly #connect = Effect.fnUntraced({ self: this }, function*(this: WorkerLease, id: string) {
     const { keys, store } = this.#queue
-    const [label, options] = [this.#options.label ?? (yield* programLabel), { lease: this.#lease }]
+    const [label, options] = [this.#options.label ?? (yield* programLabel), { lease: this.#leaseId }]
     this.#isUnknown.closeUnsafe()
     this.canReceive = this.#isPolling = this.#hasBegun = false
     this.#fallbacks = this.#queue.fallbacks
-    const host = Txn.put(keys.hostOf(id), `${process.pid} ${hostname()}`, options)
+    const host = Txn.put(keys.hostOf(id), encodeHost(process.pid, hostname()), options)
     const join = run(store, Txn.put(keys.worker(id), label, options), host, ...this.#limiting(id))
     // The full store of an earlier version refuses every put, and needs its workers to get room.
     yield* Effect.catchIf(join, (error) => this.#hasJoined && isRefused(error), () => Effect.void)
@@ -178,20 +172,20 @@ export class Membership {
   readonly #poll = Effect.suspend(() => {
     const { keys, store } = this.#queue
     const ask = Effect.sync(() => this.#holder.ask())
-    const keep = (some: ReadonlyArray<string>) => this.#queue.send({ _tag: "Keep", keys: some })
-    const sweep = Stream.runForEach(Stream.grouped(suspects(store, keys), jobsMax), keep)
+    const maintain = (some: ReadonlyArray<string>) => this.#queue.send({ _tag: "Keep", keys: some })
+    const sweep = Stream.runForEach(Stream.grouped(keysToCheck(store, keys), jobsMax), maintain)
     this.#isPolling = true
     return Effect.raceAllFirst([
       Effect.andThen(
         Effect.ignore(Stream.runForEach(store.watchRevisions({ prefix: keys.waiting }, { only: "put" }), () => ask)),
         Effect.never
       ),
-      Effect.repeat(Effect.andThen(ask, keep([])), Schedule.spaced(lookMs)),
+      Effect.repeat(Effect.andThen(ask, maintain([])), Schedule.spaced(lookMs)),
       Effect.repeat(sweep, Schedule.spaced(4 * lookMs))
     ])
   })
 
-  /** Called after a command that can have given jobs to the worker. */
+  /** Called after a command that can have dispatched jobs to the worker. */
   answered(isRegistered: boolean): Effect.Effect<void> {
     this.#hasJoined &&= isRegistered
     // The servers don't deliver what a transaction has claimed. Joining again fences late ones.
@@ -208,14 +202,14 @@ export class Membership {
       const [prefix, known] = [keys.runningAt(worker, ""), this.#known = new Set(this.#holder.held.keys())]
       const revision = yield* revisionNow(store, keys)
       const running = (yield* Stream.runCollect(store.scan({ prefix }, { revision }))).map((entry) => (
-        { id: entry.key.slice(prefix.length), revision: entry.createRevision, ticket: entry.value }
+        { id: entry.key.slice(prefix.length), revision: entry.createRevision, header: entry.value }
       ))
-      const withElement = (job: Omit<Given, "element">) =>
+      const withPayload = (job: Omit<DispatchedJob, "payload">) =>
         Effect.map(
           store.get(keys.job(job.id)),
-          (found) => Option.isNone(found) ? [] : [{ ...job, element: found.value.value }]
+          (found) => Option.isNone(found) ? [] : [{ ...job, payload: found.value.value }]
         )
-      const jobs = yield* Effect.forEach(running.filter((job) => !known.has(nameOf(job))), withElement, {
+      const jobs = yield* Effect.forEach(running.filter((job) => !known.has(nameOf(job))), withPayload, {
         concurrency: 16
       })
       const ordered = yield* inOrder(store, keys, jobs.flat())
@@ -227,5 +221,7 @@ export class Membership {
     }).pipe(Effect.ensuring(Effect.sync(() => this.#known = undefined)))
   )
 
-  readonly leave = Effect.suspend(() => this.#lease === 0 ? Effect.void : this.#queue.store.leases.revoke(this.#lease))
+  readonly leave = Effect.suspend(() =>
+    this.#leaseId === 0 ? Effect.void : this.#queue.store.leases.revoke(this.#leaseId)
+  )
 }

@@ -9,12 +9,12 @@ import * as Stream from "effect/Stream"
 import { namesBelow } from "../../coordination/NameListing.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
-import type { Action, Given, JobCommand } from "../model/JobCommands.ts"
-import { type Keys, Rules, type Stored } from "../model/JobRules.ts"
+import type { Action, DispatchedJob, JobCommand } from "../model/JobCommands.ts"
+import type { Keys, Stored } from "../model/JobMoves.ts"
+import { encodeResult } from "../model/JobResults.ts"
+import { Rules } from "../model/JobRules.ts"
+import { fallbackJobsMax } from "../model/Limits.ts"
 import { fits, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
-
-/** A transaction has room for the changes of so many jobs. */
-const jobsMax = 8
 
 /** A worker begins its jobs after at most so many transactions. */
 const claimsMax = 8
@@ -81,15 +81,17 @@ const executePart = Effect.fnUntraced(
     const pages = new Map<string, Page>()
     const read = (name: string) =>
       Effect.map(
-        store.range(name.startsWith("=") ? { key: name.slice(1) } : { prefix: name.slice(1) }, { limit: 2 * jobsMax }),
+        store.range(name.startsWith("=") ? { key: name.slice(1) } : { prefix: name.slice(1) }, {
+          limit: 2 * fallbackJobsMax
+        }),
         (page) => pages.set(name, page)
       )
     for (let claims = 0;;) {
       const trial = new Trial(pages)
-      const rules = new Rules(trial, command, jobsMax)
+      const rules = new Rules(trial, command, fallbackJobsMax)
       // Jobs that several parts return keep their order.
-      rules.moves.next = part * jobsMax
-      const flags = rules.execute(command.action)
+      rules.moves.next = part * fallbackJobsMax
+      const flags = encodeResult(command.action, rules.execute(command.action))
       // A new job waits behind the revision of this read.
       if (pages.size === 0) trial.unread.add(`=${keys.paused}`)
       if (trial.unread.size > 0) {
@@ -104,7 +106,7 @@ const executePart = Effect.fnUntraced(
       const { succeeded } = yield* store.txn(Txn.if(...trial.conditions.values()).then(...changes, ...wakes))
       // More jobs can be due, or wanted, than one transaction moves.
       const { action } = command
-      const isClaimCut = action._tag === "Work" && action.capacity > 0 && changes.length >= 2 * jobsMax
+      const isClaimCut = action._tag === "Work" && action.capacity > 0 && changes.length >= 2 * fallbackJobsMax
       if (succeeded && action._tag !== "Keep" && !(isClaimCut && ++claims < claimsMax)) return flags
       pages.clear()
     }
@@ -115,7 +117,7 @@ const executePart = Effect.fnUntraced(
 const split = (action: Action): ReadonlyArray<Action> => {
   switch (action._tag) {
     case "Add":
-      return Array.chunksOf(action.jobs, jobsMax).map((jobs) => ({ _tag: "Add", jobs }))
+      return Array.chunksOf(action.jobs, fallbackJobsMax).map((jobs) => ({ _tag: "Add", jobs }))
     case "Log":
       return [action]
     case "Bulk":
@@ -123,11 +125,11 @@ const split = (action: Action): ReadonlyArray<Action> => {
       // Flows need a leader that follows them. Without flags, the caller knows that.
       return []
     case "Keep":
-      return [[], ...Array.chunksOf(action.keys, jobsMax)].map((keys) => ({ _tag: "Keep", keys }))
+      return [[], ...Array.chunksOf(action.keys, fallbackJobsMax)].map((keys) => ({ _tag: "Keep", keys }))
     case "Work": {
       const claim = { ...action, ends: [], canReceive: false }
       const ending = (ends: typeof action.ends): Action => ({ ...claim, ends, capacity: 0, ahead: 0 })
-      return [...Array.chunksOf(action.ends, jobsMax).map(ending), claim]
+      return [...Array.chunksOf(action.ends, fallbackJobsMax).map(ending), claim]
     }
   }
 }
@@ -139,22 +141,24 @@ export const execute = (store: KeyValueClient.Service, keys: QueueKeys, command:
   )
 
 /** Returns the keys that a leader would check: turns, running jobs, logs, and groups that wait. */
-export const suspects = (store: KeyValueClient.Service, keys: QueueKeys) =>
+export const keysToCheck = (store: KeyValueClient.Service, keys: QueueKeys) =>
   Stream.fromIterable([keys.running, keys.turns, keys.logs]).pipe(
     Stream.flatMap((prefix) => Stream.map(store.scan({ prefix }, { keysOnly: true }), ({ key }) => key)),
     Stream.concat(Stream.map(namesBelow(store, keys.waitingInGroups), keys.waitingIn))
   )
 
 /** Sorts claimed jobs as they have waited. Only the history has the order within one revision. */
-export const inOrder = (store: KeyValueClient.Service, { waiting }: QueueKeys, jobs: ReadonlyArray<Given>) => {
-  const sort = Effect.fnUntraced(function*(some: Array.NonEmptyArray<Given>): Effect.fn.Return<ReadonlyArray<Given>> {
-    if (some.length === 1) return some
-    const before = store.range({ prefix: waiting }, { revision: some[0].revision - 1, keysOnly: true, limit: 128 })
-    const { items } = yield* Effect.orElseSucceed(before, () => ({ items: [] }))
-    const ids = items.map(({ key }) => splitKey(waiting, key).id)
-    return some.toSorted((a, b) => ids.indexOf(a.id) - ids.indexOf(b.id))
-  })
+export const inOrder = (store: KeyValueClient.Service, { waiting }: QueueKeys, jobs: ReadonlyArray<DispatchedJob>) => {
+  const sort = Effect.fnUntraced(
+    function*(some: Array.NonEmptyArray<DispatchedJob>): Effect.fn.Return<ReadonlyArray<DispatchedJob>> {
+      if (some.length === 1) return some
+      const before = store.range({ prefix: waiting }, { revision: some[0].revision - 1, keysOnly: true, limit: 128 })
+      const { items } = yield* Effect.orElseSucceed(before, () => ({ items: [] }))
+      const ids = items.map(({ key }) => splitKey(waiting, key).id)
+      return some.toSorted((a, b) => ids.indexOf(a.id) - ids.indexOf(b.id))
+    }
+  )
   const groups = Object.values(Array.groupBy(jobs, ({ revision }) => String(revision)))
   const sorted = Effect.forEach(groups.toSorted(([a], [b]) => a.revision - b.revision), sort, { concurrency: 16 })
-  return Effect.map(sorted, (lists): ReadonlyArray<Given> => lists.flat())
+  return Effect.map(sorted, (lists): ReadonlyArray<DispatchedJob> => lists.flat())
 }

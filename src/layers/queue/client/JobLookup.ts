@@ -1,0 +1,260 @@
+/** Finds, lists and counts jobs, and waits for their results. */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
+import { encodeKey } from "../../kv/client/KeyRange.ts"
+import * as Txn from "../../kv/client/Txn.ts"
+import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
+import { decodeChild, flowKeysOf } from "../model/FlowRecords.ts"
+import { type Job, type JobHeader, type JobState, type Relatives, states } from "../model/Job.ts"
+import type { JobRef } from "../model/JobCommands.ts"
+import { fits, idIn, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
+import * as Records from "../model/QueueRecords.ts"
+import { JobFailed, JobNotFound } from "./JobErrors.ts"
+import { count, countKey, findKey, readAll, revisionNow, run } from "./QueueClient.ts"
+
+type Store = KeyValueClient.Service
+
+/** A job as the queue stores it, with its result as JSON. */
+export interface StoredJob extends Omit<Job<never, string>, "payload" | keyof Relatives> {
+  /** The payload as JSON. `undefined` if it is left out, or if the record lacks it. */
+  readonly payload: string | undefined
+  readonly header: JobHeader | undefined
+}
+
+/** A key that says in which state a job is. */
+export interface Place {
+  /** The revision at which the job had this state. */
+  readonly at: number
+  readonly state: JobState
+  readonly id: string
+  readonly entry: KeyValueClient.Entry
+}
+
+/**
+ * Returns the prefixes of the jobs in a state. The servers take jobs from a dead worker only once
+ * there is another one, because the first may return. Until then, they count as waiting.
+ */
+export const prefixes = (keys: QueueKeys, state: JobState, hasWorkers: boolean): ReadonlyArray<string> => {
+  const abandoned = hasWorkers ? [] : [keys.running]
+  if (state === "waiting") return [...abandoned, keys.waiting, keys.waitingInGroups, keys.blocked]
+  return state === "running" && !hasWorkers ? [] : [keys[state === "completed" ? "ended" : state]]
+}
+
+/** Returns true if the queue had a worker at a revision, or has one now. */
+export const hasWorkers = (store: Store, keys: QueueKeys, at: number = 0) =>
+  Effect.map(
+    store.range({ prefix: keys.workers }, { countOnly: true, ...(at > 0 && { revision: at }) }),
+    ({ count }) => count > 0
+  )
+
+/** Returns the prefixes of a state at a revision, or now. */
+export const prefixesAt = (store: Store, keys: QueueKeys, state: JobState, at: number = 0) =>
+  Effect.map(
+    state === "waiting" || state === "running" ? hasWorkers(store, keys, at) : Effect.succeed(true),
+    (isServed) => prefixes(keys, state, isServed)
+  )
+
+/** Returns the jobs of a queue that had this state at a revision. */
+export const places = (store: Store, keys: QueueKeys, state: JobState, at: number = 0) =>
+  Stream.fromIterableEffect(prefixesAt(store, keys, state, at)).pipe(
+    Stream.flatMap((prefix) => {
+      const entries = store.scan({ prefix }, at === 0 ? {} : { revision: at })
+      return Stream.map(entries, (entry): Place => ({ at, state, id: idIn(keys, prefix, entry.key), entry }))
+    }),
+    Stream.filter(({ entry }) => state !== "completed" || Records.decodeOutcome(entry.value).type === "completed")
+  )
+
+/** Counts the jobs in each state, at one revision. Those below `waitingIn` count as waiting. */
+export const counts = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, waitingIn: ReadonlyArray<string>) {
+  const { results: [paused, running, delayed, failed, ended, workers, ...waiting] } = yield* run(
+    store,
+    Txn.get(keys.paused),
+    count(keys.running),
+    count(keys.delayed),
+    count(keys.failed),
+    count(keys.ended),
+    count(keys.workers),
+    ...waitingIn.map(count)
+  )
+  const abandoned = workers.count === 0 ? running.count : 0
+  return {
+    waiting: waiting.reduce((sum, { count }) => sum + count, abandoned),
+    running: running.count - abandoned,
+    delayed: delayed.count,
+    failed: failed.count,
+    // Failed jobs have both keys.
+    completed: Math.max(0, ended.count - failed.count),
+    workers: workers.count,
+    isPaused: paused !== undefined
+  }
+})
+
+/** The details of a job that its key contains. */
+type Found = Partial<Pick<StoredJob, "header" | "payload" | "progress" | "error" | "result">> & {
+  readonly at?: number | undefined
+}
+
+export const read = (keys: QueueKeys, { entry: { key, value }, state }: Place): Found => {
+  if (state === "completed") {
+    const { at, kept } = Records.decodeEnd(value)
+    return { header: kept?.header, payload: kept?.payload, at, result: kept?.result }
+  }
+  if (state === "failed") return { ...Records.decodeFailure(value), at: Number(splitKey(keys.failed, key).part) }
+  const { header, timeMs } = Records.decodeTimed(value)
+  if (state === "running") return { header, at: timeMs || undefined, progress: Records.readDetail(value) }
+  if (state === "waiting") return { header }
+  const error = Records.readDetail(value) as string | undefined
+  return { header, at: Number(splitKey(keys.delayed, key).part), error }
+}
+
+/**
+ * Reads the payload of a job, which has its own key. If the job has ended since the revision, the
+ * payload is only in the history, which may be compacted.
+ */
+const readPayload = Effect.fnUntraced(function*(store: Store, key: string, revision: number) {
+  const { items: [now] } = yield* store.range({ key })
+  // A later job can have the same id.
+  if (now !== undefined && now.createRevision <= revision) return Records.textOf(now.value)
+  const past = yield* Effect.catchTag(store.get(key, { revision }), "Compacted", () => Effect.succeedNone)
+  return Option.getOrUndefined(Option.map(past, ({ value }) => Records.textOf(value)))
+})
+
+const readWorker = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, { entry }: Place) {
+  const id = splitKey(keys.running, entry.key).part
+  const { results: [worker, process] } = yield* readAll(store, Txn.get(keys.worker(id)), Txn.get(keys.hostOf(id)))
+  return worker && { label: Records.textOf(worker.value), ...Records.decodeHost(process?.value) }
+})
+
+/**
+ * Adds the worker, and the payload unless it is longer than `bytesMax`. Returns nothing if the job
+ * is gone by now, and the history, too.
+ */
+export const complete = Effect.fnUntraced(function*(
+  store: Store,
+  keys: QueueKeys,
+  place: Place,
+  bytesMax: number = Infinity
+): Effect.fn.Return<StoredJob | undefined, KeyValueClient.RangeError> {
+  const { id, state } = place
+  const { at, payload: kept, error, progress, result, header } = read(keys, place)
+  const isNeeded = state !== "completed" && (header?.payloadBytes ?? 0) <= bytesMax
+  const payload = isNeeded ? yield* readPayload(store, keys.job(id), place.at) : kept
+  if (isNeeded && payload === undefined) return undefined
+  return {
+    id,
+    state,
+    payload,
+    header,
+    attempts: header?.attempts ?? 0,
+    priority: header?.options?.priority ?? 0,
+    group: header?.options?.group?.name,
+    at: at === undefined ? undefined : new Date(at),
+    worker: state === "running" ? yield* readWorker(store, keys, place) : undefined,
+    progress,
+    error,
+    result
+  }
+})
+
+/**
+ * Returns the jobs of a queue in these states, one state after the other, and each in the order in
+ * which they run or have ended. Reads all of them at one revision, because a job that changes its
+ * state meanwhile would appear twice, or not at all. If that revision is compacted before the end,
+ * reads the jobs that are left at once, as they are then.
+ */
+export const list = (store: Store, keys: QueueKeys, chosen: ReadonlyArray<JobState>) =>
+  Stream.suspend(() => {
+    const seen = new Set<string>()
+    const placesAt = (at: number) =>
+      Stream.flatMap(Stream.fromIterable(new Set(chosen)), (state) => places(store, keys, state, at))
+    const unseen = Stream.filter(
+      Stream.unwrap(Effect.map(revisionNow(store, keys), placesAt)),
+      ({ id }) => !seen.has(id)
+    )
+    const rest = Effect.retry(Stream.runCollect(unseen), { times: 5, while: ({ _tag }) => _tag === "Compacted" })
+    const jobAt = Effect.fnUntraced(function*(place: Place) {
+      return (yield* complete(store, keys, place)) ?? (yield* get(store, keys, place.id))
+    })
+    return Stream.tap(unseen, ({ id }) => Effect.succeed(seen.add(id))).pipe(
+      Stream.catchTag("Compacted", () => Stream.fromIterableEffect(rest)),
+      Stream.mapEffect(jobAt, { concurrency: 16 }),
+      Stream.filter((job): job is StoredJob => job !== undefined && chosen.includes(job.state))
+    )
+  })
+
+/**
+ * Finds the key that says in which state a job is. Servers of earlier versions can't, so the client
+ * reads the keys of the queue then, at one revision.
+ */
+export const find = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
+  const found = yield* findKey(store, { _tag: "FindJob", queue: keys.name, id })
+  const isServed = found?.entry.key.startsWith(keys.running) !== true || (yield* hasWorkers(store, keys))
+  const state = states.find((one) =>
+    prefixes(keys, one, isServed).some((prefix) => found?.entry.key.startsWith(prefix))
+  )
+  if (found !== undefined && state !== undefined) return { ...found, state, id }
+  const { results: [job, ended], revision: at } = yield* readAll(store, countKey(keys.job(id)), Txn.get(keys.endOf(id)))
+  if (ended !== undefined) {
+    const end = Records.decodeOutcome(ended.value)
+    if (end.type === "completed") return { at, state: "completed", id, entry: ended } as Place
+    const { items: [failed] } = yield* store.range({ key: keys.failedAt(end.at, id) }, { revision: at })
+    if (failed !== undefined) return { at, state: "failed", id, entry: failed } as Place
+  }
+  if (job.count === 0) return undefined
+  const all = Stream.flatMap(Stream.make("running", "delayed", "waiting"), (one) => places(store, keys, one, at))
+  return Option.getOrUndefined(yield* Stream.runHead(Stream.filter(all, (place) => place.id === id)))
+})
+
+export const get = (store: Store, keys: QueueKeys, id: string, bytesMax?: number) =>
+  Effect.flatMap(find(store, keys, id), (place) => place ? complete(store, keys, place, bytesMax) : Effect.undefined)
+
+const failureOf = (queue: string, { attempts, error = "", id }: StoredJob) =>
+  new JobFailed({ queue, id, attempts, error })
+
+/** Returns true if the token lacks a right. A flow can have jobs in the queues of other teams. */
+export const isHidden = (error: KeyValueClient.RangeError): boolean =>
+  error._tag === "Unauthorized" && error.part !== undefined
+
+/** Returns the failure of a job that holds up a parent, from any level below it. */
+export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: JobRef) {
+  const { items: [first] } = yield* store.range({ prefix: flowKeysOf(parent).failed }, { limit: 1 })
+  if (first === undefined) return undefined
+  const { id, queue } = decodeChild(first.value)
+  // The leader follows a retry a moment later.
+  const found = get(store, keysOf(queue), id, -1)
+  const job = yield* Effect.catchIf(found, isHidden, () => Effect.succeed("hidden" as const))
+  if (job === "hidden") {
+    return new JobFailed({ queue, id, attempts: 0, error: "this token may not read its attempts or its error" })
+  }
+  return job?.state === "failed" ? failureOf(queue, job) : undefined
+})
+
+/** A job can be removed without a trace, so a waiting program also looks for it now and then. */
+const lookEvery = "10 seconds"
+
+/** Waits for the end of a job, and returns its result as JSON. The payload stays on the servers. */
+export const result = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
+  const [queue, key, flow] = [keys.name, keys.endOf(id), flowKeysOf({ queue: keys.name, id })]
+  for (;;) {
+    const reads = [keys.job(id), key, fits(flow.member) ? flow.member : key].map(countKey)
+    const { results: [present, ended, member], revision } = yield* readAll(store, ...reads)
+    if (ended?.count === 0) {
+      if (present?.count === 0) return yield* new JobNotFound({ queue, id })
+      const failure = member?.count === 1 ? yield* failureBelow(store, { queue, id }) : undefined
+      if (failure !== undefined) return yield* failure
+      const options = { from: revision + 1, valuesOf: [], atLeader: true }
+      const own = store.watch({ key }, { ...options, only: "put" })
+      const ends = member?.count === 1 ? Stream.merge(own, store.watch({ prefix: flow.failed }, options)) : own
+      const end = Effect.catch(Stream.runHead(ends), () => Effect.as(Effect.sleep("1 second"), Option.none()))
+      if (Option.isNone(Option.flatten(yield* Effect.timeoutOption(end, lookEvery)))) continue
+    }
+    const found = yield* findKey(store, { _tag: "JobEnd", key: encodeKey(key) })
+    const { kept, type } = found === undefined ? {} : Records.decodeEnd(found.entry.value)
+    if (type === "completed") return kept?.result ?? ""
+    const job = yield* get(store, keys, id, -1)
+    if (job === undefined) return yield* new JobNotFound({ queue, id })
+    if (job.state === "completed") return job.result ?? ""
+    if (job.state === "failed") return yield* failureOf(queue, job)
+  }
+})
