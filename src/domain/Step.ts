@@ -3,15 +3,17 @@
  * changes. For a message it first applies the term rule of the paper's Figure 2 ("Rules for
  * Servers"). Each event and each message then has one handler.
  *
- * The handlers decide which messages promise durability (`Turn.promise`). This file collects all
- * changes that a step makes to the term, the vote and the log into one `Persist` command. The
- * promises wait in its `then` field.
+ * The handlers decide which messages promise durability (`Turn.sendAfterSync`). This file collects
+ * all changes that a step makes to the term, the vote and the log into one `Persist` command. The
+ * messages wait in its `then` field.
  *
  * @since 0.1.0
  */
 
 // Start reading here: this file calls all other files of the core.
-import * as Beginning from "./Bootstrap.ts"
+import * as AdaptiveTimeouts from "./AdaptiveTimeouts.ts"
+import * as AddressChange from "./AddressChange.ts"
+import * as Bootstrap from "./Bootstrap.ts"
 import { type Command, isEmptyWrite, type Write } from "./Command.ts"
 import * as Compaction from "./Compaction.ts"
 import * as Configuration from "./Configuration.ts"
@@ -19,12 +21,10 @@ import * as Election from "./Election.ts"
 import type { Term } from "./Entry.ts"
 import type { Event } from "./Event.ts"
 import * as FollowerReads from "./FollowerReads.ts"
-import * as Grace from "./Grace.ts"
 import { broken } from "./Invariants.ts"
 import * as LevelChange from "./LevelChange.ts"
 import * as Membership from "./Membership.ts"
 import type { Message } from "./Message.ts"
-import * as Moves from "./Moves.ts"
 import * as NewServer from "./NewServer.ts"
 import type { NodeId } from "./NodeId.ts"
 import { committedConfiguration, isBeginning, isLeader, knownLeader, type NodeState } from "./NodeState.ts"
@@ -66,7 +66,7 @@ export interface Stepped {
  * @since 0.1.0
  */
 export const nextDeadlineMs = (state: NodeState): number =>
-  isLeader(state) ? Math.min(state.deadlineMs, state.role.announceMs) : Grace.electionDeadlineMs(state)
+  isLeader(state) ? Math.min(state.deadlineMs, state.role.announceMs) : AdaptiveTimeouts.electionDeadlineMs(state)
 
 /**
  * Returns the next state of a server after `event`, which it handles at monotonic time `nowMs`, and
@@ -104,7 +104,7 @@ export const nextDeadlineMs = (state: NodeState): number =>
 export const step = (before: NodeState, event: Event, nowMs: number): Stepped => {
   const turn = Turn.make(nowMs)
   const state = FollowerReads.refuseOutdated(before, dispatch(before, event, turn), turn)
-  const prepared = LevelChange.follow(Beginning.prepare(state, turn), turn)
+  const prepared = LevelChange.follow(Bootstrap.prepare(state, turn), turn)
   return { state: prepared, commands: collectCommands(before, prepared, turn) }
 }
 
@@ -131,7 +131,7 @@ const dispatch = (state: NodeState, event: Event, turn: Turn.Turn): NodeState =>
     case "SnapshotTaken":
       return Compaction.onSnapshotTaken(state, event.snapshot, turn)
     case "SnapshotFailed":
-      return onSnapshotFailed(event.isUnwritable === true ? Beginning.onUnwritable(state) : state, turn)
+      return onSnapshotFailed(event.isUnwritable === true ? Bootstrap.onUnwritable(state) : state, turn)
     case "SnapshotSent":
       return isLeader(state) ? Compaction.onSnapshotSent(state, event.peer) : state
     case "SnapshotPieceReceived":
@@ -215,7 +215,7 @@ const onInstallSnapshot = (
   turn: Turn.Turn
 ): NodeState => {
   const { from, term } = event
-  if (from === state.id && event._tag === "SnapshotReceived") return Beginning.onPrepared(state, event.snapshot, turn)
+  if (from === state.id && event._tag === "SnapshotReceived") return Bootstrap.onPrepared(state, event.snapshot, turn)
   if (term < state.term || !isBelievable(state, term)) {
     return event._tag === "SnapshotReceived" ? Compaction.discard(state, event.snapshot, turn) : state
   }
@@ -349,12 +349,12 @@ const collectCommands = (before: NodeState, after: NodeState, turn: Turn.Turn): 
     ? undefined
     : { term: after.term, votedFor: after.votedFor }
   const write: Write = { hardState: votes, install: turn.install, entries: turn.appended }
-  if (!isEmptyWrite(write) || turn.promises.length > 0) {
+  if (!isEmptyWrite(write) || turn.afterSync.length > 0) {
     // `Accept` comes first, so that the driver knows whose command an entry is before the entry can
     // reach the disk. Messages come next, because other disks take as long as this one.
     const next = commands.findIndex(({ _tag }) => _tag !== "Accept" && _tag !== "Send")
     const at = next === -1 ? commands.length : next
-    commands.splice(at, 0, { _tag: "Persist", write, then: turn.promises })
+    commands.splice(at, 0, { _tag: "Persist", write, then: turn.afterSync })
   }
   if (turn.install !== undefined) commands.push({ _tag: "Restore", last: turn.install.snapshot.last })
   else if (after.commitIndex > before.commitIndex) {
@@ -364,7 +364,7 @@ const collectCommands = (before: NodeState, after: NodeState, turn: Turn.Turn): 
   if (latest !== before.configuration.latest) {
     const committed = committedConfiguration(after).configuration
     const wasMember = Configuration.isMember(before.configuration.latest, before.id)
-    const stayed = Moves.membersThroughout(before.configuration, after.configuration)
+    const stayed = AddressChange.membersThroughout(before.configuration, after.configuration)
     commands.push({
       _tag: "AnnounceConfiguration",
       configuration: latest,

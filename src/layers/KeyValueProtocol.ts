@@ -14,7 +14,17 @@ import * as Protocol from "./kv/v1/Protocol.ts"
 import type { StoreAnswer, StoreQuery, StoreResult } from "./kv/v2/Messages.ts"
 import { type CommandWithJobs as StoreCommand, protocol } from "./queue/model/JobCodecs.ts"
 
-export * from "./kv/model/Limits.ts"
+export {
+  keyBytesMax,
+  keyProblem,
+  listBytesMax,
+  listLimitDefault,
+  listLimitMax,
+  Revision,
+  valueBytesMax,
+  valueBytesMaxDefault,
+  valueProblem
+} from "./kv/model/Limits.ts"
 export { Answer, Command, Item, Query, Result } from "./kv/v1/Commands.ts"
 
 /**

@@ -1,13 +1,11 @@
-/**
- * Scheduled jobs for programs without Effect.
- */
+/** Scheduled jobs for programs without Effect. */
 import * as Effect from "effect/Effect"
 import * as CronJob from "../layers/cron/CronJob.ts"
 import * as CronRun from "../layers/cron/CronRun.ts"
 import { refuseIf } from "../layers/kv/client/StoreAccess.ts"
 import * as Locks from "./Locks.ts"
 import { type Abortable, onlySignal, type Promises } from "./Runner.ts"
-import { noticingEnd } from "./Workload.ts"
+import { noticingEnd } from "./RunningWork.ts"
 
 /**
  * A run of a job, for the work that it does.

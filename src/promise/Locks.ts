@@ -1,6 +1,4 @@
-/**
- * Locks, elections, semaphores, barriers and counters for programs without Effect.
- */
+/** Locks, elections, semaphores, barriers and counters for programs without Effect. */
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -8,7 +6,7 @@ import * as Barrier from "../layers/coordination/Barrier.ts"
 import type { Contender, Standing } from "../layers/coordination/Contender.ts"
 import * as Counter from "../layers/coordination/Counter.ts"
 import * as Election from "../layers/coordination/Election.ts"
-import { finishWithin, unlessRequested } from "../layers/coordination/Finishing.ts"
+import { finishWithin, unlessRequested } from "../layers/coordination/GracefulStop.ts"
 import type { Held } from "../layers/coordination/HeldLock.ts"
 import * as Lock from "../layers/coordination/Lock.ts"
 import type { Options } from "../layers/coordination/LockOptions.ts"
@@ -26,7 +24,7 @@ import {
   streamWithOnlySignal,
   timeLimitReached
 } from "./Runner.ts"
-import * as PromiseStore from "./Store.ts"
+import * as Store from "./Store.ts"
 
 /**
  * A lock, a leadership or permits that this program holds.
@@ -62,7 +60,7 @@ export interface HeldLock {
    * The key-value store. Its writes fail with `LockLost`, and are not applied, once the lock is
    * lost. If the lease ends before the cluster has answered a write, `outcome` is "unknown".
    */
-  readonly store: PromiseStore.PromiseStore
+  readonly store: Store.PromiseStore
 }
 
 /**
@@ -168,7 +166,7 @@ export const running = <A>(
   Effect.contextWith((context) => {
     const controller = new AbortController()
     const { isHeld, key, name, remainingMs, store, token } = held
-    const fenced: PromiseStore.Requests = {
+    const fenced: Store.Requests = {
       run: (ask, options) => promises.run((_, others) => ask(store, others), options),
       iterate: (ask, options) => promises.iterate((_, others) => ask(store, others), options),
       follow: (ask, options) => promises.follow((_, others, from) => ask(store, others, from), options),
@@ -181,7 +179,7 @@ export const running = <A>(
       isHeld,
       signal: controller.signal,
       remainingMs: () => Effect.runSyncWith(context)(remainingMs),
-      store: PromiseStore.make(fenced)
+      store: Store.make(fenced)
     }
     const ending = Effect.map(awaitLoss(held), (loss): Ending => {
       if (loss !== undefined) return { reason: withStatus(loss), isPatient: true }

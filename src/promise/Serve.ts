@@ -1,6 +1,4 @@
-/**
- * A server for programs without Effect.
- */
+/** A server for programs without Effect. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -15,15 +13,15 @@ import * as DefectReporter from "../layers/http/DefectReporter.ts"
 import * as LogLevel from "../layers/http/LogLevel.ts"
 import * as Arguments from "../layers/kv/Arguments.ts"
 import type { KeyValueClient } from "../layers/kv/KeyValueClient.ts"
-import * as Expected from "../layers/server/Expected.ts"
 import * as Logging from "../layers/server/Logging.ts"
 import type { Options, StoreLimits } from "../layers/server/Options.ts"
 import * as ProgramServers from "../layers/server/ProgramServers.ts"
 import * as Server from "../layers/server/Server.ts"
 import { invalid } from "../layers/server/ServerError.ts"
+import * as ValidValues from "../layers/server/ValidValues.ts"
 import type { Databases } from "../layers/sql/model/Options.ts"
-import { announceStop } from "../layers/storage/wal/Lock.ts"
-import type { PlainMachine } from "../services/machines/PlainMachine.ts"
+import { announceStop } from "../layers/storage/wal/DirectoryLock.ts"
+import type { PlainMachine } from "../services/named-machines/PlainMachine.ts"
 import type { RaftClient } from "../services/RaftClient.ts"
 import type { SettingsError } from "../services/RaftErrors.ts"
 import type { Abortable } from "./Runner.ts"
@@ -152,7 +150,7 @@ const report = (error: Server.Failure) =>
 const wordProblem = (name: string, given: string | undefined, words: ReadonlyArray<string>): string | undefined =>
   given === undefined || words.includes(given)
     ? undefined
-    : `${name}: expected ${Expected.oneOf(words)}, but it is ${Arguments.shown(given)}`
+    : `${name}: expected ${ValidValues.oneOf(words)}, but it is ${Arguments.shown(given)}`
 
 const logProblem = ({ log, logFormat, logLevel }: ProcessOptions): string | undefined => {
   if (log !== undefined && typeof log !== "function") return "log: must be a function"

@@ -4,7 +4,11 @@
  */
 import type { Canary } from "./canaries.ts"
 
-const directed = { file: "src/domain/Rivals.ts", caughtBy: "tests", tests: ["test/domain/Rivals.test.ts"] } as const
+const directed = {
+  file: "src/domain/SplitVotes.ts",
+  caughtBy: "tests",
+  tests: ["test/domain/SplitVotes.test.ts"]
+} as const
 
 export const canaries: ReadonlyArray<Canary> = [
   {
@@ -12,7 +16,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "V4",
     bug: "no pre-candidate yields to its rival",
     file: "src/domain/Election.ts",
-    find: "if (message.voteGranted && Rivals.isYielding(state, turn.nowMs)) return state",
+    find: "if (message.voteGranted && SplitVotes.isYielding(state, turn.nowMs)) return state",
     replace: "",
     caughtBy: "tests",
     tests: ["test/services/RaftNodeFailover.test.ts"],

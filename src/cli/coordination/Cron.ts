@@ -4,29 +4,30 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import type { RequestError } from "../../layers/coordination/PassingFailures.ts"
+import type { RequestError } from "../../layers/coordination/TransientFailures.ts"
 import * as History from "../../layers/cron/CronHistory.ts"
 import * as CronJob from "../../layers/cron/CronJob.ts"
 import { jobKey } from "../../layers/cron/CronRecords.ts"
 import * as CronRun from "../../layers/cron/CronRun.ts"
+import { defaults, missedMax, runsMax } from "../../layers/cron/Limits.ts"
 import { KeyValueClient } from "../../layers/kv/KeyValueClient.ts"
 import { StopRequest } from "../../services/StopRequest.ts"
 import { duration, shellWord } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import * as Executable from "../Executable.ts"
-import { CommandFailed, usageError } from "../Outcome.ts"
+import { CommandFailed, usageError } from "../ExitCodes.ts"
 import * as Sources from "../settings/Sources.ts"
 import { Stopping } from "../Signals.ts"
-import * as Shown from "../store/Shown.ts"
+import * as KeyFormatting from "../store/KeyFormatting.ts"
 import * as StoreRequest from "../store/StoreRequest.ts"
 import * as Duration from "../text/Duration.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
-import * as Options from "./Options.ts"
-import * as Refusal from "./Refusal.ts"
-import * as Relay from "./Relay.ts"
-import * as Run from "./Run.ts"
+import * as LockFlags from "./LockFlags.ts"
+import * as RefusalMonitor from "./RefusalMonitor.ts"
+import * as RunWhileHeld from "./RunWhileHeld.ts"
+import * as SignalRelay from "./SignalRelay.ts"
 
 /** The number of planned runs that are shown. */
 const plannedMax = 3
@@ -46,7 +47,7 @@ const whyNone = ({ isPaused }: Pick<CronJob.JobStatus, "isPaused">): string =>
 const list = Effect.fnUntraced(function*(flags: Client.Flags) {
   const jobs = yield* read(flags, CronJob.list)
   const rows = jobs.map(({ isPaused, last, name, next, schedule, timeZone }) => [
-    Shown.text(name),
+    KeyFormatting.text(name),
     schedule,
     timeZone,
     last === undefined ? "-" : time(last.at),
@@ -79,9 +80,9 @@ const show = Effect.fnUntraced(function*(flags: Client.Flags, name: string) {
   const rows = runs.toReversed().map((run) => [
     time(run.at),
     run.status,
-    Shown.text(run.label) || "-",
+    KeyFormatting.text(run.label) || "-",
     took(run),
-    run.error === undefined ? "" : Shown.text(run.error)
+    run.error === undefined ? "" : KeyFormatting.text(run.error)
   ])
   const next = planned.map((at) => [time(at), "planned"])
   yield* Client.print(
@@ -113,17 +114,19 @@ interface Change {
 const changes: Readonly<Record<"delete" | "start" | "pause" | "resume", Change>> = {
   delete: {
     ask: CronJob.remove,
-    done: (name: string) => [{ deleted: name }, `${Shown.text(name)} and its past runs are deleted`]
+    done: (name: string) => [{ deleted: name }, `${KeyFormatting.text(name)} and its past runs are deleted`]
   },
   start: {
     ask: CronJob.start,
-    done: (name: string) => [{ started: name }, `${Shown.text(name)} runs now, if a program has it and no run lasts`]
+    done: (
+      name: string
+    ) => [{ started: name }, `${KeyFormatting.text(name)} runs now, if a program has it and no run lasts`]
   },
   pause: {
     ask: CronJob.pause,
-    done: (name: string) => [{ paused: name }, `${Shown.text(name)} begins no more runs until --resume`]
+    done: (name: string) => [{ paused: name }, `${KeyFormatting.text(name)} begins no more runs until --resume`]
   },
-  resume: { ask: CronJob.resume, done: (name: string) => [{ resumed: name }, `${Shown.text(name)} goes on`] }
+  resume: { ask: CronJob.resume, done: (name: string) => [{ resumed: name }, `${KeyFormatting.text(name)} goes on`] }
 }
 
 const change = Effect.fnUntraced(function*(flags: Client.Flags, name: string, { ask, done }: Change) {
@@ -133,7 +136,7 @@ const change = Effect.fnUntraced(function*(flags: Client.Flags, name: string, { 
   yield* Client.print(flags, json, text)
 })
 
-interface RunFlags extends Client.Flags, Options.Given {
+interface RunFlags extends Client.Flags, LockFlags.Given {
   readonly schedule: string
   readonly timeZone: string
   readonly missed: number
@@ -157,30 +160,30 @@ const run = Effect.fnUntraced(function*(flags: RunFlags) {
       } "0 3 * * *" -- COMMAND`
     )
   }
-  const command = yield* Options.readCommand("cron", { ...flags, name: `${shellWord(name)} "0 3 * * *"` })
+  const command = yield* LockFlags.readCommand("cron", { ...flags, name: `${shellWord(name)} "0 3 * * *"` })
   // A service manager that stops this program gets a success.
   const stopping = yield* Stopping
   stopping.exitCode = 0
   const perform = Effect.fnUntraced(function*(held: CronJob.Run) {
     const environment = { TITAN_CRON_TIME: time(held.at) }
-    const { exitCode, isStopped } = yield* Run.run({ ...command, environment }, held)
+    const { exitCode, isStopped } = yield* RunWhileHeld.run({ ...command, environment }, held)
     if (isStopped) return yield* Effect.interrupt
     if (exitCode !== 0) return yield* new CommandFailed({ exitCode, message: `exit code ${exitCode}` })
   })
   const limit = Option.isNone(flags.timeLimit)
     ? {}
     : { timeLimit: yield* Duration.parseMs("--time-limit", flags.timeLimit.value) }
-  const options = { ...Options.ofLock(flags, command), timeZone, missed, overlap, restarts, ...limit }
+  const options = { ...LockFlags.ofLock(flags, command), timeZone, missed, overlap, restarts, ...limit }
   const job = CronRun.run(name, schedule, perform, options).pipe(
-    Effect.provideService(StopRequest, Relay.stopAsked)
+    Effect.provideService(StopRequest, SignalRelay.stopAsked)
   )
-  yield* Run.withStore(flags, Effect.as(Effect.raceFirst(job, Refusal.refusal(jobKey(name))), 0))
+  yield* RunWhileHeld.withStore(flags, Effect.as(Effect.raceFirst(job, RefusalMonitor.refusal(jobKey(name))), 0))
 })
 
 export const command = Command.make("cron", {
   name: Argument.String("JOB").pipe(
     Argument.optional,
-    Argument.withDescription("Name of a job. Alone, it shows the last 100 runs of the job and the next ones")
+    Argument.withDescription(`Name of a job. Alone, it shows the last ${runsMax} runs of the job and the next ones`)
   ),
   schedule: Argument.String("SCHEDULE").pipe(
     Argument.optional,
@@ -188,23 +191,25 @@ export const command = Command.make("cron", {
       "Cron expression, such as \"0 3 * * *\". The command gets the time of its run as TITAN_CRON_TIME"
     )
   ),
-  command: Options.command,
+  command: LockFlags.command,
   timeZone: Flag.String("time-zone").pipe(
     Flag.withDefault("UTC"),
     Flag.withDescription("Time zone of the schedule, such as Europe/Berlin; default UTC")
   ),
   missed: WholeNumber.flag("missed").pipe(
-    Flag.withDefault(1),
-    Flag.withDescription("Number of missed runs to make up for, at most 100; default 1, the latest")
+    Flag.withDefault(defaults.missed),
+    Flag.withDescription(
+      `Number of missed runs to make up for, at most ${missedMax}; default ${defaults.missed}, the latest`
+    )
   ),
   overlap: Flag.Literals("overlap", ["wait", "skip", "parallel"]).pipe(
-    Flag.withDefault("wait"),
-    Flag.withDescription("What a run does if the previous one still lasts; default wait")
+    Flag.withDefault(defaults.overlap),
+    Flag.withDescription(`What a run does if the previous one still lasts; default ${defaults.overlap}`)
   ),
   restarts: WholeNumber.flag("restarts").pipe(
-    Flag.withDefault(0),
+    Flag.withDefault(defaults.restarts),
     Flag.withDescription(
-      "How often another machine repeats a run whose machine has died or lost its connection for longer than --ttl; default 0"
+      `How often another machine repeats a run whose machine has died or lost its connection for longer than --ttl; default ${defaults.restarts}`
     )
   ),
   timeLimit: PlainFlag.optionalText(
@@ -218,7 +223,7 @@ export const command = Command.make("cron", {
     "delete",
     "Delete the job and its past runs. Programs that still have the job create it again"
   ),
-  ...Options.flags,
+  ...LockFlags.flags,
   ...Client.flags
 }, (flags) =>
   Effect.gen(function*() {

@@ -3,10 +3,10 @@ import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { type EndpointSnapshot, RaftClient } from "../../services/RaftClient.ts"
 import * as Client from "../Client.ts"
-import { CommandFailed, failed } from "../Outcome.ts"
+import { CommandFailed, failed } from "../ExitCodes.ts"
 import * as Table from "../text/Table.ts"
 import * as Restore from "./Restore.ts"
-import * as Save from "./Save.ts"
+import * as SnapshotSave from "./SnapshotSave.ts"
 
 const heading = ["ENDPOINT", "INDEX", "TERM", "BYTES", "TOOK"]
 
@@ -58,5 +58,5 @@ export const command = Command.make("snapshot").pipe(
   Command.withDescription(
     "Save, inspect and restore backups; take snapshots, which servers also do by themselves as their logs grow"
   ),
-  Command.withSubcommands([Save.command, Restore.status, Restore.command, take])
+  Command.withSubcommands([SnapshotSave.command, Restore.status, Restore.command, take])
 )

@@ -1,10 +1,8 @@
-/**
- * Reads who holds a lock or leads, and who waits.
- */
+/** Reads who holds a lock or leads, and who waits. */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Entry, RangeError, Service } from "../kv/KeyValueClient.ts"
-import { prefixOf } from "../kv/Names.ts"
+import { prefixOf } from "../kv/ReservedPrefixes.ts"
 
 /**
  * A program that holds a lock or waits for it.

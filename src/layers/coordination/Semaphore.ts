@@ -7,15 +7,16 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { refuseIf } from "../kv/client/StoreAccess.ts"
 import { KeyValueClient, type RangeError } from "../kv/KeyValueClient.ts"
-import { prefixOf } from "../kv/Names.ts"
+import { prefixOf } from "../kv/ReservedPrefixes.ts"
 import { holdSeat } from "./Acquisition.ts"
 import { type SizeMismatch, sizeProblem } from "./AgreedSize.ts"
 import { listContenders, type Standing } from "./Contender.ts"
 import { type Held, whileHolding } from "./HeldLock.ts"
+import { permitsMax } from "./Limits.ts"
 import type { LockError } from "./Lock.ts"
 import * as Request from "./LockOptions.ts"
 import { Seats } from "./Permits.ts"
-import { isHolder } from "./SeatKeys.ts"
+import { isHolder } from "./SemaphoreKeys.ts"
 
 export { LockLost } from "../kv/KeyValueClient.ts"
 export { LockTimeout } from "./Acquisition.ts"
@@ -38,8 +39,6 @@ export interface Permits {
   /** The number of permits that the work needs. Default: 1. */
   readonly take?: number
 }
-
-const permitsMax = 1_000_000
 
 /**
  * Waits for permits, and holds them until the scope closes. The caller has to end its work when

@@ -1,12 +1,10 @@
-/**
- * Reads jobs with their past and planned runs.
- */
+/** Reads jobs with their past and planned runs. */
 import * as Clock from "effect/Clock"
 import * as Cron from "effect/Cron"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Entry, RangeError, Service } from "../kv/KeyValueClient.ts"
-import { nameIn } from "../kv/Names.ts"
+import { nameIn } from "../kv/ReservedPrefixes.ts"
 import { findMissed } from "./CronDecision.ts"
 import * as Records from "./CronRecords.ts"
 import { Occurrences } from "./CronSchedule.ts"

@@ -12,17 +12,18 @@ import type * as Scope from "effect/Scope"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
 import { nameProblem } from "../coordination/LockOptions.ts"
-import type { RequestError } from "../coordination/PassingFailures.ts"
+import type { RequestError } from "../coordination/TransientFailures.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { refuseIf } from "../kv/client/StoreAccess.ts"
 import * as Txn from "../kv/client/Txn.ts"
 import { KeyValueClient, type RangeError } from "../kv/KeyValueClient.ts"
-import { claimant } from "./CronClaimant.ts"
 import * as Decision from "./CronDecision.ts"
 import * as History from "./CronHistory.ts"
+import { claimant } from "./CronLease.ts"
 import { isCount, type Options } from "./CronOptions.ts"
 import * as Records from "./CronRecords.ts"
 import * as CronRun from "./CronRun.ts"
+import { plannedDefault, plannedMax } from "./Limits.ts"
 
 export type { JobStatus, PastRun } from "./CronHistory.ts"
 export type { Options } from "./CronOptions.ts"
@@ -110,11 +111,8 @@ export const planned = (
 ): Effect.Effect<ReadonlyArray<Date>, RangeError, KeyValueClient> =>
   Effect.andThen(
     refuseIf(nameProblem(name) ?? plannedProblem(options)),
-    Effect.flatMap(KeyValueClient, (store) => History.planned(store, name, options.limit ?? 10))
+    Effect.flatMap(KeyValueClient, (store) => History.planned(store, name, options.limit ?? plannedDefault))
   )
-
-/** The most times that are computed at once. */
-const plannedMax = 10_000
 
 const plannedProblem = (options: { readonly limit?: number }): string | undefined =>
   Arguments.options(options) ?? KnownOptions.problem(options, { limit: true }, "the list of planned runs")

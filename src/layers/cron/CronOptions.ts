@@ -1,19 +1,17 @@
-/**
- * Checks the arguments of a job before anything is sent to the store.
- */
+/** Checks the arguments of a job before anything is sent to the store. */
 import type * as Cron from "effect/Cron"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Durations from "../../services/Durations.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
-import { finishWithinProblem } from "../coordination/Finishing.ts"
+import { finishWithinProblem } from "../coordination/GracefulStop.ts"
 import * as Request from "../coordination/LockOptions.ts"
 import { programLabel } from "../coordination/ProgramLabel.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { malformed, refuseIf } from "../kv/client/StoreAccess.ts"
-import { missedMax } from "./CronDecision.ts"
 import * as Schedule from "./CronSchedule.ts"
 import type { Options as WorkerOptions } from "./CronWorker.ts"
+import { defaults, missedMax } from "./Limits.ts"
 
 /**
  * Options of a job.
@@ -97,9 +95,9 @@ export const complete = Effect.fnUntraced(function*(
   return {
     name,
     schedule: yield* Effect.fromResult(Result.mapError(Schedule.make(schedule, options.timeZone), malformed)),
-    missed: options.missed ?? 1,
-    overlap: options.overlap ?? "wait",
-    restarts: options.restarts ?? 0,
+    missed: options.missed ?? defaults.missed,
+    overlap: options.overlap ?? defaults.overlap,
+    restarts: options.restarts ?? defaults.restarts,
     ...Request.parseTimes(options),
     label: options.label ?? (yield* programLabel)
   }

@@ -1,13 +1,11 @@
-/**
- * Runs a job, for all interfaces.
- */
+/** Runs a job, for all interfaces. */
 import type * as Cron from "effect/Cron"
 import * as Data from "effect/Data"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Durations from "../../services/Durations.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
-import { finishWithin } from "../coordination/Finishing.ts"
+import { finishWithin } from "../coordination/GracefulStop.ts"
 import type { Held } from "../coordination/HeldLock.ts"
 import type { KeyValueClient } from "../kv/KeyValueClient.ts"
 import { complete, type Options } from "./CronOptions.ts"

@@ -17,17 +17,18 @@ import * as FailureLog from "../../services/FailureLog.ts"
 import type { Malformed } from "../../services/StateMachine.ts"
 import { untilReliable } from "../coordination/Acquisition.ts"
 import { type Held, hold, whileHeld } from "../coordination/HeldLock.ts"
-import { isPassing, type RequestError, untilAnswered } from "../coordination/PassingFailures.ts"
+import { isPassing, type RequestError, untilAnswered } from "../coordination/TransientFailures.ts"
 import { Patience } from "../coordination/WaitLimit.ts"
-import { briefly } from "../kv/client/ClosingTime.ts"
+import { briefly } from "../kv/client/ShutdownDeadline.ts"
 import { KeyValueClient, type Lease, type LeaseLost, type Service } from "../kv/KeyValueClient.ts"
-import { CronChanges, type End, type Started } from "./CronChanges.ts"
-import { type Claimant, claimant } from "./CronClaimant.ts"
 import { CronClocks, isFuture, laterMs } from "./CronClocks.ts"
 import * as Decision from "./CronDecision.ts"
+import { type Claimant, claimant } from "./CronLease.ts"
 import * as Records from "./CronRecords.ts"
 import { isSame, Occurrences, type StoredSchedule } from "./CronSchedule.ts"
+import { CronTransactions, type End, type Started } from "./CronTransactions.ts"
 import { CronView } from "./CronView.ts"
+import { clockMsWarn, errorCharactersMax, retryMs, stopMsMax } from "./Limits.ts"
 
 /** The longest time between two looks at the clock, because clocks jump. */
 const lookMs = 10_000
@@ -38,14 +39,8 @@ const lookMs = 10_000
  */
 const orphanedLooksMax = 6
 
-/** The pause after an error that does not pass by itself, such as a full store. */
-const retryMs = 5000
-
 /** The shortest time between two warnings about such errors, in milliseconds. */
 const warningMs = 60_000
-
-/** A larger difference to the leader's clock is reported, in milliseconds. */
-const clockMsWarn = 10_000
 
 /** The time for which a copy keeps its lease after a run, so that frequent jobs need no new one. */
 const leaseIdle = "2 minutes"
@@ -64,14 +59,6 @@ export type Finish = () => void
 /** The work of a job. */
 export type Work<E, R> = (held: Held, run: Records.Run, finish: Finish) => Effect.Effect<unknown, E, R>
 
-/**
- * The time that a run has for its last request when this program stops, in milliseconds. If the
- * run's lease lasts longer, a program that was not interrupted waits for its end.
- */
-const stopMsMax = 2000
-
-const errorCharactersMax = 500
-
 const describeEnd = (endedAt: number, exit: Exit.Exit<unknown, unknown>): End => {
   if (Exit.isSuccess(exit)) return { endedAt, result: "finished" }
   const error = Cause.squash(exit.cause)
@@ -85,7 +72,7 @@ class Worker<E, R> {
   readonly #work: Work<E, R>
   readonly #claimants: RcRef.RcRef<Claimant, RequestError>
   readonly #runs: FiberSet.FiberSet<void>
-  readonly #changes: CronChanges
+  readonly #changes: CronTransactions
   readonly #view: CronView
   readonly #clocks = new CronClocks()
   #hasRegistered = false
@@ -111,7 +98,7 @@ class Worker<E, R> {
     this.#claimants = claimants
     this.#runs = runs
     this.#view = new CronView(options.name, patience)
-    this.#changes = new CronChanges(store, this.#view, options)
+    this.#changes = new CronTransactions(store, this.#view, options)
     this.#schedule = options.schedule
     this.#occurrences = new Occurrences(options.schedule)
   }

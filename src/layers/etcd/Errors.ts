@@ -1,8 +1,7 @@
-/**
- * The errors of the etcd v3 protocol. Clients compare their texts, so these are exactly etcd's.
- */
+/** The errors of the etcd v3 protocol. Clients compare their texts, so these are exactly etcd's. */
 import * as Data from "effect/Data"
 import * as ErrorTable from "../../services/ErrorTable.ts"
+import { operationsMax } from "./Limits.ts"
 
 /** The codes of gRPC. */
 export const codes = {
@@ -45,7 +44,6 @@ export const leaseTtlTooLarge = error(outOfRange, "too large lease TTL")
 export const requestTooLarge = error(invalidArgument, "request is too large")
 export const tooManyRequests = error(resourceExhausted, "too many requests")
 export const memberBadUrls = error(invalidArgument, "given member URLs are invalid")
-export const memberExists = error(failedPrecondition, "member ID already exist")
 export const peerUrlExists = error(failedPrecondition, "Peer URLs already exists")
 export const memberNotFound = error(notFound, "member not found")
 export const memberNotLearner = error(failedPrecondition, "can only promote a learner member")
@@ -76,7 +74,7 @@ export const permissionDenied = error(codes.permissionDenied, "permission denied
 export const needsLevel3 = error(
   unavailable,
   "not applied: this transaction needs feature level 3, because a nested condition follows a change of its key, " +
-    "or it may change a key twice, or it has more than 128 operations; run titan status to see which servers to upgrade"
+    `or it may change a key twice, or it has more than ${operationsMax} operations; run titan status to see which servers to upgrade`
 )
 
 /** Has no counterpart in etcd, where a watch outlives the permission for its keys. */

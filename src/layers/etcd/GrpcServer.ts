@@ -11,13 +11,14 @@ import type { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
 import type { Team } from "../../services/Teams.ts"
 import * as Http2 from "../http2/Connection.ts"
-import { HeldData } from "../http2/HeldData.ts"
 import * as Hpack from "../http2/Hpack.ts"
+import { MemoryBudget } from "../http2/MemoryBudget.ts"
 import { nobody, type Receiver, type Stream as Http2Stream } from "../http2/Streams.ts"
 import type { Call } from "./Call.ts"
 import { codes, EtcdError } from "./Errors.ts"
 import * as Messages from "./GrpcMessages.ts"
 import * as GrpcTimeout from "./GrpcTimeout.ts"
+import { heldBytesMax, queuedBytesMax } from "./Limits.ts"
 import { binary, type Method, type Streaming, type Unary } from "./Method.ts"
 
 /** Runs `use` with what a call may do, from its headers. The call is valid until `use` ends. */
@@ -164,9 +165,6 @@ const respond = (
   })
 }
 
-/** With more bytes of requests in its queue, a call takes no further ones. */
-const queuedBytesMax = 1 << 20
-
 /** The bytes that a request takes in a queue, besides its own. */
 const queuedBytes = 64
 
@@ -217,9 +215,6 @@ const accept = (method: Method, serving: Serving, request: Hpack.Headers, stream
   }
 }
 
-/** The most bytes of incomplete requests and of responses that clients don't read, in total. */
-const heldBytesMax = 512 << 20
-
 /** `application/grpc-web` is another protocol. */
 const isGrpc = (type = ""): boolean => type === "application/grpc" || /^application\/grpc[+;]/.test(type)
 
@@ -265,7 +260,7 @@ export const make = (
     return nobody
   }
   const connections = new Set<Http2.Connection>()
-  const held = new HeldData(heldBytesMax, teams?.teamOf)
+  const held = new MemoryBudget(heldBytesMax, teams?.teamOf)
   let isLeaving = false
   return {
     connect: (socket, cut) => {

@@ -16,9 +16,10 @@ import * as StoreAccess from "../kv/client/StoreAccess.ts"
 import { groupedRequest, type WatchRequest as Subscribed } from "../kv/v2/Messages.ts"
 import type { Call } from "./Call.ts"
 import { type EtcdError, permissionDenied } from "./Errors.ts"
+import { progressInterval } from "./Limits.ts"
+import * as LocalState from "./LocalState.ts"
 import type * as Messages from "./Messages.ts"
 import { emptyRevision, keysOf, toNumber } from "./Operations.ts"
-import * as OwnState from "./OwnState.ts"
 import type { Given, TypeOf } from "./Protobuf.ts"
 import { type Reached, unavailable, WatchProgress } from "./WatchProgress.ts"
 import { keptEvents } from "./WatchStart.ts"
@@ -52,9 +53,6 @@ const toSubscribed = (request: Messages.WatchCreateRequest): Subscribed => ({
   ...(request.filters.includes(withoutPuts) ? { only: "delete" } : {}),
   ...(request.filters.includes(withoutDeletes) ? { only: "put" } : {})
 })
-
-/** The interval at which etcd tells idle watches the revision, if they want it. */
-const progressInterval = "10 minutes"
 
 /** Returns true if the filters leave nothing. */
 const isSilent = ({ filters }: Messages.WatchCreateRequest): boolean =>
@@ -162,7 +160,7 @@ export class WatchSession {
   /** The state of this server's store. */
   get #described(): Effect.Effect<{ readonly revision: number; readonly compactedRevision: number }, EtcdError> {
     const store = StoreAccess.direct(this.#call.node)
-    return OwnState.readTold(this.#call, (options) => store.readStale({ _tag: "Describe" }, ["Description"], options))
+    return LocalState.readTold(this.#call, (options) => store.readStale({ _tag: "Describe" }, ["Description"], options))
   }
 
   #send(revision: number, response: WatchResponse): Effect.Effect<void> {

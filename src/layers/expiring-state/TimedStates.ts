@@ -1,12 +1,10 @@
-/**
- * Small states that programs share and that expire, such as the number of requests in a window.
- */
+/** Small states that programs share and that expire, such as the number of requests in a window. */
 import type * as Clock from "effect/Clock"
 import type * as Effect from "effect/Effect"
 import type { KeyValueClient } from "../kv/KeyValueClient.ts"
+import { AtomicUpdates, type Codec, type UpdateError } from "./AtomicUpdates.ts"
 import { ExpiryLeases } from "./ExpiryLeases.ts"
-import { FleetClock } from "./FleetClock.ts"
-import { type Codec, type UpdateError, Updates } from "./Updates.ts"
+import { SharedClock } from "./SharedClock.ts"
 
 /** The state as a change finds it. */
 export interface Present<S> {
@@ -44,12 +42,12 @@ const codec = <S>(): Codec<Stored<S>> => ({
 })
 
 export class TimedStates<S> {
-  readonly #updates: Updates<Stored<S>>
-  readonly #clock: FleetClock
+  readonly #updates: AtomicUpdates<Stored<S>>
+  readonly #clock: SharedClock
 
   constructor(store: KeyValueClient["Service"], clock: Clock.Clock) {
-    this.#updates = new Updates(store, new ExpiryLeases(store), codec<S>(), knownMax)
-    this.#clock = new FleetClock(clock)
+    this.#updates = new AtomicUpdates(store, new ExpiryLeases(store), codec<S>(), knownMax)
+    this.#clock = new SharedClock(clock)
   }
 
   /**

@@ -1,6 +1,4 @@
-/**
- * The paths at which programs open connections instead of sending requests.
- */
+/** The paths at which programs open connections instead of sending requests. */
 import * as Context from "effect/Context"
 
 /** Other servers of the cluster connect here. */
@@ -11,7 +9,7 @@ export const clientPath = "/rpc"
 
 /**
  * Called when the caller of a connection is identified as a server. The connection then counts as a
- * server's (`Connections.ts`).
+ * server's (`ConnectionLimits.ts`).
  */
 export const OnPeerIdentified = Context.Reference<() => void>("titan/layers/PeerRpc/Introduced", {
   defaultValue: () => () => {}

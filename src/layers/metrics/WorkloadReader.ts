@@ -6,16 +6,16 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { type Contender, rankContenders, toContender } from "../coordination/Contender.ts"
-import { namesBelow } from "../coordination/NamesBelow.ts"
-import { isHolder } from "../coordination/SeatKeys.ts"
+import { namesBelow } from "../coordination/NameListing.ts"
+import { isHolder } from "../coordination/SemaphoreKeys.ts"
 import * as CronHistory from "../cron/CronHistory.ts"
 import * as CronRecords from "../cron/CronRecords.ts"
 import { Occurrences } from "../cron/CronSchedule.ts"
 import { KeyValueClient, type RangeError, type Service } from "../kv/KeyValueClient.ts"
-import { prefixOf, unescape } from "../kv/Names.ts"
+import { prefixOf, unescape } from "../kv/ReservedPrefixes.ts"
 import * as JobQueue from "../queue/JobQueue.ts"
 import { keysOf, type QueueKeys, splitKey } from "../queue/model/QueueKeys.ts"
-import * as NameLimit from "./NameLimit.ts"
+import * as CardinalityLimit from "./CardinalityLimit.ts"
 import type { CronField, LockField, QueueField, Row, Workload } from "./Workload.ts"
 
 /** Returns how long ago a revision was written, in milliseconds. */
@@ -172,13 +172,13 @@ const longMs = 60_000
 /** Returns an effect that reads the workload. It must not run twice at the same time. */
 export const make = (store: Service, ageOf: AgeOf): Effect.Effect<Workload, { readonly _tag: string }> => {
   const readLocks = makeLockReader(store, ageOf)
-  const limitQueues = NameLimit.make<QueueField>(({ failed = 0, oldestMs = 0, paused }) =>
+  const limitQueues = CardinalityLimit.make<QueueField>(({ failed = 0, oldestMs = 0, paused }) =>
     failed + (paused === 1 ? 0 : Math.floor(oldestMs / longMs))
   )
-  const limitCron = NameLimit.make<CronField>(({ failed = 0, overdueMs = 0 }) =>
+  const limitCron = CardinalityLimit.make<CronField>(({ failed = 0, overdueMs = 0 }) =>
     failed + Math.floor(overdueMs / longMs)
   )
-  const limitLocks = NameLimit.make<LockField>(({ waitedMs = 0 }) => Math.floor(waitedMs / longMs))
+  const limitLocks = CardinalityLimit.make<LockField>(({ waitedMs = 0 }) => Math.floor(waitedMs / longMs))
   return Effect.gen(function*() {
     const nowMs = Number(yield* Clock.monotonicTimeNanos) / 1e6
     return {

@@ -1,17 +1,15 @@
-/**
- * Effect's `KeyValueStore` on the replicated store.
- */
+/** Effect's `KeyValueStore` on the replicated store. */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as EffectStore from "effect/persistence/KeyValueStore"
 import * as Stream from "effect/Stream"
 import * as KnownOptions from "../../services/KnownOptions.ts"
+import { AtomicUpdates } from "../expiring-state/AtomicUpdates.ts"
 import { describe } from "../expiring-state/ErrorMessages.ts"
 import { ExpiryLeases } from "../expiring-state/ExpiryLeases.ts"
-import { Updates } from "../expiring-state/Updates.ts"
 import { KeyValueClient } from "../kv/KeyValueClient.ts"
-import { prefixOf } from "../kv/Names.ts"
+import { prefixOf } from "../kv/ReservedPrefixes.ts"
 import * as StoredValue from "./StoredValue.ts"
 
 /**
@@ -32,7 +30,7 @@ const make = (store: KeyValueClient["Service"], prefix: string): EffectStore.Key
     const message = describe(method, cause, prefix, key)
     return new EffectStore.KeyValueStoreError({ method, ...(key === undefined ? {} : { key }), message, cause })
   }
-  const updates = new Updates(store, new ExpiryLeases(store), { encode: identity, decode: identity }, 0)
+  const updates = new AtomicUpdates(store, new ExpiryLeases(store), { encode: identity, decode: identity }, 0)
   const read = <A>(method: string, key: string, convert: (stored: Uint8Array) => A) =>
     Effect.mapBoth(store.get(prefix + key), {
       onFailure: failed(method, key),

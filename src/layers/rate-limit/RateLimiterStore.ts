@@ -1,6 +1,4 @@
-/**
- * Rate limits under a prefix of the key-value store.
- */
+/** Rate limits under a prefix of the key-value store. */
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -8,12 +6,10 @@ import * as RateLimiter from "effect/persistence/RateLimiter"
 import { describe } from "../expiring-state/ErrorMessages.ts"
 import { TimedStates } from "../expiring-state/TimedStates.ts"
 import type { Service } from "../kv/KeyValueClient.ts"
-import { prefixOf } from "../kv/Names.ts"
+import { prefixOf } from "../kv/ReservedPrefixes.ts"
 import { consume, type Phase, reject } from "./AdaptiveLimit.ts"
+import { refillMsMax } from "./Limits.ts"
 import { type Bucket, takeFromBucket, takeFromWindow, type Window } from "./RateLimitCounts.ts"
-
-/** The longest time that is stored, in milliseconds. A limit of 0 never refills. */
-const refillMsMax = 2 ** 50
 
 const millis = (duration: Duration.Duration): number => Math.min(refillMsMax, Duration.toMillis(duration))
 

@@ -9,9 +9,9 @@ import { RaftNode } from "../../services/RaftNode.ts"
 import { RecentEvents } from "../../services/RecentEvents.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import type * as Dashboard from "../ui/Dashboard.ts"
-import type { Cluster } from "./Cluster.ts"
 import * as ClusterName from "./ClusterName.ts"
-import * as OwnClient from "./OwnClient.ts"
+import type { Cluster } from "./ClusterSettings.ts"
+import * as EmbeddedClient from "./EmbeddedClient.ts"
 import type * as Security from "./Security.ts"
 import { isDashboardPath } from "./UserRoutes.ts"
 
@@ -39,7 +39,10 @@ const load = Effect.fnUntraced(function*(
     tokens,
     valueBytesMax,
     clientOf: (token) =>
-      Layer.provide(OwnClient.ofCaller(cluster, { tls, tokens }, own.urlOf, token), Layer.succeed(RaftNode, own.node))
+      Layer.provide(
+        EmbeddedClient.ofCaller(cluster, { tls, tokens }, own.urlOf, token),
+        Layer.succeed(RaftNode, own.node)
+      )
   })
 })
 

@@ -5,8 +5,8 @@ import * as KnownOptions from "../../services/KnownOptions.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
 import { shown } from "../kv/Arguments.ts"
 import { flags } from "../kv/client/StoreArguments.ts"
-import { nameProblem } from "../sql/model/Limits.ts"
-import { type DatabaseOptions, type Databases, statementMsLongest } from "../sql/model/Options.ts"
+import { nameProblem, statementMsLongest } from "../sql/model/Limits.ts"
+import { type DatabaseOptions, type Databases } from "../sql/model/Options.ts"
 import type { Described } from "../sql/server/Databases.ts"
 import { invalid } from "./ServerError.ts"
 import { complete, type Values } from "./ServerSettings.ts"
@@ -165,7 +165,7 @@ const readMigrations = Effect.fnUntraced(function*(given: DatabaseOptions["migra
 
 const loadAdditions = Effect.fnUntraced(function*(options: DatabaseOptions, setting: string) {
   if (options.functions === undefined && options.extensions === undefined) return {}
-  const { make } = yield* Effect.promise(() => import("../sql/server/Additions.ts"))
+  const { make } = yield* Effect.promise(() => import("../sql/server/UserFunctions.ts"))
   return yield* Effect.try({
     try: () => ({ additions: make(options) }),
     catch: (error) => invalid(`${setting}: ${Object(error).message}`)

@@ -9,13 +9,13 @@ import type { SettingsError } from "../../services/RaftErrors.ts"
 import { shown } from "../kv/Arguments.ts"
 import * as NamedLayers from "../kv/machine/NamedLayers.ts"
 import type { Databases } from "../sql/model/Options.ts"
-import type { PeerProtocol } from "./Composition.ts"
 import * as DatabaseSettings from "./DatabaseSettings.ts"
 import * as OptionNames from "./OptionNames.ts"
-import type { Description } from "./Preparation.ts"
 import * as SecretFile from "./SecretFile.ts"
 import { invalid } from "./ServerError.ts"
+import type { PeerProtocol } from "./ServerLayer.ts"
 import * as SettingNames from "./SettingNames.ts"
+import type { Description } from "./Startup.ts"
 
 /**
  * The options of a server. Only `id`, `directory`, and either `peers` or `join` are needed. Every
@@ -46,7 +46,7 @@ export interface Options
   readonly join?: ReadonlyArray<string> | undefined
   /** With `join`: the server gets the log, but never votes. */
   readonly learner?: boolean | undefined
-  /** The address to listen on, as `HOST:PORT`. Default: that of this server's URL. */
+  /** The address to listen on, as `HOST:PORT`. Default: the one in this server's URL. */
   readonly listen?: string | undefined
   /** The address on which clients of etcd can use this server, as `HOST:PORT`. Default: none. */
   readonly etcdListen?: string | undefined

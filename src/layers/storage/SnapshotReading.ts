@@ -4,8 +4,9 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { Buffer } from "node:buffer"
 import type { Snapshot } from "../../domain/Snapshot.ts"
-import * as ContentEnd from "../../services/ContentEnd.ts"
+import * as SnapshotSeek from "../../services/SnapshotSeek.ts"
 import type { SnapshotReader, StorageError } from "../../services/Storage.ts"
+import { checkedBytesPerSecond } from "./Limits.ts"
 import { blockBytes, Blocks, type Checksums, corrupt, damageIn, describe, type Read } from "./SnapshotBlocks.ts"
 import { check, failed, type Layout, pieceBytes, unsupported } from "./SnapshotRecovery.ts"
 import * as File from "./wal/File.ts"
@@ -55,7 +56,7 @@ const afterCheck = (path: string, read: Read, sizeBytes: number): SnapshotReader
 
 const inBlocks = (path: string, read: Read, { checksums, contentAt }: Layout): SnapshotReader["content"] => {
   const blocks = new Blocks(path, read, checksums)
-  return ContentEnd.attach(blocks.content(contentAt, Infinity), (bytes) => blocks.content(contentAt, bytes))
+  return SnapshotSeek.attach(blocks.content(contentAt, Infinity), (bytes) => blocks.content(contentAt, bytes))
 }
 
 /** Opens a snapshot. Without `layout`, its content begins with a check of the whole file. */
@@ -69,9 +70,6 @@ export const open = (
     const content = layout === undefined ? afterCheck(path, read, snapshot.sizeBytes) : inBlocks(path, read, layout)
     return { snapshot, content, read }
   })
-
-/** The pace of `findDamage`, which leaves the disk and the event loop to the server's work. */
-const checkedBytesPerSecond = 32 << 20
 
 /** Verifies all blocks slowly, while `isWanted` returns true. Describes the first damage. */
 export const findDamage = (

@@ -6,7 +6,7 @@
  * - `storage/wal/Record.ts`: the format of a record, and how to tell a torn tail from damage
  * - `storage/wal/Segment.ts`: the format of a segment file, and what a crash can leave of it
  * - `storage/wal/Recovery.ts`, `storage/wal/Writer.ts`: reading the log back, and appending to it
- * - `storage/wal/Lock.ts`: the lock against a second process
+ * - `storage/wal/DirectoryLock.ts`: the lock against a second process
  * - `SnapshotFormat.ts`: the format of a snapshot, and its verification
  * - `DisksFile.ts`: the known disks of the other servers
  * - `MachineFile.ts`: the schemas of the state machines that wrote the log
@@ -35,17 +35,21 @@ import { type Identity, type Recovered, Storage, StorageError } from "../../serv
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import * as DisksFile from "./DisksFile.ts"
 import * as DisposableFolders from "./DisposableFolders.ts"
+import { segmentBytesDefault, segmentBytesMax, slowWriteMsDefault } from "./Limits.ts"
 import * as MachineFile from "./MachineFile.ts"
 import { Verifying } from "./SnapshotBlocks.ts"
 import * as SnapshotFile from "./SnapshotFile.ts"
 import * as SnapshotRecovery from "./SnapshotRecovery.ts"
+import { failed } from "./SnapshotRecovery.ts"
+import * as ClusterIdCorrection from "./wal/ClusterIdCorrection.ts"
+import { lock } from "./wal/DirectoryLock.ts"
 import * as File from "./wal/File.ts"
-import * as WalIdentity from "./wal/Identity.ts"
-import { lock } from "./wal/Lock.ts"
 import * as Recovery from "./wal/Recovery.ts"
 import * as Segment from "./wal/Segment.ts"
+import { SlowWrites } from "./wal/SlowWrites.ts"
 import * as Writer from "./wal/Writer.ts"
-import { WriteWatch } from "./wal/WriteWatch.ts"
+
+export { segmentBytesDefault, segmentBytesMax } from "./Limits.ts"
 
 /**
  * Options for the storage of one server: its directory, its identity, and the write-ahead log.
@@ -77,25 +81,7 @@ export interface Options {
   readonly slowWriteMs?: number
 }
 
-const slowWriteMsDefault = 1000
-/**
- * The default size of a segment file, in bytes.
- *
- * @category constants
- * @since 0.1.0
- */
-export const segmentBytesDefault = 16 << 20
 const segmentBytesMin = Segment.headerBytes + 1024
-
-/**
- * The maximum of `segmentBytes`, in bytes.
- *
- * @category constants
- * @since 0.1.0
- */
-export const segmentBytesMax = 1 << 30
-
-const failed = (path: string, message: string): StorageError => new StorageError({ reason: "Failed", path, message })
 
 /**
  * Without a synced directory, a power loss could remove a new or renamed file, and with it votes
@@ -124,10 +110,10 @@ const correctCluster = Effect.fnUntraced(function*(
   const stored = yield* Recovery.readHeaders(segments, wanted.nodeId)
   const identity = stored[0]?.header.identity
   if (identity === undefined || identity.clusterId === wanted.clusterId) return
-  if ((yield* WalIdentity.unused(stored)) === undefined) return
+  if ((yield* ClusterIdCorrection.unused(stored)) === undefined) return
   yield* DisksFile.read(directory, identity)
   yield* DisksFile.remove(directory)
-  yield* WalIdentity.renew(directory, { ...identity, clusterId: wanted.clusterId }, segmentBytes)
+  yield* ClusterIdCorrection.renew(directory, { ...identity, clusterId: wanted.clusterId }, segmentBytes)
 })
 
 /**
@@ -178,7 +164,7 @@ interface Directory {
   readonly identity: Identity
   readonly segmentBytes: number
   readonly scope: Scope.Scope
-  readonly watch: WriteWatch
+  readonly watch: SlowWrites
   readonly verifying: Verifying
 }
 
@@ -344,7 +330,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   if (problem !== undefined) return yield* failed(directory, problem)
   const { identity, knownDisks, ...files } = yield* openDirectory(directory, wanted, segmentBytes)
   const [scope, verifying] = [yield* Effect.scope, yield* Verifying]
-  const watch = new WriteWatch(directory, options.slowWriteMs ?? slowWriteMsDefault)
+  const watch = new SlowWrites(directory, options.slowWriteMs ?? slowWriteMsDefault)
   const writing = Semaphore.makeUnsafe(1)
   const deleting = Semaphore.makeUnsafe(1)
   const writingThen = makeWritingThen(writing)

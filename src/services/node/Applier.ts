@@ -19,11 +19,11 @@ import { refusing } from "../machine/StartupCheck.ts"
 import { inSlices } from "../Slices.ts"
 import type { Committed } from "../StateMachine.ts"
 import type { Storage, StorageError } from "../Storage.ts"
+import { FairReads } from "./FairReads.ts"
 import * as FeatureLevels from "./FeatureLevels.ts"
 import { LongQueries } from "./LongQueries.ts"
 import type { Outcome, PendingRequests } from "./PendingRequests.ts"
 import { answerReads, type Parts as ReadParts } from "./ReadAnswers.ts"
-import { ReadTurns } from "./ReadTurns.ts"
 import * as Renumbering from "./Renumbering.ts"
 import * as SessionContent from "./SessionContent.ts"
 import { type Read, WaitingReads } from "./WaitingReads.ts"
@@ -313,7 +313,7 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
   const tasks = yield* Queue.unbounded<Task>()
   let { last, level, sessions } = given.restored
   const long = new LongQueries(() => Queue.offerUnsafe(tasks, { _tag: "Query" }))
-  const turns = new ReadTurns(given.now)
+  const turns = new FairReads(given.now)
   const parts: Parts = { ...given, long, turns, sessions: () => sessions }
   const waiting = new WaitingReads((id) => parts.requests.queryOf(id) !== undefined)
   const renumber = Renumbering.make(parts)

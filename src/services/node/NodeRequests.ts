@@ -21,7 +21,7 @@ import type { CommandTraces } from "./CommandTraces.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 import type * as TurnLoop from "./TurnLoop.ts"
-import type { WriteWindows } from "./WriteWindows.ts"
+import type { WritePacing } from "./WritePacing.ts"
 
 /**
  * One of several commands that are proposed together.
@@ -166,13 +166,11 @@ export interface OwnedRequests extends Pick<NodeRequests, "proposeInSession" | "
  */
 export type Entrance = NodeRequests
 
-/**
- * Requests wait in `requests` until the apply loop, the core or their deadline answers them.
- */
+/** Requests wait in `requests` until the apply loop, the core or their deadline answers them. */
 export interface Parts {
   readonly requests: PendingRequests
   readonly turns: TurnLoop.TurnLoop
-  readonly windows: WriteWindows
+  readonly windows: WritePacing
   readonly applier: Applier.Applier
   readonly now: () => number
   readonly isStopped: () => boolean

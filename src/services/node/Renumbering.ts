@@ -1,17 +1,15 @@
-/**
- * Gives the last entries of a recovered log other numbers in the state (`domain/Bootstrap.ts`).
- */
+/** Gives the last entries of a recovered log other numbers in the state (`domain/Bootstrap.ts`). */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../domain/Entry.ts"
 import type { Renumbering } from "../../domain/Numbering.ts"
 import type { Sessions } from "../../domain/Session.ts"
 import type { StateMachine } from "../StateMachine.ts"
-import type { ApplyWatch } from "./ApplyWatch.ts"
+import type { ApplyMonitor } from "./ApplyMonitor.ts"
 
 interface Parts {
   readonly stateMachine: StateMachine["Service"]
   readonly sessions: () => Sessions
-  readonly watch: ApplyWatch
+  readonly watch: ApplyMonitor
 }
 
 /** Returns an effect for the state after entry `lastApplied`. It changes the state only once. */

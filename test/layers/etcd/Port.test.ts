@@ -17,7 +17,7 @@ import * as Messages from "../../../src/layers/etcd/Messages.ts"
 import { type Method, streaming, unary } from "../../../src/layers/etcd/Method.ts"
 import * as Port from "../../../src/layers/etcd/Port.ts"
 import * as Protobuf from "../../../src/layers/etcd/Protobuf.ts"
-import { Connections, defaults } from "../../../src/layers/http/Connections.ts"
+import { Connections, defaults } from "../../../src/layers/http/ConnectionLimits.ts"
 import * as Frames from "../../../src/layers/http2/Frames.ts"
 import * as Hpack from "../../../src/layers/http2/Hpack.ts"
 import { freePorts } from "../../processes/LocalCluster.ts"
@@ -38,7 +38,7 @@ const described = {
   needs: undefined
 }
 
-it.live("over TLS, every client that offers HTTP/2 gets it", () =>
+it.live("over TLS, a client gets HTTP/2 whenever it offers it", () =>
   Effect.gen(function*() {
     const [port, { options }] = [yield* freePorts(1), tlsOf("n1")]
     yield* Port.listen({

@@ -64,28 +64,32 @@ const logged = <A, E, R>(effect: Effect.Effect<A, E, R>) => {
 describe("StorageFile, with a damaged snapshot", () => {
   const six = nameOf(1, 6)
 
-  it.live("that the log needs, reports a flipped byte or a missing end anywhere", () =>
-    Effect.gen(function*() {
-      const { directory, image } = yield* stopped(5)
-      const size = sizeOf(image, six)
-      const damaged = Array.from({ length: size }, (_, at) => [
-        flip(image, six, at),
-        changed(image, six, (bytes) => bytes.subarray(0, at))
-      ]).flat()
-      for (const [i, found] of [...damaged, without(image, six)].entries()) {
-        restore(directory, found)
-        const { damage, entries, hardState, isReset, prev, snapshot } = yield* recoverOnly(directory)
-        assert.isUndefined(snapshot, `image ${i}`)
-        assert.isFalse(isReset)
-        assert.include(damage, directory)
-        assert.include(damage, "up to entry 5")
-        assert.deepStrictEqual(prev, idOf(1, 5))
-        assert.deepStrictEqual(hardState, { term: 2, votedFor: "n2" })
-        assert.deepStrictEqual(plain(entries), plain(entriesOf(1, 6, 9)))
-      }
-    }).pipe(quietly), { tags: "slow" })
+  it.live(
+    "reports a flipped byte or a missing end anywhere, if the log needs the snapshot",
+    () =>
+      Effect.gen(function*() {
+        const { directory, image } = yield* stopped(5)
+        const size = sizeOf(image, six)
+        const damaged = Array.from({ length: size }, (_, at) => [
+          flip(image, six, at),
+          changed(image, six, (bytes) => bytes.subarray(0, at))
+        ]).flat()
+        for (const [i, found] of [...damaged, without(image, six)].entries()) {
+          restore(directory, found)
+          const { damage, entries, hardState, isReset, prev, snapshot } = yield* recoverOnly(directory)
+          assert.isUndefined(snapshot, `image ${i}`)
+          assert.isFalse(isReset)
+          assert.include(damage, directory)
+          assert.include(damage, "up to entry 5")
+          assert.deepStrictEqual(prev, idOf(1, 5))
+          assert.deepStrictEqual(hardState, { term: 2, votedFor: "n2" })
+          assert.deepStrictEqual(plain(entries), plain(entriesOf(1, 6, 9)))
+        }
+      }).pipe(quietly),
+    { tags: "slow" }
+  )
 
-  it.live("that the log needs, starts, keeps the damaged file, and recovers with a snapshot from the leader", () =>
+  it.live("starts, keeps the damaged file, and recovers with the leader's snapshot if the log needs one", () =>
     Effect.gen(function*() {
       const { directory, image } = yield* stopped(5)
       restore(directory, flip(image, six, 90))
@@ -167,7 +171,7 @@ describe("StorageFile, with a damaged snapshot", () => {
       }
     }))
 
-  it.live("that is unreadable, still starts", () =>
+  it.live("still starts if the file is unreadable", () =>
     Effect.gen(function*() {
       const { directory } = yield* stopped(5)
       Fs.rmSync(Path.join(directory, six))
@@ -231,7 +235,7 @@ describe("StorageFile refuses, and does not change, a directory", () => {
       assert.strictEqual(error.reason, "Foreign")
     }))
 
-  it.live("whose first files are missing although their entries are still needed", () =>
+  it.live("if its first files are missing although their entries are still needed", () =>
     Effect.gen(function*() {
       const directory = yield* temporaryDirectory
       yield* session(layerOf(directory), (storage) =>
@@ -250,7 +254,7 @@ describe("StorageFile refuses, and does not change, a directory", () => {
       }
     }))
 
-  it.live("whose files disagree on where the log begins or ends", () =>
+  it.live("if its files disagree on where the log begins or ends", () =>
     Effect.gen(function*() {
       const directory = yield* temporaryDirectory
       yield* session(layerOf(directory), (storage) =>

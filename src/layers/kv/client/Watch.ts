@@ -5,9 +5,9 @@
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
+import * as Backoff from "../../../services/Backoff.ts"
 import * as RaftClient from "../../../services/RaftClient.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
-import * as Pauses from "../../../services/RestartPauses.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import { store } from "../v1/Protocol.ts"
 import { valuesOfMax, type WatchRequest, watchRequest } from "../v2/Messages.ts"
@@ -276,10 +276,10 @@ class Start {
   }
 }
 
-const ended = new SubscriptionFailed({ reason: "Interrupted", message: "the server ended the watch" })
+export const serverEnded = new SubscriptionFailed({ reason: "Interrupted", message: "the server ended the watch" })
 
 /** The pause before a watch connects again grows from 50 ms to 2 s. */
-const pauses = Schedule.jittered(Pauses.growing({ firstMs: 50, longestMs: 2000 }))
+export const pauses = Schedule.jittered(Backoff.growing({ firstMs: 50, longestMs: 2000 }))
 
 /** Servers of earlier versions refuse `valuesOf`, so they are asked again for all values. */
 const subscribe = (
@@ -316,7 +316,7 @@ export const revisions = (
     })
     const start = new Start(client)
     return Stream.suspend(() => subscribe(client, cursor.connect(), atLeader)).pipe(
-      Stream.concat(Stream.fail(ended)),
+      Stream.concat(Stream.fail(serverEnded)),
       Stream.map((message) => {
         start.accepted()
         return WatchFrames.decode(message).flatMap((event) => cursor.accept(event) ?? [])

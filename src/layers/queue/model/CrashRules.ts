@@ -9,7 +9,7 @@
  * `expiring` ends it after five minutes.
  */
 import { keyBytesMax } from "../../kv/model/Limits.ts"
-import { allSuspects, prefixOf } from "../../kv/Names.ts"
+import { allSuspects, prefixOf } from "../../kv/ReservedPrefixes.ts"
 import type { JobHeader } from "./Job.ts"
 import type { Keys, Stored } from "./JobMoves.ts"
 import { markMs, marksMax } from "./Limits.ts"

@@ -27,9 +27,9 @@ import {
   type Work
 } from "../model/Messages.ts"
 import { DatabaseError, full, type SqlFailure } from "./DatabaseError.ts"
-import { Groups } from "./Groups.ts"
 import * as SlowQueries from "./SlowQueries.ts"
-import { Waiters } from "./Waiters.ts"
+import { TransactionQueue } from "./TransactionQueue.ts"
+import { WriteBatching } from "./WriteBatching.ts"
 
 /** A database of the server that runs in the client's own process. */
 export interface OwnDatabase {
@@ -60,7 +60,7 @@ const secureSeed = (): Uint8Array => {
 /**
  * Most requests share batches. The holder of a turn must wait for no other request, because that
  * may be waiting for the turn. A request for a turn must get its answer at once. A write whose
- * result has no rows may also share its command and its revision (`Groups.ts`).
+ * result has no rows may also share its command and its revision (`WriteBatching.ts`).
  */
 export type Way = "grouped" | "shared" | "holder" | "waiter"
 
@@ -106,7 +106,7 @@ const releasingIfInterrupted = (access: Pick<Access, "run">, sent: ReturnType<Ac
 const direct = (client: Client, name: string): Access => {
   const machine = machinePrefix + name
   const own = client.ownDatabases?.get(name)
-  const waiters = new Waiters()
+  const waiters = new TransactionQueue()
   const accept = (outcome: Outcome): Effect.Effect<Outcome, SqlFailure> =>
     outcome._tag === "Failed" && outcome.reason === "Full" && outcome.message === ""
       ? Effect.fail(full(name))
@@ -132,7 +132,7 @@ const direct = (client: Client, name: string): Access => {
           : decode(reply)
     )
   }
-  const groups = new Groups((given) => send(given, "shared"))
+  const groups = new WriteBatching((given) => send(given, "shared"))
   const run: Access["run"] = (given, way, store) => {
     const isWrite = given.holdMs === undefined && store === undefined
     if (isWrite && (way === "grouped" || way === "shared")) return groups.run(given, way === "grouped")

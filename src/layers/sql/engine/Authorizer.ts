@@ -4,7 +4,7 @@ import { constants } from "../model/Sqlite.ts"
 /** The names of Titan's own temporary tables and functions begin with this. */
 export const ownPrefix = "_titan"
 
-/** The table, function and triggers of `Recorder.ts`. No text of a program may have this name. */
+/** The table, function and triggers of `ChangeRecorder.ts`. Programs may not use this name. */
 export const recorderName = `${ownPrefix}_recorder`
 
 export const ownNames = `names that begin with ${ownPrefix} belong to Titan`
@@ -71,7 +71,7 @@ const reading: ReadonlySet<number> = new Set([
   constants.SQLITE_PRAGMA
 ])
 
-/** The facts that the guard collects while SQLite compiles one statement. */
+/** The facts that the authorizer collects while SQLite compiles one statement. */
 export class Sightings {
   /** The tables that the statement inserts into or updates, also by triggers. */
   readonly written = new Set<string>()
@@ -99,7 +99,7 @@ export const otherFiles =
 
 export const totalChanges = "total_changes() counts the writes of all programs; use changes()"
 
-export class Guard {
+export class Authorizer {
   /** False while Titan runs its own statements. */
   isOn = false
   isMigration = false

@@ -6,9 +6,9 @@ import type { Failure, Seen, Statement, StatementResult } from "../model/Message
 import { wholeRealsOf } from "../model/Rows.ts"
 import { fromStatement } from "../model/SqlText.ts"
 import { narrowed } from "../model/Values.ts"
+import type { ChangeRecorder } from "./ChangeRecorder.ts"
 import { argumentsOf, type Budget, type Connection, type Prepared } from "./Connection.ts"
 import { Refusal } from "./Failures.ts"
-import type { Recorder } from "./Recorder.ts"
 
 /** After a failure, `results` has those of the statements before. */
 export type Executed =
@@ -31,10 +31,10 @@ const createsSequence = /^CREATE TABLE IF NOT EXISTS sqlite_sequence\(name,seq\)
 
 export abstract class Execution {
   protected readonly connection: Connection
-  readonly #recorder: Recorder | undefined
+  readonly #recorder: ChangeRecorder | undefined
   mayChangeSchema = false
 
-  constructor(connection: Connection, recorder: Recorder | undefined) {
+  constructor(connection: Connection, recorder: ChangeRecorder | undefined) {
     this.connection = connection
     this.#recorder = recorder
     // `last_insert_rowid()` and `changes()` must not tell what this connection has run before.
@@ -59,7 +59,7 @@ export abstract class Execution {
     const rows = columns.length === 0 ? [] : connection.rows(prepared, statement, budget)
     if (keyword === "select") return { ...noResult, columns, rows }
     const counted = columns.length === 0
-      ? connection.guarded(() => compiled.run(...argumentsOf(statement)), keyword === "pragma")
+      ? connection.authorized(() => compiled.run(...argumentsOf(statement)), keyword === "pragma")
       : connection.counters()
     const isChange = changingRows.has(keyword) && (keyword !== "with" || this.isWrite(prepared))
     const lastInsertRowid = narrowed(BigInt(counted.lastInsertRowid))

@@ -10,8 +10,8 @@ import type { Work } from "../model/Messages.ts"
 import { DatabaseSync } from "../model/Sqlite.ts"
 import { codeOf } from "../model/SqlText.ts"
 import type { Connection, Prepared } from "./Connection.ts"
-import { calledBy } from "./Cost.ts"
 import { Refusal } from "./Failures.ts"
+import { calledBy } from "./StatementCost.ts"
 
 /** The position of the time among the arguments of each function. */
 const timeFunctions = { date: 0, time: 0, datetime: 0, julianday: 0, unixepoch: 0, strftime: 1 } as const
@@ -26,7 +26,7 @@ const wordOf = (value: SQLOutputValue | undefined): string =>
     ? (typeof value === "string" ? value : Buffer.from(value).toString("latin1")).split("\0", 1)[0]?.toLowerCase() ?? ""
     : ""
 
-export class Functions {
+export class SeededFunctions {
   /** Has SQLite's own functions, which get the time as text. */
   readonly #plain = new DatabaseSync(":memory:")
   readonly #calls = new Map<string, StatementSync>()

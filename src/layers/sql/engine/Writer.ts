@@ -22,16 +22,16 @@ import {
   type Work
 } from "../model/Messages.ts"
 import { codeOf, keywordOf } from "../model/SqlText.ts"
-import type { Additions, WithOptions } from "./Additions.ts"
-import { Guard } from "./Authorizer.ts"
+import { Authorizer } from "./Authorizer.ts"
+import { ChangeRecorder } from "./ChangeRecorder.ts"
 import { Connection, tooMuch } from "./Connection.ts"
-import { Differences } from "./Differences.ts"
 import { type Executed, noResult } from "./Execution.ts"
 import { toFailure } from "./Failures.ts"
-import { Recorder } from "./Recorder.ts"
-import { Room } from "./Room.ts"
-import { Functions } from "./SeededFunctions.ts"
+import { PageDiff } from "./PageDiff.ts"
+import { SeededFunctions } from "./SeededFunctions.ts"
+import { SpaceLimit } from "./SpaceLimit.ts"
 import { type Parts, Transaction } from "./Transaction.ts"
+import type { Additions, WithOptions } from "./UserFunctions.ts"
 
 const task = struct({ work: bytes }, {
   /** Continues the open transaction, after so many statements of `work`. */
@@ -107,7 +107,7 @@ interface Ended {
 export class Writer {
   readonly #options: Options
   readonly #parts: Parts
-  readonly #differences: Differences
+  readonly #differences: PageDiff
   /** Has the position of the running task, so that the server knows which one was too slow. */
   readonly #progress: number
   readonly #firstBytes: number
@@ -123,21 +123,21 @@ export class Writer {
     })
     const connection = new Connection(
       url,
-      new Guard(true),
+      new Authorizer(true),
       `
       pragma locking_mode = exclusive; pragma synchronous = off; pragma wal_autocheckpoint = 0;
       pragma cache_size = -16384; pragma temp.journal_mode = memory; pragma schema_version`,
       additions
     )
     const committed = (): number => Number(connection.own("pragma wal_checkpoint(noop)").get()?.["log"])
-    this.#differences = new Differences(path, size, freePages, committed)
+    this.#differences = new PageDiff(path, size, freePages, committed)
     this.#firstBytes = this.#differences.walBytes
     this.#progress = openSync(`${path}-task`, "w")
     this.#parts = {
       connection,
-      functions: isSeeded ? new Functions(connection.database, true) : undefined,
-      recorder: isRecorded ? new Recorder(connection) : undefined,
-      room: new Room(dirname(path), bytesMax, connection, this.#differences)
+      functions: isSeeded ? new SeededFunctions(connection.database, true) : undefined,
+      recorder: isRecorded ? new ChangeRecorder(connection) : undefined,
+      room: new SpaceLimit(dirname(path), bytesMax, connection, this.#differences)
     }
   }
 
@@ -152,7 +152,7 @@ export class Writer {
     return { _tag: "Committed", ...this.next() }
   }
 
-  /** Runs outside of a transaction and of the guard, because it attaches a temporary file. */
+  /** Runs outside of a transaction and of the authorizer, because it attaches a temporary file. */
   #vacuum(): Answer {
     const { connection, room } = this.#parts
     this.#end()

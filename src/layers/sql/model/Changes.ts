@@ -6,6 +6,7 @@
  * ```
  */
 import { bytes, count, list, struct, text, type TypeOf, union } from "../../wire/Encoding.ts"
+import { historyBytesMax } from "./Limits.ts"
 import { codecOf } from "./Messages.ts"
 
 /** The kinds of changes, by their byte. */
@@ -35,12 +36,6 @@ const event = union({
 export type WatchEvent = TypeOf<typeof event>
 
 export const events = codecOf(format, event)
-
-/** A database keeps about so many bytes of changes. */
-export const historyBytesMax = 64 << 20
-
-/** The most bytes of changes that one command records. More become a gap. */
-export const commandBytesMax = 32 << 20
 
 /**
  * Returns the key of the chunk that completes a revision. The keys just below it belong to earlier

@@ -5,10 +5,10 @@
 import { Buffer } from "node:buffer"
 import { readSync, writeSync } from "node:fs"
 import { Worker } from "node:worker_threads"
-import { type Additions, type Returned, withCall } from "../engine/Additions.ts"
-import { type Answer, type Call, Frames, holdUpMs, passedOver, perform, toFrame } from "../engine/Calls.ts"
-import { Writer } from "../statements/Writer.ts"
-import { addStatements, open, type Opened, type Opening, type Role } from "./Roles.ts"
+import { type Answer, type Call, Frames, holdUpMs, passedOver, perform, toFrame } from "../engine/ProcessCalls.ts"
+import { type Additions, type Returned, withCall } from "../engine/UserFunctions.ts"
+import { Writer } from "../legacy/Writer.ts"
+import { addStatements, open, type Opened, type Opening, type Role } from "./ConnectionKinds.ts"
 
 const [input, output, lifeline, callbacks] = [3, 4, 5, 6]
 
@@ -29,7 +29,7 @@ addStatements(Writer)
 const send = (pipe: number, message: unknown): void => {
   const frame = toFrame(message)
   for (let at = 0; at < frame.length;) at += writeSync(pipe, frame, at)
-  // Each part of a large transaction leaves copies, of which V8 would keep 64 MiB.
+  // Each part of a large transaction leaves copies, and V8 would keep 64 MiB of them.
   if (frame.length > 64 << 10) globalThis.gc?.({ type: "minor" })
 }
 

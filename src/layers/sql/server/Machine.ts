@@ -11,7 +11,8 @@ import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import { type ReadContext, StateMachine } from "../../../services/StateMachine.ts"
-import type { Additions } from "../engine/Additions.ts"
+import type { Additions } from "../engine/UserFunctions.ts"
+import { databaseDefaults } from "../model/Limits.ts"
 import {
   failed,
   orUndefined,
@@ -25,15 +26,15 @@ import {
   unusableFile,
   withStoreCommand
 } from "../model/Messages.ts"
-import { type DatabaseOptions, defaults } from "../model/Options.ts"
-import { removeCopy } from "./Conversion.ts"
+import { type DatabaseOptions } from "../model/Options.ts"
+import { lacksRoom } from "./DatabaseLeader.ts"
 import { Exports } from "./Exports.ts"
-import { lacksRoom } from "./Lead.ts"
 import * as LocalReads from "./LocalReads.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
+import { removeCopy } from "./PageConversion.ts"
 import { Replica } from "./Replica.ts"
-import { Tickets } from "./Tickets.ts"
-import { Usage } from "./Usage.ts"
+import { SizeLimit } from "./SizeLimit.ts"
+import { SlowQueryTickets } from "./SlowQueryTickets.ts"
 import { Writes } from "./Writes.ts"
 
 export interface Options extends Pick<DatabaseOptions, "bytesMax" | "statementMsMax" | "recordsChanges"> {
@@ -70,8 +71,8 @@ const reading = (replica: Replica, { resign }: Writes, limitMs: number) => {
   return read
 }
 
-const answering = (replica: Replica, writes: Writes, tickets: Tickets, usage: Usage, options: Options) => {
-  const { gate, onLocalReads, statementMsMax = defaults.statementMsMax } = options
+const answering = (replica: Replica, writes: Writes, tickets: SlowQueryTickets, usage: SizeLimit, options: Options) => {
+  const { gate, onLocalReads, statementMsMax = databaseDefaults.statementMsMax } = options
   const read = reading(replica, writes, statementMsMax)
   const counted = (statement: Statement): Effect.Effect<Uint8Array> =>
     Effect.map(gate?.around(() => read(statement)) ?? read(statement), (reply) => usage.count(reply, "reads"))
@@ -118,17 +119,18 @@ const roleFor: NonNullable<StateMachine["Service"]["roleFor"]> = (kind, request)
   kind === "query" && orUndefined(() => queries.decode(request))?._tag === "Rehearse" ? "write" : undefined
 
 const make = Effect.fnUntraced(function*(options: Options) {
-  const { gate, isInThread = false, path, recordsChanges = true, statementMsMax = defaults.statementMsMax } = options
+  const { gate, isInThread = false, path, recordsChanges = true, statementMsMax = databaseDefaults.statementMsMax } =
+    options
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
   removeCopy(path)
-  const tickets = new Tickets()
+  const tickets = new SlowQueryTickets()
   let close = Effect.void
   // Finalizers run in reverse, so the background work ends before the files close.
   yield* Effect.addFinalizer(() => Effect.andThen(Effect.sync(() => tickets.close()), () => close))
   const fork = yield* FiberSet.makeRuntime<never, unknown, never>()
   const replica: Replica = new Replica({ path, isInThread, fork }, options.additions)
   close = replica.close
-  const usage = new Usage(replica, options.bytesMax ?? defaults.bytesMax)
+  const usage = new SizeLimit(replica, options.bytesMax ?? databaseDefaults.bytesMax)
   const writes = new Writes({ path, isInThread, isRecorded: recordsChanges, statementMsMax, gate, replica, usage })
   return StateMachine.of({
     apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),

@@ -11,17 +11,17 @@ import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
 import { StorageError } from "../../../services/Storage.ts"
-import { Guard } from "../engine/Authorizer.ts"
+import { Authorizer } from "../engine/Authorizer.ts"
 import { Connection } from "../engine/Connection.ts"
+import { chunksAfter } from "../legacy/History.ts"
+import { type State, type StoreReply, Writer } from "../legacy/Writer.ts"
 import { migrationMsMax } from "../model/Limits.ts"
 import { storeCommandOf } from "../model/Messages.ts"
-import { beginning, type Position } from "../pages/Ledger.ts"
-import { addStatements } from "../process/Roles.ts"
-import { chunksAfter } from "../statements/History.ts"
-import { type State, type StoreReply, Writer } from "../statements/Writer.ts"
+import { beginning, type Position } from "../pages/PageLedger.ts"
+import { addStatements } from "../process/ConnectionKinds.ts"
 import { type FileError, Files } from "./Files.ts"
-import { type Host, type HostError, inProcess, inThread, untilFailedSync } from "./Host.ts"
 import type { Parts } from "./PageReplica.ts"
+import { type Host, type HostError, inProcess, inThread, untilFailedSync } from "./SqliteProcess.ts"
 import { applyPart } from "./StoreParts.ts"
 
 /** The pause after an error of the disk, and the attempts between two lines of the log. */
@@ -68,7 +68,7 @@ export class StatementReplica {
   }
 
   chunksAfter(key: bigint, bytesMin: number): ReturnType<typeof chunksAfter> {
-    return chunksAfter(this.#connection ??= new Connection(this.#files.path, new Guard(false)), key, bytesMin)
+    return chunksAfter(this.#connection ??= new Connection(this.#files.path, new Authorizer(false)), key, bytesMin)
   }
 
   #halt(cause: HostError | FileError): void {

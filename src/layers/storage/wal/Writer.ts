@@ -17,13 +17,14 @@ import { Buffer } from "node:buffer"
 import type { HardState, Start } from "../../../domain/Command.ts"
 import type { Entry, EntryId } from "../../../domain/Entry.ts"
 import { type Identity, StorageError } from "../../../services/Storage.ts"
-import { DiskSpace, fullPauseMs, type WhileFull } from "./DiskSpace.ts"
+import { fullPauseMs } from "../Limits.ts"
+import { DiskSpace, type WhileFull } from "./DiskSpace.ts"
 import * as File from "./File.ts"
 import { NextSegment } from "./NextSegment.ts"
 import * as Record from "./Record.ts"
 import type { Older, Recovery } from "./Recovery.ts"
 import * as Segment from "./Segment.ts"
-import type { WriteWatch } from "./WriteWatch.ts"
+import type { SlowWrites } from "./SlowWrites.ts"
 
 /**
  * Records up to this size, in bytes, are copied into one buffer that is reused. Larger ones are
@@ -90,7 +91,7 @@ interface Options {
   readonly identity: Identity
   readonly segmentBytes: number
   readonly scope: Scope.Scope
-  readonly watch: WriteWatch
+  readonly watch: SlowWrites
 }
 
 interface State {

@@ -1,10 +1,10 @@
 /** The flow and the log of a job, which the page asks for only while the job is open. */
 import type { VNode } from "preact"
 import type { JobActivity as Activity } from "../../../layers/ui/jobs/Messages.ts"
-import { Fact } from "../jobs/Fact.tsx"
-import { usePolled } from "../jobs/Polling.ts"
-import { Problem } from "../jobs/Problem.tsx"
 import { count } from "../overview/Numbers.ts"
+import { Fact } from "../parts/Fact.tsx"
+import { ListProblem } from "../parts/ListProblem.tsx"
+import { usePolled } from "../state/Polling.ts"
 import { Text } from "./JobFacts.tsx"
 import { linkToJob, states } from "./States.ts"
 
@@ -39,7 +39,7 @@ export const JobActivity = ({ id, queue }: { readonly queue: string; readonly id
   const { data, problem } = usePolled<Activity>(`queues/activity?${new URLSearchParams({ queue, id })}`)
   return (
     <>
-      <Problem problem={problem} hasData={data !== undefined} />
+      <ListProblem problem={problem} hasData={data !== undefined} />
       {data !== undefined && (
         <dl class="jobs-facts">
           {data.parent !== null && (

@@ -4,10 +4,10 @@ import { useState } from "preact/hooks"
 import type { JobState } from "../../../layers/queue/JobQueue.ts"
 import type { QueuedJobs, QueueView } from "../../../layers/ui/jobs/Messages.ts"
 import { counted, shellWord } from "../../../services/text/Wording.ts"
-import { ActionButton, type Actions, ReadOnlyHint, ResultNotice, useActions } from "../jobs/Actions.tsx"
-import { usePolled, useServerTime } from "../jobs/Polling.ts"
-import { Problem } from "../jobs/Problem.tsx"
 import { count } from "../overview/Numbers.ts"
+import { ActionButton, type Actions, ReadOnlyHint, ResultNotice, useActions } from "../parts/Actions.tsx"
+import { ListProblem } from "../parts/ListProblem.tsx"
+import { usePolled, useServerTime } from "../state/Polling.ts"
 import { json } from "../state/Requests.ts"
 import { linkTo } from "../state/Route.ts"
 import { AddJob } from "./AddJob.tsx"
@@ -113,7 +113,7 @@ export const QueueDetails = ({ route: { id, name, state } }: { readonly route: Q
       <FindJob linked={id} {...page}>
         {known !== undefined && <AllButtons queue={known} state={state} actions={actions} />}
       </FindJob>
-      <Problem problem={problem} hasData={data !== undefined} />
+      <ListProblem problem={problem} hasData={data !== undefined} />
       {data?.jobs.length === 0 && <p class="empty">{last === undefined ? empty[state] : "No more jobs."}</p>}
       <ul class="jobs-list">{data?.jobs.map((job) => <Job key={job.id} job={job} {...page} />)}</ul>
       <Pager after={after} next={data?.next ?? null} onChange={setAfter} />

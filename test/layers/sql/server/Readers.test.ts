@@ -4,15 +4,15 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
-import { openWith } from "../../../../src/layers/sql/engine/Additions.ts"
 import { Reader } from "../../../../src/layers/sql/engine/Reader.ts"
+import { openWith } from "../../../../src/layers/sql/engine/UserFunctions.ts"
 import { replies } from "../../../../src/layers/sql/model/Messages.ts"
 import type { DatabaseOptions } from "../../../../src/layers/sql/model/Options.ts"
 import type { Value } from "../../../../src/layers/sql/model/Values.ts"
-import * as Additions from "../../../../src/layers/sql/server/Additions.ts"
 import { Checkpoints } from "../../../../src/layers/sql/server/Checkpoints.ts"
-import { inProcess, inThread, type MakeHost } from "../../../../src/layers/sql/server/Host.ts"
 import { Readers } from "../../../../src/layers/sql/server/Readers.ts"
+import { inProcess, inThread, type MakeHost } from "../../../../src/layers/sql/server/SqliteProcess.ts"
+import * as UserFunctions from "../../../../src/layers/sql/server/UserFunctions.ts"
 import { temporaryDirectory } from "../../../processes/withCluster.ts"
 
 const schema = `
@@ -26,7 +26,7 @@ const schema = `
 const head = { revision: 1, schema: 1 }
 
 const start = Effect.fnUntraced(function*(makeHost: MakeHost, options: DatabaseOptions = {}) {
-  const [path, additions] = [join(yield* temporaryDirectory, "shop.db"), Additions.make(options)]
+  const [path, additions] = [join(yield* temporaryDirectory, "shop.db"), UserFunctions.make(options)]
   const file = openWith(path, {}, additions)
   file.exec(`pragma synchronous = off; pragma journal_mode = wal; ${schema}`)
   const present = Latch.makeUnsafe(true)

@@ -1,0 +1,25 @@
+/** Changes of address by members that remain the same servers. */
+import { type Configuration, type InForce, isMember, isSame, members } from "./Configuration.ts"
+import type { NodeId } from "./NodeId.ts"
+
+/** Returns the same members at their new addresses, or `before` itself if nothing changes. */
+export const moved = (before: Configuration, addresses: ReadonlyMap<NodeId, string>): Configuration => {
+  const next = {
+    ...before,
+    addresses: new Map([...before.addresses, ...[...addresses].filter(([id]) => isMember(before, id))])
+  }
+  return isSame(before, next) ? before : next
+}
+
+/**
+ * Returns the members of both configurations that also belong to every configuration in between.
+ * They are the same servers, wherever they are now. If a snapshot has replaced the log in between,
+ * the result may be empty.
+ */
+export const membersThroughout = (before: InForce, after: InForce): ReadonlyArray<NodeId> => {
+  const common = before.along.findLastIndex((one) => after.along.includes(one))
+  const shared = before.along[common]
+  if (shared === undefined) return []
+  const between = [...before.along.slice(common), ...after.along.slice(after.along.indexOf(shared))]
+  return members(after.latest).filter((id) => between.every(({ configuration }) => isMember(configuration, id)))
+}

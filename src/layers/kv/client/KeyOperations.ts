@@ -1,0 +1,82 @@
+/** Puts, gets, deletes and lists of text keys. */
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as KnownOptions from "../../../services/KnownOptions.ts"
+import type { RaftClient } from "../../../services/RaftClient.ts"
+import type { Malformed } from "../../../services/StateMachine.ts"
+import * as Arguments from "../Arguments.ts"
+import * as Limits from "../model/Limits.ts"
+import { range } from "./Ranges.ts"
+import { readable } from "./ReadableValue.ts"
+import type { GetOptions, PutOptions, Service } from "./Service.ts"
+import { type KeyResult, malformed, readWith, refuseIf, type StoreAccess, textKeys } from "./StoreAccess.ts"
+import { RevisionMismatch } from "./StoreErrors.ts"
+
+const putNames: KnownOptions.Names<PutOptions> = { ...Arguments.conditionNames, lease: true }
+
+const getNames: KnownOptions.Names<GetOptions> = { ...Arguments.readingNames, revision: true }
+
+/** Returns the problem with the arguments of a put, if there is one. */
+export const putProblem = (key: unknown, value: unknown, options: PutOptions): string | undefined =>
+  Arguments.key(key) ?? Arguments.value(value) ?? Arguments.condition(options)
+    ?? KnownOptions.problem(options, putNames, "put")
+
+/** Returns the problem with the arguments of a delete, if there is one. */
+export const deleteProblem = (key: unknown, condition: Arguments.Condition): string | undefined =>
+  Arguments.key(key) ?? Arguments.condition(condition)
+    ?? KnownOptions.problem(condition, Arguments.conditionNames, "delete")
+
+const getProblem = (key: unknown, options: GetOptions): string | undefined =>
+  Arguments.key(key) ?? Arguments.reading(options) ?? KnownOptions.problem(options, getNames, "get")
+
+const unexpected = (what: { readonly _tag: string }) => Effect.die(new Error(`the store answered ${what._tag}`))
+
+const unchanged = (key: string, result: KeyResult): Effect.Effect<never, RevisionMismatch | Malformed> => {
+  if (result._tag === "RevisionMismatch") return Effect.fail(new RevisionMismatch({ key, revision: result.revision }))
+  return result._tag === "Invalid" ? Effect.fail(malformed(result.message)) : unexpected(result)
+}
+
+export const make = (
+  client: RaftClient["Service"],
+  store: StoreAccess
+): Pick<Service, "put" | "get" | "delete" | "list"> => {
+  const keys = textKeys(client, store)
+  return {
+    put: Effect.fnUntraced(function*(key, value, options = {}) {
+      yield* refuseIf(putProblem(key, value, options))
+      const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value
+      yield* refuseIf(Limits.valueProblem(bytes))
+      const result = yield* keys.change({ ...options, _tag: "Put", key, value: bytes })
+      return result._tag === "Written" ? { revision: result.revision } : yield* unchanged(key, result)
+    }),
+    get: Effect.fnUntraced(function*(key, options = {}) {
+      yield* refuseIf(getProblem(key, options))
+      if (options.revision !== undefined) {
+        const { items: [item] } = yield* range(store, { key }, options)
+        return item === undefined ? Option.none() : Option.some(item)
+      }
+      const answer = yield* readWith(keys, { _tag: "Get", key }, options)
+      if (answer._tag === "Missing") return Option.none()
+      if (answer._tag !== "Found") return yield* unexpected(answer)
+      return Option.some(readable({ value: answer.value, revision: answer.revision, version: answer.version }))
+    }),
+    delete: Effect.fnUntraced(function*(key, condition = {}) {
+      yield* refuseIf(deleteProblem(key, condition))
+      const result = yield* keys.change({ _tag: "Delete", key, ...condition })
+      return result._tag === "Deleted"
+        ? { revision: result.revision, deleted: result.deleted }
+        : yield* unchanged(key, result)
+    }),
+    list: Effect.fnUntraced(function*(prefix = "", options = {}) {
+      yield* refuseIf(Arguments.listing(prefix, options))
+      const { after, limit = Limits.listLimitDefault, ...reading } = options
+      const answer = yield* readWith(
+        keys,
+        { _tag: "List", prefix, limit, ...(after === undefined ? {} : { after }) },
+        reading
+      )
+      if (answer._tag !== "Listed") return yield* unexpected(answer)
+      return { items: answer.items.map(readable), revision: answer.revision, more: answer.more }
+    })
+  }
+}

@@ -1,0 +1,232 @@
+/**
+ * Sends the statements of one transaction to the leader, which keeps it open between them. If the
+ * leader has taken it back, all statements go there again, with the results that the program has
+ * seen. The transaction goes on only if they are the same, so it is serializable either way.
+ */
+import * as Effect from "effect/Effect"
+import { digestOf } from "../model/Digests.ts"
+import { keptBytesMax, longHoldMs } from "../model/Limits.ts"
+import {
+  encodeWork,
+  type Outcome,
+  type Seen,
+  type Statement,
+  type StatementResult,
+  type Version,
+  type Work
+} from "../model/Messages.ts"
+import { keywordOf } from "../model/SqlText.ts"
+import { type Access, release } from "./Access.ts"
+import { DatabaseError, type SqlFailure } from "./DatabaseError.ts"
+import { attemptsMax } from "./Writes.ts"
+
+/** A statement that has run. `rowid` is its latest `lastInsertRowid`. */
+export interface Step {
+  readonly statement: Statement
+  readonly bytes: number
+  seen: Seen
+  rowid?: StatementResult["lastInsertRowid"]
+}
+
+/** The request of the program: its next statement, or the commit. */
+type End =
+  | { readonly _tag: "Statement"; readonly statement: Statement }
+  | { readonly _tag: "Commit"; readonly store: Uint8Array | undefined }
+
+/** The positions of the steps of one request. The last one also has the `End`. */
+interface Piece {
+  readonly from: number
+  readonly to: number
+  readonly isLast: boolean
+}
+
+/** A short transaction holds no turn, and sends all its statements each time. */
+const [shortSteps, shortBytes] = [4, 16 << 10]
+
+/** One request repeats at most so many statements, or bytes. */
+const [repeatedSteps, repeatedBytes] = [1000, 256 << 10]
+
+/** A second run would have other results, and tests give the writer their clock and seed. */
+const unrepeatable =
+  /\b(?:random|randomblob|date|time|datetime|julianday|unixepoch|strftime|timediff)\s*\(|\bcurrent_[dt]/i
+
+const sizeOf = ({ sql, values }: Statement): number =>
+  values.reduce(
+    (sum: number, one) => sum + (typeof one === "string" || one instanceof Uint8Array ? one.length : 8),
+    64 + sql.length
+  )
+
+const withSeen = ({ seen, statement }: Step): Statement => ({ ...statement, seen })
+
+const conflict: Outcome = { _tag: "Conflict" }
+const again: Outcome = { _tag: "Again" }
+
+/** A statement fails when so many requests have got no answer until their deadline. */
+const lossesMax = 3
+
+const unanswered = (): DatabaseError =>
+  new DatabaseError({
+    reason: "TimeLimit",
+    message:
+      `not applied: the leader did not answer this statement in ${lossesMax} attempts; try again, or raise deadlineMs`
+  })
+
+export class OpenTransaction {
+  readonly #access: Access
+  readonly #circumstances: Pick<Work, "timeMs" | "seed">
+  /** The time for which others wait for the next statement. With 0, they don't. */
+  #holdMs: number
+  #steps: Array<Step> = []
+  #bytes = 0
+  /** The turn in which the leader has run the first `#ran` steps. */
+  #turn: Version | undefined
+  #ran = 0
+  #isHeld = false
+  #revision: number | undefined
+  #isRepeatable = true
+  #isWrite = false
+  /** The requests of the present statement that have got no answer. */
+  #losses = 0
+
+  constructor(access: Access, circumstances: Pick<Work, "timeMs" | "seed">, holdMs: number) {
+    this.#access = access
+    this.#circumstances = circumstances
+    this.#holdMs = holdMs
+  }
+
+  /** A statement that has failed may have ended the transaction, which only its commit reports. */
+  get needsCommit(): boolean {
+    return this.#isWrite || (this.#turn === undefined && this.#steps.some(({ seen }) => seen.code !== undefined))
+  }
+
+  /** Adds a statement that has run, or that the next request runs first. */
+  add(statement: Statement, seen: Seen): Step {
+    const step = { statement, seen, bytes: sizeOf(statement) }
+    this.#steps.push(step)
+    this.#bytes += step.bytes
+    return step
+  }
+
+  addResult(statement: Statement, { changes, columns, lastInsertRowid, rows }: StatementResult): Step {
+    const step = this.add(statement, { changes, ...(columns.length > 0 && { digest: digestOf(statement.sql, rows) }) })
+    step.rowid = lastInsertRowid
+    return step
+  }
+
+  /** Returns false if a second run has changed a rowid that the program has looked at meanwhile. */
+  #updateRowids(from: number, results: ReadonlyArray<StatementResult>): boolean {
+    return results.every(({ lastInsertRowid }, i) => {
+      const step = this.#steps[from + i]
+      if (step !== undefined) step.rowid = lastInsertRowid
+      return (step?.seen.lastInsertRowid ?? lastInsertRowid) === lastInsertRowid
+    })
+  }
+
+  /** Returns the steps of the next request. Without a held turn, it begins with the first one. */
+  #nextPiece(endBytes: number): Piece {
+    const from = this.#isHeld ? this.#ran : 0
+    let [to, bytes] = [from, 0]
+    for (let step; (step = this.#steps[to]) !== undefined; to++) {
+      const isFull = to - this.#ran >= repeatedSteps || bytes + step.bytes > repeatedBytes
+      if (isFull && to > this.#ran) break
+      bytes += step.bytes
+    }
+    return { from, to, isLast: to === this.#steps.length && (bytes === 0 || bytes + endBytes <= repeatedBytes) }
+  }
+
+  /** Sends steps, and then the statement or the commit of `end`. */
+  #request({ from, to }: Piece, end: End | undefined): Effect.Effect<Outcome, SqlFailure> {
+    const statements = this.#steps.slice(from, to).map(withSeen)
+    if (end?._tag === "Statement") statements.push(end.statement)
+    const run = {
+      work: encodeWork({ ...this.#circumstances, statements }),
+      ...(this.#turn && { turn: this.#turn }),
+      ...(!this.#isHeld && { skip: this.#ran }),
+      ...(this.#revision !== undefined && { revision: this.#revision })
+    }
+    if (end?._tag === "Commit") return this.#access.run(run, this.#isHeld ? "holder" : "grouped", end.store)
+    const way = this.#isHeld ? "holder" : this.#holdMs > 0 ? "waiter" : "shared"
+    // Only a commit can have an effect, so the loss of another request costs just the turn.
+    return Effect.catchTag(
+      this.#access.run({ ...run, holdMs: this.#holdMs }, way),
+      ["OutcomeUnknown", "SessionExpired"],
+      () => ++this.#losses >= lossesMax ? Effect.fail(unanswered()) : Effect.succeed(again)
+    )
+  }
+
+  #lose(): void {
+    this.#turn = undefined
+    this.#ran = 0
+    this.#isHeld = false
+  }
+
+  /** Notes the state of the leader's transaction, which has run `count` statements. */
+  #note(outcome: Outcome, count: number): Outcome {
+    if (outcome._tag !== "Open") {
+      if (outcome._tag === "Done") this.#updateRowids(count - outcome.results.length, outcome.results)
+      this.#lose()
+      return outcome
+    }
+    const { failure, isHeld, isWrite, results, revision, turn } = outcome
+    this.#turn = turn
+    this.#ran = count
+    this.#isHeld = isHeld
+    this.#revision = revision
+    this.#isWrite ||= isWrite
+    if (isHeld) this.#holdMs ||= longHoldMs
+    const succeeded = failure === undefined ? count : count - 1
+    return this.#updateRowids(succeeded - results.length, results) ? outcome : conflict
+  }
+
+  /** Runs the steps that the leader lacks, in as many requests as they need, and then `end`. */
+  readonly #send = Effect.fnUntraced(function*(this: OpenTransaction, end: End) {
+    this.#losses = 0
+    const endBytes = end._tag === "Statement" ? sizeOf(end.statement) : end.store?.length ?? 0
+    if (this.#steps.length >= shortSteps || this.#bytes + endBytes > shortBytes) this.#holdMs ||= longHoldMs
+    let attempt = 1
+    while (attempt <= attemptsMax) {
+      if (!this.#isHeld && !this.#isRepeatable) break
+      const piece = this.#nextPiece(endBytes)
+      const count = piece.to + Number(piece.isLast && end._tag === "Statement")
+      const outcome = this.#note(yield* this.#request(piece, piece.isLast ? end : undefined), count)
+      if (outcome._tag === "Again") attempt++
+      else if (piece.isLast || outcome._tag !== "Open") return outcome
+      else if (outcome.failure !== undefined) break
+    }
+    return conflict
+  })
+
+  /** Runs a statement. The caller then adds it, unless its failure has ended the turn. */
+  run(statement: Statement): Effect.Effect<Outcome, SqlFailure> {
+    if (this.#isHeld && this.#bytes > keptBytesMax) {
+      this.#steps = this.#steps.slice(this.#ran)
+      this.#bytes = this.#ran = 0
+      this.#isRepeatable = false
+    }
+    if (unrepeatable.test(statement.sql)) this.#holdMs ||= longHoldMs
+    const atWriter = this.#sendOrLose({ _tag: "Statement", statement })
+    if (this.#holdMs > 0 || this.#steps.length > 0 || keywordOf(statement.sql) !== "select") return atWriter
+    // The first read needs no writer.
+    return Effect.flatMap(this.#access.ask({ _tag: "Read", statement }), (outcome) => {
+      if (outcome._tag !== "Done") return atWriter
+      this.#revision = outcome.revision
+      return Effect.succeed(outcome)
+    })
+  }
+
+  /** After an error or an interruption, the leader may have run a statement that is no step. */
+  #sendOrLose(end: End): Effect.Effect<Outcome, SqlFailure> {
+    return Effect.onError(this.#send(end), () => this.release)
+  }
+
+  commit(store: Uint8Array | undefined): Effect.Effect<Outcome, SqlFailure> {
+    return this.#sendOrLose({ _tag: "Commit", store })
+  }
+
+  /** Gives up the turn, without waiting for the leader. */
+  readonly release: Effect.Effect<void> = Effect.suspend(() => {
+    const turn = this.#isHeld ? this.#turn : undefined
+    this.#lose()
+    return turn === undefined ? Effect.void : release(this.#access, turn)
+  })
+}

@@ -1,0 +1,96 @@
+/**
+ * Sends the small writes of one tick as one command, because a command costs the servers more than
+ * a small write. Each write stays a transaction of its own. They keep their order, unless the
+ * leader takes some back.
+ */
+import type * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { groupWritesMax } from "../model/Limits.ts"
+import { groups, type Outcome, replies, type Run } from "../model/Messages.ts"
+import type { SqlFailure } from "./DatabaseError.ts"
+
+/** Without an outcome, the write has not run, and its caller sends it alone. */
+type Answer = Effect.Effect<Outcome | undefined, SqlFailure>
+
+interface Member {
+  readonly work: Uint8Array
+  readonly mayShare: boolean
+  readonly resume: (answer: Answer) => void
+  /** Called if the caller gives up. */
+  leave: () => void
+}
+
+const memberBytesMax = 16 << 10
+
+/** Further writes travel alone, so that the client's limit of waiting requests applies to them. */
+const underWayMax = 64
+
+const outcomeAt = (outcome: Outcome | undefined, position: number): Outcome | undefined => {
+  if (outcome?._tag !== "Several") return undefined
+  const reply = outcome.replies[position]
+  if (reply === undefined || reply.length === 0) return undefined
+  const own = replies.decode(reply)
+  return own._tag === "Done" ? { ...own, revision: outcome.revision } : own
+}
+
+export class WriteBatching {
+  readonly #send: (run: Run) => Effect.Effect<Outcome, SqlFailure>
+  readonly #waiting = new Set<Member>()
+  /** The number of groups without an answer. */
+  #underWay = 0
+
+  constructor(send: (run: Run) => Effect.Effect<Outcome, SqlFailure>) {
+    this.#send = send
+  }
+
+  #sendTogether(members: ReadonlyArray<Member>): Effect.Effect<unknown> {
+    const answer = (exit: Exit.Exit<Outcome | undefined, SqlFailure>): void => {
+      for (const [i, { resume }] of members.entries()) resume(Exit.map(exit, (outcome) => outcomeAt(outcome, i)))
+    }
+    if (members.length === 1 || this.#underWay >= underWayMax) return Effect.sync(() => answer(Exit.succeed(undefined)))
+    const whole = this.#send({ work: groups.encode(members.map(({ work }) => work)), skip: 0, isGroup: true })
+    const sent = Effect.catchTag(whole, "TooLarge", () => Effect.undefined)
+    this.#underWay++
+    return Effect.map(Effect.forkDetach(sent, { startImmediately: true }), (fiber) => {
+      let waiting = members.length
+      // A command that nobody waits for is withdrawn, unless it has left.
+      for (const member of members) member.leave = () => --waiting === 0 && fiber.interruptUnsafe()
+      fiber.addObserver((exit) => {
+        this.#underWay--
+        answer(exit)
+      })
+    })
+  }
+
+  readonly #flush: Effect.Effect<void> = Effect.suspend(() => {
+    const all: Array<Array<Member>> = []
+    for (const member of this.#waiting) {
+      const last = all.at(-1) ?? []
+      if (member.mayShare && last[0]?.mayShare === true && last.length < groupWritesMax) last.push(member)
+      else all.push([member])
+    }
+    this.#waiting.clear()
+    return Effect.forEach(all, (members) => this.#sendTogether(members), { discard: true })
+  })
+
+  /** Joins and starts the flush in one step, because a fiber can pause between two steps. */
+  #join(work: Uint8Array, mayShare: boolean, context: Context.Context<never>): Answer {
+    return Effect.callback((resume) => {
+      if (this.#waiting.size === 0 && !mayShare) return resume(Effect.undefined)
+      const member: Member = { work, mayShare, resume, leave: () => this.#waiting.delete(member) }
+      if (this.#waiting.add(member).size === 1) {
+        Effect.runForkWith(context)(Effect.andThen(Effect.yieldNow, this.#flush))
+      }
+      return Effect.sync(() => member.leave())
+    })
+  }
+
+  /** Sends `run` by the end of this tick, after all earlier ones. */
+  run(run: Run, mayShare: boolean): Effect.Effect<Outcome, SqlFailure> {
+    return Effect.flatMap(
+      Effect.withFiber(({ context }) => this.#join(run.work, mayShare && run.work.length <= memberBytesMax, context)),
+      (outcome) => outcome === undefined ? this.#send(run) : Effect.succeed(outcome)
+    )
+  }
+}

@@ -1,0 +1,283 @@
+/**
+ * Watches the nodes of a test cluster: checks the invariants of every step, and the properties that
+ * must hold between nodes. The first finding is kept, and is a defect of the node that caused it.
+ */
+import * as Cause from "effect/Cause"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Stream from "effect/Stream"
+import { broken, BrokenPromise, checkState, checkStep } from "../../domain/Invariants.ts"
+import * as Log from "../../domain/Log.ts"
+import type { NodeId } from "../../domain/NodeId.ts"
+import type { Saved } from "../../domain/Session.ts"
+import { step } from "../../domain/Step.ts"
+import { findFormat } from "../../services/machine/StartupCheck.ts"
+import * as SessionContent from "../../services/node/SessionContent.ts"
+import { StateMachine } from "../../services/StateMachine.ts"
+import { Storage, type StorageError } from "../../services/Storage.ts"
+import { Transport } from "../../services/Transport.ts"
+import type { Recorder } from "../picture/Recorder.ts"
+import { type DiskOf, Figure3, Violation } from "../rules/Figure3.ts"
+import { MembershipRules } from "../rules/MembershipRules.ts"
+import type { Observed } from "../rules/Observed.ts"
+import { ProgressRules } from "../rules/ProgressRules.ts"
+import { ReadRules } from "../rules/ReadRules.ts"
+import { TimerRules } from "../rules/TimerRules.ts"
+import { TransferRules } from "../rules/TransferRules.ts"
+import { VoteRules } from "../rules/VoteRules.ts"
+
+/** Checks the result of a step. A property that does not hold is a defect with its name. */
+const checkStepped = ({ after, before, commands, event }: Observed): void => {
+  const found = [...checkState(after), ...checkStep(before, after, commands)]
+  const [first, ...more] = new Set(found)
+  if (first !== undefined) throw broken(first, [`${before.id} after ${event._tag}`, ...more].join("; "))
+}
+
+const IsRebuilding = Context.Reference("titan/testing/IsRebuilding", { defaultValue: () => false })
+
+/** All checks of one cluster. */
+export class InvariantChecks {
+  readonly figure3: Figure3
+  readonly #votes = new VoteRules()
+  readonly #timers = new TimerRules()
+  readonly #reads = new ReadRules()
+  readonly #progress: ProgressRules
+  readonly #membership: MembershipRules
+  readonly #transfers: TransferRules
+  violation: Violation | undefined
+  readonly #observe: ((observed: Observed) => void) | undefined
+  readonly #recorder: Recorder | undefined
+  /** Nodes that are known to have stopped, so that each is reported once. */
+  readonly #halted = new WeakSet<object>()
+  /**
+   * Nodes that have not taken a step since they started. The state that they read from disk is
+   * checked first.
+   */
+  readonly #fresh = new Set<NodeId>()
+
+  constructor(
+    figure3: Figure3,
+    diskOf: DiskOf,
+    observe: ((observed: Observed) => void) | undefined,
+    recorder?: Recorder
+  ) {
+    this.figure3 = figure3
+    this.#progress = new ProgressRules(diskOf)
+    this.#membership = new MembershipRules(figure3, diskOf)
+    this.#transfers = new TransferRules(diskOf)
+    this.#observe = observe
+    this.#recorder = recorder
+  }
+
+  /** `nowMs` is the time on the node's own monotonic clock. */
+  started(id: NodeId, nowMs: number): void {
+    this.#recorder?.started(id)
+    this.#fresh.add(id)
+    this.#votes.started(id, nowMs)
+    for (const rules of [this.figure3, this.#timers, this.#reads, this.#transfers]) rules.started(id)
+  }
+
+  /** Removes the violation and returns it. */
+  take(): Violation | undefined {
+    const { violation } = this
+    this.violation = undefined
+    return violation
+  }
+
+  /** Keeps the first violation. `id` is the node that has caused it. */
+  #violated(violation: Violation, id: NodeId | undefined): void {
+    if (this.violation !== undefined) return
+    this.violation = violation
+    this.#recorder?.saw({ _tag: "Violated", violation, node: id })
+  }
+
+  /**
+   * Runs a check, of node `id` if it is given. Its first finding is kept, and is also a defect of
+   * the node that was checked.
+   */
+  guard<A>(check: () => A, id?: NodeId): A {
+    try {
+      return check()
+    } catch (error) {
+      const violation = error instanceof Violation
+        ? error
+        : error instanceof BrokenPromise
+        ? new Violation(error.property, error.message)
+        : new Violation("no defects", error instanceof Error ? error.stack ?? error.message : String(error))
+      this.#violated(violation, id)
+      throw error
+    }
+  }
+
+  crashed(id: NodeId): void {
+    this.#recorder?.stopped(id, "crashes")
+  }
+
+  /**
+   * Records why a node stopped. Disks fail because the test wants that; any other cause is a
+   * violation.
+   */
+  halted(id: NodeId, node: object, cause: Cause.Cause<unknown>, misuse: StorageError | undefined): void {
+    if (this.#halted.has(node)) return
+    this.#halted.add(node)
+    if (misuse !== undefined) {
+      this.#violated(new Violation("the contract of Storage is kept", `${id}: ${misuse.message}`), id)
+    }
+    if (Cause.hasDies(cause)) this.#violated(new Violation("no defects", `${id}: ${Cause.pretty(cause)}`), id)
+    this.#recorder?.stopped(id, `stops: ${Cause.prettyErrors(cause).map(({ message }) => message).join("; ")}`)
+  }
+
+  readonly step: typeof step = (before, event, nowMs) =>
+    this.guard(() => {
+      const { figure3 } = this
+      if (this.#fresh.delete(before.id)) {
+        const { log } = before
+        figure3.sawStart(before)
+        this.#membership.sawStart(before)
+        figure3.sawEntries(before.id, log, Log.slice(log, { from: Log.firstIndex(log), to: log.lastIndex }))
+      }
+      if (event._tag === "Received" && event.from === before.id) {
+        figure3.sawMessage(before.id, before.id, event.message)
+      }
+      const stepped = this.#take(before, event, nowMs)
+      const observed: Observed = { before, event, after: stepped.state, commands: stepped.commands, nowMs }
+      this.#recorder?.step(observed)
+      checkStepped(observed)
+      figure3.sawStep(before, stepped.state, stepped.commands)
+      for (
+        const rules of [
+          this.#votes,
+          this.#timers,
+          this.#progress,
+          this.#reads,
+          this.#membership,
+          this.#transfers,
+          figure3.sessions
+        ]
+      ) rules.saw(observed)
+      this.#observe?.(observed)
+      return stepped
+    }, before.id)
+
+  /** Runs the core, and records a step that throws. */
+  readonly #take: typeof step = (before, event, nowMs) => {
+    try {
+      return step(before, event, nowMs)
+    } catch (error) {
+      this.#recorder?.saw({ _tag: "FailedStep", node: before.id, event })
+      throw error
+    }
+  }
+
+  readonly transport = (id: NodeId) => (inner: Transport["Service"]) =>
+    Transport.of({
+      ...inner,
+      send: (to, message) =>
+        Effect.suspend(() => {
+          this.#recorder?.saw({ _tag: "Sent", node: id, to, message })
+          this.guard(() => this.figure3.sawMessage(id, to, message), id)
+          return inner.send(to, message)
+        })
+    })
+
+  /**
+   * Wraps a node's storage. Only the state machine reads the content of a snapshot, so a read means
+   * that it restores one, unless a database rebuilds its file.
+   */
+  readonly storage = (id: NodeId) => (inner: Storage["Service"]) =>
+    Storage.of({
+      ...inner,
+      saveSnapshot: (of, content) => {
+        const saw = (saved: Saved): void =>
+          this.guard(() => this.figure3.sessions.sawTable(id, of.last.index, saved), id)
+        return inner.saveSnapshot(of, watched(content, saw))
+      },
+      openSnapshot: Effect.zipWith(inner.openSnapshot, IsRebuilding, (reader, isRebuilding) =>
+        reader === undefined || isRebuilding ? reader : {
+          ...reader,
+          content: Stream.suspend(() => {
+            this.#recorder?.restores(id)
+            this.guard(() =>
+              this.figure3.restored(id, reader.snapshot.last.index), id)
+            return reader.content
+          })
+        })
+    })
+
+  readonly machine = (id: NodeId) => (inner: StateMachine["Service"]) => {
+    inner.audit?.((problem, invariant) => {
+      // The node goes on, so that the picture has the state that breaks the invariant.
+      if (invariant !== undefined) return this.#violated(new Violation(invariant, `${id}: ${problem}`), id)
+      this.guard(() => {
+        throw new Violation("the functions of a state machine are pure and match its schemas", `${id}: ${problem}`)
+      }, id)
+    })
+    this.#recorder?.machine(id, inner)
+    this.figure3.levels.started(inner)
+    this.figure3.sessions.inspection = inner.inspect
+    const format = findFormat(inner)
+    const apply = this.#applying(id, inner)
+    return StateMachine.of({
+      ...inner,
+      apply,
+      attach: (node) =>
+        inner.attach?.({
+          ...node,
+          readSnapshot: (read) => Effect.provideService(node.readSnapshot(read), IsRebuilding, true)
+        }),
+      ...(format === undefined ? {} : { format: { ...format, apply } }),
+      ...(inner.whileLeading === undefined ? {} : { whileLeading: this.#leading(id, inner.whileLeading) })
+    })
+  }
+
+  /** A node only logs a defect in this work and goes on, but a test must fail. */
+  #leading(
+    id: NodeId,
+    whileLeading: NonNullable<StateMachine["Service"]["whileLeading"]>
+  ): NonNullable<StateMachine["Service"]["whileLeading"]> {
+    return (leader) =>
+      Effect.tapCause(whileLeading(leader), (cause) =>
+        Effect.sync(() => {
+          if (Cause.hasDies(cause)) this.#violated(new Violation("no defects", `${id}: ${Cause.pretty(cause)}`), id)
+        }))
+  }
+
+  #applying(id: NodeId, inner: StateMachine["Service"]): StateMachine["Service"]["apply"] {
+    return (commands) =>
+      Effect.suspend(() => {
+        this.#recorder?.saw({ _tag: "Applies", node: id, commands })
+        this.guard(() => {
+          for (const applied of commands) this.figure3.sawApply(id, applied, applied.command)
+        }, id)
+        return Effect.map(inner.apply(commands), (results) => {
+          this.#recorder?.applied(id, commands)
+          this.guard(() => {
+            for (const [i, { index }] of commands.entries()) {
+              const result = results[i]
+              if (result !== undefined) this.figure3.sessions.sawResult(id, index, result)
+            }
+          }, id)
+          return results
+        })
+      })
+  }
+}
+
+/**
+ * Passes on the content of a snapshot. Calls `saw` with the sessions at its beginning once all of
+ * them have passed.
+ */
+const watched = (content: Stream.Stream<Uint8Array>, saw: (saved: Saved) => void): Stream.Stream<Uint8Array> => {
+  let early: ReadonlyArray<Uint8Array> | undefined = []
+  return Stream.map(content, (piece) => {
+    if (early === undefined) return piece
+    early = [...early, piece]
+    const saved = Effect.runSyncExit(SessionContent.read(Stream.fromIterable(early), Stream.runDrain))
+    if (Exit.isSuccess(saved)) {
+      early = undefined
+      saw(saved.value)
+    }
+    return piece
+  })
+}
