@@ -1,6 +1,4 @@
-/**
- * A store for Effect's `PersistedQueue`.
- */
+/** A store for Effect's `PersistedQueue`. */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"

@@ -1,6 +1,4 @@
-/**
- * Executes the commands of the coordination store, and answers its queries.
- */
+/** Executes the commands of the coordination store, and answers its queries. */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import { copied, type Steps } from "../../../services/SlicedWork.ts"
 import type { ReadContext } from "../../../services/StateMachine.ts"

@@ -1,6 +1,4 @@
-/**
- * The roles that the store's requests need beyond the usual ones.
- */
+/** The roles that the store's requests need beyond the usual ones. */
 import type { StateMachine } from "../../../services/StateMachine.ts"
 import { codecs, decoded, extensionKind, isNew } from "../v2/Messages.ts"
 import { isScoped } from "../v2/Scoped.ts"

@@ -62,9 +62,7 @@ const toListed = ({ hasLongCharacters, hasOnlyAscii }: State, { keys, pace, revi
   hasOnlyAscii
 })
 
-/**
- * Returns the keys that follow `after`, in the order of text. Some may not have the prefix.
- */
+/** Returns the keys that follow `after`, in the order of text. Some may not have the prefix. */
 const following = ({ hasLongCharacters, keys }: Listed, { after, prefix }: List): Iterable<Found> => {
   const from = ByteKeys.ofText(prefix)
   const last = after === undefined || after < prefix ? undefined : ByteKeys.ofText(after)

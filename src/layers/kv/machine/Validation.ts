@@ -1,19 +1,10 @@
-/**
- * Checks operations before they run. Every server applies the same rules.
- */
-import { keyBytesMax, valueProblem } from "../model/Limits.ts"
+/** Checks operations before they run. Every server applies the same rules. */
+import { keyBytesMax, operationsMax, partOperationsMax, tooManyParts, valueProblem } from "../model/Limits.ts"
 import { putConflict } from "../model/OperationOptions.ts"
-import { partOperationsMax, tooManyParts } from "../model/PartLimit.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
 import type { ByteKey } from "../store/ChangeLog.ts"
 import { contains, type Range, toRange } from "../store/Reads.ts"
 import type { Keys, Operation, Txn } from "../v2/Operations.ts"
-
-/**
- * The maximum number of comparisons of a transaction, of operations in `then`, and of those in
- * `else`. Everything in a nested transaction counts too.
- */
-export const operationsMax = 128
 
 const keyProblem = (key: Uint8Array): string | undefined => {
   if (key.length === 0) return "a key must not be empty"

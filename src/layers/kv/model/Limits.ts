@@ -113,3 +113,9 @@ export const keyProblem = (key: string): string | undefined => {
  */
 export const valueProblem = (value: Uint8Array, limitBytes: number = valueBytesMax): string | undefined =>
   value.length <= limitBytes ? undefined : `a value has at most ${limitBytes} bytes, and this one has ${value.length}`
+
+/** The most conditions and operations in the store's part of a SQL transaction, from level 4 on. */
+export const partOperationsMax = 10_000
+
+export const tooManyParts =
+  `a transaction of a database has at most ${partOperationsMax} conditions and operations of the store, and a job counts as 6; split it`

@@ -1,6 +1,4 @@
-/**
- * The changes since the last compaction, as the store offers them to watches.
- */
+/** The changes since the last compaction, as the store offers them to watches. */
 import type { LogIndex } from "../../../domain/Entry.ts"
 import type { StoredValue } from "./StoredValue.ts"
 

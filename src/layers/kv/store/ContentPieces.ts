@@ -1,6 +1,4 @@
-/**
- * Collects the numbers, keys and values of a snapshot (`Content.ts`) in pieces of 64 KiB.
- */
+/** Collects the numbers, keys and values of a snapshot (`Content.ts`) in pieces of 64 KiB. */
 import { Buffer } from "node:buffer"
 
 export const pieceBytes = 64 << 10

@@ -1,6 +1,4 @@
-/**
- * The index that one server derives from the keys of queues. Commands depend only on `find`.
- */
+/** The index that one server derives from the keys of queues. Commands depend only on `find`. */
 import { allQueues } from "../ReservedPrefixes.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 

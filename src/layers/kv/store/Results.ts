@@ -1,6 +1,4 @@
-/**
- * The failures of operations, and the limit on the size of their results.
- */
+/** The failures of operations, and the limit on the size of their results. */
 import type { StoreResult } from "../v2/Messages.ts"
 import type { OperationResult } from "../v2/Operations.ts"
 

@@ -1,6 +1,4 @@
-/**
- * Takes snapshots of the state, and restores them.
- */
+/** Takes snapshots of the state, and restores them. */
 import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import * as Steps from "../../../services/SlicedWork.ts"
