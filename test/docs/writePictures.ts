@@ -15,10 +15,10 @@ import type { RecordedCall, Recording } from "../../src/testing/picture/Recordin
 import * as RunRecording from "../../src/testing/picture/RunRecording.ts"
 import { Simulator } from "../../src/testing/simulation/Simulator.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
-import { drawStill } from "../../src/ui/picture/draw/Still.ts"
-import { readColors } from "../../src/ui/picture/draw/SvgPen.ts"
 import { causesOf } from "../../src/ui/picture/model/Causes.ts"
 import { eventAt, has, makeRun, type Run } from "../../src/ui/picture/model/Run.ts"
+import { drawStill } from "../ui/picture/draw/Still.ts"
+import { readColors } from "../ui/picture/draw/SvgPen.ts"
 
 const root = join(import.meta.dirname, "../..")
 

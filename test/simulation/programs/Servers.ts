@@ -24,8 +24,8 @@ import * as StorageMemory from "../../../src/layers/storage/StorageMemory.ts"
 import type { StateMachine } from "../../../src/services/StateMachine.ts"
 import { Nodes, StartingNode, type Watching } from "../../../src/testing/cluster/Nodes.ts"
 import { Process } from "../../../src/testing/cluster/Process.ts"
-import { recoverDisk } from "../../../src/testing/simulation/RecoveredDisk.ts"
 import type { Simulator } from "../../../src/testing/simulation/Simulator.ts"
+import { recoverDisk } from "../RecoveredDisk.ts"
 
 /**
  * Restored and recovered clusters skip as many revisions as a new one gains in half a day. So there

@@ -1,12 +1,12 @@
 import { assert, describe, it } from "@effect/vitest"
 import { drawDiagram, drawNames } from "../../../../src/ui/picture/draw/Diagram.ts"
 import { findAt, makeGeometry } from "../../../../src/ui/picture/draw/Geometry.ts"
-import { drawStill } from "../../../../src/ui/picture/draw/Still.ts"
-import { readColors, SvgPen } from "../../../../src/ui/picture/draw/SvgPen.ts"
 import { everything } from "../../../../src/ui/picture/model/Filter.ts"
 import { makeRun } from "../../../../src/ui/picture/model/Run.ts"
 import { makeScene } from "../../../../src/ui/picture/model/Scene.ts"
 import { applied } from "../recorded.ts"
+import { drawStill } from "./Still.ts"
+import { readColors, SvgPen } from "./SvgPen.ts"
 
 const colors = readColors("--text: light-dark(#111, #eee);\n--surface: light-dark(#fff, #000);")
 

@@ -6,13 +6,13 @@
  */
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import * as Configuration from "../../domain/Configuration.ts"
-import type { LogIndex } from "../../domain/Entry.ts"
-import { batchesOf } from "../../layers/storage/LostQuorum.ts"
-import { MemoryDisk } from "../../layers/storage/MemoryDisk.ts"
-import * as SnapshotFile from "../../layers/storage/SnapshotFile.ts"
-import * as StorageMemory from "../../layers/storage/StorageMemory.ts"
-import { Storage, type StorageError } from "../../services/Storage.ts"
+import * as Configuration from "../../src/domain/Configuration.ts"
+import type { LogIndex } from "../../src/domain/Entry.ts"
+import { batchesOf } from "../../src/layers/storage/LostQuorum.ts"
+import { MemoryDisk } from "../../src/layers/storage/MemoryDisk.ts"
+import * as SnapshotFile from "../../src/layers/storage/SnapshotFile.ts"
+import * as StorageMemory from "../../src/layers/storage/StorageMemory.ts"
+import { Storage, type StorageError } from "../../src/services/Storage.ts"
 
 const on = <A>(disk: StorageMemory.Disk, work: Effect.Effect<A, StorageError, Storage>) =>
   Effect.provide(work, StorageMemory.layer({ disk }), { local: true })

@@ -6,12 +6,12 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
-import * as StorageMemory from "../../../src/layers/storage/StorageMemory.ts"
-import * as StateMachine from "../../../src/services/StateMachine.ts"
-import { recoverDisk } from "../../../src/testing/simulation/RecoveredDisk.ts"
-import * as TestCluster from "../../../src/testing/TestCluster.ts"
-import { randomBelow } from "../../domain/Given.ts"
-import { quietly } from "../../layers/storageDirectory.ts"
+import * as StorageMemory from "../../src/layers/storage/StorageMemory.ts"
+import * as StateMachine from "../../src/services/StateMachine.ts"
+import * as TestCluster from "../../src/testing/TestCluster.ts"
+import { randomBelow } from "../domain/Given.ts"
+import { quietly } from "../layers/storageDirectory.ts"
+import { recoverDisk } from "./RecoveredDisk.ts"
 
 /** Accepts a command only if it names the index of the last accepted one. */
 const Chain = StateMachine.make({

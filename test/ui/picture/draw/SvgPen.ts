@@ -1,5 +1,5 @@
 /** Draws the diagram as an SVG file that follows the reader's light or dark mode. */
-import type { Color, Lettering, Paint, Pen } from "./Pen.ts"
+import type { Color, Lettering, Paint, Pen } from "../../../../src/ui/picture/draw/Pen.ts"
 
 const escapeText = (text: string): string =>
   text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;").replaceAll("\"", "&quot;")
