@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { CacheEntries } from "../layers/cache/CacheEntries.ts"
 import { CacheLookups, Invalidations } from "../layers/cache/CacheLookups.ts"
+import { defaults } from "../layers/cache/Limits.ts"
 import { ExpiryLeases } from "../layers/expiring-state/ExpiryLeases.ts"
 import * as Arguments from "../layers/kv/Arguments.ts"
 import * as Json from "../layers/kv/client/Json.ts"
@@ -116,7 +117,8 @@ export const make = ({ run }: Pick<Promises, "run">) => {
   const invalidations = EffectServices.keep(Effect.sync(() => new Invalidations()))
   return <A>(name: string, options: CacheOptions<A>): Cache<A> => {
     EffectServices.check(name, problemOf(options))
-    const { inMemoryCapacity = 1024, inMemoryTTL = "10 seconds", lookup, shareLookupFor = "10 seconds" } = options
+    const { inMemoryCapacity = defaults.inMemoryCapacity, inMemoryTTL = defaults.inMemoryTTL } = options
+    const { lookup, shareLookupFor = defaults.shareLookupFor } = options
     const cache = EffectServices.keep(Effect.gen(function*() {
       const [store, clock] = [yield* KeyValueClient, yield* Clock.Clock]
       return new CacheLookups(new CacheEntries(store, yield* leases(store), clock, name), clock, {

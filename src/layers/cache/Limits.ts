@@ -1,4 +1,7 @@
-/** The limits of caches. */
+/** The defaults and limits of caches. */
+
+/** The options of a cache in programs without Effect. */
+export const defaults = { inMemoryCapacity: 1024, inMemoryTTL: "10 seconds", shareLookupFor: "10 seconds" } as const
 
 /** The most gets that wait for an answer at the same time. */
 export const readsMax = 1000
