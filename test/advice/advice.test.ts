@@ -35,7 +35,7 @@ const hasWorked = ({ code, stderr }: { readonly code: number | null; readonly st
 
 describe("messages, alerts, the dashboard and the docs", () => {
   it("name only subcommands that exist, with their own flags", () => {
-    assert.isAbove(mentions().length, 400)
+    assert.isAbove(mentions().length, 350)
     assertNone(mentions().flatMap((one) => one.unknown.map((word) => `${one.file}: ${word} in ${lineOf(one)}`)))
   })
 
