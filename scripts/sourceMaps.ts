@@ -36,7 +36,7 @@ const names: Filter = (segments, text) => {
   return segments.filter(([column = 0]) => column >= start).slice(0, 2)
 }
 
-/** Each number is stored as the difference to that of the segment before. */
+/** Each number is stored as its difference from the previous segment. */
 const filterMappings = (mappings: string, generated: ReadonlyArray<string>, filter: Filter): string => {
   const [read, written] = [[0, 0, 0, 0], [0, 0, 0, 0]]
   const absolute = (text: string) => decode(text).slice(0, 4).map((step, i) => read[i] = (read[i] ?? 0) + step)

@@ -1,6 +1,6 @@
 /**
  * The work of one server beside the replicated store: watches, the time of leases, the limit of the
- * history, and that of the extension.
+ * history, and the extension's own work.
  */
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
