@@ -141,7 +141,7 @@ export const canaries: ReadonlyArray<Canary> = [
     replace: "if (entry.payload._tag !== \"Configuration\") batch.push({ ...entry, index: after + 1 + batch.length })",
     caughtBy: "tests",
     tests: ["test/layers/storage/LostQuorum.test.ts"],
-    property: /becomes that of a cluster of one/
+    property: /starts a cluster of one, and a backup of it is kept/
   },
   {
     id: "U2c",
