@@ -28,9 +28,9 @@ import * as Sources from "../settings/Sources.ts"
 import { ignoreHangUps, stopGracefully } from "../Signals.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as EffectiveSettings from "./EffectiveSettings.ts"
-import { configureCollector } from "./GarbageCollection.ts"
 import { OnServing } from "./OnServing.ts"
 import * as ServerFlags from "./SettingFlags.ts"
+import { configureV8 } from "./V8Options.ts"
 
 /** The values of the flags. */
 interface Flags {
@@ -119,7 +119,7 @@ export const serve = Effect.fnUntraced(function*(flags: Flags) {
   yield* Effect.mapError(Tracing.checkEndpoint(flags.otlpEndpoint, "--otlp-endpoint"), invalidSettings)
   if (flags.printConfig) return yield* checkFiles(checked, flags)
   const { cluster } = checked
-  configureCollector()
+  configureV8()
   yield* Effect.flatMap(OnServing, Effect.sync)
   yield* stopGracefully
   yield* ignoreHangUps

@@ -1,6 +1,4 @@
-/**
- * Adapts V8's garbage collector to the work of a server, whose values are outside of Node's heap.
- */
+/** Adapts V8's garbage collector and compiler to the work of a server. */
 import { setFlagsFromString } from "node:v8"
 
 /** The V8 of Node 24. Versions without an option would print an error. */
@@ -18,10 +16,14 @@ const options = [
   ["--heap-growing-percent=40", "--heap-growing-percent=0"],
   // Requests under way survive one collection, so V8 would create later ones among the old objects,
   // which are expensive to free.
-  ["--no-allocation-site-pretenuring", "--allocation-site-pretenuring"]
+  ["--no-allocation-site-pretenuring", "--allocation-site-pretenuring"],
+  // V8 optimizes a function only after about 500 calls, which can take a quiet server minutes. A
+  // lower threshold for its last and slowest compiler costs more time than it saves.
+  ["--invocation-count-for-maglev=50", "--invocation-count-for-maglev=400"],
+  ["--minimum-invocations-after-ic-update=50", "--minimum-invocations-after-ic-update=500"]
 ] as const
 
-export const configureCollector = (): void => {
+export const configureV8 = (): void => {
   if (!isSupported) return
   for (const [option, usual] of options) {
     setFlagsFromString(option)

@@ -3,13 +3,13 @@ import { spawnSync } from "node:child_process"
 import { join } from "node:path"
 import { isCi } from "../../tools/Tools.ts"
 
-const source = join(import.meta.dirname, "../../../src/cli/server/GarbageCollection.ts")
+const source = join(import.meta.dirname, "../../../src/cli/server/V8Options.ts")
 
 /** Returns how often a process that receives 3,000 MiB looks through its whole heap. */
 const countCollections = (before: string): number => {
   const program = `
     import { constants, PerformanceObserver } from "node:perf_hooks"
-    import { configureCollector } from ${JSON.stringify(source)}
+    import { configureV8 } from ${JSON.stringify(source)}
     ${before}
     let count = 0
     const isMajor = ({ detail: { kind } }) => kind === constants.NODE_PERFORMANCE_GC_MAJOR
@@ -29,6 +29,23 @@ describe("a server that receives large values", () => {
   it.runIf(isCi || process.versions.v8.startsWith("13.6."))("seldom looks through its whole heap", () => {
     const without = countCollections("")
     assert.isAtLeast(without, 20)
-    assert.isAtMost(2 * countCollections("configureCollector()"), without)
+    assert.isAtMost(2 * countCollections("configureV8()"), without)
+  })
+})
+
+/** Returns whether V8 optimizes a function that is called 200 times. */
+const isOptimized = (before: string): boolean => {
+  const program = `
+    import { configureV8 } from ${JSON.stringify(source)}
+    ${before}
+    const answerRequest = (count) => ({ next: count + 1, text: String(count) })
+    for (let i = 0; i < 200; i++) answerRequest(i)`
+  const flags = ["--trace-opt", "--input-type=module", "-e", program]
+  return spawnSync(process.execPath, flags, { encoding: "utf8" }).stdout.includes("<JSFunction answerRequest")
+}
+
+describe("a server with few requests", () => {
+  it.runIf(isCi || process.versions.v8.startsWith("13.6."))("runs optimized code early", () => {
+    assert.deepStrictEqual([isOptimized(""), isOptimized("configureV8()")], [false, true])
   })
 })
