@@ -67,7 +67,7 @@ export const defaults: PeerLimits = {
   outboxBytesMax: 32 << 20,
   batchBytesMax: 2 << 20,
   answerIntervalMs: 500,
-  unansweredBatchesMax: 64,
+  unansweredBatchesMax: 256,
   unansweredBytesMax: 4 << 20,
   messageBytesMax: 16 << 20
 }
