@@ -98,8 +98,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "snapshot",
     bug: "the state is not replaced by an installed snapshot",
     file: "src/services/node/Interpreter.ts",
-    find: "return Effect.sync(() => parts.applier.restore(command.last))",
-    replace: "return Effect.void",
+    find: "parts.applier.restore(command.last)",
+    replace: "",
     caughtBy: "simulation",
     property: /^Liveness/
   },

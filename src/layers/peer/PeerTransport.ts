@@ -95,7 +95,7 @@ const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnecti
   const [scope, clock] = [yield* Effect.scope, yield* Clock.Clock]
   const { begins, deliver, inbound } = Delivery.make()
   const onAdmitted = () => {
-    for (const { changed } of outboxes.values()) changed.openUnsafe()
+    for (const { sender } of outboxes.values()) sender.wake()
   }
   const onBeginning = (configuration: Configuration) => {
     begins(configuration)

@@ -9,6 +9,7 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
+import * as Eager from "../Eager.ts"
 import type {
   ApplyToStore,
   Committed,
@@ -274,10 +275,11 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
   }
   return {
     ...store,
-    apply: (commands) =>
+    apply: Eager.lazy((commands: ReadonlyArray<Committed>) =>
       commands.some(({ command }) => NamedRequests.isNamed(command))
         ? applyMixed(store, parts, commands)
-        : store.apply(commands),
+        : Eager.of(store, "apply")(commands)
+    ),
     query: PromptQueries.make((query, read) =>
       route(
         query,

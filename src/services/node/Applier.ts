@@ -5,7 +5,6 @@
  */
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Queue from "effect/Queue"
 import type * as Stream from "effect/Stream"
 import type { Entry, EntryId, LogIndex } from "../../domain/Entry.ts"
 import type { RequestId } from "../../domain/Event.ts"
@@ -13,6 +12,7 @@ import type { Raised } from "../../domain/Levels.ts"
 import * as Log from "../../domain/Log.ts"
 import type * as Numbering from "../../domain/Numbering.ts"
 import { type Admitted, type Answer, type Saved, Sessions, trimEvery } from "../../domain/Session.ts"
+import * as Eager from "../Eager.ts"
 import * as CommandLevels from "../machine/CommandLevels.ts"
 import { isFailure, unreadable } from "../machine/Reply.ts"
 import { refusing } from "../machine/StartupCheck.ts"
@@ -189,7 +189,7 @@ const untilLevel = (entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> => {
  * Applies some of the entries after `last`, up to `to`. Returns the last one, or `undefined` if a
  * snapshot has replaced them.
  */
-const applyBatch = Effect.fnUntraced(function*(
+const applyBatch = Effect.fnUntracedEager(function*(
   parts: Parts,
   last: EntryId,
   to: LogIndex,
@@ -209,10 +209,7 @@ const applyBatch = Effect.fnUntraced(function*(
   const { commands } = batch
   const results = commands.length === 0
     ? []
-    : yield* parts.watch.during(
-      { work: "Apply", from, to: end.index },
-      Effect.suspend(() => stateMachine.apply(commands))
-    )
+    : yield* parts.watch.begin({ work: "Apply", from, to: end.index }, () => Eager.of(stateMachine, "apply")(commands))
   if (results.length !== commands.length) {
     const problem = `StateMachine.apply returned ${results.length} results for ${commands.length} commands`
     return yield* Effect.die(new Error(problem))
@@ -293,7 +290,7 @@ const asked = <A>(offer: (done: Deferred.Deferred<A>) => void): Effect.Effect<A>
   })
 
 /** Performs the tasks in order, and lets the reads among them wait. Returns the starting time. */
-const performAll = Effect.fnUntraced(function*(
+const performAll = Effect.fnUntracedEager(function*(
   tasks: ReadonlyArray<Task>,
   waiting: WaitingReads,
   perform: (task: Exclude<Task, Read>) => Effect.Effect<void, StorageError>,
@@ -310,17 +307,17 @@ const performAll = Effect.fnUntraced(function*(
 type Given = Omit<Parts, "sessions" | "long" | "turns"> & { readonly restored: Restored }
 
 export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<Applier> {
-  const tasks = yield* Queue.unbounded<Task>()
+  const tasks = yield* Eager.mailbox<Task>()
   let { last, level, sessions } = given.restored
-  const long = new LongQueries(() => Queue.offerUnsafe(tasks, { _tag: "Query" }))
+  const long = new LongQueries(() => tasks.offer({ _tag: "Query" }))
   const turns = new FairReads(given.now)
   const parts: Parts = { ...given, long, turns, sessions: () => sessions }
   const waiting = new WaitingReads((id) => parts.requests.queryOf(id) !== undefined)
   const renumber = Renumbering.make(parts)
   const { canSnapshot = Effect.void, onSnapshotFailed = Effect.void } = parts.stateMachine
-  const capturing = asked<Captured>((captured) => Queue.offerUnsafe(tasks, { _tag: "Capture", captured }))
+  const capturing = asked<Captured>((captured) => tasks.offer({ _tag: "Capture", captured }))
 
-  const applyUpTo = Effect.fnUntraced(function*(to: LogIndex) {
+  const applyUpTo = Effect.fnUntracedEager(function*(to: LogIndex) {
     while (last.index < to) {
       const applied = yield* applyBatch(parts, last, to, level)
       if (applied === undefined) return
@@ -358,25 +355,25 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
     }
   }
 
-  const round = Effect.fnUntraced(function*() {
-    const beganMs = yield* performAll(yield* Queue.takeAll(tasks), waiting, perform, parts.now)
+  const round = Effect.fnUntracedEager(function*(taken: ReadonlyArray<Task>) {
+    const beganMs = yield* performAll(taken, waiting, perform, parts.now)
     turns.waitedSince(beganMs)
     const ready = waiting.takeReady(last.index)
     if (ready.length > 0 || !turns.isEmpty) yield* answerReads(parts, ready, last.index)
-    if (!turns.isEmpty) Queue.offerUnsafe(tasks, { _tag: "Query" })
+    if (!turns.isEmpty) tasks.offer({ _tag: "Query" })
     long.start(last.index)
   })
 
   return {
-    apply: (to) => Queue.offerUnsafe(tasks, { _tag: "Apply", to }),
-    restore: (to) => Queue.offerUnsafe(tasks, { _tag: "Restore", last: to }),
-    serve: (...read) => Queue.offerUnsafe(tasks, toRead(...read)),
+    apply: (to) => tasks.offer({ _tag: "Apply", to }),
+    restore: (to) => tasks.offer({ _tag: "Restore", last: to }),
+    serve: (...read) => tasks.offer(toRead(...read)),
     lastApplied: () => last.index,
     onSnapshotFailed,
     sessions: () => sessions,
     capture: Effect.andThen(canSnapshot, capturing),
-    renumber: (renumbering) => asked((done) => Queue.offerUnsafe(tasks, { _tag: "Renumber", renumbering, done })),
-    run: refusing(Effect.forever(round(), { disableYield: true }))
+    renumber: (renumbering) => asked((done) => tasks.offer({ _tag: "Renumber", renumbering, done })),
+    run: refusing(tasks.run(round))
   }
 })
 

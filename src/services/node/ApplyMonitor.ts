@@ -3,8 +3,8 @@
  * query, or a copy of its state. Each blocks the apply loop. Work that never ends must cost the
  * leader its leadership, like a stalled disk. A state machine that is only slow must not.
  */
-import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import type { Stall } from "../status/NodeStatus.ts"
 
 /**
@@ -33,16 +33,22 @@ export class ApplyMonitor {
    * doesn't count as a measure of the machine's speed.
    */
   during<A, E, R>(current: Omit<Stall, "ms">, effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
-    return Effect.suspend(() => {
-      this.#current = current
-      this.#sinceMs = this.#now()
-      return Effect.onExitPrimitive(effect, (exit) => {
-        const isInterrupted = exit._tag === "Failure" && Cause.hasInterrupts(exit.cause)
-        if (!isInterrupted) this.#longestMs = Math.max(this.#longestMs, this.#now() - this.#sinceMs)
-        this.#sinceMs = Infinity
-        return undefined
-      })
-    })
+    return Effect.suspend(() => this.begin(current, () => effect))
+  }
+
+  /** The eager form of `during`, for an eager function (`Eager.ts`). */
+  begin<A, E, R>(current: Omit<Stall, "ms">, work: () => Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    this.#current = current
+    this.#sinceMs = this.#now()
+    const begun = work()
+    if (!Exit.isExit(begun)) return Effect.onExitPrimitive(begun, (exit) => void this.#end(exit))
+    this.#end(begun)
+    return begun
+  }
+
+  #end(exit: Exit.Exit<unknown, unknown>): void {
+    if (!Exit.hasInterrupts(exit)) this.#longestMs = Math.max(this.#longestMs, this.#now() - this.#sinceMs)
+    this.#sinceMs = Infinity
   }
 
   /**

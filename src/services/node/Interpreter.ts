@@ -1,10 +1,11 @@
-/** Executes the commands of the core. */
+/** Executes the commands of the core. Both functions are eager (`Eager.ts`). */
 import * as Effect from "effect/Effect"
-import { type Command, emptyWrite } from "../../domain/Command.ts"
+import { type Command, emptyWrite, type Send } from "../../domain/Command.ts"
 import * as Configuration from "../../domain/Configuration.ts"
 import type { LogIndex } from "../../domain/Entry.ts"
 import type { Event } from "../../domain/Event.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
+import * as Eager from "../Eager.ts"
 import type { LeaderlessClock } from "../status/LeaderlessClock.ts"
 import type { Transport } from "../Transport.ts"
 import type { Applier } from "./Applier.ts"
@@ -24,6 +25,9 @@ export interface Parts {
   readonly offer: (event: Event) => void
 }
 
+const send = ({ transport }: Pick<Parts, "transport">, { message, to }: Send): Effect.Effect<void> =>
+  Eager.of(transport, "send")(to, message)
+
 /**
  * Executes a command that waited for a durable write. Messages that the node sends to itself return
  * to the core.
@@ -32,12 +36,15 @@ export const release =
   (parts: Pick<Parts, "id" | "transport" | "applier" | "offer">) => (command: Released): Effect.Effect<void> => {
     switch (command._tag) {
       case "Send":
-        if (command.to !== parts.id) return parts.transport.send(command.to, command.message)
-        return Effect.sync(() => parts.offer({ _tag: "Received", from: parts.id, message: command.message }))
+        if (command.to !== parts.id) return send(parts, command)
+        parts.offer({ _tag: "Received", from: parts.id, message: command.message })
+        return Effect.void
       case "Apply":
-        return Effect.sync(() => parts.applier.apply(command.to))
+        parts.applier.apply(command.to)
+        return Effect.void
       case "Restore":
-        return Effect.sync(() => parts.applier.restore(command.last))
+        parts.applier.restore(command.last)
+        return Effect.void
     }
   }
 
@@ -46,26 +53,32 @@ export const interpreter = (parts: Parts, persister: Persister) => (command: Com
     case "Persist":
       return persister.submit(command.write, command.then)
     case "Send":
-      return parts.transport.send(command.to, command.message)
+      return send(parts, command)
     case "Apply":
     case "Restore":
       return persister.submit(emptyWrite, [command])
     case "TakeSnapshot":
     case "Compact":
     case "DiscardSnapshot":
-      return Effect.sync(() => parts.compactor.offer(command))
+      parts.compactor.offer(command)
+      return Effect.void
     case "SendSnapshot":
       return parts.sender.start(command.to)
     case "Accept":
-      return Effect.sync(() => parts.requests.accept(command.requestIds, command.first))
+      parts.requests.accept(command.requestIds, command.first)
+      return Effect.void
     case "Refuse":
-      return Effect.sync(() => parts.requests.refuse(command.requestIds, command.refusal))
+      parts.requests.refuse(command.requestIds, command.refusal)
+      return Effect.void
     case "Complete":
-      return Effect.sync(() => parts.requests.complete(command.requestId))
+      parts.requests.complete(command.requestId)
+      return Effect.void
     case "HandedOver":
-      return Effect.sync(() => parts.requests.handedOver(command.requestId))
+      parts.requests.handedOver(command.requestId)
+      return Effect.void
     case "ServeRead":
-      return Effect.sync(() => parts.applier.serve(command.requestIds, command.index))
+      parts.applier.serve(command.requestIds, command.index)
+      return Effect.void
     case "AnnounceRole":
       return Effect.andThen(Effect.sync(() => onRole(parts, command)), announce(parts.id, command))
     case "AnnounceConfiguration":

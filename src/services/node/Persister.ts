@@ -4,9 +4,9 @@
  * what arrived during the last sync.
  */
 import * as Effect from "effect/Effect"
-import * as Queue from "effect/Queue"
 import { type Command, isEmptyWrite, mergeWrites, type Send, type Write } from "../../domain/Command.ts"
 import { sizeBytes } from "../../domain/Entry.ts"
+import * as Eager from "../Eager.ts"
 import type { Storage, StorageError } from "../Storage.ts"
 
 /** Commands that may be executed only when a write, and all earlier ones, are durable. */
@@ -32,7 +32,7 @@ const onlyAnswer = ({ then, write }: Job): Send | undefined => {
 export interface Persister {
   /**
    * Queues a write. An empty write is a barrier: if nothing else is queued or being written, it is
-   * released at once.
+   * released at once. It is eager (`Eager.ts`).
    */
   readonly submit: (write: Write, then: ReadonlyArray<Released>) => Effect.Effect<void>
   /** Returns whether the disk has yet to finish something. */
@@ -76,7 +76,7 @@ export const make = Effect.fnUntraced(function*(
   onIdle: () => void,
   now: () => number
 ) {
-  const jobs = yield* Queue.unbounded<Job>()
+  const jobs = yield* Eager.mailbox<Job>()
   let outstanding = 0
   let writingSinceMs = Infinity
   /** The last job in the queue. */
@@ -93,24 +93,21 @@ export const make = Effect.fnUntraced(function*(
     return true
   }
 
-  const releaseAll = Effect.fnUntraced(function*(then: ReadonlyArray<Released>) {
+  const releaseAll = Effect.fnUntracedEager(function*(then: ReadonlyArray<Released>) {
     for (const command of then) yield* release(command)
   })
 
-  const submit: Persister["submit"] = (write, then) =>
-    Effect.suspend(() => {
-      if (outstanding === 0 && isEmptyWrite(write)) return releaseAll(then)
-      const job: Job = { write, then }
-      if (supersedes(job)) return Effect.void
-      outstanding++
-      last = job
-      Queue.offerUnsafe(jobs, job)
-      return Effect.void
-    })
+  const submit: Persister["submit"] = (write, then) => {
+    if (outstanding === 0 && isEmptyWrite(write)) return releaseAll(then)
+    const job: Job = { write, then }
+    if (supersedes(job)) return Effect.void
+    outstanding++
+    last = job
+    jobs.offer(job)
+    return Effect.void
+  }
 
-  const groups = Effect.fnUntraced(function*() {
-    const taken = yield* Queue.takeAll(jobs)
-    last = undefined
+  const writeAll = Effect.fnUntraced(function*(taken: ReadonlyArray<Job>) {
     for (const group of groupJobs(taken)) {
       const write = mergeWrites(group.map((job) => job.write))
       writingSinceMs = now()
@@ -127,7 +124,10 @@ export const make = Effect.fnUntraced(function*(
     submit,
     isBusy: () => outstanding > 0,
     writingSinceMs: () => writingSinceMs,
-    run: Effect.forever(groups(), { disableYield: true })
+    run: jobs.run((taken) => {
+      last = undefined
+      return writeAll(taken)
+    })
   }
   return persister
 })

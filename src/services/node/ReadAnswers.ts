@@ -73,7 +73,7 @@ const answerLater = ({ long, requests }: Parts, id: RequestId, query: Fiber.Fibe
 }
 
 /** Answers reads until `bytesMax` of answers are reached. Yields after each `sliceBytes`. */
-const answerSlice = Effect.fnUntraced(function*(
+const answerSlice = Effect.fnUntracedEager(function*(
   parts: Parts,
   reads: Iterable<ReadyRead>,
   index: LogIndex,
@@ -81,7 +81,6 @@ const answerSlice = Effect.fnUntraced(function*(
 ) {
   let bytes = 0
   let yieldedAt = 0
-  const outer = yield* Effect.context<never>()
   const ask = PromptQueries.of(parts.stateMachine)
   for (const { id, present, team } of reads) {
     const query = parts.requests.queryOf(id)
@@ -93,7 +92,7 @@ const answerSlice = Effect.fnUntraced(function*(
       // Runs in a fiber of its own. A query changes nothing, so if it dies, only its caller gets an
       // error. It is no child, because a fiber ends only after its children, and a query may never
       // end.
-      const context = Context.add(outer, CurrentRead, present)
+      const context = Context.add(yield* Effect.context<never>(), CurrentRead, present)
       const running = Effect.runForkWith(team === undefined ? context : Context.add(context, CurrentTeam, team))(begun)
       answer = running.pollUnsafe()
         ?? (parts.long.hasLeft(running, index) ? "Detached" : yield* awaitQuery(parts, id, running, index))
@@ -118,7 +117,7 @@ const answerRounds = Effect.fnUntraced(function*(parts: Parts, index: LogIndex) 
   } while (parts.turns.isDue)
 })
 
-/** Answers all reads without a team, and at least one slice of each team's reads. */
+/** Answers all reads without a team, and at least one slice of each team's reads. Eager. */
 export const answerReads = (parts: Parts, reads: ReadonlyArray<Read>, index: LogIndex): Effect.Effect<void> => {
   const { requests, turns } = parts
   const withoutTeam: Array<ReadyRead> = []

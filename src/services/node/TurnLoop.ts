@@ -15,7 +15,6 @@
  * If the proposals reach `heldBytesMax`, they go to the core, which refuses them.
  */
 import * as Effect from "effect/Effect"
-import * as Queue from "effect/Queue"
 import type { Command } from "../../domain/Command.ts"
 import * as Compaction from "../../domain/Compaction.ts"
 import {
@@ -30,11 +29,13 @@ import {
 import { isLeader, mustMove, type NodeState } from "../../domain/NodeState.ts"
 import { diskStallMs } from "../../domain/Settings.ts"
 import * as Step from "../../domain/Step.ts"
+import * as Eager from "../Eager.ts"
 import type { Stall, Work } from "../status/NodeStatus.ts"
 import * as Timer from "../Timer.ts"
 import { DelayMonitor } from "./DelayMonitor.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 
+/** May be eager (`Eager.ts`). */
 type Interpret = (command: Command) => Effect.Effect<void>
 
 export interface TurnLoop {
@@ -231,7 +232,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   const { now, onTurn, requests, step } = options
   const held = new Held()
   const isApplyStalled = makeStallCheck(options)
-  const inbox = yield* Queue.unbounded<Event>()
+  const inbox = yield* Eager.mailbox<Event>()
   let state = options.initial
   const pacing = makePacing(options, held)
   let isClosed = false
@@ -239,11 +240,11 @@ export const make = Effect.fnUntraced(function*(options: Options) {
   let proposed = 0
   const offer = (event: Event): void => {
     if (event._tag === "Propose") proposed += event.proposals.length
-    Queue.offerUnsafe(inbox, event)
+    inbox.offer(event)
   }
   const { arm, delays, timer } = makeTiming(options, pacing.heldUntilMs, () => offer(ticked))
 
-  const take = Effect.fnUntraced(function*(event: Event, nowMs: number, interpret: Interpret) {
+  const take = Effect.fnUntracedEager(function*(event: Event, nowMs: number, interpret: Interpret) {
     const stepped = step(state, event, nowMs)
     state = stepped.state
     if (event._tag === "Propose") proposed -= event.proposals.length
@@ -255,8 +256,8 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     }
   })
 
-  const turn = Effect.fnUntraced(function*(interpret: Interpret) {
-    const { first, isDue } = gather(yield* Queue.takeAll(inbox), held, isAwaitingBeginning(state))
+  const turn = Effect.fnUntracedEager(function*(events: ReadonlyArray<Event>, interpret: Interpret) {
+    const { first, isDue } = gather(events, held, isAwaitingBeginning(state))
     const nowMs = now()
     for (const event of delays.eventsFor(state, nowMs)) yield* take(event, nowMs, interpret)
     for (const event of first) yield* take(event, nowMs, interpret)
@@ -287,12 +288,12 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     run: (interpret) =>
       Effect.suspend(() => {
         arm(state)
-        const turns = Effect.forever(turn(interpret), { disableYield: true })
+        const turns = inbox.run((events) => turn(events, interpret))
         return Effect.raceFirst(turns, timer.run)
       }),
     close: () => {
       isClosed = true
-      Queue.shutdownUnsafe(inbox)
+      inbox.close()
     }
   }
   return loop

@@ -4,6 +4,7 @@
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Eager from "../../../services/Eager.ts"
 import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import * as TypedMachine from "../../../services/machine/TypedMachine.ts"
@@ -148,6 +149,26 @@ const splitRuns = (commands: ReadonlyArray<Committed>): ReadonlyArray<Run> => {
   return runs
 }
 
+/** Returns the eager form of `apply` (`services/Eager.ts`). `old` applies the commands with text. */
+const applying = (store: LocalStore, extension: Extension, old: Pick<StateMachine["Service"], "apply">) => {
+  const applyRun = ({ commands, kind }: Run): Effect.Effect<ReadonlyArray<Uint8Array>> => {
+    switch (kind) {
+      case "put":
+        return Effect.succeed(applyPuts(store, commands))
+      case "text":
+        return old.apply(commands)
+      case "new":
+        return Steps.begin(applyNew(store, extension, commands))
+    }
+  }
+  return Effect.fnUntracedEager(function*(commands: ReadonlyArray<Committed>) {
+    const results: Array<ReadonlyArray<Uint8Array>> = []
+    for (const run of splitRuns(commands)) results.push(yield* applyRun(run))
+    store.publish()
+    return results.length === 1 ? results[0] ?? [] : results.flat()
+  })
+}
+
 const isOldPut = (command: Uint8Array): boolean => {
   try {
     return Protocol.decodeCommand(command)._tag === "Put"
@@ -216,24 +237,10 @@ export const make = (
   const respond = TypedMachine.responding(text, (query) => TextRequests.respond(store.state, query))
   const usage = new Usage(store, bytesMax, extension)
   const grows = growing(extension)
-  const applyRun = ({ commands, kind }: Run): Effect.Effect<ReadonlyArray<Uint8Array>> => {
-    switch (kind) {
-      case "put":
-        return Effect.sync(() => applyPuts(store, commands))
-      case "text":
-        return old.apply(commands)
-      case "new":
-        return Steps.run(applyNew(store, extension, commands))
-    }
-  }
   return {
     ...old,
     ...localWork,
-    apply: (commands) =>
-      Effect.map(Effect.forEach(splitRuns(commands), applyRun), (results) => {
-        store.publish()
-        return results.length === 1 ? results[0] ?? [] : results.flat()
-      }),
+    apply: Eager.lazy(applying(store, extension, old)),
     query: PromptQueries.make((query, read) => {
       if (!isNew(query)) return answerOld(store, query, undefined, read, respond)
       const { bytes, scope } = unwrap(query)

@@ -1,6 +1,7 @@
 /** The bounded queue of messages for one peer, and whether messages were lost. */
 import * as Latch from "effect/Latch"
 import type { NodeId } from "../../../domain/NodeId.ts"
+import * as Eager from "../../../services/Eager.ts"
 import type { PeerMessage } from "../../../services/Transport.ts"
 
 interface Waiting {
@@ -10,8 +11,8 @@ interface Waiting {
 
 export interface Outbox {
   readonly peer: NodeId
-  /** Opens when the sending fiber may have work. */
-  readonly changed: Latch.Latch
+  /** Sends the waiting messages, while a connection is open. */
+  readonly sender: Eager.Loop
   /** Opens when the peer should be called immediately, without waiting for the next attempt. */
   readonly retryNow: Latch.Latch
   /** Opens when an address other than `first` should be tried first. */
@@ -34,7 +35,7 @@ export interface Outbox {
 
 export const make = (peer: NodeId): Outbox => ({
   peer,
-  changed: Latch.makeUnsafe(),
+  sender: new Eager.Loop(),
   retryNow: Latch.makeUnsafe(),
   moved: Latch.makeUnsafe(),
   first: undefined,
@@ -92,7 +93,7 @@ export const put = (
   if (!isFull) {
     outbox.waiting.push(waiting)
     outbox.waitingBytes += waiting.sizeBytes
-    outbox.changed.openUnsafe()
+    outbox.sender.wake()
     return false
   }
   if (outbox.isOverflowing) return false

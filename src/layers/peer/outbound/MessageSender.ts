@@ -57,28 +57,21 @@ export const sendAll = Effect.fnUntraced(
           window.answered()
           if (Exit.isFailure(exit)) Deferred.doneUnsafe(broken, Exit.failCause(exit.cause))
           else heard()
-          outbox.changed.openUnsafe()
+          outbox.sender.wake()
         })).pipe(Effect.andThen(() => warnOfSlowLink(state, outbox)), Effect.ignore)
       // Starts immediately, so that frames leave in the order of the batches. Detached, because an
       // interrupted call spends up to a second trying to tell a peer that may not listen, while
       // closing the client ends its calls at once.
       return Effect.forkDetach(answered, { startImmediately: true })
     }
-    const sendBatches = Effect.whileLoop({
-      while: () => true,
-      body: (): Effect.Effect<unknown, unknown> => {
-        if (outbox.waiting.length === 0 || !window.hasRoom || !state.isAdmitted(outbox.peer)) {
-          outbox.changed.closeUnsafe()
-          // The next message leaves at once, within the turn of the node that sends it.
-          return outbox.changed.await
-        }
-        const { bytes, messages } = Outbox.takeBatch(outbox, state.limits.batchBytesMax)
-        const isAsked = window.add(bytes, monotonicMs(clock))
-        const frame = MessageFrame.pieces(messages)
-        state.traffic.sent(traffic, messages.length, frame)
-        return isAsked ? ask(frame) : notify(frame)
-      },
-      step: () => {}
+    // A message leaves at once, within the turn of the node that sends it.
+    const sendBatches = outbox.sender.run((): Effect.Effect<unknown, unknown> | undefined => {
+      if (outbox.waiting.length === 0 || !window.hasRoom || !state.isAdmitted(outbox.peer)) return undefined
+      const { bytes, messages } = Outbox.takeBatch(outbox, state.limits.batchBytesMax)
+      const isAsked = window.add(bytes, monotonicMs(clock))
+      const frame = MessageFrame.pieces(messages)
+      state.traffic.sent(traffic, messages.length, frame)
+      return isAsked ? ask(frame) : notify(frame)
     })
     return yield* Effect.raceFirst(sendBatches, Deferred.await(broken))
   }

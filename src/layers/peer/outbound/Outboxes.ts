@@ -9,6 +9,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { NodeId } from "../../../domain/NodeId.ts"
+import * as Eager from "../../../services/Eager.ts"
 import type { PeerMessage, Transport } from "../../../services/Transport.ts"
 import * as MessageCodec from "../../wire/MessageCodec.ts"
 import * as Outbox from "../messages/Outbox.ts"
@@ -25,7 +26,7 @@ const offer = (
   outbox: Outbox.Outbox,
   message: PeerMessage,
   scope: Scope.Scope
-): Effect.Effect<unknown> => {
+): Effect.Effect<void> => {
   const { messageBytesMax } = state.limits
   const sizeBytes = MessageCodec.sizeBytes(message)
   if (sizeBytes > messageBytesMax) {
@@ -34,7 +35,7 @@ const offer = (
   }
   // Reports from another fiber, because `send` must never call the node's receiver.
   return Outbox.put(outbox, { message, sizeBytes }, state.limits)
-    ? Effect.forkIn(reportLoss(state, outbox), scope)
+    ? Effect.asVoid(Effect.forkIn(reportLoss(state, outbox), scope))
     : Effect.void
 }
 
@@ -56,13 +57,12 @@ export const make = (state: TransportState, scope: Scope.Scope) => {
       outboxes.set(peer, outbox)
       return Effect.forkIn(Effect.ensuring(keepConnected(state, outbox), end(outbox)), scope)
     })
-  const send = (to: NodeId, message: PeerMessage): Effect.Effect<void> =>
-    Effect.suspend(() => {
-      const outbox = outboxes.get(to)
-      if (outbox !== undefined) return Effect.asVoid(offer(state, outbox, message, scope))
-      if (to === state.id || state.addresses.of(to) === undefined) return Effect.void
-      return Effect.andThen(open(to), send(to, message))
-    })
+  const send: Transport["Service"]["send"] = Eager.lazy((to: NodeId, message: PeerMessage): Effect.Effect<void> => {
+    const outbox = outboxes.get(to)
+    if (outbox !== undefined) return offer(state, outbox, message, scope)
+    if (to === state.id || state.addresses.of(to) === undefined) return Effect.void
+    return Effect.andThen(open(to), send(to, message))
+  })
   /** Reconnects to the peers whose preferred address has changed. */
   const onAddresses = (): void => {
     for (const outbox of outboxes.values()) {

@@ -1,0 +1,124 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Eager from "../../src/services/Eager.ts"
+
+const settle = Effect.forEach(Array.from({ length: 10 }), () => Effect.yieldNow, { discard: true })
+
+/** Runs a mailbox, and records the items that each call of `handle` gets. */
+const running = Effect.fnUntraced(function*<E>(handle: (items: ReadonlyArray<number>) => Effect.Effect<void, E>) {
+  const mailbox = yield* Eager.mailbox<number>()
+  const taken: Array<ReadonlyArray<number>> = []
+  const run = mailbox.run((items) => {
+    taken.push(items)
+    return handle(items)
+  })
+  return { mailbox, taken, fiber: yield* Effect.forkChild(run, { startImmediately: true }) }
+})
+
+describe("a function of a service", () => {
+  const counting = () => {
+    const counter = { count: 0, add: Eager.lazy((by: number) => Effect.succeed(counter.count += by)) }
+    return counter
+  }
+
+  it.effect("does nothing until its effect runs, and runs again with it", () =>
+    Effect.gen(function*() {
+      const counter = counting()
+      const add = counter.add(2)
+      assert.strictEqual(counter.count, 0)
+      assert.deepStrictEqual([yield* add, yield* add], [2, 4])
+    }))
+
+  it("begins at once in its eager form, also in a copy of the service", () => {
+    assert.deepStrictEqual(Eager.of({ ...counting() }, "add")(2), Exit.succeed(2))
+  })
+
+  it.effect("is called as a method, in a fiber, if a program has replaced it", () =>
+    Effect.gen(function*() {
+      const replaced = {
+        ...counting(),
+        add(by: number) {
+          return Effect.succeed(this.count -= by)
+        }
+      }
+      const begun = Eager.of(replaced, "add")(2)
+      assert.strictEqual(replaced.count, 0)
+      assert.strictEqual(yield* begun, -2)
+    }))
+})
+
+describe("a mailbox", () => {
+  it.effect("hands over the items of one task together, after that task", () =>
+    Effect.gen(function*() {
+      const { mailbox, taken } = yield* running(() => Effect.void)
+      for (const item of [1, 2]) mailbox.offer(item)
+      assert.deepStrictEqual(taken, [])
+      yield* settle
+      assert.deepStrictEqual(taken, [[1, 2]])
+    }))
+
+  it.effect("keeps later items until the work on the earlier ones has ended", () =>
+    Effect.gen(function*() {
+      const done = yield* Deferred.make<void>()
+      const { mailbox, taken } = yield* running(() => Deferred.await(done))
+      for (const item of [1, 2, 3]) yield* Effect.andThen(Effect.sync(() => mailbox.offer(item)), settle)
+      assert.deepStrictEqual(taken, [[1]])
+      yield* Deferred.succeed(done, undefined)
+      yield* settle
+      assert.deepStrictEqual(taken, [[1], [2, 3]])
+    }))
+
+  it.effect("lets other fibers run while its work keeps offering items", () =>
+    Effect.gen(function*() {
+      const { mailbox, taken } = yield* running(([item = 0]): Effect.Effect<void> => {
+        if (item < 1000) mailbox.offer(item + 1)
+        return Effect.void
+      })
+      mailbox.offer(1)
+      yield* settle
+      assert.isAbove(taken.length, 1)
+      assert.isBelow(taken.length, 100)
+    }))
+
+  it.effect("ends with the failure of its work, or with what the work throws", () =>
+    Effect.gen(function*() {
+      const failing = yield* running(() => Effect.fail("failed"))
+      const throwing = yield* running(() => {
+        throw "thrown"
+      })
+      for (const { mailbox } of [failing, throwing]) mailbox.offer(1)
+      assert.strictEqual(yield* Effect.flip(Fiber.join(failing.fiber)), "failed")
+      assert.strictEqual(yield* Effect.catchDefect(Fiber.join(throwing.fiber), Effect.succeed), "thrown")
+    }))
+
+  it.effect("handles nothing once it is closed or interrupted, not even waiting items", () =>
+    Effect.gen(function*() {
+      const [closed, interrupted] = [yield* running(() => Effect.void), yield* running(() => Effect.void)]
+      for (const { mailbox } of [closed, interrupted]) mailbox.offer(1)
+      closed.mailbox.close()
+      interrupted.fiber.interruptUnsafe()
+      yield* settle
+      assert.deepStrictEqual([closed.taken, interrupted.taken], [[], []])
+    }))
+})
+
+describe("a loop", () => {
+  it.effect("does no further work once its own work has interrupted it", () =>
+    Effect.gen(function*() {
+      const loop = new Eager.Loop()
+      let left = 0
+      const run = loop.run(() => {
+        if (left === 0) return undefined
+        if (--left === 2) fiber.interruptUnsafe()
+        return Effect.void
+      })
+      const fiber: Fiber.Fiber<never> = yield* Effect.forkChild(run, { startImmediately: true })
+      left = 4
+      loop.wake()
+      loop.wake()
+      assert.strictEqual(left, 2)
+    }))
+})
