@@ -4,6 +4,8 @@
  * - `cluster` (default): puts and gets per second on three processes, with latencies, CPU times,
  *   syncs and batch sizes. Options: `--nodes`, `--keys`, `--value-bytes`, `--in-flight`
  *   (repeatable), and `--rate` for an open loop
+ * - `latency`: the time of one request at a time, on warm and on new servers, beside `minimal`.
+ *   `--seconds` is the warm-up of each request, and a round lasts a second
  * - `snapshot`: the effect of a snapshot of 1,000,000 keys on a node under 20,000 puts/s
  * - `elections`: whether three servers that take such snapshots at the same time during puts hold
  *   elections
@@ -75,6 +77,7 @@ import * as Failover from "./failover.ts"
 import * as Http from "./http.ts"
 import * as Idle from "./idle.ts"
 import * as JobCommands from "./jobCommands.ts"
+import * as Latency from "./latency.ts"
 import * as Leases from "./leases.ts"
 import * as Limits from "./limits.ts"
 import * as Locks from "./locks.ts"
@@ -165,6 +168,7 @@ const benches = {
     rate: flags.rate === undefined ? undefined : Number(flags.rate)
   }),
   coordination: Coordination.bench(options),
+  latency: Latency.bench(options),
   leases: Leases.bench(options),
   locks: Locks.bench(options),
   "job-commands": JobCommands.bench,

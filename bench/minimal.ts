@@ -162,13 +162,29 @@ const start = (...all: ReadonlyArray<string | number>) =>
       })
   )
 
-const rate = Effect.fnUntraced(function*(operation: Operation, isUnary: boolean, inFlight: number) {
+/** Starts the three processes, and returns the leader's port. */
+const startServers = Effect.fnUntraced(function*(operation: Operation) {
   const root = yield* Directory.make
   const followers = [
     yield* yield* start("minimal-follower", join(root, "1")),
     yield* yield* start("minimal-follower", join(root, "2"))
   ]
-  const leader = yield* yield* start("minimal-leader", join(root, "0"), operation, ...followers)
+  return yield* yield* start("minimal-leader", join(root, "0"), operation, ...followers)
+})
+
+/** Starts the three processes. Returns a function that sends one request and awaits its answer. */
+export const oneAtATime = Effect.fnUntraced(function*(operation: Operation) {
+  const port = yield* startServers(operation)
+  const socket = yield* Effect.acquireRelease(
+    Effect.sync(() => connect({ port, host: "127.0.0.1", noDelay: true })),
+    (opened) => Effect.sync(() => void opened.destroy())
+  )
+  const request = Buffer.alloc(sizes[operation].request)
+  return (): Promise<unknown> => new Promise((resolve) => socket.once("data", resolve).write(request))
+})
+
+const rate = Effect.fnUntraced(function*(operation: Operation, isUnary: boolean, inFlight: number) {
+  const leader = yield* startServers(operation)
   const clients = isUnary ? Math.min(4, inFlight) : 1
   const connections = isUnary ? Math.min(12, inFlight / clients) : 1
   const each = connections * Math.max(1, Math.round(inFlight / clients / connections))
