@@ -131,10 +131,12 @@ const given = (): ReturnType<typeof parse> => {
 
 const { positionals, values: flags } = given()
 
-for (const name of ["seconds", "rounds", "nodes", "keys", "value-bytes", "rate", "semi-space"] as const) {
+for (const name of ["seconds", "nodes", "keys", "value-bytes", "rate", "semi-space"] as const) {
   const value = flags[name]
   if (value !== undefined && !/^\d+(\.\d+)?$/.test(value)) refuse(`--${name} ${value}: expected a number`)
 }
+
+if (!/^[1-9]\d*$/.test(flags.rounds)) refuse(`--rounds ${flags.rounds}: expected a whole number of at least 1`)
 
 const semiSpace = flags["semi-space"] === "0" ? [] : [`--max-semi-space-size=${flags["semi-space"]}`]
 const peerProtocol = flags["peer-protocol"]

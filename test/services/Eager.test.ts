@@ -20,15 +20,15 @@ const running = Effect.fnUntraced(function*<E>(handle: (items: ReadonlyArray<num
 
 describe("a function of a service", () => {
   const counting = () => {
-    const counter = { count: 0, add: Eager.lazy((by: number) => Effect.succeed(counter.count += by)) }
-    return counter
+    const total = { count: 0 }
+    return { total, add: Eager.lazy((by: number) => Effect.succeed(total.count += by)) }
   }
 
   it.effect("does nothing until its effect runs, and runs again with it", () =>
     Effect.gen(function*() {
       const counter = counting()
       const add = counter.add(2)
-      assert.strictEqual(counter.count, 0)
+      assert.strictEqual(counter.total.count, 0)
       assert.deepStrictEqual([yield* add, yield* add], [2, 4])
     }))
 
@@ -41,11 +41,11 @@ describe("a function of a service", () => {
       const replaced = {
         ...counting(),
         add(by: number) {
-          return Effect.succeed(this.count -= by)
+          return Effect.succeed(this.total.count -= by)
         }
       }
       const begun = Eager.of(replaced, "add")(2)
-      assert.strictEqual(replaced.count, 0)
+      assert.strictEqual(replaced.total.count, 0)
       assert.strictEqual(yield* begun, -2)
     }))
 })

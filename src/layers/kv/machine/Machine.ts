@@ -149,7 +149,7 @@ const splitRuns = (commands: ReadonlyArray<Committed>): ReadonlyArray<Run> => {
   return runs
 }
 
-/** Returns the eager form of `apply` (`services/Eager.ts`). `old` applies the commands with text. */
+/** Returns the eager form of `apply` (`services/Eager.ts`). `old` applies commands with text. */
 const applying = (store: LocalStore, extension: Extension, old: Pick<StateMachine["Service"], "apply">) => {
   const applyRun = ({ commands, kind }: Run): Effect.Effect<ReadonlyArray<Uint8Array>> => {
     switch (kind) {
