@@ -7,11 +7,11 @@ import * as Queue from "effect/Queue"
 import { createInterface } from "node:readline"
 import type { Database, OpenTransaction } from "../../layers/sql/Database.ts"
 import { codeOf, keywordOf } from "../../layers/sql/model/SqlText.ts"
+import * as StatementSplitter from "../../layers/sql/model/StatementSplitter.ts"
 import type * as Client from "../Client.ts"
 import { usageError } from "../ExitCodes.ts"
 import * as ResultFormats from "./ResultFormats.ts"
 import type { Options } from "./Run.ts"
-import * as StatementSplitter from "./StatementSplitter.ts"
 
 const help = `End each statement with a semicolon. begin, commit and rollback make a transaction.
 Other writes go on while you type; if they change what it has read, it fails.

@@ -6,11 +6,11 @@ import * as Access from "../../layers/sql/client/Access.ts"
 import { toStatement } from "../../layers/sql/client/Statements.ts"
 import * as Database from "../../layers/sql/Database.ts"
 import { codeOf, keywordOf } from "../../layers/sql/model/SqlText.ts"
+import * as StatementSplitter from "../../layers/sql/model/StatementSplitter.ts"
 import { counted } from "../../services/text/Wording.ts"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"
 import * as LongScript from "./LongScript.ts"
 import * as ResultFormats from "./ResultFormats.ts"
-import * as StatementSplitter from "./StatementSplitter.ts"
 
 export interface Options {
   readonly format: ResultFormats.Format

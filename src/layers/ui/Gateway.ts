@@ -15,10 +15,10 @@ import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import * as AccessControl from "../api/AccessControl.ts"
 import * as Errors from "../api/Errors.ts"
 import { type Answer, errorAnswer, isRead, type Request } from "../api/Responses.ts"
+import { type MemberRequests, NoAnswer } from "../http/MemberRequests.ts"
 import * as NodeStream from "../http/platform/NodeStream.ts"
 import * as RequestBody from "../http/RequestBody.ts"
 import type * as Tokens from "../http/Tokens.ts"
-import { type MemberRequests, NoAnswer } from "./MemberRequests.ts"
 
 export interface Options {
   readonly node: RaftNode.Service

@@ -7,7 +7,7 @@ import type * as Scope from "effect/Scope"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
 import { ServerEvent } from "../../services/status/ServerEvent.ts"
 import { ServerStatus } from "../../services/status/ServerStatus.ts"
-import { type MemberRequests, NoAnswer } from "./MemberRequests.ts"
+import { type MemberRequests, NoAnswer } from "../http/MemberRequests.ts"
 
 /** The answers of another server. */
 export interface Polled {

@@ -8,7 +8,7 @@ import type * as Scope from "effect/Scope"
 import { Agent, type IncomingMessage, request as requestHttp, type RequestOptions } from "node:http"
 import { Agent as TlsAgent, request as requestHttps } from "node:https"
 import { urlToHttpOptions } from "node:url"
-import { tlsProblem } from "../http/Tls.ts"
+import { tlsProblem } from "./Tls.ts"
 
 /** The member has not answered. `isSent` is true if it may have got the request. */
 export class NoAnswer extends Data.TaggedError("NoAnswer")<{

@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { controlOf, split } from "../../../src/cli/sql/StatementSplitter.ts"
+import { controlOf, split } from "../../../../src/layers/sql/model/StatementSplitter.ts"
 
 const texts = (text: string): ReadonlyArray<string> => split(text).map(({ sql }) => sql)
 
