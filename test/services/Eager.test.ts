@@ -106,6 +106,16 @@ describe("a mailbox", () => {
 })
 
 describe("a loop", () => {
+  it.effect("does all waiting pieces of work when it wakes once", () =>
+    Effect.gen(function*() {
+      const loop = new Eager.Loop()
+      let left = 0
+      yield* Effect.forkChild(loop.run(() => left === 0 ? undefined : Exit.succeed(left--)), { startImmediately: true })
+      left = 3
+      loop.wake()
+      assert.strictEqual(left, 0)
+    }))
+
   it.effect("does no further work once its own work has interrupted it", () =>
     Effect.gen(function*() {
       const loop = new Eager.Loop()

@@ -2,7 +2,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { createServer } from "node:http"
 import type { AddressInfo, Socket } from "node:net"
-import * as MemberRequests from "../../../src/layers/ui/MemberRequests.ts"
+import * as MemberRequests from "../../../src/layers/http/MemberRequests.ts"
 
 /** Starts a server on loopback that answers `{}`, and returns its URL. */
 const serve = (onConnection: (socket: Socket) => void) =>
