@@ -45,6 +45,18 @@ const untilWaiting = <E>(work: Work<E>): Effect.Effect<unknown, E> | undefined =
   }
 }
 
+/** Returns true after each slice of a long list. Only a fiber lets the event loop run by itself. */
+export const endsSlice = (position: number): boolean => position % 64 === 63
+
+const hooks = globalThis.process?.getBuiltinModule?.("node:async_hooks")
+
+/** Keeps the `AsyncLocalStorage` of the caller that wakes a loop from the work for others. */
+const inPresentContext = (call: () => void): () => void => {
+  // The test kit takes resources with other names for waits in real time.
+  const resource = hooks && new hooks.AsyncResource("effect/Fiber")
+  return resource === undefined ? call : () => resource.runInAsyncScope(call)
+}
+
 /** Does pieces of work one after the other, and sleeps while there are none. */
 export class Loop {
   /** Present while the loop sleeps. */
@@ -59,12 +71,12 @@ export class Loop {
   run<E>(work: Work<E>): Effect.Effect<never, E> {
     const sleep = Effect.callback<unknown, E>((resume) => {
       let isInterrupted = false
-      const proceed = (): void => {
+      const proceed: () => void = inPresentContext(() => {
         this.#proceed = undefined
         const rest = untilWaiting(() => isInterrupted ? undefined : work())
         if (rest !== undefined) resume(rest)
         else if (!isInterrupted) this.#proceed = proceed
-      }
+      })
       proceed()
       return Effect.sync(() => {
         isInterrupted = true

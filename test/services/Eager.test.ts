@@ -3,6 +3,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import { AsyncLocalStorage } from "node:async_hooks"
 import * as Eager from "../../src/services/Eager.ts"
 
 const settle = Effect.forEach(Array.from({ length: 10 }), () => Effect.yieldNow, { discard: true })
@@ -33,7 +34,9 @@ describe("a function of a service", () => {
     }))
 
   it("begins at once in its eager form, also in a copy of the service", () => {
-    assert.deepStrictEqual(Eager.of({ ...counting() }, "add")(2), Exit.succeed(2))
+    const counter = counting()
+    assert.isTrue(Exit.isExit(Eager.of({ ...counter }, "add")(2)))
+    assert.strictEqual(counter.total.count, 2)
   })
 
   it.effect("is called as a method, in a fiber, if a program has replaced it", () =>
@@ -106,6 +109,14 @@ describe("a mailbox", () => {
 })
 
 describe("a loop", () => {
+  it.effect("does not work in the AsyncLocalStorage of the caller that wakes it", () =>
+    Effect.gen(function*() {
+      const [loop, storage, seen] = [new Eager.Loop(), new AsyncLocalStorage<string>(), [] as Array<unknown>]
+      yield* Effect.forkChild(loop.run(() => void seen.push(storage.getStore())), { startImmediately: true })
+      storage.run("caller", () => loop.wake())
+      assert.deepStrictEqual(seen, [undefined, undefined])
+    }))
+
   it.effect("does all waiting pieces of work when it wakes once", () =>
     Effect.gen(function*() {
       const loop = new Eager.Loop()

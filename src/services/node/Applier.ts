@@ -297,7 +297,8 @@ const performAll = Effect.fnUntracedEager(function*(
   now: () => number
 ) {
   const beganMs = now()
-  for (const task of tasks) {
+  for (const [i, task] of tasks.entries()) {
+    if (Eager.endsSlice(i)) yield* Effect.yieldNow
     if (task._tag === "Read") waiting.add(task)
     else yield* perform(task)
   }
