@@ -130,7 +130,7 @@ it.effect("many short queries that arrive together are answered in portions", ()
       StateMachine,
       Effect.map(StateMachine, (machine) => ({
         ...machine,
-        query: () => Effect.sync(() => Uint8Array.of(answered++ & 0xff))
+        query: () => Effect.succeed(Uint8Array.of(answered++ & 0xff))
       }))
     ).pipe(Layer.provide(Register.layer))
     const cluster = yield* settled({ stateMachine, size: 1 })
