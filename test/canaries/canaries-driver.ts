@@ -262,8 +262,9 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "turn",
     bug: "after a pause of the process, time advances before the waiting messages are handled",
     file: "src/services/node/TurnLoop.ts",
-    find: "for (const [i, event] of first.entries()) {",
-    replace: "if (isDue) yield* take(ticked, nowMs, interpret)\n    for (const [i, event] of first.entries()) {",
+    find: "for (const event of first) yield* take(event, nowMs, interpret)",
+    replace:
+      "if (isDue) yield* take(ticked, nowMs, interpret)\n    for (const event of first) yield* take(event, nowMs, interpret)",
     caughtBy: "tests",
     tests: ["test/services/node/TurnLoop.test.ts"],
     property: /reports the time after the events that arrived/

@@ -260,10 +260,7 @@ export const make = Effect.fnUntraced(function*(options: Options) {
     const { first, isDue } = gather(events, held, isAwaitingBeginning(state))
     const nowMs = now()
     for (const event of delays.eventsFor(state, nowMs)) yield* take(event, nowMs, interpret)
-    for (const [i, event] of first.entries()) {
-      if (Eager.endsSlice(i)) yield* Effect.yieldNow
-      yield* take(event, nowMs, interpret)
-    }
+    for (const event of first) yield* take(event, nowMs, interpret)
     for (const event of held.takeOpenings(state)) yield* take(event, nowMs, interpret)
     // A leader has a turn with every heartbeat, so this check runs often enough. It comes before
     // the proposals, so that they are refused at once if leadership ends.
