@@ -45,12 +45,9 @@ const untilWaiting = <E>(work: Work<E>): Effect.Effect<unknown, E> | undefined =
   }
 }
 
-/** Returns true after each slice of a long list. Only a fiber lets the event loop run by itself. */
-export const endsSlice = (position: number): boolean => position % 64 === 63
-
 const hooks = globalThis.process?.getBuiltinModule?.("node:async_hooks")
 
-/** Keeps the `AsyncLocalStorage` of the caller that wakes a loop from the work for others. */
+/** Binds `call` to the present async context, so that it never runs in that of its caller. */
 const inPresentContext = (call: () => void): () => void => {
   // The test kit takes resources with other names for waits in real time.
   const resource = hooks && new hooks.AsyncResource("effect/Fiber")

@@ -289,6 +289,9 @@ const asked = <A>(offer: (done: Deferred.Deferred<A>) => void): Effect.Effect<A>
     return Deferred.await(done)
   })
 
+/** The tasks between two yields. Eager work never yields by itself, as a fiber does. */
+const tasksMax = 64
+
 /** Performs the tasks in order, and lets the reads among them wait. Returns the starting time. */
 const performAll = Effect.fnUntracedEager(function*(
   tasks: ReadonlyArray<Task>,
@@ -298,7 +301,7 @@ const performAll = Effect.fnUntracedEager(function*(
 ) {
   const beganMs = now()
   for (const [i, task] of tasks.entries()) {
-    if (Eager.endsSlice(i)) yield* Effect.yieldNow
+    if (i % tasksMax === tasksMax - 1) yield* Effect.yieldNow
     if (task._tag === "Read") waiting.add(task)
     else yield* perform(task)
   }

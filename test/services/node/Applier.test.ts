@@ -39,5 +39,5 @@ it.effect("the applier lets other work run during a backlog that needs no fiber"
       most = Math.max(most, applied - before)
     }
     assert.strictEqual(applied, 300)
-    assert.isAtMost(most, 128)
+    assert.isAtMost(most, 64)
   }))
