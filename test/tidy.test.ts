@@ -49,9 +49,22 @@ const builtOn: Readonly<Record<string, ReadonlyArray<string>>> = {
   sql: ["KeyValueStore.ts", "kv"],
   api: ["kv", "sql"],
   etcd: ["http2", "kv"],
+  libsql: ["api", "sql"],
   metrics: ["coordination", "cron", "kv", "queue", "sql"],
   ui: ["api", "coordination", "cron", "kv", "queue", "sql"],
-  server: ["api", "client-protocol", "etcd", "KeyValueStore.ts", "kv", "metrics", "peer", "sql", "storage", "ui"]
+  server: [
+    "api",
+    "client-protocol",
+    "etcd",
+    "KeyValueStore.ts",
+    "kv",
+    "libsql",
+    "metrics",
+    "peer",
+    "sql",
+    "storage",
+    "ui"
+  ]
 }
 
 describe("the tree is tidy", () => {

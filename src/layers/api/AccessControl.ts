@@ -47,6 +47,8 @@ const routes: ReadonlyArray<Route> = [
   [["POST"], /^\/v1\/(?:sessions|leases(?:\/\d+\/keep-alive)?)$/, "write", "part"],
   // `Transactions.ts` and `Sql.ts` require the role `write` if the body may change something.
   [["POST"], /^\/v1\/(?:txn|sql\/[^/]+)$/, "read", "part"],
+  // The client of a libSQL stream sends the token with each statement.
+  [[...reading, "POST"], /^\/v1\/sql\/(?:[^/]+\/)?v[23](?:\/pipeline|\/cursor)?$/, "read", "part"],
   // These paths are invalid, or belong to a program's own routes.
   [["POST", "DELETE"], /^\/v1\/leases\//, "write", "all"],
   [["POST"], /^\/v1\/sql\//, "read", "all"],
@@ -81,6 +83,10 @@ const unauthenticated = refusal(
   }),
   { "www-authenticate": "Bearer" }
 )
+
+/** Returns the token that a request sends, or "" if it has none. */
+export const tokenOf = ({ headers }: Pick<Request, "headers">): string =>
+  /^Bearer +(\S+)$/i.exec(headers["authorization"] ?? "")?.[1] ?? ""
 
 const admitted = new WeakMap<Request["headers"], Tokens.Grant>()
 

@@ -19,6 +19,8 @@ const routes: ReadonlyArray<Route> = [
   { path: "/metrics", method: "GET" },
   { path: "/v1/log-level", method: "GET" },
   { path: "/v1/log-level", method: "PUT" },
+  { path: "/v1/sql/:name/v[23]", method: "GET" },
+  { path: "/v1/sql/:name/(v[23]/pipeline|v3/cursor)", method: "POST" },
   { path: RpcPaths.peerPath, method: "GET" },
   { path: RpcPaths.clientPath, method: "GET" }
 ]

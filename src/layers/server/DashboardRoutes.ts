@@ -31,11 +31,7 @@ const load = Effect.fnUntraced(function*(
   return yield* make({
     ...own,
     name: yield* Effect.orElseSucceed(ClusterName.read(directory), () => undefined),
-    tls: tls === undefined ? undefined : {
-      get ca() {
-        return String(tls.options().ca)
-      }
-    },
+    tls: EmbeddedClient.authorities(tls),
     tokens,
     valueBytesMax,
     clientOf: (token) =>

@@ -10,6 +10,14 @@ import type { Grant } from "../http/Tokens.ts"
 import type { Cluster } from "./ClusterSettings.ts"
 import type * as Security from "./Security.ts"
 
+/** Returns the CAs of the cluster. They are read for each connection, because they are renewed. */
+export const authorities = (tls: Security.ServerTls | undefined): { readonly ca: string } | undefined =>
+  tls && {
+    get ca() {
+      return String(tls.options().ca)
+    }
+  }
+
 /** Calls this server directly, and others when they lead. */
 export const layer = (
   cluster: Cluster,
@@ -22,12 +30,7 @@ export const layer = (
     url: cluster.url,
     urlOf,
     endpoints: cluster.begins._tag === "Join" ? cluster.begins.servers : [...cluster.urls.values()],
-    // Asked for each connection, because the CAs are renewed.
-    tls: tls === undefined ? undefined : {
-      get ca() {
-        return String(tls.options().ca)
-      }
-    }
+    tls: authorities(tls)
   })
 
 /** Returns the client for the requests of a caller, who has only the permissions of its token. */

@@ -36,6 +36,7 @@ import { type Cluster, etcdUrl } from "./ClusterSettings.ts"
 import * as DashboardRoutes from "./DashboardRoutes.ts"
 import * as EtcdPort from "./EtcdPort.ts"
 import * as LeaderReport from "./LeaderReport.ts"
+import * as LibsqlRoutes from "./LibsqlRoutes.ts"
 import * as ServerLimits from "./LimitReport.ts"
 import { listener, listening, type Upgrades, withoutListening } from "./Listener.ts"
 import type * as OpenFileLimit from "./OpenFileLimit.ts"
@@ -247,6 +248,7 @@ export const served = <E, R>(
       options.valueBytesMax === undefined
         ? KvHttp.layerWithoutStore({ urlOf, tokens, isOwnHost })
         : KvHttp.layer({ urlOf, valueBytesMax: options.valueBytesMax, tokens, isOwnHost }),
+      LibsqlRoutes.layer(options, urlOf),
       ClientHttp.layer({ urlOf, tokens }),
       RaftHttp.layer,
       observed(connections, eventLoop, options)

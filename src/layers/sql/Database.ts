@@ -19,15 +19,12 @@ import * as Watches from "./client/Watches.ts"
 import * as Writes from "./client/Writes.ts"
 import { batchStatementsMax, nameProblem } from "./model/Limits.ts"
 import type * as Messages from "./model/Messages.ts"
-import { keywordOf } from "./model/SqlText.ts"
+import { mayRead } from "./model/SqlText.ts"
 
 export { DatabaseError, type SqlFailure } from "./client/DatabaseError.ts"
 export type * from "./client/Service.ts"
 export type { Change, WatchError, WatchOptions } from "./client/Watches.ts"
 export type { Value } from "./model/Values.ts"
-
-/** Statements that begin with these words usually read. The server tells if one writes. */
-const readingWords: ReadonlySet<string> = new Set(["select", "with", "values", "explain", "pragma"])
 
 const readingProblem = (options: Arguments.Reading): string | undefined =>
   Arguments.reading(options) ?? KnownOptions.problem(options, Arguments.readingNames, "a statement")
@@ -40,7 +37,7 @@ const single = (access: Access.Access, write: Writes.Write) => {
   return Statements.make<Arguments.Reading>((statement, options): Effect.Effect<Result, SqlFailure> => {
     const problem = options === undefined ? undefined : readingProblem(options)
     if (problem !== undefined) return Effect.fail(malformed(problem))
-    if (!readingWords.has(keywordOf(statement.sql))) return change(statement, options)
+    if (!mayRead(statement.sql)) return change(statement, options)
     return Effect.flatMap(access.ask({ _tag: "Read", statement }, options), (outcome) => {
       if (outcome._tag === "IsWrite") return change(statement, options)
       if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome))

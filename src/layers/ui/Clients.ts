@@ -10,14 +10,11 @@ import * as RcMap from "effect/RcMap"
 import type * as Scope from "effect/Scope"
 import type { RaftClient } from "../../services/RaftClient.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
+import { tokenOf } from "../api/AccessControl.ts"
 import { KeyValueClient } from "../kv/KeyValueClient.ts"
 
 /** The time after which a client without requests is closed. */
 const idleTimeToLive = "1 minute"
-
-/** Returns the token that a request sends, or "" if it has none. */
-export const tokenOf = ({ headers }: Pick<HttpServerRequest.HttpServerRequest, "headers">): string =>
-  /^Bearer +(\S+)$/i.exec(headers["authorization"] ?? "")?.[1] ?? ""
 
 export class Clients extends Context.Service<Clients, {
   /** Returns the client that sends `token`. It stays open until the scope closes. */

@@ -28,9 +28,9 @@ export interface Step {
   rowid?: StatementResult["lastInsertRowid"]
 }
 
-/** The request of the program: its next statement, or the commit. */
+/** The request of the program: its next statements, or the commit. */
 type End =
-  | { readonly _tag: "Statement"; readonly statement: Statement }
+  | { readonly _tag: "Statements"; readonly statements: ReadonlyArray<Statement> }
   | { readonly _tag: "Commit"; readonly store: Uint8Array | undefined }
 
 /** The positions of the steps of one request. The last one also has the `End`. */
@@ -44,13 +44,13 @@ interface Piece {
 const [shortSteps, shortBytes] = [4, 16 << 10]
 
 /** One request repeats at most so many statements, or bytes. */
-const [repeatedSteps, repeatedBytes] = [1000, 256 << 10]
+export const [repeatedSteps, repeatedBytes] = [1000, 256 << 10]
 
 /** A second run would have other results, and tests give the writer their clock and seed. */
 const unrepeatable =
   /\b(?:random|randomblob|date|time|datetime|julianday|unixepoch|strftime|timediff)\s*\(|\bcurrent_[dt]/i
 
-const sizeOf = ({ sql, values }: Statement): number =>
+export const sizeOf = ({ sql, values }: Statement): number =>
   values.reduce(
     (sum: number, one) => sum + (typeof one === "string" || one instanceof Uint8Array ? one.length : 8),
     64 + sql.length
@@ -73,7 +73,8 @@ const unanswered = (): DatabaseError =>
 
 export class OpenTransaction {
   readonly #access: Access
-  readonly #circumstances: Pick<Work, "timeMs" | "seed">
+  readonly #circumstances: Omit<Work, "statements">
+  readonly #keptBytes: number
   /** The time for which others wait for the next statement. With 0, they don't. */
   #holdMs: number
   #steps: Array<Step> = []
@@ -88,10 +89,15 @@ export class OpenTransaction {
   /** The requests of the present statement that have got no answer. */
   #losses = 0
 
-  constructor(access: Access, circumstances: Pick<Work, "timeMs" | "seed">, holdMs: number) {
+  constructor(access: Access, circumstances: Omit<Work, "statements">, holdMs: number, keptBytes = keptBytesMax) {
+    this.#keptBytes = keptBytes
     this.#access = access
     this.#circumstances = circumstances
     this.#holdMs = holdMs
+  }
+
+  get isWrite(): boolean {
+    return this.#isWrite
   }
 
   /** A statement that has failed may have ended the transaction, which only its commit reports. */
@@ -137,9 +143,10 @@ export class OpenTransaction {
   /** Sends steps, and then the statement or the commit of `end`. */
   #request({ from, to }: Piece, end: End | undefined): Effect.Effect<Outcome, SqlFailure> {
     const statements = this.#steps.slice(from, to).map(withSeen)
-    if (end?._tag === "Statement") statements.push(end.statement)
+    if (end?._tag === "Statements") statements.push(...end.statements)
     const run = {
       work: encodeWork({ ...this.#circumstances, statements }),
+      ...(this.#circumstances.isMigration && { isLong: true }),
       ...(this.#turn && { turn: this.#turn }),
       ...(!this.#isHeld && { skip: this.#ran }),
       ...(this.#revision !== undefined && { revision: this.#revision })
@@ -160,14 +167,15 @@ export class OpenTransaction {
     this.#isHeld = false
   }
 
-  /** Notes the state of the leader's transaction, which has run `count` statements. */
-  #note(outcome: Outcome, count: number): Outcome {
+  /** Notes the state of the leader's transaction, which has got `sent` statements. */
+  #note(outcome: Outcome, sent: number): Outcome {
     if (outcome._tag !== "Open") {
-      if (outcome._tag === "Done") this.#updateRowids(count - outcome.results.length, outcome.results)
+      if (outcome._tag === "Done") this.#updateRowids(sent - outcome.results.length, outcome.results)
       this.#lose()
       return outcome
     }
-    const { failure, isHeld, isWrite, results, revision, turn } = outcome
+    const { failure, isHeld, isWrite, results, revision, skipped = 0, turn } = outcome
+    const count = sent - skipped
     this.#turn = turn
     this.#ran = count
     this.#isHeld = isHeld
@@ -181,13 +189,14 @@ export class OpenTransaction {
   /** Runs the steps that the leader lacks, in as many requests as they need, and then `end`. */
   readonly #send = Effect.fnUntraced(function*(this: OpenTransaction, end: End) {
     this.#losses = 0
-    const endBytes = end._tag === "Statement" ? sizeOf(end.statement) : end.store?.length ?? 0
+    const added = end._tag === "Statements" ? end.statements : []
+    const endBytes = end._tag === "Commit" ? end.store?.length ?? 0 : added.reduce((sum, one) => sum + sizeOf(one), 0)
     if (this.#steps.length >= shortSteps || this.#bytes + endBytes > shortBytes) this.#holdMs ||= longHoldMs
     let attempt = 1
     while (attempt <= attemptsMax) {
       if (!this.#isHeld && !this.#isRepeatable) break
       const piece = this.#nextPiece(endBytes)
-      const count = piece.to + Number(piece.isLast && end._tag === "Statement")
+      const count = piece.to + (piece.isLast ? added.length : 0)
       const outcome = this.#note(yield* this.#request(piece, piece.isLast ? end : undefined), count)
       if (outcome._tag === "Again") attempt++
       else if (piece.isLast || outcome._tag !== "Open") return outcome
@@ -196,15 +205,15 @@ export class OpenTransaction {
     return conflict
   })
 
-  /** Runs a statement. The caller then adds it, unless its failure has ended the turn. */
-  run(statement: Statement): Effect.Effect<Outcome, SqlFailure> {
-    if (this.#isHeld && this.#bytes > keptBytesMax) {
+  /** Runs statements until one fails. The caller then adds those that have run in the turn. */
+  run(statement: Statement, ...others: ReadonlyArray<Statement>): Effect.Effect<Outcome, SqlFailure> {
+    if (this.#isHeld && this.#bytes > this.#keptBytes) {
       this.#steps = this.#steps.slice(this.#ran)
       this.#bytes = this.#ran = 0
       this.#isRepeatable = false
     }
-    if (unrepeatable.test(statement.sql)) this.#holdMs ||= longHoldMs
-    const atWriter = this.#sendOrLose({ _tag: "Statement", statement })
+    if (others.length > 0 || unrepeatable.test(statement.sql)) this.#holdMs ||= longHoldMs
+    const atWriter = this.#sendOrLose({ _tag: "Statements", statements: [statement, ...others] })
     if (this.#holdMs > 0 || this.#steps.length > 0 || keywordOf(statement.sql) !== "select") return atWriter
     // The first read needs no writer.
     return Effect.flatMap(this.#access.ask({ _tag: "Read", statement }), (outcome) => {

@@ -1,6 +1,6 @@
 /** Sends statements that write, as one transaction. The leader runs them once, before the log. */
 import * as Effect from "effect/Effect"
-import { encodeWork, type Statement, type Work } from "../model/Messages.ts"
+import { encodeWork, type Outcome, type Statement, type Work } from "../model/Messages.ts"
 import { changesRows, keywordOf } from "../model/SqlText.ts"
 import { type Access, unexpected } from "./Access.ts"
 import { conflict, fromFailure, type SqlFailure } from "./DatabaseError.ts"
@@ -10,28 +10,36 @@ import { toResult } from "./Statements.ts"
 /** The most attempts of a request that the leader takes back. */
 export const attemptsMax = 100
 
+export type Options = Pick<Work, "isMigration" | "isUnchecked" | "stream">
+
 export type Write = (
   statements: ReadonlyArray<Statement>,
-  options?: Pick<Work, "isMigration" | "isUnchecked">
+  options?: Options
 ) => Effect.Effect<ReadonlyArray<Result>, SqlFailure>
+
+type Sent = Effect.Effect<Extract<Outcome, { readonly _tag: "Done" }>, SqlFailure>
 
 /** Other statements get a revision alone, because a watch may begin behind their rows. */
 const hasNoRows = ({ sql }: Statement): boolean => changesRows(sql) && !/\breturning\b/i.test(sql)
 
-export const make = (access: Access): Write => (statements, options) =>
+export const send = (access: Access, statements: ReadonlyArray<Statement>, options?: Options): Sent =>
   Effect.flatMap(access.circumstances, ({ seed, timeMs }) => {
     const isLong = options?.isMigration === true ||
       (statements.length === 1 && keywordOf(statements[0]?.sql ?? "") === "vacuum")
     const run = { work: encodeWork({ timeMs, seed, statements, ...options }), skip: 0, ...(isLong && { isLong }) }
-    const way = options === undefined && statements.every(hasNoRows) ? "grouped" : "shared"
-    const send = (attempt: number): ReturnType<Write> =>
+    const way = options?.isMigration !== true && statements.every(hasNoRows) ? "grouped" : "shared"
+    const sendFor = (attempt: number): Sent =>
       Effect.flatMap(access.run(run, way), (outcome) => {
-        if (outcome._tag === "Done") {
-          return Effect.succeed(outcome.results.map((one) => toResult(one, outcome.revision)))
-        }
+        if (outcome._tag === "Done") return Effect.succeed(outcome)
         if (outcome._tag === "Failed") return Effect.fail(fromFailure(outcome, statements.length > 1))
         if (outcome._tag !== "Again") return unexpected(outcome)
-        return attempt < attemptsMax ? send(attempt + 1) : Effect.fail(conflict(attempt))
+        return attempt < attemptsMax ? sendFor(attempt + 1) : Effect.fail(conflict(attempt))
       })
-    return send(1)
+    return sendFor(1)
   })
+
+export const make = (access: Access): Write => (statements, options) =>
+  Effect.map(
+    send(access, statements, options),
+    ({ results, revision }) => results.map((one) => toResult(one, revision))
+  )

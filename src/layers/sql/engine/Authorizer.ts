@@ -84,6 +84,7 @@ export class Sightings {
   /** The statement changes the table with the results of `analyze`. */
   changesStatistics = false
   usesTemporary = false
+  droppedTable: string | undefined
   /** BEGIN, RELEASE or ROLLBACK, and the name of the savepoint in lower case. */
   savepoint: readonly [string, string] | undefined
 }
@@ -206,6 +207,7 @@ export class Authorizer {
     if (action === constants.SQLITE_SAVEPOINT) {
       seen.savepoint = [first ?? "", (second ?? "").replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase())]
     }
+    if (action === constants.SQLITE_DROP_TABLE) seen.droppedTable = first ?? ""
     // A virtual table compiles writes of its own when a statement first uses it.
     seen.mayWrite ||= !reading.has(action) && !this.isPragma
     seen.isRecursive ||= action === constants.SQLITE_RECURSIVE

@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer"
 import type { SQLInputValue, StatementSync } from "node:sqlite"
 import { answerBytesMax, rowsMax } from "../model/Limits.ts"
-import type { Statement } from "../model/Messages.ts"
+import { noResult, type Statement, type StatementResult } from "../model/Messages.ts"
 import type { DatabaseSync } from "../model/Sqlite.ts"
 import { firstOf, fromStatement, keywordOf } from "../model/SqlText.ts"
 import { TextCache } from "../model/TextCache.ts"
@@ -33,12 +33,25 @@ export interface Budget {
 const valuesMax = 32_766
 
 /** Returns the arguments with which Node runs a statement. */
-export const argumentsOf = ({ names, values }: Statement): Array<SQLInputValue> => {
+export const argumentsOf = ({ isTyped, names, values, wholeReals = [] }: Statement): Array<SQLInputValue> => {
   if (values.length > valuesMax) throw new Refusal("Statement", `a statement has at most ${valuesMax} values`)
-  return names === undefined
-    ? values.map(toBound)
-    : [Object.fromEntries(names.map((name, i) => [name, toBound(values[i] ?? null)])) as never]
+  const bound = values.map(toBound)
+  for (const i of wholeReals) if (typeof bound[i] === "bigint") bound[i] = Number(bound[i])
+  if (names === undefined) return bound
+  const named = Object.fromEntries(names.map((name, i) => [name, bound[i] ?? null])) as never
+  return isTyped === true ? [named, ...bound.slice(names.length)] : [named]
 }
+
+/** Returns the declared types of the columns, if the statement asks for them. */
+export const typesOf = ({ compiled }: Prepared, { isTyped }: Statement): Pick<StatementResult, "types"> | undefined =>
+  isTyped === true ? { types: compiled.columns().map(({ type }) => type ?? "") } : undefined
+
+export const describe = (prepared: Prepared, statement: Statement): StatementResult => ({
+  ...noResult,
+  ...typesOf(prepared, statement),
+  columns: prepared.columns,
+  isWrite: prepared.mayWrite
+})
 
 const sizeOf = (value: Value): number =>
   4 + (typeof value === "string" ? Buffer.byteLength(value) : value instanceof Uint8Array ? value.length : 0)
@@ -181,15 +194,18 @@ export class Connection {
     this.own(`replace into temp.${countersTable} values (0)`).run()
   }
 
+  setCounters(changes: number | bigint, lastInsertRowid: Value): void {
+    const rows = "with recursive c (n) as (select 1 union all select n + 1 from c where n < ?)"
+    this.own(`delete from temp.${countersTable}`).run()
+    this.own(`${rows} replace into temp.${countersTable} select ? from c`).run(changes, toBound(lastInsertRowid))
+    if (Number(changes) === 0) this.own(`delete from temp.${countersTable} where 0`).run()
+  }
+
   programOf({ compiled }: Prepared): ReadonlyArray<Instruction> {
     const { changes, lastInsertRowid } = this.counters()
     const program = this.authorized(() => this.database.prepare(`explain ${compiled.sourceSQL}`).all())
     // Explaining a write clears `changes()`, but not every server explains it. So set it again.
-    if (changes !== this.counters().changes) {
-      const rows = "with recursive c (n) as (select 1 union all select n + 1 from c where n < ?)"
-      this.own(`delete from temp.${countersTable}`).run()
-      this.own(`${rows} replace into temp.${countersTable} select ? from c`).run(changes, lastInsertRowid)
-    }
+    if (changes !== this.counters().changes) this.setCounters(changes, lastInsertRowid)
     return program as never
   }
 

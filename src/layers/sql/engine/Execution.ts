@@ -2,20 +2,18 @@
 import { Buffer } from "node:buffer"
 import { digestOf } from "../model/Digests.ts"
 import { answerBytesMax, batchStatementsMax } from "../model/Limits.ts"
-import type { Failure, Seen, Statement, StatementResult } from "../model/Messages.ts"
+import { type Failure, noResult, type Seen, type Statement, type StatementResult } from "../model/Messages.ts"
 import { wholeRealsOf } from "../model/Rows.ts"
 import { fromStatement } from "../model/SqlText.ts"
 import { narrowed } from "../model/Values.ts"
 import type { ChangeRecorder } from "./ChangeRecorder.ts"
-import { argumentsOf, type Budget, type Connection, type Prepared } from "./Connection.ts"
+import { argumentsOf, type Budget, type Connection, describe, type Prepared, typesOf } from "./Connection.ts"
 import { Refusal } from "./Failures.ts"
 
 /** After a failure, `results` has those of the statements before. */
 export type Executed =
   | { readonly _tag: "Ran"; readonly results: ReadonlyArray<StatementResult>; readonly failure?: Failure }
   | { readonly _tag: "Conflict" }
-
-export const noResult: StatementResult = { columns: [], rows: [], changes: 0, lastInsertRowid: 0 }
 
 export const changingRows: ReadonlySet<string> = new Set(["insert", "update", "delete", "replace", "with"])
 export const changingSchema: ReadonlySet<string> = new Set(["create", "alter", "drop", "analyze"])
@@ -80,7 +78,10 @@ export abstract class Execution {
   #statement(statement: Statement, budget: Budget): StatementResult {
     const { connection } = this
     if (statement.isScript !== true) {
-      return this.#recorded(this.compile(statement, () => connection.prepare(statement.sql)), statement, budget)
+      const prepared = this.compile(statement, () => connection.prepare(statement.sql))
+      if (statement.isDescribed === true) return describe(prepared, statement)
+      const result = this.#recorded(prepared, statement, budget)
+      return statement.isTyped === true ? { ...result, ...typesOf(prepared, statement) } : result
     }
     for (let rest = fromStatement(statement.sql); rest !== "";) {
       const text = rest.replace(createsSequence, "select 1;")

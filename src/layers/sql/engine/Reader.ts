@@ -5,7 +5,7 @@ import { wholeRealsOf } from "../model/Rows.ts"
 import { quoted } from "../model/SqlText.ts"
 import { narrowed } from "../model/Values.ts"
 import { Authorizer, onlyInTransaction } from "./Authorizer.ts"
-import { Connection, type Prepared } from "./Connection.ts"
+import { Connection, describe, type Prepared, typesOf } from "./Connection.ts"
 import { Refusal, toFailure } from "./Failures.ts"
 import { SeededFunctions } from "./SeededFunctions.ts"
 import { scannedBy } from "./StatementCost.ts"
@@ -90,6 +90,9 @@ export class Reader {
     this.#seeded?.begin({ timeMs: this.#nowMs?.() ?? 0, seed: Buffer.from(`${revision} ${this.#reads++}`) })
     try {
       const prepared = this.#prepare(statement.sql, schema)
+      if (statement.isDescribed === true) {
+        return [{ _tag: "Done", revision, results: [describe(prepared, statement)] }, false]
+      }
       // The program of such a statement doesn't show its write.
       if (prepared.mayWrite && (prepared.keyword === "pragma" || prepared.keyword === "select")) {
         return [{ _tag: "IsWrite" }, false]
@@ -105,7 +108,14 @@ export class Reader {
       const isSmall = rows.length <= briefRange.rows && bytesMax - budget.bytes <= briefRange.bytes
       // A later command may have changed the schema, and SQLite has then compiled the text again.
       const columns = isCurrent ? [...prepared.columns] : prepared.compiled.columns().map(({ name }) => name)
-      const result = { columns, rows, changes: 0, lastInsertRowid: 0, ...wholeRealsOf(rows) }
+      const result = {
+        columns,
+        rows,
+        changes: 0,
+        lastInsertRowid: 0,
+        ...wholeRealsOf(rows),
+        ...typesOf(prepared, statement)
+      }
       for (const row of rows) {
         for (let i = 0; i < row.length; i++) if (typeof row[i] === "bigint") row[i] = narrowed(row[i] as bigint)
       }

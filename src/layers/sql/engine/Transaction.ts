@@ -12,7 +12,7 @@ import {
   totalChanges
 } from "./Authorizer.ts"
 import type { ChangeRecorder } from "./ChangeRecorder.ts"
-import { type Connection, countersTable, type Prepared } from "./Connection.ts"
+import type { Connection, Prepared } from "./Connection.ts"
 import { changingRows, changingSchema, Execution } from "./Execution.ts"
 import { codeOf as errorCodeOf, fullCode, Refusal, toFailure } from "./Failures.ts"
 import { checkClock, type SeededFunctions } from "./SeededFunctions.ts"
@@ -33,6 +33,21 @@ const checkNewName = ({ compiled: { sourceSQL } }: Prepared): void => {
   if (!/\brename\s+to\b/i.test(codeOf(sourceSQL))) return
   if (mentionsOwn(name)) throw new Refusal("Refused", ownNames)
   if (/^\W?pragma_/i.test(name)) throw new Refusal("Refused", pragmaNames)
+}
+
+/**
+ * Tools send `pragma foreign_keys = off` before they rebuild a table, but some on another stream.
+ * The drop of the old table would then delete the rows that refer to it.
+ */
+const checkReferringRows = (connection: Connection, table: string): void => {
+  const referring = `select name, "from" from sqlite_schema, pragma_foreign_key_list(name)
+    where type = 'table' and "table" = ?1 collate nocase and name <> ?1 and on_delete not in ('NO ACTION', 'RESTRICT')`
+  for (const { from, name } of connection.own(referring).all(table)) {
+    const rows = `select 1 from main.${quoted(String(name))} where ${quoted(String(from))} is not null`
+    if (connection.database.prepare(rows).get() === undefined) continue
+    const advice = `empty ${name} first, or send pragma foreign_keys = off on the same stream, before begin`
+    throw new Refusal("Refused", `dropping ${table} would delete or change rows of ${name}; ${advice}`)
+  }
 }
 
 /** The authorizer doesn't see the functions in the default of a column. */
@@ -68,19 +83,22 @@ export class Transaction extends Execution {
   readonly #isMigration: boolean
   /** True if the transaction consists of one statement. */
   readonly #isSingle: boolean
+  readonly #stream: Work["stream"]
   #usesTemporary = false
   #hasChanges = false
   mayWrite = false
   /** The time that its statements have taken. */
   spentMs = 0
 
-  constructor(parts: Parts, { isMigration = false }: Work, isSingle: boolean) {
+  constructor(parts: Parts, { isMigration = false, stream }: Work, isSingle: boolean) {
     const { connection } = parts
     if (isMigration) connection.database.exec("pragma foreign_keys = off")
     connection.own("begin").run()
     super(connection, parts.recorder)
     this.#parts = parts
     this.#isSingle = isSingle
+    this.#stream = stream
+    if (stream !== undefined && stream.lastInsertRowid !== 0) connection.setCounters(1, stream.lastInsertRowid)
     this.#isMigration = connection.authorizer.isMigration = isMigration
     // A migration commits even without a write, because its commit checks the foreign keys.
     this.mayWrite = isMigration
@@ -96,7 +114,10 @@ export class Transaction extends Execution {
   }
 
   #check(prepared: Prepared): void {
-    const { keyword, readsCounter, usesTemporary } = prepared
+    const { droppedTable, keyword, readsCounter, usesTemporary } = prepared
+    if (keyword === "drop" && droppedTable !== undefined && this.#stream !== undefined && !this.#isMigration) {
+      checkReferringRows(this.connection, droppedTable)
+    }
     if (keyword === "alter") checkNewName(prepared)
     if (keyword === "vacuum" && /\binto\b/i.test(prepared.compiled.sourceSQL)) throw new Refusal("Refused", otherFiles)
     if (usesTemporary && this.#isSingle) {
@@ -109,16 +130,17 @@ export class Transaction extends Execution {
     this.#checkCounters(callsOf(this.connection, prepared))
   }
 
-  /** Only a trigger may call a counter before a write. It gets 0, as on a new connection. */
+  /** Before a write, only a stream has counters. A trigger gets 0, as on a new connection. */
   #checkCounters({ all, own }: Calls): void {
     const { connection } = this
     if (all.has("total_changes")) throw new Refusal("Refused", totalChanges)
-    if (own.has("last_insert_rowid") && connection.counters().lastInsertRowid === 0n) {
+    const { lastInsertRowid } = connection.counters()
+    if (own.has("last_insert_rowid") && lastInsertRowid === 0n && this.#stream === undefined) {
       throw new Refusal("Refused", `${onlyInTransaction("last_insert_rowid()")}, after its insert`)
     }
     if (this.#hasChanges || !all.has("changes")) return
-    if (own.has("changes")) throw new Refusal("Refused", onlyInTransaction("changes()"))
-    connection.own(`delete from temp.${countersTable} where 0`).run()
+    if (own.has("changes") && this.#stream === undefined) throw new Refusal("Refused", onlyInTransaction("changes()"))
+    connection.setCounters(this.#stream?.changes ?? 0, lastInsertRowid)
   }
 
   protected override step(prepared: Prepared, perform: () => StatementResult): StatementResult {

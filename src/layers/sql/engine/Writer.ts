@@ -15,6 +15,7 @@ import {
   decodeWork,
   groups,
   isCatchable,
+  noResult,
   orUndefined,
   type Outcome,
   replies,
@@ -25,7 +26,7 @@ import { codeOf, keywordOf } from "../model/SqlText.ts"
 import { Authorizer } from "./Authorizer.ts"
 import { ChangeRecorder } from "./ChangeRecorder.ts"
 import { Connection, tooMuch } from "./Connection.ts"
-import { type Executed, noResult } from "./Execution.ts"
+import type { Executed } from "./Execution.ts"
 import { toFailure } from "./Failures.ts"
 import { PageDiff } from "./PageDiff.ts"
 import { SeededFunctions } from "./SeededFunctions.ts"
@@ -186,12 +187,16 @@ export class Writer {
     const executed = this.#execute(transaction, work, skip)
     if (executed._tag === "Conflict" || !this.#parts.connection.database.isTransaction) return this.#abandon(executed)
     const { failure, results } = executed
-    // A program can catch the error of its last statement, and go on.
-    const isLast = failure?.position === work.statements.length - skip - 1
-    if (failure !== undefined && !(isLast && isCatchable(failure))) return this.#abandon(executed)
+    // A program can catch the error of a statement, and go on.
+    if (failure !== undefined && !isCatchable(failure)) return this.#abandon(executed)
+    const skipped = failure === undefined ? 0 : work.statements.length - skip - 1 - failure.position
     const isHeld = open.isHeld || (this.#options.isTimed && transaction.spentMs > slowMs)
     const outcome = { ...open, isHeld, results, isWrite: transaction.mayWrite, ...(failure && { failure }) }
-    return { _tag: "Open", isHeld, reply: replies.encode({ _tag: "Open", ...outcome }) }
+    return {
+      _tag: "Open",
+      isHeld,
+      reply: replies.encode({ _tag: "Open", ...outcome, ...(skipped > 0 && { skipped }) })
+    }
   }
 
   #rehearse(transaction: Transaction, work: Work): Answer {

@@ -35,7 +35,7 @@ const seen = struct({}, {
 })
 export type Seen = TypeOf<typeof seen>
 
-const statement = struct({ sql: text, values: list(value) }, {
+const statementOptions = {
   /** The name of each value, if the parameters have names. */
   names: list(text),
   /** Returns only the first row. */
@@ -43,17 +43,40 @@ const statement = struct({ sql: text, values: list(value) }, {
   /** The text may have several statements. */
   isScript: flag,
   seen
+}
+
+const statement = struct({ sql: text, values: list(value) }, {
+  ...statementOptions,
+  /** The result gets `types`, and values beyond `names` belong to parameters without a name. */
+  isTyped: flag,
+  /** The positions of values such as 2.0, which must not become integers. Needs `isTyped`. */
+  wholeReals: list(count),
+  /** Returns only columns, `types` and `isWrite`, and doesn't run the statement. */
+  isDescribed: flag
 })
 export type Statement = TypeOf<typeof statement>
 
-/** Statements of one transaction. Only tests and clients of level 3 use the time and the seed. */
-const work = struct({ timeMs: count, seed: bytes, statements: list(statement) }, {
+const workOptions = {
   /** Checks foreign keys only at the end, so that tables can be rebuilt. Has more time. */
   isMigration: flag,
   /** This migration is a step of an import, and a later step checks the foreign keys. */
   isUnchecked: flag
+}
+
+/** Statements of one transaction. Only tests and clients of level 3 use the time and the seed. */
+const work = struct({ timeMs: count, seed: bytes, statements: list(statement) }, {
+  ...workOptions,
+  /** The counters that earlier transactions of a libSQL stream have left. */
+  stream: struct({ changes: count, lastInsertRowid: value })
 })
 export type Work = TypeOf<typeof work>
+
+/** Logs of level 3 have this format, so a command with a later field must stay unreadable. */
+const workOfLevel3: Format<Work> = struct({
+  timeMs: count,
+  seed: bytes,
+  statements: list(struct({ sql: text, values: list(value) }, statementOptions))
+}, workOptions)
 
 /** The circumstances of a rehearsal, on which a write relies up to feature level 3. */
 const proof = struct({
@@ -94,7 +117,7 @@ export type Run = TypeOf<typeof run>
 
 const command = union({
   /** Clients of level 3 send it. Up to that level, the log has it, and every server runs it. */
-  Write: struct({ work, proof }),
+  Write: struct({ work: workOfLevel3, proof }),
   /** Asks the leader to run statements. The log never has it. */
   Run: run,
   /** Only leaders write it (`ChangedPages.ts`). Its version is `serial` with its entry's term. */
@@ -125,9 +148,14 @@ const result = struct({ columns: list(text), rows: list(list(value)), changes: c
   /** The hash of the rows, for clients of level 3. */
   digest: bytes,
   /** See `wholeRealsOf`. */
-  wholeReals: list(count)
+  wholeReals: list(count),
+  /** The declared type of each column, or "". */
+  types: list(text),
+  isWrite: flag
 })
 export type StatementResult = TypeOf<typeof result>
+
+export const noResult: StatementResult = { columns: [], rows: [], changes: 0, lastInsertRowid: 0 }
 
 /** The reasons why a statement fails. */
 export const reasons = ["Statement", "Constraint", "Refused", "Limit", "TimeLimit", "Full", "Migration"] as const
@@ -174,8 +202,8 @@ const outcome = union({
   Slow: struct({ ticket: text }),
   /** The ticket is from another server, or has ended. */
   NoTicket: struct({}),
-  /** The transaction is open. With `isHeld`, others wait. Its last statement may have failed. */
-  Open: struct({ turn: version, revision: count, results, isWrite: flag, isHeld: flag }, { failure }),
+  /** The transaction is open. With `isHeld`, others wait. `skipped` statements follow a failure. */
+  Open: struct({ turn: version, revision: count, results, isWrite: flag, isHeld: flag }, { failure, skipped: count }),
   /** The leader has taken the statements back without a failure. The client sends all again. */
   Again: struct({}),
   /** The replies to a group. A transaction whose reply is empty or missing has had no effect. */

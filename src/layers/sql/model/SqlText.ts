@@ -19,6 +19,9 @@ export const keywordOf = (sql: string): string => /^[a-z]*/i.exec(fromStatement(
 /** Returns true if a statement begins with a word that changes rows. */
 export const changesRows = (sql: string): boolean => /^(?:insert|update|delete|replace)$/.test(keywordOf(sql))
 
+/** Returns true if a statement begins with a word that usually reads. SQLite tells if it writes. */
+export const mayRead = (sql: string): boolean => /^(?:select|with|values|explain|pragma)$/.test(keywordOf(sql))
+
 /** Replaces texts, quoted names and comments by spaces. */
 export const codeOf = (sql: string): string => sql.replace(quotedOrComment, " ")
 
@@ -42,10 +45,12 @@ export interface Placeholders {
   readonly names: ReadonlyArray<string>
 }
 
+export const parameter = /\?\d*|(?:[:@]|(?<![\w$\P{ASCII}])\$)[\w$\P{ASCII}]+/gu
+
 export const placeholdersOf = (sql: string): Placeholders => {
   let count = 0
   const names = new Set<string>()
-  for (const [found] of codeOf(sql).matchAll(/\?\d*|(?:[:@]|(?<![\w$\P{ASCII}])\$)[\w$\P{ASCII}]+/gu)) {
+  for (const [found] of codeOf(sql).matchAll(parameter)) {
     if (found.startsWith("?")) count = found === "?" ? count + 1 : Math.max(count, Number(found.slice(1)))
     else names.add(found)
   }

@@ -19,32 +19,45 @@ const trigger = /^(?:explain (?:query plan )?)?create (?:temp |temporary )?trigg
 /** The most words up to `trigger`. */
 const headWords = 6
 
-export const split = (text: string): Array<Piece> => {
-  const pieces: Array<Piece> = []
+/** Finds each statement when it is needed, because a long text would hold up the event loop. */
+export function* piecesOf(text: string): Generator<Piece> {
   let [line, lineBreak] = [1, text.indexOf("\n")]
   let [from, head, words, beforeLast, last] = [0, "", 0, "", ""]
-  const add = (to: number, isEnded: boolean): void => {
+  const end = (to: number, isEnded: boolean): Array<Piece> => {
     for (; lineBreak !== -1 && lineBreak < from; line++) lineBreak = text.indexOf("\n", lineBreak + 1)
-    if (words > 0) pieces.push({ sql: text.slice(from, to), line, isEnded })
+    const ended = words > 0 ? [{ sql: text.slice(from, to), line, isEnded }] : []
     head = ""
     words = 0
+    return ended
   }
   for (const { 0: token, index } of text.matchAll(tokens)) {
     if (token.startsWith("--") || (token.startsWith("/*") && !isOpenComment(token))) continue
     if (words === 0) from = index
     // The statements of a trigger have semicolons, and only `; end ;` ends it.
-    if (token === ";" && (!trigger.test(head) || (beforeLast === ";" && last.toLowerCase() === "end"))) add(index, true)
-    else if (words++ < headWords) head += `${token} `
+    if (token === ";" && (!trigger.test(head) || (beforeLast === ";" && last.toLowerCase() === "end"))) {
+      yield* end(index, true)
+    } else if (words++ < headWords) head += `${token} `
     beforeLast = last
     last = token
   }
-  add(text.length, false)
-  return pieces
+  yield* end(text.length, false)
 }
+
+export const split = (text: string): Array<Piece> => [...piecesOf(text)]
 
 /** Returns the word of a statement that begins or ends a transaction. */
 export const controlOf = (code: string): "begin" | "commit" | "rollback" | undefined => {
   const found = /^\s*(?:(begin)(?:\s+(?:deferred|immediate|exclusive))?|(commit|end)|rollback)(?:\s+transaction)?\s*$/i
     .exec(code)
   return found === null ? undefined : found[1] !== undefined ? "begin" : found[2] !== undefined ? "commit" : "rollback"
+}
+
+/** Returns the first tokens of a text in lower case, without quotes and the closing semicolons. */
+export const wordsOf = (text: string, countMax: number): string => {
+  const words: Array<string> = []
+  for (const [token] of text.matchAll(tokens)) {
+    if (/^(?:--|\/\*)/.test(token) || (token === ";" && words.length === 0)) continue
+    if (words.push(token.replace(/^['"`[]([^]*).$/, "$1").toLowerCase()) >= countMax) break
+  }
+  return words.join(" ").replace(/(?: ;)+$/, "")
 }

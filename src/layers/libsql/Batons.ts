@@ -1,0 +1,78 @@
+/**
+ * Keeps streams between their requests. The baton carries a stream's counters, so most streams cost
+ * nothing, never expire, and go on at any server. Only a transaction or stored texts tie a stream
+ * to the server that the baton then names.
+ */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import { randomUUID } from "node:crypto"
+import type { State } from "./Connection.ts"
+import { type LibsqlError, problem } from "./Errors.ts"
+import { idleMs, streamsMax } from "./Limits.ts"
+import type { Stream } from "./Stream.ts"
+
+export interface Owner {
+  readonly token: string
+  readonly database: string
+}
+
+const format = /^[\da-f-]{36} (\d{1,9}) (-?\d{1,19}) ([01]) (.*)$/
+
+export const expired = (): LibsqlError =>
+  problem(
+    "STREAM_EXPIRED",
+    `not applied: the stream has ended, and its open transaction was rolled back: it was idle for ${idleMs} ms, ` +
+      `its server has stopped, or its token has over ${streamsMax} streams there; run the transaction again`
+  )
+
+/** `server` is "" if no server keeps the stream. Returns `undefined` if the text is no baton. */
+export const parse = (baton: string | undefined): { readonly state: State; readonly server: string } | undefined => {
+  const [, changes = 0, rowid = 0, foreignKeys = "1", server] = format.exec(baton ?? "") ?? []
+  if (baton !== undefined && server === undefined) return undefined
+  const lastInsertRowid = BigInt.asIntN(64, BigInt(rowid))
+  return {
+    state: { changes: Number(changes), lastInsertRowid, hasForeignKeys: foreignKeys === "1" },
+    server: server ?? ""
+  }
+}
+
+export class Batons {
+  readonly #server: string
+  /** By token and baton. */
+  readonly #kept = new Map<string, Map<string, { stream: Stream; database: string; untilMs: number }>>()
+
+  constructor(server: string) {
+    this.#server = server
+  }
+
+  /** A baton works once, so two requests never share a stream. */
+  take({ database, token }: Owner, baton: string): Stream | undefined {
+    const kept = this.#kept.get(token)?.get(baton)
+    return kept?.database === database && this.#kept.get(token)?.delete(baton) === true ? kept.stream : undefined
+  }
+
+  /** Returns the next baton. Beyond the limit it closes the stream, and the baton has expired. */
+  put({ database, token }: Owner, stream: Stream): Effect.Effect<string> {
+    return Effect.flatMap(Clock.currentTimeMillis, (nowMs) => {
+      const { connection: { close, state: { changes, hasForeignKeys, lastInsertRowid } }, needsServer } = stream
+      const baton = `${randomUUID()} ${changes} ${lastInsertRowid} ${+hasForeignKeys} ${
+        needsServer ? this.#server : ""
+      }`
+      const ofToken = this.#kept.get(token) ?? new Map()
+      if (!needsServer || ofToken.size >= streamsMax) return Effect.as(close, baton)
+      this.#kept.set(token, ofToken.set(baton, { stream, database, untilMs: nowMs + idleMs }))
+      return Effect.succeed(baton)
+    })
+  }
+
+  /** Closes idle streams, and never returns. */
+  readonly expire: Effect.Effect<never> = Effect.forever(Effect.gen({ self: this }, function*() {
+    yield* Effect.sleep("1 second")
+    const nowMs = yield* Clock.currentTimeMillis
+    for (const ofToken of this.#kept.values()) {
+      for (const [baton, { stream, untilMs }] of ofToken) {
+        if (untilMs <= nowMs && ofToken.delete(baton)) yield* stream.connection.close
+      }
+    }
+  }))
+}

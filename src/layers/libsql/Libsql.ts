@@ -1,0 +1,124 @@
+/** Serves libSQL's protocol Hrana over HTTP, as a client of the cluster with the caller's token. */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as Layer from "effect/Layer"
+import * as RcMap from "effect/RcMap"
+import type * as Scope from "effect/Scope"
+import { RaftClient } from "../../services/RaftClient.ts"
+import type { SettingsError } from "../../services/RaftErrors.ts"
+import type { UrlOf } from "../../services/status/ServerStatus.ts"
+import { tokenOf } from "../api/AccessControl.ts"
+import type { Answer, Request } from "../api/Responses.ts"
+import { bodyBytesMax, type Options as ApiOptions } from "../api/routes/Transactions.ts"
+import { list, object, respond } from "../api/store/SlicedJson.ts"
+import * as MemberRequests from "../http/MemberRequests.ts"
+import * as NodeStream from "../http/platform/NodeStream.ts"
+import * as RequestBody from "../http/RequestBody.ts"
+import * as Access from "../sql/client/Access.ts"
+import { nameProblem } from "../sql/model/Limits.ts"
+import { TextCache } from "../sql/model/TextCache.ts"
+import { Batons, expired, parse } from "./Batons.ts"
+import { Connection } from "./Connection.ts"
+import { type LibsqlError, problem, unknownOutcome } from "./Errors.ts"
+import { idleMs } from "./Limits.ts"
+import * as Requests from "./Requests.ts"
+import { cursorText } from "./Responses.ts"
+import { Stream } from "./Stream.ts"
+
+export interface Options extends ApiOptions {
+  readonly id: string
+  readonly urlOf: UrlOf
+  readonly tls: MemberRequests.Tls
+  readonly clientOf: (token: string | undefined) => Layer.Layer<RaftClient, SettingsError>
+}
+
+export type Libsql = (
+  request: Request,
+  database: string,
+  isCursor: boolean
+) => Effect.Effect<Answer, never, Scope.Scope>
+
+const passedOn = "titan-passed-on"
+
+/** Behind a load balancer, the requests of one transaction reach different servers. */
+const passOn = (
+  members: MemberRequests.MemberRequests,
+  url: string | undefined,
+  request: Request,
+  body: Uint8Array
+) => {
+  if (url === undefined || request.headers[passedOn] !== undefined) return Effect.fail(expired())
+  const { authorization } = request.headers
+  const headers = { [passedOn]: "1", "content-length": String(body.length), ...(authorization && { authorization }) }
+  return Effect.mapBoth(members.send({ url, path: request.url, method: "POST", headers, body }), {
+    onFailure: ({ isSent, reason }) => isSent ? unknownOutcome(`the server of this stream ${reason}`) : expired(),
+    onSuccess: (response) =>
+      HttpServerResponse.stream(NodeStream.fromReadable({ evaluate: () => response }), {
+        status: response.statusCode,
+        contentType: "application/json"
+      })
+  })
+}
+
+const readBody = Effect.fnUntraced(function*(request: Request, bytesMax: number, isCursor: boolean) {
+  const body = yield* Effect.orDie(RequestBody.read(request, bytesMax))
+  if (body._tag === "TooLong") {
+    return yield* problem("SQLITE_TOOBIG", `not applied: a request has at most ${bytesMax} bytes`)
+  }
+  const bytes = body._tag === "Read" ? body.bytes : new Uint8Array()
+  const json = RequestBody.parseJson(bytes)
+  if ("problem" in json) return yield* problem("PROTOCOL_ERROR", `not applied: ${json.problem}`)
+  if (!isCursor) return { bytes, ...yield* Requests.decode(Requests.Pipeline, json.value, "body") }
+  const { batch, baton } = yield* Requests.decode(Requests.Cursor, json.value, "body")
+  return { bytes, baton, requests: [{ type: "batch", batch }] }
+})
+
+const refusal = ({ code, message }: LibsqlError): Effect.Effect<Answer> =>
+  Effect.succeed(HttpServerResponse.jsonUnsafe({ message, code }, {
+    status: code === "OUTCOME_UNKNOWN" ? 504 : code === "SQLITE_TOOBIG" ? 413 : 400
+  }))
+
+export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Return<Libsql, never, Scope.Scope> {
+  const [members, batons] = [yield* MemberRequests.make(options.tls), new Batons(options.id)]
+  yield* Effect.forkScoped(batons.expire)
+  const callers = yield* RcMap.make({
+    // A client must outlive its streams.
+    idleTimeToLive: 2 * idleMs,
+    lookup: (token: string) =>
+      Effect.map(Effect.orDie(Layer.build(Layer.fresh(options.clientOf(token || undefined)))), (services) => {
+        const [client, known] = [Context.get(services, RaftClient), new TextCache<Access.Access>()]
+        return (database: string) => known.get(database) ?? known.set(database, Access.make(client, database))
+      })
+  })
+  return Effect.fnUntraced(function*(request, database, isCursor) {
+    const body = yield* readBody(request, bodyBytesMax(options), isCursor)
+    const [invalid, baton] = [nameProblem(database), parse(body.baton ?? undefined)]
+    if (invalid !== undefined) {
+      return yield* problem("SQLITE_CANTOPEN", `${invalid}. The URL must end with /v1/sql/NAME/`)
+    }
+    if (baton === undefined) return yield* problem("PROTOCOL_ERROR", "not applied: the baton is not from Titan")
+    const { server, state } = baton
+    if (server !== "" && server !== options.id) {
+      return yield* passOn(members, options.urlOf(server), request, body.bytes)
+    }
+    const requests = yield* Requests.decodeAll(body.requests)
+    const owner = { database, token: options.tokens === undefined ? "" : tokenOf(request) }
+    const accessTo = yield* RcMap.get(callers, owner.token)
+    const stream = server === ""
+      ? new Stream(new Connection(accessTo(database), state))
+      : batons.take(owner, body.baton ?? "")
+    if (stream === undefined) return yield* expired()
+    stream.connection.responseBytes = 0
+    const text = Effect.gen(function*() {
+      if (isCursor && requests[0]?.type === "batch") {
+        const endings = yield* stream.batch(requests[0].steps)
+        return cursorText(yield* batons.put(owner, stream), endings)
+      }
+      const results = yield* Effect.forEach(requests, (one) => stream.answer(one))
+      const next = stream.isClosed ? ["null"] : yield* batons.put(owner, stream)
+      return object({ baton: next, base_url: ["null"], results: list(results, (one) => one) })
+    })
+    return yield* respond(yield* Effect.onError(text, () => stream.connection.close))
+  }, Effect.catchTag("LibsqlError", refusal))
+})

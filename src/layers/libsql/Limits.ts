@@ -1,0 +1,19 @@
+/** The limits of libSQL's protocol. Those of statements are in `sql/model/Limits.ts`. */
+
+/** A server closes a stream with a transaction or stored texts after so many idle milliseconds. */
+export const idleMs = 30_000
+
+/** The most such streams of one token on one server. */
+export const streamsMax = 256
+
+/** The most stored texts of a stream, and their characters together. */
+export const [textsMax, textCharactersMax] = [1000, 1 << 20]
+
+/** A transaction forgets its statements beyond this size, and then fails if the leader changes. */
+export const keptBytesMax = 4 << 20
+
+/** A request runs no further statement once its rows have so many bytes. */
+export const responseBytesMax = 32 << 20
+
+/** The deepest nesting of conditions. */
+export const conditionDepthMax = 8

@@ -1,0 +1,60 @@
+/** The results of Hrana as JSON, in pieces. */
+import { Buffer } from "node:buffer"
+import { list, object } from "../api/store/SlicedJson.ts"
+import type { StatementResult } from "../sql/model/Messages.ts"
+import type { Value } from "../sql/model/Values.ts"
+import { LibsqlError } from "./Errors.ts"
+
+export type Text = Generator<string> | ReadonlyArray<string>
+
+/** The end of a step of a batch. A skipped step has none. */
+export type Ending = StatementResult | LibsqlError | undefined
+
+const valueText = (value: Value, isReal: boolean): string => {
+  if (value === null) return `{"type":"null"}`
+  if (typeof value === "string") return `{"type":"text","value":${JSON.stringify(value)}}`
+  if (typeof value === "object") return `{"type":"blob","base64":"${Buffer.from(value).toString("base64")}"}`
+  if (typeof value === "bigint" || (Number.isSafeInteger(value) && !isReal)) {
+    return `{"type":"integer","value":"${value}"}`
+  }
+  return `{"type":"float","value":${String(value).replace("Infinity", "1e999")}}`
+}
+
+const rowText = ({ wholeReals }: StatementResult): (row: ReadonlyArray<Value>, i: number) => Text => {
+  const reals = new Set(wholeReals)
+  return (row, i) => [`[${row.map((value, j) => valueText(value, reals.has(i * row.length + j))).join()}]`]
+}
+
+export const columnsText = ({ columns, types }: StatementResult): Text => [
+  JSON.stringify(columns.map((name, i) => ({ name, decltype: types?.[i] || null })))
+]
+
+const counters = ({ changes, columns, lastInsertRowid }: StatementResult) => ({
+  affected_row_count: changes,
+  last_insert_rowid: columns.length > 0 && changes === 0 ? ["null"] : String(lastInsertRowid)
+})
+
+export const resultText = (result: StatementResult): Text =>
+  object({ cols: columnsText(result), rows: list(result.rows, rowText(result)), ...counters(result) })
+
+export const errorText = ({ code, message }: LibsqlError): Text => object({ message, code })
+
+export const batchText = (endings: ReadonlyArray<Ending>): Text =>
+  object({
+    step_results: list(endings, (one) => one === undefined || one instanceof LibsqlError ? ["null"] : resultText(one)),
+    step_errors: list(endings, (one) => one instanceof LibsqlError ? errorText(one) : ["null"])
+  })
+
+const line = (fields: Parameters<typeof object>[0]): string => `${[...object(fields)].join("")}\n`
+
+export function* cursorText(baton: string, endings: ReadonlyArray<Ending>): Generator<string> {
+  yield line({ baton, base_url: ["null"] })
+  for (const [step, ending] of endings.entries()) {
+    if (ending instanceof LibsqlError) yield line({ type: "step_error", step, error: errorText(ending) })
+    if (ending instanceof LibsqlError || ending === undefined) continue
+    yield line({ type: "step_begin", step, cols: columnsText(ending) })
+    const textOf = rowText(ending)
+    for (const [i, row] of ending.rows.entries()) yield line({ type: "row", row: textOf(row, i) })
+    yield line({ type: "step_end", ...counters(ending) })
+  }
+}

@@ -1,0 +1,75 @@
+/** Binds the values of a statement, and recognizes the statements that change a connection. */
+import { Buffer } from "node:buffer"
+import type { Statement } from "../sql/model/Messages.ts"
+import { codeOf, keywordOf, parameter } from "../sql/model/SqlText.ts"
+import { controlOf, wordsOf } from "../sql/model/StatementSplitter.ts"
+import type { Value } from "../sql/model/Values.ts"
+import { type LibsqlError, problem } from "./Errors.ts"
+import type * as Requests from "./Requests.ts"
+
+export type Control =
+  | { readonly kind: "begin" | "readonly" | "commit" | "rollback" }
+  | { readonly kind: "savepoint" | "release" | "rollback to"; readonly name: string }
+  | { readonly kind: "foreign keys"; readonly isOn?: boolean }
+
+export interface Bound {
+  readonly statement: Statement
+  readonly control: Control | undefined
+  readonly wantsRows: boolean
+}
+
+const savepoint = /^(?:(savepoint)|(release)(?: savepoint)?|rollback(?: transaction)? to(?: savepoint)?) (.+)$/
+const foreignKeys = /^pragma (?:main \. )?foreign_keys(?: [=(] (\S+)(?: \))?)?$/
+
+export const toControl = (sql: string): Control | undefined => {
+  if (!/^(?:begin|commit|end|rollback|savepoint|release|pragma)$/.test(keywordOf(sql))) return undefined
+  const words = wordsOf(sql, 8)
+  const kind = /^begin (?:transaction )?readonly$/.test(words) ? "readonly" : controlOf(words)
+  if (kind !== undefined) return { kind }
+  const [, begins, releases, name] = savepoint.exec(words) ?? []
+  if (name !== undefined) return { kind: begins ? "savepoint" : releases ? "release" : "rollback to", name }
+  const [pragma, value] = foreignKeys.exec(words) ?? []
+  if (pragma === undefined) return undefined
+  return { kind: "foreign keys", ...(value !== undefined && { isOn: /^(?:on|true|yes|0*[1-9]\d*)$/.test(value) }) }
+}
+
+/** Returns the name of each parameter, in SQLite's order. SQLite refuses more than 32,766. */
+export const parametersOf = (sql: string): Array<string | null> => {
+  const [names, known] = [[] as Array<string | null>, new Set<string>()]
+  for (const [name] of codeOf(sql).matchAll(parameter)) {
+    if (name === "?") names.push(null)
+    else if (name.startsWith("?")) names[Math.min(Math.max(Number(name.slice(1)), 1), 32_767) - 1] ??= name
+    else if (!known.has(name)) names.push(name)
+    known.add(name)
+  }
+  return Array.from(names, (name) => name ?? null)
+}
+
+const toValue = (given: Requests.Value): Value => {
+  if (given.type === "null") return null
+  if (given.type === "blob") return Buffer.from(given.base64, "base64")
+  return given.type === "integer" ? BigInt(given.value) : given.value
+}
+
+export const bind = (sql: string, { args, named_args, want_rows }: Requests.Stmt): Bound | LibsqlError => {
+  const parameters = parametersOf(sql)
+  if ((args?.length ?? 0) > parameters.length) {
+    return problem("SQLITE_RANGE", `the statement needs ${parameters.length} values, and got ${args?.length}`)
+  }
+  const byName = new Map(named_args?.map(({ name, value }) => [name, value]))
+  const [names, named, others] = [[] as Array<string>, [] as Array<Value>, [] as Array<Value>]
+  for (const [i, name] of parameters.entries()) {
+    const given = (name === null ? undefined : byName.get(name) ?? byName.get(name.slice(1))) ?? args?.[i]
+    if (given === undefined) return problem("SQLITE_RANGE", `the parameter ${name ?? i + 1} has no value`)
+    const value = toValue(given)
+    if (typeof value === "bigint" && BigInt.asIntN(64, value) !== value) {
+      return problem("SQLITE_RANGE", `the parameter ${name ?? i + 1} has more than 64 bits`)
+    }
+    if (name === null || name.startsWith("?")) others.push(value)
+    else named[names.push(name) - 1] = value
+  }
+  const values = named.concat(others)
+  const wholeReals = values.flatMap((value, i) => Number.isSafeInteger(value) ? [i] : [])
+  const statement = { sql, values, wholeReals, isTyped: true, ...(names.length > 0 && { names }) }
+  return { statement, control: toControl(sql), wantsRows: want_rows !== false }
+}
