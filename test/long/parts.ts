@@ -46,6 +46,22 @@ export const parts: ReadonlyArray<Part> = [
     commands: tagged("long/etcd")
   },
   {
+    name: "libsql",
+    about: "libSQL's client and the libraries that use it, and a comparison with a local file",
+    needs: [
+      "@libsql/client",
+      "drizzle-orm",
+      "drizzle-kit",
+      "prisma",
+      "@prisma/client",
+      "@prisma/adapter-libsql",
+      "knex",
+      "@mikro-orm/libsql",
+      "@mikro-orm/migrations"
+    ],
+    commands: tagged("long/libsql")
+  },
+  {
     name: "upgrades",
     about: "upgrades from the releases before the latest, and of queues and databases",
     needs: ["the git history"],

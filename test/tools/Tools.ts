@@ -39,6 +39,9 @@ const npm = (name: string, version: string, file: string, others: ReadonlyArray<
   source: { from: "npm", name, version }
 })
 
+/** The path of a library is its folder. */
+const library = (name: string, version: string): Tool => ({ ...npm(name, version, ""), isLong: true })
+
 const succeeds = (command: string, ...args: ReadonlyArray<string>): boolean =>
   spawnSync(command, args, { cwd: root }).status === 0
 
@@ -69,6 +72,15 @@ export const all = {
   "Deno": npm(`@deno/linux-${arch}-glibc`, "2.9.6", "deno", onPath("deno")),
   "Bun": npm(`@oven/bun-linux-${arch === "arm64" ? "aarch64" : arch}`, "1.5.0", "bin/bun", onPath("bun")),
   "Node 20": npm(`node-linux-${arch}`, "20.20.2", "bin/node"),
+  "@libsql/client": library("@libsql/client", "0.18.0"),
+  "drizzle-orm": library("drizzle-orm", "0.45.4"),
+  "drizzle-kit": library("drizzle-kit", "0.31.11"),
+  "prisma": library("prisma", "7.10.1"),
+  "@prisma/client": library("@prisma/client", "7.10.1"),
+  "@prisma/adapter-libsql": library("@prisma/adapter-libsql", "7.10.1"),
+  "knex": library("knex", "3.3.0"),
+  "@mikro-orm/libsql": library("@mikro-orm/libsql", "7.2.16"),
+  "@mikro-orm/migrations": library("@mikro-orm/migrations", "7.2.16"),
   // A shallow clone lacks the commits of the releases.
   "the git history": {
     find: () =>

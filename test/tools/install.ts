@@ -38,7 +38,8 @@ if (ofDebian.length > 0) {
 }
 const ofNpm = sources.flatMap((source) => source.from === "npm" ? [`${source.name}@${source.version}`] : [])
 if (ofNpm.length > 0) {
-  run("npm", "install", "--prefix", Tools.npmFolder, "--ignore-scripts", "--no-audit", "--no-fund", ...ofNpm)
+  const options = ["--save-exact", "--ignore-scripts", "--no-audit", "--no-fund"]
+  run("npm", "install", "--prefix", Tools.npmFolder, ...options, ...ofNpm)
 }
 if (sources.some(({ from }) => from === "git")) run("git", "fetch", "--unshallow")
 
