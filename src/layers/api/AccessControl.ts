@@ -48,7 +48,8 @@ const routes: ReadonlyArray<Route> = [
   // `Transactions.ts` and `Sql.ts` require the role `write` if the body may change something.
   [["POST"], /^\/v1\/(?:txn|sql\/[^/]+)$/, "read", "part"],
   // The client of a libSQL stream sends the token with each statement.
-  [[...reading, "POST"], /^\/v1\/sql\/(?:[^/]+\/)?v[23](?:\/pipeline|\/cursor)?$/, "read", "part"],
+  [["POST"], /^\/v1\/sql\/(?:(?:[^/]+\/)?v[23]\/pipeline|[^/]+\/v3\/cursor)$/, "read", "part"],
+  [reading, /^\/v1\/sql\/[^/]+\/v[23]$/, "read", "part"],
   // These paths are invalid, or belong to a program's own routes.
   [["POST", "DELETE"], /^\/v1\/leases\//, "write", "all"],
   [["POST"], /^\/v1\/sql\//, "read", "all"],

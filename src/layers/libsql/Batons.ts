@@ -3,7 +3,6 @@
  * nothing, never expire, and go on at any server. Only a transaction or stored texts tie a stream
  * to the server that the baton then names.
  */
-import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
 import type { State } from "./Connection.ts"
@@ -39,7 +38,7 @@ export const parse = (baton: string | undefined): { readonly state: State; reado
 export class Batons {
   readonly #server: string
   /** By token and baton. */
-  readonly #kept = new Map<string, Map<string, { stream: Stream; database: string; untilMs: number }>>()
+  readonly #kept = new Map<string, Map<string, { stream: Stream; database: string; leftMs: number }>>()
 
   constructor(server: string) {
     this.#server = server
@@ -53,25 +52,20 @@ export class Batons {
 
   /** Returns the next baton. Beyond the limit it closes the stream, and the baton has expired. */
   put({ database, token }: Owner, stream: Stream): Effect.Effect<string> {
-    return Effect.flatMap(Clock.currentTimeMillis, (nowMs) => {
-      const { connection: { close, state: { changes, hasForeignKeys, lastInsertRowid } }, needsServer } = stream
-      const baton = `${randomUUID()} ${changes} ${lastInsertRowid} ${+hasForeignKeys} ${
-        needsServer ? this.#server : ""
-      }`
-      const ofToken = this.#kept.get(token) ?? new Map()
-      if (!needsServer || ofToken.size >= streamsMax) return Effect.as(close, baton)
-      this.#kept.set(token, ofToken.set(baton, { stream, database, untilMs: nowMs + idleMs }))
-      return Effect.succeed(baton)
-    })
+    const { connection: { close, state: { changes, hasForeignKeys, lastInsertRowid } }, needsServer } = stream
+    const baton = `${randomUUID()} ${changes} ${lastInsertRowid} ${+hasForeignKeys} ${needsServer ? this.#server : ""}`
+    const ofToken = this.#kept.get(token) ?? new Map()
+    if (!needsServer || ofToken.size >= streamsMax) return Effect.as(close, baton)
+    this.#kept.set(token, ofToken.set(baton, { stream, database, leftMs: idleMs }))
+    return Effect.succeed(baton)
   }
 
-  /** Closes idle streams, and never returns. */
+  /** Closes idle streams. It counts its own ticks, because the wall clock can jump. */
   readonly expire: Effect.Effect<never> = Effect.forever(Effect.gen({ self: this }, function*() {
-    yield* Effect.sleep("1 second")
-    const nowMs = yield* Clock.currentTimeMillis
+    yield* Effect.sleep(1000)
     for (const ofToken of this.#kept.values()) {
-      for (const [baton, { stream, untilMs }] of ofToken) {
-        if (untilMs <= nowMs && ofToken.delete(baton)) yield* stream.connection.close
+      for (const [baton, kept] of ofToken) {
+        if ((kept.leftMs -= 1000) < 0 && ofToken.delete(baton)) yield* kept.stream.connection.close
       }
     }
   }))

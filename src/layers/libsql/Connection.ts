@@ -6,7 +6,7 @@ import { OpenTransaction, repeatedBytes, repeatedSteps, sizeOf } from "../sql/cl
 import * as Writes from "../sql/client/Writes.ts"
 import { longHoldMs } from "../sql/model/Limits.ts"
 import { isCatchable, noResult, type Statement, type StatementResult } from "../sql/model/Messages.ts"
-import { changesRows, mayRead } from "../sql/model/SqlText.ts"
+import { changesRows, codeOf, keywordOf, mayRead } from "../sql/model/SqlText.ts"
 import type { Value } from "../sql/model/Values.ts"
 import { fromError, LibsqlError, problem } from "./Errors.ts"
 import { keptBytesMax, responseBytesMax } from "./Limits.ts"
@@ -20,16 +20,16 @@ export interface State {
 }
 
 interface Transaction {
-  options: Writes.Options
-  /** Absent until the first statement. */
-  steps?: OpenTransaction
+  readonly steps: OpenTransaction
   readonly isReadOnly: boolean
   /** The open savepoints, if the first one has begun the transaction. */
-  readonly savepoints?: Array<string>
+  readonly savepoints: Array<string> | undefined
   /** The reason why it was taken back. Its further statements must not commit one by one. */
   failure?: string
   /** So many statements go to the leader one by one, to find the one that fails. */
   alone: number
+  /** An action of a foreign key may have run, so the steps can't run again without them. */
+  mayCascade?: boolean
 }
 
 /** The results of the first statements, and the error of the next one. */
@@ -44,6 +44,9 @@ const done: Running = Effect.succeed({ results: [noResult] })
 
 const refuse = (message: string, code = "SQLITE_ERROR"): Running => Effect.fail(problem(code, message))
 
+const mayCascade = ({ sql }: Statement): boolean =>
+  (changesRows(sql) || keywordOf(sql) === "with") && /\b(?:delete|update|replace)\b/i.test(codeOf(sql))
+
 /** Returns the statements up to the next one that changes the connection. */
 const plainFrom = (pending: ReadonlyArray<Bound>, from: number): Array<Statement> => {
   const to = pending.findIndex(({ control }, i) => i >= from && control !== undefined)
@@ -54,7 +57,7 @@ export class Connection {
   readonly #access: Access
   #transaction: Transaction | undefined
   state: State
-  /** The size of the rows in the present response. */
+  /** The size of the results in the present response. */
   responseBytes = 0
 
   constructor(access: Access, state: State) {
@@ -91,12 +94,8 @@ export class Connection {
 
   readonly #send = Effect.fnUntraced(function*(this: Connection, open: Transaction, given: Array<Statement>) {
     const [first, ...others] = (open.alone-- > 0 ? given.slice(0, 1) : given) as [Statement, ...Array<Statement>]
-    const steps = open.steps ??= new OpenTransaction(
-      this.#access,
-      { ...yield* this.#access.circumstances, ...open.options },
-      longHoldMs,
-      keptBytesMax
-    )
+    const { steps } = open
+    open.mayCascade ||= given.some(mayCascade)
     const outcome = yield* steps.run(first, ...others)
     if (open.isReadOnly && steps.isWrite) {
       return yield* problem("SQLITE_READONLY", "attempt to write a readonly database")
@@ -125,12 +124,12 @@ export class Connection {
   #within(open: Transaction, statements: Array<Statement>): Running {
     return Effect.tapError(this.#send(open, statements), ({ message }) => {
       open.failure = message
-      return open.steps?.release ?? Effect.void
+      return open.steps.release
     })
   }
 
   #commit({ steps }: Transaction): Running {
-    if (steps?.needsCommit !== true) return Effect.andThen(this.close, done)
+    if (!steps.needsCommit) return Effect.andThen(this.close, done)
     return Effect.flatMap(Effect.tapError(steps.commit(undefined), () => this.close), (outcome): Running => {
       // After a deferred foreign key has failed, SQLite keeps the transaction open.
       if (outcome._tag === "Failed" && outcome.reason === "Constraint") return Effect.fail(fromFailure(outcome))
@@ -140,22 +139,24 @@ export class Connection {
     })
   }
 
-  #open(isReadOnly: boolean, savepoints?: Array<string>): Transaction {
-    return this.#transaction = {
-      options: this.#options(isReadOnly),
-      isReadOnly,
-      alone: 0,
-      ...(savepoints && { savepoints })
-    }
+  #open(isReadOnly: boolean, savepoints?: Array<string>): Effect.Effect<Transaction> {
+    return Effect.map(this.#access.circumstances, (given) => {
+      const steps = new OpenTransaction(
+        this.#access,
+        { ...given, ...this.#options(isReadOnly) },
+        longHoldMs,
+        keptBytesMax
+      )
+      return this.#transaction = { steps, isReadOnly, alone: 0, savepoints }
+    })
   }
 
   /** A whole transaction needs one request and no turn. If it fails, it runs again in steps. */
   #begin(pending: ReadonlyArray<Bound>, isReadOnly: boolean): Running {
-    const opened = Effect.andThen(Effect.sync(() => this.#open(isReadOnly)), done)
+    const opened = Effect.andThen(this.#open(isReadOnly), done)
     const statements = plainFrom(pending, 1)
-    if (isReadOnly || statements.length === 0 || pending[statements.length + 1]?.control?.kind !== "commit") {
-      return opened
-    }
+    const isWhole = statements.length > 0 && pending[statements.length + 1]?.control?.kind === "commit"
+    if (!isWhole || isReadOnly || this.responseBytes > responseBytesMax) return opened
     return Writes.send(this.#access, statements, this.#options()).pipe(
       Effect.map(({ results }) => ({ results: [noResult, ...results, noResult] })),
       Effect.catchIf((error) => error._tag === "DatabaseError" && error.reason !== "TimeLimit", () => opened)
@@ -164,16 +165,11 @@ export class Connection {
 
   #foreignKeys(isOn: boolean | undefined): Running {
     const open = this.#transaction
-    if (isOn === undefined) {
-      return Effect.succeed({
-        results: [{ ...noResult, columns: ["foreign_keys"], rows: [[+this.state.hasForeignKeys]] }]
-      })
-    }
+    const rows = [[+this.state.hasForeignKeys]]
+    if (isOn === undefined) return Effect.succeed({ results: [{ ...noResult, columns: ["foreign_keys"], rows }] })
     if (open === undefined) this.state = { ...this.state, hasForeignKeys: isOn }
     // SQLite ignores the pragma here, and the rebuild of a table then deletes the referring rows.
-    else if (!isOn && open.steps === undefined && !open.isReadOnly) {
-      open.options = { ...open.options, isMigration: true }
-    }
+    else if (!isOn && !open.isReadOnly && open.mayCascade !== true) return Effect.andThen(open.steps.migrate, done)
     return done
   }
 
@@ -181,11 +177,13 @@ export class Connection {
     const { savepoints = [] } = open
     const at = savepoints.lastIndexOf(name)
     if (kind === "release" && at === 0) return this.#commit(open)
-    return Effect.tap(this.#within(open, [statement]), ({ error }) =>
-      Effect.sync(() => {
-        if (error === undefined && kind === "savepoint") savepoints.push(name)
-        else if (error === undefined && at >= 0) savepoints.length = kind === "release" ? at : at + 1
-      }))
+    return Effect.tap(this.#within(open, [statement]), ({ error }) => {
+      // A savepoint that SQLite refuses has begun no transaction.
+      if (error !== undefined) return open.savepoints?.length === 0 ? this.close : Effect.void
+      if (kind === "savepoint") savepoints.push(name)
+      else if (at >= 0) savepoints.length = kind === "release" ? at : at + 1
+      return Effect.void
+    })
   }
 
   /** Runs the first statement, and those that can travel with it. */
@@ -195,7 +193,7 @@ export class Connection {
       return open ? Effect.andThen(this.close, done) : refuse("cannot rollback - no transaction is active")
     }
     if (open?.failure !== undefined) {
-      const refusal = refuse(`not applied: the transaction was rolled back: ${open.failure}`, "SQLITE_ABORT")
+      const refusal = refuse(`not applied: the transaction has failed; send rollback: ${open.failure}`, "SQLITE_ABORT")
       return control?.kind === "commit" ? Effect.andThen(this.close, refusal) : refusal
     }
     switch (control?.kind) {
@@ -216,25 +214,31 @@ export class Connection {
       case "savepoint":
       case "release":
       case "rollback to":
-        if (open === undefined && control.kind !== "savepoint") return refuse(`no such savepoint: ${control.name}`)
-        return this.#savepoint(open ?? this.#open(false, []), control, statement)
+        if (open) return this.#savepoint(open, control, statement)
+        if (control.kind !== "savepoint") return refuse(`no such savepoint: ${control.name}`)
+        return Effect.flatMap(this.#open(false, []), (opened) => this.#savepoint(opened, control, statement))
     }
   }
 
   /** Notes a result, and returns the part that the client wants. */
   #note({ statement, wantsRows }: Bound, result: StatementResult): StatementResult {
-    const { changes, lastInsertRowid, rows } = result
+    const { changes, columns, lastInsertRowid, types = [] } = result
     if (changes > 0 || (changesRows(statement.sql) && statement.isDescribed !== true)) {
       this.state = { ...this.state, changes, lastInsertRowid }
     }
-    if (wantsRows) { for (const values of rows) this.responseBytes += sizeOf({ sql: "", values }) }
-    return { ...result, rows: wantsRows ? rows : [], lastInsertRowid: this.state.lastInsertRowid }
+    const rows = wantsRows ? result.rows : []
+    for (const values of [columns, types, ...rows]) {
+      if (values.length > 0) this.responseBytes += sizeOf({ sql: "", values })
+    }
+    return { ...result, rows, lastInsertRowid: this.state.lastInsertRowid }
   }
 
   /** Runs statements until one fails. It takes only as many from `all` as one request can carry. */
   readonly run = Effect.fnUntraced(
     function*(this: Connection, all: Iterator<Bound | LibsqlError>, onResult: (result: StatementResult) => void) {
       for (let next = all.next(); next.done !== true;) {
+        // Pauses for heartbeats, because statements may fail here, or return many rows.
+        yield* Effect.yieldNow
         if (next.value instanceof LibsqlError) return yield* next.value
         const pending: Array<Bound> = []
         for (let bytes = 0; next.done !== true && !(next.value instanceof LibsqlError); next = all.next()) {
@@ -243,7 +247,7 @@ export class Connection {
           pending.push(next.value)
         }
         while (pending.length > 0) {
-          const { error, results }: Ran = yield* this.#runFirst(pending)
+          const { error, results }: Ran = yield* Effect.tap(this.#runFirst(pending), Effect.yieldNow)
           for (const result of results) onResult(this.#note(pending.shift() as Bound, result))
           if (error !== undefined) return yield* error
         }

@@ -4,7 +4,8 @@ import type { DatabaseError, SqlFailure } from "../sql/client/DatabaseError.ts"
 
 export class LibsqlError extends Data.TaggedError("LibsqlError")<{ readonly code: string; readonly message: string }> {}
 
-export const problem = (code: string, message: string): LibsqlError => new LibsqlError({ code, message })
+/** Shortens the message, because it may repeat a name from the request. */
+export const problem = (code: string, message: string) => new LibsqlError({ code, message: message.slice(0, 1000) })
 
 /** By SQLite's primary result code. */
 const ofSqlite: Readonly<Record<number, string>> = { 6: "LOCKED", 20: "MISMATCH", 25: "RANGE" }

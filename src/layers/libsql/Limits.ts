@@ -12,7 +12,7 @@ export const [textsMax, textCharactersMax] = [1000, 1 << 20]
 /** A transaction forgets its statements beyond this size, and then fails if the leader changes. */
 export const keptBytesMax = 4 << 20
 
-/** A request runs no further statement once its rows have so many bytes. */
+/** A request runs no further statement once its results have so many bytes. */
 export const responseBytesMax = 32 << 20
 
 /** The deepest nesting of conditions. */

@@ -16,7 +16,7 @@ const Value = Schema.Union([
   // @effect-diagnostics-next-line schemaNumber:off
   typed("float", { value: Schema.Number }),
   typed("text", { value: Schema.String }),
-  typed("blob", { base64: Schema.String.check(Schema.isPattern(/^[A-Za-z\d+/]*={0,2}$/)) })
+  typed("blob", { base64: maybe(Schema.String.check(Schema.isPattern(/^[A-Za-z\d+/]*={0,2}$/))) })
 ])
 export type Value = typeof Value.Type
 
@@ -71,7 +71,7 @@ export const Cursor = Schema.Struct({ baton, batch })
 export const decode = <A>(schema: Schema.Codec<A>, json: unknown, place: string): Effect.Effect<A, LibsqlError> =>
   Effect.mapError(
     Schema.decodeUnknownEffect(schema)(json),
-    (error) => problem("PROTOCOL_ERROR", `not applied: ${place}: ${describeSchemaError(error).slice(0, 500)}`)
+    (error) => problem("PROTOCOL_ERROR", `not applied: ${place}: ${describeSchemaError(error)}`)
   )
 
 /** Pauses now and then, because thousands of items would delay the leader's heartbeats. */

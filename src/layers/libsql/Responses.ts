@@ -1,5 +1,5 @@
 /** The results of Hrana as JSON, in pieces. */
-import { Buffer } from "node:buffer"
+import { encodeBase64 } from "../api/store/KeyRanges.ts"
 import { list, object } from "../api/store/SlicedJson.ts"
 import type { StatementResult } from "../sql/model/Messages.ts"
 import type { Value } from "../sql/model/Values.ts"
@@ -13,16 +13,23 @@ export type Ending = StatementResult | LibsqlError | undefined
 const valueText = (value: Value, isReal: boolean): string => {
   if (value === null) return `{"type":"null"}`
   if (typeof value === "string") return `{"type":"text","value":${JSON.stringify(value)}}`
-  if (typeof value === "object") return `{"type":"blob","base64":"${Buffer.from(value).toString("base64")}"}`
+  // The client for Go reads a blob with padding as null.
+  if (typeof value === "object") return `{"type":"blob","base64":"${encodeBase64(value).replaceAll("=", "")}"}`
   if (typeof value === "bigint" || (Number.isSafeInteger(value) && !isReal)) {
     return `{"type":"integer","value":"${value}"}`
   }
   return `{"type":"float","value":${String(value).replace("Infinity", "1e999")}}`
 }
 
-const rowText = ({ wholeReals }: StatementResult): (row: ReadonlyArray<Value>, i: number) => Text => {
-  const reals = new Set(wholeReals)
-  return (row, i) => [`[${row.map((value, j) => valueText(value, reals.has(i * row.length + j))).join()}]`]
+/** The function must get the rows in their order. */
+const rowText = ({ wholeReals = [] }: StatementResult): (row: ReadonlyArray<Value>) => Text => {
+  let [position, reals] = [0, 0]
+  const next = (value: Value): string => {
+    const isReal = wholeReals[reals] === position++
+    if (isReal) reals++
+    return valueText(value, isReal)
+  }
+  return (row) => [`[${row.map(next).join()}]`]
 }
 
 export const columnsText = ({ columns, types }: StatementResult): Text => [
@@ -54,7 +61,7 @@ export function* cursorText(baton: string, endings: ReadonlyArray<Ending>): Gene
     if (ending instanceof LibsqlError || ending === undefined) continue
     yield line({ type: "step_begin", step, cols: columnsText(ending) })
     const textOf = rowText(ending)
-    for (const [i, row] of ending.rows.entries()) yield line({ type: "row", row: textOf(row, i) })
+    for (const row of ending.rows) yield line({ type: "row", row: textOf(row) })
     yield line({ type: "step_end", ...counters(ending) })
   }
 }

@@ -18,13 +18,15 @@ export interface Bound {
   readonly wantsRows: boolean
 }
 
-const savepoint = /^(?:(savepoint)|(release)(?: savepoint)?|rollback(?: transaction)? to(?: savepoint)?) (.+)$/
+const savepoint = /^(?:(savepoint)|(release)(?: savepoint)?|rollback(?: transaction(?: \S+)?)? to(?: savepoint)?) (.+)$/
 const foreignKeys = /^pragma (?:main \. )?foreign_keys(?: [=(] (\S+)(?: \))?)?$/
 
 export const toControl = (sql: string): Control | undefined => {
   if (!/^(?:begin|commit|end|rollback|savepoint|release|pragma)$/.test(keywordOf(sql))) return undefined
   const words = wordsOf(sql, 8)
-  const kind = /^begin (?:transaction )?readonly$/.test(words) ? "readonly" : controlOf(words)
+  // SQLite ignores the name of a transaction.
+  const unnamed = words.replace(/ transaction [^ ;]+$/, "")
+  const kind = /^begin (?:transaction )?readonly$/.test(words) ? "readonly" : controlOf(unnamed)
   if (kind !== undefined) return { kind }
   const [, begins, releases, name] = savepoint.exec(words) ?? []
   if (name !== undefined) return { kind: begins ? "savepoint" : releases ? "release" : "rollback to", name }
@@ -47,7 +49,7 @@ export const parametersOf = (sql: string): Array<string | null> => {
 
 const toValue = (given: Requests.Value): Value => {
   if (given.type === "null") return null
-  if (given.type === "blob") return Buffer.from(given.base64, "base64")
+  if (given.type === "blob") return Buffer.from(given.base64 ?? "", "base64")
   return given.type === "integer" ? BigInt(given.value) : given.value
 }
 

@@ -76,13 +76,12 @@ export class Stream {
   #describe(sql: string): Effect.Effect<Text, LibsqlError> {
     const statement = { sql, values: [], isTyped: true, isDescribed: true }
     const bound = toControl(sql) === undefined ? [{ statement, control: undefined, wantsRows: false }] : []
-    return Effect.map(this.#single(bound.values()), (result) =>
-      object({
-        params: [JSON.stringify(parametersOf(sql).map((name) => ({ name })))],
-        cols: columnsText(result),
-        is_explain: keywordOf(sql) === "explain",
-        is_readonly: result.isWrite !== true
-      }))
+    return Effect.map(this.#single(bound.values()), (result) => {
+      const params = JSON.stringify(bound.flatMap(() => parametersOf(sql)).map((name) => ({ name })))
+      this.connection.responseBytes += params.length
+      const flags = { is_explain: keywordOf(sql) === "explain", is_readonly: result.isWrite !== true }
+      return object({ params: [params], cols: columnsText(result), ...flags })
+    })
   }
 
   /** Returns the `result` of the response, if it has one. */

@@ -73,7 +73,7 @@ const unanswered = (): DatabaseError =>
 
 export class OpenTransaction {
   readonly #access: Access
-  readonly #circumstances: Omit<Work, "statements">
+  #circumstances: Omit<Work, "statements">
   readonly #keptBytes: number
   /** The time for which others wait for the next statement. With 0, they don't. */
   #holdMs: number
@@ -113,8 +113,9 @@ export class OpenTransaction {
     return step
   }
 
-  addResult(statement: Statement, { changes, columns, lastInsertRowid, rows }: StatementResult): Step {
-    const step = this.add(statement, { changes, ...(columns.length > 0 && { digest: digestOf(statement.sql, rows) }) })
+  addResult(statement: Statement, { changes, columns, digest, lastInsertRowid, rows }: StatementResult): Step {
+    const seen = { changes, ...(columns.length > 0 && { digest: digest ?? digestOf(statement.sql, rows) }) }
+    const step = this.add(statement, seen)
     step.rowid = lastInsertRowid
     return step
   }
@@ -231,6 +232,13 @@ export class OpenTransaction {
   commit(store: Uint8Array | undefined): Effect.Effect<Outcome, SqlFailure> {
     return this.#sendOrLose({ _tag: "Commit", store })
   }
+
+  /** Turns the transaction into a migration. Its steps then run again, without foreign keys. */
+  readonly migrate: Effect.Effect<void> = Effect.suspend(() => {
+    if (this.#circumstances.isMigration === true) return Effect.void
+    this.#circumstances = { ...this.#circumstances, isMigration: true }
+    return this.release
+  })
 
   /** Gives up the turn, without waiting for the leader. */
   readonly release: Effect.Effect<void> = Effect.suspend(() => {

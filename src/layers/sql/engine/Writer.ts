@@ -19,6 +19,8 @@ import {
   orUndefined,
   type Outcome,
   replies,
+  type Statement,
+  type StatementResult,
   version,
   type Work
 } from "../model/Messages.ts"
@@ -98,6 +100,10 @@ const toOutcome = (executed: Executed): Outcome => {
   const { failure, results } = executed
   return failure === undefined ? { _tag: "Done", revision: 0, results } : { _tag: "Failed", ...failure }
 }
+
+/** Adds the hash of the rows, so that the client need not compute it. */
+const withDigest = (result: StatementResult, statement: Statement | undefined): StatementResult =>
+  result.columns.length === 0 ? result : { ...result, digest: digestOf(statement?.sql ?? "", result.rows) }
 
 /** The revision of `Done` is 0, because it is known only when the command is applied. */
 interface Ended {
@@ -186,7 +192,9 @@ export class Writer {
   #step(transaction: Transaction, work: Work, open: NonNullable<Task["open"]>, skip = 0): Answer {
     const executed = this.#execute(transaction, work, skip)
     if (executed._tag === "Conflict" || !this.#parts.connection.database.isTransaction) return this.#abandon(executed)
-    const { failure, results } = executed
+    const { failure } = executed
+    // The client of a stream is a server, whose heartbeats would wait for the hash of many rows.
+    const results = executed.results.map((one, i) => work.stream ? withDigest(one, work.statements[skip + i]) : one)
     // A program can catch the error of a statement, and go on.
     if (failure !== undefined && !isCatchable(failure)) return this.#abandon(executed)
     const skipped = failure === undefined ? 0 : work.statements.length - skip - 1 - failure.position
@@ -203,9 +211,7 @@ export class Writer {
     const executed = this.#execute(transaction, work)
     if (executed._tag === "Conflict" || executed.failure !== undefined) return this.#abandon(executed)
     this.#end()
-    const results = executed.results.map((one, i) =>
-      one.columns.length === 0 ? one : Object.assign(one, { digest: digestOf(work.statements[i]?.sql ?? "", one.rows) })
-    )
+    const results = executed.results.map((one, i) => withDigest(one, work.statements[i]))
     const { mayChangeSchema, mayWrite: isWrite, spentMs } = transaction
     const isBrief = isWrite && !mayChangeSchema && work.isMigration !== true &&
       !(this.#options.isTimed && spentMs > callMs)

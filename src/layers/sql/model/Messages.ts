@@ -145,7 +145,7 @@ const subscription = union({
 export type Subscription = TypeOf<typeof subscription>
 
 const result = struct({ columns: list(text), rows: list(list(value)), changes: count, lastInsertRowid: value }, {
-  /** The hash of the rows, for clients of level 3. */
+  /** The hash of the rows, for clients of level 3 and for streams. */
   digest: bytes,
   /** See `wholeRealsOf`. */
   wholeReals: list(count),

@@ -10,7 +10,12 @@ export interface Piece {
 }
 
 /** A quote or a comment that is not closed takes the rest of the text. */
-const tokens = /--[^\n]*|\/\*[^]*?(?:\*\/|$)|'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^\]]*\]?|[\w$\u0080-\uffff]+|\S/g
+const quotedOrComment = /--[^\n]*|\/\*[^]*?(?:\*\/|$)|'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^\]]*\]?/.source
+
+const tokens = new RegExp(`${quotedOrComment}|[\\w$\\u0080-\\uffff]+|\\S`, "g")
+
+/** Finds the end of a statement many times faster, because it skips the words. */
+const delimiters = new RegExp(`${quotedOrComment}|;`, "g")
 
 const isOpenComment = (token: string): boolean => token.startsWith("/*") && !token.slice(2).endsWith("*/")
 
@@ -30,7 +35,13 @@ export function* piecesOf(text: string): Generator<Piece> {
     words = 0
     return ended
   }
-  for (const { 0: token, index } of text.matchAll(tokens)) {
+  for (let at = 0, pattern = tokens;;) {
+    if (words <= headWords) pattern = words < headWords || trigger.test(head) ? tokens : delimiters
+    pattern.lastIndex = at
+    const found = pattern.exec(text)
+    if (found === null) break
+    const { 0: token, index } = found
+    at = index + token.length
     if (token.startsWith("--") || (token.startsWith("/*") && !isOpenComment(token))) continue
     if (words === 0) from = index
     // The statements of a trigger have semicolons, and only `; end ;` ends it.
@@ -55,6 +66,7 @@ export const controlOf = (code: string): "begin" | "commit" | "rollback" | undef
 /** Returns the first tokens of a text in lower case, without quotes and the closing semicolons. */
 export const wordsOf = (text: string, countMax: number): string => {
   const words: Array<string> = []
+  tokens.lastIndex = 0
   for (const [token] of text.matchAll(tokens)) {
     if (/^(?:--|\/\*)/.test(token) || (token === ";" && words.length === 0)) continue
     if (words.push(token.replace(/^['"`[]([^]*).$/, "$1").toLowerCase()) >= countMax) break

@@ -12,6 +12,11 @@ describe("a script", () => {
     ])
   })
 
+  it("skips quotes and comments also after the first words of a statement", () => {
+    const long = "select 1, 2, 3, 4, ';', \";\", `;`, [;] /* ; */ -- ;\n, 5"
+    assert.deepStrictEqual(split(`${long}; ${long}`).map(({ sql }) => sql), [long, long])
+  })
+
   it("keeps the body of a trigger together", () => {
     const trigger = "CREATE /**/ TRIGGER t after insert on a begin select case when 1 then 2 end; select 1; END"
     assert.deepStrictEqual(texts(`${trigger}; create table triggers (a); end`), [

@@ -1,0 +1,69 @@
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as TestClock from "effect/testing/TestClock"
+import { Batons, parse } from "../../../src/layers/libsql/Batons.ts"
+import { Connection } from "../../../src/layers/libsql/Connection.ts"
+import { idleMs, streamsMax } from "../../../src/layers/libsql/Limits.ts"
+import { Stream } from "../../../src/layers/libsql/Stream.ts"
+import type * as Access from "../../../src/layers/sql/client/Access.ts"
+
+const owner = { token: "a", database: "shop" }
+
+const state = { changes: 2, lastInsertRowid: -(2n ** 63n), hasForeignKeys: false }
+
+/** A transaction without statements needs no cluster. */
+const unused = Effect.die("the stream has called the cluster")
+const access: Access.Access = {
+  circumstances: Effect.succeed({ timeMs: 0, seed: new Uint8Array() }),
+  ask: () => unused,
+  run: () => unused,
+  subscribe: assert.fail as never
+}
+
+const inTransaction = Effect.suspend(() => {
+  const stream = new Stream(new Connection(access, state))
+  return Effect.as(stream.answer({ type: "execute", stmt: { sql: "begin" } }), stream)
+})
+
+describe("the batons of a server", () => {
+  it.effect("carry a stream without a transaction, and name no server", () =>
+    Effect.gen(function*() {
+      const baton = yield* new Batons("n1").put(owner, new Stream(new Connection(access, state)))
+      assert.deepStrictEqual(parse(baton), { state, server: "" })
+    }))
+
+  it.effect("work once, and only with their own token and database", () =>
+    Effect.gen(function*() {
+      const [batons, stream] = [new Batons("n1"), yield* inTransaction]
+      const baton = yield* batons.put(owner, stream)
+      const takers = [{ ...owner, token: "b" }, { ...owner, database: "other" }, owner, owner]
+      assert.deepStrictEqual(takers.map((taker) => batons.take(taker, baton) === stream), [false, false, true, false])
+      assert.strictEqual(parse(baton)?.server, "n1")
+    }))
+
+  it.effect("expire when they are idle, which rolls their transaction back", () =>
+    Effect.gen(function*() {
+      const [batons, idle, busy] = [new Batons("n1"), yield* inTransaction, yield* inTransaction]
+      yield* Effect.forkScoped(batons.expire, { startImmediately: true })
+      const [ofIdle, first] = [yield* batons.put(owner, idle), yield* batons.put(owner, busy)]
+      yield* TestClock.adjust(idleMs)
+      assert.strictEqual(batons.take(owner, first), busy)
+      const second = yield* batons.put(owner, busy)
+      yield* TestClock.adjust(1000)
+      assert.deepStrictEqual([batons.take(owner, ofIdle), idle.connection.isAutocommit], [undefined, true])
+      assert.strictEqual(batons.take(owner, second), busy)
+    }))
+
+  it.effect("are limited for each token, and the stream beyond the limit expires", () =>
+    Effect.gen(function*() {
+      const batons = new Batons("n1")
+      for (let i = 0; i < streamsMax - 1; i++) yield* batons.put(owner, yield* inTransaction)
+      const [last, beyond, other] = [yield* inTransaction, yield* inTransaction, { ...owner, token: "b" }]
+      const [kept, expired] = [yield* batons.put(owner, last), yield* batons.put(owner, beyond)]
+      assert.isDefined(batons.take(other, yield* batons.put(other, yield* inTransaction)))
+      assert.strictEqual(batons.take(owner, kept), last)
+      assert.deepStrictEqual([batons.take(owner, expired), beyond.connection.isAutocommit], [undefined, true])
+      // Otherwise the next statements would commit one by one.
+      assert.strictEqual(parse(expired)?.server, "n1")
+    }))
+})

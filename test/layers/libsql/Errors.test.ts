@@ -1,0 +1,57 @@
+import { assert, describe } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { Connection } from "../../../src/layers/libsql/Connection.ts"
+import { Stream } from "../../../src/layers/libsql/Stream.ts"
+import * as Access from "../../../src/layers/sql/client/Access.ts"
+import type { SqlFailure } from "../../../src/layers/sql/client/DatabaseError.ts"
+import { OutcomeUnknown, Overloaded } from "../../../src/services/RaftErrors.ts"
+import { type Shop, shopTest } from "../sql/shopCluster.ts"
+import { codeOf } from "./hrana.ts"
+
+const order = "insert into orders (item) values (1)"
+
+/** Returns a function that runs a script on one stream. With `error`, the leader doesn't get it. */
+const streamOf = ({ cluster }: Shop) => {
+  const access = Access.make(cluster.client, "shop")
+  let failure: SqlFailure | undefined
+  const run: Access.Access["run"] = (...given) => failure === undefined ? access.run(...given) : Effect.fail(failure)
+  const stream = new Stream(
+    new Connection({ ...access, run }, { changes: 0, lastInsertRowid: 0, hasForeignKeys: true })
+  )
+  return (sql: string, error?: SqlFailure) => {
+    failure = error
+    return Effect.map(stream.answer({ type: "sequence", sql }), (text) => codeOf(JSON.parse([...text].join(""))))
+  }
+}
+
+describe("an error of the cluster", () => {
+  shopTest(
+    "tells a write with an unknown outcome from one that was not applied",
+    Effect.fn(function*(shop) {
+      const send = streamOf(shop)
+      for (
+        const [error, code] of [[new OutcomeUnknown(), "OUTCOME_UNKNOWN"], [new Overloaded(), "SQLITE_BUSY"]] as const
+      ) {
+        assert.strictEqual(yield* send(order, error), code)
+        assert.strictEqual(yield* send(`begin; ${order}; commit`, error), code)
+        assert.strictEqual(yield* send(`begin; ${order}`), "ok")
+        assert.strictEqual(yield* send("commit", error), code)
+      }
+    }),
+    { size: 1 }
+  )
+
+  shopTest(
+    "ends a transaction as a whole, although its client goes on",
+    Effect.fn(function*(shop) {
+      const send = streamOf(shop)
+      yield* send(`begin; ${order}`)
+      assert.strictEqual(yield* send(order, new Overloaded()), "SQLITE_BUSY")
+      assert.deepStrictEqual([yield* send(order), yield* send("commit")], ["SQLITE_ABORT", "SQLITE_ABORT"])
+      assert.strictEqual(yield* send("savepoint a", new Overloaded()), "SQLITE_BUSY")
+      assert.deepStrictEqual([yield* send(order), yield* send("rollback")], ["SQLITE_ABORT", "ok"])
+      assert.deepStrictEqual(yield* shop.items, [])
+    }),
+    { size: 1 }
+  )
+})
