@@ -43,6 +43,7 @@ describe("the transactions of a stream", { tags: "slow" }, () => {
     const stream = open()
     await stream.run(`pragma foreign_keys = ${setting}`, "begin transaction a", insert(1), "rollback transaction a")
     await stream.run("begin", insert(2), "savepoint s", insert(3), "rollback transaction a to s", "end transaction a")
+    assert.deepStrictEqual(await stream.codes("begin transaction 'a b'"), ["SQLITE_AUTH"])
     assert.strictEqual(await stored(), "2")
   })
 

@@ -118,6 +118,10 @@ export class Transaction extends Execution {
     if (keyword === "drop" && droppedTable !== undefined && this.#stream !== undefined && !this.#isMigration) {
       checkReferringRows(this.connection, droppedTable)
     }
+    // A migration skips these statements, so a stream would report a commit that never happened.
+    if (this.#stream !== undefined && /^(?:begin|commit|end)$/.test(keyword)) {
+      throw new Refusal("Refused", "this form of begin or commit is not possible; leave out the transaction's name")
+    }
     if (keyword === "alter") checkNewName(prepared)
     if (keyword === "vacuum" && /\binto\b/i.test(prepared.compiled.sourceSQL)) throw new Refusal("Refused", otherFiles)
     if (usesTemporary && this.#isSingle) {
