@@ -27,7 +27,7 @@ import * as AccessControl from "./AccessControl.ts"
 import * as AllowedMethods from "./AllowedMethods.ts"
 import * as Api from "./Api.ts"
 import { completeHeaders } from "./ResponseHeaders.ts"
-import { type Answer, answerErrors, badRequest, discardBody, errorAnswer, type Urls } from "./Responses.ts"
+import { type Answer, answerErrors, badRequest, discardBody, errorAnswer, libsqlHint, type Urls } from "./Responses.ts"
 import * as Backup from "./routes/Backup.ts"
 import * as Keys from "./routes/Keys.ts"
 import * as Members from "./routes/Members.ts"
@@ -166,8 +166,9 @@ const jsonError = (error: Api.BadRequest | Api.NotFound) =>
 
 const unknownRoute = (request: HttpServerRequest.HttpServerRequest) => {
   const refused = AllowedMethods.refused(request)
+  const message = `there is no route for ${request.method} here; see /openapi.json${libsqlHint(request)}`
   return refused === undefined
-    ? jsonError(new Api.NotFound({ message: `there is no route for ${request.method} here; see /openapi.json` }))
+    ? jsonError(new Api.NotFound({ message }))
     : Effect.as(RequestBody.drain(request), refused)
 }
 

@@ -24,6 +24,10 @@ export type Answer = HttpServerResponse.HttpServerResponse
 /** Returns true for requests that change nothing, so that their outcome is never unknown. */
 export const isRead = ({ method }: Pick<Request, "method">): boolean => method === "GET" || method === "HEAD"
 
+/** Returns advice for a client of libSQL that has only the address of a server, or else "". */
+export const libsqlHint = ({ url }: Request): string =>
+  /^\/v[23]\/(?:pipeline|cursor)$/.test(url) ? ". For libSQL, the URL must end with /v1/sql/NAME/" : ""
+
 /** Returns the response to a request whose token lacks a role. */
 export const forbiddenAnswer = (request: Request, { needed, part }: Forbidden): Answer =>
   ErrorResponse.json({
@@ -31,7 +35,7 @@ export const forbiddenAnswer = (request: Request, { needed, part }: Forbidden): 
     role: needed,
     part,
     outcome: ErrorResponse.refusedOutcome(request),
-    message: missingRoleText({ needed, part })
+    message: missingRoleText({ needed, part }) + libsqlHint(request)
   })
 
 type Answered = HttpServerRespondable.Respondable | Forbidden

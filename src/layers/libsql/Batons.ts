@@ -20,8 +20,9 @@ const format = /^[\da-f-]{36} (\d{1,9}) (-?\d{1,19}) ([01]) (.*)$/
 export const expired = (): LibsqlError =>
   problem(
     "STREAM_EXPIRED",
-    `not applied: the stream has ended, and its open transaction was rolled back: it was idle for ${idleMs} ms, ` +
-      `its server has stopped, or its token has over ${streamsMax} streams there; run the transaction again`
+    `not applied: the stream has ended, and has kept only what it had committed: it was idle for ${idleMs} ms, ` +
+      `its server has stopped, its token has over ${streamsMax} streams there, or an earlier request has used ` +
+      "this baton. Run the transaction again, unless an earlier request had its commit"
   )
 
 /** `server` is "" if no server keeps the stream. Returns `undefined` if the text is no baton. */

@@ -55,6 +55,7 @@ describe("the routes of libSQL", { tags: "slow" }, () => {
       [url, { requests, baton: `${foreign} n9` }, /^400 .*STREAM_EXPIRED/],
       [url, { requests, padding: " ".repeat(3 << 20) }, /^413 .*SQLITE_TOOBIG/],
       [url.replace("/shop", ""), { requests }, /^400 .*must end with \/v1\/sql\/NAME\/.*SQLITE_CANTOPEN/],
+      [new URL(url).origin, { requests }, /^404 .*must end with \/v1\/sql\/NAME\//],
       [url.replace("shop", "other"), { requests }, /^200 .*SQLITE_CANTOPEN/]
     ]
     for (const [address, body, expected] of refusals) {
@@ -62,6 +63,17 @@ describe("the routes of libSQL", { tags: "slow" }, () => {
       assert.match(`${status} ${text}`, expected)
     }
     assert.strictEqual(await stored(), "")
+  })
+
+  it("don't claim a rollback when a commit is sent again", async () => {
+    const stream = open()
+    await stream.run("begin", insert(1))
+    const { baton } = stream
+    await stream.run("commit")
+    stream.baton = baton
+    const { error } = await stream.send(execute("commit"))
+    assert.match(`${error?.code} ${error?.message}`, /^STREAM_EXPIRED .*unless an earlier request had its commit$/)
+    assert.strictEqual(await stored(), "1")
   })
 
   it("ignore unknown fields", async () => {
@@ -148,6 +160,10 @@ describe("libSQL with tokens", { tags: "slow" }, () => {
         assert.strictEqual(await reader.rows("select v from t"), "1")
         assert.deepStrictEqual(await stranger.codes("select v from t"), ["SQLITE_AUTH"])
         assert.strictEqual(codeOf(await stranger.send({ type: "describe", sql: "select * from t" })), "SQLITE_AUTH")
+        assert.include(
+          (await new Stream(new URL(owner.url).origin, owner.options).pipeline([])).message,
+          "/v1/sql/NAME/"
+        )
         assert.strictEqual((await post(`${owner.url}/v2/cursor`, {}, owner.options)).status, 403)
 
         await owner.run("begin", insert(3))
