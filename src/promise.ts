@@ -40,7 +40,9 @@ export {
   JobLost,
   JobNotFound,
   JobRunning,
+  type JobSchedule,
   type JobState,
+  type JobStep,
   JobTimedOut,
   type JobToAdd,
   type JobWorker,
@@ -55,8 +57,9 @@ export { type CircuitBreaker, type CircuitBreakerOptions, CircuitOpen } from "./
 export type { CronPromises, ScheduledRun } from "./promise/Cron.ts"
 export { Closed } from "./promise/Errors.ts"
 export type { InMemoryClock, InMemoryOptions, InMemoryServers } from "./promise/InMemoryCluster.ts"
+export type { Steps } from "./promise/JobSteps.ts"
 export type { AcquiredLock, HeldLock, PromiseLocks, WorkOptions } from "./promise/Locks.ts"
-export type { Queue, QueueOptions, RunningJob } from "./promise/Queue.ts"
+export type { JobWithSteps, Queue, QueueOptions, RunningJob } from "./promise/Queue.ts"
 export type { RateLimit, RateLimitOptions, RateLimitResult } from "./promise/RateLimit.ts"
 export type { Abortable, CloseOptions, HeldLease } from "./promise/Runner.ts"
 export type { EmbeddedServer, LogLine, ServeOptions } from "./promise/Serve.ts"

@@ -37,7 +37,7 @@ const foundations = new Set(["wire", "http"])
 const builtOn: Readonly<Record<string, ReadonlyArray<string>>> = {
   coordination: ["kv"],
   cron: ["coordination", "kv"],
-  queue: ["coordination", "expiring-state", "kv"],
+  queue: ["coordination", "cron", "expiring-state", "kv"],
   "expiring-state": ["kv"],
   cache: ["coordination", "expiring-state", "kv"],
   "circuit-breaker": ["coordination", "expiring-state", "kv"],

@@ -69,6 +69,14 @@ export const callProgram = async <A>(call: () => Promise<A> | A): Promise<A> => 
   }
 }
 
+export const fromProgram = <A>(call: () => Promise<A> | A): Effect.Effect<A, unknown> =>
+  Effect.callback((resume) => {
+    Promise.resolve().then(call).then(
+      (value) => resume(Effect.succeed(value)),
+      (error: unknown) => resume(Effect.fail(passOn(error)))
+    )
+  })
+
 /** Every error class of Titan is also an effect. A defect is not, and needs its own stack. */
 const isOfTitan = (error: unknown): error is Error =>
   error instanceof Error && Effect.isEffect(error) && !ofProgram.has(error)

@@ -17,6 +17,7 @@ import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import * as KnownOptions from "../services/KnownOptions.ts"
 import * as EffectServices from "./EffectServices.ts"
 import { withCaller } from "./Errors.ts"
+import { type Steps, stepsOf } from "./JobSteps.ts"
 import { type Abortable, onlySignal, type Promises, timeLimitReached } from "./Runner.ts"
 import { noticingEnd } from "./RunningWork.ts"
 import { formatOf, type Given } from "./TypedValues.ts"
@@ -73,6 +74,14 @@ export interface RunningJob extends Omit<JobQueue.RunningJob, "progress" | "log"
 }
 
 /**
+ * A running job with its steps, as `work` passes it.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface JobWithSteps extends RunningJob, Steps {}
+
+/**
  * A job queue, with promises.
  *
  * @category models
@@ -107,9 +116,27 @@ export interface Queue<A = Json, B = Json> {
    * unhandled rejection in a program that doesn't await it.
    */
   readonly work: (
-    perform: (payload: A, job: RunningJob) => Promise<B> | B,
+    perform: (payload: A, job: JobWithSteps) => Promise<B> | B,
     options?: Omit<JobQueue.WorkOptions, "finishWithin"> & Abortable
   ) => Promise<void>
+  /**
+   * Gives a job the message for its `waitFor` with this name, now or later. Returns false if it has
+   * one already, or if that wait has timed out.
+   */
+  readonly send: (id: string, name: string, message?: unknown, options?: Abortable) => Promise<boolean>
+  /** Removes a job, and aborts its `signal` if it runs. Returns false if it has ended already. */
+  readonly cancel: (id: string, options?: Abortable) => Promise<boolean>
+  /** Stores or replaces a schedule. The cluster then adds a job with this payload at its times. */
+  readonly schedule: (
+    name: string,
+    schedule: string,
+    payload: A,
+    options?: JobQueue.ScheduleOptions & Abortable
+  ) => Promise<void>
+  /** Removes a schedule, and keeps its jobs. Returns false if there was none. */
+  readonly unschedule: (name: string, options?: Abortable) => Promise<boolean>
+  /** Returns the schedules in the order of their names. */
+  readonly schedules: (options?: Abortable) => AsyncIterableIterator<JobQueue.JobSchedule<A>>
   /** Returns a job, or `undefined` if there is no record of it. */
   readonly get: (id: string, options?: Abortable) => Promise<JobQueue.Job<A, B> | undefined>
   /** Returns the jobs in one state or several, in the order in which they run or have ended. */
@@ -167,10 +194,10 @@ const report = (context: Context.Context<never>, effect: Effect.Effect<void, unk
 const attempting = <A, B>(
   untilSettled: Promises["untilSettled"],
   queue: string,
-  perform: (payload: A, job: RunningJob) => Promise<B> | B,
+  perform: (payload: A, job: JobWithSteps) => Promise<B> | B,
   stopping: AbortSignal
 ) =>
-(payload: A, { finish = () => {}, isLost, ...job }: JobQueue.RunningJob): Effect.Effect<B, unknown> =>
+(payload: A, { finish = () => {}, isLost, steps, ...job }: JobQueue.JobWithSteps): Effect.Effect<B, unknown> =>
   Effect.contextWith((context: Context.Context<never>) => {
     const controller = new AbortController()
     const running: RunningJob = {
@@ -180,8 +207,12 @@ const attempting = <A, B>(
       progress: (value) => report(context, job.progress(value))
     }
     const ownReason = () => isLost?.() === true ? new JobLost({ queue, id: job.id }) : timeLimitReached()
-    const ending = Effect.sync(() => ({ reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }))
-    const work = () => noticingEnd(running, (given) => perform(payload, given), finish)
+    const ending = Effect.sync(() =>
+      steps().suspension ? undefined : { reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }
+    )
+    const begin = (given: RunningJob, mayBeCut: () => boolean) =>
+      perform(payload, Object.assign(given, stepsOf({ context, mayBeCut, signal: controller.signal, steps })))
+    const work = () => noticingEnd(running, begin, finish)
     return untilSettled(work, controller, ending)
   })
 
@@ -225,6 +256,16 @@ export const make =
           const attempt = attempting(untilSettled, name, perform, signal)
           return Effect.andThen(refuseIf(invalid), Effect.flatMap(on(store), (queue) => queue.work(attempt, others)))
         }, options),
+      send: (id, name, message, options) => byId((queue) => (id) => queue.send(id, name, message))(id, options),
+      cancel: byId((queue) => queue.cancel),
+      schedule: (name, schedule, payload, options) =>
+        run(
+          (store, others) => Effect.flatMap(on(store), (queue) => queue.schedule(name, schedule, payload, others)),
+          options
+        ),
+      unschedule: (name, options) => plain((queue) => queue.unschedule(name))(options),
+      schedules: (options) =>
+        iterate((store) => Stream.unwrap(Effect.map(on(store), (queue) => queue.schedules)), options),
       get: byId((queue) => (id) => Effect.map(queue.get(id), Option.getOrUndefined)),
       jobs: (state, options) =>
         iterate((store) => Stream.unwrap(Effect.map(on(store), (queue) => queue.jobs(state))), options),

@@ -343,13 +343,14 @@ export const timeLimitReached = () => new DOMException("the work has reached its
 
 /**
  * Runs work that may return a promise. If it is interrupted, it aborts the controller, and waits
- * for the end of the work: for a short time, or until the client has closed.
+ * for the end of the work: for a short time, or until the client has closed. Without an `Ending`,
+ * it leaves the work as it is.
  */
 const untilSettled = (abandoned: Effect.Effect<void>) =>
 <A>(
   work: () => Promise<A> | A,
   controller: AbortController,
-  ending: Effect.Effect<Ending>
+  ending: Effect.Effect<Ending | undefined>
 ): Effect.Effect<A, unknown> =>
   Effect.withFiber(({ cache: { span } }) => {
     const result = Promise.resolve().then(() => OpenTelemetry.activating(span, work))
@@ -357,9 +358,10 @@ const untilSettled = (abandoned: Effect.Effect<void>) =>
     const settled = Effect.callback<A, unknown>((resume) => {
       result.then((value) => resume(Effect.succeed(value)), (error: unknown) => resume(Effect.fail(error)))
     })
-    const abort = Effect.flatMap(ending, ({ isPatient, reason }) => {
-      controller.abort(reason)
-      return Effect.raceFirst(ended, isPatient ? abandoned : Effect.sleep(releaseMsMax))
+    const abort = Effect.flatMap(ending, (how) => {
+      if (how === undefined) return Effect.void
+      controller.abort(how.reason)
+      return Effect.raceFirst(ended, how.isPatient ? abandoned : Effect.sleep(releaseMsMax))
     })
     return Effect.onInterrupt(Effect.mapError(settled, passOn), () => abort)
   })

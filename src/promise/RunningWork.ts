@@ -111,17 +111,18 @@ export class RunningWork {
  */
 export const noticingEnd = async <G extends { readonly signal: AbortSignal }, A>(
   given: G,
-  work: (given: G) => Promise<A> | A,
+  work: (given: G, mayBeCut: () => boolean) => Promise<A> | A,
   finish: (result: A) => void
 ): Promise<A> => {
   let isRead = false
+  const mayBeCut = (): boolean => isRead && given.signal.aborted
   const result = await work({
     ...given,
     get signal() {
       isRead = true
       return given.signal
     }
-  })
-  if (!isRead || !given.signal.aborted) finish(result)
+  }, mayBeCut)
+  if (!mayBeCut()) finish(result)
   return result
 }

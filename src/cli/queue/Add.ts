@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import type * as JobQueue from "../../layers/queue/JobQueue.ts"
-import { table } from "../../layers/queue/model/JobOptions.ts"
+import { addRows } from "../../layers/queue/model/JobOptions.ts"
 import * as TextFile from "../../layers/wire/TextFile.ts"
 import { shellWord } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
@@ -180,7 +180,7 @@ export const command = Command.make("add", {
   ),
   text: PlainFlag.boolean("text", "Send the payload as text, even if it looks like JSON, such as a number"),
   lines: PlainFlag.boolean("lines", "Add a job for each line of stdin or --file. All lines are checked first"),
-  options: Options.jobFlags(table),
+  options: Options.jobFlags(addRows),
   wait: PlainFlag.boolean("wait", "Wait until the job has ended, and print its result. Exit code 1: it has failed"),
   ...Client.flags
 }, add).pipe(

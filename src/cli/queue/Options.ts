@@ -27,9 +27,18 @@ export const jobFlags = (rows: ReadonlyArray<Row>) =>
     return [name, flag.pipe(Flag.optional, Flag.withDescription(text))]
   }))
 
+export const parseRate = Effect.fnUntraced(function*(flag: string, text: string) {
+  const [, jobs, per] = /^([1-9]\d{0,14})\/(.+)$/.exec(text) ?? []
+  if (per === undefined) {
+    return yield* usageError(`${flag} ${text}: expected a number of jobs and a time, such as 10/1s`)
+  }
+  return { jobs: Number(jobs), per: yield* Duration.parseMs(`${flag} ${text}:`, /^\d/.test(per) ? per : `1${per}`) }
+})
+
 const parseText = Effect.fnUntraced(function*({ min, name, type }: Row, text: string) {
   const flag = `--${flagName(name)}`
-  if (type === "text") {
+  if (type === "rate") return yield* parseRate(flag, text)
+  if (type === "text" || type === "choice") {
     const problem = Client.argumentProblem(text)
     return problem === undefined ? text : yield* usageError(`${flag} ${problem}`)
   }
@@ -51,7 +60,10 @@ export const parseJobFlags = Effect.fnUntraced(function*(flags: JobFlags) {
 
 /** The problem with a number begins with the name of its option in programs. */
 const withFlag = (message: string): string =>
-  message.replace(/^not applied: /, "").replace(/^\w+(?= must be a whole number)/, (option) => `--${flagName(option)}`)
+  message.replace(/^not applied: /, "").replace(
+    /^\w+(?= must be (?:a whole number|one of))/,
+    (option) => `--${flagName(option)}`
+  )
 
 /** Converts the error for an invalid option, whose message begins with its name. */
 export const invalid = ({ message }: Malformed): CommandFailed => usageError(withFlag(message))

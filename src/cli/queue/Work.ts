@@ -26,9 +26,8 @@ import * as Refusal from "../coordination/RefusalMonitor.ts"
 import * as Run from "../coordination/RunWhileHeld.ts"
 import * as Relay from "../coordination/SignalRelay.ts"
 import * as WatchdogStarter from "../coordination/WatchdogStarter.ts"
-import { CommandFailed, usageError } from "../ExitCodes.ts"
+import { CommandFailed } from "../ExitCodes.ts"
 import { Stopping } from "../Signals.ts"
-import * as Duration from "../text/Duration.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as StandardError from "../text/StandardError.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
@@ -187,14 +186,6 @@ const perform = Effect.fnUntraced(function*(flags: Flags, command: Run.Command, 
   return yield* Effect.fail(withoutStack(error))
 })
 
-const parseLimit = Effect.fnUntraced(function*(text: string) {
-  const [, jobs, per] = /^([1-9]\d{0,14})\/(.+)$/.exec(text) ?? []
-  if (per === undefined) {
-    return yield* usageError(`--limit ${text}: expected a number of jobs and a time, such as 10/1s`)
-  }
-  return { jobs: Number(jobs), per: yield* Duration.parseMs(`--limit ${text}:`, /^\d/.test(per) ? per : `1${per}`) }
-})
-
 const work = Effect.fnUntraced(function*(flags: Flags) {
   const command = yield* CommandOptions.readCommand(
     "queue work",
@@ -202,7 +193,7 @@ const work = Effect.fnUntraced(function*(flags: Flags) {
     "QUEUE"
   )
   const options = yield* Options.parseJobFlags(flags.options)
-  const limit = Option.isNone(flags.limit) ? undefined : yield* parseLimit(flags.limit.value)
+  const limit = Option.isNone(flags.limit) ? undefined : yield* Options.parseRate("--limit", flags.limit.value)
   // A service manager that stops this program gets a success.
   const stopping = yield* Stopping
   stopping.exitCode = 0

@@ -22,7 +22,7 @@ import { toMs } from "./client/OptionChecks.ts"
 import { makeKeys, QueueClient } from "./client/QueueClient.ts"
 import { type Ending, type HeldJob, QueueWorker } from "./client/QueueWorker.ts"
 import { cleanup } from "./client/RetryAndRemove.ts"
-import { delayed, explain, ownPauseMs, pauseMs } from "./client/RetryBackoff.ts"
+import { delayed, explain, jittered, ownPauseMs, pauseMs } from "./client/RetryBackoff.ts"
 import { backoffDefault } from "./model/Limits.ts"
 import { keysOf } from "./model/QueueKeys.ts"
 import { textOf, wholeAttempts } from "./model/QueueRecords.ts"
@@ -77,8 +77,9 @@ const outcomeOf = Effect.fnUntraced(function*(
     return { _tag: "Failed", error, ...explained }
   }
   const pause = yield* Effect.exit(retryDelay(attempts))
-  const delayMs = ownPauseMs(header)
+  const usualMs = ownPauseMs(header)
     ?? (pause._tag === "Success" ? Duration.toMillis(pause.value) : pauseMs(backoffDefault, attempts))
+  const delayMs = yield* jittered(queue, usualMs, options)
   if (delayMs <= 0) return { _tag: "Released", isCounted: true, ...explained }
   return { ...yield* delayed(queue, delayMs, error), ...explained }
 })

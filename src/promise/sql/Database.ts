@@ -11,7 +11,7 @@ import * as Sql from "../../layers/sql/Database.ts"
 import { nameProblem } from "../../layers/sql/model/Limits.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import { SettingsError } from "../../services/RaftErrors.ts"
-import { forCaller, passOn } from "../Errors.ts"
+import { forCaller, fromProgram } from "../Errors.ts"
 import { type Abortable, onlySignal, type Promises } from "../Runner.ts"
 import * as OutsideWrites from "./OutsideWrites.ts"
 
@@ -122,14 +122,6 @@ const statementsOf = <O extends Abortable, P>(
   }
   return { run: calling("run"), all: calling("all"), get: calling("get"), execute: calling("execute") }
 }
-
-const fromProgram = <A>(call: () => Promise<A> | A): Effect.Effect<A, unknown> =>
-  Effect.callback((resume) => {
-    Promise.resolve().then(call).then(
-      (value) => resume(Effect.succeed(value)),
-      (error: unknown) => resume(Effect.fail(passOn(error)))
-    )
-  })
 
 /** The result of a transaction's call. `await` and `catch` both use `then`. */
 class Call<A> extends Promise<A> {

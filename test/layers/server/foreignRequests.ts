@@ -83,7 +83,10 @@ export const messages = (lease: number) => {
       Keep: ["write", { keys: [] }],
       Bulk: ["write", { state: "waiting", isRetry: false, addedUpTo: 2 ** 50, placedUpTo: 2 ** 50 }],
       Log: ["write", { worker: "w", id: "j", revision: 1, lines: bytes("x") }],
-      Flow: ["write", { step: { _tag: "Abort", id: "j", token: "t" } }]
+      Flow: ["write", { step: { _tag: "Abort", id: "j", token: "t" } }],
+      Send: ["write", { id: "j", name: "m", message: bytes("1") }],
+      Debounce: ["write", { job: { id: "k", element: bytes("1"), ticket: bytes("") } }],
+      Fire: ["cluster", { schedules: [] }]
     }),
     ...encodeAll<Messages.StoreQuery>("query", Messages.codecs.query.encode, {
       Run: ["read", { operation: get }],

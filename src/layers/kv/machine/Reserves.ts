@@ -9,7 +9,7 @@ import { type Change, type Changes, flatten, growthOf, most } from "./Growth.ts"
 
 const inQueue = (rest: string): RegExp => new RegExp(`^${allQueues}[^/]*/(?:${rest})`)
 
-const [payloads, reports] = [inQueue("jobs/"), inQueue("logs/|running/")]
+const [payloads, reports] = [inQueue("jobs/|schedules/"), inQueue("logs/|running/")]
 const [delayed, waiting] = [inQueue("delayed/"), inQueue("waiting/|groups/waiting/")]
 
 /**

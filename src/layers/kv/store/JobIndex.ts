@@ -32,7 +32,9 @@ const noNews = (): News => ({ served: [], offering: new Set(), changed: [], lost
 /** The parts between the root and the id, in the keys of jobs that wait or are delayed. */
 const placePattern = /(?:waiting|delayed|blocked|groups\/waiting\/[^/]*)\/[^/]*\//y
 
-const workerPattern = new RegExp(`^${allQueues}[^/]*/(?:(?:workers|hosts|limits|limited|group-limits)/|paused$)`)
+const workerPattern = new RegExp(
+  `^${allQueues}[^/]*/(?:(?:workers|hosts|limits|limited|limit-running|group-limits|group-rates)/|paused$)`
+)
 
 /** Returns true for the keys with which workers join a queue, and operators pause it. */
 export const isWorkerKey = (key: ByteKey): boolean => workerPattern.test(key)
@@ -76,7 +78,7 @@ export class JobIndex {
     const at = key.indexOf("/", allQueues.length) + 1
     if (at === 0) return
     if (key.startsWith("logs/", at) || (change === -1 && this.#logs.size > 0)) this.#noteForLogs(key, at, change)
-    if (key.startsWith("jobs/", at)) return
+    if (key.startsWith("jobs/", at) || key.startsWith("steps/", at)) return
     if (key.startsWith("running/", at)) return void (change === -1 && !this.isWorking && this.news.lost.push(key))
     if (isWorkerKey(key)) this.workerBytes += after - before
     if (key.startsWith("limit", at)) this.news.offering.add(key.slice(0, at))

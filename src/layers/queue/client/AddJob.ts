@@ -15,7 +15,7 @@ import type { StoredOptions } from "../model/Job.ts"
 import { type NewJob, toCommands, weightOf } from "../model/JobCommands.ts"
 import type { AddOptions, JobOptions } from "../model/JobOptions.ts"
 import { timeMax } from "../model/Limits.ts"
-import { longestKey } from "../model/QueueKeys.ts"
+import { debouncedId, longestKey } from "../model/QueueKeys.ts"
 import { decodeHeader, encodeHeader } from "../model/QueueRecords.ts"
 import { traceOf } from "./JobSpans.ts"
 import { addProblem, overriding, toMs, toStoredOptions } from "./OptionChecks.ts"
@@ -53,7 +53,9 @@ export const toCheckedJob = Effect.fnUntraced(function*(
   payload: unknown,
   options: AddOptions
 ): Effect.fn.Return<CheckedJob, Malformed> {
-  yield* refuseIf(addProblem(options))
+  yield* refuseIf(
+    addProblem(options) ?? (options.debounce && "only add and run take debounce, for a job without children")
+  )
   const json = yield* Effect.mapError(
     encode(payload),
     ({ message }) => malformed(`the payload is not valid: ${message}`)
@@ -74,7 +76,8 @@ export const toNewJob = (queue: QueueClient, checked: CheckedJob): Effect.Effect
     return encodeJob(queue, trace === undefined ? checked : { ...checked, options: { ...checked.options, trace } })
   })
 
-const encodeJob = ({ clock, keys }: QueueClient, checked: CheckedJob): Effect.Effect<NewJob, RequestError> => {
+const encodeJob = (queue: QueueClient, checked: CheckedJob): Effect.Effect<NewJob, RequestError> => {
+  const { clock, keys } = queue
   const { delayMs, id, isCustomId, payload, replaces, options } = checked
   const header = { attempts: 0, payloadBytes: payload.length, isCustomId, maxAttempts: 0, options }
   const ticket = Buffer.from(encodeHeader(header, delayMs))
@@ -82,7 +85,9 @@ const encodeJob = ({ clock, keys }: QueueClient, checked: CheckedJob): Effect.Ef
   // The job gets its longest key later, when nobody could be told that it is too long.
   const problem = byteKey(longestKey(keys, id, options?.group?.name))
   return Effect.andThen(
-    refuseIf(problem && `the id and the group of the job must fit into a key: ${problem}`),
+    problem === undefined && options?.onChildFailure !== undefined
+      ? queue.requireLevel4("jobs with onChildFailure")
+      : refuseIf(problem && `the id and the group of the job must fit into a key: ${problem}`),
     delayMs === undefined
       ? Effect.succeed(job)
       : Effect.map(clock.after(delayMs), (dueMs) => ({ ...job, dueMs: Math.min(Math.ceil(dueMs), timeMax) }))
@@ -94,6 +99,17 @@ export const toSingleJob = (queue: QueueClient, input: Input, payload: unknown, 
   options?.children === undefined
     ? Effect.flatMap(toCheckedJob(input, payload, options), (checked) => toNewJob(queue, checked))
     : Effect.fail(malformed("a job with children needs a request of its own; use add or run"))
+
+/** Adds a job, or replaces the one with the same key that has not begun. */
+export const debounce = Effect.fnUntraced(
+  function*(queue: QueueClient, input: Input, payload: unknown, options: AddOptions) {
+    const { debounce: key = "", ...others } = options
+    yield* refuseIf(addProblem(options))
+    const job = yield* toNewJob(queue, { ...yield* toCheckedJob(input, payload, others), id: debouncedId(key, 0) })
+    const { id = job.id, isNew } = yield* queue.sendAbout({ _tag: "Debounce", job: { ...job, id: key } })
+    return { id, isNew }
+  }
+)
 
 export const bytesOf = ({ element, id, ticket }: NewJob): number => element.length + id.length + ticket.length
 

@@ -14,12 +14,11 @@ import { type FlowJob, type FlowStep, type JobRef, toCommands, weightOf } from "
 import type { AddOptions, ChildJob } from "../model/JobOptions.ts"
 import { childKeepMs, flowJobsMax, flowLevelsMax, flowOpenMs, flowPartMax, jobsMax } from "../model/Limits.ts"
 import { keysOf } from "../model/QueueKeys.ts"
-import { decodeEnd } from "../model/QueueRecords.ts"
 import { anyJson, type Input, toCheckedJob, toNewJob } from "./AddJob.ts"
-import { named, Unrecoverable, withoutStack } from "./JobErrors.ts"
+import { named } from "./JobErrors.ts"
 import * as Lookup from "./JobLookup.ts"
 import { addProblem, inheritedFrom, overriding } from "./OptionChecks.ts"
-import { count, isFull, makeKeys, QueueClient, readAll, type RequestError } from "./QueueClient.ts"
+import { isFull, makeKeys, QueueClient, type RequestError } from "./QueueClient.ts"
 
 type Store = KeyValueClient.Service
 
@@ -27,7 +26,7 @@ type Store = KeyValueClient.Service
 const ofOthers: Omit<Input, "newId"> = { encode: anyJson(Json.toText).encode, defaults: {} }
 
 /** Returns the first problem with the shape of a flow. It ends at the limits, also in a cycle. */
-const shapeProblem = (children: unknown, level: number, size: { jobs: number }): string | undefined => {
+export const shapeProblem = (children: unknown, level: number, size: { jobs: number }): string | undefined => {
   if (children === undefined) return undefined
   if (!Array.isArray(children)) return `children must be an array, but is ${Arguments.shown(children)}`
   if ((size.jobs += children.length) > flowJobsMax) {
@@ -44,8 +43,16 @@ const shapeProblem = (children: unknown, level: number, size: { jobs: number }):
   return undefined
 }
 
-/** Returns the jobs of a flow as commands have them, each parent before its children. */
-const flatten = Effect.fnUntraced(function*({ clock, keys, store }: QueueClient, input: Input, root: ChildJob) {
+/**
+ * Returns the jobs of a flow as commands have them, each parent before its children. `first` has
+ * its root, or the children of a job that exists.
+ */
+export const flatten = Effect.fnUntraced(function*(
+  { clock, keys, store }: QueueClient,
+  input: Input,
+  first: ReadonlyArray<ChildJob>,
+  below?: { readonly parent: JobRef; readonly inherited: AddOptions }
+) {
   const jobs = new Map<string, FlowJob>()
   const visit = Effect.fnUntraced(function*(
     { children = [], payload, queue: name, ...options }: ChildJob,
@@ -68,11 +75,16 @@ const flatten = Effect.fnUntraced(function*({ clock, keys, store }: QueueClient,
     const made = yield* toNewJob(access, { ...checked, options: stored, ...kept })
     jobs.set(key, { ...made, queue, ...(parent && { parent, isBrief: keepMs === 0 }) })
     const inherited = inheritedFrom(overriding<AddOptions>(queue === keys.name ? input.defaults : {}, options))
-    for (const [index, child] of children.entries()) {
-      yield* visit({ ...child, ...overriding(inherited, inheritedFrom(child)) }, { ...job, index })
-    }
+    yield* visitAll(children, job, inherited)
   })
-  yield* visit(root, undefined)
+  const visitAll = (children: ReadonlyArray<ChildJob>, parent: JobRef | undefined, inherited: AddOptions = {}) =>
+    Effect.forEach(
+      children,
+      (child, index) =>
+        visit({ ...child, ...overriding(inherited, inheritedFrom(child)) }, parent && { ...parent, index }),
+      { discard: true }
+    )
+  yield* visitAll(first, below?.parent, below?.inherited)
   return [...jobs.values()]
 })
 
@@ -83,11 +95,21 @@ const tooNew = new Malformed({
 
 const busyMs = 50
 
-const sizeOf = ({ element, id, parent, queue, ticket }: FlowJob): number =>
+export const sizeOf = ({ element, id, parent, queue, ticket }: FlowJob): number =>
   element.length + ticket.length + 4 * (id.length + queue.length + (parent?.id.length ?? 0))
 
-const jobsOf = ({ id, parent, queue }: FlowJob): number =>
+export const jobsOf = ({ id, parent, queue }: FlowJob): number =>
   weightOf(queue + id + (parent?.id ?? "")) * jobsMax / flowPartMax
+
+/** Adds jobs to a flow. Waits while an earlier flow holds their ids. */
+export const sendPart = Effect.fnUntraced(function*(queue: QueueClient, step: FlowStep) {
+  for (let waitedMs = 0;; waitedMs += busyMs) {
+    const result = yield* queue.send({ _tag: "Flow", step })
+    if (result._tag === "None") return yield* tooNew
+    if (result._tag !== "Busy" || waitedMs > 2 * flowOpenMs) return result
+    yield* Effect.sleep(busyMs)
+  }
+})
 
 /**
  * Adds a job with its children. A large flow takes several commands, and no job begins before the
@@ -96,29 +118,22 @@ const jobsOf = ({ id, parent, queue }: FlowJob): number =>
 export const add = Effect.fnUntraced(
   function*(queue: QueueClient, input: Input, payload: unknown, options: AddOptions) {
     yield* refuseIf(addProblem(options) ?? shapeProblem(options.children, 1, { jobs: 1 }))
-    const all = yield* flatten(queue, input, { ...options, payload })
+    const all = yield* flatten(queue, input, [{ ...options, payload }])
     const [parts, id, token] = [toCommands(all, sizeOf, jobsOf), all[0]?.id ?? "", input.newId()]
-    const send = (step: FlowStep) => queue.send({ _tag: "Flow", step })
     const addPart = Effect.fnUntraced(function*(jobs: ReadonlyArray<FlowJob>) {
-      for (let waitedMs = 0;; waitedMs += busyMs) {
-        const result = yield* send({ _tag: "Part", id, token, jobs, isLast: jobs === parts.at(-1) })
-        if (result._tag === "None") return yield* tooNew
-        if (result._tag === "PartAdded") return true
-        const other = "taken" in result ? result.taken[0] : undefined
-        if (result._tag === "IdsTaken" && other === all[0]) return false
-        if (result._tag !== "Busy" || waitedMs > 2 * flowOpenMs) {
-          return yield* malformed(
-            other === undefined
-              ? "the flow was removed while it was being added, or that took too long; add it again"
-              : `${named(other)} exists already, so no job of the flow was added; remove it, or choose another id`
-          )
-        }
-        yield* Effect.sleep(busyMs)
-      }
+      const result = yield* sendPart(queue, { _tag: "Part", id, token, jobs, isLast: jobs === parts.at(-1) })
+      if (result._tag === "PartAdded") return true
+      const other = "taken" in result ? result.taken[0] : undefined
+      if (result._tag === "IdsTaken" && other === all[0]) return false
+      return yield* malformed(
+        other === undefined
+          ? "the flow was removed while it was being added, or that took too long; add it again"
+          : `${named(other)} exists already, so no job of the flow was added; remove it, or choose another id`
+      )
     })
     const [first = [], ...others] = parts
     const abort = Effect.andThen(
-      send({ _tag: "Abort", id, token }),
+      queue.send({ _tag: "Flow", step: { _tag: "Abort", id, token } }),
       followed(queue.store, { queue: queue.keys.name, id })
     )
     const isAdded = Effect.catchIf(
@@ -143,37 +158,15 @@ export const followed = (store: Store, job: JobRef): Effect.Effect<void> =>
     if (items.length > 0) yield* Stream.runHead(store.watch({ key }, { from: revision + 1, only: "delete" }))
   }).pipe(Effect.timeoutOption("5 seconds"), Effect.ignore)
 
-const indexOf = ({ key }: KeyValueClient.Entry): number => Number(key.slice(key.lastIndexOf("/") + 1))
-
-/** Returns the results of the children. Reads again after errors, so that they cost no attempt. */
-export const results = (store: Store, job: JobRef, children: number) => {
-  const keys = Records.flowKeysOf(job)
-  const read = Effect.gen(function*() {
-    const all: Array<unknown> = Array.from({ length: children })
-    yield* Stream.runForEach(store.scan({ prefix: keys.results }), (entry) =>
-      Effect.sync(() => {
-        all[indexOf(entry)] = JSON.parse(decodeEnd(entry.value).kept?.result ?? "null")
-      }))
-    const { results: [done] } = yield* readAll(store, count(keys.done))
-    return done.count === children ? all : undefined
-  })
-  const again = (error: RequestError) =>
-    Effect.andThen(Effect.logWarning(`can't read the results for ${named(job)}: ${error.message}`), Effect.sleep(1000))
-  return Effect.flatMap(
-    Effect.eventually(Effect.tapError(read, again)),
-    (all) =>
-      all === undefined
-        ? Effect.fail(withoutStack(new Unrecoverable("the results of the children are gone; add the flow again")))
-        : Effect.succeed<ReadonlyArray<unknown>>(all)
-  )
-}
+export const indexOf = ({ key }: KeyValueClient.Entry): number => Number(key.slice(key.lastIndexOf("/") + 1))
 
 /** Returns the parent and the children of a job, and the error of a failed job below it. */
 export const relatives = Effect.fnUntraced(function*(
   { keys: { name }, store }: Pick<QueueClient, "keys" | "store">,
-  { id, header }: Lookup.StoredJob
+  { id, header }: Lookup.StoredJob,
+  hasSteps: boolean = false
 ): Effect.fn.Return<Relatives & { readonly error?: string }, KeyValueClient.RangeError> {
-  if (header?.options?.children === undefined) return {}
+  if (header?.options?.children === undefined && !hasSteps) return {}
   const job = { queue: name, id }
   const keys = Records.flowKeysOf(job)
   const { items: [stored], revision } = yield* store.range({ key: keys.member })

@@ -80,7 +80,7 @@ export class JobRunning extends Schema.TaggedError<JobRunning>()("JobRunning", {
   outcome: Schema.tag("not-applied")
 }) {
   override get message(): string {
-    return `not applied: ${named(this)} is running; try again when this attempt has ended`
+    return `not applied: ${named(this)} is running; try again when this attempt has ended, or cancel the job`
   }
 }
 
@@ -138,7 +138,7 @@ export class JobTimedOut extends Schema.TaggedError<JobTimedOut>()("JobTimedOut"
 
 /**
  * The reason of a job's `signal` if its worker has lost the job: another worker has taken it over,
- * or an operator has deleted it.
+ * or somebody has cancelled or deleted it.
  *
  * @category errors
  * @since 0.2.0
@@ -147,7 +147,7 @@ export class JobLost extends Schema.TaggedError<JobLost>()("JobLost", { queue: S
   override get message(): string {
     return `this worker has lost ${
       named(this)
-    }, because its ttl has passed or the job was deleted; stop the work, whose result would be ignored`
+    }, because its ttl has passed or the job was cancelled or deleted; stop the work, whose result would be ignored`
   }
 }
 

@@ -7,8 +7,8 @@ import { type QueueKeys, splitKey } from "../model/QueueKeys.ts"
 import { decodeFailure, readDetail } from "../model/QueueRecords.ts"
 
 /**
- * Something that has happened to a job. `retrying` says that an attempt has failed and another one
- * will follow, and `removed` that somebody has removed the job.
+ * Something that has happened to a job. `retrying` says that an attempt has failed, or that the job
+ * sleeps or waits, and `removed` that somebody has removed the job.
  *
  * @category models
  * @since 0.2.0

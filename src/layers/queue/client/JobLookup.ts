@@ -13,6 +13,7 @@ import type { AttemptError } from "../model/AttemptErrors.ts"
 import { decodeChild, flowKeysOf } from "../model/FlowRecords.ts"
 import { type Job, type JobHeader, type JobState, type Relatives, states } from "../model/Job.ts"
 import type { JobRef } from "../model/JobCommands.ts"
+import { timeMax } from "../model/Limits.ts"
 import { fits, idIn, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
 import * as Records from "../model/QueueRecords.ts"
 import { attemptError, JobFailed, JobNotFound } from "./JobErrors.ts"
@@ -21,7 +22,7 @@ import { count, countKey, findKey, readAll, revisionNow, run } from "./QueueClie
 type Store = KeyValueClient.Service
 
 /** A job as the queue stores it, with its result as JSON. */
-export interface StoredJob extends Omit<Job<never, string>, "payload" | "errors" | keyof Relatives> {
+export interface StoredJob extends Omit<Job<never, string>, "payload" | "errors" | "steps" | keyof Relatives> {
   /** The payload as JSON. `undefined` if it is left out, or if the record lacks it. */
   readonly payload: string | undefined
   readonly header: JobHeader | undefined
@@ -110,7 +111,8 @@ export const read = (keys: QueueKeys, { entry: { key, value }, state }: Place): 
   if (state === "running") return { header, at: timeMs || undefined, progress: Records.readDetail(value) }
   if (state === "waiting") return { header }
   const error = Records.readDetail(value) as string | undefined
-  return { header, at: Number(splitKey(keys.delayed, key).part), error }
+  const dueMs = Number(splitKey(keys.delayed, key).part)
+  return { header, at: header.options?.suspended !== undefined && dueMs === timeMax ? undefined : dueMs, error }
 }
 
 /**

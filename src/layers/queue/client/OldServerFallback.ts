@@ -121,6 +121,9 @@ const split = (action: Action): ReadonlyArray<Action> => {
     case "Log":
       return [action]
     case "Bulk":
+    case "Send":
+    case "Debounce":
+    case "Fire":
     case "Flow":
       // Flows need a leader that follows them. Without flags, the caller knows that.
       return []

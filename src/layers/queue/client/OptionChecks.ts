@@ -5,7 +5,14 @@ import * as Arguments from "../../kv/Arguments.ts"
 import type { Backoff, StoredOptions } from "../model/Job.ts"
 import type { AddOptions, GrowingPauses, JobOptions, Limit, Row, Taker, Values } from "../model/JobOptions.ts"
 import { rowsOf, table } from "../model/JobOptions.ts"
-import { backoffDefault, backoffFactorMax, groupLimitDefault, keepMsDefault, timeMax } from "../model/Limits.ts"
+import {
+  backoffDefault,
+  backoffFactorMax,
+  groupLimitDefault,
+  keepMsDefault,
+  nameMax,
+  timeMax
+} from "../model/Limits.ts"
 
 /** Returns a duration in milliseconds. JSON has no infinite numbers. */
 export const toMs = (input: Durations.Input): number => Math.min(Durations.toMs(input), timeMax)
@@ -49,7 +56,14 @@ const positiveProblem = (name: string, given: unknown, example: string): string 
     ? undefined
     : `${name} must be a duration longer than 0, such as "${example}"`
 
-const valueProblem = ({ example = "1 minute", max, min, name, type }: Row, given: unknown): string | undefined => {
+const valueProblem = (row: Row, given: unknown): string | undefined => {
+  const { choices = [], example = "1 minute", max, min, name, type } = row
+  if (type === "rate") return limitProblem(given as Limit, name)
+  if (type === "choice") {
+    return choices.includes(given as string)
+      ? undefined
+      : `${name} must be one of ${choices.join(", ")}, but is ${Arguments.shown(given)}`
+  }
   if (type === "integer") return wholeProblem(name, given, min, max)
   if (type === "duration") return (min ? positiveProblem : Arguments.duration)(name, given, example)
   if (type === "backoff") return backoffProblem(given)
@@ -67,17 +81,26 @@ export const problem = (given: Values): string | undefined => {
 export const namesOf = (taker: Taker) =>
   Object.fromEntries(rowsOf(taker).map(({ name }) => [name, true])) as KnownOptions.Names<Values>
 
-export const limitProblem = (given: Limit | undefined): string | undefined => {
+export const limitProblem = (given: Limit | undefined, name: string = "limit"): string | undefined => {
   if (given === undefined) return undefined
-  if (Arguments.options(given) !== undefined) return "limit must be an object, such as { jobs: 10, per: \"1 second\" }"
-  return KnownOptions.problem(given, { jobs: true, per: true }, "limit")
-    ?? wholeProblem("limit.jobs", given.jobs) ?? positiveProblem("limit.per", given.per, "1 second")
+  if (Arguments.options(given) !== undefined) return `${name} must be an object, such as { jobs: 10, per: "1 second" }`
+  return KnownOptions.problem(given, { jobs: true, per: true }, name)
+    ?? wholeProblem(`${name}.jobs`, given.jobs) ?? positiveProblem(`${name}.per`, given.per, "1 second")
 }
+
+/** Returns the problem with the name of a step, a message or a schedule. */
+export const nameProblem = (what: string, given: unknown): string | undefined =>
+  typeof given === "string" && given !== "" && given.length <= nameMax && given.isWellFormed()
+    ? undefined
+    : `the name of ${what} must be text of 1 to ${nameMax} characters, but is ${Arguments.shown(given)}`
 
 const addNames = { ...namesOf("job"), children: true } as const
 
 export const addProblem = (given: AddOptions): string | undefined =>
   Arguments.options(given) ?? KnownOptions.problem(given, addNames, "a job") ?? problem(given)
+    ?? (given.id !== undefined && given.debounce !== undefined
+      ? "a job has an id or debounce, but not both"
+      : undefined)
 
 /** Returns the given options, and the defaults for those that are missing. */
 export const overriding = <O extends object>(defaults: O, given: O): O => ({
@@ -88,6 +111,10 @@ export const overriding = <O extends object>(defaults: O, given: O): O => ({
 /** Returns the options that a job passes on to its children, for which it has to wait. */
 export const inheritedFrom = (given: Values): AddOptions =>
   Object.fromEntries(table.filter(({ isInherited }) => isInherited).map(({ name }) => [name, given[name]]))
+
+/** Returns the same for a job that is stored. Such options have the same form there. */
+export const inheritedFromStored = (stored: StoredOptions = {}): AddOptions =>
+  inheritedFrom(Object.fromEntries(table.map(({ field, name }) => [name, field && stored[field]])))
 
 /** Returns what to store with a job, or `undefined` if it has nothing but defaults. */
 export const toStoredOptions = (options: AddOptions, groupLimit?: number): StoredOptions | undefined => {

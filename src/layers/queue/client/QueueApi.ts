@@ -1,9 +1,11 @@
 /** The implementation of job queues, for programs with and without Effect. */
 import * as Clock from "effect/Clock"
+import type * as Cron from "effect/Cron"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
+import { Buffer } from "node:buffer"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import * as TestHooks from "../../../services/TestHooks.ts"
@@ -20,15 +22,18 @@ import * as Adder from "./AddJob.ts"
 import * as Many from "./AddMany.ts"
 import * as Removal from "./DrainAndDelete.ts"
 import * as Flows from "./Flows.ts"
-import type { JobFailed, JobNotFound, JobRunning, PartlyAdded, QueueBusy } from "./JobErrors.ts"
+import { type JobFailed, JobNotFound, type JobRunning, type PartlyAdded, type QueueBusy } from "./JobErrors.ts"
 import * as Events from "./JobEvents.ts"
 import * as Logs from "./JobLogs.ts"
 import * as Lookup from "./JobLookup.ts"
 import { producing } from "./JobSpans.ts"
 import { LeaderClock } from "./LeaderClock.ts"
-import { namesOf, overriding, problem } from "./OptionChecks.ts"
+import { nameProblem, namesOf, overriding, problem } from "./OptionChecks.ts"
 import { makeKeys, QueueClient, type RequestError, run } from "./QueueClient.ts"
-import { changeOne } from "./RetryAndRemove.ts"
+import { cancel, changeOne } from "./RetryAndRemove.ts"
+import * as Schedules from "./Schedules.ts"
+import type { StepOptions } from "./StepApi.ts"
+import { stepsOf } from "./StepLookup.ts"
 import * as Work from "./WorkLoop.ts"
 
 /** Options of a queue that are the same with and without Effect. */
@@ -57,7 +62,8 @@ export interface Options<A, B> extends QueueDefaults {
 }
 
 /**
- * A new job. `isNew` is false if the queue already had a job, or the record of one, with this id.
+ * A new job. `isNew` is false if the queue already had a job, or the record of one, with this id,
+ * or if a debounced job has got the new payload.
  *
  * @category models
  * @since 0.2.0
@@ -119,9 +125,32 @@ export interface JobQueue<A, B> {
   readonly result: (id: string) => Effect.Effect<B, JobFailed | JobNotFound | RequestError>
   /** Runs jobs until it is interrupted. */
   readonly work: <E, R>(
-    perform: (payload: A, job: Work.RunningJob) => Effect.Effect<B, E, R>,
+    perform: (payload: A, job: Work.JobWithSteps) => Effect.Effect<B, E, R>,
     options?: WorkOptions
   ) => Effect.Effect<void, Malformed, R>
+  /**
+   * Gives a job the message for its `waitFor` with this name, now or later. Returns false if it has
+   * one already, or if that wait has timed out.
+   */
+  readonly send: <M>(
+    id: string,
+    name: string,
+    message: M,
+    options?: StepOptions<M>
+  ) => Effect.Effect<boolean, JobNotFound | RequestError>
+  /** Removes a job, and interrupts its work if it runs. Returns false if it has ended already. */
+  readonly cancel: (id: string) => Effect.Effect<boolean, JobNotFound | RequestError>
+  /** Stores or replaces a schedule. The cluster then adds a job with this payload at its times. */
+  readonly schedule: (
+    name: string,
+    schedule: string | Cron.Cron,
+    payload: A,
+    options?: Schedules.ScheduleOptions
+  ) => Effect.Effect<void, RequestError>
+  /** Removes a schedule, and keeps its jobs. Returns false if there was none. */
+  readonly unschedule: (name: string) => Effect.Effect<boolean, RequestError>
+  /** Returns the schedules in the order of their names. */
+  readonly schedules: Stream.Stream<Schedules.JobSchedule<A>, RequestError>
   /** Returns a job, or `Option.none()` if there is no record of it. */
   readonly get: (id: string) => Effect.Effect<Option.Option<Job<A, B>>, RequestError>
   /**
@@ -182,6 +211,50 @@ const toJob = Effect.fnUntraced(function*<A, B>(formats: Work.Formats<A, B>, sto
   return { ...job, payload, result: yield* decodeIfValid(formats.result, result) } as Job<A, B>
 })
 
+const send = Effect.fnUntraced(
+  function*<M>(queue: QueueClient, id: string, name: string, given: M, options: StepOptions<M>) {
+    yield* refuseIf(
+      nameProblem("a message", name) ?? Arguments.optionsNotNull(options)
+        ?? KnownOptions.problem(options, { schema: true }, "a message")
+    )
+    const { encode } = options.schema === undefined ? Adder.anyJson(Json.toText) : formatOf(options.schema)
+    const json = yield* Effect.mapError(
+      encode(given),
+      ({ message }) => malformed(`the message is not valid: ${message}`)
+    )
+    const sent = yield* queue.sendAbout({ _tag: "Send", id, name, message: Buffer.from(json) })
+    return sent.id === undefined ? yield* new JobNotFound({ queue: queue.keys.name, id }) : sent.isNew
+  }
+)
+
+/** Returns a job with all its details. */
+const get = Effect.fnUntraced(function*<A, B>(queue: QueueClient, formats: Work.Formats<A, B>, id: string) {
+  const found = yield* Lookup.get(queue.store, queue.keys, id)
+  if (found === undefined) return Option.none<Job<A, B>>()
+  const [job, errors] = [yield* toJob(formats, found), yield* Lookup.errorsOf(queue.store, queue.keys, id)]
+  const steps = yield* stepsOf(queue, id)
+  return Option.some<Job<A, B>>({
+    ...job,
+    ...errors,
+    ...steps,
+    ...(yield* Flows.relatives(queue, found, "steps" in steps))
+  })
+})
+
+const scheduling = <A>(
+  queue: QueueClient,
+  input: Adder.Input,
+  format: Format<A, A>
+): Pick<JobQueue<A, unknown>, "schedule" | "unschedule" | "schedules"> => ({
+  schedule: (name, schedule, payload, options = {}) =>
+    Schedules.set(queue, input, { name, schedule, payload }, options),
+  unschedule: (name) => Schedules.remove(queue, name),
+  schedules: Stream.mapEffect(queue.store.scan({ prefix: queue.keys.schedules }), (entry) => {
+    const stored = Schedules.read(queue.keys, entry)
+    return Effect.map(decodeIfValid(format, stored.payload), (payload) => ({ ...stored, payload }))
+  })
+})
+
 const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults: Options<A, B>): JobQueue<A, B> => {
   const [{ keys, store }, { name }] = [queue, defaults]
   const ofWorkers = Object.fromEntries(rowsOf("worker").map((row) => [row.name, (defaults as Values)[row.name]]))
@@ -190,6 +263,7 @@ const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults
   const addOne = Adder.make(queue)
   const add = Effect.fnUntraced(function*(payload: A, options?: AddOptions) {
     if (options?.children !== undefined) return yield* Flows.add(queue, input, payload, options)
+    if (options?.debounce !== undefined) return yield* Adder.debounce(queue, input, payload, options)
     const job = yield* Adder.toSingleJob(queue, input, payload, options)
     return { id: job.id, isNew: yield* addOne(job) }
   }, (adding) => producing("send", name, adding))
@@ -218,14 +292,12 @@ const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults
     work: (perform, options = {}) =>
       Effect.andThen(
         refuseIf(Arguments.optionsNotNull(options)),
-        () => Work.work(queue, { formats, perform }, overriding<WorkOptions>(ofWorkers, options))
+        () => Work.work(queue, { formats, input, perform }, overriding<WorkOptions>(ofWorkers, options))
       ),
-    get: Effect.fnUntraced(function*(id) {
-      const found = yield* Lookup.get(store, keys, id)
-      if (found === undefined) return Option.none()
-      const [job, errors] = [yield* toJob(formats, found), yield* Lookup.errorsOf(store, keys, id)]
-      return Option.some({ ...job, ...errors, ...(yield* Flows.relatives(queue, found)) })
-    }),
+    send: (id, name, message, options = {}) => send(queue, id, name, message, options),
+    cancel: (id) => cancel(store, keys, id),
+    ...scheduling(queue, input, formats.payload),
+    get: (id) => get(queue, formats, id),
     jobs: (state) => {
       const chosen = typeof state === "string" ? [state] : state
       return Array.isArray(chosen) && chosen.every((one) => states.includes(one))

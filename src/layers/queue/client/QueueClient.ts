@@ -5,7 +5,7 @@ import * as Semaphore from "effect/Semaphore"
 import * as Stream from "effect/Stream"
 import * as RaftClient from "../../../services/RaftClient.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
-import type { Malformed } from "../../../services/StateMachine.ts"
+import { Malformed } from "../../../services/StateMachine.ts"
 import * as TestHooks from "../../../services/TestHooks.ts"
 import { toEntry } from "../../kv/client/KeyRange.ts"
 import { isTooNew } from "../../kv/client/LeaseTimelines.ts"
@@ -113,6 +113,9 @@ export const findKey = (store: KeyValueClient.Service, query: StoreQuery & { rea
 /** After servers have refused a command as too new, the next one is tried after this time. */
 export const upgradeMs = 5000
 
+/** The clients whose servers are known to have feature level 4. */
+const withLevel4 = new WeakSet<KeyValueClient.Service>()
+
 const fallbackUntilMs = new WeakMap<KeyValueClient.Service, number>()
 
 export class QueueClient {
@@ -209,6 +212,26 @@ export class QueueClient {
       () => Effect.undefined
     )
   }
+
+  /** Fails below feature level 4, where servers would ignore `what` or leave its keys behind. */
+  requireLevel4(what: string): Effect.Effect<void, RequestError> {
+    if (withLevel4.has(this.store)) return Effect.void
+    const message = `not applied: ${what} need feature level 4; upgrade all servers of the cluster, and try again`
+    // This command changes nothing.
+    return Effect.flatMap(
+      this.sendBulk({ state: "failed", isRetry: false, addedUpTo: 0, placedUpTo: 0 }),
+      (result) =>
+        result ? Effect.sync(() => void withLevel4.add(this.store)) : new Malformed({ message, reason: "TooNew" })
+    )
+  }
+
+  /** Returns the id of the job that the action is about, if that exists, and counts a new thing. */
+  readonly sendAbout = Effect.fnUntraced(function*(this: QueueClient, action: Action & { _tag: "Send" | "Debounce" }) {
+    yield* this.requireLevel4(action._tag === "Send" ? "messages" : "debounced jobs")
+    const command = this.#toCommand(action, yield* this.clock.nowMs)
+    const result: BulkResult | undefined = yield* this.#commands?.(command, ["ChangedJobs"]) ?? Effect.undefined
+    return { id: result?.last, isNew: result?.count === 1 }
+  })
 
   /** Returns the messages for a worker. Servers below feature level 3 refuse it. */
   deliveries(worker: string): Stream.Stream<Delivery, SubscriptionFailed> {

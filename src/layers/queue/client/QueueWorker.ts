@@ -141,6 +141,8 @@ export class QueueWorker implements Holder {
    */
   end(job: HeldJob, outcome: Ending, takesNext: boolean = false): Deferred.Deferred<void> {
     const isStored = Deferred.makeUnsafe<void>()
+    // A late step must not interrupt the next job of the same fiber.
+    job.onLost = undefined
     job.isCompleted = outcome._tag === "Completed"
     const isQuick = this.#running.delete(job) && this.queue.clock.elapsedMs - job.sinceMs < quickMs
     if (isQuick && !takesNext) this.#quickEnds++

@@ -20,11 +20,11 @@ import { operationsOf, type RequestError, run } from "./QueueClient.ts"
 export type Change = "retry" | "remove"
 
 /**
- * Returns the transaction that removes a job which does not run, or lets it run again: from its
+ * Returns the transaction that removes a job, or lets it run again: from its
  * first attempt if it has ended, and now if it is delayed. It fails if the job has changed since.
  */
 export const changing = (store: KeyValueClient.Service, keys: QueueKeys, place: Lookup.Place, change: Change) => {
-  const { at, entry: { key, revision }, id, state } = place
+  const { at, entry: { createRevision, key, revision }, id, state } = place
   const { at: endedAt = 0, payload, header } = Lookup.read(keys, place)
   const moved = header === undefined ? [] : operationsOf({ keys, store }, at, (moves) => {
     if (change === "remove" || state === "waiting") moves.endTurn(id, header)
@@ -41,7 +41,9 @@ export const changing = (store: KeyValueClient.Service, keys: QueueKeys, place: 
   const ordered = key.startsWith(keys.running) ? changes.toReversed() : changes
   const isAbandoned = state === "waiting" && key.startsWith(keys.running)
   const stillAbandoned = isAbandoned ? [Txn.createRevision({ prefix: keys.workers }).is(0)] : []
-  return Txn.if(Txn.revision(key).is(revision), ...stillAbandoned).then(...ordered, ...moved)
+  // A job that reports its progress all the time would otherwise never be removed.
+  const isSame = state === "running" ? Txn.createRevision(key).is(createRevision) : Txn.revision(key).is(revision)
+  return Txn.if(isSame, ...stillAbandoned).then(...ordered, ...moved)
 }
 
 /** Changes a job that does not run. With `only`, a job in another state counts as missing. */
@@ -60,6 +62,16 @@ export const changeOne = Effect.fnUntraced(function*(
     if (how === "retry" && place.state === "waiting" && !place.entry.key.startsWith(keys.running)) return
     if (how === "retry" && Lookup.read(keys, place).header === undefined) return yield* new JobNotFound(job)
     if ((yield* store.txn(changing(store, keys, place, how))).succeeded) return Lookup.read(keys, place).header
+  }
+})
+
+/** Removes a job, also one that runs. Its worker learns of that at once. False if it has ended. */
+export const cancel = Effect.fnUntraced(function*(store: KeyValueClient.Service, keys: QueueKeys, id: string) {
+  for (;;) {
+    const place = yield* Lookup.find(store, keys, id)
+    if (place === undefined) return yield* new JobNotFound({ queue: keys.name, id })
+    if (place.state === "completed" || place.state === "failed") return false
+    if ((yield* store.txn(changing(store, keys, place, "remove"))).succeeded) return true
   }
 })
 

@@ -2,6 +2,7 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { Buffer } from "node:buffer"
+import * as TestHooks from "../../../services/TestHooks.ts"
 import type { Backoff, JobHeader, StoredOptions } from "../model/Job.ts"
 import { backoffDefault, declines, timeMax } from "../model/Limits.ts"
 import { detailsOf, errorText } from "./ErrorDetails.ts"
@@ -16,6 +17,12 @@ export const pauseMs = ({ factor, firstMs, longestMs }: Backoff, attempts: numbe
 /** Returns the pause that a job's own options ask for, if any. */
 export const ownPauseMs = ({ attempts, options }: JobHeader): number | undefined =>
   options?.backoff && pauseMs(options.backoff, attempts)
+
+/** Adds a random time to a pause, so that jobs that have failed together don't retry together. */
+export const jittered = ({ store }: QueueClient, ms: number, { jitterMs }: StoredOptions = {}): Effect.Effect<number> =>
+  typeof jitterMs === "number" && jitterMs > 0
+    ? Effect.map(TestHooks.of(store).random, (share) => ms + Math.round(share * jitterMs))
+    : Effect.succeed(ms)
 
 const find = <E extends Error>(cause: Cause.Cause<unknown>, kind: new(...args: never) => E): E | undefined =>
   cause.reasons
@@ -57,7 +64,10 @@ export const afterFailure = (
   return header.attempts >= header.maxAttempts || find(cause, Unrecoverable)
     ? Effect.succeed({ _tag: "Failed", error, ...explained })
     : Effect.map(
-      delayed(queue, pauseMs(options.backoff ?? backoffDefault, header.attempts), error),
+      Effect.flatMap(
+        jittered(queue, pauseMs(options.backoff ?? backoffDefault, header.attempts), options),
+        (ms) => delayed(queue, ms, error)
+      ),
       (end) => ({ ...end, ...explained })
     )
 }

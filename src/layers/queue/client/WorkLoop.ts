@@ -17,16 +17,19 @@ import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { keepMsOf, type StoredOptions } from "../model/Job.ts"
 import type { Outcome } from "../model/JobCommands.ts"
 import type { WorkOptions } from "../model/JobOptions.ts"
-import { attemptsDefault, concurrencyDefault, concurrencyMax } from "../model/Limits.ts"
+import { attemptsDefault, concurrencyDefault, concurrencyMax, timeMax } from "../model/Limits.ts"
 import { encodeHeader, textOf } from "../model/QueueRecords.ts"
-import * as Flows from "./Flows.ts"
+import type { Input } from "./AddJob.ts"
+import * as Children from "./Children.ts"
 import { Declined, JobTimedOut, RetryLater, Unrecoverable, withoutStack } from "./JobErrors.ts"
 import * as Logs from "./JobLogs.ts"
 import * as Spans from "./JobSpans.ts"
+import { JobSteps } from "./JobSteps.ts"
 import * as OptionChecks from "./OptionChecks.ts"
 import { isFull, type QueueClient, type RequestError, run } from "./QueueClient.ts"
 import { type Ending, type HeldJob, QueueWorker, released } from "./QueueWorker.ts"
 import { afterFailure } from "./RetryBackoff.ts"
+import { type Steps, stepsOf } from "./StepApi.ts"
 
 /**
  * A job that is running.
@@ -65,6 +68,21 @@ export interface RunningJob {
   readonly isLost?: () => boolean
 }
 
+/**
+ * A running job with its steps, as `work` passes it.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface JobWithSteps extends RunningJob, Steps {
+  /**
+   * Returns the steps for programs without Effect.
+   *
+   * @internal
+   */
+  readonly steps: () => JobSteps
+}
+
 const workNames: KnownOptions.Names<WorkOptions> = {
   ...OptionChecks.namesOf("worker"),
   concurrency: true,
@@ -92,8 +110,10 @@ export interface Formats<A, B> {
 
 /** The work of a job. */
 interface Performer<A, B, E, R> {
-  readonly perform: (payload: A, job: RunningJob) => Effect.Effect<B, E, R>
+  readonly perform: (payload: A, job: JobWithSteps) => Effect.Effect<B, E, R>
   readonly formats: Formats<A, B>
+  /** For the children that a job adds. */
+  readonly input: Input
 }
 
 /** A report for which there is no room must not fail the job, whose end may make room. */
@@ -122,7 +142,7 @@ const completed: Effect.Effect<Outcome> = Effect.succeed({ _tag: "Completed" })
 const attempt = <A, B, E, R>(
   worker: QueueWorker,
   job: HeldJob,
-  { formats, perform }: Performer<A, B, E, R>,
+  { formats, input, perform }: Performer<A, B, E, R>,
   ofWorker: StoredOptions | undefined,
   restore: <C, S>(work: Effect.Effect<C, never, S>) => Effect.Effect<C, never, S>
 ): Effect.Effect<Ending, never, R> => {
@@ -133,14 +153,25 @@ const attempt = <A, B, E, R>(
   let logs: Logs.Writer | undefined
   const log = (text: string) =>
     unlessFull(worker, Effect.uninterruptibleMask((wait) => (logs ??= new Logs.Writer(queue, job)).add(text, wait)))
+  let begun: JobSteps | undefined
+  let isOver = false
+  const steps = (): JobSteps => begun ??= new JobSteps(worker, job, input, isOver)
   const begin = (results: ReadonlyArray<unknown>) =>
     formats.payload.decode(textOf(job.payload)).pipe(
       Effect.mapError(({ message }) => withoutStack(new Declined(message))),
-      Effect.flatMap((payload) => perform(payload, { ...viewOf(worker, job), children: results, finish, log }))
+      Effect.flatMap((payload) =>
+        perform(payload, { ...viewOf(worker, job), ...stepsOf(steps), children: results, finish, log, steps })
+      )
     )
   const working = children === 0
     ? Effect.suspend(() => begin([]))
-    : Effect.flatMap(Flows.results(queue.store, { queue: queue.keys.name, id: job.id }, children), begin)
+    : Effect.flatMap(Children.readFirst(queue.store, { queue: queue.keys.name, id: job.id }, children), (all) => {
+      if (all === "missing") {
+        return Effect.fail(withoutStack(new Unrecoverable("the results of the children are gone; add the flow again")))
+      }
+      // A parent that has failed with one child was retried before all have ended.
+      return all === "pending" ? steps().suspend([{ dueMs: timeMax, isForChildren: true }]) : begin(all)
+    })
   const inTime = timeLimitMs === undefined ? working : Effect.timeoutOrElse(working, {
     duration: timeLimitMs,
     orElse: () => Effect.fail(withoutStack(new JobTimedOut({ timeLimitMs })))
@@ -160,6 +191,9 @@ const attempt = <A, B, E, R>(
       : afterFailure(queue, job.header, options, cause)
   // The outer exit fails only if the worker is interrupted.
   return Effect.flatMap(Effect.exit(restore(Effect.exit(inTime))), (outer) => {
+    isOver = true
+    begun?.end()
+    if (begun?.suspension !== undefined) return Effect.as(logs?.stored ?? Effect.void, begun.suspension)
     const exit = outer._tag === "Success" ? outer.value : finished
     const end = exit === undefined ? Effect.succeed(released) : Effect.catchCause(Effect.flatMap(exit, complete), fail)
     return logs === undefined ? end : Effect.andThen(Effect.exit(restore(logs.stored)), end)

@@ -19,7 +19,7 @@ import { programLabel } from "../../coordination/ProgramLabel.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import type { DispatchedJob } from "../model/JobCommands.ts"
-import type { WorkOptions } from "../model/JobOptions.ts"
+import type { Limit, WorkOptions } from "../model/JobOptions.ts"
 import { jobsMax, ttlMsDefault } from "../model/Limits.ts"
 import { encodeHost } from "../model/QueueRecords.ts"
 import { inOrder, keysToCheck } from "./OldServerFallback.ts"
@@ -36,6 +36,8 @@ export interface Holder {
 }
 
 export const nameOf = ({ id, revision }: Pick<DispatchedJob, "id" | "revision">): string => `${revision}/${id}`
+
+const rateName = ({ jobs, per }: Limit): string => `${jobs}-${Math.ceil(toMs(per))}`
 
 /** The part of its time for which a lease certainly lasts, even if clocks differ. */
 const certainPart = 0.8
@@ -132,15 +134,16 @@ export class WorkerLease {
 
   /** Returns the operations that put the limits of this worker in force. */
   #limiting(id: string): ReadonlyArray<Txn.Operation<unknown>> {
-    const [{ keys }, { groupLimit, limit }, options] = [this.#queue, this.#options, { lease: this.#leaseId }]
-    const ofGroups = groupLimit === undefined ? [] : [Txn.put(keys.groupLimitOf(id, groupLimit), "", options)]
-    if (limit === undefined) return ofGroups
-    const key = `${keys.limits}${limit.jobs}-${Math.ceil(toMs(limit.per))}`
-    return [
-      Txn.if(Txn.isMissing(key)).then(Txn.put(key, "")),
-      Txn.put(`${keys.limitedBy(key)}${id}`, "", options),
-      ...ofGroups
-    ]
+    const { keys } = this.#queue
+    const { groupLimit, groupRate, limit, totalConcurrency } = this.#options
+    const rate = limit && keys.limits + rateName(limit)
+    const own = [
+      rate && keys.limitedBy(rate) + id,
+      groupLimit && keys.groupLimitOf(id, groupLimit),
+      groupRate && `${keys.groupRates}${rateName(groupRate)}/${id}`,
+      totalConcurrency && keys.runningLimitOf(id, totalConcurrency)
+    ].flatMap((key) => key ? [Txn.put(key, "", { lease: this.#leaseId })] : [])
+    return rate === undefined ? own : [Txn.if(Txn.isMissing(rate)).then(Txn.put(rate, "")), ...own]
   }
 
   /** Joins the queue, and receives jobs until the connection ends. */
@@ -152,6 +155,10 @@ export class WorkerLease {
     this.#fallbacks = this.#queue.fallbacks
     const { name, pid } = this.#hooks.host ?? { pid: process.pid, name: hostname() }
     const host = Txn.put(keys.hostOf(id), encodeHost(pid, name), options)
+    // Servers of a lower level would ignore these limits.
+    if (this.#options.groupRate ?? this.#options.totalConcurrency) {
+      yield* this.#queue.requireLevel4("workers with groupRate or totalConcurrency")
+    }
     const join = run(store, Txn.put(keys.worker(id), label, options), host, ...this.#limiting(id))
     // The full store of an earlier version refuses every put, and needs its workers to get room.
     yield* Effect.catchIf(join, (error) => this.#hasJoined && isRefused(error), () => Effect.void)

@@ -7,10 +7,11 @@
  * | `member` | the job belongs to a flow | a `Member` |
  * | `pending/N` | the job waits for its child N | the child |
  * | `failed/N` | that child, or a job below it, has failed | the failed job |
- * | `done/N` | the child has completed or was removed | the child, and which of the two |
+ * | `done/N` | the child has completed, was removed, or has failed and is passed over | the child, and which of these |
  * | `results/N` | the child has completed | its record, from level 4 on without the payload |
  */
 import { allFlows, prefixOf, unescape } from "../../kv/ReservedPrefixes.ts"
+import type { OnChildFailure } from "./Job.ts"
 import type { JobRef } from "./JobCommands.ts"
 import { textOf } from "./QueueRecords.ts"
 
@@ -23,12 +24,14 @@ export interface Member {
   readonly dueMs?: number | undefined
   /** True if the job's record exists only for its parent. */
   readonly isBrief?: boolean | undefined
+  /** Counts from feature level 4 on. */
+  readonly onChildFailure?: OnChildFailure | undefined
   /** The root has this until the last part of the flow has arrived. No job begins before. */
   readonly open?: { readonly token: string; readonly atMs: number } | undefined
 }
 
 export interface Child extends JobRef {
-  readonly state?: "completed" | "removed"
+  readonly state?: "completed" | "removed" | "failed"
 }
 
 export const encodeMember = (member: Partial<Member>): string => JSON.stringify(member)

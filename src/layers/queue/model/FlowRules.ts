@@ -4,13 +4,22 @@
  * keys. From feature level 4 on, a command that completes a job follows it itself. Every server
  * runs these rules, so what they compute is fixed for each feature level.
  */
-import { childKey, decodeMember, encodeChild, encodeMember, flowKeysOf, type Member } from "./FlowRecords.ts"
+import {
+  childKey,
+  decodeChild,
+  decodeMember,
+  encodeChild,
+  encodeMember,
+  flowKeysOf,
+  type Member
+} from "./FlowRecords.ts"
 import { type FlowJob, type FlowPart, type FlowStep, type Followed, type JobRef, weightOf } from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import { type JobResult, noResult, type PartResult } from "./JobResults.ts"
 import { childKeepMs, flowChangesMax, flowOpenMs, flowPartMax, flowTokenMax } from "./Limits.ts"
 import { fits, keysOf, longestKey, placeAfter, type QueueKeys, splitKey } from "./QueueKeys.ts"
 import { decodeHeader, decodeOutcome, textOf, withoutPayload } from "./QueueRecords.ts"
+import * as Steps from "./StepRules.ts"
 
 /** Copying so many bytes counts as one change. */
 const changeBytes = 2048
@@ -25,6 +34,8 @@ interface Found extends JobRef {
 }
 
 const isSame = (a: JobRef, b: JobRef | undefined): boolean => a.id === b?.id && a.queue === b.queue
+
+const indexOf = (job: FlowJob): number => job.parent?.index ?? 0
 
 const notTree = (): Error => new Error("a flow must be a tree that begins with its root and has each job once")
 
@@ -69,6 +80,7 @@ export class FlowRules {
       throw new Error(`a command changes at most ${flowPartMax} jobs of flows`)
     }
     if (step._tag === "Part") return this.#addPart({ queue, id: step.id }, step)
+    if (step._tag === "Children") return this.#addChildren({ queue, id: step.id }, step)
     if (step._tag === "Abort") {
       const root = this.find({ queue, id: step.id })
       if (root?.member.open?.token === step.token) this.#remove(root, undefined)
@@ -104,6 +116,37 @@ export class FlowRules {
     return { queue, id, member, keys, blocked: undefined, ended, state }
   }
 
+  /** An earlier flow holds its ids while it is being added, and until the leader has cleared it. */
+  #refuseIds(jobs: ReadonlyArray<FlowJob>, isBeingAdded: boolean): PartResult | undefined {
+    const store = this.#store
+    const taken = jobs.filter(({ id, queue }) => {
+      const { keys } = this.#queue(queue)
+      return store.get(keys.job(id)) !== undefined || store.get(keys.endOf(id)) !== undefined
+    })
+    const isBusy = isBeingAdded
+      || taken.length === 0 && jobs.some((job) => store.get(flowKeysOf(job).member) !== undefined)
+    return isBusy || taken.length > 0 ? { _tag: isBusy ? "Busy" : "IdsTaken", taken } : undefined
+  }
+
+  /** Leaves out children whose position is in use, so that a later attempt can send all again. */
+  #addChildren(parent: JobRef, step: Extract<FlowStep, { readonly _tag: "Children" }>): PartResult {
+    const [store, own, { jobs, revision, worker }] = [this.#store, flowKeysOf(parent), step]
+    if (outerParents(parent, jobs).length < jobs.length || !jobs.every((job) => isSame(parent, job.parent))) {
+      throw notTree()
+    }
+    const running = store.get(this.#queue(parent.queue).keys.runningAt(worker, parent.id))
+    if (running?.createRevision !== revision) return { _tag: "FlowGone" }
+    const missing = jobs.filter((job) => [own.pending, own.done].every((at) => !store.get(childKey(at, indexOf(job)))))
+    const member = this.#member(parent) ?? { root: parent, children: 0 }
+    const refusal = this.#refuseIds(missing, member.blocked !== undefined)
+    if (refusal !== undefined) return refusal
+    const children = Math.max(member.children, ...jobs.map((job) => indexOf(job) + 1))
+    const onChildFailure = decodeHeader(running.value).options?.onChildFailure
+    store.put(own.member, encodeMember({ ...member, children, onChildFailure }))
+    for (const [i, job] of missing.entries()) this.#add(member.root, job, i, true)
+    return { _tag: "PartAdded" }
+  }
+
   #addPart(root: JobRef, { isLast, jobs, token }: FlowPart): PartResult {
     const store = this.#store
     const isFirst = jobs[0]?.parent === undefined
@@ -111,14 +154,8 @@ export class FlowRules {
     if (token.length > flowTokenMax || (isFirst && parents.length > 0)) throw notTree()
     const before = this.find(root)
     if (!isFirst && (before?.member.open?.token !== token || before.state === "removed")) return { _tag: "FlowGone" }
-    const taken = jobs.filter(({ id, queue }) => {
-      const { keys } = this.#queue(queue)
-      return store.get(keys.job(id)) !== undefined || store.get(keys.endOf(id)) !== undefined
-    })
-    // An earlier flow holds its ids while it is being added, and until the leader has cleared it.
-    const isBusy = isFirst && before?.member.open !== undefined
-      || taken.length === 0 && jobs.some((job) => store.get(flowKeysOf(job).member) !== undefined)
-    if (isBusy || taken.length > 0) return { _tag: isBusy ? "Busy" : "IdsTaken", taken }
+    const refusal = this.#refuseIds(jobs, isFirst && before?.member.open !== undefined)
+    if (refusal !== undefined) return refusal
     if (!parents.every((parent) => isSame(root, this.#member(parent)?.root))) return { _tag: "FlowGone" }
     for (const [i, job] of jobs.entries()) this.#add(root, job, i, isFirst && isLast)
     const open = isLast ? undefined : { token, atMs: this.#timeMs }
@@ -137,7 +174,8 @@ export class FlowRules {
     store.put(keys.job(id), payload)
     if (blocked === undefined) this.#release(job, dueMs, header)
     else store.put(blocked, header)
-    const member: Member = { root, parent, children, blocked, dueMs, isBrief }
+    const onChildFailure = store.level < 4 ? undefined : options?.onChildFailure
+    const member: Member = { root, parent, children, blocked, dueMs, isBrief, onChildFailure }
     store.put(flowKeysOf(job).member, encodeMember(member))
     if (parent !== undefined) store.put(childKey(flowKeysOf(parent).pending, parent.index), encodeChild(job))
   }
@@ -159,9 +197,15 @@ export class FlowRules {
     if (waiter?.state === "removed" || (open !== undefined && Math.abs(this.#timeMs - open.atMs) > flowOpenMs)) {
       return this.#remove(job, place)
     }
+    if (parent !== undefined && waiter?.state === "present" && job.ended && this.#does(waiter, "continue")) {
+      this.#unlink(job)
+      store.put(childKey(flowKeysOf(parent).done, parent.index), encodeChild({ ...ref, state: "failed" }))
+      return this.#unblock(waiter)
+    }
     if (parent !== undefined && waiter !== undefined) {
       const key = childKey(flowKeysOf(parent).failed, parent.index)
-      const failed = job.ended === undefined ? textOf(store.first(own.failed, 1)[0]?.value) : encodeChild(ref)
+      const below = this.#does(job, "fail") ? "" : textOf(store.first(own.failed, 1)[0]?.value)
+      const failed = job.ended === undefined ? below : encodeChild(ref)
       const known = textOf(store.get(key)?.value)
       if (failed === "" && known !== "") store.delete(key)
       else if (failed !== known) store.put(key, failed)
@@ -173,12 +217,25 @@ export class FlowRules {
     return this.#store.first(flowKeysOf(job).pending, 1).length > 0
   }
 
-  /** Lets a job begin if its flow is complete, and its children have ended. */
+  #does({ member }: Found, onChildFailure: Member["onChildFailure"]): boolean {
+    return this.#store.level >= 4 && member.onChildFailure === onChildFailure
+  }
+
+  /** Lets a job run if its flow is complete and its children have ended, or fails it with one. */
   #unblock(job: Found): void {
-    const [store, { blocked, keys, member }] = [this.#store, job]
-    if (blocked === undefined || this.#hasPending(job) || this.#member(member.root)?.open !== undefined) return
-    store.delete(blocked.key)
-    store.put(flowKeysOf(job).member, encodeMember({ ...member, blocked: undefined }))
+    const [store, { blocked, id, keys, member }] = [this.#store, job]
+    const held = blocked ?? Steps.suspendedPlace(store, keys, id, "for children")
+    const [failed] = held && this.#does(job, "fail") ? store.first(flowKeysOf(job).failed, 1) : []
+    if (held === undefined || (failed === undefined && this.#hasPending(job))) return
+    if (this.#member(member.root)?.open !== undefined) return
+    store.delete(held.key)
+    if (blocked !== undefined) store.put(flowKeysOf(job).member, encodeMember({ ...member, blocked: undefined }))
+    if (failed !== undefined) {
+      const child = decodeChild(failed.value)
+      const error = `job ${JSON.stringify(child.id)} of queue ${JSON.stringify(child.queue)} below it has failed`
+      return this.#queue(job.queue).moves.fail(id, decodeHeader(held.value), error, this.#timeMs)
+    }
+    if (blocked === undefined) return this.#release(job, undefined, held.value)
     // Behind the children of later flows, a parent would keep its results for the whole backlog.
     const place = store.level < 4 ? undefined : splitKey(keys.blocked, blocked.key).part
     this.#release(job, member.dueMs, blocked.value, place)

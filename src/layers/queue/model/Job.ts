@@ -5,20 +5,21 @@
  * | from | to | when |
  * | --- | --- | --- |
  * | | waiting, delayed | a program adds the job, without or with a delay |
- * | delayed | waiting | its time has come, or an operator retries it |
+ * | delayed | waiting | its time or what it waits for has come, or an operator retries it |
  * | waiting | running | it is dispatched to a worker, once its children and its group allow it |
  * | running | completed | the attempt succeeds; without `keep`, the job is gone then |
- * | running | delayed | the attempt fails and others are left, or it asks to run later |
+ * | running | delayed | the attempt fails and others are left, or it asks to run later, sleeps or waits |
  * | running | waiting | the worker stops, dies, or returns a job that it has prefetched |
  * | running | failed | the last attempt fails or loses its worker, or the error is unrecoverable |
  * | waiting | failed | it has had all attempts that its next worker allows |
+ * | waiting, delayed | failed | it waits for a child that has failed, and has `onChildFailure: "fail"` |
  * | completed, failed | waiting | an operator retries it |
  */
 import type { AttemptError } from "./AttemptErrors.ts"
 import type { JobWorker } from "./WorkerName.ts"
 
 /**
- * The states of a job. A delayed job waits for its time, or for its next attempt.
+ * The states of a job. A delayed job waits for its time, for its next attempt, or in a step.
  *
  * @category models
  * @since 0.2.0
@@ -40,6 +41,31 @@ export interface Relatives {
     { readonly queue: string; readonly id: string; readonly state: JobState | "removed" }
   >
 }
+
+/**
+ * A step of a job. A message that no `waitFor` has asked for yet is a finished step, too.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface JobStep {
+  readonly name: string
+  readonly kind: "step" | "transaction" | "sleep" | "message" | "children"
+  /** A step of the kind `children` has finished once it has added them. */
+  readonly state: "finished" | "waiting" | "timed-out"
+  /** When it has finished, or until when it waits. */
+  readonly at: Date | undefined
+  /** Its result, or the message, as plain JSON. */
+  readonly result: unknown
+}
+
+/**
+ * What a job does if one of its children fails for good.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export type OnChildFailure = "wait" | "fail" | "continue"
 
 /**
  * A job of a queue.
@@ -69,6 +95,8 @@ export interface Job<A, B> extends Relatives {
   readonly error: string | undefined
   /** Only from `get`: the errors of its attempts, the oldest first, if it has any. */
   readonly errors?: ReadonlyArray<AttemptError>
+  /** Only from `get`: its steps, the oldest first, if it has any. */
+  readonly steps?: ReadonlyArray<JobStep>
   /** The result of a completed job. */
   readonly result: B | undefined
 }
@@ -96,7 +124,11 @@ export interface StoredOptions {
   readonly group?: Group | undefined
   readonly attempts?: number | undefined
   readonly backoff?: Backoff | undefined
+  readonly jitterMs?: number | undefined
   readonly timeLimitMs?: number | undefined
+  readonly onChildFailure?: OnChildFailure | undefined
+  /** Set from the moment at which the job leaves its worker to wait, until it runs again. */
+  readonly suspended?: "for children" | "in a step" | undefined
   /** The time for which the record of the completed job is kept. */
   readonly keepMs?: number | undefined
   /**

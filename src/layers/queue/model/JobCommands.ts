@@ -53,7 +53,9 @@ const outcome = union({
   /** The job has not begun, and is next again. */
   Returned: struct({}),
   /** Precedes the end of an attempt, and adds a `JobError` to its job. It needs level 4. */
-  Explained: struct({ details: bytes })
+  Explained: struct({ details: bytes }),
+  /** The job waits until `dueMs`, a message, or the end of its children. It needs level 4. */
+  Suspended: struct({ dueMs: count, isForChildren: flag })
 })
 export type Outcome = Exclude<TypeOf<typeof outcome>, { readonly _tag: "Explained" }>
 
@@ -97,7 +99,9 @@ const flowStep = union({
   Part: flowPart,
   /** Removes a flow that still lacks a part. */
   Abort: struct({ id: text, token: text }),
-  Follow: struct({ jobs: shortList(() => followed) })
+  Follow: struct({ jobs: shortList(() => followed) }),
+  /** Adds children to a job, if the attempt that began at `revision` still counts. */
+  Children: struct({ id: text, worker: text, revision: count, jobs: shortList(() => flowJob) })
 })
 export type FlowStep = TypeOf<typeof flowStep>
 
@@ -122,6 +126,10 @@ export interface BulkResult {
   readonly last?: string
 }
 
+/** A schedule whose key below `due` has `dueMs`. Only the leader knows time zones. */
+const firing = struct({ name: text, revision: count, dueMs: count, nextMs: count })
+export type Firing = TypeOf<typeof firing>
+
 const action = union({
   Add: struct({ jobs: shortList(() => newJob) }),
   /** Ends attempts, and dispatches the next jobs to the worker. */
@@ -134,15 +142,37 @@ const action = union({
   /** Adds lines to the log of a job, if the attempt that began at `revision` still counts. */
   Log: struct({ worker: text, id: text, revision: count, lines: bytes }),
   Flow: struct({ step: flowStep }),
-  Bulk: bulk
+  Bulk: bulk,
+  /** Stores a message for the `waitFor` of a job. `message` is JSON. */
+  Send: struct({ id: text, name: text, message: bytes }),
+  /** Adds a job whose `id` is its key, or replaces the latest one with that key. */
+  Debounce: struct({ job: newJob }),
+  /** Adds the next job of each schedule. */
+  Fire: struct({ schedules: shortList(() => firing) })
 })
 export type Action = TypeOf<typeof action>
 
 export const isExplanation = ({ outcome }: AttemptEnd): boolean => outcome._tag === "Explained"
 
 /** Returns the feature level from which servers know an action. */
-export const levelOf = (action: Action): number =>
-  action._tag === "Bulk" || (action._tag === "Work" && action.ends.some(isExplanation)) ? 4 : 3
+export const levelOf = (action: Action): number => {
+  switch (action._tag) {
+    case "Add":
+    case "Keep":
+    case "Log":
+      return 3
+    case "Work":
+      return action.ends.some((end) => isExplanation(end) || end.outcome._tag === "Suspended") ? 4 : 3
+    case "Flow":
+      return action.step._tag === "Children" ? 4 : 3
+    default:
+      return 4
+  }
+}
+
+/** Returns the jobs that a step adds to flows. */
+export const addedBy = (step: FlowStep): ReadonlyArray<FlowJob> =>
+  step._tag === "Part" || step._tag === "Children" ? step.jobs : []
 
 export const jobCommand = struct({ queue: text, timeMs: count, action })
 export type JobCommand = TypeOf<typeof jobCommand>
@@ -158,9 +188,12 @@ export const delivery = struct({ jobs: list(given), isWoken: flag, isLeading: fl
 export type Delivery = TypeOf<typeof delivery>
 
 /** Returns true if a command needs room in the store. */
-export const grows = ({ action }: JobCommand): boolean =>
-  (action._tag === "Flow" && action.step._tag === "Part") || action._tag === "Add" || action._tag === "Log" ||
-  (action._tag === "Work" && action.ends.some((one) => isExplanation(one) || textSize(one.outcome) > shortTextMax))
+export const grows = ({ action }: JobCommand): boolean => {
+  if (action._tag === "Work") {
+    return action.ends.some((one) => isExplanation(one) || textSize(one.outcome) > shortTextMax)
+  }
+  return action._tag === "Flow" ? addedBy(action.step).length > 0 : action._tag !== "Keep" && action._tag !== "Bulk"
+}
 
 export const textSize = (ended: AttemptEnd["outcome"]): number =>
   ("error" in ended ? ended.error : "result" in ended ? ended.result : undefined)?.length ?? 0

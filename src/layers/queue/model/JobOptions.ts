@@ -3,7 +3,7 @@
  * the end. The dashboard bundles this module, so it imports only types and limits.
  */
 import type * as Durations from "../../../services/Durations.ts"
-import type { StoredOptions } from "./Job.ts"
+import type { OnChildFailure, StoredOptions } from "./Job.ts"
 import { attemptsDefault, backoffDefault, groupLimitDefault, keepMsDefault, priorityMax } from "./Limits.ts"
 
 /**
@@ -34,6 +34,8 @@ export interface JobOptions {
    * `{ first: "1 second", factor: 2, longest: "5 minutes" }`.
    */
   readonly backoff?: Durations.Input | GrowingPauses | undefined
+  /** Each pause is longer by a random time up to this one. Default: 0. */
+  readonly jitter?: Durations.Input | undefined
   /** An attempt that takes longer is interrupted, and has failed. Default: no limit. */
   readonly timeLimit?: Durations.Input | undefined
   /** Jobs with a higher priority run first. From -1000 to 1000, by default 0. */
@@ -43,6 +45,11 @@ export interface JobOptions {
    * be used again meanwhile. Default: a day if you choose the id, and otherwise 0.
    */
   readonly keep?: Durations.Input | undefined
+  /**
+   * If a child fails for good, the job waits for its retry or removal, fails too, or continues
+   * without its result. Children inherit it. Default: "wait".
+   */
+  readonly onChildFailure?: OnChildFailure | undefined
 }
 
 /**
@@ -59,6 +66,11 @@ export interface AddOptions extends JobOptions {
   readonly id?: string | undefined
   /** The job does not start before this time has passed. */
   readonly delay?: Durations.Input | undefined
+  /**
+   * If a job with this key has not begun, it gets the new payload and options, and its delay begins
+   * anew. The result has the id of that job.
+   */
+  readonly debounce?: string | undefined
   /**
    * Jobs of a group, such as those of one customer, take turns with the others: only `groupLimit`
    * of them run or are next at the same time.
@@ -100,9 +112,13 @@ export interface Limit {
  * @category options
  * @since 0.2.0
  */
-export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "timeLimit"> {
+export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "jitter" | "timeLimit"> {
   /** The number of jobs that this program runs at the same time. Default: 1. */
   readonly concurrency?: number
+  /** The number of jobs that all workers together run at the same time, while this one lives. */
+  readonly totalConcurrency?: number | undefined
+  /** Limits the jobs of each group that begin in a time, in all workers while this one lives. */
+  readonly groupRate?: Limit | undefined
   /**
    * Limits the jobs that begin in a time, such as `{ jobs: 10, per: "1 second" }`. It binds all
    * workers of the queue together while this one lives. Default: no limit.
@@ -130,8 +146,9 @@ export interface WorkOptions extends Pick<JobOptions, "attempts" | "backoff" | "
 export type Taker = "job" | "queue" | "worker"
 
 export interface Row {
-  readonly name: Exclude<keyof AddOptions, "children"> | "groupLimit"
-  readonly type: "text" | "integer" | "duration" | "backoff"
+  readonly name: Exclude<keyof AddOptions, "children"> | "groupLimit" | "totalConcurrency" | "groupRate"
+  readonly type: "text" | "choice" | "integer" | "duration" | "backoff" | "rate"
+  readonly choices?: ReadonlyArray<string>
   readonly takers: ReadonlyArray<Taker>
   /** The range of an integer, by default from 1. A duration with `min` must be longer than 0. */
   readonly min?: number
@@ -140,7 +157,7 @@ export interface Row {
   readonly example?: string
   /** The field that stores the option with the job, unless it has the value `omitted`. */
   readonly field?: keyof StoredOptions
-  readonly omitted?: number
+  readonly omitted?: number | string
   /** True if children without this option get their parent's value. */
   readonly isInherited?: boolean
   /** The help of the flag. */
@@ -225,12 +242,51 @@ export const table: ReadonlyArray<Row> = [{
   text:
     `How long the result and the id of the completed job are kept, such as 1h; default: ${keepHours}h with --id, otherwise 0`,
   hint: `${keepHours / 24}d with an id, else 0`
+}, {
+  name: "jitter",
+  type: "duration",
+  takers: ["job", "queue", "worker"],
+  example: "10 seconds",
+  field: "jitterMs",
+  text: "Each pause before an attempt is longer by a random time up to this one; default 0",
+  hint: "0"
+}, {
+  name: "debounce",
+  type: "text",
+  takers: ["job"],
+  text: "If a job with this key has not begun, it gets the new payload, and its delay begins anew",
+  hint: "none"
+}, {
+  name: "onChildFailure",
+  type: "choice",
+  choices: ["wait", "fail", "continue"],
+  takers: ["job", "queue"],
+  field: "onChildFailure",
+  omitted: "wait",
+  isInherited: true,
+  text: "What the job does if a child fails for good: wait, fail or continue; default wait",
+  hint: "wait"
+}, {
+  name: "totalConcurrency",
+  type: "integer",
+  takers: ["worker"],
+  text: "Number of jobs that all workers together run at the same time; default: no limit",
+  hint: "none"
+}, {
+  name: "groupRate",
+  type: "rate",
+  takers: ["worker"],
+  text: "At most so many jobs of each group begin in a time, in all workers together, such as 10/1s; default: no limit",
+  hint: "none"
 }]
 
 /** The values of options, before they are checked. */
 export type Values = { readonly [Name in Row["name"]]?: unknown }
 
 export const rowsOf = (taker: Taker): ReadonlyArray<Row> => table.filter(({ takers }) => takers.includes(taker))
+
+/** The options of a form or a command that adds a job. */
+export const addRows: ReadonlyArray<Row> = table.filter(({ takers }) => takers.some((taker) => taker !== "worker"))
 
 /** The options that `titan queue get` and the dashboard show, if the job has them. */
 export const shownOptions = ["priority", "group"] as const

@@ -1,5 +1,5 @@
 /** The results of the commands of queues. A reply carries them as a list of flags. */
-import type { Action, FlowJob } from "./JobCommands.ts"
+import { type Action, addedBy, type FlowJob } from "./JobCommands.ts"
 
 type AddResult = { readonly _tag: "JobsAdded"; readonly areNew: ReadonlyArray<boolean> }
 
@@ -21,8 +21,7 @@ export type ResultOf<A extends Action> = A["_tag"] extends "Add" ? AddResult
   : A["_tag"] extends "Work" ? WorkResult
   : PartResult | typeof noResult
 
-const jobsOfPart = (action: Action): ReadonlyArray<FlowJob> =>
-  action._tag === "Flow" && action.step._tag === "Part" ? action.step.jobs : []
+const jobsOfPart = (action: Action): ReadonlyArray<FlowJob> => action._tag === "Flow" ? addedBy(action.step) : []
 
 export const encodeResult = (action: Action, result: JobResult): ReadonlyArray<boolean> => {
   if (result._tag === "JobsAdded") return result.areNew

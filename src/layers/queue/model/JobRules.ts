@@ -7,6 +7,7 @@ import { Buffer } from "node:buffer"
 import { valueBytesMax } from "../../kv/model/Limits.ts"
 import { unescape } from "../../kv/ReservedPrefixes.ts"
 import * as Suspects from "./CrashRules.ts"
+import * as GroupRates from "./GroupRateRules.ts"
 import * as Groups from "./GroupRules.ts"
 import { type JobHeader, keepMsOf } from "./Job.ts"
 import { weightOf } from "./JobCommands.ts"
@@ -18,6 +19,8 @@ import * as Logs from "./LogRules.ts"
 import { keysOf, type QueueKeys, splitKey, timeIn, workerPattern } from "./QueueKeys.ts"
 import * as Records from "./QueueRecords.ts"
 import * as RateLimits from "./RateLimitRules.ts"
+import * as Schedules from "./ScheduleRules.ts"
+import * as Steps from "./StepRules.ts"
 
 const workerDied = Buffer.from(
   JSON.stringify({ tag: "WorkerDied", message: "the worker stopped during the attempt", fields: {} })
@@ -46,6 +49,9 @@ export class Rules {
     if (action._tag === "Keep") {
       RateLimits.maintain(this.store, this.keys, this.#timeMs, action.seen)
       this.#maintain(action.keys)
+    }
+    if (action._tag === "Fire") {
+      for (const job of Schedules.fire(this.store, this.keys, action.schedules)) this.#add(job)
     }
     const areNew = action._tag === "Add" ? action.jobs.map((job) => this.#add(job)) : undefined
     this.#giveTurns()
@@ -99,14 +105,13 @@ export class Rules {
     if (header.options?.crashes !== undefined && this.store.level >= 4) {
       Suspects.unmark(this.store, this.keys, running)
       // An attempt that a deployment has interrupted proves nothing.
-      if (outcome._tag === "Delayed" || (outcome._tag === "Released" && outcome.isCounted)) {
-        header = Suspects.cleared(header)
-      }
+      if ("dueMs" in outcome || (outcome._tag === "Released" && outcome.isCounted)) header = Suspects.cleared(header)
     }
     if (outcome._tag === "Completed") return this.#complete(id, header, outcome.result)
     if (outcome._tag === "Failed") return this.moves.fail(id, header, outcome.error, this.#timeMs)
-    const isCounted = outcome._tag !== "Returned" && outcome.isCounted
+    const isCounted = "isCounted" in outcome && outcome.isCounted
     const next = isCounted ? header : { ...header, attempts: Math.max(0, header.attempts - 1) }
+    if (outcome._tag === "Suspended") return Steps.suspend(this.store, this.keys, this.moves, id, next, outcome)
     if (outcome._tag !== "Delayed") return this.#offerAgain(id, next, outcome._tag === "Returned" ? 0 : revision)
     const options = outcome.isDeclined === true
       ? { ...next.options, declines: (next.options?.declines ?? 0) + 1 }
@@ -168,10 +173,12 @@ export class Rules {
     const { keys, store } = this
     const room = capacity - store.count(keys.runningAt(worker, ""))
     const limits = RateLimits.inForce(store, keys)
-    const wanted = limits.length === 0 ? room + prefetch : Math.min(room, RateLimits.allowance(limits))
+    const allowance = RateLimits.allowance(store, keys, limits)
+    const wanted = allowance === Infinity ? room + prefetch : Math.min(room, allowance)
     const count = store.get(keys.paused) === undefined ? Math.min(wanted, this.#jobsMax) : 0
     const jobs: Array<DispatchedJob> = []
     const ofWorkers = count > 0 ? Groups.limitOfWorkers(store, keys) : undefined
+    const rate = count > 0 ? GroupRates.inForce(store, keys) : undefined
     let weight = 0
     for (const next of Suspects.nextJobs(store, keys, worker, count)) {
       const { key, value } = next
@@ -183,12 +190,16 @@ export class Rules {
       // A worker that dies uses up the attempt, so it gets the last one only to begin it at once.
       if (before.attempts + 1 >= maxAttempts && (isPrefetched || !hasAsked)) break
       const isSuspect = store.level >= 4 && key.startsWith(keys.suspects)
-      if (isPrefetched && (isSuspect || before.payloadBytes > prefetchBytesMax)) break
+      if (isPrefetched && (isSuspect || rate !== undefined || before.payloadBytes > prefetchBytesMax)) break
       const group = before.options?.group?.name
       const limit = ofWorkers ?? Groups.limitAfterWorkers(store, keys, id, before)
       if (group !== undefined && limit !== undefined && !this.#keepsTurn(next, group, limit)) continue
       // `#keepsTurn` may have withdrawn the job, also while it checked an earlier one.
       if (group !== undefined && store.level >= 4 && store.get(key) === undefined) continue
+      if (group !== undefined && rate !== undefined && !GroupRates.start(store, keys, group, rate, jobs.length)) {
+        this.#withdraw(Groups.toHolder(store, keys, next))
+        continue
+      }
       store.delete(key)
       const job = store.get(keys.job(id))
       if (job === undefined) this.moves.endTurn(id, before)
@@ -196,7 +207,7 @@ export class Rules {
         const error = `the job had ${before.attempts} attempts, the maximum of this worker`
         this.moves.fail(id, { ...before, maxAttempts }, error, this.#timeMs)
       } else {
-        const begun = { ...before, attempts: before.attempts + 1, maxAttempts }
+        const begun = { ...Steps.resumed(store, before), attempts: before.attempts + 1, maxAttempts }
         const header = Buffer.from(Records.encodeHeader(begun, this.#timeMs))
         store.put(keys.runningAt(worker, id), header)
         if (isSuspect) Suspects.mark(store, keys, { worker, id, beganMs: this.#timeMs }, before)
@@ -228,12 +239,13 @@ export class Rules {
     const { keys, store } = this
     if (this.moves.groups.size === 0 || Groups.hasCoordinator(store, keys)) return
     const ofWorkers = Groups.limitOfWorkers(store, keys)
+    const rate = GroupRates.inForce(store, keys)
     for (const group of this.moves.groups) {
       const [waiting, turns] = [keys.waitingIn(group), keys.turnsOf(group)]
       const [next] = store.first(waiting, 1)
       if (next === undefined) continue
       const free = (ofWorkers ?? Records.decodeHeader(next.value).options?.group?.limit ?? 1) - store.count(turns)
-      for (const job of store.first(waiting, Math.min(free, this.#left))) {
+      for (const job of store.first(waiting, Math.min(free, GroupRates.left(store, keys, group, rate), this.#left))) {
         if (this.#left <= 0) return
         this.#giveTurn(group, job, ofWorkers !== undefined)
       }
@@ -276,6 +288,7 @@ export class Rules {
     for (const due of this.#takeDue(keys.expiring)) {
       const { id } = splitKey(keys.expiring, due.key)
       Suspects.expire(store, keys, due)
+      GroupRates.expire(store, keys, this.moves, due)
       // After a worker of an earlier version, the parent may still lack the result.
       store.follow?.(id)
       const ended = store.get(keys.endOf(id))
@@ -296,6 +309,7 @@ export class Rules {
       if (store.get(keys.job(id)) === undefined || store.get(keys.endOf(id)) !== undefined) this.#take(key)
     } else if (found === undefined) return
     else if (key === keys.receiver) this.#take(key)
+    else if (key.startsWith(keys.starts)) GroupRates.stamp(store, keys, found, this.#timeMs)
     else if (key.startsWith(keys.logs)) Logs.sweep(store, keys, key.slice(keys.logs.length))
     else if (key.startsWith(keys.running)) this.#recover(found)
     else if (key.startsWith(keys.delayed)) {

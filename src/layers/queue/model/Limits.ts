@@ -33,6 +33,14 @@ export const quickMs = 20
 export const unstartedMs = 50
 /** A worker goes on with other jobs while up to so many results wait for room in the store. */
 export const parkedMax = 64
+/** The most steps of one job. A worker reads all of them into its memory. */
+export const stepsMax = 1000
+/** The longest name of a step or a schedule, in characters. */
+export const nameMax = 200
+/** A job stays in its worker for a shorter wait. */
+export const briefWaitMs = 100
+/** A wait beside other steps checks so often whether it has ended, or whether the job is idle. */
+export const overlapMs = 1000
 
 // Limits of the rules. Servers compute their state with these, so a change needs a feature level.
 
@@ -81,3 +89,7 @@ export const flowChangesMax = 192
 export const flowOpenMs = 15_000
 /** A child has a record for at least this time, which ends when its parent has the result. */
 export const childKeepMs = 60_000
+/** A job takes no further message once it has so many keys of steps. A wait has two. */
+export const stepKeysMax = 3000
+/** A command deletes so many steps of a job that has gone. The leader deletes the rest. */
+export const sweptStepsMax = 16

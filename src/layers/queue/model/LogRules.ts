@@ -3,13 +3,13 @@
  * has a line of JSON for each line of the log. A value that is older than the job belongs to an
  * earlier one with the same id.
  *
- * From feature level 4 on, a third key has the errors of the attempts. It goes with the log, so a
- * job with errors has at least an empty log.
+ * From feature level 4 on, further keys have the errors of the attempts, and the steps. They go
+ * with the log, so a job with errors or steps has at least an empty log.
  */
 import { Buffer } from "node:buffer"
 import type { Action } from "./JobCommands.ts"
 import type { Keys } from "./JobMoves.ts"
-import { errorsBytesMax, latestLogBytesMax, logBytesMax } from "./Limits.ts"
+import { errorsBytesMax, latestLogBytesMax, logBytesMax, sweptStepsMax } from "./Limits.ts"
 import type { QueueKeys } from "./QueueKeys.ts"
 import { encodeErrorLine, type StoredError } from "./QueueRecords.ts"
 
@@ -35,10 +35,15 @@ export const append = (store: Keys, keys: QueueKeys, log: Extract<Action, { read
   store.put(keys.log(id), isFull ? none : Buffer.concat(latest))
 }
 
-/** Adds the error of an attempt to those of its job. */
-export const appendError = (store: Keys, keys: QueueKeys, id: string, error: StoredError): void => {
+/** Gives a job a log of its own, with which its other keys go. */
+export const begin = (store: Keys, keys: QueueKeys, id: string): void => {
   sweep(store, keys, id)
   if (store.get(keys.log(id)) === undefined) store.put(keys.log(id), none)
+}
+
+/** Adds the error of an attempt to those of its job. */
+export const appendError = (store: Keys, keys: QueueKeys, id: string, error: StoredError): void => {
+  begin(store, keys, id)
   const earlier = store.get(keys.errorsOf(id))?.value ?? none
   store.put(keys.errorsOf(id), lastLines([earlier, encodeErrorLine(error)], errorsBytesMax))
 }
@@ -54,5 +59,11 @@ export const sweep = (store: Keys, keys: QueueKeys, id: string, isEnding: boolea
   if (isOwn && !isEnding) return
   store.delete(log.key)
   store.delete(keys.olderLog(id))
-  if (store.level >= 4) store.delete(keys.errorsOf(id))
+  if (store.level < 4) return
+  store.delete(keys.errorsOf(id))
+  const steps = store.first(keys.stepsOf(id), sweptStepsMax)
+  const gone = steps.filter(({ revision }) => isEnding || revision < (job?.createRevision ?? Infinity))
+  for (const { key } of gone) store.delete(key)
+  // The log brings the leader back for the rest.
+  if (gone.length < steps.length || steps.length === sweptStepsMax) store.put(log.key, none)
 }

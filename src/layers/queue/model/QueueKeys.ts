@@ -13,15 +13,21 @@
  * | `running/WORKER/ID` | a worker has the job | its header, its start and its progress |
  * | `failed/TIME/ID` | the job is a dead letter | its failure |
  * | `ended/ID` | the job has failed, or completed and its record is kept | its end |
- * | `expiring/TIME/ID` | the record of the completed job is kept, or a suspect has a mark | empty, or the key of the mark |
+ * | `expiring/TIME/ID` | the record of the completed job is kept, or a mark or a start exists | empty, or the key of these |
  * | `workers/WORKER` | the worker's lease lasts | the label of its program |
  * | `hosts/WORKER` | the same, except for earlier versions | its process and its machine |
  * | `receiver` | the only worker gets jobs without asking | the worker, its capacity and its attempts |
  * | `logs/ID`, `older-logs/ID` | the job or its record has a log | see `LogRules.ts` |
  * | `errors/ID` | the same, and an attempt has failed | see `LogRules.ts` |
+ * | `steps/ID/KIND/NAME` | the job or its record has this step | see `StepRecords.ts` |
+ * | `schedules/NAME` | the schedule exists | see `ScheduleRules.ts` |
+ * | `due/TIME/NAME` | the same; it adds its next job at this time | empty |
  * | `limits/JOBS-MS` | a worker has this limit, or jobs have begun in its time | their starts |
  * | `limited/JOBS-MS/WORKER` | the lease of a worker with this limit lasts | empty |
  * | `group-limits/JOBS/WORKER` | the lease of a worker with a `groupLimit` lasts | empty |
+ * | `limit-running/JOBS/WORKER` | the same for `totalConcurrency` | empty |
+ * | `group-rates/JOBS-MS/WORKER` | the same for `groupRate` | empty |
+ * | `starts/GROUP/START` | the start of a job counts for that rate | empty until the leader has seen it |
  * | `paused` | no job may begin | empty |
  * | `idle/WORKER` | a worker of an earlier version sleeps | one line, or more if it has got a job |
  * | `coordinator` | such a worker moves jobs, too | the worker, and `groups` if it gives turns |
@@ -83,6 +89,11 @@ export const keysOf = (name: string) => {
     limits: `${root}limits/`,
     limited: `${root}limited/`,
     groupLimits: `${root}group-limits/`,
+    runningLimits: `${root}limit-running/`,
+    groupRates: `${root}group-rates/`,
+    starts: `${root}starts/`,
+    schedules: `${root}schedules/`,
+    due: `${root}due/`,
     paused: `${root}paused`,
     idle: `${root}idle/`,
     coordinator: `${root}coordinator`,
@@ -98,6 +109,10 @@ export const keysOf = (name: string) => {
     log: (id: string): string => `${root}logs/${id}`,
     olderLog: (id: string): string => `${root}older-logs/${id}`,
     errorsOf: (id: string): string => `${root}errors/${id}`,
+    stepsOf: (id: string): string => `${root}steps/${escape(id)}/`,
+    dueAt: (atMs: number, name: string): string => `${root}due/${time(atMs)}/${name}`,
+    startsOf: (group: string): string => `${root}starts/${escape(group)}/`,
+    runningLimitOf: (worker: string, jobs: number): string => `${root}limit-running/${padded(jobs)}/${worker}`,
     limitedBy: (limit: string): string => `${root}limited/${limit.slice(`${root}limits/`.length)}/`,
     groupLimitOf: (worker: string, jobs: number): string => `${root}group-limits/${padded(jobs)}/${worker}`,
     worker: (worker: string): string => `${root}workers/${worker}`,
@@ -106,6 +121,15 @@ export const keysOf = (name: string) => {
 }
 
 export type QueueKeys = ReturnType<typeof keysOf>
+
+/** The ids of debounced jobs begin with this. */
+export const debounced = (key: string): string => `debounce/${escape(key)}/`
+
+/** Returns the id of a debounced job. The ids of one key sort from the newest to the oldest. */
+export const debouncedId = (key: string, revision: number): string => debounced(key) + padded(timeMax - revision)
+
+/** Returns the id of the job that a schedule adds for a time. */
+export const scheduledId = (name: string, dueMs: number): string => `schedule/${name}/${dueMs}`
 
 /** Returns the root of the queue to which a key belongs. */
 export const rootOf = (key: string): string => key.slice(0, key.indexOf("/", allQueues.length) + 1)

@@ -7,7 +7,7 @@
  */
 import type { Keys, Stored } from "./JobMoves.ts"
 import { rateLimitsMax, rateLimitsReadMax } from "./Limits.ts"
-import { type QueueKeys, splitKey } from "./QueueKeys.ts"
+import { type QueueKeys, splitKey, timeIn } from "./QueueKeys.ts"
 import { decodeWindow, encodeWindow, type RateWindow, type Starts } from "./QueueRecords.ts"
 
 interface Limit extends RateWindow {
@@ -23,7 +23,7 @@ const parts = 50
 const setBackMs = 1000
 
 /** Returns the time for which a start counts. A worker needs a moment to begin its job. */
-const countsMs = (perMs: number): number => perMs + Math.min(25, Math.ceil(perMs / 10))
+export const countsMs = (perMs: number): number => perMs + Math.min(25, Math.ceil(perMs / 10))
 
 const sum = (list: ReadonlyArray<Starts>): number => list.reduce((total, [, count]) => total + count, 0)
 
@@ -63,9 +63,12 @@ const isUsed = (store: Keys, keys: QueueKeys, key: string): boolean => store.cou
 export const inForce = (store: Keys, keys: QueueKeys): ReadonlyArray<Limit> =>
   limitsOf(store, keys).filter(({ key }) => isUsed(store, keys, key))
 
-/** Returns the number of jobs that may begin now. */
-export const allowance = (limits: ReadonlyArray<Limit>): number =>
-  Math.max(0, Math.min(...limits.map(({ fresh, jobs, timed }) => jobs - sum(fresh) - sum(timed))))
+/** Returns the number of jobs that may begin now, also by the lowest `totalConcurrency`. */
+export const allowance = (store: Keys, keys: QueueKeys, limits = inForce(store, keys)): number => {
+  const [total] = store.level < 4 ? [] : store.first(keys.runningLimits, 1)
+  const free = total === undefined ? Infinity : timeIn(keys.runningLimits, total.key) - store.count(keys.running)
+  return Math.max(0, Math.min(free, ...limits.map(({ fresh, jobs, timed }) => jobs - sum(fresh) - sum(timed))))
+}
 
 export const count = (store: Keys, limits: ReadonlyArray<Limit>, jobs: number): void => {
   for (const { fresh, key, timed } of jobs === 0 ? [] : limits) {

@@ -12,14 +12,16 @@ import { write } from "../../kv/store/Transactions.ts"
 import type { StoreResult } from "../../kv/v2/Messages.ts"
 import { shortTextMax, writeAscii } from "../../wire/MessageBytes.ts"
 import * as Bulk from "../model/BulkRules.ts"
+import * as Debounce from "../model/DebounceRules.ts"
 import { FlowRules } from "../model/FlowRules.ts"
-import type { Action, JobCommand, JobRef } from "../model/JobCommands.ts"
-import type { Keys, Stored } from "../model/JobMoves.ts"
+import type { Action, BulkResult, JobCommand, JobRef } from "../model/JobCommands.ts"
+import type { Keys, Moves, Stored } from "../model/JobMoves.ts"
 import { encodeResult } from "../model/JobResults.ts"
 import { Rules } from "../model/JobRules.ts"
 import { jobsMax } from "../model/Limits.ts"
 import { fits, keysOf, longestKey, type QueueKeys, splitKey, workerPattern } from "../model/QueueKeys.ts"
 import { isAsleep } from "../model/QueueRecords.ts"
+import * as Steps from "../model/StepRules.ts"
 
 type Queues = FlowRules["queues"]
 
@@ -111,6 +113,8 @@ const problemOf = (keys: QueueKeys, action: Action): string | undefined => {
     ? action.ends
     : "keys" in action
     ? action.keys
+    : action._tag === "Fire"
+    ? action.schedules
     : []
   if (size.length > jobsMax) return `a command changes at most ${jobsMax} jobs`
   if (action._tag === "Work" && !workerPattern.test(action.worker)) return "the name of the worker is not valid"
@@ -128,6 +132,13 @@ const follow = (flows: FlowRules, job: JobRef): void => {
   }
 }
 
+/** Runs the part of an action whose result names a key or a job. */
+const change = (store: Keys, keys: QueueKeys, moves: Moves, { action, timeMs }: JobCommand): BulkResult | undefined => {
+  if (action._tag === "Debounce") return Debounce.add(store, keys, moves, action.job)
+  if (action._tag === "Send") return Steps.send(store, keys, moves, action, timeMs)
+  return action._tag === "Bulk" ? Bulk.execute(store, keys, moves, action) : undefined
+}
+
 /** Runs the rules, and returns the result with the moves in all queues. */
 const runRules = (state: State, given: Keys, keys: QueueKeys, command: JobCommand): readonly [StoreResult, Queues] => {
   const { action, queue, timeMs } = command
@@ -143,7 +154,7 @@ const runRules = (state: State, given: Keys, keys: QueueKeys, command: JobComman
   }
   const store = state.level < 4 ? given : { ...given, follow: followEnd }
   const rules = new Rules(store, command)
-  const changed = action._tag === "Bulk" ? Bulk.execute(store, keys, rules.moves, action) : undefined
+  const changed = change(store, keys, rules.moves, command)
   const flags = encodeResult(action, rules.execute(action))
   const result: StoreResult = changed === undefined ? { _tag: "Jobs", flags } : { _tag: "ChangedJobs", ...changed }
   return [result, flows?.queues ?? new Map([[queue, { keys, moves: rules.moves }]])]

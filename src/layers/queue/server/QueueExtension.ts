@@ -3,7 +3,7 @@ import type { Extension } from "../../kv/machine/Extension.ts"
 import type { KeyCheck } from "../../kv/rights/Decision.ts"
 import { decoded } from "../../kv/v2/Messages.ts"
 import { deliveryRequest, jobCommands } from "../model/JobCodecs.ts"
-import { grows, type JobCommand, levelOf } from "../model/JobCommands.ts"
+import { addedBy, grows, type JobCommand, levelOf } from "../model/JobCommands.ts"
 import { keysOf } from "../model/QueueKeys.ts"
 import { withoutPayload } from "../model/QueueRecords.ts"
 import { maintainFlows } from "./FlowMaintenance.ts"
@@ -21,11 +21,15 @@ const checkCommand = (check: KeyCheck, { action, queue }: JobCommand): void => {
     case "Keep":
     case "Log":
     case "Bulk":
+    case "Send":
+    case "Debounce":
       return
+    case "Fire":
+      return check.refuse()
     case "Flow":
       // Only leaders follow flows.
-      if (action.step._tag !== "Part") return action.step._tag === "Abort" ? undefined : check.refuse()
-      for (const { parent, queue: name } of action.step.jobs) {
+      if (action.step._tag === "Follow") return check.refuse()
+      for (const { parent, queue: name } of addedBy(action.step)) {
         checkWrite(name)
         if (parent !== undefined) checkWrite(parent.queue)
       }

@@ -7,7 +7,7 @@ import type { ByteKey } from "../../kv/store/ChangeLog.ts"
 import { sizeOf, storedSize } from "../../kv/store/PartSizes.ts"
 import type { State } from "../../kv/store/State.ts"
 import { childKey, decodeMember, encodeChild, flowKeysOf, type Member } from "../model/FlowRecords.ts"
-import { type AttemptEnd, type JobCommand, type JobRef, type NewJob, textSize } from "../model/JobCommands.ts"
+import { addedBy, type AttemptEnd, type JobCommand, type JobRef, type NewJob, textSize } from "../model/JobCommands.ts"
 import { shortTextMax } from "../model/Limits.ts"
 import { keysOf, longestKey, splitKey } from "../model/QueueKeys.ts"
 import { keysIn } from "./JobExecution.ts"
@@ -85,11 +85,21 @@ const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArr
     case "Add":
       return action.jobs.flatMap((job) => addedJob(queue, job))
     case "Flow":
-      return action.step._tag !== "Part" ? [] : action.step.jobs.flatMap(({ parent, ...job }) => [
-        ...addedJob(job.queue, job),
-        added(flowKeysOf(job).member, memberBytes),
-        ...parent === undefined ? [] : [added(childKey(flowKeysOf(parent).pending, 0), encodeChild(job).length)]
-      ])
+      return addedBy(action.step).flatMap(({ parent, ...job }) =>
+        addedJob(job.queue, job).concat(
+          added(flowKeysOf(job).member, memberBytes),
+          parent === undefined ? [] : [added(childKey(flowKeysOf(parent).pending, 0), encodeChild(job).length)]
+        )
+      )
+    case "Debounce":
+      return addedJob(queue, action.job)
+    case "Fire":
+      return action.schedules.map(({ name }) => {
+        const keys = keysOf(queue)
+        return added(keys.job(name), removed(state, keys.schedules + name).before + recordBytes)
+      })
+    case "Send":
+      return [added(keysOf(queue).stepsOf(action.id) + action.name, action.message.length + recordBytes)]
     case "Log":
       return [added(keysOf(queue).log(action.id), action.lines.length)]
     case "Work": {

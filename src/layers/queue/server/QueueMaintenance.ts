@@ -1,7 +1,7 @@
 /**
  * Proposes `Keep` commands while this server leads: when a delay or a record ends, and after
  * changes that no rule has followed, such as the end of a lease or a client's transaction. It tries
- * each command first, and proposes only those that change something.
+ * each command first, and proposes only those that change something. It also fires schedules.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -24,6 +24,7 @@ import { clockStepMs, flowPartMax, jobsMax } from "../model/Limits.ts"
 import { keysOf, type QueueKeys, rootOf, splitKey, timeIn } from "../model/QueueKeys.ts"
 import { textOf, workerOfReceiver } from "../model/QueueRecords.ts"
 import * as RateLimits from "../model/RateLimitRules.ts"
+import { dueSchedules } from "./DueSchedules.ts"
 import { firstKeys, keysIn } from "./JobExecution.ts"
 import type { WorkerConnections } from "./WorkerConnections.ts"
 
@@ -92,8 +93,8 @@ function* allRoots(store: LocalStore): Generator<string> {
 const toCheckAfter = (keys: QueueKeys, key: string): ReadonlyArray<string> => {
   if (key.startsWith(keys.workers)) return [keys.runningAt(key.slice(keys.workers.length), ""), keys.turns]
   if (key.startsWith(keys.hosts)) return [keys.running]
-  if (key.startsWith(keys.logs)) return [key]
-  if (key === keys.coordinator) return [keys.groups]
+  if (key.startsWith(keys.logs) || key.startsWith(keys.starts)) return [key]
+  if (key === keys.coordinator || key.startsWith(keys.groupRates)) return [keys.groups]
   return key === keys.receiver || key.startsWith(keys.groups) || key.startsWith(keys.delayed) ? [key] : []
 }
 
@@ -169,9 +170,12 @@ const serve = Effect.fnUntraced(function*(maintainer: Maintainer, chores: Chores
       for (const part of toCommands(chunk, () => 0, weightOf)) yield* maintain(maintainer, keys, part)
     }
     yield* maintain(maintainer, keys, [])
+    const firing = dueSchedules(keysIn(maintainer.store.state), keys, yield* Clock.currentTimeMillis)
+    if (firing !== undefined) yield* propose(maintainer.leader, firing)
     const store = keysIn(maintainer.store.state)
     const firstMs = (prefix: string) => store.first(prefix, 1).map(({ key }) => timeIn(prefix, key))
-    const dueMs = Math.min(...firstMs(keys.delayed), ...firstMs(keys.expiring), ...RateLimits.endsMs(store, keys))
+    const timed = store.level < 4 ? [keys.delayed, keys.expiring] : [keys.delayed, keys.expiring, keys.due]
+    const dueMs = Math.min(...timed.flatMap(firstMs), ...RateLimits.endsMs(store, keys))
     const mayLoseTurns = store.count(keys.workers) > store.count(keys.hosts) && store.count(keys.turns) > 0
     if (dueMs === Infinity && !mayLoseTurns && !isDue.isOpen()) return void maintainer.queues.delete(keys.root)
     const nowMs = yield* Clock.currentTimeMillis
@@ -218,7 +222,10 @@ export const maintainQueues = (store: LocalStore, workers: WorkerConnections, le
     yield* FiberSet.run(fibers, watchClock(maintainer))
     // The changes under earlier leaders are not known.
     for (const root of allRoots(store)) {
-      check(root, ({ delayed, groups, logs, receiver, running }) => [receiver, running, groups, delayed, logs])
+      check(
+        root,
+        ({ delayed, groups, logs, receiver, running, starts }) => [receiver, running, groups, delayed, logs, starts]
+      )
       yield* Effect.yieldNow
     }
     return yield* Effect.andThen(FiberSet.join(fibers), Effect.never)

@@ -95,7 +95,7 @@ export class WorkerConnections {
     const store = keysIn(this.#store.state)
     const waiting = store.get(keys.paused) === undefined ? store.count(keys.waiting) : 0
     if (waiting === 0) return
-    const jobs = Math.min(waiting, RateLimits.allowance(RateLimits.inForce(store, keys)))
+    const jobs = Math.min(waiting, RateLimits.allowance(store, keys))
     const suspects = store.level < 4 ? 0 : store.count(keys.suspects)
     if (suspects > 0) this.#withSuspects.add(ByteKeys.ofText(keys.root))
     let asked = 0

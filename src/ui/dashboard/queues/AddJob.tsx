@@ -2,7 +2,7 @@
 import type { VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
 import type { Added } from "../../../layers/queue/JobQueue.ts"
-import { table } from "../../../layers/queue/model/JobOptions.ts"
+import { addRows } from "../../../layers/queue/model/JobOptions.ts"
 import { type Actions, ResultNotice, useActions } from "../parts/Actions.tsx"
 import { json, RequestFailed } from "../state/Requests.ts"
 import { type Form, toRequest } from "./JobForm.ts"
@@ -47,7 +47,7 @@ export const AddJob = ({ actions, initial, onClose, queue }: {
           <textarea class="mono" rows={7} required spellcheck={false} autofocus {...input("payload")} />
         </label>
         <div class="jobs-options">
-          {table.map(({ hint, name }) => (
+          {addRows.map(({ hint, name }) => (
             <label key={name}>
               <code>{name}</code>
               <input type="text" placeholder={hint} spellcheck={false} {...input(name)} />

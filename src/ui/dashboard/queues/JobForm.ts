@@ -1,6 +1,6 @@
 /** The fields of a new job as text, and the request that they stand for. */
 import type { Backoff } from "../../../layers/queue/model/Job.ts"
-import { type Row, table } from "../../../layers/queue/model/JobOptions.ts"
+import { addRows, type Row } from "../../../layers/queue/model/JobOptions.ts"
 import type { NewJob, QueuedJobView } from "../../../layers/ui/jobs/Messages.ts"
 
 /** The names are those of the options in programs, because the server's errors use them. */
@@ -25,7 +25,7 @@ const toText = (type: Row["type"], stored: unknown): string | undefined => {
 
 /** Returns the form for a copy of a job: everything except its id and its delay. */
 export const copyOf = ({ payload, terms }: Pick<QueuedJobView, "payload" | "terms">): Form => ({
-  ...Object.fromEntries(table.map(({ name, field, type }) => [name, field && toText(type, terms?.[field])])),
+  ...Object.fromEntries(addRows.map(({ name, field, type }) => [name, field && toText(type, terms?.[field])])),
   payload: payload ?? "",
   factor: terms?.backoff?.factor === 1 ? undefined : terms?.backoff?.factor,
   group: terms?.group?.name,
@@ -34,7 +34,7 @@ export const copyOf = ({ payload, terms }: Pick<QueuedJobView, "payload" | "term
 
 /** Invalid text stays as it is, so that the server says what is wrong with it. */
 const toValue = ({ name, type }: Row, { factor, [name]: text }: Form): unknown => {
-  if (!text || type === "text") return text || undefined
+  if (!text || type === "text" || type === "choice") return text || undefined
   if (type === "integer") return /^\s*-?\d+\s*$/.test(text) ? Number(text) : text
   const [, first, longest] = /^(.*?)\.\.(.*)$/.exec(text) ?? []
   if (type === "backoff" && first !== undefined) return { first, longest, factor }
@@ -45,5 +45,5 @@ const toValue = ({ name, type }: Row, { factor, [name]: text }: Form): unknown =
 export const toRequest = (queue: string, form: Form): NewJob => ({
   queue,
   payload: form.payload ?? "",
-  options: Object.fromEntries(table.map((row) => [row.name, toValue(row, form)]))
+  options: Object.fromEntries(addRows.map((row) => [row.name, toValue(row, form)]))
 })

@@ -1,0 +1,112 @@
+/** The steps of a job, for programs with Effect. */
+import * as Effect from "effect/Effect"
+import type * as Option from "effect/Option"
+import type * as Schema from "effect/Schema"
+import type * as Durations from "../../../services/Durations.ts"
+import * as KnownOptions from "../../../services/KnownOptions.ts"
+import * as Arguments from "../../kv/Arguments.ts"
+import type * as Txn from "../../kv/client/Txn.ts"
+import { type Format, formatOf } from "../../kv/client/TypedValues.ts"
+import type { ChildJob } from "../model/JobOptions.ts"
+import { Unrecoverable } from "./JobErrors.ts"
+import { type JobSteps, plainJson } from "./JobSteps.ts"
+import type { StepError } from "./StepJournal.ts"
+
+/**
+ * Options of a step.
+ *
+ * @category options
+ * @since 0.2.0
+ */
+export interface StepOptions<A> {
+  /** The type of the stored value. Default: any value of JSON, in which a date becomes text. */
+  readonly schema?: Schema.Codec<A, unknown> | undefined
+}
+
+/** The part of a database's transaction that a step needs. Databases are built on queues. */
+export interface Sealable {
+  readonly require: (condition: Txn.Condition) => Effect.Effect<void, unknown>
+  readonly store: (operation: Txn.Operation<unknown>) => Effect.Effect<void, unknown>
+}
+
+type FailureOf<T extends Sealable> = Effect.Error<ReturnType<T["store"]>>
+
+/**
+ * The steps of a running job. Steps are found by their name, which is unique within the job. After
+ * a failure or a wait, the work runs from its start again, and finished steps return their results.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Steps {
+  /**
+   * Runs `work` unless an earlier attempt has finished it. An interrupted step runs again with the
+   * same `key`, which other systems can use for idempotency.
+   */
+  readonly step: <A, E, R>(
+    name: string,
+    work: Effect.Effect<A, E, R> | ((step: { readonly key: string }) => Effect.Effect<A, E, R>),
+    options?: StepOptions<A>
+  ) => Effect.Effect<A, E | StepError, R>
+  /** Runs a transaction of a database, which takes effect exactly once. */
+  readonly transaction: <T extends Sealable, A, E, R>(
+    name: string,
+    database: { readonly transaction: (body: (tx: T) => Effect.Effect<void>) => Effect.Effect<void, unknown> },
+    body: (tx: T) => Effect.Effect<A, E, R>,
+    options?: StepOptions<A>
+  ) => Effect.Effect<A, E | FailureOf<T> | StepError, R>
+  /** Lets the job leave its worker for some time. That interrupts the work, and uses no attempt. */
+  readonly sleep: (name: string, duration: Durations.Input) => Effect.Effect<void, StepError>
+  /** Waits in the same way for the message with this name. Has none after `timeout`. */
+  readonly waitFor: <A = unknown>(
+    name: string,
+    options?: StepOptions<A> & { readonly timeout?: Durations.Input | undefined }
+  ) => Effect.Effect<Option.Option<A>, StepError>
+  /** Adds jobs once, waits for them in the same way, and returns their results in their order. */
+  readonly waitForChildren: (
+    name: string,
+    children: ReadonlyArray<Omit<ChildJob, "children">>
+  ) => Effect.Effect<ReadonlyArray<unknown>, StepError>
+}
+
+const formatIn = <A>({ schema }: StepOptions<A>): Format<A, A> => schema === undefined ? plainJson : formatOf(schema)
+
+/** Runs a step unless its options are wrong, or `problem` is set. No attempt would differ. */
+export const checked = <A, E, R>(
+  options: object,
+  names: ReadonlyArray<string>,
+  run: () => Effect.Effect<A, E, R>,
+  problem?: string
+): Effect.Effect<A, E | Unrecoverable, R> =>
+  Effect.suspend((): Effect.Effect<A, E | Unrecoverable, R> => {
+    const known = Object.fromEntries(names.map((name) => [name, true as const]))
+    const found = problem ?? Arguments.optionsNotNull(options) ?? KnownOptions.problem(options, known, "this step")
+    return found === undefined ? run() : Effect.fail(new Unrecoverable(found))
+  })
+
+export const stepsOf = (steps: () => JobSteps): Steps => ({
+  step: (name, work, options = {}) =>
+    checked(
+      options,
+      ["schema"],
+      () => steps().step(name, formatIn(options), (key) => Effect.isEffect(work) ? work : work({ key }))
+    ),
+  transaction: (name, database, body, options = {}) =>
+    checked(
+      options,
+      ["schema"],
+      () =>
+        steps().transaction(name, formatIn(options), (seal) =>
+          database.transaction(Effect.fnUntraced(function*(tx: Parameters<typeof body>[0]) {
+            const { condition, operation } = yield* seal(yield* body(tx))
+            yield* tx.require(condition)
+            yield* tx.store(operation)
+            // A database passes on the errors and the needs of its body.
+          }) as never) as Effect.Effect<void>)
+    ),
+  sleep: (name, duration) => Effect.suspend(() => steps().sleep(name, duration)),
+  waitFor: (name, options = {}) =>
+    checked(options, ["schema", "timeout"], () => steps().waitFor(name, formatIn(options), options.timeout)),
+  waitForChildren: (name, children, options: object = {}) =>
+    checked(options, [], () => steps().waitForChildren(name, children))
+})

@@ -1,0 +1,59 @@
+/** Reads the steps of a job. */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import * as Stream from "effect/Stream"
+import * as Txn from "../../kv/client/Txn.ts"
+import type { JobStep } from "../model/Job.ts"
+import { timeMax } from "../model/Limits.ts"
+import { fits, splitKey } from "../model/QueueKeys.ts"
+import { decodeStep, type StepRecord, timedOut } from "../model/StepRecords.ts"
+import { type QueueClient, readAll } from "./QueueClient.ts"
+
+export interface StoredSteps {
+  /** The revision at which the job was added. Older steps belong to an earlier job with its id. */
+  readonly since: number
+  /** By key, the oldest first. */
+  readonly records: Map<string, StepRecord>
+}
+
+export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueClient, "keys" | "store">, id: string) {
+  const prefix = keys.stepsOf(id)
+  const { results: [{ items: [job] }, { count }] } = yield* readAll(
+    store,
+    Txn.range({ key: keys.job(id) }, { keysOnly: true }),
+    Txn.range({ prefix }, { countOnly: true })
+  )
+  const since = job?.createRevision ?? 0
+  const all = count === 0 ? [] : yield* Stream.runCollect(store.scan({ prefix }))
+  const own = all.filter(({ revision }) => revision > since).toSorted((a, b) => a.revision - b.revision)
+  return { since, records: new Map(own.map(({ key, value }) => [key, decodeStep(value)])) } satisfies StoredSteps
+})
+
+export const dateOf = (ms: number): Date | undefined => ms < timeMax ? new Date(ms) : undefined
+
+const toStep = (kind: string, name: string, { atMs, text }: StepRecord, nowMs: number): JobStep | undefined => {
+  const finished = { name, state: "finished", at: dateOf(atMs), result: undefined } as const
+  if (kind === "wait") return { ...finished, kind: "message", state: "waiting", at: dateOf(Number(text)) }
+  if (kind === "sleep") {
+    return { ...finished, kind, state: Number(text) > nowMs ? "waiting" : "finished", at: dateOf(Number(text)) }
+  }
+  if (kind === "children") return { ...finished, kind }
+  if (kind === "message" && text === timedOut) return { ...finished, kind, state: "timed-out" }
+  if (kind !== "message" && kind !== "step" && kind !== "transaction") return undefined
+  return { ...finished, kind, result: Result.getOrUndefined(Result.try(() => JSON.parse(text))) }
+}
+
+/** Returns the steps for `get`. The end of a wait takes the place of its beginning. */
+export const stepsOf = Effect.fnUntraced(function*(queue: QueueClient, id: string) {
+  const prefix = queue.keys.stepsOf(id)
+  const records = fits(prefix) ? (yield* read(queue, id)).records : new Map<string, StepRecord>()
+  if (records.size === 0) return {}
+  const [steps, nowMs] = [new Map<string, JobStep>(), yield* queue.clock.nowMs]
+  for (const [key, record] of records) {
+    const { id: name, part: kind } = splitKey(prefix, key)
+    const step = toStep(kind, name, record, nowMs)
+    const isLate = kind === "wait" && steps.has(`message/${name}`)
+    if (step !== undefined && !isLate) steps.set(`${step.kind}/${name}`, step)
+  }
+  return { steps: [...steps.values()] }
+})

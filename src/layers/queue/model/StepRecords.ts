@@ -1,0 +1,40 @@
+/**
+ * The keys below `steps/ID/`. Each is written once, and its value is a time and a text. A value
+ * that is older than the job belongs to an earlier one with the same id.
+ * `LogRules.ts` deletes them.
+ *
+ * | key | text |
+ * | --- | --- |
+ * | `step/NAME`, `transaction/NAME` | the result as JSON, or nothing for `undefined` |
+ * | `sleep/NAME`, `wait/NAME` | the time at which the sleep ends, or the wait for a message |
+ * | `message/NAME` | the message as JSON, or `timedOut` |
+ * | `children/NAME` | the position of the first child among those of the job, and their number |
+ * | `unread` | nothing; a message has come while the job ran, and the key goes when it would wait |
+ */
+import { Buffer } from "node:buffer"
+import type { QueueKeys } from "./QueueKeys.ts"
+import { textOf } from "./QueueRecords.ts"
+
+export type Kind = "step" | "transaction" | "sleep" | "wait" | "message" | "children"
+
+export interface StepRecord {
+  readonly atMs: number
+  readonly text: string
+}
+
+/** No message is this text, because it is not JSON. */
+export const timedOut = "timeout"
+
+export const stepKey = (keys: QueueKeys, id: string, kind: Kind, name: string): string =>
+  `${keys.stepsOf(id)}${kind}/${name}`
+
+export const unreadKey = (keys: QueueKeys, id: string): string => `${keys.stepsOf(id)}unread`
+
+export const encodeStep = (atMs: number, text: string | Uint8Array): Uint8Array =>
+  Buffer.concat([Buffer.from(`${Math.max(0, Math.floor(atMs))} `), typeof text === "string" ? Buffer.from(text) : text])
+
+export const decodeStep = (value: Uint8Array): StepRecord => {
+  const all = textOf(value)
+  const end = all.indexOf(" ")
+  return { atMs: Number(all.slice(0, end)), text: all.slice(end + 1) }
+}

@@ -1,0 +1,71 @@
+/**
+ * Suspends jobs and wakes them, from feature level 4 on. A suspended job is a delayed one that a
+ * message or its children can wake early. Its work then runs from the start, so a needless
+ * wake does no harm. Workers store their steps with plain transactions.
+ */
+import type { JobHeader, StoredOptions } from "./Job.ts"
+import type { Action, BulkResult, Outcome } from "./JobCommands.ts"
+import type { Keys, Moves, Stored } from "./JobMoves.ts"
+import { stepKeysMax } from "./Limits.ts"
+import * as Logs from "./LogRules.ts"
+import { fits, type QueueKeys } from "./QueueKeys.ts"
+import { decodeHeader } from "./QueueRecords.ts"
+import { encodeStep, stepKey, unreadKey } from "./StepRecords.ts"
+
+export const suspend = (
+  store: Keys,
+  keys: QueueKeys,
+  moves: Moves,
+  id: string,
+  header: JobHeader,
+  { dueMs, isForChildren }: Extract<Outcome, { readonly _tag: "Suspended" }>
+): void => {
+  // The worker may have looked for this message just before it came.
+  const unread = store.get(unreadKey(keys, id))
+  if (unread !== undefined) store.delete(unread.key)
+  if (unread !== undefined) return moves.offer(id, header)
+  const suspended = isForChildren ? "for children" : "in a step"
+  moves.delay(id, { ...header, options: { ...header.options, suspended } }, dueMs, dueMs)
+  if (isForChildren) store.follow?.(id)
+}
+
+/** Returns the header with which a job runs. */
+export const resumed = (store: Keys, header: JobHeader): JobHeader =>
+  store.level < 4 || header.options?.suspended === undefined
+    ? header
+    : { ...header, options: { ...header.options, suspended: undefined } }
+
+/** Returns the delayed key of a job that is suspended, for any reason or `only` for one. */
+export const suspendedPlace = (
+  store: Keys,
+  keys: QueueKeys,
+  id: string,
+  only?: StoredOptions["suspended"]
+): Stored | undefined => {
+  const place = store.level < 4 ? undefined : store.placeOf?.(keys, id)
+  const reason = place?.key.startsWith(keys.delayed) === true ? decodeHeader(place.value).options?.suspended : undefined
+  return reason !== undefined && reason === (only ?? reason) ? place : undefined
+}
+
+/** Keeps the first message of each name. The result has the id if the job exists, and counts it. */
+export const send = (
+  store: Keys,
+  keys: QueueKeys,
+  moves: Moves,
+  { id, message, name }: Extract<Action, { readonly _tag: "Send" }>,
+  timeMs: number
+): BulkResult => {
+  const [job, key] = [store.get(keys.job(id)), stepKey(keys, id, "message", name)]
+  if (job === undefined) return { count: 0 }
+  if ((store.get(key)?.revision ?? 0) > job.createRevision) return { count: 0, last: id }
+  if (!fits(key)) throw new Error("the id of the job and the name of the message must fit into a key")
+  if (store.count(keys.stepsOf(id)) >= stepKeysMax) throw new Error("the job has too many steps and messages")
+  Logs.begin(store, keys, id)
+  store.put(key, encodeStep(timeMs, message))
+  const suspended = suspendedPlace(store, keys, id)
+  if (suspended !== undefined) {
+    store.delete(suspended.key)
+    moves.wait(id, decodeHeader(suspended.value))
+  } else if (store.placeOf?.(keys, id) === undefined) store.put(unreadKey(keys, id), "")
+  return { count: 1, last: id }
+}

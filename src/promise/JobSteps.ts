@@ -1,0 +1,109 @@
+/** The steps of a job, for programs without Effect. */
+import * as Cause from "effect/Cause"
+import type * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Option from "effect/Option"
+import { type JobSteps, plainJson } from "../layers/queue/client/JobSteps.ts"
+import { checked } from "../layers/queue/client/StepApi.ts"
+import type * as JobQueue from "../layers/queue/JobQueue.ts"
+import type * as Durations from "../services/Durations.ts"
+import { forCaller, fromProgram } from "./Errors.ts"
+import type { Database, Transaction } from "./sql/Database.ts"
+
+// oxlint-disable-next-line typescript/no-explicit-any
+type Json = any
+
+/**
+ * The steps of a running job. Steps are found by their name, which is unique within the job. After
+ * a failure or a wait, the work runs from its start again, and finished steps return their results.
+ * Results are stored as JSON, so a date becomes text.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Steps {
+  /**
+   * Runs `work` unless an earlier attempt has finished it. An interrupted step runs again with the
+   * same `key`, which other systems can use for idempotency.
+   */
+  readonly step: <A>(name: string, work: (step: { readonly key: string }) => Promise<A> | A) => Promise<A>
+  /** Runs a transaction of a database, which takes effect exactly once. */
+  readonly transaction: <A>(name: string, database: Database, body: (tx: Transaction) => Promise<A> | A) => Promise<A>
+  /**
+   * Lets the job leave its worker for some time, without using an attempt. This promise then never
+   * settles, and a later run of the work goes on behind it.
+   */
+  readonly sleep: (name: string, duration: Durations.Input) => Promise<void>
+  /** Waits in the same way for the message with this name. `undefined` after `timeout`. */
+  readonly waitFor: <A = Json>(name: string, options?: { readonly timeout?: Durations.Input }) => Promise<A | undefined>
+  /** Adds jobs once, waits for them in the same way, and returns their results in their order. */
+  readonly waitForChildren: (
+    name: string,
+    children: ReadonlyArray<Omit<JobQueue.ChildJob, "children">>
+  ) => Promise<ReadonlyArray<Json>>
+}
+
+interface Attempt {
+  readonly steps: () => JobSteps
+  readonly context: Context.Context<never>
+  readonly signal: AbortSignal
+  /** Returns true if the work may have returned early because of `signal`. */
+  readonly mayBeCut: () => boolean
+}
+
+/** Runs a step. No step begins after an abort, and none returns after the job has left to wait. */
+const run = <A>({ context, signal, steps }: Attempt, step: Effect.Effect<A, unknown>): Promise<A> =>
+  new Promise((resolve, reject) => {
+    signal.throwIfAborted()
+    Effect.runForkWith(context)(step).addObserver((exit) => {
+      if (steps().suspension !== undefined) return
+      if (Exit.isSuccess(exit)) resolve(exit.value)
+      else if (!Cause.hasInterruptsOnly(exit.cause)) reject(forCaller(Cause.squash(exit.cause)))
+      // Otherwise the work has ended without this step, such as the loser of a race.
+      else if (signal.aborted) reject(signal.reason)
+    })
+  })
+
+const functionProblem = (given: unknown, example: string): string | undefined =>
+  typeof given === "function" ? undefined : `a step takes a function, as in ${example}`
+
+export const stepsOf = (attempt: Attempt): Steps => {
+  const { context, mayBeCut, signal, steps } = attempt
+  return {
+    step: (name, work, options: object = {}) => {
+      const whole = async (key: string) => {
+        signal.throwIfAborted()
+        const result = await work({ key })
+        if (mayBeCut()) throw signal.reason
+        return result
+      }
+      const step = () => steps().step(name, plainJson, (key) => fromProgram(() => whole(key)))
+      return run(
+        attempt,
+        checked(options, [], step, functionProblem(work, `job.step("charge", () => charge(id))`))
+      ) as never
+    },
+    transaction: (name, database, body, options: object = {}) => {
+      const step = () =>
+        steps().transaction(name, plainJson, (seal) =>
+          fromProgram(() =>
+            database.transaction(async (tx) => {
+              const { condition, operation } = await Effect.runPromiseWith(context)(seal(await body(tx)))
+              await tx.require(condition)
+              await tx.store(operation)
+            })
+          ))
+      const given = typeof database?.transaction === "function" ? body : undefined
+      const problem = functionProblem(given, `job.transaction("book", titan.database("shop"), (tx) => tx.run(…))`)
+      return run(attempt, checked(options, [], step, problem)) as never
+    },
+    sleep: (name, duration) => run(attempt, steps().sleep(name, duration)),
+    waitFor: (name, options = {}) => {
+      const step = () => Effect.map(steps().waitFor(name, plainJson, options.timeout), Option.getOrUndefined)
+      return run(attempt, checked(options, ["timeout"], step)) as never
+    },
+    waitForChildren: (name, children, options: object = {}) =>
+      run(attempt, checked(options, [], () => steps().waitForChildren(name, children)))
+  }
+}
