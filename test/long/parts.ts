@@ -56,6 +56,7 @@ export const parts: ReadonlyArray<Part> = [
       "@prisma/client",
       "@prisma/adapter-libsql",
       "knex",
+      "@libsql/sqlite3",
       "@mikro-orm/libsql",
       "@mikro-orm/migrations"
     ],

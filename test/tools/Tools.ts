@@ -79,6 +79,7 @@ export const all = {
   "@prisma/client": library("@prisma/client", "7.10.1"),
   "@prisma/adapter-libsql": library("@prisma/adapter-libsql", "7.10.1"),
   "knex": library("knex", "3.3.0"),
+  "@libsql/sqlite3": library("@libsql/sqlite3", "0.3.1"),
   "@mikro-orm/libsql": library("@mikro-orm/libsql", "7.2.16"),
   "@mikro-orm/migrations": library("@mikro-orm/migrations", "7.2.16"),
   // A shallow clone lacks the commits of the releases.
