@@ -46,6 +46,8 @@
  *
  * `--vs bullmq` measures job queues on Titan and on BullMQ with Redis.
  *
+ * `--vs dbos` measures jobs of five steps on Titan and on DBOS with PostgreSQL.
+ *
  * `--vs dqlite` and `--vs postgres-sql` run the same statements on a database of Titan, and on
  * three servers of dqlite or one of PostgreSQL.
  *
@@ -93,6 +95,7 @@ import * as Step from "./step.ts"
 import * as Store from "./store.ts"
 import * as Versus from "./versus.ts"
 import * as VersusBullMQ from "./versusBullMQ.ts"
+import * as VersusDbos from "./versusDbos.ts"
 import * as Wal from "./wal.ts"
 import * as Workers from "./workers.ts"
 
@@ -193,6 +196,7 @@ const benches = {
   wal: Wal.bench(options),
   workers: Workers.bench(options),
   "--vs bullmq": VersusBullMQ.bench(options),
+  "--vs dbos": VersusDbos.bench(options),
   "--vs dqlite": Sql.bench("dqlite", options),
   "--vs etcd": Versus.bench(options),
   "--vs postgres": Entities.bench(options),

@@ -115,7 +115,7 @@ export default defineConfig({
         ["Run a job queue", "/how-to/job-queue"],
         ["Move from BullMQ", "/how-to/from-bullmq"],
         ["Use a SQL database", "/how-to/sql"],
-        ["Kysely, Drizzle and SqlClient", "/how-to/sql-libraries"],
+        ["Prisma, Drizzle and other libraries", "/how-to/sql-libraries"],
         ["Operate a cluster", "/OPERATING"],
         ["TLS and tokens", "/how-to/tls"],
         ["Share a cluster between teams", "/how-to/teams"],

@@ -1,0 +1,73 @@
+/**
+ * Compares jobs of five steps: DBOS with one PostgreSQL server, and Titan with three servers. Both
+ * sync each step to disk before the next one begins, and keep the steps of finished jobs.
+ */
+import * as Console from "effect/Console"
+import * as Effect from "effect/Effect"
+import { existsSync } from "node:fs"
+import { join, resolve } from "node:path"
+import * as LocalCluster from "../test/processes/LocalCluster.ts"
+import * as Clients from "./clients.ts"
+import * as Directory from "./directory.ts"
+import type { Place as Member } from "./jobs.ts"
+import * as Postgres from "./postgres.ts"
+import type { Place, Round } from "./stepsLoad.ts"
+import * as Table from "./table.ts"
+
+interface Options {
+  readonly seconds: number
+  readonly rounds: number
+  readonly nodeOptions: ReadonlyArray<string>
+}
+
+type Row = Pick<Round, "call" | "inFlight">
+
+const rows: ReadonlyArray<Row> = [
+  { call: "add", inFlight: 1 },
+  { call: "add", inFlight: 64 },
+  { call: "run", inFlight: 1 },
+  { call: "run", inFlight: 64 }
+]
+
+const [warmup, warmupSeconds] = [{ call: "run", inFlight: 64 }, 12] as const
+
+/** Returns a function that measures jobs per second. */
+const startLoad = Effect.fnUntraced(function*({ nodeOptions }: Options, place: Place) {
+  const client = yield* Clients.start<Round>(nodeOptions, ["bench/stepsLoad.ts", JSON.stringify(place)])
+  return (row: Row, seconds: number) =>
+    Effect.suspend(() => client({ ...row, seconds, measureAtMs: Date.now() + 1000 })).pipe(
+      Effect.flatMap((outcome) => Clients.combine([outcome])),
+      Effect.map(({ perSecond }) => perSecond)
+    )
+})
+
+const startTitan = Effect.fnUntraced(function*(options: Options) {
+  const [root, port] = [yield* Directory.make, yield* LocalCluster.freePorts(3)]
+  const peers = Object.fromEntries([0, 1, 2].map((i) => [`n${i + 1}`, `http://127.0.0.1:${port + i}`]))
+  for (const id of Object.keys(peers)) {
+    const member: Member = { titan: { id, peers, directory: join(root, id) } }
+    yield* Clients.start(options.nodeOptions, ["bench/jobs.ts", JSON.stringify(member)])
+  }
+  return yield* startLoad(options, { endpoints: Object.values(peers) })
+})
+
+export const bench = Effect.fnUntraced(function*(options: Options) {
+  const { rounds, seconds } = options
+  if (!existsSync(resolve("bench/dbos/node_modules/@dbos-inc/dbos-sdk"))) {
+    return yield* new Postgres.Missing({ message: "--vs dbos needs DBOS: npm ci --prefix bench/dbos" })
+  }
+  const postgres = yield* Postgres.make(yield* Directory.make)
+  const [titan, dbos] = [yield* startTitan(options), yield* startLoad(options, { postgres: postgres.url })]
+  yield* Table.progress("warming up")
+  yield* Effect.all([titan(warmup, warmupSeconds), dbos(warmup, warmupSeconds), postgres.analyze])
+  yield* Table.progress("")
+  yield* Console.log(`${postgres.version}, ${rounds} rounds of ${seconds} s\nrow      Titan/s    DBOS/s   ratio`)
+  const measure = Effect.fnUntraced(function*(row: Row) {
+    const all = yield* Effect.replicateEffect(Effect.all([titan(row, seconds), dbos(row, seconds)]), rounds)
+    const [ours, theirs] = [Table.median(all.map(([one]) => one)), Table.median(all.map(([, one]) => one))]
+    const cells = [Table.cell(ours, 9), Table.cell(theirs, 9), Table.cell(ours / theirs, 7, 2)]
+    yield* Console.log([`${row.call}-${row.inFlight}`.padEnd(6), ...cells].join(" "))
+    return { ...row, titan: ours, dbos: theirs, ratio: ours / theirs }
+  })
+  return { seconds, rounds, postgres: postgres.version, rows: yield* Effect.forEach(rows, measure) }
+})
