@@ -166,6 +166,33 @@ describeInBrowser("the page Queues", () => {
     180_000
   )
 
+  it.live("shows the steps of a job that waits, and replaces a debounced job", () =>
+    Effect.gen(function*() {
+      const { url } = yield* serve([])
+      const titan = connect({ endpoints: [url], deadlineMs: 60_000 })
+      yield* Effect.addFinalizer(() => Effect.promise(() => titan.close()))
+      const { page, problems } = yield* Browser.pageOf(browser())
+      yield* Effect.promise(async () => {
+        const orders = titan.queue("orders")
+        await orders.add(1)
+        await orders.add(2, { debounce: "key", delay: "1h" })
+        void orders.work((_, job) => job.step(name, () => payload).then(() => job.waitFor("shipped")))
+        await Browser.visit(page, `${url}/ui#/queues/delayed/orders`)
+        await page.getByText("waits in a step").click()
+        const steps = page.getByLabel("Steps")
+        await steps.getByText("message, waiting").waitFor()
+        for (const text of [name, payload]) assert.include(await steps.innerText(), text)
+        await page.getByLabel("Allow changes").check()
+        await page.getByRole("button", { name: "Add a job" }).click()
+        assert.strictEqual(await page.getByRole("button", { name: "Run now" }).count(), 1)
+        await page.getByLabel("Payload as JSON").fill("3")
+        await page.getByLabel("debounce", { exact: true }).fill("key")
+        await page.getByRole("button", { name: "Add the job" }).click()
+        await page.getByText(/^The job .* is replaced/).waitFor()
+      })
+      assert.deepStrictEqual(problems, [])
+    }).pipe(Effect.scoped), 180_000)
+
   it.live("lets only those change jobs whose token allows it", () =>
     Effect.gen(function*() {
       const tokens = join(yield* Titan.directory, "tokens")

@@ -19,12 +19,15 @@ import * as TextLines from "../text/TextLines.ts"
 import * as Options from "./Options.ts"
 import * as Payload from "./Payload.ts"
 
-interface Flags extends Client.Flags {
+interface PayloadFlags {
   readonly name: string
   readonly payload: Option.Option<string>
   readonly file: Option.Option<string>
   readonly lines: boolean
   readonly text: boolean
+}
+
+interface Flags extends PayloadFlags, Client.Flags {
   readonly options: Options.JobFlags
   readonly wait: boolean
 }
@@ -33,19 +36,22 @@ const notUtf8 = "some characters are not UTF-8. Save it as UTF-8, or encode othe
 
 const advice = "Put single quotes around JSON, or add --text to send it as text"
 
-const toJson = (text: string, { text: isText }: Flags): Result.Result<string, string> =>
+const toJson = (text: string, { text: isText }: PayloadFlags): Result.Result<string, string> =>
   isText
     ? Result.succeed(JSON.stringify(text))
     : Result.mapError(Payload.toJson(text), (problem) => `${problem}. ${advice}`)
 
 /** Returns the file that has the payload, or `undefined` if an argument has it. */
-const fileOf = ({ file, lines, payload }: Flags): string | undefined => {
+const fileOf = ({ file, lines, payload }: PayloadFlags): string | undefined => {
   if (Option.isSome(file)) return file.value
   if (Option.isNone(payload)) return lines ? "-" : undefined
   return payload.value === "-" ? "-" : undefined
 }
 
-const readPayload = Effect.fnUntraced(function*(flags: Flags) {
+export const readPayload = Effect.fnUntraced(function*(flags: PayloadFlags) {
+  if (Option.isSome(flags.file) && Option.isSome(flags.payload)) {
+    return yield* usageError("--file and PAYLOAD: give only one of them")
+  }
   const file = fileOf(flags)
   if (file === undefined) {
     if (Option.isNone(flags.payload)) {
@@ -77,7 +83,9 @@ interface Line {
 /** Reads all payloads before the first job is added. */
 const readLines = Effect.fnUntraced(function*(flags: Flags) {
   const file = fileOf(flags)
-  if (file === undefined) return yield* usageError("--lines: give the payloads on standard input, or with --file")
+  if (file === undefined || Option.exists(flags.payload, (payload) => payload !== file)) {
+    return yield* usageError("--lines: give the payloads on standard input, or with --file")
+  }
   const bytes = yield* InputFile.read(file, "a payload on each line")
   const lines: Array<Line> = []
   let number = 0
@@ -94,9 +102,9 @@ const readLines = Effect.fnUntraced(function*(flags: Flags) {
 })
 
 /** An id that is in use already is only mentioned on terminals, like a lock that others hold. */
-const report = Effect.fnUntraced(function*(flags: Flags, { id, isNew }: JobQueue.Added) {
+const report = Effect.fnUntraced(function*(flags: Flags, { id, isNew }: JobQueue.Added, hasOwnId: boolean) {
   yield* Client.print(flags, { id, isNew }, id)
-  if (!isNew && !flags.json && process.stderr.isTTY) {
+  if (!isNew && hasOwnId && !flags.json && process.stderr.isTTY) {
     yield* StandardError.warn(`nothing was added, because the queue has a job ${JSON.stringify(id)}, or its record`)
   }
 })
@@ -143,9 +151,6 @@ const addLines = Effect.fnUntraced(function*(flags: Flags, options: JobQueue.Add
 })
 
 const add = Effect.fnUntraced(function*(flags: Flags) {
-  if (Option.isSome(flags.file) && Option.isSome(flags.payload)) {
-    return yield* usageError("--file and PAYLOAD: give only one of them")
-  }
   const { groupLimit, ...options } = yield* Options.parseJobFlags(flags.options)
   // A refusal would keep existing scripts from adding their jobs.
   if (groupLimit !== undefined && groupLimit > 0 && options.group === undefined) {
@@ -155,7 +160,7 @@ const add = Effect.fnUntraced(function*(flags: Flags) {
   const payload = yield* readPayload(flags)
   if (!flags.wait) {
     const added = yield* Options.write(flags, flags.name, (queue) => queue.add(payload, options), { groupLimit })
-    return yield* report(flags, added)
+    return yield* report(flags, added, options.id !== undefined)
   }
   const run = (queue: JobQueue.JobQueue<string, string>) =>
     // The message of the failure has only the first line.
@@ -165,8 +170,7 @@ const add = Effect.fnUntraced(function*(flags: Flags) {
   yield* Client.print(flags, { result: Payload.parse(result) }, Payload.toText(result))
 })
 
-export const command = Command.make("add", {
-  name: Options.name,
+export const payloadFlags = {
   payload: Argument.String("PAYLOAD").pipe(
     Argument.optional,
     Argument.withDescription(
@@ -178,7 +182,12 @@ export const command = Command.make("add", {
     Flag.withMetavar("file"),
     Flag.withDescription("Read the payload from a file")
   ),
-  text: PlainFlag.boolean("text", "Send the payload as text, even if it looks like JSON, such as a number"),
+  text: PlainFlag.boolean("text", "Send the payload as text, even if it looks like JSON, such as a number")
+}
+
+export const command = Command.make("add", {
+  name: Options.name,
+  ...payloadFlags,
   lines: PlainFlag.boolean("lines", "Add a job for each line of stdin or --file. All lines are checked first"),
   options: Options.jobFlags(addRows),
   wait: PlainFlag.boolean("wait", "Wait until the job has ended, and print its result. Exit code 1: it has failed"),

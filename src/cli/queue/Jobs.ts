@@ -1,4 +1,4 @@
-/** The commands of `titan queue` that show jobs and change those that don't run. */
+/** The commands of `titan queue` that show jobs and change them. */
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
@@ -20,6 +20,7 @@ import * as StoreRequest from "../store/StoreRequest.ts"
 import * as PlainFlag from "../text/PlainFlag.ts"
 import * as Table from "../text/Table.ts"
 import * as WholeNumber from "../text/WholeNumber.ts"
+import * as Add from "./Add.ts"
 import * as Options from "./Options.ts"
 import * as Payload from "./Payload.ts"
 
@@ -130,6 +131,16 @@ export const list = Command.make("list", {
 
 const id = Argument.String("ID").pipe(Argument.withDescription("Id of the job, as titan queue add prints it"))
 
+const stepRow = ({ at, kind, name, result, state }: JobQueue.JobStep): ReadonlyArray<string> => [
+  Shown.text(name),
+  kind,
+  at === undefined ? state : `${state} ${state === "waiting" ? "until" : "at"} ${at.toISOString()}`,
+  shown(JSON.stringify(result) ?? "")
+]
+
+const stepRows = ({ steps }: Job): ReadonlyArray<ReadonlyArray<string>> =>
+  steps ? Table.format(steps.map(stepRow)).split("\n").map((line, i) => [i === 0 ? "steps" : "", line]) : []
+
 const attemptRows = (error: JobQueue.AttemptError): ReadonlyArray<ReadonlyArray<string>> =>
   errorLines(error).map(Shown.text).map((line, i) =>
     i === 0 ? ["attempt", `${error.attempt} at ${error.at.toISOString()}: ${line}`] : ["", line]
@@ -148,6 +159,7 @@ const describe = (job: Job, logs: ReadonlyArray<string>): string =>
     ["payload", job.payload ?? ""],
     ...(job.parent === undefined ? [] : [["parent", `${Shown.text(job.parent.queue)} ${Shown.text(job.parent.id)}`]]),
     ...(job.children ?? []).map(({ id, queue, state }) => ["child", `${Shown.text(queue)} ${Shown.text(id)} ${state}`]),
+    ...stepRows(job),
     ...(job.progress === undefined ? [] : [["progress", JSON.stringify(job.progress)]]),
     ...(job.result === undefined ? [] : [["result", job.result]]),
     ...(job.error === undefined ? [] : [["error", job.error]]),
@@ -155,19 +167,32 @@ const describe = (job: Job, logs: ReadonlyArray<string>): string =>
     ...logs.map((line, i) => [i === 0 ? "log" : "", Shown.text(line)])
   ].map(([name = "", value]) => `${name.padEnd(8)}  ${value}`).join("\n")
 
-export const get = Command.make("get", { name: Options.name, id, ...Client.flags }, (flags) =>
-  Effect.gen(function*() {
-    const [found, logs] = yield* Options.read(flags, flags.name, (queue) =>
-      Effect.all([queue.get(flags.id), queue.logs(flags.id)]))
-    if (Option.isNone(found)) {
-      return yield* Client.toReadFailure(
-        new JobQueue.JobNotFound({ queue: flags.name, id: flags.id, outcome: "not-applied" })
+export const get = Command.make(
+  "get",
+  { name: Options.name, id, ...Client.flags },
+  (flags) =>
+    Effect.gen(function*() {
+      const [found, logs] = yield* Options.read(
+        flags,
+        flags.name,
+        (queue) => Effect.all([queue.get(flags.id), queue.logs(flags.id)])
       )
-    }
-    yield* Client.print(flags, { ...json(found.value), ...(logs.length > 0 && { logs }) }, describe(found.value, logs))
-  })).pipe(
-    Command.withDescription("Show a job: its state, payload, progress, log, result or errors. Exit code 3: no such job")
+      if (Option.isNone(found)) {
+        return yield* Client.toReadFailure(
+          new JobQueue.JobNotFound({ queue: flags.name, id: flags.id, outcome: "not-applied" })
+        )
+      }
+      yield* Client.print(
+        flags,
+        { ...json(found.value), ...(logs.length > 0 && { logs }) },
+        describe(found.value, logs)
+      )
+    })
+).pipe(
+  Command.withDescription(
+    "Show a job: its state, payload, steps, progress, log, result or errors. Exit code 3: no such job"
   )
+)
 
 /** Returns a command that changes some jobs, or all failed ones. */
 const changing = (
@@ -225,3 +250,43 @@ export const resume = Command.make("resume", { name: Options.name, ...Client.fla
     Options.write(flags, flags.name, (queue) => queue.resume),
     Client.print(flags, { resumed: flags.name }, `${Shown.text(flags.name)} goes on`)
   )).pipe(Command.withDescription("Let the jobs of a paused queue begin again"))
+
+const refused = (tag: string, reason: string): CommandFailed =>
+  new CommandFailed({ exitCode: notMet, message: `not applied: ${reason}`, tag, outcome: "not-applied" })
+
+const messageName = Argument.String("NAME").pipe(Argument.withDescription("Name of the message, as in job.waitFor"))
+
+export const send = Command.make(
+  "send",
+  { name: Options.name, id, message: messageName, ...Add.payloadFlags, ...Client.flags },
+  Effect.fnUntraced(function*(flags) {
+    const { file, message, name, payload } = flags
+    const isEmpty = Option.isNone(payload) && Option.isNone(file)
+    const value = isEmpty ? null : Payload.parse(yield* Add.readPayload({ ...flags, lines: false }))
+    if (!(yield* Options.write(flags, name, (queue) => queue.send(flags.id, message, value)))) {
+      const reason = `the job has a message ${JSON.stringify(message)} already, or its wait has timed out`
+      return yield* refused("MessageExists", reason)
+    }
+    yield* Client.print(flags, { sent: message }, `${Shown.text(message)} sent to ${Shown.text(flags.id)}`)
+  })
+).pipe(
+  Command.withDescription(
+    "Give a job the message that it waits for, now or later; without PAYLOAD, it is null. Exit code 3: there is no such job, it has the message already, or its wait has timed out"
+  ),
+  Command.withExamples([
+    { command: "titan queue send orders order-7 shipped '{\"parcel\":42}'", description: "End a job's waitFor" }
+  ])
+)
+
+export const cancel = Command.make(
+  "cancel",
+  { name: Options.name, id, ...Client.flags },
+  Effect.fnUntraced(function*(flags) {
+    if (!(yield* Options.write(flags, flags.name, (queue) => queue.cancel(flags.id)))) {
+      return yield* refused("JobEnded", `the job ${JSON.stringify(flags.id)} has ended already`)
+    }
+    yield* Client.print(flags, { cancelled: flags.id }, `${Shown.text(flags.id)} cancelled`)
+  })
+).pipe(
+  Command.withDescription("Remove a job, and stop it if it runs. Exit code 3: there is no such job, or it has ended")
+)

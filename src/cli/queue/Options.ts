@@ -48,13 +48,15 @@ const parseText = Effect.fnUntraced(function*({ min, name, type }: Row, text: st
   return { first: yield* Duration.parseMs(flag, first), longest: yield* Duration.parseMs(flag, longest) }
 })
 
-/** Returns the options that the flags stand for. The queue checks the ranges of numbers. */
+/** Returns the options that the flags stand for. */
 export const parseJobFlags = Effect.fnUntraced(function*(flags: JobFlags) {
   const options: Record<string, unknown> = {}
   for (const row of table) {
     const given = Option.getOrUndefined(flags[row.name] ?? Option.none())
     options[row.name] = typeof given === "string" ? yield* parseText(row, given) : given
   }
+  const problem = Jobs.valueProblem(options)
+  if (problem !== undefined) return yield* usageError(withFlag(problem))
   return options as JobQueue.AddOptions & Jobs.QueueDefaults
 })
 

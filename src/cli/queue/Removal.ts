@@ -14,7 +14,7 @@ export const drain = Command.make(
   "drain",
   { name: Options.name, ...Client.flags },
   (flags) => Effect.flatMap(Options.write(flags, flags.name, (queue) => queue.drain), report(flags))
-).pipe(Command.withDescription("Remove all jobs of a queue that wait or are delayed"))
+).pipe(Command.withDescription("Remove all jobs of a queue that wait, sleep or are delayed"))
 
 export const deleteQueue = Command.make(
   "delete",

@@ -6,6 +6,7 @@ import * as Stream from "effect/Stream"
 import * as WatchStart from "../../layers/kv/client/WatchStart.ts"
 import { KeyValueClient } from "../../layers/kv/KeyValueClient.ts"
 import * as JobEvents from "../../layers/queue/client/JobEvents.ts"
+import { timeMax } from "../../layers/queue/model/Limits.ts"
 import { keysOf } from "../../layers/queue/model/QueueKeys.ts"
 import * as Client from "../Client.ts"
 import { stopGracefully, stopOnHangUps } from "../Signals.ts"
@@ -19,7 +20,7 @@ const detail = (event: JobEvents.JobEvent): ReadonlyArray<string> => {
     case "progress":
       return [JSON.stringify(event.progress)]
     case "retrying":
-      return [`at ${event.at.toISOString()}`]
+      return [Number(event.at) < timeMax ? `at ${event.at?.toISOString()}` : "after a message or its children"]
     case "failed":
       return [event.error.split("\n", 1)[0] ?? ""]
     default:

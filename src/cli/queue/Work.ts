@@ -198,13 +198,14 @@ const work = Effect.fnUntraced(function*(flags: Flags) {
   const stopping = yield* Stopping
   stopping.exitCode = 0
   const working = Effect.gen(function*() {
-    const queue = yield* Options.open(flags.name, options)
+    const queue = yield* Options.open(flags.name)
     if (!flags.json) {
       yield* Console.error(`running ${command.words.join(" ")} for each job of ${flags.name}; Ctrl-C ends it`)
     }
     yield* Effect.acquireRelease(Effect.sync(WatchdogStarter.keep), (release) => Effect.sync(release))
     const asked = yield* Effect.forkScoped(Relay.stopAsked, { startImmediately: true })
     const jobs = queue.work((payload, job) => Effect.scoped(perform(flags, command, payload, job)), {
+      ...options,
       concurrency: flags.concurrency,
       limit,
       ttl: command.ttlMs,

@@ -5,6 +5,8 @@ import { resolve } from "node:path"
 import { describeCommand } from "../../../src/cli/data/LoggedCommand.ts"
 import { codecs, type StoreCommand } from "../../../src/layers/kv/v2/Messages.ts"
 import type { Operation } from "../../../src/layers/kv/v2/Operations.ts"
+import * as Jobs from "../../../src/layers/queue/model/JobCodecs.ts"
+import type { Action } from "../../../src/layers/queue/model/JobCommands.ts"
 import { encodeCommand, type Outcome, replies } from "../../../src/layers/sql/model/Messages.ts"
 import { newPage, PartWriter } from "../../../src/layers/sql/pages/ChangedPages.ts"
 import * as NamedRequests from "../../../src/services/machine/NamedRequests.ts"
@@ -109,6 +111,20 @@ describe("titan inspect log", () => {
     const group = describePart(1, { _tag: "Several", revision: 0, replies: both })
     assert.match(group.text, / for 2 writes, 1 failed$/)
     assert.deepInclude(group.json, { changes: [3], failures: ["no such table: t"] })
+  })
+
+  it("shows the messages, debounced jobs and schedules of a queue", () => {
+    const textOf = (action: Action) =>
+      describeCommand(Jobs.codecs.command.encode({ _tag: "Jobs", queue: "a", timeMs: 1, action })).text
+    assert.deepStrictEqual([
+      textOf({ _tag: "Send", id: "b", name: "go", message: bytes("1") }),
+      textOf({ _tag: "Debounce", job: { id: "b", element: bytes("1"), ticket: bytes("{}") } }),
+      textOf({ _tag: "Fire", schedules: [{ name: "b", revision: 1, dueMs: 2, nextMs: 3 }] })
+    ], [
+      `queue "a": Send id="b" name="go" message="1"`,
+      `queue "a": Debounce job=(id="b" element="1" ticket="{}")`,
+      `queue "a": Fire schedules=[(name="b" revision=1 dueMs=2 nextMs=3)]`
+    ])
   })
 
   it("shows a command that it cannot decode as text or by its length", () => {

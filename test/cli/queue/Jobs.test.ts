@@ -7,6 +7,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
+import { connect } from "../../../src/promise.ts"
 import { serve } from "../singleServer.ts"
 import * as Titan from "../titan.ts"
 
@@ -115,6 +116,12 @@ describe("titan queue", () => {
         [["add", "emails", "x", "--group-limit", "0"], 2, /^titan: --group-limit must be a whole number from 1$/],
         [["add", "emails", "x", "--delay", "10"], 2, /^titan: --delay 10: the unit is missing; did you mean 10s\?$/],
         [["add", "emails", "x".repeat(100), "--backoff", "1s..2"], 2, /^titan: --backoff 2: the unit is missing/],
+        [["add", "emails", "--lines", "--text", "--file", file, "--debounce", "a"], 2, /^titan: .*line 1.*debounce/],
+        [["add", "emails", "x", "--lines", "--file", file], 2, /^titan: --lines: give the payloads on standard input/],
+        [["add", "emails", "x", "--on-child-failure", "go"], 2, /^titan: --on-child-failure must be one of wait, /],
+        [["send", "emails", "ada", "go", "{to:ada}"], 2, /^titan: the payload is not valid JSON/],
+        [["send", "emails", "ada", "go"], 3, /^titan: not applied: there is no job "ada" of queue "emails"/],
+        [["cancel", "emails", "ada"], 3, /^titan: not applied: there is no job "ada" of queue "emails"/],
         [["list", "emails"], 3, /^titan: the queue "emails" has no jobs, and no program works on it/],
         [["get", "emails", "ada"], 3, /^titan: there is no job "ada" of queue "emails"/],
         [["retry", "emails", "ada"], 3, /^titan: not applied: there is no job "ada" of queue "emails"/],
@@ -127,4 +134,53 @@ describe("titan queue", () => {
       }
       assert.strictEqual((yield* titan("queue", "list", "--json")).stdout, "[]")
     }).pipe(Effect.scoped), 30_000)
+})
+
+describe("titan queue send", () => {
+  it.live("ends a wait that get and watch show, and refuses a second message", () =>
+    Effect.gen(function*() {
+      const { titan, url } = yield* serve([])
+      const client = connect({ endpoints: [url] })
+      yield* Effect.addFinalizer(() => Effect.promise(() => client.close()))
+      const watch = yield* Titan.start(["queue", "watch", "orders", "--endpoint", url])
+      yield* watch.printed(/watching the jobs/)
+      const orders = client.queue("orders")
+      void orders.work(async (_, job) => {
+        await job.step("a\u001b[2J", () => "x".repeat(5000))
+        return [await job.waitFor("shipped"), await job.waitFor("paid", { timeout: "1h" })]
+      })
+      yield* titan("queue", "add", "orders", "1", "--id", "a")
+      yield* watch.printed(/^retrying {3}a {2}after a message or its children$/m)
+      const { stdout } = yield* titan("queue", "get", "orders", "a")
+      assert.match(stdout, /^steps +"a\\u001b\[2J" +step +finished at \S+Z +"x{59}…\n +shipped +message +waiting$/m)
+
+      const send = (...args: ReadonlyArray<string>) => titan("queue", "send", "orders", "a", ...args)
+      assert.deepInclude(yield* send("shipped", "{\"parcel\":42}"), { code: 0, stdout: "shipped sent to a" })
+      assert.deepInclude(yield* send("shipped", "other"), {
+        code: 3,
+        stderr: "titan: not applied: the job has a message \"shipped\" already, or its wait has timed out"
+      })
+      yield* watch.printed(/^retrying {3}a {2}at 2/m)
+      assert.match((yield* titan("queue", "get", "orders", "a")).stdout, /^ +paid +message +waiting until \S+Z$/m)
+      yield* send("paid")
+      assert.deepStrictEqual(yield* Effect.promise(() => orders.result("a")), [{ parcel: 42 }, null])
+      assert.deepInclude(yield* titan("queue", "cancel", "orders", "a"), {
+        code: 3,
+        stderr: "titan: not applied: the job \"a\" has ended already"
+      })
+    }).pipe(Effect.scoped), 60_000)
+})
+
+describe("titan queue cancel", () => {
+  it.live("stops the command of a running job, and its worker goes on", () =>
+    Effect.gen(function*() {
+      const { titan, url } = yield* serve([])
+      const script = "echo \"began $TITAN_JOB_ID\" >&2; exec sleep $(cat)"
+      const worker = yield* Titan.start(["queue", "work", "a", "--endpoint", url, "--", "sh", "-c", script])
+      yield* titan("queue", "add", "a", "600", "--id", "long")
+      yield* worker.printed(/^began long/m)
+      assert.deepInclude(yield* titan("queue", "cancel", "a", "long"), { code: 0, stdout: "long cancelled" })
+      assert.strictEqual((yield* titan("queue", "add", "a", "0", "--wait")).code, 0)
+      assert.strictEqual((yield* titan("queue", "get", "a", "long")).code, 3)
+    }).pipe(Effect.scoped), 60_000)
 })

@@ -161,6 +161,20 @@ describe("titan queue work", () => {
     60_000
   )
 
+  it.live(
+    "takes the limits of all workers, and runs only the latest payload of a debounced job",
+    () =>
+      Effect.gen(function*() {
+        const { add, lines, work } = yield* setUp
+        const first = yield* add("first", "--debounce", "key", "--delay", "1h")
+        assert.strictEqual((yield* add("second", "--debounce", "key", "--delay", "1h")).stdout, first.stdout)
+        yield* work("tee -a log", "--total-concurrency", "2", "--group-rate", "10/1s", "--jitter", "1s")
+        assert.strictEqual((yield* add("third", "--debounce", "key", "--group", "ada", "--wait")).stdout, "third")
+        assert.deepStrictEqual(lines(), ["third"])
+      }).pipe(Effect.scoped),
+    60_000
+  )
+
   it.live("keeps a result as large as the servers allow", () =>
     Effect.gen(function*() {
       const { titan, url } = yield* serve(["--value-bytes-max", String(4 << 20)])

@@ -9,6 +9,7 @@ describe("the form for a new job", () => {
     const all: ReadonlyArray<StoredOptions> = [
       { priority: -3, attempts: 2, group: { name: " 7", limit: 4 }, timeLimitMs: 1500, keepMs: 86_400_000 },
       { backoff: { firstMs: 1000, factor: 3, longestMs: 600_000 } },
+      { jitterMs: 2500, onChildFailure: "continue" },
       { backoff: { firstMs: 0, factor: 1, longestMs: 0 } }
     ]
     for (const terms of all) {

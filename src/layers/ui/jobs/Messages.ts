@@ -5,7 +5,7 @@
 import type { StoredJob } from "../../queue/client/JobLookup.ts"
 import type { Counts } from "../../queue/JobQueue.ts"
 import type { JobError } from "../../queue/model/AttemptErrors.ts"
-import type { Relatives, StoredOptions } from "../../queue/model/Job.ts"
+import type { JobStep, Relatives, StoredOptions } from "../../queue/model/Job.ts"
 
 /** The answer if nothing has changed since the answer with the `tag` that the page sends. */
 export interface Unchanged {
@@ -89,8 +89,12 @@ export interface QueuedJobs extends Live {
   readonly next: string | null
 }
 
-/** The flow, the errors and the log of a job. */
+/** The steps, the flow, the errors and the log of a job. */
 export interface JobActivity extends Live {
+  /** The oldest first. A `result` is JSON, or the start of it. */
+  readonly steps: ReadonlyArray<
+    Omit<JobStep, "at" | "result"> & { readonly atMs: number | null; readonly result: string | null }
+  >
   readonly parent: NonNullable<Relatives["parent"]> | null
   /** Some of the children, those that have not completed first. */
   readonly children: NonNullable<Relatives["children"]>

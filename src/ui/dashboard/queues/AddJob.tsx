@@ -20,12 +20,12 @@ export const AddJob = ({ actions, initial, onClose, queue }: {
   useEffect(() => element.current?.showModal(), [])
   const add = async (): Promise<string> => {
     const { id, isNew } = await json<Added>("queues/add", "POST", toRequest(queue, form))
-    if (!isNew) {
+    if (!isNew && form.id) {
       const message = `the queue already has a job with the id ${id}, or its record; choose another id`
       throw new RequestFailed(409, { message, outcome: "not-applied" })
     }
     element.current?.close()
-    actions.run(() => Promise.resolve(`The job ${id} is added.`))
+    actions.run(() => Promise.resolve(`The job ${id} is ${isNew ? "added" : "replaced"}.`))
     return ""
   }
   const input = (name: Exclude<keyof Form, "factor">) => ({

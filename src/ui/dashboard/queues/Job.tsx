@@ -42,7 +42,9 @@ const Buttons = ({ actions, job, onCopy, queue }: JobProps): VNode | null => {
   const retry = state === "delayed" ? "Run now" : state === "completed" ? "Run again" : "Retry"
   return (
     <div class="actions jobs-buttons">
-      {state !== "waiting" && state !== "running" && !hasOnlyId(job) && (
+      {/* A job that waits in a step would only wait again. */}
+      {state !== "waiting" && state !== "running" && !hasOnlyId(job) &&
+        !(state === "delayed" && job.terms?.suspended) && (
         <ActionButton
           actions={actions}
           label={`${retry}: ${id}`}
@@ -81,7 +83,7 @@ const Buttons = ({ actions, job, onCopy, queue }: JobProps): VNode | null => {
 export const Job = (props: JobProps): VNode => {
   const { job, nowMs, queue } = props
   const [isOpen, setOpen] = useState(props.isOpen === true)
-  const children = job.terms?.children ?? 0
+  const { children = 0, suspended } = job.terms ?? {}
   const [whole, setWhole] = useState<QueuedJobView>()
   const [problem, setProblem] = useState<string>()
   // Long payloads are not part of the list.
@@ -103,6 +105,7 @@ export const Job = (props: JobProps): VNode => {
           <span class="jobs-preview">
             <span class="mono muted">{job.payload ?? (hasOnlyId(job) ? "" : "long payload")}</span>
             {children > 0 && <span class="muted">{counted(children, "child", "children")}</span>}
+            {job.state === "delayed" && suspended && <span class="muted">waits {suspended}</span>}
             {job.error !== null && <span class="fail">{job.error.split("\n", 1)[0]}</span>}
           </span>
           <span class="jobs-when">

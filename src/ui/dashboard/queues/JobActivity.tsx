@@ -1,4 +1,4 @@
-/** The flow, the errors and the log of a job, which the page asks for only while it is open. */
+/** The steps, flow, errors and log of a job, which the page asks for only while it is open. */
 import type { VNode } from "preact"
 import { errorLines } from "../../../layers/queue/model/AttemptErrors.ts"
 import type { JobActivity as Activity } from "../../../layers/ui/jobs/Messages.ts"
@@ -37,6 +37,24 @@ const Children = ({ activity, queue }: { readonly activity: Activity; readonly q
   </div>
 )
 
+const Steps = ({ nowMs, steps }: Pick<Activity, "steps"> & { readonly nowMs: number }): VNode => (
+  <div class="jobs-wide">
+    <dt>Steps</dt>
+    <dd>
+      <ol class="jobs-steps" tabIndex={0} aria-label="Steps">
+        {steps.map(({ atMs, kind, name, result, state }, i) => (
+          <li key={i}>
+            <span class="mono">{name}</span>
+            <span class={state === "finished" ? "muted" : "warn"}>{kind}, {state}</span>
+            <span>{atMs !== null && <Time atMs={atMs} nowMs={nowMs} />}</span>
+            {result !== null && <code>{result}</code>}
+          </li>
+        ))}
+      </ol>
+    </dd>
+  </div>
+)
+
 const Attempt = ({ error, nowMs }: { readonly error: Activity["errors"][number]; readonly nowMs: number }): VNode => (
   <div class="jobs-wide">
     <dt>
@@ -62,6 +80,7 @@ export const JobActivity = (
               <Link from={queue} job={data.parent} />
             </Fact>
           )}
+          {data.steps.length > 0 && <Steps steps={data.steps} nowMs={nowMs} />}
           {data.childCount > 0 && <Children activity={data} queue={queue} />}
           {data.failure !== null && <Text name="Held up by" text={data.failure} />}
           {data.errors.toReversed().map((error, i) => <Attempt key={i} error={error} nowMs={nowMs} />)}

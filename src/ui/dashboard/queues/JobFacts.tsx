@@ -11,8 +11,10 @@ import { hasOnlyId, states } from "./States.ts"
 const attempts = ({ attempts, attemptsMax }: QueuedJobView): string =>
   attemptsMax === null || attemptsMax < attempts ? String(attempts) : `${attempts} of ${attemptsMax}`
 
-const timeName = ({ attempts, state }: QueuedJobView): string =>
-  state === "delayed" ? (attempts > 0 ? "Next attempt" : "Due") : state === "running" ? "Began" : "Ended"
+const timeName = ({ attempts, state, terms }: QueuedJobView): string => {
+  if (state === "delayed") return attempts > 0 && !terms?.suspended ? "Next attempt" : "Due"
+  return state === "running" ? "Began" : "Ended"
+}
 
 export const Text = ({ name, text }: { readonly name: string; readonly text: string }): VNode => (
   <div class="jobs-wide">

@@ -31,7 +31,8 @@ export const RemovalButtons = ({ actions, queue }: { readonly queue: QueueView; 
         action={`Delete ${counted(waiting + delayed, "job")}`}
         change={remove("drain", { queue: name })}
       >
-        Its waiting and delayed jobs will not run. Running, failed and done jobs stay.
+        Its waiting and delayed jobs will not run, nor will those that wait in a step. Running, failed and done jobs
+        stay.
       </ConfirmedButton>
       <ConfirmedButton
         actions={actions}

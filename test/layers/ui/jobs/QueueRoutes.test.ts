@@ -227,6 +227,25 @@ describe("GET /ui/queues/activity", () => {
       assert.deepInclude((yield* activity("bad")).errors[0], { attempt: 1, tag: "string", message: "no paper" })
       assert.deepInclude(yield* activity("none"), { parent: null, children: [], errors: [], logs: [] })
     }))
+
+  it.effect("has the steps of a job with the start of long results, and the children that it has added", () =>
+    Effect.gen(function*() {
+      const { get, queue, run } = yield* startQueue
+      yield* run(queue.add("", { id: "a" }))
+      yield* inBackground(queue.work(Effect.fnUntraced(function*(_, job) {
+        yield* job.step("long", Effect.succeed("😀".repeat(5000)))
+        yield* job.step("empty", Effect.void)
+        const children = job.waitForChildren("parts", [{ payload: 1, queue: "other" }])
+        yield* Effect.all([children, job.waitFor("go")], { concurrency: 2 })
+        return ""
+      })))
+      yield* TestClock.adjust("5 seconds")
+      const { json: { childCount, steps } } = yield* get<JobActivity>("/ui/queues/activity", { queue: name, id: "a" })
+      assert.deepInclude(steps[0], { name: "long", state: "finished", result: `"${"😀".repeat(99)}…` })
+      assert.deepInclude(steps[1], { name: "empty", kind: "step", result: null })
+      assert.deepInclude(steps, { name: "go", kind: "message", state: "waiting", atMs: null, result: null })
+      assert.strictEqual(childCount, 1)
+    }))
 })
 
 describe("POST /ui/queues", () => {
