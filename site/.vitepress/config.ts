@@ -104,6 +104,7 @@ export default defineConfig({
       group("Tutorials", [
         ["Titan in any Node program", "/tutorials/node"],
         ["An order and its email", "/tutorials/order-and-email"],
+        ["A job with steps", "/tutorials/steps"],
         ["Your own state machine", "/tutorials/state-machine"],
         ["Test it in simulated time", "/tutorials/testing"],
         ["Find the bugs that crashes cause", "/tutorials/testing-faults"],
