@@ -4,11 +4,13 @@ import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
-import { type JobSteps, plainJson } from "../layers/queue/client/JobSteps.ts"
+import { AsyncLocalStorage } from "node:async_hooks"
+import { JobLost } from "../layers/queue/client/JobErrors.ts"
+import { type JobSteps, plainJson, Within } from "../layers/queue/client/JobSteps.ts"
 import { checked } from "../layers/queue/client/StepApi.ts"
 import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import type * as Durations from "../services/Durations.ts"
-import { forCaller, fromProgram } from "./Errors.ts"
+import { forCaller, fromProgram, wentOn } from "./Errors.ts"
 import type { Database, Transaction } from "./sql/Database.ts"
 
 // oxlint-disable-next-line typescript/no-explicit-any
@@ -52,11 +54,19 @@ interface Attempt {
   readonly mayBeCut: () => boolean
 }
 
+const within = new AsyncLocalStorage<JobSteps>()
+
 /** Runs a step. No step begins after an abort, and none returns after the job has left to wait. */
-const run = <A>({ context, signal, steps }: Attempt, step: Effect.Effect<A, unknown>): Promise<A> =>
-  new Promise((resolve, reject) => {
-    signal.throwIfAborted()
-    Effect.runForkWith(context)(step).addObserver((exit) => {
+const run = <A>({ context, signal, steps }: Attempt, step: Effect.Effect<A, unknown>): Promise<A> => {
+  const result = new Promise<A>((resolve, fail) => {
+    const reject = (error: unknown) => {
+      // The end of an attempt must not end a program that awaits this step later, or never.
+      if (signal.aborted || error instanceof JobLost) queueMicrotask(() => void result.catch(() => {}))
+      fail(error)
+    }
+    if (signal.aborted) return reject(signal.reason)
+    if (steps().suspension !== undefined) Effect.runForkWith(context)(wentOn)
+    Effect.runForkWith(context)(Effect.provideService(step, Within, within.getStore())).addObserver((exit) => {
       if (steps().suspension !== undefined) return
       if (Exit.isSuccess(exit)) resolve(exit.value)
       else if (!Cause.hasInterruptsOnly(exit.cause)) reject(forCaller(Cause.squash(exit.cause)))
@@ -64,6 +74,8 @@ const run = <A>({ context, signal, steps }: Attempt, step: Effect.Effect<A, unkn
       else if (signal.aborted) reject(signal.reason)
     })
   })
+  return result
+}
 
 const functionProblem = (given: unknown, example: string): string | undefined =>
   typeof given === "function" ? undefined : `a step takes a function, as in ${example}`
@@ -72,9 +84,11 @@ export const stepsOf = (attempt: Attempt): Steps => {
   const { context, mayBeCut, signal, steps } = attempt
   return {
     step: (name, work, options: object = {}) => {
+      // The work runs later, but in the asynchronous context of this call.
+      const here = within.run(steps(), AsyncLocalStorage.snapshot)
       const whole = async (key: string) => {
         signal.throwIfAborted()
-        const result = await work({ key })
+        const result = await here(work, { key })
         if (mayBeCut()) throw signal.reason
         return result
       }
@@ -85,15 +99,20 @@ export const stepsOf = (attempt: Attempt): Steps => {
       ) as never
     },
     transaction: (name, database, body, options: object = {}) => {
+      const here = within.run(steps(), AsyncLocalStorage.snapshot)
       const step = () =>
-        steps().transaction(name, plainJson, (seal) =>
-          fromProgram(() =>
-            database.transaction(async (tx) => {
-              const { condition, operation } = await Effect.runPromiseWith(context)(seal(await body(tx)))
-              await tx.require(condition)
-              await tx.store(operation)
-            })
-          ))
+        steps().transaction(
+          name,
+          plainJson,
+          (seal) =>
+            fromProgram(() =>
+              here(database.transaction, async (tx: Transaction) => {
+                const { condition, operation } = await Effect.runPromiseWith(context)(seal(await body(tx)))
+                await tx.require(condition)
+                await tx.store(operation)
+              })
+            )
+        )
       const given = typeof database?.transaction === "function" ? body : undefined
       const problem = functionProblem(given, `job.transaction("book", titan.database("shop"), (tx) => tx.run(…))`)
       return run(attempt, checked(options, [], step, problem)) as never

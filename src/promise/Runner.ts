@@ -17,7 +17,7 @@ import * as OpenTelemetry from "../services/OpenTelemetry.ts"
 import * as Spans from "../services/Spans.ts"
 import type { Malformed } from "../services/StateMachine.ts"
 import { StopRequest } from "../services/StopRequest.ts"
-import { type CallSite, callSite, Closed, forCaller, passOn, withStatus } from "./Errors.ts"
+import { type CallSite, callSite, Closed, forCaller, passOn, wentOn, withStatus } from "./Errors.ts"
 import * as Iterators from "./Iterators.ts"
 import { RunningWork, type Work } from "./RunningWork.ts"
 
@@ -359,7 +359,7 @@ const untilSettled = (abandoned: Effect.Effect<void>) =>
       result.then((value) => resume(Effect.succeed(value)), (error: unknown) => resume(Effect.fail(error)))
     })
     const abort = Effect.flatMap(ending, (how) => {
-      if (how === undefined) return Effect.void
+      if (how === undefined) return Effect.asVoid(Effect.forkDetach(Effect.andThen(ended, wentOn)))
       controller.abort(how.reason)
       return Effect.raceFirst(ended, how.isPatient ? abandoned : Effect.sleep(releaseMsMax))
     })

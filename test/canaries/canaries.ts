@@ -37,6 +37,7 @@ import { canaries as rivals } from "./canaries-rivals.ts"
 import { canaries as sessions } from "./canaries-sessions.ts"
 import { canaries as snapshots } from "./canaries-snapshots.ts"
 import { canaries as steady } from "./canaries-steady.ts"
+import { canaries as steps } from "./canaries-steps.ts"
 import { canaries as store } from "./canaries-store.ts"
 import { canaries as timelines } from "./canaries-timelines.ts"
 import { canaries as timers } from "./canaries-timers.ts"
@@ -103,6 +104,7 @@ const single: ReadonlyArray<Canary> = [
   ...leases,
   ...programs,
   ...queues,
+  ...steps,
   ...driver,
   ...snapshots,
   ...steady,

@@ -24,6 +24,14 @@ describe("programs on a simulated cluster", () => {
     )
   }
 
+  for (const [tags, seeds] of [["slow", seedsFrom(1, 8)], ["long/seeds", seedsFrom(9, 150)]] as const) {
+    it(
+      `repeat no finished step and lose no message: ${seeds.length} seeds`,
+      { tags, timeout: 240_000 },
+      () => assertHeld(Programs.hunt(seeds, { features: ["steps"], shrink: false }))
+    )
+  }
+
   it("do exactly the same for the same seed", () => {
     const [one, other] = [Programs.runSeed(3, {}, true), Programs.runSeed(3, {}, true)]
     assert.isAbove(one.trace.length, 20)

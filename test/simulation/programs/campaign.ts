@@ -8,9 +8,10 @@ import { shrunk } from "../../../src/testing/simulation/Shrinking.ts"
 import { features } from "./features/all.ts"
 import { backlogsWith } from "./features/backlogs.ts"
 import { queuesWith } from "./features/queues.ts"
+import { steps } from "./features/steps.ts"
 import { run } from "./runFeature.ts"
 
-const byName = new Map(features.map((feature) => [feature.name, feature]))
+const byName = new Map([...features, steps].map((feature) => [feature.name, feature]))
 
 /** Adds the simulations of queues with releases, and returns their options. */
 export const withReleasedQueues = async (): Promise<Options> => {
@@ -22,7 +23,7 @@ export const withReleasedQueues = async (): Promise<Options> => {
     return name
   }
   const [short, long] = [add(queuesWith(released)), add(backlogsWith(released))]
-  return { features: [short, short, short, long] }
+  return { features: [short, short, short, long, steps.name] }
 }
 
 const featureOf = ({ feature }: Plan): Feature => {

@@ -152,6 +152,27 @@ export const uses = {
     yield* queue.run("parent", { children: [{ payload: "late", delay: ms }, { payload: "early" }] })
   }),
 
+  "a job that sleeps and waits for messages": Effect.fnUntraced(function*({ ms, name, note }: Use) {
+    const queue = yield* queueOf(name)
+    yield* Effect.forkChild(queue.work(Effect.fnUntraced(function*(_, job) {
+      yield* job.sleep("nap", ms / 2)
+      yield* job.step("wake", note("wakes"))
+      yield* job.waitFor("sent")
+      yield* job.step("read", note("has the message"))
+      yield* job.waitFor("never", { timeout: ms / 2 })
+      yield* note("gives up")
+    })))
+    const { id } = yield* queue.add("", { keep: ms })
+    yield* Effect.delay(queue.send(id, "sent", 1), ms)
+    yield* queue.result(id)
+  }),
+
+  "a schedule that adds jobs": Effect.fnUntraced(function*({ name, note }: Use) {
+    const queue = yield* queueOf(name)
+    yield* queue.schedule("often", "*/20 * * * * *", "")
+    return yield* queue.work((_, { id }) => note(id))
+  }),
+
   "a queue of Effect": ({ ms, name, note }: Use) =>
     Effect.gen(function*() {
       const queue = yield* PersistedQueue.make({ name, schema: Schema.String })

@@ -2,10 +2,12 @@
  * The steps of one attempt. Each run of a job calls its work from the start, and a finished step
  * returns its stored result. Once the work only waits, the job leaves its worker.
  */
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
+import { isNotUndefined } from "effect/Predicate"
 import type * as Durations from "../../../services/Durations.ts"
 import * as Arguments from "../../kv/Arguments.ts"
 import * as Json from "../../kv/client/Json.ts"
@@ -22,7 +24,7 @@ import { Declined, Unrecoverable } from "./JobErrors.ts"
 import { nameProblem, toMs } from "./OptionChecks.ts"
 import type { QueueClient } from "./QueueClient.ts"
 import type { HeldJob, QueueWorker } from "./QueueWorker.ts"
-import { type Seal, type StepError, StepJournal, unstorable } from "./StepJournal.ts"
+import { type Kind, type Seal, type StepError, StepJournal, unstorable } from "./StepJournal.ts"
 
 /** The format of results without a schema. Later attempts must get the same value as the first. */
 export const plainJson: Format<unknown, never> = {
@@ -37,6 +39,9 @@ interface Wait {
   readonly dueMs: number
   readonly isForChildren: boolean
 }
+
+/** The steps of the job in one of whose steps this code runs. */
+export const Within = Context.Reference<JobSteps | undefined>("titan/queue/Within", { defaultValue: () => undefined })
 
 const rangeOf = ({ text }: StepRecord): Children.Range => JSON.parse(text)
 
@@ -61,9 +66,11 @@ export class JobSteps {
   readonly #names = new Set<string>()
   readonly #waits = new Set<Wait>()
   readonly #isOver: Latch.Latch
-  /** The number of steps under way, and a counter of their beginnings and ends. */
-  #pending = 0
+  /** The ends of the steps that are under way, by `KIND/NAME`. */
+  readonly #pending = new Map<string, Latch.Latch>()
+  /** Counts the beginnings and ends of steps. */
   #events = 0
+  #replayed = 0
   /** The position of the next child among those of the job. */
   #nextChild = 0
   /** Set once the job leaves its worker to wait. */
@@ -77,14 +84,19 @@ export class JobSteps {
     this.#journal = new StepJournal(worker, job)
   }
 
-  /** Interrupts the steps that still wait, and those that begin later. */
-  end(): void {
+  /** Interrupts the waits, and steps that begin later. Running ones have `limitMs` to be stored. */
+  end(limitMs: number): Effect.Effect<unknown> {
     this.#isOver.openUnsafe()
+    const ended = Effect.forEach([...this.#pending.values()], (latch) => latch.await)
+    return this.#pending.size === 0 ? Effect.void : Effect.timeoutOption(ended, limitMs)
   }
 
-  #problemOf(name: string): string | undefined {
+  #problemOf(kind: Kind, name: string, within: JobSteps | undefined): string | undefined {
     const problem = nameProblem("a step", name)
     if (problem !== undefined) return problem
+    if (within === this && kind !== "step" && kind !== "transaction") {
+      return `a job can't wait inside a step; move ${JSON.stringify(name)} out of it`
+    }
     if (this.#names.has(name)) {
       return `the job has two steps with the name ${JSON.stringify(name)}; in a loop, add a number to the name`
     }
@@ -94,34 +106,43 @@ export class JobSteps {
   }
 
   /** `run` gets the value of `#events` at the beginning of its step. */
-  #call<A, E, R>(name: string, run: (began: number) => Effect.Effect<A, E, R>): Effect.Effect<A, E | StepError, R> {
-    return Effect.suspend((): Effect.Effect<A, E | StepError, R> => {
-      if (this.#isOver.isOpen()) return Effect.interrupt
-      const problem = this.#problemOf(name)
+  #call<A, E, R>(kind: Kind, name: string, run: (began: number) => Effect.Effect<A, E, R>) {
+    return Effect.withFiber((fiber): Effect.Effect<A, E | StepError, R> => {
+      if (this.#isOver.isOpen() || this.#job.isLost === true) return Effect.interrupt
+      const problem = this.#problemOf(kind, name, fiber.getRef(Within))
       if (problem !== undefined) return Effect.fail(new Unrecoverable(problem))
       this.#names.add(name)
-      // Steps that begin in the same moment must know of each other.
-      const began = this.#count(1)
-      const running = Effect.andThen(Effect.andThen(Effect.yieldNow, this.#journal.load), () => run(began))
+      const [key, began, ended] = [`${kind}/${name}`, ++this.#events, Latch.makeUnsafe()]
+      this.#pending.set(key, ended)
+      const running = Effect.andThen(Effect.andThen(this.#journal.load, () => this.#turnOf(key)), () => run(began))
       return Effect.onExit(running, (exit) =>
         Effect.sync(() => {
-          this.#count(-1)
+          this.#events++
+          this.#pending.delete(key)
+          ended.openUnsafe()
           // The work may try a failed step again.
           if (Exit.isFailure(exit)) this.#names.delete(name)
         }))
     })
   }
 
-  #count(change: number): number {
-    this.#pending += change
-    return ++this.#events
+  /** Finished steps return first, in the order of their ends, so a race keeps its winner. */
+  #turnOf(key: string): Effect.Effect<void> {
+    const [{ positions }, own] = [this.#journal, this.#journal.positions.get(key)]
+    // Steps that begin together must know of each other. An earlier one may be about to begin.
+    return Effect.flatMap((own ?? positions.size) > this.#replayed ? Effect.sleep(1) : Effect.yieldNow, () => {
+      this.#replayed = Math.max(this.#replayed, (own ?? -1) + 1)
+      const earlier = this.#pending.size === 1 ? [] : [...positions.keys()].slice(0, own)
+      const latest = this.#pending.get(earlier.findLast((other) => this.#pending.has(other)) ?? "")
+      return latest === undefined ? Effect.void : Effect.andThen(latest.await, this.#turnOf(key))
+    })
   }
 
   /** Interrupts the work, whose job then leaves its worker. */
   suspend(waits: ReadonlyArray<Wait>): Effect.Effect<never> {
     const dueMs = Math.min(timeMax, ...waits.map((wait) => wait.dueMs))
     this.suspension = { _tag: "Suspended", dueMs, isForChildren: waits.some((wait) => wait.isForChildren) }
-    this.end()
+    this.#isOver.openUnsafe()
     this.#job.onLost?.()
     return Effect.interrupt
   }
@@ -135,31 +156,43 @@ export class JobSteps {
     wait: Wait,
     check: (isDue: boolean) => Effect.Effect<A | undefined, StepError>
   ): Effect.Effect<A, StepError> {
-    const waiting = Effect.gen({ self: this }, function*() {
+    return Effect.gen({ self: this }, function*() {
+      this.#waits.add(wait)
       for (let quietSince = began; !this.#isOver.isOpen();) {
-        const leftMs = wait.dueMs - (yield* this.#queue.clock.nowMs)
-        const found = yield* check(leftMs <= 0)
+        const nowMs = yield* this.#queue.clock.nowMs
+        const found = yield* check(wait.dueMs <= nowMs)
         if (found !== undefined) return found
-        const isIdle = this.#pending === this.#waits.size && this.#events === quietSince
-        if (isIdle && leftMs > briefWaitMs && !this.#isOver.isOpen()) return yield* this.suspend([...this.#waits])
+        const isIdle = this.#pending.size === this.#waits.size && this.#events === quietSince
+        // The servers would wake the job at once if any of its waits is about to end.
+        const isLong = [...this.#waits].every(({ dueMs }) => dueMs - nowMs > briefWaitMs)
+        if (isIdle && isLong && !this.#isOver.isOpen()) return yield* this.suspend([...this.#waits])
         quietSince = this.#events
-        yield* Effect.timeoutOption(this.#isOver.await, Math.min(leftMs, overlapMs))
+        yield* Effect.timeoutOption(this.#isOver.await, Math.min(wait.dueMs - nowMs, overlapMs))
       }
       return yield* Effect.interrupt
-    })
-    return Effect.acquireUseRelease(
-      Effect.sync(() => this.#waits.add(wait)),
-      () => waiting,
-      () => Effect.sync(() => this.#waits.delete(wait))
-    )
+    }).pipe(Effect.ensuring(Effect.sync(() => this.#waits.delete(wait))))
+  }
+
+  /** Runs a step that waits. Its end is stored if it may have been part of a race. */
+  #waiting<A>(kind: Kind, name: string, run: (began: number) => Effect.Effect<A, StepError>) {
+    const isAlone = (began: number) => this.#pending.size === 1 && this.#events === began
+    const end = (began: number) => isAlone(began) ? Effect.void : this.#journal.write("end", name, kind)
+    return this.#call(kind, name, (began) => Effect.tap(run(began), () => end(began)))
   }
 
   /** Returns the stored end of a wait, so that it is the same in all attempts. */
   readonly #deadline = Effect.fnUntraced(function*(this: JobSteps, kind: "sleep" | "wait", name: string, ms: number) {
-    const stored = this.#journal.known(kind, name)
-      ?? (yield* this.#journal.write(kind, name, `${Math.min(Math.ceil(yield* this.#queue.clock.after(ms)), timeMax)}`))
-    return { dueMs: Number(stored.text) || 0, isForChildren: false }
+    const dueMs = Math.min(Math.ceil(yield* this.#queue.clock.after(ms)), timeMax)
+    return { dueMs: Number((yield* this.#journal.write(kind, name, `${dueMs}`)).text) || 0, isForChildren: false }
   })
+
+  #once<A, E, R>(kind: Kind, name: string, format: Format<A, A>, run: Effect.Effect<StepRecord, E, R>) {
+    return this.#call(kind, name, () => {
+      const known = this.#journal.known(kind, name)
+      const stored = known === undefined ? Effect.provideService(run, Within, this) : Effect.succeed(known)
+      return Effect.flatMap(stored, (record) => decode(name, format, record))
+    })
+  }
 
   step<A, E, R>(name: string, format: Format<A, A>, work: (key: string) => Effect.Effect<A, E, R>) {
     const run = Effect.uninterruptibleMask((restore) =>
@@ -171,10 +204,7 @@ export class JobSteps {
         return yield* Effect.onInterrupt(restore(write), () => this.#job.isLost === true ? Effect.void : hurried)
       })
     )
-    return this.#call(name, () => {
-      const known = this.#journal.known("step", name)
-      return Effect.flatMap(known === undefined ? run : Effect.succeed(known), (record) => decode(name, format, record))
-    })
+    return this.#once("step", name, format, run)
   }
 
   /** `commit` runs a transaction, and adds the `Seal` of its result to it. */
@@ -190,20 +220,14 @@ export class JobSteps {
       Effect.map((): StepRecord => ({ atMs: 0, text })),
       // A commit without an answer may have succeeded.
       Effect.catch((error) =>
-        Effect.flatMap(
-          this.#journal.reread("transaction", name),
-          (found) => found ? Effect.succeed(found) : Effect.fail(error)
-        )
+        Effect.filterOrFail(this.#journal.reread("transaction", name), isNotUndefined, () => error)
       )
     )
-    return this.#call(name, () => {
-      const known = this.#journal.known("transaction", name)
-      return Effect.flatMap(known === undefined ? run : Effect.succeed(known), (record) => decode(name, format, record))
-    })
+    return this.#once("transaction", name, format, this.#journal.patiently(run))
   }
 
   sleep(name: string, duration: Durations.Input): Effect.Effect<void, StepError> {
-    return this.#call(name, (began) =>
+    return this.#waiting("sleep", name, (began) =>
       Effect.gen({ self: this }, function*() {
         yield* refuseIf(Arguments.duration("the time to sleep", duration ?? null, "3 days"))
         const wait = yield* this.#deadline("sleep", name, toMs(duration))
@@ -215,7 +239,7 @@ export class JobSteps {
   waitFor<A>(name: string, format: Format<A, A>, timeout: Durations.Input | undefined) {
     const check = (isDue: boolean) =>
       isDue ? this.#journal.write("message", name, timedOut) : this.#journal.reread("message", name)
-    return this.#call(name, (began) =>
+    return this.#waiting("wait", name, (began) =>
       Effect.gen({ self: this }, function*() {
         yield* refuseIf(Arguments.duration("timeout", timeout, "14 days"))
         const record = this.#journal.known("message", name)
@@ -238,7 +262,7 @@ export class JobSteps {
 
   waitForChildren(name: string, children: ReadonlyArray<ChildJob>) {
     const [queue, parent, journal] = [this.#queue, this.#job, this.#journal]
-    return this.#call(name, (began) =>
+    return this.#waiting("children", name, (began) =>
       Effect.gen({ self: this }, function*() {
         const jobs = yield* Effect.catchTag(
           Children.check(queue, this.#input, parent, children),

@@ -1,12 +1,12 @@
 /** The stored steps of one running job, and the writes that add to them. */
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Semaphore from "effect/Semaphore"
 import { createHash } from "node:crypto"
 import { isPassing, pauses } from "../../coordination/TransientFailures.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import { valueBytesMax } from "../../kv/model/Limits.ts"
-import { decodeStep, encodeStep, type Kind, stepKey, type StepRecord } from "../model/StepRecords.ts"
+import { splitKey } from "../model/QueueKeys.ts"
+import { decodeStep, encodeStep, type Kind as Stored, stepKey, type StepRecord } from "../model/StepRecords.ts"
 import { JobLost, Unrecoverable } from "./JobErrors.ts"
 import { isFull, type QueueClient, type RequestError } from "./QueueClient.ts"
 import type { HeldJob, QueueWorker } from "./QueueWorker.ts"
@@ -20,6 +20,9 @@ import * as StepLookup from "./StepLookup.ts"
  */
 export type StepError = Unrecoverable | JobLost | RequestError
 
+/** `end/NAME` has the kind of a wait that has ended beside other steps. Only workers read it. */
+export type Kind = Stored | "end"
+
 /** The parts that store a step in a transaction of a database. */
 export interface Seal {
   readonly condition: Txn.Condition
@@ -31,28 +34,40 @@ export class StepJournal {
   readonly #queue: QueueClient
   readonly #job: HeldJob
   readonly #loading = Semaphore.makeUnsafe(1)
+  readonly #isHeld: Txn.Condition
   #stored: StepLookup.StoredSteps | undefined
+  /** The order in which steps have ended in earlier runs, by `KIND/NAME`. */
+  readonly positions = new Map<string, number>()
 
   constructor(worker: QueueWorker, job: HeldJob) {
     this.#worker = worker
     this.#queue = worker.queue
     this.#job = job
+    this.#isHeld = Txn.createRevision(worker.queue.keys.runningAt(job.worker, job.id)).is(job.revision)
   }
 
-  /** Repeats a request through outages and while the store is full, which cost no attempt. */
-  patiently<A>(request: Effect.Effect<A, RequestError>): Effect.Effect<A, RequestError> {
-    const warned = Effect.tapError(
-      request,
-      (error) => isFull(error) ? this.#worker.warnOfRoom("steps of jobs wait in this worker", error) : Effect.void
-    )
-    return Effect.retry(warned, { while: (error) => isPassing(error) || isFull(error), schedule: pauses })
+  /** Repeats a request through outages and while the store is full, until the attempt ends. */
+  patiently<A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    const warn = (error: RequestError) => this.#worker.warnOfRoom("steps of jobs wait in this worker", error)
+    const passes = (error: RequestError) => isFull(error) ? Effect.as(warn(error), true) : isPassing(error)
+    // The end of the attempt sets `isCompleted`. A transaction can fail with any value.
+    return Effect.retry(request, {
+      while: (error) => this.#job.isCompleted === undefined && passes(Object(error)),
+      schedule: pauses
+    })
   }
 
   /** Reads the steps at the first one, so that other jobs pay nothing. Call it before the rest. */
-  readonly load: Effect.Effect<void, RequestError> = this.#loading.withPermit(Effect.suspend(() => {
-    if (this.#stored !== undefined) return Effect.void
-    const read = Effect.andThen(this.#queue.requireLevel4("steps"), StepLookup.read(this.#queue, this.#job.id))
-    return Effect.map(this.patiently(read), (stored) => void (this.#stored = stored))
+  readonly load = this.#loading.withPermit(Effect.gen({ self: this }, function*() {
+    if (this.#stored !== undefined) return
+    const [queue, { id }] = [this.#queue, this.#job]
+    const read = Effect.andThen(queue.requireLevel4("steps"), StepLookup.read(queue, id, this.#isHeld))
+    this.#stored = (yield* this.patiently(read)) ?? (yield* this.lost)
+    for (const [key, { text }] of this.#stored.records) {
+      const { id: name, part: kind } = splitKey(queue.keys.stepsOf(id), key)
+      if (kind === "end") this.positions.set(`${text}/${name}`, this.positions.size)
+      else if (kind === "step" || kind === "transaction") this.positions.set(`${kind}/${name}`, this.positions.size)
+    }
   }))
 
   get #since(): number {
@@ -60,7 +75,7 @@ export class StepJournal {
   }
 
   #keyOf(kind: Kind, name: string): string {
-    return stepKey(this.#queue.keys, this.#job.id, kind, name)
+    return stepKey(this.#queue.keys, this.#job.id, kind as Stored, name)
   }
 
   known(kind: Kind, name: string): StepRecord | undefined {
@@ -79,27 +94,27 @@ export class StepJournal {
   }
 
   /** Reads a step that another program, or a request without an answer, may have stored. */
-  reread(kind: Kind, name: string): Effect.Effect<StepRecord | undefined, RequestError> {
-    return Effect.map(this.patiently(this.#queue.store.get(this.#keyOf(kind, name))), (found) =>
-      Option.getOrUndefined(
-        Option.map(Option.filter(found, ({ revision }) => revision > this.#since), ({ value }) => decodeStep(value))
-      ))
+  reread(kind: Kind, name: string): Effect.Effect<StepRecord | undefined, StepError> {
+    const read = this.#queue.store.txn(Txn.if(this.#isHeld).then(Txn.get(this.#keyOf(kind, name))))
+    return Effect.flatMap(this.patiently(read), ({ results: [found], succeeded }) => {
+      const isOwn = found !== undefined && found.revision > this.#since
+      return succeeded ? Effect.succeed(isOwn ? decodeStep(found.value) : undefined) : this.lost
+    })
   }
 
   #partsOf(key: string, value: Uint8Array) {
-    const [{ keys }, { id, revision, worker }] = [this.#queue, this.#job]
+    const log = this.#queue.keys.log(this.#job.id)
     return {
-      isHeld: Txn.createRevision(keys.runningAt(worker, id)).is(revision),
       isNew: Txn.revision(key).isBelow(this.#since + 1),
       // The steps go with the log.
-      puts: [Txn.put(key, value), Txn.if(Txn.isMissing(keys.log(id))).then(Txn.put(keys.log(id), ""))]
+      puts: [Txn.put(key, value), Txn.if(Txn.isMissing(log)).then(Txn.put(log, ""))]
     }
   }
 
   seal(kind: Kind, name: string, text: string): Effect.Effect<Seal> {
     return Effect.map(this.#queue.clock.nowMs, (nowMs) => {
-      const { isHeld, isNew, puts } = this.#partsOf(this.#keyOf(kind, name), encodeStep(nowMs, text))
-      return { condition: Txn.every(isHeld, isNew), operation: Txn.all(...puts) }
+      const { isNew, puts } = this.#partsOf(this.#keyOf(kind, name), encodeStep(nowMs, text))
+      return { condition: Txn.every(this.#isHeld, isNew), operation: Txn.all(...puts) }
     })
   }
 
@@ -113,12 +128,14 @@ export class StepJournal {
   /** Stores a step unless the job has it already. Returns the one that counts. */
   readonly write = Effect.fnUntraced(
     function*(this: StepJournal, kind: Kind, name: string, text: string): Effect.fn.Return<StepRecord, StepError> {
+      const known = this.known(kind, name)
+      if (known !== undefined) return known
       const [key, atMs] = [this.#keyOf(kind, name), yield* this.#queue.clock.nowMs]
       const value = encodeStep(atMs, text)
       const tooLarge = (bytes: number) => unstorable(name, `it has over ${bytes} bytes; store it elsewhere`)
       if (value.length > valueBytesMax) return yield* Effect.fail(tooLarge(valueBytesMax))
-      const { isHeld, isNew, puts } = this.#partsOf(key, value)
-      const txn = Txn.if(isHeld).then(Txn.if(isNew).then(...puts).else(Txn.get(key)))
+      const { isNew, puts } = this.#partsOf(key, value)
+      const txn = Txn.if(this.#isHeld).then(Txn.if(isNew).then(...puts).else(Txn.get(key)))
       const written = yield* Effect.catchTag(
         this.patiently(this.#queue.store.txn(txn)),
         "TooLarge",

@@ -7,7 +7,7 @@ import type { JobStep } from "../model/Job.ts"
 import { timeMax } from "../model/Limits.ts"
 import { fits, splitKey } from "../model/QueueKeys.ts"
 import { decodeStep, type StepRecord, timedOut } from "../model/StepRecords.ts"
-import { type QueueClient, readAll } from "./QueueClient.ts"
+import { count, type QueueClient } from "./QueueClient.ts"
 
 export interface StoredSteps {
   /** The revision at which the job was added. Older steps belong to an earlier job with its id. */
@@ -16,15 +16,16 @@ export interface StoredSteps {
   readonly records: Map<string, StepRecord>
 }
 
-export const read = Effect.fnUntraced(function*({ keys, store }: Pick<QueueClient, "keys" | "store">, id: string) {
-  const prefix = keys.stepsOf(id)
-  const { results: [{ items: [job] }, { count }] } = yield* readAll(
-    store,
-    Txn.range({ key: keys.job(id) }, { keysOnly: true }),
-    Txn.range({ prefix }, { countOnly: true })
-  )
+/** Returns nothing unless `isHeld` lasts: the steps may be gone, or belong to another job. */
+export const read = Effect.fnUntraced(function*(queue: QueueClient, id: string, ...isHeld: Array<Txn.Condition>) {
+  const [{ keys, store }, prefix] = [queue, queue.keys.stepsOf(id)]
+  const look = store.txn(Txn.if(...isHeld).then(Txn.range({ key: keys.job(id) }, { keysOnly: true }), count(prefix)))
+  const first = yield* look
+  if (!first.succeeded) return undefined
+  const [{ items: [job] }, steps] = first.results
   const since = job?.createRevision ?? 0
-  const all = count === 0 ? [] : yield* Stream.runCollect(store.scan({ prefix }))
+  const all = steps.count === 0 ? [] : yield* Stream.runCollect(store.scan({ prefix }))
+  if (steps.count > 0 && isHeld.length > 0 && !(yield* look).succeeded) return undefined
   const own = all.filter(({ revision }) => revision > since).toSorted((a, b) => a.revision - b.revision)
   return { since, records: new Map(own.map(({ key, value }) => [key, decodeStep(value)])) } satisfies StoredSteps
 })
@@ -46,8 +47,8 @@ const toStep = (kind: string, name: string, { atMs, text }: StepRecord, nowMs: n
 /** Returns the steps for `get`. The end of a wait takes the place of its beginning. */
 export const stepsOf = Effect.fnUntraced(function*(queue: QueueClient, id: string) {
   const prefix = queue.keys.stepsOf(id)
-  const records = fits(prefix) ? (yield* read(queue, id)).records : new Map<string, StepRecord>()
-  if (records.size === 0) return {}
+  const records = fits(prefix) ? (yield* read(queue, id))?.records : undefined
+  if (records === undefined || records.size === 0) return {}
   const [steps, nowMs] = [new Map<string, JobStep>(), yield* queue.clock.nowMs]
   for (const [key, record] of records) {
     const { id: name, part: kind } = splitKey(prefix, key)

@@ -17,7 +17,7 @@ import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { keepMsOf, type StoredOptions } from "../model/Job.ts"
 import type { Outcome } from "../model/JobCommands.ts"
 import type { WorkOptions } from "../model/JobOptions.ts"
-import { attemptsDefault, concurrencyDefault, concurrencyMax, timeMax } from "../model/Limits.ts"
+import { attemptsDefault, concurrencyDefault, concurrencyMax, overlapMs, timeMax } from "../model/Limits.ts"
 import { encodeHeader, textOf } from "../model/QueueRecords.ts"
 import type { Input } from "./AddJob.ts"
 import * as Children from "./Children.ts"
@@ -133,6 +133,9 @@ const viewOf = (worker: QueueWorker, job: HeldJob) => {
   return { id, attempt: header.attempts, attempts: header.maxAttempts, isHeld, progress, isLost }
 }
 
+/** After a failure, running steps have this time, because the next attempt would repeat them. */
+const unfinishedMs = 30_000
+
 const completed: Effect.Effect<Outcome> = Effect.succeed({ _tag: "Completed" })
 
 /**
@@ -189,14 +192,20 @@ const attempt = <A, B, E, R>(
     worker.isStopping && Cause.hasInterruptsOnly(cause)
       ? Effect.succeed(released)
       : afterFailure(queue, job.header, options, cause)
-  // The outer exit fails only if the worker is interrupted.
-  return Effect.flatMap(Effect.exit(restore(Effect.exit(inTime))), (outer) => {
-    isOver = true
-    begun?.end()
+  const conclude = (outer: Exit.Exit<Exit.Exit<B, unknown>>) => {
     if (begun?.suspension !== undefined) return Effect.as(logs?.stored ?? Effect.void, begun.suspension)
     const exit = outer._tag === "Success" ? outer.value : finished
     const end = exit === undefined ? Effect.succeed(released) : Effect.catchCause(Effect.flatMap(exit, complete), fail)
     return logs === undefined ? end : Effect.andThen(Effect.exit(restore(logs.stored)), end)
+  }
+  // The outer exit fails only if the worker is interrupted.
+  return Effect.flatMap(Effect.exit(restore(Effect.exit(inTime))), (outer) => {
+    isOver = true
+    if (begun === undefined) return conclude(outer)
+    const isFailed = Exit.isSuccess(outer) && Exit.isFailure(outer.value)
+    const leftMs = (timeLimitMs ?? Infinity) - (queue.clock.elapsedMs - job.sinceMs)
+    const ended = restore(begun.end(Math.min(isFailed ? unfinishedMs : overlapMs, Math.max(0, leftMs))))
+    return Effect.andThen(Effect.exit(ended), () => conclude(outer))
   })
 }
 

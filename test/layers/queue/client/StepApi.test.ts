@@ -1,0 +1,215 @@
+/** The steps of jobs, with Effect. */
+import { assert, describe, expectTypeOf, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import * as TestClock from "effect/testing/TestClock"
+import * as Tracer from "effect/Tracer"
+import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
+import type { StepError } from "../../../../src/layers/queue/client/StepJournal.ts"
+import * as JobQueue from "../../../../src/layers/queue/JobQueue.ts"
+import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
+import * as Database from "../../../../src/layers/sql/Database.ts"
+import * as TestCluster from "../../../../src/testing/TestCluster.ts"
+import { fill, inBackground, startQueuesWith, storeUpTo } from "../QueueProcesses.ts"
+
+const run = TestCluster.whileTimePasses
+
+const databases = { shop: { migrations: { "1_t": "create table t (n)" } } }
+
+const startWith = Effect.fnUntraced(function*(options: Partial<TestCluster.Options>) {
+  const cluster = yield* TestCluster.make({ size: 1, seed: 1, ...options })
+  const store = KeyValueClient.make(cluster.client)
+  const making = JobQueue.make({ name: "jobs", payload: Schema.String, attempts: 1 })
+  const jobs = yield* Effect.provideService(making, KeyValueClient.KeyValueClient, store)
+  const seen: Array<unknown> = []
+  const note = (value: unknown) => Effect.sync(() => seen.push(value))
+  return { cluster, store, jobs, seen, note, shop: Database.make(cluster.client, "shop") }
+})
+
+const start = startWith({})
+
+describe("a step", () => {
+  it.effect("and a message have the type of their schema in every run", () =>
+    Effect.gen(function*() {
+      const { jobs, note, seen } = yield* start
+      const schema = Schema.DateFromString
+      yield* inBackground(jobs.work(Effect.fnUntraced(function*(_, job) {
+        yield* note(yield* job.step("now", Effect.succeed(new Date(1)), { schema }))
+        yield* note(yield* job.waitFor("then", { schema }))
+      })))
+      yield* run(jobs.add("", { id: "a" }))
+      yield* TestClock.adjust("1 second")
+      yield* run(Effect.andThen(jobs.send("a", "then", new Date(2), { schema }), jobs.result("a")))
+      assert.deepStrictEqual(seen, [new Date(1), new Date(1), Option.some(new Date(2))])
+    }))
+
+  it.effect("can be retried with its key, but a finished one can't be repeated", () =>
+    Effect.gen(function*() {
+      const { jobs, note, seen } = yield* start
+      yield* inBackground(jobs.work((_, job) => {
+        const flaky = job.step("a", ({ key }) => Effect.filterOrFail(note(key), (count) => count === 3))
+        return Effect.andThen(Effect.retry(flaky, { times: 5 }), flaky)
+      }))
+      assert.include((yield* Effect.flip(run(jobs.run("")))).message, "two steps with the name \"a\"")
+      assert.deepStrictEqual([seen.length, new Set(seen).size], [3, 1])
+    }))
+
+  it.effect("that has lost a race does not begin again, and parallel ones finish before a wait", () =>
+    Effect.gen(function*() {
+      const { jobs, note, seen } = yield* start
+      yield* inBackground(jobs.work(Effect.fnUntraced(function*(_, job) {
+        const stuck = job.step("stuck", Effect.andThen(note("stuck"), Effect.never))
+        const winner = yield* Effect.race(stuck, Effect.as(job.sleep("limit", 2000), "limit"))
+        const slow = job.step("slow", Effect.delay(note("slow"), 3000))
+        return [winner, ...yield* Effect.all([slow, Effect.as(job.sleep("nap", 9000), "nap")], { concurrency: 2 })]
+      })))
+      assert.deepStrictEqual(yield* run(jobs.run("")), ["limit", 2, "nap"])
+      assert.deepStrictEqual(seen, ["stuck", "slow"])
+    }))
+
+  it.effect("waits in an uninterruptible region too, but not inside a step", () =>
+    Effect.gen(function*() {
+      const { jobs, note, seen } = yield* start
+      yield* inBackground(jobs.work((place, job) => {
+        const nap = Effect.andThen(note(place), job.sleep("nap", 2000))
+        const undo = job.step("undo", note("undo"))
+        return place === "step"
+          ? job.step("a", nap)
+          : Effect.uninterruptible(Effect.onError(nap, () => Effect.ignore(undo)))
+      }))
+      yield* run(jobs.run("region"))
+      assert.include((yield* Effect.flip(run(jobs.run("step")))).message, "can't wait inside a step")
+      assert.deepStrictEqual(seen, ["region", "region", "step"])
+    }))
+
+  it.effect("is part of the span of its run, which a wait ends without an error", () =>
+    Effect.gen(function*() {
+      const [{ jobs }, spans] = [yield* start, [] as Array<Tracer.Span>]
+      const tracer = Tracer.make({
+        span: (options) => spans[spans.push(new Tracer.NativeSpan(options)) - 1] as Tracer.Span
+      })
+      const working = jobs.work((_, job) =>
+        Effect.andThen(job.step("a", Effect.withSpan(Effect.void, "charge")), job.sleep("nap", 2000))
+      )
+      yield* inBackground(Effect.withTracer(working, tracer))
+      yield* run(jobs.run(""))
+      const runs = spans.filter(({ name }) => name === "process jobs")
+      assert.deepStrictEqual(runs.map(({ status }) => status._tag === "Ended" && status.exit._tag), [
+        "Success",
+        "Success"
+      ])
+      const parents = spans.filter(({ name }) => name === "charge").map(({ parent }) =>
+        Option.getOrThrow(parent).spanId
+      )
+      assert.deepStrictEqual(parents, [runs[0]?.spanId])
+    }))
+
+  it.effect("does not begin in a worker that has not yet heard of its loss", () =>
+    Effect.gen(function*() {
+      const { jobs, note, seen, store } = yield* start
+      const lose = Effect.uninterruptible(store.deleteRange({ prefix: keysOf("jobs").running }))
+      yield* inBackground(jobs.work((_, job) =>
+        Effect.uninterruptible(Effect.all([lose, note("lost"), job.step("charge", note("charge"))]))
+      ))
+      yield* run(jobs.add(""))
+      yield* TestClock.adjust("1 second")
+      assert.deepStrictEqual(seen, ["lost"])
+    }))
+
+  it.effect("is stored by a worker that stops just when it ends", () =>
+    Effect.gen(function*() {
+      const { jobs, note, seen } = yield* start
+      const stop = Effect.sync(() => first.interruptUnsafe())
+      const first: Fiber.Fiber<void, unknown> = yield* inBackground(
+        jobs.work((_, job) => job.step("a", Effect.tap(note("first"), Effect.forkDetach(stop))))
+      )
+      yield* run(Effect.andThen(jobs.add("", { id: "a" }), Fiber.await(first)))
+      yield* inBackground(jobs.work((_, job) => job.step("a", note("second"))))
+      assert.deepStrictEqual([yield* run(jobs.result("a")), seen], [1, ["first"]])
+    }))
+
+  it.effect("waits for room in a full store, without another attempt", () =>
+    Effect.gen(function*() {
+      const { queue, store } = yield* startQueuesWith({ size: 1, storeBytesMax: 1 << 20 })
+      const jobs = yield* queue({ attempts: 1 })
+      yield* run(Effect.andThen(jobs.add("", { id: "a" }), fill(store)))
+      let runs = 0
+      const large = Effect.sync(() => `${++runs}`.repeat(300_000))
+      yield* inBackground(jobs.work((_, job) => Effect.map(job.step("a", large), (text) => text[0])))
+      yield* TestClock.adjust("5 seconds")
+      assert.deepInclude(Option.getOrThrow(yield* run(jobs.get("a"))), { state: "running" })
+      yield* run(store.deleteRange({ prefix: "filler/" }))
+      assert.strictEqual(yield* run(jobs.result("a")), "1")
+    }))
+
+  it.effect("does not run with servers of feature level 3, and says why", () =>
+    Effect.gen(function*() {
+      const { jobs, note, seen } = yield* startWith({ stateMachine: storeUpTo(() => 3) })
+      yield* inBackground(jobs.work((_, job) => job.step("a", note("runs"))))
+      assert.include((yield* Effect.flip(run(jobs.run("")))).message, "steps need feature level 4; upgrade")
+      assert.isEmpty(seen)
+    }))
+})
+
+describe("the transaction of a job", { tags: "slow" }, () => {
+  it.effect("has the errors of its body and its database, and a failed one leaves nothing", () =>
+    Effect.gen(function*() {
+      const { jobs, shop } = yield* startWith({ databases })
+      yield* inBackground(jobs.work((_, job) => {
+        const book = (n: number) =>
+          job.transaction(
+            "book",
+            shop,
+            (tx) =>
+              Effect.andThen(
+                tx.run("insert into t values (?)", [n]),
+                n === 1 ? Effect.fail("sold out" as const) : Effect.succeed(n)
+              )
+          )
+        expectTypeOf(book).returns.toEqualTypeOf<Effect.Effect<number, "sold out" | Database.SqlFailure | StepError>>()
+        return Effect.tap(Effect.catch(book(1), () => book(2)), job.sleep("nap", 10))
+      }))
+      assert.strictEqual(yield* run(jobs.run("")), 2)
+      assert.deepStrictEqual(yield* run(shop.all("select n from t")), [{ n: 2 }])
+    }))
+
+  it.effect("lets no further step run once it has found that the job is lost", () =>
+    Effect.gen(function*() {
+      const { jobs, note, seen, shop, store } = yield* startWith({ databases })
+      yield* inBackground(jobs.work((_, job) =>
+        job.transaction("book", shop, () =>
+          Effect.all([store.deleteRange({ prefix: keysOf("jobs").running }), note("lost")], { discard: true }))
+          .pipe(
+            Effect.catch(() =>
+              job.step("refund", note("refund"))
+            ),
+            Effect.uninterruptible
+          )
+      ))
+      yield* run(jobs.add(""))
+      yield* TestClock.adjust("3 seconds")
+      assert.deepStrictEqual(seen, ["lost"])
+    }))
+
+  it.effect("uses no attempt in an outage", () =>
+    Effect.gen(function*() {
+      const { cluster, jobs, shop } = yield* startWith({ databases })
+      const [server = ""] = cluster.ids
+      const outage = Effect.andThen(
+        cluster.crash(server),
+        Effect.forkDetach(Effect.delay(cluster.restart(server), "40 seconds"))
+      )
+      yield* inBackground(jobs.work((_, job) =>
+        Effect.all([
+          job.step("a", Effect.void),
+          outage,
+          job.transaction("book", shop, (tx) => tx.run("insert into t values (1)"))
+        ], { discard: true }), { ttl: "5 minutes" }))
+      yield* run(Effect.andThen(shop.all("select n from t"), jobs.add("", { id: "a" })))
+      yield* TestClock.adjust("50 seconds")
+      yield* run(jobs.result("a"))
+      assert.lengthOf(yield* run(shop.all("select n from t")), 1)
+    }))
+})

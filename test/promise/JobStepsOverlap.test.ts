@@ -1,0 +1,123 @@
+/** Steps that overlap, contain each other or outlast their attempt, and jobs that run again. */
+import { AsyncLocalStorage } from "node:async_hooks"
+import { assert, describe, it } from "vitest"
+import { failure, start } from "./jobCluster.ts"
+
+describe("a race of steps", () => {
+  it("keeps its winner in later runs, when the loser has ended too", async () => {
+    const { advance, jobs, seen, titan } = await start()
+    void titan.queue("parts").work(() => 1)
+    void jobs.work(async (kind, job) => {
+      const deadline = () => job.sleep("deadline", "10 seconds").then(() => "late")
+      const rivals = {
+        message: () => [job.waitFor("yes"), deadline()],
+        step: () => [job.step("slow", () => titan.clock.sleep("20 seconds")), deadline()],
+        children: () => [deadline(), job.waitForChildren("all", [{ queue: "parts", payload: 1 }]).then(() => "done")],
+        chain: () => [deadline(), job.step("a", () => 1).then(() => job.step("b", () => "done"))]
+      }
+      const winner = await Promise.race(rivals[kind as keyof typeof rivals]())
+      await job.step(`after ${winner}`, () => seen.push(`${kind} ${winner}`))
+      await job.sleep("settle", "1 hour")
+    }, { concurrency: 4 })
+    await jobs.addMany(["message", "step", "children", "chain"].map((id) => ({ id, payload: id })))
+    await advance("1 minute")
+    await jobs.send("message", "yes", "in time")
+    await advance("2 hours")
+    assert.sameMembers(seen, ["message late", "step late", "children done", "chain done"])
+    assert.deepInclude(await jobs.counts(), { delayed: 0, failed: 0 })
+  })
+
+  it("warns if slow work outside a step follows, because its loser takes the job away", async () => {
+    const lines: Array<unknown> = []
+    const { advance, jobs, titan } = await start({ log: (line) => void lines.push(line) })
+    void jobs.work(async (hasStep, job) => {
+      await Promise.race([job.waitFor("never"), job.step("quick", () => 1)])
+      await titan.clock.sleep("5 seconds")
+      if (hasStep) await job.step("late", () => 1)
+    })
+    await jobs.addMany([{ payload: true }, { payload: false }])
+    await advance("1 minute")
+    assert.lengthOf(lines.filter((line) => JSON.stringify(line).includes("gone on after it left to wait")), 2)
+  })
+})
+
+describe("a step beside others", () => {
+  it("is stored although another one fails the attempt, but holds it for at most 30 seconds", async () => {
+    const { advance, jobs, seen, titan } = await start()
+    void jobs.work((ms, job) =>
+      Promise.all([
+        job.step("slow", () => (seen.push(ms), titan.clock.sleep(job.attempt === 1 ? ms : 0))),
+        job.step("flaky", () => job.attempt === 1 ? Promise.reject(new Error("no connection")) : 1)
+      ]), { concurrency: 2 })
+    await jobs.addMany([{ payload: 5000 }, { payload: 100_000 }])
+    await advance("40 seconds")
+    assert.deepStrictEqual(seen, [5000, 100_000, 100_000])
+  })
+
+  it("causes no unhandled rejection if its attempt ends before the work awaits it", async () => {
+    const { advance, jobs, seen, titan } = await start()
+    void jobs.work(async (isStuck, job) => {
+      void job.step("forgotten", () => titan.clock.sleep("5 seconds").then(() => seen.push(isStuck)))
+      const answer = job.waitFor("answer")
+      if (isStuck) await job.step("stuck", () => titan.clock.sleep("1 minute")).then(() => answer)
+    })
+    await jobs.addMany([{ payload: false }, { payload: true, timeLimit: "2 seconds", attempts: 1 }])
+    await advance("2 minutes")
+    assert.deepStrictEqual(seen, [false, true])
+  })
+})
+
+describe("the work of a step", () => {
+  it("has the asynchronous context of its caller", async () => {
+    const [{ advance, jobs, seen }, request] = [await start(), new AsyncLocalStorage<number>()]
+    void jobs.work((n, job) => request.run(n, () => job.step("a", () => seen.push([n, request.getStore()]))), {
+      concurrency: 2
+    })
+    await jobs.addMany([{ payload: 1 }, { payload: 2 }])
+    await advance("1 second")
+    assert.sameDeepMembers(seen, [[1, 1], [2, 2]])
+  })
+
+  it("can have steps, but can't wait", async () => {
+    const { jobs } = await start()
+    void jobs.work((waits, job) =>
+      job.step<unknown>("outer", () => waits ? job.sleep("nap", "3 days") : job.step("in", () => 7))
+    )
+    assert.strictEqual(await jobs.run(false), 7)
+    assert.match(await failure(jobs.run(true)), /after 1 attempt: .*can't wait inside a step; move "nap"/)
+  })
+})
+
+describe("a job that runs again", () => {
+  it("keeps its steps after `retry` if it has failed, and begins anew if it has completed", async () => {
+    const { jobs, seen, titan } = await start()
+    void titan.queue("parts").work(() => seen.push("child"))
+    let isBroken = true
+    void jobs.work(async (_, job) => {
+      await job.step("charge", () => seen.push("charge"))
+      await job.waitForChildren("all", [{ queue: "parts", payload: 1 }])
+      if (isBroken) throw new Error("broken")
+    })
+    assert.match(await failure(jobs.run(1, { id: "a", attempts: 1 })), /broken/)
+    isBroken = false
+    for (const expected of [["charge", "child"], ["charge", "child", "charge", "child"]]) {
+      await jobs.retry("a")
+      await jobs.result("a")
+      assert.deepStrictEqual(seen, expected)
+    }
+  })
+
+  it("runs only the new steps of a deployment that adds, removes and reorders them", async () => {
+    const { advance, jobs, seen } = await start()
+    let names = ["a", "b", "c"]
+    void jobs.work(async (_, job) => {
+      for (const name of names) await job.step(name, () => seen.push(name))
+      await job.sleep("settle", names.includes("new") ? "300 days" : "1 hour")
+    })
+    await jobs.add(1, { id: "a" })
+    await advance("1 minute")
+    names = ["c", "new", "a"]
+    await advance("1 hour")
+    assert.deepStrictEqual([seen, (await jobs.get("a"))?.state], [["a", "b", "c", "new"], "completed"])
+  })
+})
