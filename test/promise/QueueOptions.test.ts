@@ -27,6 +27,17 @@ describe("debounce", () => {
     assert.deepStrictEqual(await leftKeys(), [])
   })
 
+  it("gives its result to an earlier run, whose job a plain add has replaced", async () => {
+    const { advance, jobs } = await start()
+    void jobs.work((text) => `${text}!`)
+    const options = { debounce: "a", delay: "10 seconds" } as const
+    const result = jobs.run("first", options).catch((error: Error) => error.name)
+    await advance("1 second")
+    await jobs.add("second", options)
+    await advance("1 minute")
+    assert.strictEqual(await result, "second!")
+  })
+
   it("is refused beside an id, in a flow and in a list", async () => {
     const { jobs, leftKeys } = await start()
     assert.include(await failure(jobs.add(1, { debounce: "a", id: "b" })), "not both")
@@ -83,6 +94,20 @@ describe("a failed child", () => {
     assert.deepStrictEqual(await jobs.result("root"), ["root", ["middle", ["bad"]], ["late"]])
   })
 
+  it("fails no parent again after both were retried, although the leader follows many retries late", async () => {
+    const { advance, jobs, titan } = await start()
+    const parts = titan.queue("parts")
+    const bad = { queue: "parts", payload: 1, attempts: 1 }
+    for (let i = 0; i < 300; i++) await jobs.add(i, { children: [bad], onChildFailure: "fail", priority: i })
+    void parts.work(() => Promise.reject(new Error("down")), { concurrency: 50 })
+    void jobs.work(() => 1, { concurrency: 50 })
+    await advance("5 seconds")
+    await parts.pause()
+    assert.deepStrictEqual(await Promise.all([parts.retryFailed(), jobs.retryFailed()]), [300, 300])
+    await advance("5 seconds")
+    assert.deepInclude(await jobs.counts(), { failed: 0, delayed: 300 })
+  })
+
   it("is passed over with continue, and stays a failed job", async () => {
     const { jobs } = await startFlows()
     const result = await jobs.run("root", { children, onChildFailure: "continue" })
@@ -96,6 +121,57 @@ describe("a failed child", () => {
     await jobs.addMany([{ payload: "adds", id: "fails", onChildFailure: "fail" }, { payload: "adds", id: "waits" }])
     await advance("5 seconds")
     assert.deepStrictEqual([(await jobs.get("fails"))?.state, (await jobs.get("waits"))?.state], ["failed", "delayed"])
+  })
+})
+
+describe("the children that a running job has added", () => {
+  const slow = (length: number) => Array.from({ length }, () => ({ payload: "slow", delay: 3_600_000 }))
+
+  it("go with it, although its id is used again at once", async () => {
+    const { advance, jobs } = await start()
+    void jobs.work((name, job) =>
+      name === "quick" ? name : job.waitForChildren("all", name === "first" ? slow(300) : [{ payload: "quick" }])
+    )
+    await jobs.add("first", { id: "a" })
+    await advance("5 seconds")
+    await jobs.cancel("a")
+    await jobs.add("second", { id: "a" })
+    await advance("5 seconds")
+    assert.deepInclude(await jobs.counts(), { delayed: 0, completed: 1 })
+    assert.deepStrictEqual(await jobs.result("a"), ["quick"])
+  })
+
+  it("are removed if it completes without them, and its own parent gets its result", async () => {
+    const { jobs, leftKeys } = await start()
+    void jobs.work((name, job) =>
+      name === "root"
+        ? job.children
+        : Promise.race([job.waitForChildren("all", slow(1)), job.sleep("limit", "10 seconds").then(() => "late")])
+    )
+    assert.deepStrictEqual(await jobs.run("root", { id: "root", children: [{ payload: "races" }] }), ["late"])
+    await jobs.remove("root")
+    assert.deepStrictEqual(await leftKeys(), [])
+  })
+})
+
+describe("a job that sleeps", () => {
+  const startSleeping = async () => {
+    const all = await start()
+    void all.jobs.work(async (_, job) => {
+      for (let i = 0; i < 20; i++) await job.step(`step ${i}`, () => i)
+      await job.sleep("rest", "1 hour")
+    })
+    return all
+  }
+
+  it.each(["remove", "cancel", "drain", "delete", "expiry"] as const)("leaves no key behind after %s", async (end) => {
+    const { advance, jobs, leftKeys } = await startSleeping()
+    await jobs.add(1, { id: "a/b", keep: "1 minute", group: "g" })
+    await advance("5 seconds")
+    await jobs.send("a/b", "unasked", 1)
+    await advance("5 seconds")
+    await (end === "expiry" ? advance("2 hours") : end === "drain" || end === "delete" ? jobs[end]() : jobs[end]("a/b"))
+    assert.deepStrictEqual(await leftKeys(), [])
   })
 })
 

@@ -79,7 +79,12 @@ export class JobIndex {
     if (at === 0) return
     if (key.startsWith("logs/", at) || (change === -1 && this.#logs.size > 0)) this.#noteForLogs(key, at, change)
     if (key.startsWith("jobs/", at) || key.startsWith("steps/", at)) return
-    if (key.startsWith("running/", at)) return void (change === -1 && !this.isWorking && this.news.lost.push(key))
+    if (key.startsWith("running/", at)) {
+      if (change !== -1 || this.isWorking) return
+      this.news.lost.push(key)
+      // The job may have kept others waiting, by `totalConcurrency`.
+      return void this.news.offering.add(key.slice(0, at))
+    }
     if (isWorkerKey(key)) this.workerBytes += after - before
     if (key.startsWith("limit", at)) this.news.offering.add(key.slice(0, at))
     if (key.startsWith("waiting/", at)) {

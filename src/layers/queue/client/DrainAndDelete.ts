@@ -125,7 +125,9 @@ const stop = Effect.fnUntraced(function*({ keys, store }: Queue, force: boolean)
   const needsNone = (yield* Lookup.hasWorkers(store, keys)) ? keys.running : keys.workers
   const ifIdle = (...operations: ReadonlyArray<Txn.Operation<unknown>>) => {
     const conditions = force ? [] : [Txn.createRevision({ prefix: needsNone }).is(0)]
-    return store.txn(Txn.if(...conditions).then(...operations).else(count(keys.running)))
+    // A schedule would otherwise add jobs behind this revision.
+    const schedules = [keys.schedules, keys.due].map((prefix) => Txn.delete({ prefix }))
+    return store.txn(Txn.if(...conditions).then(...operations, ...schedules).else(count(keys.running)))
   }
   const stopped = yield* Effect.catchIf(ifIdle(Txn.put(keys.paused, "")), isRefused, () => ifIdle(count(keys.paused)))
   if (!stopped.succeeded) return yield* new QueueBusy({ queue: keys.name, running: stopped.results[0].count })

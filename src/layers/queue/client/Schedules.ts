@@ -61,7 +61,7 @@ const replace = Effect.fnUntraced(function*(
       Txn.if(Txn.revision(key).is(entry?.revision ?? 0)).then(
         after === undefined ? Txn.delete(key) : Txn.put(key, encodeSchedule(after)),
         ...isMoved && before ? [Txn.delete(keys.dueAt(before.nextMs, name))] : [],
-        ...isMoved && after ? [Txn.put(keys.dueAt(after.nextMs, name), "")] : []
+        ...after ? [Txn.put(keys.dueAt(after.nextMs, name), "")] : []
       )
     )
     if (changed.succeeded) return before !== undefined

@@ -26,6 +26,8 @@ export interface Member {
   readonly isBrief?: boolean | undefined
   /** Counts from feature level 4 on. */
   readonly onChildFailure?: OnChildFailure | undefined
+  /** The revision at which the job was added, if only its own attempt has begun this flow. */
+  readonly since?: number | undefined
   /** The root has this until the last part of the flow has arrived. No job begins before. */
   readonly open?: { readonly token: string; readonly atMs: number } | undefined
 }

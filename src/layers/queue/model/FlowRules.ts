@@ -111,8 +111,12 @@ export class FlowRules {
       const blocked = store.get(member.blocked)
       return { queue, id, member, keys, blocked, ended: undefined, state: blocked ? "present" : "removed" }
     }
+    const job = store.get(keys.job(id))
+    if (store.level >= 4 && job !== undefined && job.createRevision !== (member.since ?? job.createRevision)) {
+      return { queue, id, member, keys, blocked: undefined, ended: undefined, state: "removed" }
+    }
     const ended = store.get(keys.endOf(id))
-    const state = store.get(keys.job(id)) ? "present" : ended ? "completed" : "removed"
+    const state = job ? "present" : ended ? "completed" : "removed"
     return { queue, id, member, keys, blocked: undefined, ended, state }
   }
 
@@ -134,11 +138,13 @@ export class FlowRules {
     if (outerParents(parent, jobs).length < jobs.length || !jobs.every((job) => isSame(parent, job.parent))) {
       throw notTree()
     }
-    const running = store.get(this.#queue(parent.queue).keys.runningAt(worker, parent.id))
+    const { keys } = this.#queue(parent.queue)
+    const running = store.get(keys.runningAt(worker, parent.id))
     if (running?.createRevision !== revision) return { _tag: "FlowGone" }
     const missing = jobs.filter((job) => [own.pending, own.done].every((at) => !store.get(childKey(at, indexOf(job)))))
-    const member = this.#member(parent) ?? { root: parent, children: 0 }
-    const refusal = this.#refuseIds(missing, member.blocked !== undefined)
+    const found = this.find(parent)
+    const member = found?.member ?? { root: parent, children: 0, since: store.get(keys.job(parent.id))?.createRevision }
+    const refusal = this.#refuseIds(missing, found?.state === "removed")
     if (refusal !== undefined) return refusal
     const children = Math.max(member.children, ...jobs.map((job) => indexOf(job) + 1))
     const onChildFailure = decodeHeader(running.value).options?.onChildFailure
@@ -194,7 +200,9 @@ export class FlowRules {
     // After a removal, a later flow can have a parent with the same id.
     const waiter = parent && link && textOf(link.value) === encodeChild(ref) ? this.find(parent) : undefined
     if (job.state !== "present") return this.#hasPending(job) ? undefined : this.#end(job, waiter)
-    if (waiter?.state === "removed" || (open !== undefined && Math.abs(this.#timeMs - open.atMs) > flowOpenMs)) {
+    // A job can complete without the children that it has added.
+    const isOrphan = waiter?.state === "removed" || (waiter?.state === "completed" && store.level >= 4)
+    if (isOrphan || (open !== undefined && Math.abs(this.#timeMs - open.atMs) > flowOpenMs)) {
       return this.#remove(job, place)
     }
     if (parent !== undefined && waiter?.state === "present" && job.ended && this.#does(waiter, "continue")) {
@@ -221,18 +229,23 @@ export class FlowRules {
     return this.#store.level >= 4 && member.onChildFailure === onChildFailure
   }
 
+  /** The leader may not have followed a retry yet. It then comes back for the other failed jobs. */
+  #failedBelow(job: JobRef): JobRef | undefined {
+    const [failed] = this.#store.first(flowKeysOf(job).failed, 1).map(({ value }) => this.find(decodeChild(value)))
+    return failed?.state === "present" && failed.ended !== undefined ? failed : undefined
+  }
+
   /** Lets a job run if its flow is complete and its children have ended, or fails it with one. */
   #unblock(job: Found): void {
     const [store, { blocked, id, keys, member }] = [this.#store, job]
     const held = blocked ?? Steps.suspendedPlace(store, keys, id, "for children")
-    const [failed] = held && this.#does(job, "fail") ? store.first(flowKeysOf(job).failed, 1) : []
+    const failed = held && this.#does(job, "fail") ? this.#failedBelow(job) : undefined
     if (held === undefined || (failed === undefined && this.#hasPending(job))) return
     if (this.#member(member.root)?.open !== undefined) return
     store.delete(held.key)
     if (blocked !== undefined) store.put(flowKeysOf(job).member, encodeMember({ ...member, blocked: undefined }))
     if (failed !== undefined) {
-      const child = decodeChild(failed.value)
-      const error = `job ${JSON.stringify(child.id)} of queue ${JSON.stringify(child.queue)} below it has failed`
+      const error = `job ${JSON.stringify(failed.id)} of queue ${JSON.stringify(failed.queue)} below it has failed`
       return this.#queue(job.queue).moves.fail(id, decodeHeader(held.value), error, this.#timeMs)
     }
     if (blocked === undefined) return this.#release(job, undefined, held.value)

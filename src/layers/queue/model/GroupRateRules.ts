@@ -5,8 +5,9 @@
  */
 import { keyBytesMax } from "../../kv/model/Limits.ts"
 import { unescape } from "../../kv/ReservedPrefixes.ts"
+import { hasCoordinator } from "./GroupRules.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
-import { rateLimitsReadMax } from "./Limits.ts"
+import { clockStepMs, rateLimitsReadMax } from "./Limits.ts"
 import { type QueueKeys, splitKey } from "./QueueKeys.ts"
 import { textOf } from "./QueueRecords.ts"
 import { countsMs } from "./RateLimitRules.ts"
@@ -17,28 +18,38 @@ interface Rate {
 }
 
 /** Returns the lowest rate that a worker has. */
-export const inForce = (store: Keys, keys: QueueKeys): Rate | undefined =>
-  (store.level < 4 ? [] : store.first(keys.groupRates, rateLimitsReadMax)).map(({ key }) => {
-    const [jobs, perMs] = splitKey(keys.groupRates, key).part.split("-").map(Number)
-    return { jobs: jobs || 1, perMs: perMs || 1 }
-  }).toSorted((a, b) => a.jobs / a.perMs - b.jobs / b.perMs)[0]
+export const inForce = (store: Keys, keys: QueueKeys): Rate | undefined => {
+  const rates: Array<Rate> = []
+  let [next] = store.level < 4 ? [] : store.first(keys.groupRates, 1)
+  while (next !== undefined && rates.length < rateLimitsReadMax && !hasCoordinator(store, keys)) {
+    const { part } = splitKey(keys.groupRates, next.key)
+    const [jobs, perMs] = part.split("-").map(Number)
+    rates.push({ jobs: jobs || 1, perMs: perMs || 1 })
+    next = store.first(keys.groupRates, 1, `${keys.groupRates}${part}0`)[0]
+  }
+  return rates.toSorted((a, b) => a.jobs / a.perMs - b.jobs / b.perMs)[0]
+}
+
+/** A rate with another time counts from 0. */
+const startsOf = (keys: QueueKeys, group: string, { perMs }: Rate): string => `${keys.startsOf(group)}${perMs}-`
 
 /** Returns the number of jobs of a group that may begin now. */
 export const left = (store: Keys, keys: QueueKeys, group: string, rate: Rate | undefined): number =>
-  rate === undefined ? Infinity : rate.jobs - store.count(keys.startsOf(group))
+  rate === undefined ? Infinity : rate.jobs - store.count(startsOf(keys, group, rate))
 
 /** Counts a start, or returns false if the group must wait. `position` is unique in the command. */
 export const start = (store: Keys, keys: QueueKeys, group: string, rate: Rate, position: number): boolean => {
   if (left(store, keys, group, rate) <= 0) return false
-  store.put(`${keys.startsOf(group)}${store.revision}-${position}`, "")
+  store.put(`${startsOf(keys, group, rate)}${store.revision}-${position}`, "")
   return true
 }
 
+/** Gives a start its time, and a new one after the clock was set back. */
 export const stamp = (store: Keys, keys: QueueKeys, { key, value }: Stored, timeMs: number): void => {
-  if (store.level < 4 || value.length > 0) return
+  if (store.level < 4 || (value.length > 0 && !(Number(textOf(value)) > timeMs + clockStepMs))) return
+  const { id } = splitKey(keys.starts, key)
   store.put(key, String(timeMs))
-  const endMs = timeMs + countsMs(inForce(store, keys)?.perMs ?? 0)
-  store.put(keys.expiringAt(endMs, `start/${splitKey(keys.starts, key).id}`), key)
+  store.put(keys.expiringAt(timeMs + countsMs(Number.parseInt(id) || 0), `start/${id}`), key)
 }
 
 /** Deletes the start that a key below `expiring` names. */

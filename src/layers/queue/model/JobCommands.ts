@@ -126,8 +126,11 @@ export interface BulkResult {
   readonly last?: string
 }
 
-/** A schedule whose key below `due` has `dueMs`. Only the leader knows time zones. */
-const firing = struct({ name: text, revision: count, dueMs: count, nextMs: count })
+/**
+ * Moves a schedule on from its `key` below `due`. Only the leader knows time zones. Without
+ * `nextMs`, the schedule is gone or damaged. With `isEarly`, its time has not come.
+ */
+const firing = struct({ key: text, revision: count }, { nextMs: count, isEarly: flag })
 export type Firing = TypeOf<typeof firing>
 
 const action = union({

@@ -6,7 +6,7 @@ import { Buffer } from "node:buffer"
 import type { Firing, NewJob } from "./JobCommands.ts"
 import type { Keys } from "./JobMoves.ts"
 import { timeMax } from "./Limits.ts"
-import { type QueueKeys, scheduledId } from "./QueueKeys.ts"
+import { type QueueKeys, scheduledId, splitKey, timeIn } from "./QueueKeys.ts"
 import { textOf } from "./QueueRecords.ts"
 
 export interface ScheduleRecord {
@@ -26,17 +26,18 @@ export const decodeSchedule = (value: Uint8Array): ScheduleRecord => {
 
 /** Moves schedules on to their next time, and returns their jobs. */
 export const fire = (store: Keys, keys: QueueKeys, firings: ReadonlyArray<Firing>): ReadonlyArray<NewJob> =>
-  firings.flatMap(({ dueMs, name, nextMs, revision }) => {
+  firings.flatMap(({ isEarly, key, nextMs, revision }) => {
+    const [dueMs, name] = [timeIn(keys.due, key), splitKey(keys.due, key).id]
     const stored = store.get(keys.schedules + name)
     // The schedule has changed since the leader has read it.
-    if ((stored?.revision ?? 0) !== revision) return []
-    store.delete(keys.dueAt(dueMs, name))
+    if ((stored?.revision ?? 0) !== revision || !key.startsWith(keys.due)) return []
+    store.delete(key)
     const schedule = stored && decodeSchedule(stored.value)
-    if (schedule?.nextMs !== dueMs) return []
+    if (schedule?.nextMs !== dueMs || nextMs === undefined) return []
     store.put(keys.schedules + name, encodeSchedule({ ...schedule, nextMs }))
     if (nextMs < timeMax) store.put(keys.dueAt(nextMs, name), "")
     const id = scheduledId(name, dueMs)
     // A schedule that was stored anew, or a clock that was set back, can repeat a time.
-    if (store.get(keys.job(id)) ?? store.get(keys.endOf(id))) return []
+    if (isEarly ?? store.get(keys.job(id)) ?? store.get(keys.endOf(id))) return []
     return [{ id, element: Buffer.from(schedule.payload), ticket: Buffer.from(schedule.header) }]
   })

@@ -2,32 +2,47 @@
 import * as Result from "effect/Result"
 import { Occurrences } from "../../cron/CronSchedule.ts"
 import { type JobCommand, toCommands, weightOf } from "../model/JobCommands.ts"
-import type { Keys } from "../model/JobMoves.ts"
+import type { Keys, Stored } from "../model/JobMoves.ts"
 import { jobsMax, timeMax } from "../model/Limits.ts"
 import { type QueueKeys, splitKey, timeIn } from "../model/QueueKeys.ts"
 import { decodeSchedule } from "../model/ScheduleRules.ts"
 
-/** A damaged schedule ends. */
-const nextAfter = (value: Uint8Array, nowMs: number): number => {
-  const next = Result.try(() => new Occurrences(JSON.parse(decodeSchedule(value).times)).after(nowMs))
-  return Math.min(timeMax, Result.getOrElse(next, () => timeMax))
+/** A clock that is set back by less leaves schedules alone, so that they repeat no time. */
+const setBackMs = 3_600_000
+
+const scheduleOf = (store: Keys, keys: QueueKeys, key: string): Stored | undefined =>
+  store.get(keys.schedules + splitKey(keys.due, key).id)
+
+const nextAfter = (stored: Stored | undefined, ms: number): number | undefined =>
+  stored && Result.getOrUndefined(
+    Result.try(() => Math.min(timeMax, new Occurrences(JSON.parse(decodeSchedule(stored.value).times)).after(ms)))
+  )
+
+/** Returns the command for the first of these keys. After an outage, a schedule adds one job. */
+const moving = (store: Keys, keys: QueueKeys, timeMs: number, due: ReadonlyArray<string>): JobCommand | undefined => {
+  const found = due.map((key) => ({ key, stored: scheduleOf(store, keys, key) }))
+  // A schedule changes five keys.
+  const [part] = toCommands(found, ({ stored }) => stored?.value.length ?? 0, ({ key }) => 2 * weightOf(key))
+  const schedules = part?.map(({ key, stored }) => {
+    const [nextMs, isEarly] = [nextAfter(stored, timeMs), timeIn(keys.due, key) > timeMs]
+    return {
+      key,
+      revision: stored?.revision ?? 0,
+      ...(nextMs !== undefined && { nextMs }),
+      ...(isEarly && { isEarly })
+    }
+  })
+  return schedules && { queue: keys.name, timeMs: Math.max(0, Math.floor(timeMs)), action: { _tag: "Fire", schedules } }
 }
 
-/** Returns the next command. After an outage, a schedule adds one job for all its missed times. */
 export const dueSchedules = (store: Keys, keys: QueueKeys, timeMs: number): JobCommand | undefined => {
-  const isDue = ({ key }: { readonly key: string }): boolean => timeIn(keys.due, key) <= timeMs
+  const isDue = ({ key }: Stored): boolean => timeIn(keys.due, key) <= timeMs
   if (store.level < 4 || !store.first(keys.due, 1).some(isDue)) return undefined
-  const due = store.first(keys.due, jobsMax).filter(isDue).map(({ key }) => {
-    const name = splitKey(keys.due, key).id
-    return { key, name, stored: store.get(keys.schedules + name) }
-  })
-  // A schedule changes five keys.
-  const [part = []] = toCommands(due, ({ stored }) => stored?.value.length ?? 0, ({ key }) => 2 * weightOf(key))
-  const schedules = part.map(({ key, name, stored }) => ({
-    name,
-    revision: stored?.revision ?? 0,
-    dueMs: timeIn(keys.due, key),
-    nextMs: stored === undefined ? 0 : nextAfter(stored.value, timeMs)
-  }))
-  return { queue: keys.name, timeMs: Math.max(0, Math.floor(timeMs)), action: { _tag: "Fire", schedules } }
+  return moving(store, keys, timeMs, store.first(keys.due, jobsMax).filter(isDue).map(({ key }) => key))
+}
+
+/** Returns the command that brings a schedule back from a time that a wrong clock has given it. */
+export const correction = (store: Keys, keys: QueueKeys, timeMs: number, key: string): JobCommand | undefined => {
+  const isFar = (nextAfter(scheduleOf(store, keys, key), timeMs + setBackMs) ?? Infinity) < timeIn(keys.due, key)
+  return store.level >= 4 && isFar ? moving(store, keys, timeMs, [key]) : undefined
 }

@@ -94,8 +94,9 @@ const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArr
     case "Debounce":
       return addedJob(queue, action.job)
     case "Fire":
-      return action.schedules.map(({ name }) => {
+      return action.schedules.map(({ key }) => {
         const keys = keysOf(queue)
+        const name = splitKey(keys.due, key).id
         return added(keys.job(name), removed(state, keys.schedules + name).before + recordBytes)
       })
     case "Send":

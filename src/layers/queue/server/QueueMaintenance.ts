@@ -24,7 +24,7 @@ import { clockStepMs, flowPartMax, jobsMax } from "../model/Limits.ts"
 import { keysOf, type QueueKeys, rootOf, splitKey, timeIn } from "../model/QueueKeys.ts"
 import { textOf, workerOfReceiver } from "../model/QueueRecords.ts"
 import * as RateLimits from "../model/RateLimitRules.ts"
-import { dueSchedules } from "./DueSchedules.ts"
+import { correction, dueSchedules } from "./DueSchedules.ts"
 import { firstKeys, keysIn } from "./JobExecution.ts"
 import type { WorkerConnections } from "./WorkerConnections.ts"
 
@@ -117,7 +117,7 @@ const watchClock = Effect.fnUntraced(function*({ queues }: Maintainer) {
     const nowMs = clock.currentTimeMillisUnsafe()
     const isSetBack = nowMs < latestMs - clockStepMs / 2
     for (const { farMs = Infinity, isDue, keys, toCheck } of queues.values()) {
-      if (isSetBack) toCheck.add(keys.delayed)
+      if (isSetBack) toCheck.add(keys.delayed).add(keys.starts).add(keys.due)
       if ((isSetBack || farMs <= nowMs + watchMs) && isDue.openUnsafe() && ++woken % 64 === 0) yield* Effect.yieldNow
     }
     latestMs = nowMs
@@ -160,10 +160,18 @@ const maintain = Effect.fnUntraced(function*(maintainer: Maintainer, queue: Queu
   }
 })
 
+const correctSchedules = Effect.fnUntraced(function*({ leader, pace, store }: Maintainer, keys: QueueKeys) {
+  for (const { key } of keysBelow(store, keys.due)) {
+    const command = correction(keysIn(store.state), keys, yield* Clock.currentTimeMillis, key)
+    yield* command === undefined ? pace.withPermit(Effect.yieldNow) : propose(leader, command)
+  }
+})
+
 /** Looks after a queue until it has nothing to wait for. */
 const serve = Effect.fnUntraced(function*(maintainer: Maintainer, chores: Chores) {
   for (const { isDue, keys, toCheck } = chores;;) {
     isDue.closeUnsafe()
+    if (toCheck.delete(keys.due)) yield* correctSchedules(maintainer, keys)
     const some = [...toCheck]
     toCheck.clear()
     for (const chunk of Iterable.chunksOf(expand(maintainer, keys, some), jobsMax)) {

@@ -186,3 +186,19 @@ it.effect("a job is not completed if its work returns RetryLater instead of thro
     yield* TestClock.adjust("1 second")
     assert.strictEqual((yield* whileTimePasses(queue.counts)).delayed, 1)
   }))
+
+it.effect("a place that totalConcurrency gets back from a silent worker goes to an idle one", () =>
+  Effect.gen(function*() {
+    const { cluster, store } = yield* startCluster(1, { size: 1 })
+    const [queue, keys, done] = [yield* queueOver(cluster.client), keysOf("jobs"), new Array<string>()]
+    const held = [[keys.worker("silent"), ""], [keys.job("a"), "1"], [
+      keys.runningAt("silent", "a"),
+      "[1,1,1,3]"
+    ]] as const
+    for (const [key, value] of held) yield* whileTimePasses(store.put(key, value))
+    yield* inBackground(queue.work((text) => Effect.sync(() => void done.push(text)), { totalConcurrency: 1 }))
+    yield* Effect.andThen(whileTimePasses(queue.add("next")), TestClock.adjust("1 second"))
+    assert.deepStrictEqual(done, [])
+    yield* Effect.andThen(whileTimePasses(queue.cancel("a")), TestClock.adjust("1 second"))
+    assert.deepStrictEqual(done, ["next"])
+  }))

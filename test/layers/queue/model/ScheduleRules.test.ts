@@ -1,0 +1,98 @@
+/** Schedules that add jobs, with wrong clocks, damaged keys and a full quota. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
+import { Buffer } from "node:buffer"
+import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
+import { whileTimePasses as run } from "../../../../src/testing/TestCluster.ts"
+import { type ClusterOptions, inBackground, startQueuesWith } from "../QueueProcesses.ts"
+
+const keys = keysOf("jobs")
+
+const everyTenSeconds = "*/10 * * * * *"
+
+const start = Effect.fnUntraced(function*(options: ClusterOptions = {}) {
+  const { cluster, queue, store } = yield* startQueuesWith({ size: 1, ...options })
+  const jobs = yield* queue()
+  const index = Effect.map(run(store.put("mark", "")), ({ revision }) => revision)
+  return {
+    jobs,
+    store,
+    waitingAfter: (ms: number) =>
+      Effect.andThen(TestClock.adjust(ms), Effect.map(run(jobs.counts), ({ waiting }) => waiting)),
+    /** Returns the number of entries that the log gets in the next three seconds. */
+    newEntries: Effect.map(Effect.all([index, TestClock.adjust(3000), index]), ([from, , to]) => to - from - 1),
+    setClock: (byMs: number) => cluster.processes.forEach((server) => server.setWallClock(byMs))
+  }
+})
+
+describe("a schedule", () => {
+  it.effect("adds one job for a clock that jumps a year ahead, and goes on when the clock is right again", () =>
+    Effect.gen(function*() {
+      const { jobs, setClock, store, waitingAfter } = yield* start()
+      yield* run(jobs.schedule("a", everyTenSeconds, "text"))
+      setClock(365 * 86_400_000)
+      assert.strictEqual(yield* waitingAfter(3000), 1)
+      setClock(-365 * 86_400_000)
+      // The job for the tenth second exists already.
+      assert.deepStrictEqual([yield* waitingAfter(3000), yield* waitingAfter(15_000)], [1, 2])
+      assert.strictEqual((yield* run(store.range(keys.due))).count, 1)
+    }))
+
+  it.effect("repeats no time after the clock was set back a little", () =>
+    Effect.gen(function*() {
+      const { jobs, setClock, waitingAfter } = yield* start()
+      setClock(3_600_000)
+      yield* run(jobs.schedule("a", everyTenSeconds, "text"))
+      assert.strictEqual(yield* waitingAfter(20_000), 2)
+      yield* run(jobs.drain)
+      setClock(-15_000)
+      assert.deepStrictEqual([yield* waitingAfter(20_000), yield* waitingAfter(5000)], [0, 1])
+    }))
+
+  it.effect("is held up by no damaged key, and the leader comes to rest", () =>
+    Effect.gen(function*() {
+      const { jobs, newEntries, store, waitingAfter } = yield* start()
+      const due = ["", "x", "/", "1/a", "+1e99/a", "0000000000000001/gone", "0000000000000001/bad"]
+      yield* run(store.put(`${keys.schedules}bad`, "2\n{"))
+      yield* run(store.put(`${keys.schedules}large`, Buffer.concat([Buffer.from("1\n"), Buffer.alloc(400_000, 255)])))
+      for (const key of [...due, "0000000000000001/large"]) yield* run(store.put(keys.due + key, ""))
+      yield* TestClock.adjust(100)
+      assert.strictEqual(yield* newEntries, 0)
+      yield* run(jobs.schedule("a", everyTenSeconds, "text"))
+      assert.strictEqual(yield* waitingAfter(10_000), 1)
+    }))
+
+  it.effect("that an interrupted deletion has left is repaired by storing it again", () =>
+    Effect.gen(function*() {
+      const { jobs, store, waitingAfter } = yield* start()
+      yield* run(jobs.schedule("a", everyTenSeconds, "text"))
+      yield* run(store.deleteRange({ prefix: keys.due }))
+      yield* run(jobs.schedule("a", everyTenSeconds, "text"))
+      assert.strictEqual(yield* waitingAfter(10_000), 1)
+    }))
+
+  it.effect("waits in a full quota without writing to the log, and then adds one job", () =>
+    Effect.gen(function*() {
+      const { jobs, newEntries, waitingAfter } = yield* start({ quotas: ["queue:jobs=20000"] })
+      yield* run(jobs.schedule("a", everyTenSeconds, "x".repeat(3000)))
+      const full = yield* waitingAfter(80_000)
+      assert.isBelow(full, 6)
+      assert.strictEqual(yield* newEntries, 0)
+      assert.strictEqual((yield* run(Effect.flip(jobs.schedule("b", "0 9 * * *", "x".repeat(4000)))))._tag, "DiskFull")
+      yield* run(jobs.drain)
+      assert.strictEqual(yield* waitingAfter(1000), 1)
+    }))
+
+  it.effect("leaves nothing behind if it is due while its queue is deleted", () =>
+    Effect.gen(function*() {
+      const { jobs, store } = yield* start()
+      yield* run(Effect.forEach(["a", "b", "c"], (name) => jobs.schedule(name, "* * * * * *", "text")))
+      const [next] = yield* run(Stream.runCollect(jobs.schedules))
+      yield* TestClock.setTime(Number(next?.next) - 10)
+      yield* inBackground(jobs.delete())
+      yield* TestClock.adjust(700)
+      assert.deepStrictEqual((yield* run(store.range(keys.root))).items.map(({ key }) => key), [])
+    }))
+})
