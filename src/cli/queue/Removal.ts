@@ -35,6 +35,6 @@ export const deleteQueue = Command.make(
     )
 ).pipe(
   Command.withDescription(
-    "Remove all jobs of a queue, with their records and logs. Its workers go on. Exit code 3: jobs are running"
+    "Remove all jobs of a queue, with their records and logs, and its schedules. Its workers go on. Exit code 3: jobs are running"
   )
 )
