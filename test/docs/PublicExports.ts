@@ -49,7 +49,7 @@ export const exportsOf = (file: string): ReadonlyArray<Export> => {
     if (name !== undefined) return [{ file, line: i + 1, name, local: name, docstring: docstringAbove(lines, i) }]
     const pairs = renamed.exec(text)?.[1]
     if (pairs !== undefined) return renamedExports(file, lines, pairs)
-    const [, names, from] = passedOn.exec(lines.slice(i, i + 20).join(" ")) ?? []
+    const [, names, from] = passedOn.exec(lines.slice(i).join(" ")) ?? []
     if (from === undefined) {
       throw new Error(`${file}:${i + 1}: unknown form of export: ${text}`)
     }
