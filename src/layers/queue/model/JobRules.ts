@@ -174,7 +174,7 @@ export class Rules {
     const room = capacity - store.count(keys.runningAt(worker, ""))
     const limits = RateLimits.inForce(store, keys)
     const allowance = RateLimits.allowance(store, keys, limits)
-    const wanted = allowance === Infinity ? room + prefetch : Math.min(room, allowance)
+    const wanted = limits.length === 0 && allowance === Infinity ? room + prefetch : Math.min(room, allowance)
     const count = store.get(keys.paused) === undefined ? Math.min(wanted, this.#jobsMax) : 0
     const jobs: Array<DispatchedJob> = []
     const ofWorkers = count > 0 ? Groups.limitOfWorkers(store, keys) : undefined
@@ -196,7 +196,7 @@ export class Rules {
       if (group !== undefined && limit !== undefined && !this.#keepsTurn(next, group, limit)) continue
       // `#keepsTurn` may have withdrawn the job, also while it checked an earlier one.
       if (group !== undefined && store.level >= 4 && store.get(key) === undefined) continue
-      if (group !== undefined && rate !== undefined && !GroupRates.start(store, keys, group, rate, jobs.length)) {
+      if (group !== undefined && rate !== undefined && !GroupRates.start(store, keys, group, rate, this.moves.next++)) {
         this.#withdraw(Groups.toHolder(store, keys, next))
         continue
       }
