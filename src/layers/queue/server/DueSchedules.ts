@@ -1,7 +1,7 @@
 /** Finds the schedules whose time has come. Servers may differ in their time zones' rules. */
 import * as Result from "effect/Result"
 import { Occurrences } from "../../cron/CronSchedule.ts"
-import { type JobCommand, toCommands, weightOf } from "../model/JobCommands.ts"
+import { type Firing, type JobCommand, toCommands, weightOf } from "../model/JobCommands.ts"
 import type { Keys, Stored } from "../model/JobMoves.ts"
 import { jobsMax, timeMax } from "../model/Limits.ts"
 import { type QueueKeys, splitKey, timeIn } from "../model/QueueKeys.ts"
@@ -23,7 +23,7 @@ const moving = (store: Keys, keys: QueueKeys, timeMs: number, due: ReadonlyArray
   const found = due.map((key) => ({ key, stored: scheduleOf(store, keys, key) }))
   // A schedule changes five keys.
   const [part] = toCommands(found, ({ stored }) => stored?.value.length ?? 0, ({ key }) => 2 * weightOf(key))
-  const schedules = part?.map(({ key, stored }) => {
+  const toFiring = ({ key, stored }: typeof found[number]): Firing => {
     const [nextMs, isEarly] = [nextAfter(stored, timeMs), timeIn(keys.due, key) > timeMs]
     return {
       key,
@@ -31,7 +31,8 @@ const moving = (store: Keys, keys: QueueKeys, timeMs: number, due: ReadonlyArray
       ...(nextMs !== undefined && { nextMs }),
       ...(isEarly && { isEarly })
     }
-  })
+  }
+  const schedules = part?.map(toFiring)
   return schedules && { queue: keys.name, timeMs: Math.max(0, Math.floor(timeMs)), action: { _tag: "Fire", schedules } }
 }
 
