@@ -78,7 +78,7 @@ const run = <A>({ context, signal, steps }: Attempt, step: Effect.Effect<A, unkn
 }
 
 const functionProblem = (given: unknown, example: string): string | undefined =>
-  typeof given === "function" ? undefined : `a step takes a function, as in ${example}`
+  typeof given === "function" ? undefined : `wrong arguments; write ${example}`
 
 export const stepsOf = (attempt: Attempt): Steps => {
   const { context, mayBeCut, signal, steps } = attempt

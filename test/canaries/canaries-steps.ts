@@ -48,8 +48,8 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JS5",
     bug: "finished steps return in any order, so a race gets another winner",
     file: "src/layers/queue/client/JobSteps.ts",
-    find: "this.#pending.size === 1 ? []",
-    replace: "this.#pending.size > 0 ? []",
+    find: "() => this.#turnOf(key))",
+    replace: "() => Effect.yieldNow)",
     ...simulated,
     property: /^a step has one result/
   }

@@ -148,6 +148,7 @@ describe("a job that waits", () => {
     assert.deepInclude(await jobs.get("a"), { state: "delayed", at: undefined })
     await jobs.send("a", "no", "never")
     assert.deepStrictEqual([await jobs.result("a"), seen], ["never", ["slow"]])
+    assert.sameMembers((await jobs.get("a"))?.steps?.map(({ name }) => name) ?? [], ["slow", "nap", "no", "answer"])
   })
 })
 

@@ -58,6 +58,7 @@ describe("a step beside others", () => {
     const { advance, jobs, seen, titan } = await start()
     void jobs.work(async (isStuck, job) => {
       void job.step("forgotten", () => titan.clock.sleep("5 seconds").then(() => seen.push(isStuck)))
+      void job.sleep("forgotten too", "1 hour")
       const answer = job.waitFor("answer")
       if (isStuck) await job.step("stuck", () => titan.clock.sleep("1 minute")).then(() => answer)
     })
@@ -85,6 +86,16 @@ describe("the work of a step", () => {
     )
     assert.strictEqual(await jobs.run(false), 7)
     assert.match(await failure(jobs.run(true)), /after 1 attempt: .*can't wait inside a step; move "nap"/)
+  })
+})
+
+describe("a step with wrong arguments", () => {
+  it("says what it takes", async () => {
+    const { jobs } = await start()
+    void jobs.work(([method, ...given], job) => Reflect.apply(Reflect.get(job, method), job, given))
+    assert.include(await failure(jobs.run(["sleep", "3 days"])), "sleep takes a name and a time")
+    assert.include(await failure(jobs.run(["waitFor", "a", "1 hour"])), "must be an object")
+    assert.include(await failure(jobs.run(["transaction", "a", "shop"])), "write job.transaction(")
   })
 })
 

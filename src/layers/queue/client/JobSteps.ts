@@ -229,7 +229,8 @@ export class JobSteps {
   sleep(name: string, duration: Durations.Input): Effect.Effect<void, StepError> {
     return this.#waiting("sleep", name, (began) =>
       Effect.gen({ self: this }, function*() {
-        yield* refuseIf(Arguments.duration("the time to sleep", duration ?? null, "3 days"))
+        const example = `sleep takes a name and a time, as in job.sleep("settle", "3 days")`
+        yield* refuseIf(duration === undefined ? example : Arguments.duration("the time to sleep", duration, "3 days"))
         const wait = yield* this.#deadline("sleep", name, toMs(duration))
         yield* this.#wait(began, wait, (isDue) => Effect.succeed(isDue || undefined))
       }))

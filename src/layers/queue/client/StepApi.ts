@@ -80,7 +80,7 @@ export const checked = <A, E, R>(
 ): Effect.Effect<A, E | Unrecoverable, R> =>
   Effect.suspend((): Effect.Effect<A, E | Unrecoverable, R> => {
     const known = Object.fromEntries(names.map((name) => [name, true as const]))
-    const found = problem ?? Arguments.optionsNotNull(options) ?? KnownOptions.problem(options, known, "this step")
+    const found = problem ?? Arguments.options(options) ?? KnownOptions.problem(options, known, "this step")
     return found === undefined ? run() : Effect.fail(new Unrecoverable(found))
   })
 

@@ -44,10 +44,10 @@ const toStep = (kind: string, name: string, { atMs, text }: StepRecord, nowMs: n
   return { ...finished, kind, result: Result.getOrUndefined(Result.try(() => JSON.parse(text))) }
 }
 
-/** Returns the steps for `get`. The end of a wait takes the place of its beginning. */
+/** Returns the steps for `get`. The end of a wait, or of its job, replaces its beginning. */
 export const stepsOf = Effect.fnUntraced(function*(queue: QueueClient, id: string) {
   const prefix = queue.keys.stepsOf(id)
-  const records = fits(prefix) ? (yield* read(queue, id))?.records : undefined
+  const { records, since } = (fits(prefix) ? yield* read(queue, id) : undefined) ?? {}
   if (records === undefined || records.size === 0) return {}
   const [steps, nowMs] = [new Map<string, JobStep>(), yield* queue.clock.nowMs]
   for (const [key, record] of records) {
@@ -56,5 +56,5 @@ export const stepsOf = Effect.fnUntraced(function*(queue: QueueClient, id: strin
     const isLate = kind === "wait" && steps.has(`message/${name}`)
     if (step !== undefined && !isLate) steps.set(`${step.kind}/${name}`, step)
   }
-  return { steps: [...steps.values()] }
+  return { steps: [...steps.values()].filter(({ state }) => since !== 0 || state !== "waiting") }
 })
