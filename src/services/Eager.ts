@@ -47,7 +47,7 @@ const untilWaiting = <E>(work: Work<E>): Effect.Effect<unknown, E> | undefined =
 
 const hooks = globalThis.process?.getBuiltinModule?.("node:async_hooks")
 
-/** Binds `call` to the present async context, so that it never runs in that of its caller. */
+/** Binds `call` to the present async context, so that it never sees its caller's context. */
 const inPresentContext = (call: () => void): () => void => {
   // The test kit takes resources with other names for waits in real time.
   const resource = hooks && new hooks.AsyncResource("effect/Fiber")

@@ -60,7 +60,7 @@ export interface JobStep {
 }
 
 /**
- * What a job does if one of its children fails for good.
+ * The reaction of a job to a child that fails for good.
  *
  * @category options
  * @since 0.2.0

@@ -56,7 +56,7 @@ describe("a step", () => {
       assert.deepStrictEqual([seen.length, new Set(seen).size], [3, 1])
     }))
 
-  it.effect("that has lost a race does not begin again, and parallel ones finish before a wait", () =>
+  it.effect("does not begin again after losing a race, and ends before a parallel wait suspends", () =>
     Effect.gen(function*() {
       const { jobs, note, seen } = yield* start
       yield* inBackground(jobs.work(Effect.fnUntraced(function*(_, job) {

@@ -64,7 +64,7 @@ describe("a schedule", () => {
       assert.strictEqual(yield* waitingAfter(10_000), 1)
     }))
 
-  it.effect("that an interrupted deletion has left is repaired by storing it again", () =>
+  it.effect("gets its lost key back when a program stores it again", () =>
     Effect.gen(function*() {
       const { jobs, store, waitingAfter } = yield* start()
       yield* run(jobs.schedule("a", everyTenSeconds, "text"))
