@@ -9,9 +9,9 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JS1",
     bug: "a step is stored without its fence",
-    file: journal,
-    find: "Txn.if(this.#isHeld).then(Txn.if(isNew)",
-    replace: "Txn.if().then(Txn.if(isNew)",
+    file: "src/layers/queue/model/StepRules.ts",
+    find: " || store.get(keys.runningAt(worker, id))?.createRevision !== revision",
+    replace: "",
     rule: "programs",
     caughtBy: "tests",
     tests: ["test/promise/JobSteps.test.ts"],
@@ -30,8 +30,8 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JS3",
     bug: "a transaction commits without its record",
     file: journal,
-    find: "operation: Txn.all(...puts)",
-    replace: "operation: Txn.all()",
+    find: "Txn.put(key, encodeStep(nowMs, text)), ",
+    replace: "",
     ...simulated,
     property: /^a step has one result|^a transaction takes effect once/
   },

@@ -1,5 +1,5 @@
 /**
- * Earlier releases share jobs that have a trace and the details of their errors.
+ * Earlier releases share jobs that have a trace, the details of their errors, steps or a schedule.
  *
  * @module-tag slow
  */
@@ -10,6 +10,7 @@ import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import * as Tracer from "effect/Tracer"
 import * as JobQueue from "../../src/layers/queue/JobQueue.ts"
+import { keysOf } from "../../src/layers/queue/model/QueueKeys.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
 import { inBackground, queueOver, startQueuesWith } from "../layers/queue/QueueProcesses.ts"
 import { loadOne, withOtherQueues } from "../simulation/programs/features/queues/releasedVersions.ts"
@@ -29,9 +30,9 @@ const failTwice = Effect.fnUntraced(function*<B>(queue: JobQueue.JobQueue<string
   yield* run(Fiber.interrupt(worker))
 }, Effect.withTracer(Tracer.make({ span: (options) => new Tracer.NativeSpan(options) })))
 
-describeWith(["the git history"], "a traced job that fails", () => {
+describeWith(["the git history"], "a job of this version", () => {
   for (const release of withOtherQueues.filter(({ level }) => level > 1)) {
-    it.effect(`is read, retried and run by a client of feature level ${release.level}`, () =>
+    it.effect(`is read with its trace and errors, retried and run by a client of feature level ${release.level}`, () =>
       Effect.gen(function*() {
         const { JobQueue: Old = JobQueue, KeyValueClient } = yield* Effect.promise(() => loadOne(release))
         const { cluster, queue: open } = yield* startQueuesWith({ size: 1 })
@@ -44,6 +45,42 @@ describeWith(["the git history"], "a traced job that fails", () => {
         yield* inBackground(old.work((text) => Effect.succeed(`${text}!`)))
         assert.strictEqual(yield* run(Effect.andThen(old.retry("a"), old.result("a"))), "text!")
         assert.lengthOf(Option.getOrThrow(yield* run(queue.get("a"))).errors ?? [], 2)
+      }))
+
+    it.effect(`waits beside a client of feature level ${release.level}, which runs debounced and scheduled jobs`, () =>
+      Effect.gen(function*() {
+        const { JobQueue: Old = JobQueue, KeyValueClient } = yield* Effect.promise(() => loadOne(release))
+        const { cluster, queue: open, store } = yield* startQueuesWith({ size: 1 })
+        const [queue, done] = [yield* open(), new Array<string>()]
+        const worker = yield* inBackground(queue.work((_, job) => job.waitFor("never")))
+        yield* Effect.andThen(run(queue.add("waits", { id: "a" })), TestClock.adjust("1 second"))
+        yield* run(Fiber.interrupt(worker))
+        const old = yield* Old.make<string, unknown>({ name: "jobs" }).pipe(
+          Effect.provideService(KeyValueClient.KeyValueClient, KeyValueClient.make(cluster.client))
+        )
+        yield* inBackground(old.work((text) => Effect.sync(() => done.push(text))))
+        yield* run(queue.schedule("s", "10 * * * * *", "scheduled"))
+        for (const text of ["replaced", "debounced"]) yield* run(queue.add(text, { debounce: "d", delay: 1000 }))
+        yield* TestClock.adjust("10 seconds")
+        assert.deepStrictEqual(done, ["debounced", "scheduled"])
+        assert.strictEqual(Option.getOrThrow(yield* run(old.get("a"))).state, "delayed")
+        yield* Effect.andThen(run(old.remove("a")), TestClock.adjust("1 second"))
+        assert.strictEqual((yield* run(store.range(keysOf("jobs").stepsOf("a")))).count, 0)
+      }))
+
+    it.effect(`can't be given newer options on a server of feature level ${release.level}`, () =>
+      Effect.gen(function*() {
+        const { KeyValueStore } = yield* Effect.promise(() => loadOne(release))
+        const cluster = yield* TestCluster.make({ size: 1, stateMachine: KeyValueStore.layer, seed: 1 })
+        yield* TestClock.adjust("2 seconds")
+        const queue = yield* queueOver(cluster.client)
+        const calls: ReadonlyArray<Effect.Effect<unknown, Error>> = [
+          queue.add("", { debounce: "a" }),
+          queue.add("", { onChildFailure: "fail" }),
+          queue.schedule("a", "* * * * *", ""),
+          queue.send("a", "b", 1)
+        ]
+        for (const call of calls) assert.include((yield* run(Effect.flip(call))).message, "need feature level 4")
       }))
 
     it.effect(`ends without details on a server of feature level ${release.level}`, () =>

@@ -121,7 +121,8 @@ describe("a job that waits", () => {
     assert.isFalse(await jobs.send("never", "shipped", 3))
     await advance("3 days")
     assert.deepStrictEqual([seen[2], await jobs.result("never")], [["never", undefined], null])
-    assert.match(await failure(jobs.send("never", "other", 3)), /^JobNotFound/)
+    assert.isFalse(await jobs.send("never", "other", 3))
+    assert.match(await failure(jobs.send("unknown", "other", 3)), /^JobNotFound/)
   })
 
   it("misses no message that comes while it leaves its worker", async () => {

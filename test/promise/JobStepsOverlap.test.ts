@@ -27,6 +27,31 @@ describe("a race of steps", () => {
     assert.deepInclude(await jobs.counts(), { delayed: 0, failed: 0 })
   })
 
+  it("keeps a winner that has ended in the same moment as its loser, while other jobs store steps", async () => {
+    const { advance, jobs, titan } = await start()
+    const winners = new Map<string, Set<string>>()
+    void jobs.work(async (_, job) => {
+      const rivals = ["b", "a"].map((name) => job.step(name, () => titan.clock.sleep(100).then(() => name)))
+      winners.set(job.id, (winners.get(job.id) ?? new Set()).add(await Promise.race(rivals)))
+      await job.sleep("settle", "1 minute")
+    }, { concurrency: 4 })
+    await jobs.addMany([1, 2, 3, 4].map((payload) => ({ payload })))
+    await advance("2 minutes")
+    assert.deepStrictEqual([...winners.values()].map(({ size }) => size), [1, 1, 1, 1])
+  })
+
+  it("lets later children wake their job, although those that have lost never end", async () => {
+    const { advance, jobs, seen, titan } = await start()
+    void titan.queue("fallback").work(() => titan.clock.sleep("1 minute").then(() => "second"))
+    void jobs.work(async (_, job) => {
+      await Promise.race([job.waitForChildren("first", [{ queue: "idle", payload: 1 }]), job.sleep("limit", "1 hour")])
+      seen.push(...await job.waitForChildren("second", [{ queue: "fallback", payload: 1 }]))
+    })
+    await jobs.add(1)
+    await advance("2 hours")
+    assert.deepStrictEqual(seen, ["second"])
+  })
+
   it("warns if slow work outside a step follows, because its loser takes the job away", async () => {
     const lines: Array<unknown> = []
     const { advance, jobs, titan } = await start({ log: (line) => void lines.push(line) })

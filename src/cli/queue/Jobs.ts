@@ -167,28 +167,14 @@ const describe = (job: Job, logs: ReadonlyArray<string>): string =>
     ...logs.map((line, i) => [i === 0 ? "log" : "", Shown.text(line)])
   ].map(([name = "", value]) => `${name.padEnd(8)}  ${value}`).join("\n")
 
-export const get = Command.make(
-  "get",
-  { name: Options.name, id, ...Client.flags },
-  (flags) =>
-    Effect.gen(function*() {
-      const [found, logs] = yield* Options.read(
-        flags,
-        flags.name,
-        (queue) => Effect.all([queue.get(flags.id), queue.logs(flags.id)])
-      )
-      if (Option.isNone(found)) {
-        return yield* Client.toReadFailure(
-          new JobQueue.JobNotFound({ queue: flags.name, id: flags.id, outcome: "not-applied" })
-        )
-      }
-      yield* Client.print(
-        flags,
-        { ...json(found.value), ...(logs.length > 0 && { logs }) },
-        describe(found.value, logs)
-      )
-    })
-).pipe(
+const show = Effect.fnUntraced(function*(flags: Client.Flags & { readonly name: string; readonly id: string }) {
+  const { id, name } = flags
+  const [found, logs] = yield* Options.read(flags, name, (queue) => Effect.all([queue.get(id), queue.logs(id)]))
+  if (Option.isNone(found)) return yield* Client.toReadFailure(new JobQueue.JobNotFound({ queue: name, id }))
+  yield* Client.print(flags, { ...json(found.value), ...(logs.length > 0 && { logs }) }, describe(found.value, logs))
+})
+
+export const get = Command.make("get", { name: Options.name, id, ...Client.flags }, show).pipe(
   Command.withDescription(
     "Show a job: its state, payload, steps, progress, log, result or errors. Exit code 3: no such job"
   )
@@ -264,14 +250,14 @@ export const send = Command.make(
     const isEmpty = Option.isNone(payload) && Option.isNone(file)
     const value = isEmpty ? null : Payload.parse(yield* Add.readPayload({ ...flags, lines: false }))
     if (!(yield* Options.write(flags, name, (queue) => queue.send(flags.id, message, value)))) {
-      const reason = `the job has a message ${JSON.stringify(message)} already, or its wait has timed out`
+      const reason = `the job has a message ${JSON.stringify(message)} already, or waits for it no more`
       return yield* refused("MessageExists", reason)
     }
     yield* Client.print(flags, { sent: message }, `${Shown.text(message)} sent to ${Shown.text(flags.id)}`)
   })
 ).pipe(
   Command.withDescription(
-    "Give a job the message that it waits for, now or later; without PAYLOAD, it is null. Exit code 3: there is no such job, it has the message already, or its wait has timed out"
+    "Give a job the message that it waits for, now or later; without PAYLOAD, it is null. Exit code 3: there is no such job, it has the message already, or it waits for it no more"
   ),
   Command.withExamples([
     { command: "titan queue send orders order-7 shipped '{\"parcel\":42}'", description: "End a job's waitFor" }

@@ -20,7 +20,7 @@ const detail = (event: JobEvents.JobEvent): ReadonlyArray<string> => {
     case "progress":
       return [JSON.stringify(event.progress)]
     case "retrying":
-      return [Number(event.at) < timeMax ? `at ${event.at?.toISOString()}` : "after a message or its children"]
+      return Number(event.at) < timeMax ? [`${event.isSuspended ? "until" : "at"} ${event.at.toISOString()}`] : []
     case "failed":
       return [event.error.split("\n", 1)[0] ?? ""]
     default:
@@ -30,7 +30,11 @@ const detail = (event: JobEvents.JobEvent): ReadonlyArray<string> => {
 
 /** Example: `completed  welcome-ada`. */
 const text = (event: JobEvents.JobEvent): string =>
-  [event.type.padEnd("completed".length), KeyFormatting.text(event.id), ...detail(event)].join("  ")
+  [
+    ("isSuspended" in event ? "suspended" : event.type).padEnd("completed".length),
+    KeyFormatting.text(event.id),
+    ...detail(event)
+  ].join("  ")
 
 export const command = Command.make(
   "watch",

@@ -150,7 +150,7 @@ describe("titan queue send", () => {
         return [await job.waitFor("shipped"), await job.waitFor("paid", { timeout: "1h" })]
       })
       yield* titan("queue", "add", "orders", "1", "--id", "a")
-      yield* watch.printed(/^retrying {3}a {2}after a message or its children$/m)
+      yield* watch.printed(/^suspended {2}a$/m)
       const { stdout } = yield* titan("queue", "get", "orders", "a")
       assert.match(stdout, /^steps +"a\\u001b\[2J" +step +finished at \S+Z +"x{59}…\n +shipped +message +waiting$/m)
 
@@ -158,9 +158,9 @@ describe("titan queue send", () => {
       assert.deepInclude(yield* send("shipped", "{\"parcel\":42}"), { code: 0, stdout: "shipped sent to a" })
       assert.deepInclude(yield* send("shipped", "other"), {
         code: 3,
-        stderr: "titan: not applied: the job has a message \"shipped\" already, or its wait has timed out"
+        stderr: "titan: not applied: the job has a message \"shipped\" already, or waits for it no more"
       })
-      yield* watch.printed(/^retrying {3}a {2}at 2/m)
+      yield* watch.printed(/^suspended {2}a {2}until 2/m)
       assert.match((yield* titan("queue", "get", "orders", "a")).stdout, /^ +paid +message +waiting until \S+Z$/m)
       yield* send("paid")
       assert.deepStrictEqual(yield* Effect.promise(() => orders.result("a")), [{ parcel: 42 }, null])

@@ -7,10 +7,12 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as Stream from "effect/Stream"
 import * as Fs from "node:fs"
 import * as Path from "node:path"
 import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import * as JobQueue from "../../../src/layers/queue/JobQueue.ts"
+import { withSteps } from "../../fixtures/queues.ts"
 import { clientOf, start } from "../soleServer.ts"
 import { temporaryDirectory } from "../storageDirectory.ts"
 
@@ -24,16 +26,20 @@ const expected = {
   delayed: { state: "delayed" }
 } as const
 
+const open = Effect.fnUntraced(function*(level: number, name: string) {
+  const directory = Path.join(yield* temporaryDirectory, "copy")
+  Fs.cpSync(Path.join(import.meta.dirname, `../../fixtures/queues-${level}`), directory, { recursive: true })
+  const server = yield* Effect.acquireRelease(start(directory), ({ stop }) => stop)
+  const store = KeyValueClient.make(yield* clientOf(() => server))
+  const making = JobQueue.make<string, string>({ name })
+  return yield* Effect.provideService(making, KeyValueClient.KeyValueClient, store)
+})
+
 it.live.each([3, 4].flatMap((level) => ["snapshot", "log"].map((name) => ({ level, name }))))(
   "the jobs in the $name of a server at feature level $level go on",
   ({ level, name }) =>
     Effect.gen(function*() {
-      const directory = Path.join(yield* temporaryDirectory, "copy")
-      Fs.cpSync(Path.join(import.meta.dirname, `../../fixtures/queues-${level}`), directory, { recursive: true })
-      const server = yield* Effect.acquireRelease(start(directory), ({ stop }) => stop)
-      const store = KeyValueClient.make(yield* clientOf(() => server))
-      const making = JobQueue.make<string, string>({ name })
-      const queue = yield* Effect.provideService(making, KeyValueClient.KeyValueClient, store)
+      const queue = yield* open(level, name)
       for (const [id, fields] of Object.entries(expected)) {
         assert.deepInclude(Option.getOrThrow(yield* queue.get(id)), { payload: id, ...fields })
       }
@@ -48,5 +54,20 @@ it.live.each([3, 4].flatMap((level) => ["snapshot", "log"].map((name) => ({ leve
       // The leader needs a moment to notice that the child has not failed any more.
       const parent = Effect.retry(Effect.delay(queue.result("parent"), 10), { times: 1000 })
       assert.strictEqual(yield* parent, "parent, result of completed, failed")
+    }).pipe(Effect.scoped)
+)
+
+it.live.each(["snapshot", "log"])(
+  "the steps, debounced jobs and schedules in the %s of a server go on",
+  (name) =>
+    Effect.gen(function*() {
+      const queue = yield* open(4, `${name} steps`)
+      const payloads = (yield* Stream.runCollect(queue.jobs(["waiting", "delayed"]))).map(({ payload }) => payload)
+      assert.sameMembers([...new Set(payloads)], ["parent", "debounced", "scheduled"])
+      assert.isFalse((yield* queue.add("again", { debounce: "key" })).isNew)
+      assert.deepInclude((yield* Stream.runCollect(queue.schedules))[0], { name: "often", payload: "scheduled" })
+      yield* Effect.andThen(queue.resume, queue.send("parent", "late", "last"))
+      yield* Effect.forkScoped(queue.work(withSteps("second")))
+      assert.strictEqual(yield* queue.result("parent"), "first, child, message, last")
     }).pipe(Effect.scoped)
 )

@@ -1,9 +1,5 @@
 /** Checks the jobs of a program, and adds them. Those of one moment share a command. */
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
-import * as Option from "effect/Option"
-import * as Request from "effect/Request"
-import * as RequestResolver from "effect/RequestResolver"
 import { Buffer } from "node:buffer"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import type * as Json from "../../kv/client/Json.ts"
@@ -12,14 +8,15 @@ import { byteKey } from "../../kv/client/StoreArguments.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type { Format } from "../../kv/client/TypedValues.ts"
 import type { StoredOptions } from "../model/Job.ts"
-import { type NewJob, toCommands, weightOf } from "../model/JobCommands.ts"
+import { type NewJob, weightOf } from "../model/JobCommands.ts"
 import type { AddOptions, JobOptions } from "../model/JobOptions.ts"
 import { timeMax } from "../model/Limits.ts"
 import { debouncedId, longestKey } from "../model/QueueKeys.ts"
 import { decodeHeader, encodeHeader } from "../model/QueueRecords.ts"
 import { traceOf } from "./JobSpans.ts"
 import { addProblem, overriding, toMs, toStoredOptions } from "./OptionChecks.ts"
-import { isRefused, operationsOf, type QueueClient, type RequestError, revisionNow } from "./QueueClient.ts"
+import { operationsOf, type QueueClient, type RequestError, revisionNow } from "./QueueClient.ts"
+import { shared } from "./SharedCommands.ts"
 
 interface CheckedJob {
   readonly id: string
@@ -127,34 +124,6 @@ export const adding = Effect.fnUntraced(
   }
 )
 
-/** Adds a job. Returns true if its id is new. */
-interface Add extends Request.Request<boolean, RequestError> {
-  readonly job: NewJob
-}
-
-const Add = Request.of<Add>()
-
-/** Returns a function that adds a job. */
-export const make = (queue: QueueClient): (job: NewJob) => Effect.Effect<boolean, RequestError> => {
-  const add = Effect.fnUntraced(function*(entries: ReadonlyArray<Request.Entry<Add>>): Effect.fn.Return<void> {
-    const added = yield* Effect.exit(queue.add(entries.map(({ request }) => request.job)))
-    // Without the largest one, there can be room for the others.
-    if (entries.length > 1 && Option.exists(Exit.findErrorOption(added), isRefused)) {
-      return yield* Effect.forEach(entries, (entry) => add([entry]), { discard: true })
-    }
-    for (const [i, entry] of entries.entries()) entry.completeUnsafe(Exit.map(added, (areNew) => areNew[i] === true))
-  })
-  let underWay = 0
-  const resolver = RequestResolver.make<Add>((entries) => {
-    underWay++
-    const parts = toCommands(
-      entries,
-      ({ request: { job } }) => bytesOf(job),
-      ({ request: { job } }) => weightOf(queue.keys.root + job.id)
-    )
-    return Effect.forEach(parts, add, { concurrency: "unbounded", discard: true }).pipe(
-      Effect.ensuring(Effect.sync(() => void underWay--))
-    )
-  }).pipe(RequestResolver.setDelayEffect(Effect.suspend(() => underWay === 0 ? Effect.void : Effect.yieldNow)))
-  return (job) => Effect.request(Add({ job }), resolver)
-}
+/** Returns a function that adds a job, and returns true if its id is new. */
+export const make = (queue: QueueClient): (job: NewJob) => Effect.Effect<boolean, RequestError> =>
+  shared((jobs) => queue.add(jobs), bytesOf, ({ id }) => weightOf(queue.keys.root + id))

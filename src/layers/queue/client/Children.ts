@@ -6,7 +6,7 @@ import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { childKey, decodeMember, flowKeysOf } from "../model/FlowRecords.ts"
-import { type FlowJob, type JobRef, toCommands } from "../model/JobCommands.ts"
+import { type FlowJob, type JobRef, type Range, toCommands } from "../model/JobCommands.ts"
 import type { ChildJob } from "../model/JobOptions.ts"
 import { decodeEnd } from "../model/QueueRecords.ts"
 import type { Input } from "./AddJob.ts"
@@ -15,12 +15,6 @@ import { named } from "./JobErrors.ts"
 import { inheritedFromStored } from "./OptionChecks.ts"
 import { type QueueClient, readAll, type RequestError } from "./QueueClient.ts"
 import type { HeldJob } from "./QueueWorker.ts"
-
-/** Positions among the children of a job. */
-export interface Range {
-  readonly from: number
-  readonly count: number
-}
 
 /** Checks children, and returns them as commands have them. */
 export const check = Effect.fnUntraced(
@@ -49,11 +43,11 @@ export const add = Effect.fnUntraced(
     queue: QueueClient,
     { id, revision, worker }: HeldJob,
     all: ReadonlyArray<FlowJob>,
-    from: number
+    range: Range
   ) {
-    const placed = all.map((job, i) => ({ ...job, parent: { queue: queue.keys.name, id, index: from + i } }))
+    const placed = all.map((job, i) => ({ ...job, parent: { queue: queue.keys.name, id, index: range.from + i } }))
     for (const jobs of toCommands(placed, Flows.sizeOf, Flows.jobsOf)) {
-      const result = yield* Flows.sendPart(queue, { _tag: "Children", id, worker, revision, jobs })
+      const result = yield* Flows.sendPart(queue, { _tag: "Children", id, worker, revision, range, jobs })
       if (result._tag === "FlowGone") return false
       if (result._tag === "PartAdded") continue
       const [taken] = "taken" in result ? result.taken : []

@@ -4,11 +4,11 @@ import * as Stream from "effect/Stream"
 import * as WatchStart from "../../kv/client/WatchStart.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import { type QueueKeys, splitKey } from "../model/QueueKeys.ts"
-import { decodeFailure, readDetail } from "../model/QueueRecords.ts"
+import { decodeFailure, decodeHeader, readDetail } from "../model/QueueRecords.ts"
 
 /**
- * Something that has happened to a job. `retrying` says that an attempt has failed, or that the job
- * sleeps or waits, and `removed` that somebody has removed the job.
+ * Something that has happened to a job. `retrying` says that an attempt has failed or, with
+ * `isSuspended`, that the job waits in a step, and `removed` that somebody has removed the job.
  *
  * @category models
  * @since 0.2.0
@@ -16,7 +16,7 @@ import { decodeFailure, readDetail } from "../model/QueueRecords.ts"
 export type JobEvent =
   | { readonly type: "added" | "started" | "completed" | "removed"; readonly id: string }
   | { readonly type: "progress"; readonly id: string; readonly progress: unknown }
-  | { readonly type: "retrying"; readonly id: string; readonly at: Date }
+  | { readonly type: "retrying"; readonly id: string; readonly at: Date; readonly isSuspended?: true }
   | { readonly type: "failed"; readonly id: string; readonly error: string }
 
 /**
@@ -35,14 +35,20 @@ const eventOf = (keys: QueueKeys, change: KeyValueClient.Change, stopped: Set<st
   if (change.type === "delete") return void (prefix === keys.running && stopped.add(id))
   const hasStopped = stopped.delete(id)
   if (prefix === keys.failed) return { type: "failed", id, error: decodeFailure(change.value).error }
-  if (prefix === keys.delayed) return hasStopped ? { type: "retrying", id, at: new Date(Number(part)) } : undefined
+  if (prefix === keys.delayed) {
+    const suspension = decodeHeader(change.value).options?.suspended && { isSuspended: true as const }
+    return hasStopped ? { type: "retrying", id, at: new Date(Number(part)), ...suspension } : undefined
+  }
   return change.version === 1 ? { type: "started", id } : { type: "progress", id, progress: readDetail(change.value) }
 }
 
 /** Returns all events from the revision `from` on. Payloads and results stay on the servers. */
 const eventsFrom = (store: KeyValueClient.Service, keys: QueueKeys, from: number | undefined) =>
   Stream.mapAccum(
-    store.watch({ prefix: keys.root }, { ...WatchStart.from(from, {}), valuesOf: [keys.running, keys.failed] }),
+    store.watch({ prefix: keys.root }, {
+      ...WatchStart.from(from, {}),
+      valuesOf: [keys.running, keys.failed, keys.delayed]
+    }),
     () => ({ revision: 0, stopped: new Set<string>() }),
     (before, change) => {
       const { revision } = change

@@ -13,18 +13,18 @@ import * as Arguments from "../../kv/Arguments.ts"
 import * as Json from "../../kv/client/Json.ts"
 import { briefly } from "../../kv/client/ShutdownDeadline.ts"
 import type { Format } from "../../kv/client/TypedValues.ts"
-import type { Outcome } from "../model/JobCommands.ts"
+import type { Outcome, Range } from "../model/JobCommands.ts"
 import type { ChildJob } from "../model/JobOptions.ts"
 import { briefWaitMs, flowJobsMax, overlapMs, stepsMax, timeMax } from "../model/Limits.ts"
 import { fits } from "../model/QueueKeys.ts"
-import { stepKey, type StepRecord, timedOut } from "../model/StepRecords.ts"
+import { type Kind, stepKey, type StepRecord, timedOut } from "../model/StepRecords.ts"
 import { type Input, parsePayload } from "./AddJob.ts"
 import * as Children from "./Children.ts"
 import { Declined, Unrecoverable } from "./JobErrors.ts"
 import { nameProblem, toMs } from "./OptionChecks.ts"
 import type { QueueClient } from "./QueueClient.ts"
 import type { HeldJob, QueueWorker } from "./QueueWorker.ts"
-import { type Kind, type Seal, type StepError, StepJournal, unstorable } from "./StepJournal.ts"
+import { type Seal, type StepError, StepJournal, unstorable } from "./StepJournal.ts"
 
 /** The format of results without a schema. Later attempts must get the same value as the first. */
 export const plainJson: Format<unknown, never> = {
@@ -43,7 +43,7 @@ interface Wait {
 /** The steps of the job in one of whose steps this code runs. */
 export const Within = Context.Reference<JobSteps | undefined>("titan/queue/Within", { defaultValue: () => undefined })
 
-const rangeOf = ({ text }: StepRecord): Children.Range => JSON.parse(text)
+const rangeOf = ({ text }: StepRecord): Range => JSON.parse(text)
 
 const refuseIf = (problem: string | undefined): Effect.Effect<void, Unrecoverable> =>
   problem === undefined ? Effect.void : Effect.fail(new Unrecoverable(problem))
@@ -277,7 +277,7 @@ export class JobSteps {
         if (first === "missing") {
           const changed = `step ${JSON.stringify(name)} had ${range.count} children in an earlier attempt, and now has`
           yield* refuseIf(jobs.length === range.count ? undefined : `${changed} ${jobs.length}`)
-          if (!(yield* journal.patiently(Children.add(queue, parent, jobs, range.from)))) return yield* journal.lost
+          if (!(yield* journal.patiently(Children.add(queue, parent, jobs, range)))) return yield* journal.lost
         }
         const check = () => Effect.map(read, (all) => typeof all === "string" ? undefined : all)
         return yield* this.#wait(began, { dueMs: timeMax, isForChildren: true }, check)

@@ -122,6 +122,7 @@ const split = (action: Action): ReadonlyArray<Action> => {
       return [action]
     case "Bulk":
     case "Send":
+    case "Steps":
     case "Debounce":
     case "Fire":
     case "Flow":

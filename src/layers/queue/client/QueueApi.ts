@@ -130,7 +130,7 @@ export interface JobQueue<A, B> {
   ) => Effect.Effect<void, Malformed, R>
   /**
    * Gives a job the message for its `waitFor` with this name, now or later. Returns false if it has
-   * one already, or if that wait has timed out.
+   * one already, if that wait has timed out, or if the job has completed.
    */
   readonly send: <M>(
     id: string,

@@ -21,7 +21,8 @@ import {
   type BulkResult,
   type Delivery,
   isExplanation,
-  type NewJob
+  type NewJob,
+  type NewStep
 } from "../model/JobCommands.ts"
 import { Moves } from "../model/JobMoves.ts"
 import { decodeResult, type ResultOf } from "../model/JobResults.ts"
@@ -161,6 +162,10 @@ export class QueueClient {
     })
   }
 
+  addSteps(steps: ReadonlyArray<NewStep>): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
+    return Effect.map(this.send({ _tag: "Steps", steps }), ({ areNew }) => areNew)
+  }
+
   /** Executes a command, at the servers if their feature level allows it. */
   send<A extends Action>(action: A): Effect.Effect<ResultOf<A>, RequestError> {
     const executed = action._tag === "Work" && action.ends.some(isExplanation)
@@ -217,11 +222,11 @@ export class QueueClient {
   requireLevel4(what: string): Effect.Effect<void, RequestError> {
     if (withLevel4.has(this.store)) return Effect.void
     const message = `not applied: ${what} need feature level 4; upgrade all servers of the cluster, and try again`
-    // This command changes nothing.
+    // These commands change nothing. The second one fails if it is the token that lacks a right.
+    const tooNew = Effect.flatMap(this.add([]), () => new Malformed({ message, reason: "TooNew" }))
     return Effect.flatMap(
       this.sendBulk({ state: "failed", isRetry: false, addedUpTo: 0, placedUpTo: 0 }),
-      (result) =>
-        result ? Effect.sync(() => void withLevel4.add(this.store)) : new Malformed({ message, reason: "TooNew" })
+      (result) => result ? Effect.sync(() => void withLevel4.add(this.store)) : tooNew
     )
   }
 

@@ -15,6 +15,7 @@ import { keepMsOf } from "../model/Job.ts"
 import {
   type AttemptEnd,
   type DispatchedJob,
+  type NewStep,
   type Outcome,
   textSize,
   toCommands,
@@ -24,6 +25,7 @@ import type { WorkOptions } from "../model/JobOptions.ts"
 import { jobsMax, parkedMax, quickMs, shortTextMax, unstartedMs } from "../model/Limits.ts"
 import { decodeTimed, type TimedHeader } from "../model/QueueRecords.ts"
 import { isRefused, type QueueClient, type RequestError } from "./QueueClient.ts"
+import { shared } from "./SharedCommands.ts"
 import { type Holder, nameOf, WorkerLease } from "./WorkerLease.ts"
 
 /** A job that a worker has got. Its revision is the fencing token of the attempt. */
@@ -89,6 +91,12 @@ export class QueueWorker implements Holder {
   /** A program that has called `take` only once may never call it again. */
   #takes = 0
   isStopping = false
+  /** Stores a step together with those of other jobs. */
+  readonly addStep = shared<NewStep>(
+    (steps) => this.queue.addSteps(steps),
+    ({ id, name, value }) => id.length + name.length + value.length,
+    ({ id, name }) => weightOf(this.queue.keys.root + id + name)
+  )
 
   private constructor(queue: QueueClient, options: WorkOptions, later: (effect: Effect.Effect<void>) => void) {
     this.queue = queue

@@ -6,7 +6,7 @@ import { isPassing, pauses } from "../../coordination/TransientFailures.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import { valueBytesMax } from "../../kv/model/Limits.ts"
 import { splitKey } from "../model/QueueKeys.ts"
-import { decodeStep, encodeStep, type Kind as Stored, stepKey, type StepRecord } from "../model/StepRecords.ts"
+import { decodeStep, encodeStep, type Kind, stepKey, type StepRecord } from "../model/StepRecords.ts"
 import { JobLost, Unrecoverable } from "./JobErrors.ts"
 import { isFull, type QueueClient, type RequestError } from "./QueueClient.ts"
 import type { HeldJob, QueueWorker } from "./QueueWorker.ts"
@@ -20,9 +20,6 @@ import * as StepLookup from "./StepLookup.ts"
  */
 export type StepError = Unrecoverable | JobLost | RequestError
 
-/** `end/NAME` has the kind of a wait that has ended beside other steps. Only workers read it. */
-export type Kind = Stored | "end"
-
 /** The parts that store a step in a transaction of a database. */
 export interface Seal {
   readonly condition: Txn.Condition
@@ -35,6 +32,7 @@ export class StepJournal {
   readonly #job: HeldJob
   readonly #loading = Semaphore.makeUnsafe(1)
   readonly #isHeld: Txn.Condition
+  #writing = 0
   #stored: StepLookup.StoredSteps | undefined
   /** The order in which steps have ended in earlier runs, by `KIND/NAME`. */
   readonly positions = new Map<string, number>()
@@ -75,7 +73,7 @@ export class StepJournal {
   }
 
   #keyOf(kind: Kind, name: string): string {
-    return stepKey(this.#queue.keys, this.#job.id, kind as Stored, name)
+    return stepKey(this.#queue.keys, this.#job.id, kind, name)
   }
 
   known(kind: Kind, name: string): StepRecord | undefined {
@@ -102,20 +100,22 @@ export class StepJournal {
     })
   }
 
-  #partsOf(key: string, value: Uint8Array) {
-    const log = this.#queue.keys.log(this.#job.id)
-    return {
-      isNew: Txn.revision(key).isBelow(this.#since + 1),
+  seal(kind: Kind, name: string, text: string): Effect.Effect<Seal> {
+    const [key, log] = [this.#keyOf(kind, name), this.#queue.keys.log(this.#job.id)]
+    return Effect.map(this.#queue.clock.nowMs, (nowMs) => ({
+      condition: Txn.every(this.#isHeld, Txn.revision(key).isBelow(this.#since + 1)),
       // The steps go with the log.
-      puts: [Txn.put(key, value), Txn.if(Txn.isMissing(log)).then(Txn.put(log, ""))]
-    }
+      operation: Txn.all(Txn.put(key, encodeStep(nowMs, text)), Txn.if(Txn.isMissing(log)).then(Txn.put(log, "")))
+    }))
   }
 
-  seal(kind: Kind, name: string, text: string): Effect.Effect<Seal> {
-    return Effect.map(this.#queue.clock.nowMs, (nowMs) => {
-      const { isNew, puts } = this.#partsOf(this.#keyOf(kind, name), encodeStep(nowMs, text))
-      return { condition: Txn.every(this.#isHeld, isNew), operation: Txn.all(...puts) }
-    })
+  /** Revisions record the order of a job's steps, so two of them never share a command. */
+  #add(name: string, value: Uint8Array): Effect.Effect<boolean, RequestError> {
+    const { id, revision, worker } = this.#job
+    const step = { worker, id, revision, name, value }
+    const alone = () => Effect.map(this.#queue.addSteps([step]), ([isNew]) => isNew === true)
+    const added = Effect.suspend(() => this.#writing++ === 0 ? this.#worker.addStep(step) : alone())
+    return Effect.ensuring(added, Effect.sync(() => this.#writing--))
   }
 
   /** Tells the worker that the attempt counts no more. */
@@ -134,17 +134,12 @@ export class StepJournal {
       const value = encodeStep(atMs, text)
       const tooLarge = (bytes: number) => unstorable(name, `it has over ${bytes} bytes; store it elsewhere`)
       if (value.length > valueBytesMax) return yield* Effect.fail(tooLarge(valueBytesMax))
-      const { isNew, puts } = this.#partsOf(key, value)
-      const txn = Txn.if(this.#isHeld).then(Txn.if(isNew).then(...puts).else(Txn.get(key)))
-      const written = yield* Effect.catchTag(
-        this.patiently(this.#queue.store.txn(txn)),
+      const isNew = yield* Effect.catchTag(
+        this.patiently(this.#add(`${kind}/${name}`, value)),
         "TooLarge",
         ({ limitBytes }) => Effect.fail(tooLarge(limitBytes))
       )
-      if (!written.succeeded) return yield* this.lost
-      const [inner] = written.results
-      const earlier = inner.succeeded ? undefined : inner.results[0]
-      const record = earlier === undefined ? { atMs, text } : decodeStep(earlier.value)
+      const record = isNew ? { atMs, text } : (yield* this.reread(kind, name)) ?? (yield* this.lost)
       this.#stored?.records.set(key, record)
       return record
     }

@@ -6,7 +6,7 @@ import { Buffer } from "node:buffer"
 import { forRetry, keepMsOf } from "./Job.ts"
 import { type Bulk, type BulkResult, weightOf } from "./JobCommands.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
-import { bulkJobsMax } from "./Limits.ts"
+import { bulkJobsMax, sweptStepsMax } from "./Limits.ts"
 import * as Logs from "./LogRules.ts"
 import { idIn, type QueueKeys } from "./QueueKeys.ts"
 import { decodeHeader, decodeIfSound, decodeOutcome, encodeHeader } from "./QueueRecords.ts"
@@ -56,6 +56,9 @@ export const execute = (store: Keys, keys: QueueKeys, moves: Moves, bulk: Bulk):
   const changing = { ...bulk, hasLogs: store.count(keys.logs) > 0, hasTurns: store.count(keys.turns) > 0 }
   let [count, weight] = [0, 0]
   for (const place of store.first(prefix, bulkJobsMax, from)) {
+    if (changing.hasLogs) {
+      weight += Math.min(sweptStepsMax, store.count(keys.stepsOf(idIn(keys, prefix, place.key)))) / 2
+    }
     count += Number(change(store, keys, moves, changing, place))
     weight += weightOf(place.key, place.value) + place.value.length / jobBytes
     if (weight >= bulkJobsMax) return { count, last: place.key }

@@ -12,7 +12,7 @@
  */
 import { allFlows, prefixOf, unescape } from "../../kv/ReservedPrefixes.ts"
 import type { OnChildFailure } from "./Job.ts"
-import type { JobRef } from "./JobCommands.ts"
+import type { JobRef, Range } from "./JobCommands.ts"
 import { textOf } from "./QueueRecords.ts"
 
 export interface Member {
@@ -28,6 +28,8 @@ export interface Member {
   readonly onChildFailure?: OnChildFailure | undefined
   /** The revision at which the job was added, if only its own attempt has begun this flow. */
   readonly since?: number | undefined
+  /** The children of the step with which its parent has added the job. */
+  readonly siblings?: Range | undefined
   /** The root has this until the last part of the flow has arrived. No job begins before. */
   readonly open?: { readonly token: string; readonly atMs: number } | undefined
 }

@@ -134,7 +134,7 @@ export class FlowRules {
 
   /** Leaves out children whose position is in use, so that a later attempt can send all again. */
   #addChildren(parent: JobRef, step: Extract<FlowStep, { readonly _tag: "Children" }>): PartResult {
-    const [store, own, { jobs, revision, worker }] = [this.#store, flowKeysOf(parent), step]
+    const [store, own, { jobs, range, revision, worker }] = [this.#store, flowKeysOf(parent), step]
     if (outerParents(parent, jobs).length < jobs.length || !jobs.every((job) => isSame(parent, job.parent))) {
       throw notTree()
     }
@@ -149,7 +149,7 @@ export class FlowRules {
     const children = Math.max(member.children, ...jobs.map((job) => indexOf(job) + 1))
     const onChildFailure = decodeHeader(running.value).options?.onChildFailure
     store.put(own.member, encodeMember({ ...member, children, onChildFailure }))
-    for (const [i, job] of missing.entries()) this.#add(member.root, job, i, true)
+    for (const [i, job] of missing.entries()) this.#add(member.root, job, i, true, range)
     return { _tag: "PartAdded" }
   }
 
@@ -169,7 +169,7 @@ export class FlowRules {
     return { _tag: "PartAdded" }
   }
 
-  #add(root: JobRef, job: FlowJob, next: number, isWhole: boolean): void {
+  #add(root: JobRef, job: FlowJob, next: number, isWhole: boolean, siblings?: Member["siblings"]): void {
     const { dueMs, element: payload, id, isBrief, parent, ticket: header } = job
     const [store, { keys }, { options }] = [this.#store, this.#queue(job.queue), decodeHeader(header)]
     if (!fits(longestKey(keys, id)) || !fits(childKey(flowKeysOf(job).results, 0))) throw new Error("an id is too long")
@@ -181,7 +181,7 @@ export class FlowRules {
     if (blocked === undefined) this.#release(job, dueMs, header)
     else store.put(blocked, header)
     const onChildFailure = store.level < 4 ? undefined : options?.onChildFailure
-    const member: Member = { root, parent, children, blocked, dueMs, isBrief, onChildFailure }
+    const member: Member = { root, parent, children, blocked, dueMs, isBrief, onChildFailure, siblings }
     store.put(flowKeysOf(job).member, encodeMember(member))
     if (parent !== undefined) store.put(childKey(flowKeysOf(parent).pending, parent.index), encodeChild(job))
   }
@@ -208,7 +208,7 @@ export class FlowRules {
     if (parent !== undefined && waiter?.state === "present" && job.ended && this.#does(waiter, "continue")) {
       this.#unlink(job)
       store.put(childKey(flowKeysOf(parent).done, parent.index), encodeChild({ ...ref, state: "failed" }))
-      return this.#unblock(waiter)
+      return this.#afterChild(waiter, job)
     }
     if (parent !== undefined && waiter !== undefined) {
       const key = childKey(flowKeysOf(parent).failed, parent.index)
@@ -233,6 +233,16 @@ export class FlowRules {
   #failedBelow(job: JobRef): JobRef | undefined {
     const [failed] = this.#store.first(flowKeysOf(job).failed, 1).map(({ value }) => this.find(decodeChild(value)))
     return failed?.state === "present" && failed.ended !== undefined ? failed : undefined
+  }
+
+  /** The last child of a step wakes its parent, although another step may still have children. */
+  #afterChild(parent: Found, { member: { siblings } }: Found): void {
+    this.#unblock(parent)
+    if (siblings === undefined) return
+    const { pending } = flowKeysOf(parent)
+    const [next] = this.#store.first(pending, 1, childKey(pending, siblings.from))
+    if (next !== undefined && next.key < childKey(pending, siblings.from + siblings.count)) return
+    Steps.wake(this.#store, parent.keys, this.#queue(parent.queue).moves, parent.id)
   }
 
   /** Lets a job run if its flow is complete and its children have ended, or fails it with one. */
@@ -289,7 +299,7 @@ export class FlowRules {
       if (ended !== undefined) {
         store.put(childKey(results, parent.index), store.level < 4 ? ended.value : withoutPayload(ended.value))
       }
-      if (store.level >= 4) this.#unblock(waiter)
+      if (store.level >= 4) this.#afterChild(waiter, job)
     }
     if (ended !== undefined && isBrief === true) {
       store.delete(ended.key)

@@ -95,13 +95,17 @@ export type FlowPart = TypeOf<typeof flowPart>
 const followed = struct(ref, { place: text })
 export type Followed = TypeOf<typeof followed>
 
+/** Positions among the children of a job. */
+const range = struct({ from: count, count })
+export type Range = TypeOf<typeof range>
+
 const flowStep = union({
   Part: flowPart,
   /** Removes a flow that still lacks a part. */
   Abort: struct({ id: text, token: text }),
   Follow: struct({ jobs: shortList(() => followed) }),
-  /** Adds children to a job, if the attempt that began at `revision` still counts. */
-  Children: struct({ id: text, worker: text, revision: count, jobs: shortList(() => flowJob) })
+  /** Adds children of one step to a job, if the attempt that began at `revision` still counts. */
+  Children: struct({ id: text, worker: text, revision: count, range, jobs: shortList(() => flowJob) })
 })
 export type FlowStep = TypeOf<typeof flowStep>
 
@@ -133,6 +137,10 @@ export interface BulkResult {
 const firing = struct({ key: text, revision: count }, { nextMs: count, isEarly: flag })
 export type Firing = TypeOf<typeof firing>
 
+/** A step of the attempt that began at `revision`. `name` is its key below the steps of its job. */
+const step = struct({ worker: text, id: text, revision: count, name: text, value: bytes })
+export type NewStep = TypeOf<typeof step>
+
 const action = union({
   Add: struct({ jobs: shortList(() => newJob) }),
   /** Ends attempts, and dispatches the next jobs to the worker. */
@@ -151,7 +159,9 @@ const action = union({
   /** Adds a job whose `id` is its key, or replaces the latest one with that key. */
   Debounce: struct({ job: newJob }),
   /** Adds the next job of each schedule. */
-  Fire: struct({ schedules: shortList(() => firing) })
+  Fire: struct({ schedules: shortList(() => firing) }),
+  /** Stores each step that is new, if its attempt still counts. */
+  Steps: struct({ steps: shortList(() => step) })
 })
 export type Action = TypeOf<typeof action>
 

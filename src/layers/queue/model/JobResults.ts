@@ -17,7 +17,7 @@ export const noResult = { _tag: "None" } as const
 
 export type JobResult = AddResult | WorkResult | PartResult | typeof noResult
 
-export type ResultOf<A extends Action> = A["_tag"] extends "Add" ? AddResult
+export type ResultOf<A extends Action> = A["_tag"] extends "Add" | "Steps" ? AddResult
   : A["_tag"] extends "Work" ? WorkResult
   : PartResult | typeof noResult
 
@@ -33,7 +33,7 @@ export const encodeResult = (action: Action, result: JobResult): ReadonlyArray<b
 
 /** A client that executes `Work` in several transactions has a flag for each. The last counts. */
 export const decodeResult = (action: Action, flags: ReadonlyArray<boolean>): JobResult => {
-  if (action._tag === "Add") return { _tag: "JobsAdded", areNew: flags }
+  if (action._tag === "Add" || action._tag === "Steps") return { _tag: "JobsAdded", areNew: flags }
   if (action._tag === "Work") return { _tag: "Worked", isRegistered: flags.at(-1) === true }
   const [isAdded, isBusy, ...areTaken] = flags
   if (isAdded === undefined) return noResult

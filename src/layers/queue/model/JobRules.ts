@@ -45,6 +45,9 @@ export class Rules {
 
   execute(action: Action): JobResult {
     if (action._tag === "Work") return { _tag: "Worked", isRegistered: this.#work(action) }
+    if (action._tag === "Steps") {
+      return { _tag: "JobsAdded", areNew: action.steps.map((step) => Steps.add(this.store, this.keys, step)) }
+    }
     if (action._tag === "Log") Logs.append(this.store, this.keys, action)
     if (action._tag === "Keep") {
       RateLimits.maintain(this.store, this.keys, this.#timeMs, action.seen)

@@ -89,7 +89,7 @@ export const flowChangesMax = 192
 export const flowOpenMs = 15_000
 /** A child has a record for at least this time, which ends when its parent has the result. */
 export const childKeepMs = 60_000
-/** A job takes no further message once it has so many keys of steps. A wait has two. */
-export const stepKeysMax = 3000
+/** A job takes no further message once it has so many keys of steps. A wait has up to three. */
+export const stepKeysMax = 4000
 /** A command deletes so many steps of a job that has gone. The leader deletes the rest. */
 export const sweptStepsMax = 16

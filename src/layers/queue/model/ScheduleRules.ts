@@ -3,6 +3,7 @@
  * time, its expression and time zone as JSON, the header of its jobs, and their payload.
  */
 import { Buffer } from "node:buffer"
+import { valueBytesMax } from "../../kv/model/Limits.ts"
 import type { Firing, NewJob } from "./JobCommands.ts"
 import type { Keys } from "./JobMoves.ts"
 import { timeMax } from "./Limits.ts"
@@ -34,7 +35,10 @@ export const fire = (store: Keys, keys: QueueKeys, firings: ReadonlyArray<Firing
     store.delete(key)
     const schedule = stored && decodeSchedule(stored.value)
     if (schedule?.nextMs !== dueMs || nextMs === undefined) return []
-    store.put(keys.schedules + name, encodeSchedule({ ...schedule, nextMs }))
+    const moved = Buffer.from(encodeSchedule({ ...schedule, nextMs }))
+    // A damaged schedule must not block the others.
+    if (moved.length > valueBytesMax) return []
+    store.put(keys.schedules + name, moved)
     if (nextMs < timeMax) store.put(keys.dueAt(nextMs, name), "")
     const id = scheduledId(name, dueMs)
     // A schedule that was stored anew, or a clock that was set back, can repeat a time.

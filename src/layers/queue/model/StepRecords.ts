@@ -9,13 +9,14 @@
  * | `sleep/NAME`, `wait/NAME` | the time at which the sleep ends, or the wait for a message |
  * | `message/NAME` | the message as JSON, or `timedOut` |
  * | `children/NAME` | the position of the first child among those of the job, and their number |
- * | `unread` | nothing; a message has come while the job ran, and the key goes when it would wait |
+ * | `end/NAME` | the kind of a wait that has ended beside other steps, so that a race keeps its winner |
+ * | `unread` | nothing; a message or a result has come while the job ran, and the key goes when it would wait |
  */
 import { Buffer } from "node:buffer"
 import type { QueueKeys } from "./QueueKeys.ts"
 import { textOf } from "./QueueRecords.ts"
 
-export type Kind = "step" | "transaction" | "sleep" | "wait" | "message" | "children"
+export type Kind = "step" | "transaction" | "sleep" | "wait" | "message" | "children" | "end"
 
 export interface StepRecord {
   readonly atMs: number

@@ -1,16 +1,26 @@
 /**
- * Suspends jobs and wakes them, from feature level 4 on. A suspended job is a delayed one that a
- * message or its children can wake early. Its work then runs from the start, so a needless
- * wake does no harm. Workers store their steps with plain transactions.
+ * Stores steps, suspends jobs and wakes them, from feature level 4 on. A suspended job is a delayed
+ * one that a message or its children can wake early. Its work then runs from the start, so a
+ * needless wake does no harm.
  */
 import type { JobHeader, StoredOptions } from "./Job.ts"
-import type { Action, BulkResult, Outcome } from "./JobCommands.ts"
+import type { Action, BulkResult, NewStep, Outcome } from "./JobCommands.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
 import { stepKeysMax } from "./Limits.ts"
 import * as Logs from "./LogRules.ts"
 import { fits, type QueueKeys } from "./QueueKeys.ts"
 import { decodeHeader } from "./QueueRecords.ts"
 import { encodeStep, stepKey, unreadKey } from "./StepRecords.ts"
+
+/** Returns false if the job has this step already, or if the attempt counts no more. */
+export const add = (store: Keys, keys: QueueKeys, { id, name, revision, value, worker }: NewStep): boolean => {
+  const [job, key] = [store.get(keys.job(id)), keys.stepsOf(id) + name]
+  if (job === undefined || store.get(keys.runningAt(worker, id))?.createRevision !== revision) return false
+  if ((store.get(key)?.revision ?? 0) > job.createRevision) return false
+  Logs.begin(store, keys, id)
+  store.put(key, value)
+  return true
+}
 
 export const suspend = (
   store: Keys,
@@ -20,7 +30,7 @@ export const suspend = (
   header: JobHeader,
   { dueMs, isForChildren }: Extract<Outcome, { readonly _tag: "Suspended" }>
 ): void => {
-  // The worker may have looked for this message just before it came.
+  // The worker may have looked for a message or a result just before it came.
   const unread = store.get(unreadKey(keys, id))
   if (unread !== undefined) store.delete(unread.key)
   if (unread !== undefined) return moves.offer(id, header)
@@ -47,6 +57,15 @@ export const suspendedPlace = (
   return reason !== undefined && reason === (only ?? reason) ? place : undefined
 }
 
+/** Lets a suspended job run again, or a running one as soon as it would wait. */
+export const wake = (store: Keys, keys: QueueKeys, moves: Moves, id: string): void => {
+  const suspended = suspendedPlace(store, keys, id)
+  if (suspended !== undefined) {
+    store.delete(suspended.key)
+    moves.wait(id, decodeHeader(suspended.value))
+  } else if (store.placeOf?.(keys, id) === undefined) store.put(unreadKey(keys, id), "")
+}
+
 /** Keeps the first message of each name. The result has the id if the job exists, and counts it. */
 export const send = (
   store: Keys,
@@ -56,16 +75,12 @@ export const send = (
   timeMs: number
 ): BulkResult => {
   const [job, key] = [store.get(keys.job(id)), stepKey(keys, id, "message", name)]
-  if (job === undefined) return { count: 0 }
+  if (job === undefined) return store.get(keys.endOf(id)) ? { count: 0, last: id } : { count: 0 }
   if ((store.get(key)?.revision ?? 0) > job.createRevision) return { count: 0, last: id }
   if (!fits(key)) throw new Error("the id of the job and the name of the message must fit into a key")
   if (store.count(keys.stepsOf(id)) >= stepKeysMax) throw new Error("the job has too many steps and messages")
   Logs.begin(store, keys, id)
   store.put(key, encodeStep(timeMs, message))
-  const suspended = suspendedPlace(store, keys, id)
-  if (suspended !== undefined) {
-    store.delete(suspended.key)
-    moves.wait(id, decodeHeader(suspended.value))
-  } else if (store.placeOf?.(keys, id) === undefined) store.put(unreadKey(keys, id), "")
+  wake(store, keys, moves, id)
   return { count: 1, last: id }
 }

@@ -106,17 +106,9 @@ const wakeEarlier = (store: Keys, idle: string, jobs: number): void => {
 
 /** Returns why the rules can't execute a command. */
 const problemOf = (keys: QueueKeys, action: Action): string | undefined => {
-  if (action._tag === "Flow") return undefined
-  const size = action._tag === "Add"
-    ? action.jobs
-    : action._tag === "Work"
-    ? action.ends
-    : "keys" in action
-    ? action.keys
-    : action._tag === "Fire"
-    ? action.schedules
-    : []
-  if (size.length > jobsMax) return `a command changes at most ${jobsMax} jobs`
+  // An action has at most one list: its jobs, ends, keys, schedules or steps.
+  const list = Object.values(action).find(Array.isArray) ?? []
+  if (list.length > jobsMax) return `a command changes at most ${jobsMax} jobs`
   if (action._tag === "Work" && !workerPattern.test(action.worker)) return "the name of the worker is not valid"
   return action._tag === "Add" && !action.jobs.every(({ id }) => fits(longestKey(keys, id)))
     ? "the id of a job must fit into a key"

@@ -22,6 +22,7 @@ const checkCommand = (check: KeyCheck, { action, queue }: JobCommand): void => {
     case "Log":
     case "Bulk":
     case "Send":
+    case "Steps":
     case "Debounce":
       return
     case "Fire":

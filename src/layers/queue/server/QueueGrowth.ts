@@ -100,7 +100,10 @@ const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArr
         return added(keys.job(name), removed(state, keys.schedules + name).before + recordBytes)
       })
     case "Send":
-      return [added(keysOf(queue).stepsOf(action.id) + action.name, action.message.length + recordBytes)]
+      // Messages have the reserve of logs, so that they leave room for steps and results.
+      return [added(keysOf(queue).log(action.id) + action.name, action.message.length + recordBytes)]
+    case "Steps":
+      return action.steps.map(({ id, name, value }) => added(keysOf(queue).stepsOf(id) + name, value.length))
     case "Log":
       return [added(keysOf(queue).log(action.id), action.lines.length)]
     case "Work": {
@@ -124,7 +127,7 @@ const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArr
 export const growthOfCommand = (state: State, command: JobCommand | undefined): Growth =>
   command === undefined
     ? { changes: [] }
-    : { changes: changesOfJobs(state, command), isWork: command.action._tag === "Work" }
+    : { changes: changesOfJobs(state, command), isWork: ["Work", "Steps"].includes(command.action._tag) }
 
 export const growthOfPut = (state: State, key: ByteKey, valueBytes: number): ReadonlyArray<Change> => {
   const [, queue, id = ""] = recordPattern.exec(key) ?? []

@@ -230,10 +230,7 @@ export const maintainQueues = (store: LocalStore, workers: WorkerConnections, le
     yield* FiberSet.run(fibers, watchClock(maintainer))
     // The changes under earlier leaders are not known.
     for (const root of allRoots(store)) {
-      check(
-        root,
-        ({ delayed, groups, logs, receiver, running, starts }) => [receiver, running, groups, delayed, logs, starts]
-      )
+      check(root, (keys) => [keys.receiver, keys.running, keys.groups, keys.delayed, keys.logs, keys.starts, keys.due])
       yield* Effect.yieldNow
     }
     return yield* Effect.andThen(FiberSet.join(fibers), Effect.never)

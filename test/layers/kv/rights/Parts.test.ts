@@ -146,6 +146,24 @@ const features: Record<string, Feature> = {
     ),
     seen: 2
   },
+  "steps, messages and schedules": {
+    kind: "queue",
+    use: Effect.gen(function*() {
+      const queue = yield* openQueue
+      yield* Effect.andThen(queue.schedule("daily", "0 9 * * *", 0), queue.add(0, { debounce: "a", delay: "1 hour" }))
+      const { id } = yield* queue.add(1, { keep: "1 hour" })
+      const perform: Parameters<typeof queue.work<unknown, never>>[0] = (payload, job) =>
+        payload === 1
+          ? Effect.andThen(job.waitFor("go"), job.waitForChildren("all", [{ payload: 2 }]))
+          : Effect.succeed(payload)
+      yield* Effect.forkScoped(queue.work(perform, { totalConcurrency: 1, groupRate: { jobs: 1, per: 100 } }))
+      yield* Effect.delay(queue.send(id, "go", 1), 500)
+      return String(yield* queue.result(id))
+    }),
+    results: ["2", "2"],
+    look: Effect.flatMap(openQueue, (queue) => Stream.runCount(queue.schedules)),
+    seen: 1
+  },
   "removal of a queue": {
     kind: "queue",
     use: Effect.gen(function*() {
@@ -263,6 +281,13 @@ describe("a right for one name", () => {
       const { store } = yield* (yield* start()).program("other", "shop/")
       const refused = as(store)(Effect.scoped(messageOf(Lock.acquire("report"))))
       assert.match(String(yield* whileTimePasses(refused)), /write.*lock:report/)
+    }))
+
+  it.effect("is named, and no feature level, if a message is refused", () =>
+    Effect.gen(function*() {
+      const { store } = yield* (yield* start()).program("other", "shop/")
+      const refused = as(store)(Effect.scoped(messageOf(Effect.flatMap(openQueue, (queue) => queue.send("a", "b", 1)))))
+      assert.include(String(yield* whileTimePasses(refused)), `queue:${spelled}`)
     }))
 
   it.effect("lets workers without it say why they don't work", () =>

@@ -2,8 +2,10 @@
 import { assert, describe, expectTypeOf, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as Tracer from "effect/Tracer"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
@@ -142,6 +144,48 @@ describe("a step", () => {
       assert.deepInclude(Option.getOrThrow(yield* run(jobs.get("a"))), { state: "running" })
       yield* run(store.deleteRange({ prefix: "filler/" }))
       assert.strictEqual(yield* run(jobs.result("a")), "1")
+    }))
+
+  it.effect("shares its command with the steps of other jobs, and fails alone if it can never fit", () =>
+    Effect.gen(function*() {
+      const { queue, store } = yield* startQueuesWith({ size: 1, quotas: ["queue:jobs=50000"] })
+      const [jobs, together] = [yield* queue({ attempts: 1 }), Latch.makeUnsafe()]
+      const resultOf = (text: string) => Effect.as(together.await, text === "large" ? "x".repeat(100_000) : text)
+      yield* inBackground(jobs.work((text, job) => job.step("a", resultOf(text)), { concurrency: 5 }))
+      const round = Effect.fnUntraced(function*(ids: ReadonlyArray<string>) {
+        yield* Effect.andThen(together.close, run(jobs.addMany(ids.map((id) => ({ id, payload: id })))))
+        yield* Effect.all([TestClock.adjust(100), together.open, TestClock.adjust(100)])
+      })
+      yield* round(["1", "2", "3", "4", "5"])
+      const { items } = yield* run(store.range(`${keysOf("jobs").root}steps/`))
+      assert.deepStrictEqual([items.length, new Set(items.map(({ revision }) => revision)).size], [5, 2])
+      yield* round(["6", "large", "7"])
+      assert.deepInclude(yield* run(jobs.counts), { completed: 7, failed: 1 })
+      assert.include(
+        (yield* run(Effect.flip(jobs.result("large")))).message,
+        "can't be stored: it has over 50000 bytes"
+      )
+    }))
+
+  it.effect("finds room in a quota that messages have filled", () =>
+    Effect.gen(function*() {
+      const { queue } = yield* startQueuesWith({ size: 1, quotas: ["queue:jobs=50000"] })
+      const jobs = yield* queue()
+      yield* run(jobs.add("", { id: "a" }))
+      const flood = Effect.forEach(Array.from({ length: 100 }), (_, i) => jobs.send("a", `${i}`, "x".repeat(1000)))
+      assert.strictEqual((yield* run(Effect.flip(flood)))._tag, "DiskFull")
+      yield* inBackground(jobs.work((_, job) => Effect.as(job.step("a", Effect.succeed("x".repeat(3000))), "done")))
+      assert.strictEqual(yield* run(jobs.result("a")), "done")
+    }))
+
+  it.effect("that waits is reported as suspended", () =>
+    Effect.gen(function*() {
+      const { jobs, note, seen } = yield* start
+      yield* inBackground(Stream.runForEach(jobs.events, (event) => note("isSuspended" in event || event.type)))
+      yield* inBackground(jobs.work((_, job) => job.sleep("nap", 2000)))
+      yield* run(jobs.run("", { id: "a" }))
+      yield* TestClock.adjust(100)
+      assert.deepStrictEqual(seen, ["added", "started", true, "started", "completed"])
     }))
 
   it.effect("does not run with servers of feature level 3, and says why", () =>

@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { Buffer } from "node:buffer"
+import { valueBytesMax } from "../../../../src/layers/kv/model/Limits.ts"
 import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
 import { whileTimePasses as run } from "../../../../src/testing/TestCluster.ts"
 import { type ClusterOptions, inBackground, startQueuesWith } from "../QueueProcesses.ts"
@@ -17,6 +18,7 @@ const start = Effect.fnUntraced(function*(options: ClusterOptions = {}) {
   const jobs = yield* queue()
   const index = Effect.map(run(store.put("mark", "")), ({ revision }) => revision)
   return {
+    cluster,
     jobs,
     store,
     waitingAfter: (ms: number) =>
@@ -40,6 +42,17 @@ describe("a schedule", () => {
       assert.strictEqual((yield* run(store.range(keys.due))).count, 1)
     }))
 
+  it.effect("gets its time back under a new leader, if the last one had a wrong clock", () =>
+    Effect.gen(function*() {
+      const { cluster, jobs, setClock, waitingAfter } = yield* start()
+      setClock(365 * 86_400_000)
+      yield* run(jobs.schedule("a", everyTenSeconds, "text"))
+      yield* Effect.forEach(cluster.ids, (id) => cluster.crash(id))
+      setClock(-365 * 86_400_000)
+      yield* Effect.forEach(cluster.ids, (id) => cluster.restart(id))
+      assert.isAbove(yield* waitingAfter(15_000), 0)
+    }))
+
   it.effect("repeats no time after the clock was set back a little", () =>
     Effect.gen(function*() {
       const { jobs, setClock, waitingAfter } = yield* start()
@@ -56,7 +69,8 @@ describe("a schedule", () => {
       const { jobs, newEntries, store, waitingAfter } = yield* start()
       const due = ["", "x", "/", "1/a", "+1e99/a", "0000000000000001/gone", "0000000000000001/bad"]
       yield* run(store.put(`${keys.schedules}bad`, "2\n{"))
-      yield* run(store.put(`${keys.schedules}large`, Buffer.concat([Buffer.from("1\n"), Buffer.alloc(400_000, 255)])))
+      const head = Buffer.from(`1\n${JSON.stringify({ schedule: "0 9 * * *", timeZone: "UTC" })}\n[0,0,0,0]\n`)
+      yield* run(store.put(`${keys.schedules}large`, Buffer.concat([head, Buffer.alloc(valueBytesMax / 2, 255)])))
       for (const key of [...due, "0000000000000001/large"]) yield* run(store.put(keys.due + key, ""))
       yield* TestClock.adjust(100)
       assert.strictEqual(yield* newEntries, 0)

@@ -278,3 +278,32 @@ describe("no command reads or changes more than a fixed number of keys, with ver
       }))
   }
 })
+
+describe("at feature level 3", () => {
+  it.effect("the commands for steps, debounced jobs and schedules are unreadable", () =>
+    Effect.gen(function*() {
+      const [server, range] = [make({ level: 3 }), { from: 0, count: 0 }]
+      const actions: ReadonlyArray<Action> = [
+        { _tag: "Send", id: "a", name: "b", message: bytes("1") },
+        { _tag: "Debounce", job: job("a") },
+        { _tag: "Fire", schedules: [] },
+        { _tag: "Flow", step: { _tag: "Children", id: "a", worker: "w", revision: 1, range, jobs: [] } },
+        { _tag: "Steps", steps: [] },
+        work("w", { ends: [{ id: "a", revision: 1, outcome: { _tag: "Suspended", dueMs: 1, isForChildren: false } }] })
+      ]
+      for (const action of actions) {
+        assert.deepStrictEqual(yield* server.target.propose(codecs.command.encode(command(action))), unreadable)
+      }
+    }))
+
+  it.effect("the keys of later limits count for nothing, and even an infinite limit prevents prefetching", () =>
+    Effect.gen(function*() {
+      const [server, limit, group] = [make({ level: 3 }), `${keys.limits}Infinity-1`, { name: "g", limit: 5 }]
+      const forged = [limit, `${keys.limitedBy(limit)}w`, keys.runningLimitOf("w", 1), `${keys.groupRates}1-1000/w`]
+      yield* Effect.andThen(server.execute(join("w")), server.run(txn([], forged.map((key) => put(key, "")))))
+      yield* server.execute(command(add(job("a", { group }), job("b", { group }), job("c"))))
+      yield* server.execute(command(add(job("d"))))
+      yield* server.execute(command(work("w", { capacity: 3, ahead: 5 })))
+      assert.deepStrictEqual([below(server, keys.running).length, below(server, keys.starts).length], [3, 0])
+    }))
+})
