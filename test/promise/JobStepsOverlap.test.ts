@@ -28,14 +28,16 @@ describe("a race of steps", () => {
   })
 
   it("keeps a winner that has ended in the same moment as its loser, while other jobs store steps", async () => {
-    const { advance, jobs, titan } = await start()
-    const winners = new Map<string, Set<string>>()
+    const { advance, jobs } = await start()
+    const [winners, together] = [new Map<string, Set<string>>(), Promise.withResolvers<void>()]
     void jobs.work(async (_, job) => {
-      const rivals = ["b", "a"].map((name) => job.step(name, () => titan.clock.sleep(100).then(() => name)))
+      const rivals = ["b", "a"].map((name) => job.step(name, () => together.promise.then(() => name)))
       winners.set(job.id, (winners.get(job.id) ?? new Set()).add(await Promise.race(rivals)))
       await job.sleep("settle", "1 minute")
     }, { concurrency: 4 })
     await jobs.addMany([1, 2, 3, 4].map((payload) => ({ payload })))
+    await advance("1 second")
+    together.resolve()
     await advance("2 minutes")
     assert.deepStrictEqual([...winners.values()].map(({ size }) => size), [1, 1, 1, 1])
   })

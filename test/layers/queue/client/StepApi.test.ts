@@ -178,7 +178,7 @@ describe("a step", () => {
       assert.strictEqual(yield* run(jobs.result("a")), "done")
     }))
 
-  it.effect("that waits is reported as suspended", () =>
+  it.effect("is reported as suspended while it waits", () =>
     Effect.gen(function*() {
       const { jobs, note, seen } = yield* start
       yield* inBackground(Stream.runForEach(jobs.events, (event) => note("isSuspended" in event || event.type)))

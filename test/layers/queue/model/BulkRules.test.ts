@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
+import * as Txn from "../../../../src/layers/kv/client/Txn.ts"
 import { codecs } from "../../../../src/layers/queue/model/JobCodecs.ts"
 import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
 import { unreadable } from "../../../../src/services/machine/Reply.ts"
@@ -35,6 +36,19 @@ describe("many jobs", () => {
       assert.strictEqual(yield* run(queue.drain), 2000)
       assert.isBelow(link.writes - before, 20)
       assert.deepStrictEqual(yield* left, [])
+    }))
+
+  it.effect("are drained with smaller commands if they have many steps", () =>
+    Effect.gen(function*() {
+      const { link, queue, store } = yield* start
+      const [keys, ids] = [keysOf("jobs"), Array.from({ length: 200 }, (_, i) => `${i}`)]
+      yield* run(queue.addMany(ids.map((id) => ({ id, payload: id }))))
+      const stepsOf = (id: string) => Array.from({ length: 15 }, (_, i) => `${keys.stepsOf(id)}step/${i}`)
+      const fill = (id: string) => store.txn(Txn.all(...[keys.log(id), ...stepsOf(id)].map((key) => Txn.put(key, ""))))
+      yield* run(Effect.forEach(ids, fill, { concurrency: "unbounded" }))
+      const before = link.writes
+      assert.strictEqual(yield* run(queue.drain), 200)
+      assert.isAbove(link.writes - before, 6)
     }))
 
   alsoAtLevels(3).effect("are retried, removed and deleted after their end", () =>
