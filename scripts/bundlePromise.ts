@@ -50,6 +50,12 @@ await build({
     // V8 keeps and reads other text with two bytes for each character.
     charset: "ascii",
     comments: false,
+    // Shorter statements keep the package small. Names and lines stay, for stack traces.
+    minify: {
+      mangle: false,
+      compress: { joinVars: false, sequences: false, keepNames: { function: true, class: true } },
+      codegen: { removeWhitespace: false }
+    },
     sourcemap: true,
     sourcemapExcludeSources: true
   }
