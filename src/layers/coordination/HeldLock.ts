@@ -111,8 +111,9 @@ export const hold = Effect.fnUntraced(function*(options: HoldOptions): Effect.fn
     Effect.flip(lease.lost),
     ({ reason }) => reason === "Ended" ? "Deleted" as const : "NotRenewed" as const
   )
-  // Without an answer about the key, the lease decides.
-  const deleted = keys.map((one) => Effect.catch(untilDeleted({ ...options, key: one }), () => Effect.never))
+  // Without an answer about the key, the lease decides. A closed client answers with an
+  // interruption, which would otherwise end the whole race, and leave the work unguarded.
+  const deleted = keys.map((one) => Effect.catchCause(untilDeleted({ ...options, key: one }), () => Effect.never))
   const onlyGraceLeft = Effect.as(untilLeft(store, lease.remainingMs, graceMs), "NotRenewed" as const)
   const fail: FencedStore.Fence["fail"] = Effect.fnUntraced(function*(outcome, isMissing = isDeleted) {
     const reason = isMissing ? "Deleted" : "NotRenewed"

@@ -8,12 +8,15 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
+import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import * as Lock from "../../../src/layers/coordination/Lock.ts"
 import * as KeyValueStore from "../../../src/layers/KeyValueStore.ts"
 import * as KeyValueClient from "../../../src/layers/kv/KeyValueClient.ts"
 import { Unauthorized } from "../../../src/services/RaftClient.ts"
+import * as RaftClient from "../../../src/services/RaftClient.ts"
 import { OutcomeUnknown } from "../../../src/services/RaftErrors.ts"
+import { connect } from "../../../src/testing/cluster/Connection.ts"
 import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { as, cuttable, outcomeOf, started, startProcess } from "./programs.ts"
 
@@ -47,6 +50,22 @@ describe("a lock that is lost", () => {
       assert.deepStrictEqual(events.map(([event]) => event), ["a begins", "a ends", "b begins"])
       const [, ends = 0, begins = 0] = events.map(([, ms]) => ms)
       assert.isAbove(begins - ends, 1000)
+      assert.strictEqual(reasonOf(yield* Fiber.await(first)), "NotRenewed")
+    }))
+
+  it.effect("interrupts the work of a holder whose client is closed, before the next one begins", () =>
+    Effect.gen(function*() {
+      const [{ cluster, program }, scope] = [yield* started, yield* Scope.make()]
+      const events: Array<readonly [string, number]> = []
+      const client = yield* Scope.provide(RaftClient.make({ endpoints: cluster.ids }, connect(cluster)), scope)
+      const store = KeyValueClient.make(client)
+      // With many locks, the holder polls their keys, and a closed client interrupts each read.
+      for (let i = 0; i < 20; i++) yield* Effect.forkChild(as(store)(Lock.withLock(`${i}`, () => Effect.never)))
+      const first = yield* holder("a", store, events)
+      yield* TestClock.adjust("1 second")
+      yield* Effect.andThen(Scope.close(scope, Exit.void), holder("b", program(), events))
+      yield* TestClock.adjust("20 seconds")
+      assert.deepStrictEqual(events.map(([event]) => event), ["a begins", "a ends", "b begins"])
       assert.strictEqual(reasonOf(yield* Fiber.await(first)), "NotRenewed")
     }))
 
