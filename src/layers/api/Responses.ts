@@ -24,9 +24,11 @@ export type Answer = HttpServerResponse.HttpServerResponse
 /** Returns true for requests that change nothing, so that their outcome is never unknown. */
 export const isRead = ({ method }: Pick<Request, "method">): boolean => method === "GET" || method === "HEAD"
 
-/** Returns advice for a client of libSQL that has only the address of a server, or else "". */
+/** Returns advice for a client of libSQL whose URL has a wrong path, or else "". */
 export const libsqlHint = ({ url }: Request): string =>
-  /^\/v[23]\/(?:pipeline|cursor)$/.test(url) ? ". For libSQL, the URL must end with /v1/sql/NAME/" : ""
+  /^(?!\/v1\/sql\/[^/]+\/v[23]\/).*\/v[23]\/(?:pipeline|cursor)$/.test(url)
+    ? ". For libSQL, the URL must end with /v1/sql/NAME/"
+    : ""
 
 /** Returns the response to a request whose token lacks a role. */
 export const forbiddenAnswer = (request: Request, { needed, part }: Forbidden): Answer =>

@@ -95,7 +95,7 @@ export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
     const body = yield* readBody(request, bodyBytesMax(options), isCursor)
     const [invalid, baton] = [nameProblem(database), parse(body.baton ?? undefined)]
     if (invalid !== undefined) {
-      return yield* problem("SQLITE_CANTOPEN", `${invalid}. The URL must end with /v1/sql/NAME/`)
+      return yield* problem("SQLITE_CANTOPEN", `the URL must end with /v1/sql/NAME/, including the slash: ${invalid}`)
     }
     if (baton === undefined) return yield* problem("PROTOCOL_ERROR", "not applied: the baton is not from Titan")
     const { server, state } = baton
