@@ -77,6 +77,6 @@ export const problem = <O extends object>(
     (known.length > listedMax ? nearest(unknown.slice(0, 60), known) : undefined)
   if (meant !== undefined) return `${what} has no option ${shown}; did you mean ${meant}?`
   return known.length === 0
-    ? `${what} has no option ${shown}, and no others`
+    ? `${what} has no option ${shown}; it takes none`
     : `${what} has no option ${shown}; it has ${inWords(known)}`
 }

@@ -1,5 +1,6 @@
 /** Steps that overlap, contain each other or outlast their attempt, and jobs that run again. */
 import { AsyncLocalStorage } from "node:async_hooks"
+import { EventEmitter, once } from "node:events"
 import { assert, describe, it } from "vitest"
 import { failure, start } from "./jobCluster.ts"
 
@@ -29,15 +30,15 @@ describe("a race of steps", () => {
 
   it("keeps a winner that has ended in the same moment as its loser, while other jobs store steps", async () => {
     const { advance, jobs } = await start()
-    const [winners, together] = [new Map<string, Set<string>>(), Promise.withResolvers<void>()]
+    const [winners, together] = [new Map<string, Set<string>>(), new EventEmitter()]
     void jobs.work(async (_, job) => {
-      const rivals = ["b", "a"].map((name) => job.step(name, () => together.promise.then(() => name)))
+      const rivals = ["b", "a"].map((name) => job.step(name, () => once(together, "go").then(() => name)))
       winners.set(job.id, (winners.get(job.id) ?? new Set()).add(await Promise.race(rivals)))
       await job.sleep("settle", "1 minute")
     }, { concurrency: 4 })
     await jobs.addMany([1, 2, 3, 4].map((payload) => ({ payload })))
     await advance("1 second")
-    together.resolve()
+    together.emit("go")
     await advance("2 minutes")
     assert.deepStrictEqual([...winners.values()].map(({ size }) => size), [1, 1, 1, 1])
   })

@@ -38,9 +38,10 @@ describe("debounce", () => {
     assert.strictEqual(await result, "second!")
   })
 
-  it("is refused beside an id, in a flow and in a list", async () => {
+  it("is refused as a time, beside an id, in a flow and in a list", async () => {
     const { jobs, leftKeys } = await start()
     assert.include(await failure(jobs.add(1, { debounce: "a", id: "b" })), "not both")
+    assert.include(await failure(jobs.add(1, { debounce: 500 as never })), "the time goes into delay")
     assert.include(await failure(jobs.add(1, { children: [{ payload: 1, debounce: "a" }] })), "only add and run")
     assert.include(await failure(jobs.addMany([{ payload: 1, debounce: "a" }])), "only add and run")
     assert.deepStrictEqual(await leftKeys(), [])

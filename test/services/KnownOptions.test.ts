@@ -62,7 +62,7 @@ describe("KnownOptions", () => {
   it("a function without options refuses all", () => {
     assert.strictEqual(
       KnownOptions.problem<object>({ a: 1 }, {}, "a count"),
-      "a count has no option \"a\", and no others"
+      "a count has no option \"a\"; it takes none"
     )
   })
 })

@@ -211,7 +211,7 @@ const changing = (
 export const retry = changing(
   "retry",
   "retried",
-  "Let jobs run again that have ended, and delayed ones now. Exit code 3: there is no such job, or it is running"
+  "Let jobs run again that have ended, and delayed ones now; a wait in a step goes on. Exit code 3: there is no such job, or it is running"
 )
 
 export const remove = changing(

@@ -119,11 +119,11 @@ describe("titan inspect log", () => {
     assert.deepStrictEqual([
       textOf({ _tag: "Send", id: "b", name: "go", message: bytes("1") }),
       textOf({ _tag: "Debounce", job: { id: "b", element: bytes("1"), ticket: bytes("{}") } }),
-      textOf({ _tag: "Fire", schedules: [{ key: "b", revision: 1, nextMs: 3 }] })
+      textOf({ _tag: "Fire", schedules: [{ key: "b", revision: 1, isEarly: false, nextMs: 3 }] })
     ], [
       `queue "a": Send id="b" name="go" message="1"`,
       `queue "a": Debounce job=(id="b" element="1" ticket="{}")`,
-      `queue "a": Fire schedules=[(key="b" revision=1 nextMs=3)]`
+      `queue "a": Fire schedules=[(key="b" revision=1 isEarly=false nextMs=3)]`
     ])
   })
 

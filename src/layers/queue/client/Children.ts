@@ -59,28 +59,31 @@ export const add = Effect.fnUntraced(
   }
 )
 
-/** Returns the results of children, or says that some have not ended, or are not there. */
-export const read = Effect.fnUntraced(function*(
-  store: KeyValueClient.Service,
-  job: JobRef,
-  { count: length, from }: Range
-): Effect.fn.Return<ReadonlyArray<unknown> | "pending" | "missing", RequestError> {
-  const keys = flowKeysOf(job)
-  const rangeIn = (prefix: string) => ({ from: childKey(prefix, from), to: childKey(prefix, from + length) })
-  const counted = Effect.map(
-    readAll(store, ...[keys.done, keys.pending].map((prefix) => Txn.range(rangeIn(prefix), { countOnly: true }))),
-    ({ results: [done, pending] }) => ({ done: done?.count ?? 0, pending: pending?.count ?? 0 })
-  )
-  if (length === 0) return []
-  const before = yield* counted
-  if (before.done < length) return before.done + before.pending < length ? "missing" : "pending"
-  const all: Array<unknown> = Array.from({ length })
-  yield* Stream.runForEach(store.scan(rangeIn(keys.results)), (entry) =>
+const rangeIn = (prefix: string, { count, from }: Range) => ({
+  from: childKey(prefix, from),
+  to: childKey(prefix, from + count)
+})
+
+/** Says whether children have ended, or some have not, or are not there. */
+export const progress = Effect.fnUntraced(function*(store: KeyValueClient.Service, job: JobRef, range: Range) {
+  const counted = (part: "done" | "pending") => Txn.range(rangeIn(flowKeysOf(job)[part], range), { countOnly: true })
+  if (range.count === 0) return "done"
+  const { results: [done, pending] } = yield* readAll(store, counted("done"), counted("pending"))
+  return done.count >= range.count ? "done" : done.count + pending.count < range.count ? "missing" : "pending"
+})
+
+/** Returns the results of children, or their `progress` if they have not all ended. */
+export const read = Effect.fnUntraced(function*(store: KeyValueClient.Service, job: JobRef, range: Range) {
+  const before = yield* progress(store, job, range)
+  if (before !== "done") return before
+  const all: Array<unknown> = Array.from({ length: range.count })
+  if (range.count === 0) return all
+  yield* Stream.runForEach(store.scan(rangeIn(flowKeysOf(job).results, range)), (entry) =>
     Effect.sync(() => {
-      all[Flows.indexOf(entry) - from] = JSON.parse(decodeEnd(entry.value).kept?.result ?? "null")
+      all[Flows.indexOf(entry) - range.from] = JSON.parse(decodeEnd(entry.value).kept?.result ?? "null")
     }))
   // The keys below `done` go first, so the results were complete if these still are.
-  return (yield* counted).done === length ? all : "missing"
+  return (yield* progress(store, job, range)) === "done" ? all : "missing"
 })
 
 /** Reads the children with which a job was added. Errors cost no attempt. */

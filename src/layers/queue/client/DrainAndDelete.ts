@@ -125,9 +125,7 @@ const stop = Effect.fnUntraced(function*({ keys, store }: Queue, force: boolean)
   const needsNone = (yield* Lookup.hasWorkers(store, keys)) ? keys.running : keys.workers
   const ifIdle = (...operations: ReadonlyArray<Txn.Operation<unknown>>) => {
     const conditions = force ? [] : [Txn.createRevision({ prefix: needsNone }).is(0)]
-    // A schedule would otherwise add jobs behind this revision.
-    const schedules = [keys.schedules, keys.due].map((prefix) => Txn.delete({ prefix }))
-    return store.txn(Txn.if(...conditions).then(...operations, ...schedules).else(count(keys.running)))
+    return store.txn(Txn.if(...conditions).then(...operations).else(count(keys.running)))
   }
   const stopped = yield* Effect.catchIf(ifIdle(Txn.put(keys.paused, "")), isRefused, () => ifIdle(count(keys.paused)))
   if (!stopped.succeeded) return yield* new QueueBusy({ queue: keys.name, running: stopped.results[0].count })
@@ -140,7 +138,10 @@ export const deleteQueue = Effect.fnUntraced(function*(queue: Queue, options: De
   yield* refuseIf(
     Arguments.options(options) ?? KnownOptions.problem(options, { force: true }, "delete") ?? flags(options, ["force"])
   )
-  const upTo = yield* stop(queue, options.force === true)
+  const stoppedAt = yield* stop(queue, options.force === true)
+  // Schedules add jobs also to a paused queue.
+  const schedules = yield* removeEach(store, keys.schedules, ({ key }) => [Txn.all(Txn.delete(key))])
+  const upTo = schedules === 0 ? stoppedAt : yield* revisionNow(store, keys)
   const removed = yield* removeJobs(queue, ["running", "delayed", "waiting", "failed"], upTo)
   const records = yield* removeState(queue, "completed", upTo)
   // Keys with a lease belong to workers, and so does a limit that one of them has.

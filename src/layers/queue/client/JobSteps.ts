@@ -55,7 +55,8 @@ const encode = <A>(name: string, format: Format<A, A>, result: A): Effect.Effect
 const decode = <A>(name: string, format: Format<A, A>, { text }: StepRecord): Effect.Effect<A, Unrecoverable> =>
   Effect.mapError(
     format.decode(text),
-    ({ message }) => new Declined(`the stored value of step ${JSON.stringify(name)} is not of this type: ${message}`)
+    ({ message }) =>
+      new Declined(`step ${JSON.stringify(name)} needs a schema that accepts its stored value: ${message}`)
   )
 
 export class JobSteps {
@@ -98,7 +99,9 @@ export class JobSteps {
       return `a job can't wait inside a step; move ${JSON.stringify(name)} out of it`
     }
     if (this.#names.has(name)) {
-      return `the job has two steps with the name ${JSON.stringify(name)}; in a loop, add a number to the name`
+      return `the job has two steps with the name ${
+        JSON.stringify(name)
+      }; in a loop, number the names, also those of messages`
     }
     if (this.#names.size >= stepsMax) return `a job has at most ${stepsMax} steps; add jobs or children for the rest`
     const isShort = fits(stepKey(this.#queue.keys, this.#job.id, "transaction", name))
@@ -115,7 +118,10 @@ export class JobSteps {
       const [key, began, ended] = [`${kind}/${name}`, ++this.#events, Latch.makeUnsafe()]
       this.#pending.set(key, ended)
       const running = Effect.andThen(Effect.andThen(this.#journal.load, () => this.#turnOf(key)), () => run(began))
-      return Effect.onExit(running, (exit) =>
+      // Only the record of a plain step tells when it has ended, which decides a race.
+      const isAlone = () => this.#pending.size === 1 && this.#events === began
+      const end = () => kind === "step" || isAlone() ? Effect.void : this.#journal.write("end", name, kind)
+      return Effect.onExit(Effect.tap(running, end), (exit) =>
         Effect.sync(() => {
           this.#events++
           this.#pending.delete(key)
@@ -173,13 +179,6 @@ export class JobSteps {
     }).pipe(Effect.ensuring(Effect.sync(() => this.#waits.delete(wait))))
   }
 
-  /** Runs a step that waits. Its end is stored if it may have been part of a race. */
-  #waiting<A>(kind: Kind, name: string, run: (began: number) => Effect.Effect<A, StepError>) {
-    const isAlone = (began: number) => this.#pending.size === 1 && this.#events === began
-    const end = (began: number) => isAlone(began) ? Effect.void : this.#journal.write("end", name, kind)
-    return this.#call(kind, name, (began) => Effect.tap(run(began), () => end(began)))
-  }
-
   /** Returns the stored end of a wait, so that it is the same in all attempts. */
   readonly #deadline = Effect.fnUntraced(function*(this: JobSteps, kind: "sleep" | "wait", name: string, ms: number) {
     const dueMs = Math.min(Math.ceil(yield* this.#queue.clock.after(ms)), timeMax)
@@ -227,7 +226,7 @@ export class JobSteps {
   }
 
   sleep(name: string, duration: Durations.Input): Effect.Effect<void, StepError> {
-    return this.#waiting("sleep", name, (began) =>
+    return this.#call("sleep", name, (began) =>
       Effect.gen({ self: this }, function*() {
         const example = `sleep takes a name and a time, as in job.sleep("settle", "3 days")`
         yield* refuseIf(duration === undefined ? example : Arguments.duration("the time to sleep", duration, "3 days"))
@@ -240,7 +239,7 @@ export class JobSteps {
   waitFor<A>(name: string, format: Format<A, A>, timeout: Durations.Input | undefined) {
     const check = (isDue: boolean) =>
       isDue ? this.#journal.write("message", name, timedOut) : this.#journal.reread("message", name)
-    return this.#waiting("wait", name, (began) =>
+    return this.#call("wait", name, (began) =>
       Effect.gen({ self: this }, function*() {
         yield* refuseIf(Arguments.duration("timeout", timeout, "14 days"))
         const record = this.#journal.known("message", name)
@@ -263,7 +262,7 @@ export class JobSteps {
 
   waitForChildren(name: string, children: ReadonlyArray<ChildJob>) {
     const [queue, parent, journal] = [this.#queue, this.#job, this.#journal]
-    return this.#waiting("children", name, (began) =>
+    return this.#call("children", name, (began) =>
       Effect.gen({ self: this }, function*() {
         const jobs = yield* Effect.catchTag(
           Children.check(queue, this.#input, parent, children),

@@ -120,14 +120,6 @@ const split = (action: Action): ReadonlyArray<Action> => {
       return Array.chunksOf(action.jobs, fallbackJobsMax).map((jobs) => ({ _tag: "Add", jobs }))
     case "Log":
       return [action]
-    case "Bulk":
-    case "Send":
-    case "Steps":
-    case "Debounce":
-    case "Fire":
-    case "Flow":
-      // Flows need a leader that follows them. Without flags, the caller knows that.
-      return []
     case "Keep":
       return [[], ...Array.chunksOf(action.keys, fallbackJobsMax)].map((keys) => ({ _tag: "Keep", keys }))
     case "Work": {
@@ -135,6 +127,9 @@ const split = (action: Action): ReadonlyArray<Action> => {
       const ending = (ends: typeof action.ends): Action => ({ ...claim, ends, capacity: 0, ahead: 0 })
       return [...Array.chunksOf(action.ends, fallbackJobsMax).map(ending), claim]
     }
+    default:
+      // The other actions need the servers. Without flags, the caller knows that.
+      return []
   }
 }
 

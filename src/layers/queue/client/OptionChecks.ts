@@ -69,7 +69,7 @@ const valueProblem = (row: Row, given: unknown): string | undefined => {
   if (type === "backoff") return backoffProblem(given)
   return typeof given === "string" && given !== "" && given.isWellFormed()
     ? undefined
-    : `${name} must be text that is not empty, but is ${Arguments.shown(given)}`
+    : `${name} must be text that is not empty, but is ${Arguments.shown(given)}${row.advice ?? ""}`
 }
 
 /** Returns the first problem with the values of the options. */

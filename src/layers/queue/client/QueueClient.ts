@@ -21,8 +21,8 @@ import {
   type BulkResult,
   type Delivery,
   isExplanation,
-  type NewJob,
-  type NewStep
+  levelOf,
+  type NewJob
 } from "../model/JobCommands.ts"
 import { Moves } from "../model/JobMoves.ts"
 import { decodeResult, type ResultOf } from "../model/JobResults.ts"
@@ -162,10 +162,6 @@ export class QueueClient {
     })
   }
 
-  addSteps(steps: ReadonlyArray<NewStep>): Effect.Effect<ReadonlyArray<boolean>, RequestError> {
-    return Effect.map(this.send({ _tag: "Steps", steps }), ({ areNew }) => areNew)
-  }
-
   /** Executes a command, at the servers if their feature level allows it. */
   send<A extends Action>(action: A): Effect.Effect<ResultOf<A>, RequestError> {
     const executed = action._tag === "Work" && action.ends.some(isExplanation)
@@ -197,8 +193,9 @@ export class QueueClient {
         this.#inOrder.withPermit(
           Effect.ensuring(Fallback.execute(store, keys, command), Effect.sync(() => this.fallbacks++))
         )
-      // Only servers can execute flows.
-      const isTooSoon = action._tag !== "Flow" && clock.elapsedMs < (fallbackUntilMs.get(store) ?? -Infinity)
+      // Only servers can execute flows and steps.
+      const isTooSoon = clock.elapsedMs < (fallbackUntilMs.get(store) ?? -Infinity)
+        && action._tag !== "Flow" && levelOf(action) < 4
       if (this.#commands === undefined || isTooSoon) return here()
       const sent = Effect.map(this.#commands(command, ["Jobs"]), ({ flags }) => (fallbackUntilMs.delete(store), flags))
       return Effect.catchIf(sent, isTooNew, () => {

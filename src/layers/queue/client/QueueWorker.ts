@@ -93,7 +93,7 @@ export class QueueWorker implements Holder {
   isStopping = false
   /** Stores a step together with those of other jobs. */
   readonly addStep = shared<NewStep>(
-    (steps) => this.queue.addSteps(steps),
+    (steps) => Effect.map(this.queue.send({ _tag: "Steps", steps }), ({ areNew }) => areNew),
     ({ id, name, value }) => id.length + name.length + value.length,
     ({ id, name }) => weightOf(this.queue.keys.root + id + name)
   )

@@ -32,7 +32,8 @@ export class StepJournal {
   readonly #job: HeldJob
   readonly #loading = Semaphore.makeUnsafe(1)
   readonly #isHeld: Txn.Condition
-  #writing = 0
+  /** Steps are stored one by one, so that their revisions have the order of their ends. */
+  readonly #writing = Semaphore.makeUnsafe(1)
   #stored: StepLookup.StoredSteps | undefined
   /** The order in which steps have ended in earlier runs, by `KIND/NAME`. */
   readonly positions = new Map<string, number>()
@@ -63,8 +64,9 @@ export class StepJournal {
     this.#stored = (yield* this.patiently(read)) ?? (yield* this.lost)
     for (const [key, { text }] of this.#stored.records) {
       const { id: name, part: kind } = splitKey(queue.keys.stepsOf(id), key)
-      if (kind === "end") this.positions.set(`${text}/${name}`, this.positions.size)
-      else if (kind === "step" || kind === "transaction") this.positions.set(`${kind}/${name}`, this.positions.size)
+      if (kind === "end" || kind === "step") {
+        this.positions.set(`${kind === "end" ? text : kind}/${name}`, this.positions.size)
+      }
     }
   }))
 
@@ -109,15 +111,6 @@ export class StepJournal {
     }))
   }
 
-  /** Revisions record the order of a job's steps, so two of them never share a command. */
-  #add(name: string, value: Uint8Array): Effect.Effect<boolean, RequestError> {
-    const { id, revision, worker } = this.#job
-    const step = { worker, id, revision, name, value }
-    const alone = () => Effect.map(this.#queue.addSteps([step]), ([isNew]) => isNew === true)
-    const added = Effect.suspend(() => this.#writing++ === 0 ? this.#worker.addStep(step) : alone())
-    return Effect.ensuring(added, Effect.sync(() => this.#writing--))
-  }
-
   /** Tells the worker that the attempt counts no more. */
   readonly lost: Effect.Effect<never, JobLost> = Effect.suspend(() => {
     this.#job.isLost = true
@@ -134,15 +127,17 @@ export class StepJournal {
       const value = encodeStep(atMs, text)
       const tooLarge = (bytes: number) => unstorable(name, `it has over ${bytes} bytes; store it elsewhere`)
       if (value.length > valueBytesMax) return yield* Effect.fail(tooLarge(valueBytesMax))
+      const { id, revision, worker } = this.#job
       const isNew = yield* Effect.catchTag(
-        this.patiently(this.#add(`${kind}/${name}`, value)),
+        this.patiently(this.#worker.addStep({ worker, id, revision, name: `${kind}/${name}`, value })),
         "TooLarge",
         ({ limitBytes }) => Effect.fail(tooLarge(limitBytes))
       )
       const record = isNew ? { atMs, text } : (yield* this.reread(kind, name)) ?? (yield* this.lost)
       this.#stored?.records.set(key, record)
       return record
-    }
+    },
+    (write) => this.#writing.withPermit(write)
   )
 }
 

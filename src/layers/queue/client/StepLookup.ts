@@ -7,6 +7,7 @@ import type { JobStep } from "../model/Job.ts"
 import { timeMax } from "../model/Limits.ts"
 import { fits, splitKey } from "../model/QueueKeys.ts"
 import { decodeStep, type StepRecord, timedOut } from "../model/StepRecords.ts"
+import * as Children from "./Children.ts"
 import { count, type QueueClient } from "./QueueClient.ts"
 
 export interface StoredSteps {
@@ -30,15 +31,21 @@ export const read = Effect.fnUntraced(function*(queue: QueueClient, id: string, 
   return { since, records: new Map(own.map(({ key, value }) => [key, decodeStep(value)])) } satisfies StoredSteps
 })
 
-export const dateOf = (ms: number): Date | undefined => ms < timeMax ? new Date(ms) : undefined
+const dateOf = (ms: number): Date | undefined => ms < timeMax ? new Date(ms) : undefined
 
-const toStep = (kind: string, name: string, { atMs, text }: StepRecord, nowMs: number): JobStep | undefined => {
+const toStep = (
+  kind: string,
+  name: string,
+  { atMs, text }: StepRecord,
+  nowMs: number,
+  isOpen: boolean
+): JobStep | undefined => {
   const finished = { name, state: "finished", at: dateOf(atMs), result: undefined } as const
   if (kind === "wait") return { ...finished, kind: "message", state: "waiting", at: dateOf(Number(text)) }
   if (kind === "sleep") {
     return { ...finished, kind, state: Number(text) > nowMs ? "waiting" : "finished", at: dateOf(Number(text)) }
   }
-  if (kind === "children") return { ...finished, kind }
+  if (kind === "children") return { ...finished, kind, ...isOpen && { state: "waiting", at: undefined } }
   if (kind === "message" && text === timedOut) return { ...finished, kind, state: "timed-out" }
   if (kind !== "message" && kind !== "step" && kind !== "transaction") return undefined
   return { ...finished, kind, result: Result.getOrUndefined(Result.try(() => JSON.parse(text))) }
@@ -46,13 +53,15 @@ const toStep = (kind: string, name: string, { atMs, text }: StepRecord, nowMs: n
 
 /** Returns the steps for `get`. The end of a wait, or of its job, replaces its beginning. */
 export const stepsOf = Effect.fnUntraced(function*(queue: QueueClient, id: string) {
-  const prefix = queue.keys.stepsOf(id)
+  const [prefix, job] = [queue.keys.stepsOf(id), { queue: queue.keys.name, id }]
   const { records, since } = (fits(prefix) ? yield* read(queue, id) : undefined) ?? {}
   if (records === undefined || records.size === 0) return {}
   const [steps, nowMs] = [new Map<string, JobStep>(), yield* queue.clock.nowMs]
   for (const [key, record] of records) {
     const { id: name, part: kind } = splitKey(prefix, key)
-    const step = toStep(kind, name, record, nowMs)
+    const range = kind === "children" && Result.getOrUndefined(Result.try(() => JSON.parse(record.text)))
+    const isOpen = range && (yield* Children.progress(queue.store, job, range)) === "pending"
+    const step = toStep(kind, name, record, nowMs, isOpen)
     const isLate = kind === "wait" && steps.has(`message/${name}`)
     if (step !== undefined && !isLate) steps.set(`${step.kind}/${name}`, step)
   }

@@ -51,7 +51,6 @@ export interface Relatives {
 export interface JobStep {
   readonly name: string
   readonly kind: "step" | "transaction" | "sleep" | "message" | "children"
-  /** A step of the kind `children` has finished once it has added them. */
   readonly state: "finished" | "waiting" | "timed-out"
   /** When it has finished, or until when it waits. */
   readonly at: Date | undefined

@@ -134,7 +134,7 @@ export interface BulkResult {
  * Moves a schedule on from its `key` below `due`. Only the leader knows time zones. Without
  * `nextMs`, the schedule is gone or damaged. With `isEarly`, its time has not come.
  */
-const firing = struct({ key: text, revision: count }, { nextMs: count, isEarly: flag })
+const firing = struct({ key: text, revision: count, isEarly: flag }, { nextMs: count })
 export type Firing = TypeOf<typeof firing>
 
 /** A step of the attempt that began at `revision`. `name` is its key below the steps of its job. */

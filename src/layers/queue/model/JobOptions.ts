@@ -155,6 +155,8 @@ export interface Row {
   readonly max?: number
   /** A duration for error messages. */
   readonly example?: string
+  /** Ends the error message for a wrong text. */
+  readonly advice?: string
   /** The field that stores the option with the job, unless it has the value `omitted`. */
   readonly field?: keyof StoredOptions
   readonly omitted?: number | string
@@ -254,7 +256,8 @@ export const table: ReadonlyArray<Row> = [{
   name: "debounce",
   type: "text",
   takers: ["job"],
-  text: "If a job with this key has not begun, it gets the new payload, and its delay begins anew",
+  advice: "; it is a key, such as the id of a user, and the time goes into delay",
+  text: "A key, not a time. If a job with it has not begun, it gets the new payload, and its delay begins anew",
   hint: "none"
 }, {
   name: "onChildFailure",

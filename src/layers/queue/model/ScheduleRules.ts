@@ -42,6 +42,6 @@ export const fire = (store: Keys, keys: QueueKeys, firings: ReadonlyArray<Firing
     if (nextMs < timeMax) store.put(keys.dueAt(nextMs, name), "")
     const id = scheduledId(name, dueMs)
     // A schedule that was stored anew, or a clock that was set back, can repeat a time.
-    if (isEarly ?? store.get(keys.job(id)) ?? store.get(keys.endOf(id))) return []
+    if (isEarly || store.get(keys.job(id)) || store.get(keys.endOf(id))) return []
     return [{ id, element: Buffer.from(schedule.payload), ticket: Buffer.from(schedule.header) }]
   })

@@ -9,7 +9,7 @@
  * | `sleep/NAME`, `wait/NAME` | the time at which the sleep ends, or the wait for a message |
  * | `message/NAME` | the message as JSON, or `timedOut` |
  * | `children/NAME` | the position of the first child among those of the job, and their number |
- * | `end/NAME` | the kind of a wait that has ended beside other steps, so that a race keeps its winner |
+ * | `end/NAME` | the kind of a wait or transaction that has ended beside other steps, so that a race keeps its winner |
  * | `unread` | nothing; a message or a result has come while the job ran, and the key goes when it would wait |
  */
 import { Buffer } from "node:buffer"

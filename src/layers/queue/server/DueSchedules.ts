@@ -8,7 +8,7 @@ import { type QueueKeys, splitKey, timeIn } from "../model/QueueKeys.ts"
 import { decodeSchedule } from "../model/ScheduleRules.ts"
 
 /** A clock that is set back by less leaves schedules alone, so that they repeat no time. */
-const setBackMs = 3_600_000
+const setBackMs = 86_400_000
 
 const scheduleOf = (store: Keys, keys: QueueKeys, key: string): Stored | undefined =>
   store.get(keys.schedules + splitKey(keys.due, key).id)
@@ -25,12 +25,7 @@ const moving = (store: Keys, keys: QueueKeys, timeMs: number, due: ReadonlyArray
   const [part] = toCommands(found, ({ stored }) => stored?.value.length ?? 0, ({ key }) => 2 * weightOf(key))
   const toFiring = ({ key, stored }: typeof found[number]): Firing => {
     const [nextMs, isEarly] = [nextAfter(stored, timeMs), timeIn(keys.due, key) > timeMs]
-    return {
-      key,
-      revision: stored?.revision ?? 0,
-      ...(nextMs !== undefined && { nextMs }),
-      ...(isEarly && { isEarly })
-    }
+    return { key, revision: stored?.revision ?? 0, isEarly, ...(nextMs !== undefined && { nextMs }) }
   }
   const schedules = part?.map(toFiring)
   return schedules && { queue: keys.name, timeMs: Math.max(0, Math.floor(timeMs)), action: { _tag: "Fire", schedules } }
@@ -44,6 +39,8 @@ export const dueSchedules = (store: Keys, keys: QueueKeys, timeMs: number): JobC
 
 /** Returns the command that brings a schedule back from a time that a wrong clock has given it. */
 export const correction = (store: Keys, keys: QueueKeys, timeMs: number, key: string): JobCommand | undefined => {
-  const isFar = (nextAfter(scheduleOf(store, keys, key), timeMs + setBackMs) ?? Infinity) < timeIn(keys.due, key)
+  const after = (ms: number): number => nextAfter(scheduleOf(store, keys, key), ms) ?? timeMax
+  // If only one time lies between, the schedule has added its job already.
+  const isFar = after(after(timeMs + setBackMs)) < timeIn(keys.due, key)
   return store.level >= 4 && isFar ? moving(store, keys, timeMs, [key]) : undefined
 }

@@ -161,6 +161,8 @@ const maintain = Effect.fnUntraced(function*(maintainer: Maintainer, queue: Queu
 })
 
 const correctSchedules = Effect.fnUntraced(function*({ leader, pace, store }: Maintainer, keys: QueueKeys) {
+  // It may be this clock that is wrong, as after a boot. Schedules would then repeat a time.
+  yield* Effect.sleep("5 minutes")
   for (const { key } of keysBelow(store, keys.due)) {
     const command = correction(keysIn(store.state), keys, yield* Clock.currentTimeMillis, key)
     yield* command === undefined ? pace.withPermit(Effect.yieldNow) : propose(leader, command)
@@ -171,7 +173,7 @@ const correctSchedules = Effect.fnUntraced(function*({ leader, pace, store }: Ma
 const serve = Effect.fnUntraced(function*(maintainer: Maintainer, chores: Chores) {
   for (const { isDue, keys, toCheck } = chores;;) {
     isDue.closeUnsafe()
-    if (toCheck.delete(keys.due)) yield* correctSchedules(maintainer, keys)
+    if (toCheck.delete(keys.due)) yield* Effect.forkChild(correctSchedules(maintainer, keys))
     const some = [...toCheck]
     toCheck.clear()
     for (const chunk of Iterable.chunksOf(expand(maintainer, keys, some), jobsMax)) {

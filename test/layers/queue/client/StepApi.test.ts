@@ -8,13 +8,15 @@ import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import * as Tracer from "effect/Tracer"
+import { Buffer } from "node:buffer"
 import * as KeyValueClient from "../../../../src/layers/kv/KeyValueClient.ts"
 import type { StepError } from "../../../../src/layers/queue/client/StepJournal.ts"
 import * as JobQueue from "../../../../src/layers/queue/JobQueue.ts"
 import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
+import { OutcomeUnknown } from "../../../../src/services/RaftErrors.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
-import { fill, inBackground, startQueuesWith, storeUpTo } from "../QueueProcesses.ts"
+import { fill, inBackground, queueOver, startQueuesWith, storeUpTo } from "../QueueProcesses.ts"
 
 const run = TestCluster.whileTimePasses
 
@@ -188,6 +190,43 @@ describe("a step", () => {
       assert.deepStrictEqual(seen, ["added", "started", true, "started", "completed"])
     }))
 
+  it.effect("keeps a race that it has won, although the answer for its record is lost", () =>
+    Effect.gen(function*() {
+      const { cluster: { client }, note, seen } = yield* start
+      let isLost = false
+      const lose = Effect.delay(Effect.fail(new OutcomeUnknown()), "10 seconds")
+      const propose: typeof client.propose = (command) =>
+        Effect.tap(client.propose(command), () => {
+          if (isLost || !Buffer.from(command).includes("step/a")) return Effect.void
+          isLost = true
+          return lose
+        })
+      const jobs = yield* queueOver({ ...client, propose })
+      yield* inBackground(jobs.work((_, job) =>
+        Effect.race(job.step("a", Effect.succeed("a")), job.step("b", Effect.delay(Effect.succeed("b"), 2000))).pipe(
+          Effect.flatMap(note),
+          Effect.andThen(job.sleep("settle", "20 seconds"))
+        )
+      ))
+      yield* Effect.andThen(run(jobs.add("")), TestClock.adjust("40 seconds"))
+      assert.deepStrictEqual(seen, ["a", "a"])
+    }))
+
+  it.effect("runs once right after an upgrade from feature level 2", () =>
+    Effect.gen(function*() {
+      let level = 2
+      const { cluster, jobs, note, seen } = yield* startWith({ stateMachine: storeUpTo(() => level) })
+      const working = jobs.work((_, job) => job.step("a", Effect.delay(note("runs"), 50)), {
+        attempts: 100,
+        backoff: 200
+      })
+      yield* Effect.andThen(inBackground(working), run(jobs.add("", { attempts: 100 })))
+      level = 4
+      yield* run(Effect.forEach(cluster.ids, (id) => Effect.andThen(cluster.crash(id), cluster.restart(id))))
+      yield* TestClock.adjust("20 seconds")
+      assert.deepStrictEqual(seen, ["runs"])
+    }))
+
   it.effect("does not run with servers of feature level 3, and says why", () =>
     Effect.gen(function*() {
       const { jobs, note, seen } = yield* startWith({ stateMachine: storeUpTo(() => 3) })
@@ -235,6 +274,23 @@ describe("the transaction of a job", { tags: "slow" }, () => {
       yield* run(jobs.add(""))
       yield* TestClock.adjust("3 seconds")
       assert.deepStrictEqual(seen, ["lost"])
+    }))
+
+  it.effect("stays the loser of a race that it has lost by a late answer", () =>
+    Effect.gen(function*() {
+      const { jobs, note, seen, shop } = yield* startWith({ databases })
+      const isCommitted = Latch.makeUnsafe()
+      const late: Pick<typeof shop, "transaction"> = {
+        transaction: (body) => Effect.tap(shop.transaction(body), Effect.andThen(isCommitted.open, Effect.sleep(500)))
+      }
+      yield* inBackground(jobs.work((_, job) => {
+        const book = job.transaction("book", late, (tx) => Effect.as(tx.run("insert into t values (1)"), "book"))
+        const rivals = [book, job.step("ask", Effect.as(isCommitted.await, "ask"))]
+        const both = Effect.forEach(rivals, Effect.flatMap(note), { concurrency: 2 })
+        return Effect.andThen(both, job.sleep("nap", 2000))
+      }))
+      yield* run(jobs.run(""))
+      assert.deepStrictEqual(seen, ["ask", "book", "ask", "book"])
     }))
 
   it.effect("uses no attempt in an outage", () =>

@@ -17,15 +17,21 @@ const start = Effect.fnUntraced(function*(options: ClusterOptions = {}) {
   const { cluster, queue, store } = yield* startQueuesWith({ size: 1, ...options })
   const jobs = yield* queue()
   const index = Effect.map(run(store.put("mark", "")), ({ revision }) => revision)
+  const setClock = (byMs: number) => cluster.processes.forEach((server) => server.setWallClock(byMs))
   return {
-    cluster,
     jobs,
     store,
     waitingAfter: (ms: number) =>
       Effect.andThen(TestClock.adjust(ms), Effect.map(run(jobs.counts), ({ waiting }) => waiting)),
     /** Returns the number of entries that the log gets in the next three seconds. */
     newEntries: Effect.map(Effect.all([index, TestClock.adjust(3000), index]), ([from, , to]) => to - from - 1),
-    setClock: (byMs: number) => cluster.processes.forEach((server) => server.setWallClock(byMs))
+    setClock,
+    restartWith: Effect.fnUntraced(function*(byMs: number) {
+      yield* Effect.forEach(cluster.ids, (id) => cluster.crash(id))
+      setClock(byMs)
+      yield* Effect.forEach(cluster.ids, (id) => cluster.restart(id))
+      yield* TestClock.adjust(3000)
+    })
   }
 })
 
@@ -37,20 +43,30 @@ describe("a schedule", () => {
       setClock(365 * 86_400_000)
       assert.strictEqual(yield* waitingAfter(3000), 1)
       setClock(-365 * 86_400_000)
-      // The job for the tenth second exists already.
-      assert.deepStrictEqual([yield* waitingAfter(3000), yield* waitingAfter(15_000)], [1, 2])
+      assert.deepStrictEqual([yield* waitingAfter(299_000), yield* waitingAfter(15_000)], [1, 2])
       assert.strictEqual((yield* run(store.range(keys.due))).count, 1)
     }))
 
   it.effect("gets its time back under a new leader, if the last one had a wrong clock", () =>
     Effect.gen(function*() {
-      const { cluster, jobs, setClock, waitingAfter } = yield* start()
+      const { jobs, restartWith, setClock, waitingAfter } = yield* start()
       setClock(365 * 86_400_000)
       yield* run(jobs.schedule("a", everyTenSeconds, "text"))
-      yield* Effect.forEach(cluster.ids, (id) => cluster.crash(id))
-      setClock(-365 * 86_400_000)
-      yield* Effect.forEach(cluster.ids, (id) => cluster.restart(id))
-      assert.isAbove(yield* waitingAfter(15_000), 0)
+      yield* restartWith(-365 * 86_400_000)
+      assert.isAbove(yield* waitingAfter(315_000), 0)
+    }))
+
+  it.effect("does not repeat its last time under a new leader whose clock is days behind, or briefly months", () =>
+    Effect.gen(function*() {
+      const { jobs, restartWith, setClock, waitingAfter } = yield* start()
+      yield* run(jobs.schedule("invoice", "0 0 1 * *", "text"))
+      yield* restartWith(100 * 86_400_000)
+      assert.strictEqual(yield* run(jobs.drain), 1)
+      for (const [days, ms] of [[5, 400_000], [90, 60_000]] as const) {
+        yield* Effect.andThen(restartWith(-days * 86_400_000), TestClock.adjust(ms))
+        setClock(days * 86_400_000)
+        assert.strictEqual(yield* waitingAfter(5000), 0)
+      }
     }))
 
   it.effect("repeats no time after the clock was set back a little", () =>

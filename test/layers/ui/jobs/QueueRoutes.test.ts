@@ -244,6 +244,7 @@ describe("GET /ui/queues/activity", () => {
       assert.deepInclude(steps[0], { name: "long", state: "finished", result: `"${"😀".repeat(99)}…` })
       assert.deepInclude(steps[1], { name: "empty", kind: "step", result: null })
       assert.deepInclude(steps, { name: "go", kind: "message", state: "waiting", atMs: null, result: null })
+      assert.deepInclude(steps, { name: "parts", kind: "children", state: "waiting", atMs: null, result: null })
       assert.strictEqual(childCount, 1)
     }))
 })
