@@ -81,7 +81,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JQ8",
     bug: "a parent waits for a later command of the leader",
     file: flows,
-    find: "if (store.level >= 4) this.#unblock(waiter)",
+    find: "if (store.level >= 4) this.#afterChild(waiter, job)",
     replace: "",
     ...inBacklogs,
     property: /^the end of its last child releases a parent/
