@@ -1,4 +1,5 @@
 /** Clients of a SQL database and of the store beside it. */
+import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -287,7 +288,10 @@ export const withDatabases = <A>(use: (workload: Workload, coverage: Coverage) =
     const restoreParts = shrinkParts(draws.pick([1, 3, 3, 256]))
     end = () => {
       restoreParts()
-      Effect.runSync(Scope.close(files, Exit.void))
+      const closed = Effect.runSyncExit(Scope.close(files, Exit.void))
+      // A violation stops a run at once, so some of its fibers can never end.
+      const error = Exit.isFailure(closed) ? Cause.squash(closed.cause) : undefined
+      if (error !== undefined && !Cause.isAsyncFiberError(error)) throw error
       Fs.rmSync(directory, { recursive: true })
     }
     const history = new DatabaseHistory(nowNs, coverage)
