@@ -49,6 +49,16 @@ describe("a step", () => {
       assert.deepStrictEqual(seen, [new Date(1), new Date(1), Option.some(new Date(2))])
     }))
 
+  it.effect("gets a message that has come since the run began, although its wait times out at once", () =>
+    Effect.gen(function*() {
+      const { jobs } = yield* start
+      yield* inBackground(jobs.work((_, job) => {
+        const sent = job.step("send", jobs.send(job.id, "go", "in time"))
+        return Effect.map(Effect.andThen(sent, job.waitFor("go", { timeout: 0 })), Option.getOrNull)
+      }))
+      assert.strictEqual(yield* run(jobs.run("")), "in time")
+    }))
+
   it.effect("can be retried with its key, but a finished one can't be repeated", () =>
     Effect.gen(function*() {
       const { jobs, note, seen } = yield* start

@@ -62,7 +62,8 @@ describe("a schedule", () => {
       yield* run(jobs.schedule("invoice", "0 0 1 * *", "text"))
       yield* restartWith(100 * 86_400_000)
       assert.strictEqual(yield* run(jobs.drain), 1)
-      for (const [days, ms] of [[5, 400_000], [90, 60_000]] as const) {
+      // The clock shows April 11, so 15 days lead back before the last time.
+      for (const [days, ms] of [[15, 400_000], [90, 60_000]] as const) {
         yield* Effect.andThen(restartWith(-days * 86_400_000), TestClock.adjust(ms))
         setClock(days * 86_400_000)
         assert.strictEqual(yield* waitingAfter(5000), 0)
