@@ -69,8 +69,6 @@ export const callProgram = async <A>(call: () => Promise<A> | A): Promise<A> => 
   }
 }
 
-export const wentOn = Effect.logWarning("a job has gone on after it left to wait; put work beside a wait into steps")
-
 export const fromProgram = <A>(call: () => Promise<A> | A): Effect.Effect<A, unknown> =>
   Effect.callback((resume) => {
     Promise.resolve().then(call).then(

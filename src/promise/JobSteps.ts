@@ -10,7 +10,7 @@ import { type JobSteps, plainJson, Within } from "../layers/queue/client/JobStep
 import { checked } from "../layers/queue/client/StepApi.ts"
 import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import type * as Durations from "../services/Durations.ts"
-import { forCaller, fromProgram, wentOn } from "./Errors.ts"
+import { forCaller, fromProgram } from "./Errors.ts"
 import type { Database, Transaction } from "./sql/Database.ts"
 
 // oxlint-disable-next-line typescript/no-explicit-any
@@ -65,7 +65,7 @@ const run = <A>({ context, signal, steps }: Attempt, step: Effect.Effect<A, unkn
       fail(error)
     }
     if (signal.aborted) return reject(signal.reason)
-    if (steps().suspension !== undefined) Effect.runForkWith(context)(wentOn)
+    if (steps().suspension !== undefined) Effect.runForkWith(context)(steps().wentOn)
     Effect.runForkWith(context)(Effect.provideService(step, Within, within.getStore())).addObserver((exit) => {
       if (steps().suspension !== undefined) return
       if (Exit.isSuccess(exit)) resolve(exit.value)
@@ -122,7 +122,11 @@ export const stepsOf = (attempt: Attempt): Steps => {
       const step = () => Effect.map(steps().waitFor(name, plainJson, options.timeout), Option.getOrUndefined)
       return run(attempt, checked(options, ["timeout"], step)) as never
     },
-    waitForChildren: (name, children, options: object = {}) =>
-      run(attempt, checked(options, [], () => steps().waitForChildren(name, children)))
+    waitForChildren: (name, children, options: object = {}) => {
+      const results = run(attempt, checked(options, [], () => steps().waitForChildren(name, children)))
+      // A child can fail while the work awaits another step.
+      results.catch(() => {})
+      return results
+    }
   }
 }

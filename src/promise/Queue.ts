@@ -208,7 +208,9 @@ const attempting = <A, B>(
     }
     const ownReason = () => isLost?.() === true ? new JobLost({ queue, id: job.id }) : timeLimitReached()
     const ending = Effect.sync(() =>
-      steps().suspension ? undefined : { reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }
+      steps().suspension
+        ? { afterwards: steps().wentOn }
+        : { reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }
     )
     const begin = (given: RunningJob, mayBeCut: () => boolean) =>
       perform(payload, Object.assign(given, stepsOf({ context, mayBeCut, signal: controller.signal, steps })))

@@ -17,7 +17,7 @@ import * as OpenTelemetry from "../services/OpenTelemetry.ts"
 import * as Spans from "../services/Spans.ts"
 import type { Malformed } from "../services/StateMachine.ts"
 import { StopRequest } from "../services/StopRequest.ts"
-import { type CallSite, callSite, Closed, forCaller, passOn, wentOn, withStatus } from "./Errors.ts"
+import { type CallSite, callSite, Closed, forCaller, passOn, withStatus } from "./Errors.ts"
 import * as Iterators from "./Iterators.ts"
 import { RunningWork, type Work } from "./RunningWork.ts"
 
@@ -344,13 +344,13 @@ export const timeLimitReached = () => new DOMException("the work has reached its
 /**
  * Runs work that may return a promise. If it is interrupted, it aborts the controller, and waits
  * for the end of the work: for a short time, or until the client has closed. Without an `Ending`,
- * it leaves the work as it is.
+ * it leaves the work as it is, and runs `afterwards` if that ever ends.
  */
 const untilSettled = (abandoned: Effect.Effect<void>) =>
 <A>(
   work: () => Promise<A> | A,
   controller: AbortController,
-  ending: Effect.Effect<Ending | undefined>
+  ending: Effect.Effect<Ending | { readonly afterwards: Effect.Effect<void> }>
 ): Effect.Effect<A, unknown> =>
   Effect.withFiber(({ cache: { span } }) => {
     const result = Promise.resolve().then(() => OpenTelemetry.activating(span, work))
@@ -359,7 +359,7 @@ const untilSettled = (abandoned: Effect.Effect<void>) =>
       result.then((value) => resume(Effect.succeed(value)), (error: unknown) => resume(Effect.fail(error)))
     })
     const abort = Effect.flatMap(ending, (how) => {
-      if (how === undefined) return Effect.asVoid(Effect.forkDetach(Effect.andThen(ended, wentOn)))
+      if ("afterwards" in how) return Effect.asVoid(Effect.forkDetach(Effect.andThen(ended, how.afterwards)))
       controller.abort(how.reason)
       return Effect.raceFirst(ended, how.isPatient ? abandoned : Effect.sleep(releaseMsMax))
     })

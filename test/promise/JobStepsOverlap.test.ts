@@ -55,17 +55,31 @@ describe("a race of steps", () => {
     assert.deepStrictEqual(seen, ["second"])
   })
 
-  it("warns if slow work outside a step follows, because its loser takes the job away", async () => {
+  it("goes on, with a warning, after slow work outside of steps has let its loser take the job away", async () => {
     const lines: Array<unknown> = []
-    const { advance, jobs, titan } = await start({ log: (line) => void lines.push(line) })
-    void jobs.work(async (hasStep, job) => {
-      await Promise.race([job.waitFor("never"), job.step("quick", () => 1)])
-      await titan.clock.sleep("5 seconds")
-      if (hasStep) await job.step("late", () => 1)
-    })
-    await jobs.addMany([{ payload: true }, { payload: false }])
-    await advance("1 minute")
-    assert.lengthOf(lines.filter((line) => JSON.stringify(line).includes("gone on after it left to wait")), 2)
+    const { advance, jobs, seen, titan } = await start({ log: (line) => void lines.push(line) })
+    const slow = () => titan.clock.sleep("5 seconds")
+    void jobs.work(async (kind, job) => {
+      await Promise.race([job.waitFor("never"), kind === "rival" ? slow() : job.step("quick", () => 1).then(slow)])
+      if (kind !== "rival") await slow()
+      if (kind === "returns") return
+      for (const name of ["a", "b", "c"]) await slow().then(() => job.step(name, () => seen.push(`${kind} ${name}`)))
+      await job.sleep("settle", "1 hour")
+    }, { concurrency: 3 })
+    await jobs.addMany(["rival", "returns", "steps"].map((id) => ({ id, payload: id, attempts: 1 })))
+    await advance("10 minutes")
+    assert.deepInclude(await jobs.counts(), { completed: 1, delayed: 2 })
+    assert.sameMembers(seen, ["rival a", "rival b", "rival c", "steps a", "steps b", "steps c"])
+    assert.sameMembers((await jobs.get("rival"))?.steps?.map(({ name }) => name) ?? [], [
+      "never",
+      "a",
+      "b",
+      "c",
+      "settle"
+    ])
+    assert.include(JSON.stringify(lines), "gone on after it left to wait")
+    await advance("1 hour")
+    assert.deepInclude(await jobs.counts(), { completed: 3 })
   })
 })
 

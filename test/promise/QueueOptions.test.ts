@@ -65,6 +65,15 @@ describe("cancel", () => {
     await jobs.remove("next")
     assert.deepStrictEqual(await leftKeys(), [])
   })
+
+  it("is named in the error of a run that waits for the job", async () => {
+    const { advance, jobs } = await start()
+    const ended = failure(jobs.run(1, { id: "a" }))
+    await advance("1 second")
+    await jobs.cancel("a")
+    await advance("10 seconds")
+    assert.match(await ended, /^JobNotFound: job "a" of queue "jobs" was cancelled or removed/)
+  })
 })
 
 describe("a failed child", () => {
@@ -89,7 +98,10 @@ describe("a failed child", () => {
     await jobs.add("root", { id: "root", children, onChildFailure: "fail" })
     await advance("2 seconds")
     assert.deepInclude(await jobs.counts(), { failed: 3, delayed: 1 })
-    assert.include(await failure(jobs.result("root")), `job "middle" of queue "jobs" below it has failed`)
+    assert.match(
+      await failure(jobs.result("root")),
+      /"root" of queue "jobs" has failed: job "middle" .* has failed: job "bad" .* has failed: Unrecoverable: no$/
+    )
     failing.clear()
     await jobs.retryFailed()
     assert.deepStrictEqual(await jobs.result("root"), ["root", ["middle", ["bad"]], ["late"]])

@@ -86,7 +86,10 @@ export const messages = (lease: number) => {
       Flow: ["write", { step: { _tag: "Abort", id: "j", token: "t" } }],
       Send: ["write", { id: "j", name: "m", message: bytes("1") }],
       Debounce: ["write", { job: { id: "k", element: bytes("1"), ticket: bytes("") } }],
-      Steps: ["write", { steps: [{ worker: "w", id: "j", revision: 1, name: "step/a", value: bytes("1") }] }],
+      Steps: ["write", {
+        isShortOfRoom: false,
+        steps: [{ worker: "w", id: "j", revision: 1, name: "step/a", value: bytes("1") }]
+      }],
       Fire: ["cluster", { schedules: [] }]
     }),
     ...encodeAll<Messages.StoreQuery>("query", Messages.codecs.query.encode, {

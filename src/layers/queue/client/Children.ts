@@ -5,7 +5,7 @@ import * as Stream from "effect/Stream"
 import { malformed, refuseIf } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
-import { childKey, decodeMember, flowKeysOf } from "../model/FlowRecords.ts"
+import { decodeMember, flowKeysOf, rangeIn } from "../model/FlowRecords.ts"
 import { type FlowJob, type JobRef, type Range, toCommands } from "../model/JobCommands.ts"
 import type { ChildJob } from "../model/JobOptions.ts"
 import { decodeEnd } from "../model/QueueRecords.ts"
@@ -30,12 +30,12 @@ export const check = Effect.fnUntraced(
   }
 )
 
-/** Returns the number of children that a job has had so far. */
-export const count = ({ keys, store }: QueueClient, id: string): Effect.Effect<number, RequestError> =>
-  Effect.map(
-    store.get(flowKeysOf({ queue: keys.name, id }).member),
-    Option.match({ onNone: () => 0, onSome: ({ value }) => decodeMember(value).children })
-  )
+/** Returns the number of children that a job has had so far, and of jobs above it. */
+export const placeOf = Effect.fnUntraced(function*({ keys, store }: QueueClient, id: string) {
+  const stored = Option.getOrUndefined(yield* store.get(flowKeysOf({ queue: keys.name, id }).member))
+  const { children = 0, depth = 0 } = stored === undefined ? {} : decodeMember(stored.value)
+  return { children, depth }
+})
 
 /** Adds the children that are missing. Returns false if the attempt counts no more. */
 export const add = Effect.fnUntraced(
@@ -58,11 +58,6 @@ export const add = Effect.fnUntraced(
     return true
   }
 )
-
-const rangeIn = (prefix: string, { count, from }: Range) => ({
-  from: childKey(prefix, from),
-  to: childKey(prefix, from + count)
-})
 
 /** Says whether children have ended, or some have not, or are not there. */
 export const progress = Effect.fnUntraced(function*(store: KeyValueClient.Service, job: JobRef, range: Range) {

@@ -188,6 +188,6 @@ export const relatives = Effect.fnUntraced(function*(
     Effect.catchIf(withState(entry), Lookup.isHidden, () => Effect.undefined)
   const ordered = entries.toSorted((a, b) => indexOf(a) - indexOf(b))
   const children = (yield* Effect.forEach(ordered, ifVisible, { concurrency: 64 })).filter((one) => one !== undefined)
-  const failed = yield* Lookup.failureBelow(store, job)
+  const failed = yield* Lookup.failureHolding(store, keysOf(name), id)
   return { ...own, children, ...(failed && { error: failed.message }) }
 })

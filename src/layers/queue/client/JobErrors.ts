@@ -46,7 +46,8 @@ export class JobFailed extends Schema.TaggedError<JobFailed>()("JobFailed", {
   errors: Schema.optionalKey(Schema.Array(attemptError))
 }) {
   override get message(): string {
-    return `${named(this)} has failed after ${counted(this.attempts, "attempt")}: ${this.error.split("\n", 1)[0]}`
+    const after = this.attempts === 0 ? "" : ` after ${counted(this.attempts, "attempt")}`
+    return `${named(this)} has failed${after}: ${this.error.split("\n", 1)[0]}`
   }
 }
 
@@ -59,12 +60,17 @@ export class JobFailed extends Schema.TaggedError<JobFailed>()("JobFailed", {
 export class JobNotFound extends Schema.TaggedError<JobNotFound>()("JobNotFound", {
   queue: Schema.String,
   id: Schema.String,
+  /** True if `run` has added the job, which was then cancelled or removed. */
+  isRemoved: Schema.optionalKey(Schema.Boolean),
   outcome: Schema.tag("not-applied")
 }) {
   override get message(): string {
+    if (this.isRemoved === true) {
+      return `${named(this)} was cancelled or removed, so it has no result; it may have begun`
+    }
     return `not applied: there is no ${
       named(this)
-    }. It was never added, it was removed, or it was completed and its record is gone. Add jobs with the option keep, such as "1 hour", to find them for so long after their end`
+    }. It was never added, it was cancelled or removed, or it was completed and its record is gone. Add jobs with the option keep, such as "1 hour", to find them for so long after their end`
   }
 }
 

@@ -10,9 +10,9 @@ import { encodeKey } from "../../kv/client/KeyRange.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import type { AttemptError } from "../model/AttemptErrors.ts"
-import { decodeChild, flowKeysOf } from "../model/FlowRecords.ts"
+import { decodeChild, failedBelow, flowKeysOf, rangeIn } from "../model/FlowRecords.ts"
 import { type Job, type JobHeader, type JobState, type Relatives, states } from "../model/Job.ts"
-import type { JobRef } from "../model/JobCommands.ts"
+import type { JobRef, Range } from "../model/JobCommands.ts"
 import { timeMax } from "../model/Limits.ts"
 import { fits, idIn, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys.ts"
 import * as Records from "../model/QueueRecords.ts"
@@ -235,16 +235,24 @@ export const errorsOf = Effect.fnUntraced(function*(store: Store, keys: QueueKey
   return errors.length === 0 ? {} : { errors }
 })
 
-const failureOf = (store: Store, keys: QueueKeys, { attempts, error = "", id }: StoredJob) =>
-  Effect.map(errorsOf(store, keys, id), (errors) => new JobFailed({ queue: keys.name, id, attempts, error, ...errors }))
+/** A parent that has failed with a child gets the error of that one, too. */
+const failureOf = Effect.fnUntraced(
+  function*(store: Store, keys: QueueKeys, job: StoredJob): Effect.fn.Return<JobFailed, KeyValueClient.RangeError> {
+    const [{ attempts, error: own = "", id }, queue] = [job, keys.name]
+    const below = own.endsWith(failedBelow) ? yield* failureBelow(store, { queue, id }) : undefined
+    const error = below === undefined ? own : `${own}: ${below.error}`
+    return new JobFailed({ queue, id, attempts, error, ...yield* errorsOf(store, keys, id) })
+  }
+)
 
 /** Returns true if the token lacks a right. A flow can have jobs in the queues of other teams. */
 export const isHidden = (error: KeyValueClient.RangeError): boolean =>
   error._tag === "Unauthorized" && error.part !== undefined
 
-/** Returns the failure of a job that holds up a parent, from any level below it. */
-export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: JobRef) {
-  const { items: [first] } = yield* store.range({ prefix: flowKeysOf(parent).failed }, { limit: 1 })
+/** Returns the failure of a job on any level below a parent, or below some of its children. */
+export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: JobRef, range?: Range) {
+  const prefix = flowKeysOf(parent).failed
+  const { items: [first] } = yield* store.range(range ? rangeIn(prefix, range) : { prefix }, { limit: 1 })
   if (first === undefined) return undefined
   const { id, queue } = decodeChild(first.value)
   // The leader follows a retry a moment later.
@@ -255,6 +263,19 @@ export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: Jo
   }
   return job?.state === "failed" ? yield* failureOf(store, keysOf(queue), job) : undefined
 })
+
+/** Returns that failure if it holds up the parent. Children that have lost a race don't. */
+export const failureHolding = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
+  const failure = yield* failureBelow(store, { queue: keys.name, id })
+  const place = failure && (yield* find(store, keys, id))
+  if (place === undefined) return undefined
+  const { error, header } = read(keys, place)
+  const isHeld = place.state === "delayed" && header?.options?.suspended === "for children"
+  return isHeld || place.entry.key.startsWith(keys.blocked) || error?.endsWith(failedBelow) ? failure : undefined
+})
+
+/** A job can add children later. Only a slow job gets a watch for them, so quick ones cost less. */
+const childrenMs = 500
 
 /** A job can be removed without a trace, so a waiting program also looks for it now and then. */
 const lookMs = 10_000
@@ -267,14 +288,15 @@ export const result = Effect.fnUntraced(function*(store: Store, keys: QueueKeys,
     const { results: [present, ended, member], revision } = yield* readAll(store, ...reads)
     if (ended?.count === 0) {
       if (present?.count === 0) return yield* new JobNotFound({ queue, id })
-      const failure = member?.count === 1 ? yield* failureBelow(store, { queue, id }) : undefined
+      const failure = member?.count === 1 ? yield* failureHolding(store, keys, id) : undefined
       if (failure !== undefined) return yield* failure
       const options = { from: revision + 1, valuesOf: [], atLeader: true }
       const own = store.watch({ key }, { ...options, only: "put" })
-      const ends = member?.count === 1 ? Stream.merge(own, store.watch({ prefix: flow.failed }, options)) : own
-      const end = Effect.catch(Stream.runHead(ends), () => Effect.as(Effect.sleep("1 second"), Option.none()))
-      const pause = Effect.as(TestHooks.of(store).pausePolling(lookMs), Option.none())
-      if (Option.isNone(yield* Effect.raceFirst(end, pause))) continue
+      const failures = Effect.suspend(() => Stream.runHead(store.watch({ prefix: flow.failed }, options)))
+      const below = fits(flow.member) ? Effect.delay(failures, member?.count === 1 ? 0 : childrenMs) : Effect.never
+      const others = Effect.as(Effect.raceFirst(below, TestHooks.of(store).pausePolling(lookMs)), Option.none())
+      const end = Effect.raceFirst(Stream.runHead(own), others)
+      if (Option.isNone(yield* Effect.catch(end, () => Effect.as(Effect.sleep("1 second"), Option.none())))) continue
     }
     const found = yield* findKey(store, { _tag: "JobEnd", key: encodeKey(key) })
     const { kept, type } = found === undefined ? {} : Records.decodeEnd(found.entry.value)

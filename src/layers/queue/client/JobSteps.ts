@@ -8,6 +8,7 @@ import * as Exit from "effect/Exit"
 import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
 import { isNotUndefined } from "effect/Predicate"
+import { Buffer } from "node:buffer"
 import type * as Durations from "../../../services/Durations.ts"
 import * as Arguments from "../../kv/Arguments.ts"
 import * as Json from "../../kv/client/Json.ts"
@@ -15,12 +16,13 @@ import { briefly } from "../../kv/client/ShutdownDeadline.ts"
 import type { Format } from "../../kv/client/TypedValues.ts"
 import type { Outcome, Range } from "../model/JobCommands.ts"
 import type { ChildJob } from "../model/JobOptions.ts"
-import { briefWaitMs, flowJobsMax, overlapMs, stepsMax, timeMax } from "../model/Limits.ts"
+import { briefWaitMs, flowJobsMax, flowLevelsMax, overlapMs, roomMs, stepsMax, timeMax } from "../model/Limits.ts"
 import { fits } from "../model/QueueKeys.ts"
-import { type Kind, stepKey, type StepRecord, timedOut } from "../model/StepRecords.ts"
+import { type Kind, overrun, stepKey, type StepRecord, timedOut } from "../model/StepRecords.ts"
 import { type Input, parsePayload } from "./AddJob.ts"
 import * as Children from "./Children.ts"
-import { Declined, Unrecoverable } from "./JobErrors.ts"
+import { Declined, named, Unrecoverable } from "./JobErrors.ts"
+import { failureBelow } from "./JobLookup.ts"
 import { nameProblem, toMs } from "./OptionChecks.ts"
 import type { QueueClient } from "./QueueClient.ts"
 import type { HeldJob, QueueWorker } from "./QueueWorker.ts"
@@ -37,7 +39,8 @@ export const plainJson: Format<unknown, never> = {
 
 interface Wait {
   readonly dueMs: number
-  readonly isForChildren: boolean
+  /** True if only the retry or the removal of a failed child can end the wait. */
+  isForChildren: boolean
 }
 
 /** The steps of the job in one of whose steps this code runs. */
@@ -76,13 +79,21 @@ export class JobSteps {
   #nextChild = 0
   /** Set once the job leaves its worker to wait. */
   suspension: Outcome | undefined
+  /** True once two steps were under way together. */
+  hasOverlap = false
+  /** When the job has left, until its work has gone on. */
+  #leftMs: number | undefined
 
   constructor(worker: QueueWorker, job: HeldJob, input: Input, isOver: boolean) {
     this.#isOver = Latch.makeUnsafe(isOver)
     this.#queue = worker.queue
     this.#job = job
     this.#input = input
-    this.#journal = new StepJournal(worker, job)
+    const postpone = Effect.flatMap(
+      Effect.suspend(() => worker.queue.clock.after(roomMs)),
+      (dueMs) => this.suspend([{ dueMs: Math.ceil(dueMs), isForChildren: false }])
+    )
+    this.#journal = new StepJournal(worker, job, postpone)
   }
 
   /** Interrupts the waits, and steps that begin later. Running ones have `limitMs` to be stored. */
@@ -116,11 +127,13 @@ export class JobSteps {
       if (problem !== undefined) return Effect.fail(new Unrecoverable(problem))
       this.#names.add(name)
       const [key, began, ended] = [`${kind}/${name}`, ++this.#events, Latch.makeUnsafe()]
+      this.hasOverlap ||= this.#pending.size > 0
       this.#pending.set(key, ended)
       const running = Effect.andThen(Effect.andThen(this.#journal.load, () => this.#turnOf(key)), () => run(began))
       // Only the record of a plain step tells when it has ended, which decides a race.
       const isAlone = () => this.#pending.size === 1 && this.#events === began
-      const end = () => kind === "step" || isAlone() ? Effect.void : this.#journal.write("end", name, kind)
+      const end = () =>
+        kind === "step" || (kind !== "wait" && isAlone()) ? Effect.void : this.#journal.write("end", name, kind)
       return Effect.onExit(Effect.tap(running, end), (exit) =>
         Effect.sync(() => {
           this.#events++
@@ -146,12 +159,33 @@ export class JobSteps {
 
   /** Interrupts the work, whose job then leaves its worker. */
   suspend(waits: ReadonlyArray<Wait>): Effect.Effect<never> {
+    if (this.#isOver.isOpen()) return Effect.interrupt
     const dueMs = Math.min(timeMax, ...waits.map((wait) => wait.dueMs))
-    this.suspension = { _tag: "Suspended", dueMs, isForChildren: waits.some((wait) => wait.isForChildren) }
+    this.suspension = { _tag: "Suspended", dueMs, isForChildren: waits.every((wait) => wait.isForChildren) }
+    this.#leftMs = this.#queue.clock.elapsedMs
     this.#isOver.openUnsafe()
     this.#job.onLost?.()
     return Effect.interrupt
   }
+
+  /** The time from the start of a run before which no wait suspends the job. */
+  get #stayMs(): number {
+    return Number(this.#journal.known("message", overrun)?.text ?? 0) || 0
+  }
+
+  /**
+   * Wakes a job whose work has ended or reached a step after the job left. The work did not need
+   * its waits, such as the losers of a race, so the next run stays long enough to get as far.
+   */
+  readonly wentOn: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
+    if (this.#leftMs === undefined) return
+    const [queue, { id }] = [this.#queue, this.#job]
+    const stayMs = 2 * Math.ceil(this.#stayMs + overlapMs + queue.clock.elapsedMs - this.#leftMs)
+    this.#leftMs = undefined
+    const job = named({ queue: queue.keys.name, id })
+    yield* Effect.logWarning(`${job} has gone on after it left to wait, and runs again; put slow work into steps`)
+    yield* queue.sendAbout({ _tag: "Send", id, name: overrun, message: Buffer.from(`${stayMs}`) })
+  }).pipe(Effect.catch(({ message }) => Effect.logWarning(`the job runs again only after its wait: ${message}`)))
 
   /**
    * Waits until `check` has a result. A lone wait suspends the job at once. After other steps have
@@ -171,7 +205,8 @@ export class JobSteps {
         const isIdle = this.#pending.size === this.#waits.size && this.#events === quietSince
         // The servers would wake the job at once if any of its waits is about to end.
         const isLong = [...this.#waits].every(({ dueMs }) => dueMs - nowMs > briefWaitMs)
-        if (isIdle && isLong && !this.#isOver.isOpen()) return yield* this.suspend([...this.#waits])
+        const mayLeave = this.#queue.clock.elapsedMs - this.#job.sinceMs >= this.#stayMs
+        if (isIdle && isLong && mayLeave) return yield* this.suspend([...this.#waits])
         quietSince = this.#events
         yield* Effect.timeoutOption(this.#isOver.await, Math.min(wait.dueMs - nowMs, overlapMs))
       }
@@ -244,7 +279,9 @@ export class JobSteps {
         yield* refuseIf(Arguments.duration("timeout", timeout, "14 days"))
         const record = this.#journal.known("message", name)
           ?? (yield* this.#wait(began, yield* this.#deadline("wait", name, toMs(timeout ?? timeMax)), check))
-        return record.text === timedOut ? Option.none<A>() : Option.some(yield* decode(name, format, record))
+        if (record.text === timedOut) return Option.none<A>()
+        const refuse = () => this.#journal.write("refused", name, "")
+        return Option.some(yield* Effect.tapError(decode(name, format, record), refuse))
       }))
   }
 
@@ -252,7 +289,10 @@ export class JobSteps {
   readonly #placeChildren = Effect.fnUntraced(function*(this: JobSteps, name: string, count: number) {
     const known = this.#journal.known("children", name)
     if (known !== undefined) return rangeOf(known)
-    const added = yield* this.#journal.patiently(Children.count(this.#queue, this.#job.id))
+    const { children: added, depth } = yield* this.#journal.patiently(Children.placeOf(this.#queue, this.#job.id))
+    const tooDeep =
+      `a flow has at most ${flowLevelsMax} levels; children without a queue run the same work as their parent`
+    yield* refuseIf(count > 0 && depth + 1 >= flowLevelsMax ? tooDeep : undefined)
     const ends = this.#journal.all("children").map(rangeOf).map((range) => range.from + range.count)
     const from = Math.max(added, this.#nextChild, ...ends)
     yield* refuseIf(from + count > flowJobsMax ? `a job has at most ${flowJobsMax} children` : undefined)
@@ -262,6 +302,7 @@ export class JobSteps {
 
   waitForChildren(name: string, children: ReadonlyArray<ChildJob>) {
     const [queue, parent, journal] = [this.#queue, this.#job, this.#journal]
+    const ref = { queue: queue.keys.name, id: parent.id }
     return this.#call("children", name, (began) =>
       Effect.gen({ self: this }, function*() {
         const jobs = yield* Effect.catchTag(
@@ -270,7 +311,7 @@ export class JobSteps {
           ({ message }) => Effect.fail(new Unrecoverable(`step ${JSON.stringify(name)}: ${message}`))
         )
         const range = yield* this.#placeChildren(name, jobs.length)
-        const read = journal.patiently(Children.read(queue.store, { queue: queue.keys.name, id: parent.id }, range))
+        const read = journal.patiently(Children.read(queue.store, ref, range))
         const first = yield* read
         if (typeof first !== "string") return first
         if (first === "missing") {
@@ -278,8 +319,17 @@ export class JobSteps {
           yield* refuseIf(jobs.length === range.count ? undefined : `${changed} ${jobs.length}`)
           if (!(yield* journal.patiently(Children.add(queue, parent, jobs, range)))) return yield* journal.lost
         }
-        const check = () => Effect.map(read, (all) => typeof all === "string" ? undefined : all)
-        return yield* this.#wait(began, { dueMs: timeMax, isForChildren: true }, check)
+        const wait: Wait = { dueMs: timeMax, isForChildren: false }
+        const check = Effect.fnUntraced(function*() {
+          const all = yield* read
+          if (typeof all !== "string") return all
+          const failure = yield* journal.patiently(failureBelow(queue.store, ref, range))
+          // The step fails, and not its job, because the step may have lost a race.
+          if (parent.header.options?.onChildFailure === "fail") yield* refuseIf(failure?.message)
+          wait.isForChildren = failure !== undefined
+          return undefined
+        })
+        return yield* this.#wait(began, wait, check)
       }))
   }
 }

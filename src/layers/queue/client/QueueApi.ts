@@ -286,7 +286,11 @@ const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults
       const keep = options.keep ?? defaults.keep ?? (options.id === undefined ? awaitedMs : undefined)
       const isShort = keep !== undefined && Arguments.toMs(keep) < awaitedMs
       const { id } = yield* add(payload, { ...options, keep: isShort ? awaitedMs : keep })
-      return yield* result(id)
+      return yield* Effect.catchTag(
+        result(id),
+        "JobNotFound",
+        () => new JobNotFound({ queue: name, id, isRemoved: true })
+      )
     }),
     result,
     work: (perform, options = {}) =>

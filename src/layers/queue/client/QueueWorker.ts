@@ -91,9 +91,12 @@ export class QueueWorker implements Holder {
   /** A program that has called `take` only once may never call it again. */
   #takes = 0
   isStopping = false
+  /** True from the refusal of a step until there is room for the steps of new jobs again. */
+  isShortOfRoom = false
   /** Stores a step together with those of other jobs. */
   readonly addStep = shared<NewStep>(
-    (steps) => Effect.map(this.queue.send({ _tag: "Steps", steps }), ({ areNew }) => areNew),
+    (steps) =>
+      Effect.map(this.queue.send({ _tag: "Steps", steps, isShortOfRoom: this.isShortOfRoom }), ({ areNew }) => areNew),
     ({ id, name, value }) => id.length + name.length + value.length,
     ({ id, name }) => weightOf(this.queue.keys.root + id + name)
   )

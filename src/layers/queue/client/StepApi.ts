@@ -1,5 +1,6 @@
 /** The steps of a job, for programs with Effect. */
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import type * as Option from "effect/Option"
 import type * as Schema from "effect/Schema"
 import type * as Durations from "../../../services/Durations.ts"
@@ -84,7 +85,22 @@ export const checked = <A, E, R>(
     return found === undefined ? run() : Effect.fail(new Unrecoverable(found))
   })
 
-export const stepsOf = (steps: () => JobSteps): Steps => ({
+const interruptsOthers = Effect.logWarning(
+  "a job has left to wait, which interrupts all effects beside the wait, even Effect.timeout; put them into steps, or use the option timeout"
+)
+
+/** A wait in another fiber than the work has something beside it. Warns unless that is a step. */
+const waiting = <A, E>(steps: JobSteps, work: unknown, wait: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+  Effect.onInterrupt(
+    wait,
+    () =>
+      Effect.withFiber((fiber) =>
+        fiber !== work && steps.suspension && !steps.hasOverlap ? interruptsOthers : Effect.void
+      )
+  )
+
+/** Call it in the fiber of the work. */
+export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent()): Steps => ({
   step: (name, work, options = {}) =>
     checked(
       options,
@@ -104,9 +120,13 @@ export const stepsOf = (steps: () => JobSteps): Steps => ({
             // A database passes on the errors and the needs of its body.
           }) as never) as Effect.Effect<void>)
     ),
-  sleep: (name, duration) => Effect.suspend(() => steps().sleep(name, duration)),
+  sleep: (name, duration) => Effect.suspend(() => waiting(steps(), fiber, steps().sleep(name, duration))),
   waitFor: (name, options = {}) =>
-    checked(options, ["schema", "timeout"], () => steps().waitFor(name, formatIn(options), options.timeout)),
+    checked(
+      options,
+      ["schema", "timeout"],
+      () => waiting(steps(), fiber, steps().waitFor(name, formatIn(options), options.timeout))
+    ),
   waitForChildren: (name, children, options: object = {}) =>
-    checked(options, [], () => steps().waitForChildren(name, children))
+    checked(options, [], () => waiting(steps(), fiber, steps().waitForChildren(name, children)))
 })

@@ -5,6 +5,7 @@ import { createHash } from "node:crypto"
 import { isPassing, pauses } from "../../coordination/TransientFailures.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import { valueBytesMax } from "../../kv/model/Limits.ts"
+import { roomMs } from "../model/Limits.ts"
 import { splitKey } from "../model/QueueKeys.ts"
 import { decodeStep, encodeStep, type Kind, stepKey, type StepRecord } from "../model/StepRecords.ts"
 import { JobLost, Unrecoverable } from "./JobErrors.ts"
@@ -32,13 +33,16 @@ export class StepJournal {
   readonly #job: HeldJob
   readonly #loading = Semaphore.makeUnsafe(1)
   readonly #isHeld: Txn.Condition
+  readonly #postpone: Effect.Effect<never, RequestError>
   /** Steps are stored one by one, so that their revisions have the order of their ends. */
   readonly #writing = Semaphore.makeUnsafe(1)
   #stored: StepLookup.StoredSteps | undefined
   /** The order in which steps have ended in earlier runs, by `KIND/NAME`. */
   readonly positions = new Map<string, number>()
 
-  constructor(worker: QueueWorker, job: HeldJob) {
+  /** `postpone` lets the job leave its worker for `roomMs`. */
+  constructor(worker: QueueWorker, job: HeldJob, postpone: Effect.Effect<never, RequestError>) {
+    this.#postpone = postpone
     this.#worker = worker
     this.#queue = worker.queue
     this.#job = job
@@ -47,8 +51,9 @@ export class StepJournal {
 
   /** Repeats a request through outages and while the store is full, until the attempt ends. */
   patiently<A, E, R>(request: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
-    const warn = (error: RequestError) => this.#worker.warnOfRoom("steps of jobs wait in this worker", error)
-    const passes = (error: RequestError) => isFull(error) ? Effect.as(warn(error), true) : isPassing(error)
+    let fullMs: number | undefined
+    const passes = (error: RequestError) =>
+      isFull(error) ? Effect.as(this.#lackRoom(error, fullMs ??= this.#queue.clock.elapsedMs), true) : isPassing(error)
     // The end of the attempt sets `isCompleted`. A transaction can fail with any value.
     return Effect.retry(request, {
       while: (error) => this.#job.isCompleted === undefined && passes(Object(error)),
@@ -56,13 +61,34 @@ export class StepJournal {
     })
   }
 
+  /** After `roomMs`, a job gives way to those that wait for a worker, whose end makes room. */
+  readonly #lackRoom = Effect.fnUntraced(function*(this: StepJournal, error: RequestError, sinceMs: number) {
+    const { clock, keys, store } = this.#queue
+    this.#worker.isShortOfRoom = true
+    yield* this.#worker.warnOfRoom("steps of jobs wait", error)
+    if (clock.elapsedMs - sinceMs < roomMs) return
+    if ((yield* store.range({ prefix: keys.waiting }, { countOnly: true })).count > 0) return yield* this.#postpone
+  }, (waiting) => Effect.ignore(waiting))
+
+  /** Leaves the last room to jobs that have begun. An empty write to the log tests for more. */
+  #admit(): Effect.Effect<void, RequestError> {
+    const { id, revision, worker } = this.#job
+    const test = this.#queue.send({ _tag: "Log", worker, id, revision, lines: new Uint8Array() })
+    return Effect.map(
+      Effect.catchIf(test, isFull, () => this.#postpone),
+      () => void (this.#worker.isShortOfRoom = false)
+    )
+  }
+
   /** Reads the steps at the first one, so that other jobs pay nothing. Call it before the rest. */
   readonly load = this.#loading.withPermit(Effect.gen({ self: this }, function*() {
     if (this.#stored !== undefined) return
     const [queue, { id }] = [this.#queue, this.#job]
     const read = Effect.andThen(queue.requireLevel4("steps"), StepLookup.read(queue, id, this.#isHeld))
-    this.#stored = (yield* this.patiently(read)) ?? (yield* this.lost)
-    for (const [key, { text }] of this.#stored.records) {
+    const stored = (yield* this.patiently(read)) ?? (yield* this.lost)
+    if (this.#worker.isShortOfRoom && stored.records.size === 0) yield* this.patiently(this.#admit())
+    this.#stored = stored
+    for (const [key, { text }] of stored.records) {
       const { id: name, part: kind } = splitKey(queue.keys.stepsOf(id), key)
       if (kind === "end" || kind === "step") {
         this.positions.set(`${kind === "end" ? text : kind}/${name}`, this.positions.size)

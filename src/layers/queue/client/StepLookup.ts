@@ -6,7 +6,7 @@ import * as Txn from "../../kv/client/Txn.ts"
 import type { JobStep } from "../model/Job.ts"
 import { timeMax } from "../model/Limits.ts"
 import { fits, splitKey } from "../model/QueueKeys.ts"
-import { decodeStep, type StepRecord, timedOut } from "../model/StepRecords.ts"
+import { decodeStep, overrun, stepKey, type StepRecord, timedOut } from "../model/StepRecords.ts"
 import * as Children from "./Children.ts"
 import { count, type QueueClient } from "./QueueClient.ts"
 
@@ -47,8 +47,9 @@ const toStep = (
   }
   if (kind === "children") return { ...finished, kind, ...isOpen && { state: "waiting", at: undefined } }
   if (kind === "message" && text === timedOut) return { ...finished, kind, state: "timed-out" }
-  if (kind !== "message" && kind !== "step" && kind !== "transaction") return undefined
-  return { ...finished, kind, result: Result.getOrUndefined(Result.try(() => JSON.parse(text))) }
+  if (name === overrun || (kind !== "message" && kind !== "step" && kind !== "transaction")) return undefined
+  const result = Result.getOrUndefined(Result.try(() => JSON.parse(text)))
+  return { ...finished, kind, result, ...isOpen && { state: "unread" } }
 }
 
 /** Returns the steps for `get`. The end of a wait, or of its job, replaces its beginning. */
@@ -60,7 +61,9 @@ export const stepsOf = Effect.fnUntraced(function*(queue: QueueClient, id: strin
   for (const [key, record] of records) {
     const { id: name, part: kind } = splitKey(prefix, key)
     const range = kind === "children" && Result.getOrUndefined(Result.try(() => JSON.parse(record.text)))
-    const isOpen = range && (yield* Children.progress(queue.store, job, range)) === "pending"
+    const isOpen = range
+      ? (yield* Children.progress(queue.store, job, range)) === "pending"
+      : kind === "message" && !records.has(stepKey(queue.keys, id, "end", name))
     const step = toStep(kind, name, record, nowMs, isOpen)
     const isLate = kind === "wait" && steps.has(`message/${name}`)
     if (step !== undefined && !isLate) steps.set(`${step.kind}/${name}`, step)

@@ -26,6 +26,8 @@ export interface Member {
   readonly isBrief?: boolean | undefined
   /** Counts from feature level 4 on. */
   readonly onChildFailure?: OnChildFailure | undefined
+  /** The number of jobs above this one, from feature level 4 on. */
+  readonly depth?: number | undefined
   /** The revision at which the job was added, if only its own attempt has begun this flow. */
   readonly since?: number | undefined
   /** The children of the step with which its parent has added the job. */
@@ -37,6 +39,9 @@ export interface Member {
 export interface Child extends JobRef {
   readonly state?: "completed" | "removed" | "failed"
 }
+
+/** Ends the error of a parent that has failed with a child. Clients with the right add the rest. */
+export const failedBelow = "below it has failed"
 
 export const encodeMember = (member: Partial<Member>): string => JSON.stringify(member)
 
@@ -62,6 +67,11 @@ export const flowKeysOf = ({ id, queue }: JobRef): FlowKeys => {
 
 /** Returns the key of a child below a prefix such as `pending`. */
 export const childKey = (prefix: string, index: number): string => `${prefix}${String(index).padStart(5, "0")}`
+
+export const rangeIn = (prefix: string, { count, from }: Range) => ({
+  from: childKey(prefix, from),
+  to: childKey(prefix, from + count)
+})
 
 /** Returns the job to which a key below `allFlows` belongs. */
 export const ownerOf = (key: string): JobRef => {

@@ -10,6 +10,7 @@ import {
   decodeMember,
   encodeChild,
   encodeMember,
+  failedBelow,
   flowKeysOf,
   type Member
 } from "./FlowRecords.ts"
@@ -181,7 +182,8 @@ export class FlowRules {
     if (blocked === undefined) this.#release(job, dueMs, header)
     else store.put(blocked, header)
     const onChildFailure = store.level < 4 ? undefined : options?.onChildFailure
-    const member: Member = { root, parent, children, blocked, dueMs, isBrief, onChildFailure, siblings }
+    const depth = store.level < 4 || parent === undefined ? undefined : (this.#member(parent)?.depth ?? 0) + 1
+    const member: Member = { root, parent, children, blocked, dueMs, isBrief, onChildFailure, siblings, depth }
     store.put(flowKeysOf(job).member, encodeMember(member))
     if (parent !== undefined) store.put(childKey(flowKeysOf(parent).pending, parent.index), encodeChild(job))
   }
@@ -195,7 +197,7 @@ export class FlowRules {
   follow({ place, ...ref }: Followed): void {
     const job = this.find(ref)
     if (job === undefined) return
-    const [store, own, { open, parent }] = [this.#store, flowKeysOf(job), job.member]
+    const [store, { open, parent }] = [this.#store, job.member]
     const link = parent && store.get(childKey(flowKeysOf(parent).pending, parent.index))
     // After a removal, a later flow can have a parent with the same id.
     const waiter = parent && link && textOf(link.value) === encodeChild(ref) ? this.find(parent) : undefined
@@ -210,15 +212,32 @@ export class FlowRules {
       store.put(childKey(flowKeysOf(parent).done, parent.index), encodeChild({ ...ref, state: "failed" }))
       return this.#afterChild(waiter, job)
     }
-    if (parent !== undefined && waiter !== undefined) {
-      const key = childKey(flowKeysOf(parent).failed, parent.index)
-      const below = this.#does(job, "fail") ? "" : textOf(store.first(own.failed, 1)[0]?.value)
-      const failed = job.ended === undefined ? below : encodeChild(ref)
-      const known = textOf(store.get(key)?.value)
-      if (failed === "" && known !== "") store.delete(key)
-      else if (failed !== known) store.put(key, failed)
-    }
+    if (parent !== undefined && waiter !== undefined) this.#reportFailure(job, waiter, parent.index)
     this.#unblock(job)
+  }
+
+  /** Tells a parent which failed job holds up its child. A step decides itself what follows. */
+  #reportFailure(job: Found, parent: Found, index: number): void {
+    const [store, key] = [this.#store, childKey(flowKeysOf(parent).failed, index)]
+    const passesOn = store.level < 4 || (!this.#does(job, "fail") && this.#heldAt(job) !== undefined)
+    const [below] = passesOn ? store.first(flowKeysOf(job).failed, 1) : []
+    const failed = job.ended === undefined ? textOf(below?.value) : encodeChild({ queue: job.queue, id: job.id })
+    const known = store.get(key)
+    // A job can fail again before the leader has followed its retry.
+    const isRepeated = store.level >= 4 && ((job.ended ?? below)?.revision ?? 0) > (known?.revision ?? 0)
+    if (failed === textOf(known?.value) && !isRepeated) return
+    if (failed === "") return store.delete(key)
+    store.put(key, failed)
+    if (job.member.siblings !== undefined && parent.state === "present") this.#wake(parent)
+  }
+
+  /** Returns the key of a job that only its children can let go on. */
+  #heldAt({ blocked, id, keys }: Found): Stored | undefined {
+    return blocked ?? Steps.suspendedPlace(this.#store, keys, id, "for children")
+  }
+
+  #wake({ id, keys, queue }: Found): void {
+    Steps.wake(this.#store, keys, this.#queue(queue).moves, id)
   }
 
   #hasPending(job: JobRef): boolean {
@@ -242,20 +261,20 @@ export class FlowRules {
     const { pending } = flowKeysOf(parent)
     const [next] = this.#store.first(pending, 1, childKey(pending, siblings.from))
     if (next !== undefined && next.key < childKey(pending, siblings.from + siblings.count)) return
-    Steps.wake(this.#store, parent.keys, this.#queue(parent.queue).moves, parent.id)
+    this.#wake(parent)
   }
 
   /** Lets a job run if its flow is complete and its children have ended, or fails it with one. */
   #unblock(job: Found): void {
     const [store, { blocked, id, keys, member }] = [this.#store, job]
-    const held = blocked ?? Steps.suspendedPlace(store, keys, id, "for children")
+    const held = this.#heldAt(job)
     const failed = held && this.#does(job, "fail") ? this.#failedBelow(job) : undefined
     if (held === undefined || (failed === undefined && this.#hasPending(job))) return
     if (this.#member(member.root)?.open !== undefined) return
     store.delete(held.key)
     if (blocked !== undefined) store.put(flowKeysOf(job).member, encodeMember({ ...member, blocked: undefined }))
     if (failed !== undefined) {
-      const error = `job ${JSON.stringify(failed.id)} of queue ${JSON.stringify(failed.queue)} below it has failed`
+      const error = `job ${JSON.stringify(failed.id)} of queue ${JSON.stringify(failed.queue)} ${failedBelow}`
       return this.#queue(job.queue).moves.fail(id, decodeHeader(held.value), error, this.#timeMs)
     }
     if (blocked === undefined) return this.#release(job, undefined, held.value)

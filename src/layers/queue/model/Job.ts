@@ -12,7 +12,7 @@
  * | running | waiting | the worker stops, dies, or returns a job that it has prefetched |
  * | running | failed | the last attempt fails or loses its worker, or the error is unrecoverable |
  * | waiting | failed | it has had all attempts that its next worker allows |
- * | waiting, delayed | failed | it waits for a child that has failed, and has `onChildFailure: "fail"` |
+ * | waiting, delayed | failed | it was added with a child that has failed, and has `onChildFailure: "fail"` |
  * | completed, failed | waiting | an operator retries it |
  */
 import type { AttemptError } from "./AttemptErrors.ts"
@@ -43,7 +43,7 @@ export interface Relatives {
 }
 
 /**
- * A step of a job. A message that no `waitFor` has asked for yet is a finished step, too.
+ * A step of a job. A message is `unread` until a `waitFor` has returned it.
  *
  * @category models
  * @since 0.2.0
@@ -51,8 +51,8 @@ export interface Relatives {
 export interface JobStep {
   readonly name: string
   readonly kind: "step" | "transaction" | "sleep" | "message" | "children"
-  readonly state: "finished" | "waiting" | "timed-out"
-  /** When it has finished, or until when it waits. */
+  readonly state: "finished" | "waiting" | "unread" | "timed-out"
+  /** When it has finished or arrived, or until when it waits. */
   readonly at: Date | undefined
   /** Its result, or the message, as plain JSON. */
   readonly result: unknown

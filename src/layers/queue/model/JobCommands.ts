@@ -54,7 +54,10 @@ const outcome = union({
   Returned: struct({}),
   /** Precedes the end of an attempt, and adds a `JobError` to its job. It needs level 4. */
   Explained: struct({ details: bytes }),
-  /** The job waits until `dueMs`, a message, or the end of its children. It needs level 4. */
+  /**
+   * The job waits until `dueMs`, a message, or the end of children. With `isForChildren`, a failed
+   * child holds it up. It needs level 4.
+   */
   Suspended: struct({ dueMs: count, isForChildren: flag })
 })
 export type Outcome = Exclude<TypeOf<typeof outcome>, { readonly _tag: "Explained" }>
@@ -160,8 +163,8 @@ const action = union({
   Debounce: struct({ job: newJob }),
   /** Adds the next job of each schedule. */
   Fire: struct({ schedules: shortList(() => firing) }),
-  /** Stores each step that is new, if its attempt still counts. */
-  Steps: struct({ steps: shortList(() => step) })
+  /** Stores each step that is new, if its attempt still counts. The flag chooses the reserve. */
+  Steps: struct({ steps: shortList(() => step), isShortOfRoom: flag })
 })
 export type Action = TypeOf<typeof action>
 

@@ -41,6 +41,8 @@ export const nameMax = 200
 export const briefWaitMs = 100
 /** A wait beside other steps checks so often whether it has ended, or whether the job is idle. */
 export const overlapMs = 1000
+/** A step without room keeps its worker for this time. Its job then leaves for as long. */
+export const roomMs = 30_000
 
 // Limits of the rules. Servers compute their state with these, so a change needs a feature level.
 
@@ -89,7 +91,7 @@ export const flowChangesMax = 192
 export const flowOpenMs = 15_000
 /** A child has a record for at least this time, which ends when its parent has the result. */
 export const childKeepMs = 60_000
-/** A job takes no further message once it has so many keys of steps. A wait has up to three. */
+/** A job takes no further message once it has so many keys of steps. A wait has up to four. */
 export const stepKeysMax = 4000
 /** A command deletes so many steps of a job that has gone. The leader deletes the rest. */
 export const sweptStepsMax = 16

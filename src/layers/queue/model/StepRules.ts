@@ -3,6 +3,7 @@
  * one that a message or its children can wake early. Its work then runs from the start, so a
  * needless wake does no harm.
  */
+import { flowKeysOf } from "./FlowRecords.ts"
 import type { JobHeader, StoredOptions } from "./Job.ts"
 import type { Action, BulkResult, NewStep, Outcome } from "./JobCommands.ts"
 import type { Keys, Moves, Stored } from "./JobMoves.ts"
@@ -10,7 +11,7 @@ import { stepKeysMax } from "./Limits.ts"
 import * as Logs from "./LogRules.ts"
 import { fits, type QueueKeys } from "./QueueKeys.ts"
 import { decodeHeader } from "./QueueRecords.ts"
-import { encodeStep, stepKey, unreadKey } from "./StepRecords.ts"
+import { encodeStep, type Kind, overrun, stepKey, unreadKey } from "./StepRecords.ts"
 
 /** Returns false if the job has this step already, or if the attempt counts no more. */
 export const add = (store: Keys, keys: QueueKeys, { id, name, revision, value, worker }: NewStep): boolean => {
@@ -36,7 +37,10 @@ export const suspend = (
   if (unread !== undefined) return moves.offer(id, header)
   const suspended = isForChildren ? "for children" : "in a step"
   moves.delay(id, { ...header, options: { ...header.options, suspended } }, dueMs, dueMs)
-  if (isForChildren) store.follow?.(id)
+  if (!isForChildren) return
+  // Programs that wait for the job's result watch these keys.
+  for (const { key, value } of store.first(flowKeysOf({ queue: keys.name, id }).failed, 1)) store.put(key, value)
+  store.follow?.(id)
 }
 
 /** Returns the header with which a job runs. */
@@ -66,7 +70,10 @@ export const wake = (store: Keys, keys: QueueKeys, moves: Moves, id: string): vo
   } else if (store.placeOf?.(keys, id) === undefined) store.put(unreadKey(keys, id), "")
 }
 
-/** Keeps the first message of each name. The result has the id if the job exists, and counts it. */
+/**
+ * Keeps the first message of each name, unless workers have only refused it. The result has the id
+ * if the job exists, and counts the message.
+ */
 export const send = (
   store: Keys,
   keys: QueueKeys,
@@ -76,7 +83,11 @@ export const send = (
 ): BulkResult => {
   const [job, key] = [store.get(keys.job(id)), stepKey(keys, id, "message", name)]
   if (job === undefined) return store.get(keys.endOf(id)) ? { count: 0, last: id } : { count: 0 }
-  if ((store.get(key)?.revision ?? 0) > job.createRevision) return { count: 0, last: id }
+  const has = (kind: Kind): boolean => (store.get(stepKey(keys, id, kind, name))?.revision ?? 0) > job.createRevision
+  // A job that runs may be about to accept the message.
+  const isRefused = has("refused") && !has("end") && (store.placeOf?.(keys, id) ?? store.get(keys.endOf(id)))
+  if (isRefused) store.delete(stepKey(keys, id, "refused", name))
+  else if (has("message") && name !== overrun) return { count: 0, last: id }
   if (!fits(key)) throw new Error("the id of the job and the name of the message must fit into a key")
   if (store.count(keys.stepsOf(id)) >= stepKeysMax) throw new Error("the job has too many steps and messages")
   Logs.begin(store, keys, id)

@@ -102,8 +102,11 @@ const changesOfJobs = (state: State, { action, queue }: JobCommand): ReadonlyArr
     case "Send":
       // Messages have the reserve of logs, so that they leave room for steps and results.
       return [added(keysOf(queue).log(action.id) + action.name, action.message.length + recordBytes)]
-    case "Steps":
-      return action.steps.map(({ id, name, value }) => added(keysOf(queue).stepsOf(id) + name, value.length))
+    case "Steps": {
+      // The smaller reserve of logs warns a worker while the jobs that have begun still find room.
+      const prefixOf = keysOf(queue)[action.isShortOfRoom ? "stepsOf" : "log"]
+      return action.steps.map(({ id, name, value }) => added(prefixOf(id) + name, value.length))
+    }
     case "Log":
       return [added(keysOf(queue).log(action.id), action.lines.length)]
     case "Work": {

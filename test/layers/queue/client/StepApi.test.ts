@@ -3,6 +3,7 @@ import { assert, describe, expectTypeOf, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
+import * as Logger from "effect/Logger"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
@@ -96,6 +97,21 @@ describe("a step", () => {
       yield* run(jobs.run("region"))
       assert.include((yield* Effect.flip(run(jobs.run("step")))).message, "can't wait inside a step")
       assert.deepStrictEqual(seen, ["region", "region", "step"])
+    }))
+
+  it.effect("warns if its wait interrupts an effect that is no step", () =>
+    Effect.gen(function*() {
+      const { jobs, seen } = yield* start
+      const working = jobs.work((kind, job) => {
+        const wait = Effect.annotateLogs(job.waitFor("go"), { kind })
+        if (kind === "alone") return wait
+        return kind === "steps" ? Effect.race(wait, job.sleep("limit", "1 day")) : Effect.timeout(wait, "1 day")
+      })
+      const logger = Logger.map(Logger.formatStructured, ({ annotations }) => void seen.push(annotations.kind))
+      yield* inBackground(Effect.provide(working, Logger.layer([logger])))
+      yield* run(jobs.addMany(["alone", "steps", "timeout"].map((payload) => ({ payload, timeLimit: "1 minute" }))))
+      yield* TestClock.adjust("10 seconds")
+      assert.deepStrictEqual(seen, ["timeout"])
     }))
 
   it.effect("is part of the span of its run, which a wait ends without an error", () =>

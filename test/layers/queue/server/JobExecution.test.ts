@@ -288,7 +288,7 @@ describe("at feature level 3", () => {
         { _tag: "Debounce", job: job("a") },
         { _tag: "Fire", schedules: [] },
         { _tag: "Flow", step: { _tag: "Children", id: "a", worker: "w", revision: 1, range, jobs: [] } },
-        { _tag: "Steps", steps: [] },
+        { _tag: "Steps", steps: [], isShortOfRoom: false },
         work("w", { ends: [{ id: "a", revision: 1, outcome: { _tag: "Suspended", dueMs: 1, isForChildren: false } }] })
       ]
       for (const action of actions) {
