@@ -42,6 +42,12 @@ describe("debounce", () => {
     const { jobs, leftKeys } = await start()
     assert.include(await failure(jobs.add(1, { debounce: "a", id: "b" })), "not both")
     assert.include(await failure(jobs.add(1, { debounce: 500 as never })), "the time goes into delay")
+    for (const debounce of ["5 seconds", "5s", "1.5h"]) {
+      assert.include(await failure(jobs.add(1, { debounce })), "put the time into delay")
+    }
+    for (const options of [{ debounce: "5s", delay: 0 }, { debounce: "500" }, { debounce: "1234567d" }]) {
+      await jobs.remove((await jobs.add(1, options)).id)
+    }
     assert.include(await failure(jobs.add(1, { children: [{ payload: 1, debounce: "a" }] })), "only add and run")
     assert.include(await failure(jobs.addMany([{ payload: 1, debounce: "a" }])), "only add and run")
     assert.deepStrictEqual(await leftKeys(), [])

@@ -180,6 +180,26 @@ export const get = Command.make("get", { name: Options.name, id, ...Client.flags
   )
 )
 
+const scheduleJson = (one: JobQueue.JobSchedule<string>) => ({ ...one, payload: Payload.parse(one.payload) })
+
+export const schedules = Command.make(
+  "schedules",
+  { name: Options.name, ...Client.flags },
+  Effect.fnUntraced(function*(flags) {
+    const all = yield* Options.read(flags, flags.name, (queue) => Stream.runCollect(queue.schedules))
+    const rows = all.map(({ name, next, payload = "", schedule, timeZone }) => [
+      ...[name, schedule, timeZone].map(Shown.text),
+      next.toISOString(),
+      shown(payload)
+    ])
+    yield* Client.print(
+      flags,
+      all.map(scheduleJson),
+      Table.format([["NAME", "SCHEDULE", "TIME ZONE", "NEXT", "PAYLOAD"], ...rows])
+    )
+  })
+).pipe(Command.withDescription("List the schedules that add jobs to a queue"))
+
 /** Returns a command that changes some jobs, or all failed ones. */
 const changing = (
   called: "retry" | "remove",

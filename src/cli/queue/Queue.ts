@@ -13,6 +13,7 @@ export const command = Command.make("queue").pipe(
     Work.command,
     Jobs.list,
     Jobs.get,
+    Jobs.schedules,
     Jobs.send,
     Jobs.retry,
     Jobs.remove,

@@ -184,3 +184,19 @@ describe("titan queue cancel", () => {
       assert.strictEqual((yield* titan("queue", "get", "a", "long")).code, 3)
     }).pipe(Effect.scoped), 60_000)
 })
+
+describe("titan queue schedules", () => {
+  it.live("lists the schedules of a queue with their next time", () =>
+    Effect.gen(function*() {
+      const { titan, url } = yield* serve([])
+      const client = connect({ endpoints: [url] })
+      yield* Effect.addFinalizer(() => Effect.promise(() => client.close()))
+      yield* Effect.promise(() =>
+        client.queue("bills").schedule("ada", "0 9 1 * *", { n: 1 }, { timeZone: "Asia/Tokyo" })
+      )
+      const { stdout } = yield* titan("queue", "schedules", "bills")
+      assert.match(stdout, /^NAME .*\nada +"?0 9 1 \* \*"? +Asia\/Tokyo +\S+-01T00:00:00.000Z +\{"n":1\}$/)
+      const [first] = JSON.parse((yield* titan("queue", "schedules", "bills", "--json")).stdout)
+      assert.deepInclude(first, { name: "ada", schedule: "0 9 1 * *", payload: { n: 1 } })
+    }).pipe(Effect.scoped), 30_000)
+})

@@ -96,11 +96,20 @@ export const nameProblem = (what: string, given: unknown): string | undefined =>
 
 const addNames = { ...namesOf("job"), children: true } as const
 
+/** Keys such as hashes can look like a duration too, so a `delay` confirms that it is a key. */
+const debounceProblem = ({ debounce, delay, id }: AddOptions): string | undefined => {
+  if (debounce === undefined) return undefined
+  if (id !== undefined) return "a job has an id or debounce, but not both"
+  return delay === undefined && /^[\d.]{1,5}[ a-z]/.test(debounce) && Durations.toMs(debounce) >= 0
+    ? `debounce is a key, such as the id of a user, but ${
+      Arguments.shown(debounce)
+    } is a time; put the time into delay, or set delay to 0 if this is the key`
+    : undefined
+}
+
 export const addProblem = (given: AddOptions): string | undefined =>
   Arguments.options(given) ?? KnownOptions.problem(given, addNames, "a job") ?? problem(given)
-    ?? (given.id !== undefined && given.debounce !== undefined
-      ? "a job has an id or debounce, but not both"
-      : undefined)
+    ?? debounceProblem(given)
 
 /** Returns the given options, and the defaults for those that are missing. */
 export const overriding = <O extends object>(defaults: O, given: O): O => ({

@@ -89,8 +89,8 @@ export const set = Effect.fnUntraced(function*(
   const firstMs = Math.min(timeMax, new CronSchedule.Occurrences(stored).after(nowMs))
   // A program that stores its schedules at each start must not skip a time that is due.
   yield* replace(queue, name, (before) => {
-    const nextMs = before?.times === times ? before.nextMs : firstMs
-    return { nextMs, times, header: textOf(job.ticket), payload: checked.payload }
+    const progress = before?.times === times ? before : { nextMs: firstMs, sinceMs: Math.floor(nowMs), former: [] }
+    return { ...progress, times, header: textOf(job.ticket), payload: checked.payload }
   })
 })
 

@@ -54,7 +54,7 @@ export class Rules {
       this.#maintain(action.keys)
     }
     if (action._tag === "Fire") {
-      for (const job of Schedules.fire(this.store, this.keys, action.schedules)) this.#add(job)
+      for (const job of Schedules.fire(this.store, this.keys, action.schedules, this.#timeMs)) this.#add(job)
     }
     const areNew = action._tag === "Add" ? action.jobs.map((job) => this.#add(job)) : undefined
     this.#giveTurns()

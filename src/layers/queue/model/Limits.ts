@@ -70,6 +70,8 @@ export const logBytesMax = 64 << 10
 export const latestLogBytesMax = 4 << 10
 /** A delay that seems to begin so far in the future shows that the clock was set back. */
 export const clockStepMs = 10_000
+/** A schedule takes a clock that is off by less than a day for right. */
+export const clockJumpMs = 86_400_000
 /** The number of rate limits that the rules read, beside those in force. */
 export const rateLimitsReadMax = 16
 /** The number of different rate limits that a queue obeys, from feature level 4 on. */

@@ -1,32 +1,56 @@
 /**
- * Schedules that add jobs, from feature level 4 on. A schedule's value has four lines: its next
- * time, its expression and time zone as JSON, the header of its jobs, and their payload.
+ * Schedules that add jobs, from feature level 4 on. A schedule's value has four lines: its
+ * `Progress`, its expression and time zone as JSON, the header of its jobs, and their payload.
  */
 import { Buffer } from "node:buffer"
 import { valueBytesMax } from "../../kv/model/Limits.ts"
 import type { Firing, NewJob } from "./JobCommands.ts"
 import type { Keys } from "./JobMoves.ts"
-import { timeMax } from "./Limits.ts"
+import { clockJumpMs, timeMax } from "./Limits.ts"
 import { type QueueKeys, scheduledId, splitKey, timeIn } from "./QueueKeys.ts"
 import { textOf } from "./QueueRecords.ts"
 
-export interface ScheduleRecord {
+/** The schedule has added a job for each of its times from `sinceMs` until before `nextMs`. */
+interface Progress {
   readonly nextMs: number
+  readonly sinceMs: number
+  /** The `nextMs` and `sinceMs` from before the clock was set back, or nothing. */
+  readonly former: ReadonlyArray<number>
+}
+
+export interface ScheduleRecord extends Progress {
   readonly times: string
   readonly header: string
   readonly payload: string
 }
 
-export const encodeSchedule = ({ header, nextMs, payload, times }: ScheduleRecord): string =>
-  [nextMs, times, header, payload].join("\n")
+export const encodeSchedule = ({ former, header, nextMs, payload, sinceMs, times }: ScheduleRecord): string =>
+  [[nextMs, sinceMs, ...former].join(" "), times, header, payload].join("\n")
 
 export const decodeSchedule = (value: Uint8Array): ScheduleRecord => {
-  const [nextMs, times = "", header = "", ...payload] = textOf(value).split("\n")
-  return { nextMs: Number(nextMs), times, header, payload: payload.join("\n") }
+  const [progress = "", times = "", header = "", ...payload] = textOf(value).split("\n")
+  const [nextMs = 0, sinceMs = 0, ...former] = progress.split(" ", 4).map(Number)
+  return { nextMs, sinceMs, former, times, header, payload: payload.join("\n") }
+}
+
+/** Returns the progress after a firing, and whether that adds a job. */
+const advance = (before: Progress, nextMs: number, isEarly: boolean, timeMs: number): readonly [Progress, boolean] => {
+  if (isEarly) return [{ nextMs, sinceMs: timeMs, former: [before.nextMs, before.sinceMs] }, false]
+  if (timeMs - before.nextMs <= clockJumpMs) return [{ ...before, nextMs }, true]
+  const [formerNextMs = 0, formerSinceMs = 0] = before.former
+  // The clock that was behind is right again.
+  return formerSinceMs <= timeMs && timeMs < formerNextMs
+    ? [{ nextMs: formerNextMs, sinceMs: formerSinceMs, former: [] }, false]
+    : [{ ...before, nextMs, sinceMs: timeMs }, true]
 }
 
 /** Moves schedules on to their next time, and returns their jobs. */
-export const fire = (store: Keys, keys: QueueKeys, firings: ReadonlyArray<Firing>): ReadonlyArray<NewJob> =>
+export const fire = (
+  store: Keys,
+  keys: QueueKeys,
+  firings: ReadonlyArray<Firing>,
+  timeMs: number
+): ReadonlyArray<NewJob> =>
   firings.flatMap(({ isEarly, key, nextMs, revision }) => {
     const [dueMs, name] = [timeIn(keys.due, key), splitKey(keys.due, key).id]
     const stored = store.get(keys.schedules + name)
@@ -35,13 +59,14 @@ export const fire = (store: Keys, keys: QueueKeys, firings: ReadonlyArray<Firing
     store.delete(key)
     const schedule = stored && decodeSchedule(stored.value)
     if (schedule?.nextMs !== dueMs || nextMs === undefined) return []
-    const moved = Buffer.from(encodeSchedule({ ...schedule, nextMs }))
+    const [progress, addsJob] = advance(schedule, nextMs, isEarly, timeMs)
+    const moved = Buffer.from(encodeSchedule({ ...schedule, ...progress }))
     // A damaged schedule must not block the others.
     if (moved.length > valueBytesMax) return []
     store.put(keys.schedules + name, moved)
-    if (nextMs < timeMax) store.put(keys.dueAt(nextMs, name), "")
+    if (progress.nextMs < timeMax) store.put(keys.dueAt(progress.nextMs, name), "")
     const id = scheduledId(name, dueMs)
     // A schedule that was stored anew, or a clock that was set back, can repeat a time.
-    if (isEarly || store.get(keys.job(id)) || store.get(keys.endOf(id))) return []
+    if (!addsJob || store.get(keys.job(id)) || store.get(keys.endOf(id))) return []
     return [{ id, element: Buffer.from(schedule.payload), ticket: Buffer.from(schedule.header) }]
   })

@@ -3,12 +3,9 @@ import * as Result from "effect/Result"
 import { Occurrences } from "../../cron/CronSchedule.ts"
 import { type Firing, type JobCommand, toCommands, weightOf } from "../model/JobCommands.ts"
 import type { Keys, Stored } from "../model/JobMoves.ts"
-import { jobsMax, timeMax } from "../model/Limits.ts"
+import { clockJumpMs, jobsMax, timeMax } from "../model/Limits.ts"
 import { type QueueKeys, splitKey, timeIn } from "../model/QueueKeys.ts"
 import { decodeSchedule } from "../model/ScheduleRules.ts"
-
-/** A clock that is set back by less leaves schedules alone, so that they repeat no time. */
-const setBackMs = 86_400_000
 
 const scheduleOf = (store: Keys, keys: QueueKeys, key: string): Stored | undefined =>
   store.get(keys.schedules + splitKey(keys.due, key).id)
@@ -39,8 +36,11 @@ export const dueSchedules = (store: Keys, keys: QueueKeys, timeMs: number): JobC
 
 /** Returns the command that brings a schedule back from a time that a wrong clock has given it. */
 export const correction = (store: Keys, keys: QueueKeys, timeMs: number, key: string): JobCommand | undefined => {
-  const after = (ms: number): number => nextAfter(scheduleOf(store, keys, key), ms) ?? timeMax
+  const stored = scheduleOf(store, keys, key)
+  // The schedule has had the times that follow.
+  if (stored === undefined || decodeSchedule(stored.value).sinceMs <= timeMs) return undefined
+  const after = (ms: number): number => nextAfter(stored, ms) ?? timeMax
   // If only one time lies between, the schedule has added its job already.
-  const isFar = after(after(timeMs + setBackMs)) < timeIn(keys.due, key)
+  const isFar = after(after(timeMs + clockJumpMs)) < timeIn(keys.due, key)
   return store.level >= 4 && isFar ? moving(store, keys, timeMs, [key]) : undefined
 }

@@ -70,6 +70,26 @@ describe("a schedule", () => {
       }
     }))
 
+  it.effect.each([["in its life", 3], ["before its first time", 90]] as const)(
+    "repeats no time while the leader's clock shows a day %s, or afterwards",
+    ([, days]) =>
+      Effect.gen(function*() {
+        const { jobs, restartWith, setClock, waitingAfter } = yield* start()
+        setClock(100 * 86_400_000)
+        yield* run(jobs.schedule("daily", "0 12 * * *", "text"))
+        for (let day = 0; day < 5; day++) yield* restartWith(86_400_000)
+        assert.strictEqual(yield* run(jobs.drain), 5)
+        yield* Effect.andThen(restartWith(-days * 86_400_000), TestClock.adjust("6 minutes"))
+        // The servers would now pass a time that has had its job.
+        if (days === 3) setClock(86_400_000)
+        assert.strictEqual(yield* waitingAfter(5000), 0)
+        setClock((days === 3 ? 2 : days) * 86_400_000)
+        assert.strictEqual(yield* waitingAfter(5000), 0)
+        setClock(86_400_000)
+        assert.strictEqual(yield* waitingAfter(5000), 1)
+      })
+  )
+
   it.effect("repeats no time after the clock was set back a little", () =>
     Effect.gen(function*() {
       const { jobs, setClock, waitingAfter } = yield* start()
