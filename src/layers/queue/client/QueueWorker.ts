@@ -234,7 +234,7 @@ export class QueueWorker implements Holder {
   readonly #report = Effect.fnUntraced({ self: this }, function*(this: QueueWorker) {
     yield* this.#changed.await
     // A fiber that has ended a job asks for the next one in a moment.
-    if (this.#takers.size === 0 || this.#running.size > 0) yield* Effect.yieldNow
+    if (this.#ended.length > 0 || this.#takers.size === 0 || this.#running.size > 0) yield* Effect.yieldNow
     this.#changed.closeUnsafe()
     const [part = []] = toCommands(
       this.#ended.slice(0, jobsMax),

@@ -46,6 +46,20 @@ it.effect("quick jobs share their writes, and run in order", () =>
     assert.isBelow(link.writes - before, 150)
   }))
 
+it.effect("a worker with idle capacity needs no more commands for a job than one without", () =>
+  Effect.gen(function*() {
+    const writesAt = Effect.fnUntraced(function*(concurrency: number) {
+      const { program } = yield* start
+      const [worker, { queue }] = [yield* program(), yield* program()]
+      yield* inBackground(worker.queue.work(() => Effect.sleep(20), { concurrency }))
+      yield* TestClock.adjust("1 second")
+      const before = worker.link.writes
+      for (const job of [1, 2, 3]) yield* Effect.andThen(add(queue, [job]), TestClock.adjust(200))
+      return worker.link.writes - before
+    }, Effect.scoped)
+    assert.deepStrictEqual([yield* writesAt(1), yield* writesAt(8)], [3, 3])
+  }))
+
 it.effect("quick and slow jobs run in order", () =>
   Effect.gen(function*() {
     const { program } = yield* start
