@@ -18,6 +18,7 @@ import { fits, idIn, keysOf, type QueueKeys, splitKey } from "../model/QueueKeys
 import * as Records from "../model/QueueRecords.ts"
 import { attemptError, JobFailed, JobNotFound } from "./JobErrors.ts"
 import { count, countKey, findKey, readAll, revisionNow, run } from "./QueueClient.ts"
+import type { EndAfter, SharedEndWatch } from "./SharedEndWatch.ts"
 
 type Store = KeyValueClient.Service
 
@@ -280,24 +281,30 @@ const childrenMs = 500
 /** A job can be removed without a trace, so a waiting program also looks for it now and then. */
 const lookMs = 10_000
 
-/** Waits for the end of a job, and returns its result as JSON. The payload stays on the servers. */
-export const result = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
+/** Returns true when a job has ended, and false if the caller must look again. */
+const awaitEnd = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string, endAfter: EndAfter) {
   const [queue, key, flow] = [keys.name, keys.endOf(id), flowKeysOf({ queue: keys.name, id })]
+  const reads = [keys.job(id), key, fits(flow.member) ? flow.member : key].map(countKey)
+  const { results: [present, ended, member], revision } = yield* readAll(store, ...reads)
+  if (ended?.count !== 0) return true
+  if (present?.count === 0) return yield* new JobNotFound({ queue, id })
+  const failure = member?.count === 1 ? yield* failureHolding(store, keys, id) : undefined
+  if (failure !== undefined) return yield* failure
+  const options = { from: revision + 1, valuesOf: [], atLeader: true }
+  const failures = Effect.suspend(() => Stream.runHead(store.watch({ prefix: flow.failed }, options)))
+  const below = fits(flow.member) ? Effect.delay(failures, member?.count === 1 ? 0 : childrenMs) : Effect.never
+  const others = Effect.as(Effect.raceFirst(below, TestHooks.of(store).pausePolling(lookMs)), false)
+  return yield* Effect.catch(
+    Effect.raceFirst(endAfter(revision), others),
+    () => Effect.as(Effect.sleep("1 second"), false)
+  )
+})
+
+/** Waits for the end of a job, and returns its result as JSON. The payload stays on the servers. */
+export const result = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string, ends: SharedEndWatch) {
+  const [queue, key] = [keys.name, keys.endOf(id)]
   for (;;) {
-    const reads = [keys.job(id), key, fits(flow.member) ? flow.member : key].map(countKey)
-    const { results: [present, ended, member], revision } = yield* readAll(store, ...reads)
-    if (ended?.count === 0) {
-      if (present?.count === 0) return yield* new JobNotFound({ queue, id })
-      const failure = member?.count === 1 ? yield* failureHolding(store, keys, id) : undefined
-      if (failure !== undefined) return yield* failure
-      const options = { from: revision + 1, valuesOf: [], atLeader: true }
-      const own = store.watch({ key }, { ...options, only: "put" })
-      const failures = Effect.suspend(() => Stream.runHead(store.watch({ prefix: flow.failed }, options)))
-      const below = fits(flow.member) ? Effect.delay(failures, member?.count === 1 ? 0 : childrenMs) : Effect.never
-      const others = Effect.as(Effect.raceFirst(below, TestHooks.of(store).pausePolling(lookMs)), Option.none())
-      const end = Effect.raceFirst(Stream.runHead(own), others)
-      if (Option.isNone(yield* Effect.catch(end, () => Effect.as(Effect.sleep("1 second"), Option.none())))) continue
-    }
+    if (!(yield* ends.around(id, (endAfter) => awaitEnd(store, keys, id, endAfter)))) continue
     const found = yield* findKey(store, { _tag: "JobEnd", key: encodeKey(key) })
     const { kept, type } = found === undefined ? {} : Records.decodeEnd(found.entry.value)
     if (type === "completed") return kept?.result ?? ""

@@ -32,6 +32,7 @@ import { nameProblem, namesOf, overriding, problem } from "./OptionChecks.ts"
 import { makeKeys, QueueClient, type RequestError, run } from "./QueueClient.ts"
 import { cancel, changeOne } from "./RetryAndRemove.ts"
 import * as Schedules from "./Schedules.ts"
+import { SharedEndWatch } from "./SharedEndWatch.ts"
 import type { StepOptions } from "./StepApi.ts"
 import { stepsOf } from "./StepLookup.ts"
 import * as Work from "./WorkLoop.ts"
@@ -255,44 +256,60 @@ const scheduling = <A>(
   })
 })
 
+const awaiting = <A, B>(
+  queue: QueueClient,
+  format: Format<B, B>,
+  input: Adder.Input,
+  add: (input: Adder.Input, payload: A, options: AddOptions) => Effect.Effect<Added, RequestError>
+): Pick<JobQueue<A, B>, "run" | "result"> => {
+  const { keys, store } = queue
+  const ends = new SharedEndWatch(queue)
+  const result = Effect.fnUntraced(function*(id: string) {
+    return yield* Effect.mapError(
+      format.decode(yield* Lookup.result(store, keys, id, ends)),
+      ({ message }) => malformed(`the result of job ${JSON.stringify(id)} is not of this type: ${message}`)
+    )
+  })
+  return {
+    run: Effect.fnUntraced(function*(payload, options = {}) {
+      yield* refuseIf(Arguments.optionsNotNull(options))
+      // A chosen id is kept for a day by default.
+      const keep = options.keep ?? input.defaults.keep ?? (options.id === undefined ? awaitedMs : undefined)
+      const isShort = keep !== undefined && Arguments.toMs(keep) < awaitedMs
+      const { id } = yield* add({ ...input, newId: ends.newId }, payload, {
+        ...options,
+        keep: isShort ? awaitedMs : keep
+      })
+      return yield* Effect.catchTag(
+        result(id),
+        "JobNotFound",
+        () => new JobNotFound({ queue: keys.name, id, isRemoved: true })
+      )
+    }),
+    result
+  }
+}
+
 const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults: Options<A, B>): JobQueue<A, B> => {
   const [{ keys, store }, { name }] = [queue, defaults]
   const ofWorkers = Object.fromEntries(rowsOf("worker").map((row) => [row.name, (defaults as Values)[row.name]]))
   const newId = TestHooks.of(store).uuid
   const input: Adder.Input = { encode: (payload) => formats.payload.encode(payload as A), defaults, newId }
   const addOne = Adder.make(queue)
-  const add = Effect.fnUntraced(function*(payload: A, options?: AddOptions) {
+  const add = Effect.fnUntraced(function*(input: Adder.Input, payload: A, options?: AddOptions) {
     if (options?.children !== undefined) return yield* Flows.add(queue, input, payload, options)
     if (options?.debounce !== undefined) return yield* Adder.debounce(queue, input, payload, options)
     const job = yield* Adder.toSingleJob(queue, input, payload, options)
     return { id: job.id, isNew: yield* addOne(job) }
   }, (adding) => producing("send", name, adding))
-  const result = Effect.fnUntraced(function*(id: string) {
-    return yield* Effect.mapError(
-      formats.result.decode(yield* Lookup.result(store, keys, id)),
-      ({ message }) => malformed(`the result of job ${JSON.stringify(id)} is not of this type: ${message}`)
-    )
-  })
   return {
     name,
-    add,
+    add: (payload, options) => add(input, payload, options),
     addMany: (jobs) => producing("send", name, Many.addMany(queue, input, jobs)),
     adding: Effect.fnUntraced(function*(payload, options) {
       return yield* Adder.adding(queue, yield* Adder.toSingleJob(queue, input, payload, options))
     }, (adding) => producing("create", name, adding)),
-    run: Effect.fnUntraced(function*(payload, options = {}) {
-      yield* refuseIf(Arguments.optionsNotNull(options))
-      // A chosen id is kept for a day by default.
-      const keep = options.keep ?? defaults.keep ?? (options.id === undefined ? awaitedMs : undefined)
-      const isShort = keep !== undefined && Arguments.toMs(keep) < awaitedMs
-      const { id } = yield* add(payload, { ...options, keep: isShort ? awaitedMs : keep })
-      return yield* Effect.catchTag(
-        result(id),
-        "JobNotFound",
-        () => new JobNotFound({ queue: name, id, isRemoved: true })
-      )
-    }),
-    result,
+    ...awaiting(queue, formats.result, input, add),
     work: (perform, options = {}) =>
       Effect.andThen(
         refuseIf(Arguments.optionsNotNull(options)),
