@@ -5,11 +5,10 @@
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import { existsSync } from "node:fs"
-import { join, resolve } from "node:path"
+import { resolve } from "node:path"
 import * as LocalCluster from "../test/processes/LocalCluster.ts"
 import * as Clients from "./clients.ts"
 import * as Directory from "./directory.ts"
-import type { Place as Member } from "./jobs.ts"
 import * as Postgres from "./postgres.ts"
 import type { Place, Round } from "./stepsLoad.ts"
 import * as Table from "./table.ts"
@@ -42,13 +41,9 @@ const startLoad = Effect.fnUntraced(function*({ nodeOptions }: Options, place: P
 })
 
 const startTitan = Effect.fnUntraced(function*(options: Options) {
-  const [root, port] = [yield* Directory.make, yield* LocalCluster.freePorts(3)]
-  const peers = Object.fromEntries([0, 1, 2].map((i) => [`n${i + 1}`, `http://127.0.0.1:${port + i}`]))
-  for (const id of Object.keys(peers)) {
-    const member: Member = { titan: { id, peers, directory: join(root, id) } }
-    yield* Clients.start(options.nodeOptions, ["bench/jobs.ts", JSON.stringify(member)])
-  }
-  return yield* startLoad(options, { endpoints: Object.values(peers) })
+  const cluster = yield* LocalCluster.make({ size: 3, root: yield* Directory.make, nodeOptions: options.nodeOptions })
+  yield* Effect.orDie(cluster.leader)
+  return yield* startLoad(options, { endpoints: cluster.urls })
 })
 
 export const bench = Effect.fnUntraced(function*(options: Options) {
