@@ -45,6 +45,20 @@ describe("a child of a step that fails", () => {
     assert.deepStrictEqual(await jobs.result("a"), top === "root" ? [["bad"]] : ["bad"])
   })
 
+  it.each(["retry", "remove"] as const)("holds up its parent no more after `%s`, beside a loser", async (mend) => {
+    const { advance, failing, jobs, titan } = await startParts()
+    void jobs.work(async (_, job) => {
+      await Promise.race([job.waitForChildren("first", [bad]), job.sleep("limit", "1 second")])
+      return job.waitForChildren("second", [{ ...bad, id: "b" }, { queue: "late", payload: 1 }])
+    })
+    await jobs.add(1, { id: "a" })
+    await advance("10 seconds")
+    failing.clear()
+    await titan.queue("parts")[mend]("b")
+    await advance("1 second")
+    assert.deepInclude(await jobs.get("a"), { state: "delayed", error: undefined })
+  })
+
   it("fails its step with its error, also if the work awaits that later", async () => {
     const { jobs } = await startParts()
     void jobs.work(async (_, job) => {

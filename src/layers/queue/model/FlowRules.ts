@@ -226,9 +226,18 @@ export class FlowRules {
     // A job can fail again before the leader has followed its retry.
     const isRepeated = store.level >= 4 && ((job.ended ?? below)?.revision ?? 0) > (known?.revision ?? 0)
     if (failed === textOf(known?.value) && !isRepeated) return
-    if (failed === "") return store.delete(key)
+    if (failed === "") return this.#clearFailure(job, parent, index)
     store.put(key, failed)
     if (job.member.siblings !== undefined && parent.state === "present") this.#wake(parent)
+  }
+
+  /** The parent's steps check the other failed children, which may only have lost a race. */
+  #clearFailure({ member }: Found, parent: JobRef, index: number): void {
+    const [store, { failed }] = [this.#store, flowKeysOf(parent)]
+    const isKnown = member.siblings !== undefined && store.get(childKey(failed, index)) !== undefined
+    store.delete(childKey(failed, index))
+    const found = isKnown && store.first(failed, 1).length > 0 ? this.find(parent) : undefined
+    if (found?.state === "present") this.#wake(found)
   }
 
   /** Returns the key of a job that only its children can let go on. */
@@ -299,11 +308,11 @@ export class FlowRules {
     else this.#queue(job.queue).moves.endTurn(id, decodeHeader(stored.value))
   }
 
-  #unlink({ member: { parent } }: Found): void {
+  #unlink(job: Found): void {
+    const { parent } = job.member
     if (parent === undefined) return
-    const { failed, pending } = flowKeysOf(parent)
-    this.#store.delete(childKey(pending, parent.index))
-    this.#store.delete(childKey(failed, parent.index))
+    this.#store.delete(childKey(flowKeysOf(parent).pending, parent.index))
+    this.#clearFailure(job, parent, parent.index)
   }
 
   /**
