@@ -83,6 +83,36 @@ describe("a race of steps", () => {
   })
 })
 
+describe("slow work beside a wait", () => {
+  it("lets its job leave before the time limit, unless it needs longer itself", async () => {
+    const { advance, jobs, titan } = await start()
+    void jobs.work(async (ms, job) => {
+      await Promise.race([job.waitFor("never"), titan.clock.sleep(ms)])
+      await job.sleep("settle", "1 hour")
+    }, { concurrency: 2, timeLimit: "20 seconds", attempts: 1 })
+    await jobs.addMany([{ id: "fits", payload: 12_000 }, { id: "slow", payload: 21_000 }])
+    await advance("2 minutes")
+    assert.deepInclude(await jobs.get("fits"), { state: "delayed", error: undefined })
+    assert.include((await jobs.get("slow"))?.error, "JobTimedOut")
+  })
+
+  it("wakes neither a job that a later run has taken further, nor a later job with its id", async () => {
+    const { advance, jobs, seen, titan } = await start()
+    void jobs.work(async (isFirst, job) => {
+      seen.push(job.id)
+      await Promise.race([job.waitFor("yes"), ...isFirst ? [titan.clock.sleep("20 seconds")] : []])
+      await job.sleep("settle", "1 hour")
+    })
+    await jobs.addMany(["further", "later"].map((id) => ({ id, payload: true })))
+    await advance("5 seconds")
+    await jobs.send("further", "yes", 1)
+    await jobs.remove("later")
+    await jobs.add(false, { id: "later" })
+    await advance("1 minute")
+    assert.deepStrictEqual(seen, ["further", "later", "further", "later"])
+  })
+})
+
 describe("a step beside others", () => {
   it("is stored although another one fails the attempt, but holds it for at most 30 seconds", async () => {
     const { advance, jobs, seen, titan } = await start()

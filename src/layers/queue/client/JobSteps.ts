@@ -67,6 +67,7 @@ export class JobSteps {
   readonly #job: HeldJob
   readonly #input: Input
   readonly #journal: StepJournal
+  readonly #timeLimitMs: number
   readonly #names = new Set<string>()
   readonly #waits = new Set<Wait>()
   readonly #isOver: Latch.Latch
@@ -84,7 +85,8 @@ export class JobSteps {
   /** When the job has left, until its work has gone on. */
   #leftMs: number | undefined
 
-  constructor(worker: QueueWorker, job: HeldJob, input: Input, isOver: boolean) {
+  constructor(worker: QueueWorker, job: HeldJob, input: Input, isOver: boolean, timeLimitMs: number = Infinity) {
+    this.#timeLimitMs = timeLimitMs
     this.#isOver = Latch.makeUnsafe(isOver)
     this.#queue = worker.queue
     this.#job = job
@@ -170,7 +172,9 @@ export class JobSteps {
 
   /** The time from the start of a run before which no wait suspends the job. */
   get #stayMs(): number {
-    return Number(this.#journal.known("message", overrun)?.text ?? 0) || 0
+    const stayMs = Number(this.#journal.known("message", overrun)?.text ?? 0) || 0
+    // The work needs half of this time. The job leaves before its time limit if that half fits.
+    return Math.min(stayMs, Math.max(stayMs / 2, this.#timeLimitMs - 2 * overlapMs))
   }
 
   /**
@@ -182,6 +186,7 @@ export class JobSteps {
     const [queue, { id }] = [this.#queue, this.#job]
     const stayMs = 2 * Math.ceil(this.#stayMs + overlapMs + queue.clock.elapsedMs - this.#leftMs)
     this.#leftMs = undefined
+    if (yield* this.#journal.isOutdated) return
     const job = named({ queue: queue.keys.name, id })
     yield* Effect.logWarning(`${job} has gone on after it left to wait, and runs again; put slow work into steps`)
     yield* queue.sendAbout({ _tag: "Send", id, name: overrun, message: Buffer.from(`${stayMs}`) })

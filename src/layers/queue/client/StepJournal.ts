@@ -27,6 +27,9 @@ export interface Seal {
   readonly operation: Txn.Operation<unknown>
 }
 
+/** Only `write` stores these kinds, so a run knows all such records of its own. */
+const written: ReadonlyArray<string> = ["step", "sleep", "wait", "children", "end"] satisfies ReadonlyArray<Kind>
+
 export class StepJournal {
   readonly #worker: QueueWorker
   readonly #queue: QueueClient
@@ -61,13 +64,16 @@ export class StepJournal {
     })
   }
 
-  /** After `roomMs`, a job gives way to those that wait for a worker, whose end makes room. */
+  /** After `roomMs`, a job gives its worker and turn to waiting ones, whose end makes room. */
   readonly #lackRoom = Effect.fnUntraced(function*(this: StepJournal, error: RequestError, sinceMs: number) {
     const { clock, keys, store } = this.#queue
     this.#worker.isShortOfRoom = true
     yield* this.#worker.warnOfRoom("steps of jobs wait", error)
     if (clock.elapsedMs - sinceMs < roomMs) return
-    if ((yield* store.range({ prefix: keys.waiting }, { countOnly: true })).count > 0) return yield* this.#postpone
+    const group = this.#job.header.options?.group?.name
+    for (const prefix of group === undefined ? [keys.waiting] : [keys.waiting, keys.waitingIn(group)]) {
+      if ((yield* store.range({ prefix }, { countOnly: true })).count > 0) return yield* this.#postpone
+    }
   }, (waiting) => Effect.ignore(waiting))
 
   /** Leaves the last room to jobs that have begun. An empty write to the log tests for more. */
@@ -95,6 +101,13 @@ export class StepJournal {
       }
     }
   }))
+
+  /** Returns true if the job has gone, or a later run has taken it further than this one. */
+  readonly isOutdated = Effect.gen({ self: this }, function*() {
+    const [now, prefix] = [yield* StepLookup.read(this.#queue, this.#job.id), this.#queue.keys.stepsOf(this.#job.id)]
+    const isNew = (key: string) => written.includes(splitKey(prefix, key).part) && !this.#stored?.records.has(key)
+    return now?.since !== this.#since || [...now.records.keys()].some(isNew)
+  })
 
   get #since(): number {
     return this.#stored?.since ?? 0

@@ -158,7 +158,7 @@ const attempt = <A, B, E, R>(
     unlessFull(worker, Effect.uninterruptibleMask((wait) => (logs ??= new Logs.Writer(queue, job)).add(text, wait)))
   let begun: JobSteps | undefined
   let isOver = false
-  const steps = (): JobSteps => begun ??= new JobSteps(worker, job, input, isOver)
+  const steps = (): JobSteps => begun ??= new JobSteps(worker, job, input, isOver, timeLimitMs)
   const begin = (results: ReadonlyArray<unknown>) =>
     formats.payload.decode(textOf(job.payload)).pipe(
       Effect.mapError(({ message }) => withoutStack(new Declined(message))),

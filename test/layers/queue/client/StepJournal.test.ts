@@ -9,9 +9,9 @@ import { whileTimePasses as run } from "../../../../src/testing/TestCluster.ts"
 import { inBackground, startQueuesWith } from "../QueueProcesses.ts"
 
 describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
-  const start = Effect.fnUntraced(function*(length: number) {
+  const start = Effect.fnUntraced(function*(length: number, options: { readonly group?: string } = {}) {
     const jobs = yield* (yield* startQueuesWith({ size: 1, quotas: ["queue:jobs=50000"] })).queue({ attempts: 1 })
-    yield* run(jobs.addMany(Array.from({ length }, () => ({ payload: "" }))))
+    yield* run(jobs.addMany(Array.from({ length }, () => ({ payload: "", ...options }))))
     const counts = { fetched: 0, done: 0 }
     const fetch = Effect.sync(() => (counts.fetched++, "x".repeat(2000)))
     return { jobs, counts, fetch, finish: Effect.sync(() => counts.done++) }
@@ -28,16 +28,19 @@ describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
       assert.deepStrictEqual(counts, { fetched: 50, done: 50 })
     }))
 
-  it.effect("takes workers from steps without room, if all jobs have begun before", () =>
-    Effect.gen(function*() {
-      const { counts, fetch, finish, jobs } = yield* start(30)
-      yield* inBackground(jobs.work((_, job) =>
-        Effect.all([job.sleep("first", 5000), job.step("fetch", fetch), job.sleep("nap", 5000), finish], {
-          discard: true
-        }), { concurrency: 4 }))
-      yield* TestClock.adjust("10 minutes")
-      assert.strictEqual(counts.done, 30)
-    }))
+  it.effect.each([["workers", {}], ["turns", { group: "all" }]] as const)(
+    "takes %s from steps without room, if all jobs have begun before",
+    ([, options]) =>
+      Effect.gen(function*() {
+        const { counts, fetch, finish, jobs } = yield* start(30, options)
+        yield* inBackground(jobs.work((_, job) =>
+          Effect.all([job.sleep("first", 5000), job.step("fetch", fetch), job.sleep("nap", 5000), finish], {
+            discard: true
+          }), { concurrency: 4 }))
+        yield* TestClock.adjust("10 minutes")
+        assert.strictEqual(counts.done, 30)
+      })
+  )
 })
 
 describe("a message", () => {
