@@ -276,10 +276,12 @@ const awaiting = <A, B>(
       // A chosen id is kept for a day by default.
       const keep = options.keep ?? input.defaults.keep ?? (options.id === undefined ? awaitedMs : undefined)
       const isShort = keep !== undefined && Arguments.toMs(keep) < awaitedMs
-      const { id } = yield* add({ ...input, newId: ends.newId }, payload, {
+      const { id, isNew } = yield* add({ ...input, newId: ends.newId }, payload, {
         ...options,
         keep: isShort ? awaitedMs : keep
       })
+      // A job that was there before may have completed without a record.
+      if (!isNew) return yield* result(id)
       return yield* Effect.catchTag(
         result(id),
         "JobNotFound",

@@ -220,7 +220,9 @@ const untilStopped = Effect.fnUntraced(function*<R>(loop: (onLost: () => void) =
       isLost = true
       fiber.interruptUnsafe()
     }))
-    yield* Effect.onInterrupt(Fiber.await(fiber), () => Fiber.interrupt(fiber))
+    const exit = yield* Effect.onInterrupt(Fiber.await(fiber), () => Fiber.interrupt(fiber))
+    // Effect ends a fiber at once, past all its handlers, if the work returns no effect.
+    if (Exit.hasDies(exit)) return yield* exit
   }
 })
 

@@ -33,6 +33,26 @@ it.effect("an attempt has failed although its error throws when it is read", () 
     assert.include(message, "after 2 attempts: the attempt has failed with an error that throws when it is read")
   }))
 
+it.effect("a worker dies with the reason if its work or a step returns no effect", () =>
+  Effect.gen(function*() {
+    const queue = yield* (yield* start).queue()
+    yield* whileTimePasses(queue.add("a"))
+    const wrong = (): Effect.Effect<void> => "no effect" as never
+    for (const worker of [queue.work(wrong), queue.work((_, job) => job.step("a", wrong))]) {
+      assert.match(String(yield* whileTimePasses(Effect.exit(worker))), /Die.*Not a valid effect: no effect/)
+    }
+  }))
+
+it.effect("run does not call a job removed that was there before, and has left no record", () =>
+  Effect.gen(function*() {
+    const queue = yield* (yield* start).queue()
+    yield* whileTimePasses(queue.add("a", { id: "a", keep: 0 }))
+    yield* inBackground(queue.work(() => Effect.sleep("1 second")))
+    const error = yield* Effect.flip(whileTimePasses(queue.run("a", { id: "a" })))
+    assert.strictEqual(error._tag, "JobNotFound")
+    assert.include(error.message, "it was completed and its record is gone")
+  }))
+
 describe("a job that the schema of a worker refuses", () => {
   const payload = Schema.String.check(Schema.isPattern(/^email/))
 
