@@ -24,6 +24,7 @@ import {
   streamWithOnlySignal,
   timeLimitReached
 } from "./Runner.ts"
+import { workOfJob } from "./RunningWork.ts"
 import * as Store from "./Store.ts"
 
 /**
@@ -187,7 +188,8 @@ export const running = <A>(
         ? { reason: signal.reason, isPatient: true }
         : { reason: timeLimitReached(), isPatient: false }
     })
-    return promises.untilSettled(() => work(lock), controller, ending)
+    // Fibers can resume in the asynchronous context of any job.
+    return promises.untilSettled(() => workOfJob.run(undefined, work, lock), controller, ending)
   })
 
 /**

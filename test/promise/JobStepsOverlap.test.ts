@@ -204,3 +204,40 @@ describe("a job that runs again", () => {
     assert.deepStrictEqual([seen, (await jobs.get("a"))?.state], [["a", "b", "c", "new"], "completed"])
   })
 })
+
+describe("a job that holds a lock", () => {
+  for (const how of ["lock", "acquire"]) {
+    it(`waits in its worker, and leaves it at a wait after the release (${how})`, async () => {
+      const { advance, jobs, seen, titan } = await start()
+      void jobs.work(async (_, job) => {
+        const approve = async () => void seen.push(await job.waitFor("approved"))
+        if (how === "lock") await titan.lock("account", approve)
+        else {
+          const lock = await titan.acquire("account")
+          await approve().finally(lock.release)
+        }
+        await job.sleep("settle", "1 minute")
+      })
+      const status = async () => [(await jobs.get("a"))?.state, (await titan.lockStatus("account")).holders.length]
+      await jobs.add(1, { id: "a" })
+      await advance("10 seconds")
+      assert.deepStrictEqual(await status(), ["running", 1])
+      await jobs.send("a", "approved", "yes")
+      await advance("10 seconds")
+      assert.deepStrictEqual([await status(), seen[0]], [["delayed", 0], "yes"])
+      await advance("1 minute")
+      assert.deepStrictEqual(await status(), ["completed", 0])
+    })
+  }
+
+  it("does not keep other jobs in their workers", async () => {
+    const { advance, jobs, titan } = await start()
+    void jobs.work(async (isLocking, job) => {
+      const wait = () => job.waitFor("approved")
+      await (isLocking ? titan.lock("account", wait) : titan.clock.sleep("1 second").then(wait))
+    }, { concurrency: 2 })
+    await jobs.addMany([{ payload: true, id: "a" }, { payload: false, id: "b" }])
+    await advance("10 seconds")
+    assert.deepStrictEqual([(await jobs.get("a"))?.state, (await jobs.get("b"))?.state], ["running", "delayed"])
+  })
+})

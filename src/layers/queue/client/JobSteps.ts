@@ -82,6 +82,8 @@ export class JobSteps {
   suspension: Outcome | undefined
   /** True once two steps were under way together. */
   hasOverlap = false
+  /** Returns true while the job must wait in its worker. */
+  mustStay = (): boolean => false
   /** When the job has left, until its work has gone on. */
   #leftMs: number | undefined
 
@@ -93,7 +95,7 @@ export class JobSteps {
     this.#input = input
     const postpone = Effect.flatMap(
       Effect.suspend(() => worker.queue.clock.after(roomMs)),
-      (dueMs) => this.suspend([{ dueMs: Math.ceil(dueMs), isForChildren: false }])
+      (dueMs) => this.mustStay() ? Effect.void : this.suspend([{ dueMs: Math.ceil(dueMs), isForChildren: false }])
     )
     this.#journal = new StepJournal(worker, job, postpone)
   }
@@ -210,7 +212,7 @@ export class JobSteps {
         const isIdle = this.#pending.size === this.#waits.size && this.#events === quietSince
         // The servers would wake the job at once if any of its waits is about to end.
         const isLong = [...this.#waits].every(({ dueMs }) => dueMs - nowMs > briefWaitMs)
-        const mayLeave = this.#queue.clock.elapsedMs - this.#job.sinceMs >= this.#stayMs
+        const mayLeave = this.#queue.clock.elapsedMs - this.#job.sinceMs >= this.#stayMs && !this.mustStay()
         if (isIdle && isLong && mayLeave) return yield* this.suspend([...this.#waits])
         quietSince = this.#events
         yield* Effect.timeoutOption(this.#isOver.await, Math.min(wait.dueMs - nowMs, overlapMs))
