@@ -7,7 +7,7 @@ import { dirname, join } from "node:path"
 import process from "node:process"
 import { minifySync } from "rolldown/utils"
 import { reachableDeclarations } from "./declarations.ts"
-import { reduceMap } from "./sourceMaps.ts"
+import { reduceMap, withTabs } from "./sourceMaps.ts"
 
 process.chdir(`${import.meta.dirname}/..`)
 
@@ -42,7 +42,7 @@ for (const path of globSync("dist/**/*.{js,cjs,ts,map}")) {
   else if (path.endsWith(".map")) reduceMap(path, unneeded)
 }
 for (const [path, unneeded] of declarations) {
-  writeFileSync(path, read(path).split("\n").filter((_, line) => !unneeded.has(line)).join("\n"))
+  writeFileSync(path, read(path).split("\n").filter((_, line) => !unneeded.has(line)).map(withTabs).join("\n"))
 }
 for (const path of globSync("dist/**").toSorted().toReversed()) {
   if (statSync(path).isDirectory() && readdirSync(path).length === 0) rmdirSync(path)

@@ -30,10 +30,18 @@ const lines: Filter = (segments) =>
 const modifiers =
   /^\s*(?:(?:export|declare|abstract|static|readonly|const|function|class|interface|type|namespace|get|\* as) )*/
 
-/** Keeps the start and the end of the declared name, which "go to definition" looks up. */
+/** Indents a line of the compiler's declarations with tabs, like the modules. */
+export const withTabs = (line: string): string => line.replace(/^(?: {4})+/, (spaces) => "\t".repeat(spaces.length / 4))
+
+/**
+ * Keeps the start and the end of the declared name, which "go to definition" looks up. The columns
+ * are those of the line `withTabs`.
+ */
 const names: Filter = (segments, text) => {
   const start = modifiers.exec(text)?.[0].length ?? 0
-  return segments.filter(([column = 0]) => column >= start).slice(0, 2)
+  const saved = text.length - withTabs(text).length
+  const kept = segments.filter(([column = 0]) => column >= start).slice(0, 2)
+  return kept.map(([column = 0, ...source]) => [column - saved, ...source])
 }
 
 /** Each number is stored as its difference from the previous segment. */

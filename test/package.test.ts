@@ -71,6 +71,7 @@ describe("the package", () => {
       sourceAt("dist/layers/kv/KeyValueClient.d.ts", "export declare class ", "KeyValueClient"),
       /^KeyValueClient /
     )
+    assert.match(sourceAt("dist/promise/JobSteps.d.ts", "\treadonly ", "sleep"), /^sleep: /)
     const client = packed.files.find((file) => /chunks\/client-.*\.js$/.test(file)) ?? ""
     assert.include(sourceAt(client, "\"titan/kv/", "Client\""), "\"titan/kv/Client\"")
   })
