@@ -264,4 +264,12 @@ describe("jitter", () => {
     assert.isAbove(new Set(minutes).size, 10)
     assert.isTrue(minutes.every((minute) => minute >= 60 && minute <= 120))
   })
+
+  it.each([0.5, 1])("refuses the fraction %d, which other queues take", async (jitter) => {
+    const { jobs } = await start()
+    const error = await jobs.add(1, { jitter }).catch((error) => error)
+    assert.strictEqual(error._tag, "Malformed")
+    assert.include(error.message, `jitter is a time, such as "10 seconds", not a fraction of the backoff`)
+    assert.isTrue((await jobs.add(1, { jitter: 0 })).isNew)
+  })
 })

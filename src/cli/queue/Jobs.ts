@@ -73,11 +73,14 @@ const listQueues = Effect.fnUntraced(function*(flags: Client.Flags) {
   )
 })
 
-/** Returns a message if nobody uses a queue, because its name may be misspelt. */
-const unusedProblem = (name: string, counts: JobQueue.Counts): string | undefined =>
-  [counts.waiting, counts.running, counts.delayed, counts.failed, counts.workers].every((count) => count === 0)
-    ? `the queue ${JSON.stringify(name)} has no jobs, and no program works on it; titan queue list shows all queues`
-    : undefined
+/** `unused` is a message if nobody uses the queue, because its name may be misspelt. */
+const usageOf = Effect.fnUntraced(function*(name: string, queue: JobQueue.JobQueue<string, string>) {
+  const { delayed, failed, isPaused, running, waiting, workers } = yield* queue.counts
+  const isUsed = waiting + running + delayed + failed + workers > 0
+    || Option.isSome(yield* Stream.runHead(queue.schedules))
+  const message = "has no jobs, and no program works on it; titan queue list shows all queues"
+  return { isPaused, unused: isUsed ? undefined : `the queue ${JSON.stringify(name)} ${message}` }
+})
 
 interface ListFlags extends Client.Flags {
   readonly state: Option.Option<JobQueue.JobState>
@@ -87,14 +90,13 @@ interface ListFlags extends Client.Flags {
 const listJobs = Effect.fnUntraced(function*(flags: ListFlags, name: string) {
   const { limit, state } = flags
   const chosen = Option.isSome(state) ? [state.value] : states
-  const [counts, found] = yield* Options.read(flags, name, (queue) =>
+  const [{ isPaused, unused }, found] = yield* Options.read(flags, name, (queue) =>
     Effect.all([
-      queue.counts,
+      usageOf(name, queue),
       Stream.runCollect(Stream.take(queue.jobs(chosen), limit + 1))
     ]))
-  const message = unusedProblem(name, counts)
-  if (message !== undefined && found.length === 0 && !counts.isPaused && Option.isNone(state)) {
-    return yield* new CommandFailed({ exitCode: notMet, message, tag: "QueueNotFound" })
+  if (unused !== undefined && found.length === 0 && !isPaused && Option.isNone(state)) {
+    return yield* new CommandFailed({ exitCode: notMet, message: unused, tag: "QueueNotFound" })
   }
   const jobs = found.slice(0, limit)
   const workers = jobs.some((job) => job.state === "running") ? ["WORKER"] : []
@@ -104,7 +106,7 @@ const listJobs = Effect.fnUntraced(function*(flags: ListFlags, name: string) {
     Table.format([["ID", "STATE", "ATTEMPTS", "TIME", "PAYLOAD", "ERROR", ...workers], ...jobs.map(row)])
   )
   if (flags.json) return
-  if (counts.isPaused) yield* Console.error(`the queue is paused: titan queue resume ${shellWord(name)}`)
+  if (isPaused) yield* Console.error(`the queue is paused: titan queue resume ${shellWord(name)}`)
   if (found.length > limit) yield* Console.error(`more jobs: --limit ${10 * limit}`)
 })
 
@@ -244,10 +246,10 @@ export const pause = Command.make(
   "pause",
   { name: Options.name, ...Client.flags },
   Effect.fnUntraced(function*(flags) {
-    const counts = yield* Options.write(flags, flags.name, (queue) => Effect.andThen(queue.pause, queue.counts))
-    yield* Client.print(flags, { paused: flags.name }, `${Shown.text(flags.name)} is paused; running jobs go on`)
-    const problem = unusedProblem(flags.name, counts)
-    if (problem !== undefined && !flags.json) yield* Console.error(problem)
+    const { name } = flags
+    const { unused } = yield* Options.write(flags, name, (queue) => Effect.andThen(queue.pause, usageOf(name, queue)))
+    yield* Client.print(flags, { paused: name }, `${Shown.text(name)} is paused; running jobs go on`)
+    if (unused !== undefined && !flags.json) yield* Console.error(unused)
   })
 ).pipe(Command.withDescription("Let no more jobs of a queue begin. Those that run go on"))
 
@@ -296,3 +298,18 @@ export const cancel = Command.make(
 ).pipe(
   Command.withDescription("Remove a job, and stop it if it runs. Exit code 3: there is no such job, or it has ended")
 )
+
+const scheduleName = Argument.String("NAME").pipe(Argument.withDescription("Name of the schedule"))
+
+export const unschedule = Command.make(
+  "unschedule",
+  { name: Options.name, schedule: scheduleName, ...Client.flags },
+  Effect.fnUntraced(function*(flags) {
+    const { name, schedule } = flags
+    if (!(yield* Options.write(flags, name, (queue) => queue.unschedule(schedule)))) {
+      const reason = `the queue ${JSON.stringify(name)} has no schedule ${JSON.stringify(schedule)}`
+      return yield* refused("ScheduleNotFound", `${reason}; titan queue schedules ${shellWord(name)} lists them`)
+    }
+    yield* Client.print(flags, { unscheduled: schedule }, `${Shown.text(schedule)} unscheduled`)
+  })
+).pipe(Command.withDescription("Remove a schedule, and keep the jobs that it has added. Exit code 3: no such schedule"))

@@ -14,6 +14,7 @@ export const command = Command.make("queue").pipe(
     Jobs.list,
     Jobs.get,
     Jobs.schedules,
+    Jobs.unschedule,
     Jobs.send,
     Jobs.retry,
     Jobs.remove,

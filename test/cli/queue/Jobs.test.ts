@@ -186,17 +186,27 @@ describe("titan queue cancel", () => {
 })
 
 describe("titan queue schedules", () => {
-  it.live("lists the schedules of a queue with their next time", () =>
-    Effect.gen(function*() {
-      const { titan, url } = yield* serve([])
-      const client = connect({ endpoints: [url] })
-      yield* Effect.addFinalizer(() => Effect.promise(() => client.close()))
-      yield* Effect.promise(() =>
-        client.queue("bills").schedule("ada", "0 9 1 * *", { n: 1 }, { timeZone: "Asia/Tokyo" })
-      )
-      const { stdout } = yield* titan("queue", "schedules", "bills")
-      assert.match(stdout, /^NAME .*\nada +"?0 9 1 \* \*"? +Asia\/Tokyo +\S+-01T00:00:00.000Z +\{"n":1\}$/)
-      const [first] = JSON.parse((yield* titan("queue", "schedules", "bills", "--json")).stdout)
-      assert.deepInclude(first, { name: "ada", schedule: "0 9 1 * *", payload: { n: 1 } })
-    }).pipe(Effect.scoped), 30_000)
+  it.live(
+    "lists the schedules of a queue with their next time, and unschedule removes one",
+    () =>
+      Effect.gen(function*() {
+        const { titan, url } = yield* serve([])
+        const client = connect({ endpoints: [url] })
+        yield* Effect.addFinalizer(() => Effect.promise(() => client.close()))
+        yield* Effect.promise(() =>
+          client.queue("bills").schedule("ada", "0 9 1 * *", { n: 1 }, { timeZone: "Asia/Tokyo" })
+        )
+        const { stdout } = yield* titan("queue", "schedules", "bills")
+        assert.match(stdout, /^NAME .*\nada +"?0 9 1 \* \*"? +Asia\/Tokyo +\S+-01T00:00:00.000Z +\{"n":1\}$/)
+        const [first] = JSON.parse((yield* titan("queue", "schedules", "bills", "--json")).stdout)
+        assert.deepInclude(first, { name: "ada", schedule: "0 9 1 * *", payload: { n: 1 } })
+        assert.deepInclude(yield* titan("queue", "list", "bills", "--json"), { code: 0, stdout: "[]" })
+        assert.deepInclude(yield* titan("queue", "unschedule", "bills", "ada"), { code: 0, stdout: "ada unscheduled" })
+        const again = yield* titan("queue", "unschedule", "bills", "ada")
+        assert.strictEqual(again.code, 3)
+        assert.include(again.stderr, `not applied: the queue "bills" has no schedule "ada"`)
+        assert.strictEqual((yield* titan("queue", "list", "bills")).code, 3)
+      }).pipe(Effect.scoped),
+    30_000
+  )
 })

@@ -14,9 +14,12 @@ import { textOf } from "./QueueRecords.ts"
 interface Progress {
   readonly nextMs: number
   readonly sinceMs: number
-  /** The `nextMs` and `sinceMs` from before the clock was set back, or nothing. */
+  /** Pairs of `nextMs` and `sinceMs` from before the clock was set back, the latest first. */
   readonly former: ReadonlyArray<number>
 }
+
+/** The numbers in `former`. */
+const formerMax = 16
 
 export interface ScheduleRecord extends Progress {
   readonly times: string
@@ -29,19 +32,23 @@ export const encodeSchedule = ({ former, header, nextMs, payload, sinceMs, times
 
 export const decodeSchedule = (value: Uint8Array): ScheduleRecord => {
   const [progress = "", times = "", header = "", ...payload] = textOf(value).split("\n")
-  const [nextMs = 0, sinceMs = 0, ...former] = progress.split(" ", 4).map(Number)
+  const [nextMs = 0, sinceMs = 0, ...former] = progress.split(" ", 2 + formerMax).map(Number)
   return { nextMs, sinceMs, former, times, header, payload: payload.join("\n") }
 }
 
 /** Returns the progress after a firing, and whether that adds a job. */
 const advance = (before: Progress, nextMs: number, isEarly: boolean, timeMs: number): readonly [Progress, boolean] => {
-  if (isEarly) return [{ nextMs, sinceMs: timeMs, former: [before.nextMs, before.sinceMs] }, false]
+  if (isEarly) {
+    const former = [before.nextMs, before.sinceMs, ...before.former].slice(0, formerMax)
+    return [{ nextMs, sinceMs: timeMs, former }, false]
+  }
   if (timeMs - before.nextMs <= clockJumpMs) return [{ ...before, nextMs }, true]
-  const [formerNextMs = 0, formerSinceMs = 0] = before.former
-  // The clock that was behind is right again.
-  return formerSinceMs <= timeMs && timeMs < formerNextMs
-    ? [{ nextMs: formerNextMs, sinceMs: formerSinceMs, former: [] }, false]
-    : [{ ...before, nextMs, sinceMs: timeMs }, true]
+  for (let i = 0; i < before.former.length; i += 2) {
+    const [untilMs = 0, sinceMs = 0, ...former] = before.former.slice(i)
+    // The clock that was behind is right again.
+    if (sinceMs <= timeMs && timeMs < untilMs) return [{ nextMs: untilMs, sinceMs, former }, false]
+  }
+  return [{ ...before, nextMs, sinceMs: timeMs }, true]
 }
 
 /** Moves schedules on to their next time, and returns their jobs. */

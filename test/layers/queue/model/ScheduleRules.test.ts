@@ -90,6 +90,20 @@ describe("a schedule", () => {
       })
   )
 
+  it.effect("repeats no time if the clock is set back twice, and then is right again", () =>
+    Effect.gen(function*() {
+      const { jobs, restartWith, setClock, waitingAfter } = yield* start()
+      setClock(400 * 86_400_000)
+      yield* run(jobs.schedule("daily", "0 12 * * *", "text"))
+      yield* restartWith(86_400_000)
+      assert.strictEqual(yield* run(jobs.drain), 1)
+      for (const days of [90, 90]) yield* Effect.andThen(restartWith(-days * 86_400_000), TestClock.adjust("6 minutes"))
+      setClock(180 * 86_400_000)
+      assert.strictEqual(yield* waitingAfter(5000), 0)
+      setClock(86_400_000)
+      assert.strictEqual(yield* waitingAfter(5000), 1)
+    }))
+
   it.effect("repeats no time after the clock was set back a little", () =>
     Effect.gen(function*() {
       const { jobs, setClock, waitingAfter } = yield* start()
