@@ -41,7 +41,7 @@ const names: Filter = (segments, text) => {
   const start = modifiers.exec(text)?.[0].length ?? 0
   const saved = text.length - withTabs(text).length
   const kept = segments.filter(([column = 0]) => column >= start).slice(0, 2)
-  return kept.map(([column = 0, ...source]) => [column - saved, ...source])
+  return kept.map((segment) => segment.with(0, (segment[0] ?? 0) - saved))
 }
 
 /** Each number is stored as its difference from the previous segment. */

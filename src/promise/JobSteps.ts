@@ -11,6 +11,7 @@ import { checked } from "../layers/queue/client/StepApi.ts"
 import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import type * as Durations from "../services/Durations.ts"
 import { forCaller, fromProgram } from "./Errors.ts"
+import type { JobLocks } from "./JobLocks.ts"
 import type { Database, Transaction } from "./sql/Database.ts"
 
 // oxlint-disable-next-line typescript/no-explicit-any
@@ -34,7 +35,8 @@ export interface Steps {
   readonly transaction: <A>(name: string, database: Database, body: (tx: Transaction) => Promise<A> | A) => Promise<A>
   /**
    * Lets the job leave its worker for some time, without using an attempt. This promise then never
-   * settles, and a later run of the work goes on behind it.
+   * settles, and a later run of the work goes on behind it. While the work holds a lock, the
+   * promise is rejected with an `AbortError`, so that the work releases the lock.
    */
   readonly sleep: (name: string, duration: Durations.Input) => Promise<void>
   /** Waits in the same way for the message with this name. `undefined` after `timeout`. */
@@ -52,12 +54,13 @@ interface Attempt {
   readonly signal: AbortSignal
   /** Returns true if the work may have returned early because of `signal`. */
   readonly mayBeCut: () => boolean
+  readonly locks: JobLocks
 }
 
 const within = new AsyncLocalStorage<JobSteps>()
 
 /** Runs a step. No step begins after an abort, and none returns after the job has left to wait. */
-const run = <A>({ context, signal, steps }: Attempt, step: Effect.Effect<A, unknown>): Promise<A> => {
+const run = <A>({ context, locks, signal, steps }: Attempt, step: Effect.Effect<A, unknown>): Promise<A> => {
   const result = new Promise<A>((resolve, fail) => {
     const reject = (error: unknown) => {
       // The end of an attempt must not end a program that awaits this step later, or never.
@@ -66,12 +69,19 @@ const run = <A>({ context, signal, steps }: Attempt, step: Effect.Effect<A, unkn
     }
     if (signal.aborted) return reject(signal.reason)
     if (steps().suspension !== undefined) Effect.runForkWith(context)(steps().wentOn)
+    const abandon = () =>
+      locks.whenHeld(() => {
+        steps().unwind()
+        queueMicrotask(() => void result.catch(() => {}))
+        fail(new DOMException("this run of the job has ended, and must release its locks", "AbortError"))
+      })
     Effect.runForkWith(context)(Effect.provideService(step, Within, within.getStore())).addObserver((exit) => {
-      if (steps().suspension !== undefined) return
-      if (Exit.isSuccess(exit)) resolve(exit.value)
+      if (steps().suspension !== undefined) abandon()
+      else if (Exit.isSuccess(exit)) resolve(exit.value)
       else if (!Cause.hasInterruptsOnly(exit.cause)) reject(forCaller(Cause.squash(exit.cause)))
-      // Otherwise the work has ended without this step, such as the loser of a race.
       else if (signal.aborted) reject(signal.reason)
+      // The work has ended without this step, such as the loser of a race.
+      else abandon()
     })
   })
   return result

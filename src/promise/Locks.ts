@@ -16,6 +16,7 @@ import { refuseIf } from "../layers/kv/client/StoreAccess.ts"
 import type * as Txn from "../layers/kv/client/Txn.ts"
 import { KeyValueClient, type Service } from "../layers/kv/KeyValueClient.ts"
 import { Closed, withStatus } from "./Errors.ts"
+import { locksOfJob } from "./JobLocks.ts"
 import {
   type Abortable,
   type Ending,
@@ -24,7 +25,6 @@ import {
   streamWithOnlySignal,
   timeLimitReached
 } from "./Runner.ts"
-import { workOfJob } from "./RunningWork.ts"
 import * as Store from "./Store.ts"
 
 /**
@@ -188,8 +188,8 @@ export const running = <A>(
         ? { reason: signal.reason, isPatient: true }
         : { reason: timeLimitReached(), isPatient: false }
     })
-    // Fibers can resume in the asynchronous context of any job.
-    return promises.untilSettled(() => workOfJob.run(undefined, work, lock), controller, ending)
+    const ofJob = locksOfJob.getStore()
+    return promises.untilSettled(() => ofJob?.holding(() => work(lock)) ?? work(lock), controller, ending)
   })
 
 /**

@@ -17,9 +17,10 @@ import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import * as KnownOptions from "../services/KnownOptions.ts"
 import * as EffectServices from "./EffectServices.ts"
 import { withCaller } from "./Errors.ts"
+import { JobLocks, locksOfJob } from "./JobLocks.ts"
 import { type Steps, stepsOf } from "./JobSteps.ts"
 import { type Abortable, onlySignal, type Promises, timeLimitReached } from "./Runner.ts"
-import { noticingEnd, workOfJob } from "./RunningWork.ts"
+import { noticingEnd } from "./RunningWork.ts"
 import { formatOf, type Given } from "./TypedValues.ts"
 
 /**
@@ -212,12 +213,10 @@ const attempting = <A, B>(
         ? { afterwards: steps().wentOn }
         : { reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }
     )
-    // A wait skips the rest of the work, so nothing would release its locks.
-    const locks = new Set<unknown>()
-    const holding = () => Object.assign(steps(), { mustStay: () => locks.size > 0 })
+    const locks = new JobLocks(() => Effect.runForkWith(context)(steps().wentOn))
     const begin = (given: RunningJob, mayBeCut: () => boolean) =>
-      perform(payload, Object.assign(given, stepsOf({ context, mayBeCut, signal: controller.signal, steps: holding })))
-    const work = () => workOfJob.run(locks, () => noticingEnd(running, begin, finish))
+      perform(payload, Object.assign(given, stepsOf({ context, locks, mayBeCut, signal: controller.signal, steps })))
+    const work = () => locksOfJob.run(locks, () => noticingEnd(running, begin, finish))
     return untilSettled(work, controller, ending)
   })
 

@@ -18,9 +18,6 @@ export interface Work {
   readonly isLasting?: boolean
 }
 
-/** The locks and other work that the running attempt of a job has begun, and not ended. */
-export const workOfJob = new AsyncLocalStorage<Set<unknown> | undefined>()
-
 /** Work that ends within this time after `close` is not worth a line in the log. */
 const quietMs = 1000
 
@@ -67,10 +64,8 @@ export class RunningWork {
     given?.addEventListener("abort", onAbort)
     const signal = AbortSignal.any([this.#ending.signal, controller.signal])
     const ended = this.#inside.run(true, () => begin(signal, request))
-    const ofJob = workOfJob.getStore()?.add(ended)
     this.#running.set(ended, work)
     return ended.finally(() => {
-      ofJob?.delete(ended)
       this.#running.delete(ended)
       given?.removeEventListener("abort", onAbort)
     })

@@ -82,8 +82,6 @@ export class JobSteps {
   suspension: Outcome | undefined
   /** True once two steps were under way together. */
   hasOverlap = false
-  /** Returns true while the job must wait in its worker. */
-  mustStay = (): boolean => false
   /** When the job has left, until its work has gone on. */
   #leftMs: number | undefined
 
@@ -95,7 +93,7 @@ export class JobSteps {
     this.#input = input
     const postpone = Effect.flatMap(
       Effect.suspend(() => worker.queue.clock.after(roomMs)),
-      (dueMs) => this.mustStay() ? Effect.void : this.suspend([{ dueMs: Math.ceil(dueMs), isForChildren: false }])
+      (dueMs) => this.suspend([{ dueMs: Math.ceil(dueMs), isForChildren: false }])
     )
     this.#journal = new StepJournal(worker, job, postpone)
   }
@@ -194,6 +192,11 @@ export class JobSteps {
     yield* queue.sendAbout({ _tag: "Send", id, name: overrun, message: Buffer.from(`${stayMs}`) })
   }).pipe(Effect.catch(({ message }) => Effect.logWarning(`the job runs again only after its wait: ${message}`)))
 
+  /** Tells that the work ends because the job has left, so that `wentOn` does nothing. */
+  unwind(): void {
+    this.#leftMs = undefined
+  }
+
   /**
    * Waits until `check` has a result. A lone wait suspends the job at once. After other steps have
    * overlapped with it, it may be the loser of a race, so the work gets time for its next step.
@@ -212,7 +215,7 @@ export class JobSteps {
         const isIdle = this.#pending.size === this.#waits.size && this.#events === quietSince
         // The servers would wake the job at once if any of its waits is about to end.
         const isLong = [...this.#waits].every(({ dueMs }) => dueMs - nowMs > briefWaitMs)
-        const mayLeave = this.#queue.clock.elapsedMs - this.#job.sinceMs >= this.#stayMs && !this.mustStay()
+        const mayLeave = this.#queue.clock.elapsedMs - this.#job.sinceMs >= this.#stayMs
         if (isIdle && isLong && mayLeave) return yield* this.suspend([...this.#waits])
         quietSince = this.#events
         yield* Effect.timeoutOption(this.#isOver.await, Math.min(wait.dueMs - nowMs, overlapMs))

@@ -36,15 +36,15 @@ export class StepJournal {
   readonly #job: HeldJob
   readonly #loading = Semaphore.makeUnsafe(1)
   readonly #isHeld: Txn.Condition
-  readonly #postpone: Effect.Effect<void, RequestError>
+  readonly #postpone: Effect.Effect<never, RequestError>
   /** Steps are stored one by one, so that their revisions have the order of their ends. */
   readonly #writing = Semaphore.makeUnsafe(1)
   #stored: StepLookup.StoredSteps | undefined
   /** The order in which steps have ended in earlier runs, by `KIND/NAME`. */
   readonly positions = new Map<string, number>()
 
-  /** `postpone` lets the job leave its worker for `roomMs`, unless it must stay. */
-  constructor(worker: QueueWorker, job: HeldJob, postpone: Effect.Effect<void, RequestError>) {
+  /** `postpone` lets the job leave its worker for `roomMs`. */
+  constructor(worker: QueueWorker, job: HeldJob, postpone: Effect.Effect<never, RequestError>) {
     this.#postpone = postpone
     this.#worker = worker
     this.#queue = worker.queue

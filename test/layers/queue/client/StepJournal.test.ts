@@ -41,17 +41,6 @@ describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
         assert.strictEqual(counts.done, 30)
       })
   )
-
-  it.effect("leaves a job in its worker that holds a lock", () =>
-    Effect.gen(function*() {
-      const { fetch, jobs } = yield* start(2)
-      yield* inBackground(jobs.work((_, job) => {
-        job.steps().mustStay = () => true
-        return Effect.forEach(Array.from({ length: 40 }), (_, i) => job.step(`part ${i}`, fetch), { discard: true })
-      }))
-      yield* TestClock.adjust("45 seconds")
-      assert.deepInclude(yield* run(jobs.counts), { running: 1, waiting: 1, delayed: 0 })
-    }))
 })
 
 describe("a message", () => {
