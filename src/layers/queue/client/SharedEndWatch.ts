@@ -53,25 +53,23 @@ export class SharedEndWatch {
 
   /** Runs `look`, which reads a job and may then wait. The watch notes ends during that read. */
   around<A, E>(id: string, look: (endAfter: EndAfter) => Effect.Effect<A, E>): Effect.Effect<A, E> {
-    return Effect.suspend(() => {
-      const [{ keys }, prefix] = [this.#queue, this.#prefix]
-      const key = keys.endOf(id)
-      if (prefix === undefined || !id.startsWith(prefix) || this.#waiting.has(key)) {
-        return look((after) => Effect.as(Stream.runHead(this.#puts({ key }, after)), true))
-      }
-      const ended = Deferred.makeUnsafe<boolean>()
-      const enter = Effect.sync(() => this.#waiting.set(key, ended))
-      const leave = Effect.sync(() => {
-        this.#waiting.delete(key)
-        if (this.#waiting.size > 0) return
-        this.#watch?.fiber.interruptUnsafe()
-        this.#watch = undefined
-      })
-      return Effect.acquireUseRelease(
-        enter,
-        () => look((after) => this.#join(keys.endOf(prefix), ended, after)),
-        () => leave
-      )
+    const { keys } = this.#queue
+    const [key, prefix] = [keys.endOf(id), this.#prefix ?? ""]
+    const enter = Effect.sync(() => {
+      const isShared = prefix !== "" && id.startsWith(prefix) && !this.#waiting.has(key)
+      return isShared ? this.#waiting.set(key, Deferred.makeUnsafe()).get(key) : undefined
     })
+    const leave = Effect.sync(() => {
+      this.#waiting.delete(key)
+      if (this.#waiting.size > 0) return
+      this.#watch?.fiber.interruptUnsafe()
+      this.#watch = undefined
+    })
+    const alone: EndAfter = (after) => Effect.as(Stream.runHead(this.#puts({ key }, after)), true)
+    return Effect.acquireUseRelease(
+      enter,
+      (ended) => look(ended === undefined ? alone : (after) => this.#join(keys.endOf(prefix), ended, after)),
+      (ended) => ended === undefined ? Effect.void : leave
+    )
   }
 }

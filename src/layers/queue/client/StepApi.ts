@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Option from "effect/Option"
+import { isFunction } from "effect/Predicate"
 import type * as Schema from "effect/Schema"
 import type * as Durations from "../../../services/Durations.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
@@ -85,6 +86,12 @@ export const checked = <A, E, R>(
     return found === undefined ? run() : Effect.fail(new Unrecoverable(found))
   })
 
+/** Effect would end the fiber of the worker at any other value, past all handlers. */
+export const effectOf = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.isEffect(work)
+    ? work
+    : Effect.die(new TypeError("the work of a job or step must be an effect; wrap a promise in Effect.tryPromise"))
+
 const interruptsOthers = Effect.logWarning(
   "a job has left to wait, which interrupts all effects beside the wait, even Effect.timeout; put them into steps, or use the option timeout"
 )
@@ -105,7 +112,9 @@ export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent
     checked(
       options,
       ["schema"],
-      () => steps().step(name, formatIn(options), (key) => Effect.isEffect(work) ? work : work({ key }))
+      () =>
+        steps().step(name, formatIn(options), (key) =>
+          Effect.isEffect(work) ? work : effectOf(isFunction(work) ? work({ key }) : work))
     ),
   transaction: (name, database, body, options = {}) =>
     checked(

@@ -29,7 +29,7 @@ import * as OptionChecks from "./OptionChecks.ts"
 import { isFull, type QueueClient, type RequestError, run } from "./QueueClient.ts"
 import { type Ending, type HeldJob, QueueWorker, released } from "./QueueWorker.ts"
 import { afterFailure } from "./RetryBackoff.ts"
-import { type Steps, stepsOf } from "./StepApi.ts"
+import { effectOf, type Steps, stepsOf } from "./StepApi.ts"
 
 /**
  * A job that is running.
@@ -163,7 +163,7 @@ const attempt = <A, B, E, R>(
     formats.payload.decode(textOf(job.payload)).pipe(
       Effect.mapError(({ message }) => withoutStack(new Declined(message))),
       Effect.flatMap((payload) =>
-        perform(payload, { ...viewOf(worker, job), ...stepsOf(steps), children: results, finish, log, steps })
+        effectOf(perform(payload, { ...viewOf(worker, job), ...stepsOf(steps), children: results, finish, log, steps }))
       )
     )
   const working = children === 0
@@ -221,7 +221,7 @@ const untilStopped = Effect.fnUntraced(function*<R>(loop: (onLost: () => void) =
       fiber.interruptUnsafe()
     }))
     const exit = yield* Effect.onInterrupt(Fiber.await(fiber), () => Fiber.interrupt(fiber))
-    // Effect ends a fiber at once, past all its handlers, if the work returns no effect.
+    // Effect ends a fiber past all its handlers if a function within the work returns no effect.
     if (Exit.hasDies(exit)) return yield* exit
   }
 })

@@ -33,14 +33,25 @@ it.effect("an attempt has failed although its error throws when it is read", () 
     assert.include(message, "after 2 attempts: the attempt has failed with an error that throws when it is read")
   }))
 
-it.effect("a worker dies with the reason if its work or a step returns no effect", () =>
+const noEffect = (): Effect.Effect<void> => "no effect" as never
+
+it.effect("only the attempt fails if the work or a step is no effect", () =>
+  Effect.gen(function*() {
+    const queue = yield* (yield* start).queue({ attempts: 1 })
+    yield* inBackground(queue.work((kind, job) =>
+      kind === "work" ? noEffect() : job.step("a", kind === "step" ? noEffect : Promise.resolve() as never)
+    ))
+    for (const kind of ["work", "step", "promise"]) {
+      assert.include((yield* Effect.flip(whileTimePasses(queue.run(kind)))).message, "must be an effect; wrap")
+    }
+  }))
+
+it.effect("a worker dies with the reason if a function within its work returns no effect", () =>
   Effect.gen(function*() {
     const queue = yield* (yield* start).queue()
     yield* whileTimePasses(queue.add("a"))
-    const wrong = (): Effect.Effect<void> => "no effect" as never
-    for (const worker of [queue.work(wrong), queue.work((_, job) => job.step("a", wrong))]) {
-      assert.match(String(yield* whileTimePasses(Effect.exit(worker))), /Die.*Not a valid effect: no effect/)
-    }
+    const worker = queue.work(() => Effect.flatMap(Effect.yieldNow, noEffect))
+    assert.match(String(yield* whileTimePasses(Effect.exit(worker))), /Die.*Not a valid effect: no effect/)
   }))
 
 it.effect("run does not call a job removed that was there before, and has left no record", () =>
