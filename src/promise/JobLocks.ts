@@ -1,36 +1,41 @@
 /**
- * Counts the locks that one run of a job holds. A step never returns once its run has ended, so the
- * work around it would keep its locks for ever. Such a step throws instead while a lock is held.
+ * Tells whether a part of a job's work holds a lock. A step never returns once its job has left the
+ * worker, so the work around it would keep its locks for ever. Steps refuse to begin there.
  */
 import { AsyncLocalStorage } from "node:async_hooks"
 
-export class JobLocks {
-  #held = 0
-  readonly #waiting: Array<() => void> = []
-  readonly #wentOn: () => void
+/** The work of a job, of one of its steps, or of one of its locks. */
+interface Part {
+  /** The signal of the job's run. A library can call one job's code in the context of another. */
+  readonly run: AbortSignal
+  locks: number
+}
 
-  /** `wentOn` is called if the run takes a lock after it has ended. */
-  constructor(wentOn: () => void) {
-    this.#wentOn = wentOn
-  }
+const current = new AsyncLocalStorage<Part>()
 
-  /** Calls `callback` as soon as the run holds a lock. */
-  whenHeld(callback: () => void): void {
-    if (this.#held > 0) callback()
-    else this.#waiting.push(callback)
-  }
+/** Runs the work of a job or of a step, which holds no lock yet. */
+export const unlocked = <A>(run: AbortSignal, work: () => A): A => current.run({ run, locks: 0 }, work)
 
-  async holding<A>(work: () => Promise<A> | A): Promise<A> {
-    if (this.#waiting.length > 0) this.#wentOn()
-    this.#held++
-    for (const callback of this.#waiting.splice(0)) callback()
+export const isLocked = (run: AbortSignal): boolean => {
+  const part = current.getStore()
+  return part?.run === run && part.locks > 0
+}
+
+/** Returns a function that counts a lock for the caller's part, until a promise has settled. */
+export const counter = () => {
+  const part = current.getStore() ?? { locks: 0 }
+  return async <A>(hold: () => Promise<A> | A): Promise<A> => {
+    part.locks++
     try {
-      return await work()
+      return await hold()
     } finally {
-      this.#held--
+      part.locks--
     }
   }
 }
 
-/** The locks of the job in whose work this code runs. */
-export const locksOfJob = new AsyncLocalStorage<JobLocks>()
+/** Runs the work of a lock as a part of its own, because steps beside it are safe. */
+export const holding = <A>(work: () => Promise<A> | A): Promise<A> | A => {
+  const outer = current.getStore()
+  return outer === undefined ? work() : unlocked(outer.run, () => counter()(work))
+}

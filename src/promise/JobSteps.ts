@@ -5,13 +5,13 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import { AsyncLocalStorage } from "node:async_hooks"
-import { JobLost } from "../layers/queue/client/JobErrors.ts"
+import { JobLost, Unrecoverable } from "../layers/queue/client/JobErrors.ts"
 import { type JobSteps, plainJson, Within } from "../layers/queue/client/JobSteps.ts"
 import { checked } from "../layers/queue/client/StepApi.ts"
 import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import type * as Durations from "../services/Durations.ts"
 import { forCaller, fromProgram } from "./Errors.ts"
-import type { JobLocks } from "./JobLocks.ts"
+import { isLocked, unlocked } from "./JobLocks.ts"
 import type { Database, Transaction } from "./sql/Database.ts"
 
 // oxlint-disable-next-line typescript/no-explicit-any
@@ -35,8 +35,7 @@ export interface Steps {
   readonly transaction: <A>(name: string, database: Database, body: (tx: Transaction) => Promise<A> | A) => Promise<A>
   /**
    * Lets the job leave its worker for some time, without using an attempt. This promise then never
-   * settles, and a later run of the work goes on behind it. While the work holds a lock, the
-   * promise is rejected with an `AbortError`, so that the work releases the lock.
+   * settles, and a later run of the work goes on behind it.
    */
   readonly sleep: (name: string, duration: Durations.Input) => Promise<void>
   /** Waits in the same way for the message with this name. `undefined` after `timeout`. */
@@ -54,13 +53,18 @@ interface Attempt {
   readonly signal: AbortSignal
   /** Returns true if the work may have returned early because of `signal`. */
   readonly mayBeCut: () => boolean
-  readonly locks: JobLocks
 }
 
 const within = new AsyncLocalStorage<JobSteps>()
 
+/** Returns the asynchronous context of this call for the work of a step, which runs later. */
+const contextOfStep = ({ signal, steps }: Attempt) =>
+  within.run(steps(), () => unlocked(signal, AsyncLocalStorage.snapshot))
+
+const lockProblem = "a job can't begin a step or a wait while it holds a lock; take and release the lock inside a step"
+
 /** Runs a step. No step begins after an abort, and none returns after the job has left to wait. */
-const run = <A>({ context, locks, signal, steps }: Attempt, step: Effect.Effect<A, unknown>): Promise<A> => {
+const run = <A>({ context, signal, steps }: Attempt, step: Effect.Effect<A, unknown>): Promise<A> => {
   const result = new Promise<A>((resolve, fail) => {
     const reject = (error: unknown) => {
       // The end of an attempt must not end a program that awaits this step later, or never.
@@ -68,20 +72,14 @@ const run = <A>({ context, locks, signal, steps }: Attempt, step: Effect.Effect<
       fail(error)
     }
     if (signal.aborted) return reject(signal.reason)
+    if (isLocked(signal)) return reject(forCaller(new Unrecoverable(lockProblem)))
     if (steps().suspension !== undefined) Effect.runForkWith(context)(steps().wentOn)
-    const abandon = () =>
-      locks.whenHeld(() => {
-        steps().unwind()
-        queueMicrotask(() => void result.catch(() => {}))
-        fail(new DOMException("this run of the job has ended, and must release its locks", "AbortError"))
-      })
     Effect.runForkWith(context)(Effect.provideService(step, Within, within.getStore())).addObserver((exit) => {
-      if (steps().suspension !== undefined) abandon()
-      else if (Exit.isSuccess(exit)) resolve(exit.value)
+      if (steps().suspension !== undefined) return
+      if (Exit.isSuccess(exit)) resolve(exit.value)
       else if (!Cause.hasInterruptsOnly(exit.cause)) reject(forCaller(Cause.squash(exit.cause)))
+      // Otherwise the work has ended without this step, such as the loser of a race.
       else if (signal.aborted) reject(signal.reason)
-      // The work has ended without this step, such as the loser of a race.
-      else abandon()
     })
   })
   return result
@@ -94,8 +92,7 @@ export const stepsOf = (attempt: Attempt): Steps => {
   const { context, mayBeCut, signal, steps } = attempt
   return {
     step: (name, work, options: object = {}) => {
-      // The work runs later, but in the asynchronous context of this call.
-      const here = within.run(steps(), AsyncLocalStorage.snapshot)
+      const here = contextOfStep(attempt)
       const whole = async (key: string) => {
         signal.throwIfAborted()
         const result = await here(work, { key })
@@ -109,7 +106,7 @@ export const stepsOf = (attempt: Attempt): Steps => {
       ) as never
     },
     transaction: (name, database, body, options: object = {}) => {
-      const here = within.run(steps(), AsyncLocalStorage.snapshot)
+      const here = contextOfStep(attempt)
       const step = () =>
         steps().transaction(
           name,

@@ -16,7 +16,7 @@ import { refuseIf } from "../layers/kv/client/StoreAccess.ts"
 import type * as Txn from "../layers/kv/client/Txn.ts"
 import { KeyValueClient, type Service } from "../layers/kv/KeyValueClient.ts"
 import { Closed, withStatus } from "./Errors.ts"
-import { locksOfJob } from "./JobLocks.ts"
+import * as JobLocks from "./JobLocks.ts"
 import {
   type Abortable,
   type Ending,
@@ -188,8 +188,7 @@ export const running = <A>(
         ? { reason: signal.reason, isPatient: true }
         : { reason: timeLimitReached(), isPatient: false }
     })
-    const ofJob = locksOfJob.getStore()
-    return promises.untilSettled(() => ofJob?.holding(() => work(lock)) ?? work(lock), controller, ending)
+    return promises.untilSettled(() => JobLocks.holding(() => work(lock)), controller, ending)
   })
 
 /**
@@ -215,7 +214,8 @@ const acquiring = (lock: PromiseLocks["lock"]): PromiseLocks["acquire"] => (name
         }
         resolve({ ...held, release, [Symbol.asyncDispose]: release })
       })
-    const ended = lock(name, untilReleased, options)
+    const counting = JobLocks.counter()
+    const ended = lock(name, (held) => counting(() => untilReleased(held)), options)
     // Does nothing once the lock is held. Its signal then tells about the end.
     ended.catch(reject)
   })

@@ -17,7 +17,7 @@ import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import * as KnownOptions from "../services/KnownOptions.ts"
 import * as EffectServices from "./EffectServices.ts"
 import { withCaller } from "./Errors.ts"
-import { JobLocks, locksOfJob } from "./JobLocks.ts"
+import { unlocked } from "./JobLocks.ts"
 import { type Steps, stepsOf } from "./JobSteps.ts"
 import { type Abortable, onlySignal, type Promises, timeLimitReached } from "./Runner.ts"
 import { noticingEnd } from "./RunningWork.ts"
@@ -213,10 +213,9 @@ const attempting = <A, B>(
         ? { afterwards: steps().wentOn }
         : { reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }
     )
-    const locks = new JobLocks(() => Effect.runForkWith(context)(steps().wentOn))
     const begin = (given: RunningJob, mayBeCut: () => boolean) =>
-      perform(payload, Object.assign(given, stepsOf({ context, locks, mayBeCut, signal: controller.signal, steps })))
-    const work = () => locksOfJob.run(locks, () => noticingEnd(running, begin, finish))
+      perform(payload, Object.assign(given, stepsOf({ context, mayBeCut, signal: controller.signal, steps })))
+    const work = () => unlocked(controller.signal, () => noticingEnd(running, begin, finish))
     return untilSettled(work, controller, ending)
   })
 

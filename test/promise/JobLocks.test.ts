@@ -2,81 +2,60 @@
 import { assert, describe, it } from "vitest"
 import { start } from "./jobCluster.ts"
 
-const startLocking = async () => {
-  const cluster = await start()
-  const { jobs, titan } = cluster
-  await jobs.add(1, { id: "a" })
-  const status = async () => [(await jobs.get("a"))?.state, (await titan.lockStatus("account")).holders.length]
-  return { ...cluster, status }
-}
-
 describe("a job that holds a lock", () => {
-  it.each(["lock", "acquire", "acquire within a lock"])(
-    "releases it at a wait, and takes it again (%s)",
-    async (how) => {
-      const { advance, jobs, seen, status, titan } = await startLocking()
-      let runs = 0
-      void jobs.work(async (_, job) => {
-        runs++
-        const approve = async () => void seen.push(await job.waitFor("approved"), (await status())[1])
-        if (how === "lock") return titan.lock("account", approve)
-        const acquire = () => titan.acquire("account")
-        const lock = await (how === "acquire" ? acquire() : titan.lock("outer", acquire))
-        await approve().finally(lock.release)
-      })
-      await advance("1 minute")
-      assert.deepStrictEqual([await status(), runs], [["delayed", 0], 1])
-      await jobs.send("a", "approved", "yes")
-      await advance("10 seconds")
-      assert.deepStrictEqual([await status(), seen], [["completed", 0], ["yes", 1]])
-    }
-  )
-
-  it("releases it if its wait loses a race", async () => {
-    const { advance, jobs, status, titan } = await startLocking()
-    void jobs.work((_, job) => {
-      return Promise.race([
-        titan.lock("account", () => job.waitFor("approved")),
-        job.step("slow", () => titan.clock.sleep(5000))
-      ])
-    })
-    await advance("1 minute")
-    assert.deepStrictEqual(await status(), ["completed", 0])
-  })
-
-  it("releases it for the next attempt if a step beside it fails", async () => {
-    const { advance, jobs, status, titan } = await startLocking()
-    void jobs.work((_, job) =>
-      Promise.all([
-        titan.lock("account", () => job.step("a", () => titan.clock.sleep(2000)).then(() => job.step("b", () => 2))),
-        job.step("flaky", () => titan.clock.sleep(1000).then(() => assert.isAbove(job.attempt, 1)))
-      ])
-    )
-    await advance("1 minute")
-    assert.deepStrictEqual(await status(), ["completed", 0])
-  })
-
-  it("releases one that it takes after it has left, and runs again at once", async () => {
-    const { advance, jobs, seen, status, titan } = await startLocking()
-    void jobs.work(async (_, job) => {
-      const approved = job.waitFor("approved")
-      await titan.clock.sleep(300)
-      await titan.lock("account", () => Promise.all([approved, job.step("book", () => seen.push("booked"))]))
-    })
-    await advance("1 minute")
-    assert.deepStrictEqual([await status(), seen], [["delayed", 0], ["booked"]])
-  })
-
-  it("is the only one whose wait throws, and only until the release", async () => {
-    const { advance, jobs, seen, titan } = await startLocking()
-    await jobs.addMany([{ payload: 2 }, { payload: 3 }])
+  it("fails for good if it begins a step or a wait, and releases the lock", async () => {
+    const { advance, jobs, seen, titan } = await start()
     void jobs.work(async (kind, job) => {
-      const wait = () => job.waitFor("approved").catch(({ name }) => seen.push(`${kind} ${name}`))
-      if (kind === 1) return titan.lock("account", () => titan.clock.sleep(2000).then(wait))
-      await (kind === 2 ? titan.clock.sleep(1000) : titan.lock("other", () => 1))
-      await wait()
-    }, { concurrency: 3 })
-    await advance("10 seconds")
-    assert.deepStrictEqual([seen, (await jobs.counts()).delayed], [["1 AbortError"], 3])
+      const step = () => job.step("book", () => seen.push(kind))
+      if (kind === "wait") return titan.lock("account", () => job.waitFor("approved"))
+      if (kind === "step") return titan.readLock("account", step)
+      if (kind === "nested") return job.step("outer", () => titan.semaphore("seats", 1, step))
+      const lock = await titan.acquire("account")
+      return step().finally(lock.release)
+    })
+    const ids = ["wait", "step", "nested", "acquire"]
+    await jobs.addMany(ids.map((id) => ({ id, payload: id })))
+    await advance("1 minute")
+    for (const id of ids) {
+      const job = await jobs.get(id)
+      assert.deepInclude(job, { state: "failed", attempts: 1 })
+      assert.include(job?.error, "can't begin a step or a wait while it holds a lock")
+    }
+    assert.deepStrictEqual([seen, (await titan.lockStatus("account")).holders], [[], []])
+  })
+
+  it("can begin steps beside the lock and after it", async () => {
+    const { advance, jobs, seen, titan } = await start()
+    const slowly = () => titan.clock.sleep(2000)
+    void jobs.work(async (_, job) => {
+      const later = (name: string) => titan.clock.sleep(1000).then(() => job.step(name, () => seen.push(name)))
+      await Promise.all([titan.lock("account", slowly), later("beside lock")])
+      const acquiring = () => titan.acquire("account").then((lock) => slowly().finally(lock.release))
+      await Promise.all([job.step("acquire", acquiring), later("beside acquire")])
+      await acquiring()
+      await job.sleep("settle", "10 seconds")
+    })
+    await jobs.add(1, { id: "a", attempts: 1 })
+    await advance("1 minute")
+    assert.deepStrictEqual([(await jobs.get("a"))?.state, seen], ["completed", ["beside lock", "beside acquire"]])
+  })
+
+  it("can run a step of another job, and a worker", async () => {
+    const { advance, jobs, titan } = await start()
+    const tasks: Array<() => void> = []
+    const other = titan.queue("other")
+    void jobs.work(() =>
+      titan.lock("account", async () => {
+        void other.work(async (_, job) => {
+          await job.step("own", () => 1)
+          return new Promise((resolve) => tasks.push(() => resolve(job.step("called by the holder", () => 2))))
+        })
+        await titan.clock.sleep(5000)
+        tasks.forEach((task) => task())
+      })
+    )
+    await Promise.all([jobs.add(1), other.add(1, { id: "b" })])
+    await advance("1 minute")
+    assert.deepInclude(await other.get("b"), { state: "completed", result: 2 })
   })
 })

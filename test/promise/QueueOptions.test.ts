@@ -269,7 +269,7 @@ describe("jitter", () => {
     const { jobs } = await start()
     const error = await jobs.add(1, { jitter }).catch((error) => error)
     assert.strictEqual(error._tag, "Malformed")
-    assert.include(error.message, `jitter is a time, such as "10 seconds", not a fraction of the backoff`)
+    assert.include(error.message, `jitter is a time above 1 ms, such as "10 seconds", not a fraction of the backoff`)
     assert.isTrue((await jobs.add(1, { jitter: 0 })).isNew)
   })
 })

@@ -192,11 +192,6 @@ export class JobSteps {
     yield* queue.sendAbout({ _tag: "Send", id, name: overrun, message: Buffer.from(`${stayMs}`) })
   }).pipe(Effect.catch(({ message }) => Effect.logWarning(`the job runs again only after its wait: ${message}`)))
 
-  /** Tells that the work ends because the job has left, so that `wentOn` does nothing. */
-  unwind(): void {
-    this.#leftMs = undefined
-  }
-
   /**
    * Waits until `check` has a result. A lone wait suspends the job at once. After other steps have
    * overlapped with it, it may be the loser of a race, so the work gets time for its next step.

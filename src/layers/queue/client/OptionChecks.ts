@@ -66,7 +66,7 @@ const valueProblem = (row: Row, given: unknown): string | undefined => {
   }
   if (type === "integer") return wholeProblem(name, given, min, max)
   if (name === "jitter" && typeof given === "number" && given > 0 && given <= 1) {
-    return `jitter is a time, such as "${example}", not a fraction of the backoff`
+    return `jitter is a time above 1 ms, such as "${example}", not a fraction of the backoff`
   }
   if (type === "duration") return (min ? positiveProblem : Arguments.duration)(name, given, example)
   if (type === "backoff") return backoffProblem(given)
