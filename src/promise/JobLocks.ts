@@ -22,9 +22,9 @@ export const isLocked = (run: AbortSignal): boolean => {
 }
 
 /** Returns a function that counts a lock for the caller's part, until a promise has settled. */
-export const counter = () => {
+export const counter = (): <A>(hold: () => Promise<A> | A) => Promise<A> => {
   const part = current.getStore() ?? { locks: 0 }
-  return async <A>(hold: () => Promise<A> | A): Promise<A> => {
+  return async (hold) => {
     part.locks++
     try {
       return await hold()

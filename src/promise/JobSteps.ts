@@ -20,7 +20,7 @@ type Json = any
 /**
  * The steps of a running job. Steps are found by their name, which is unique within the job. After
  * a failure or a wait, the work runs from its start again, and finished steps return their results.
- * Results are stored as JSON, so a date becomes text.
+ * Results are stored as JSON, so a date becomes text. Take locks inside a step, not around one.
  *
  * @category models
  * @since 0.2.0

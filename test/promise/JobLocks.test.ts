@@ -9,11 +9,12 @@ describe("a job that holds a lock", () => {
       const step = () => job.step("book", () => seen.push(kind))
       if (kind === "wait") return titan.lock("account", () => job.waitFor("approved"))
       if (kind === "step") return titan.readLock("account", step)
+      if (kind === "leader") return titan.elect("boss", step)
       if (kind === "nested") return job.step("outer", () => titan.semaphore("seats", 1, step))
       const lock = await titan.acquire("account")
       return step().finally(lock.release)
     })
-    const ids = ["wait", "step", "nested", "acquire"]
+    const ids = ["wait", "step", "leader", "nested", "acquire"]
     await jobs.addMany(ids.map((id) => ({ id, payload: id })))
     await advance("1 minute")
     for (const id of ids) {
@@ -22,9 +23,13 @@ describe("a job that holds a lock", () => {
       assert.include(job?.error, "can't begin a step or a wait while it holds a lock")
     }
     assert.deepStrictEqual([seen, (await titan.lockStatus("account")).holders], [[], []])
+    assert.deepStrictEqual([await titan.leader("boss"), (await titan.semaphoreStatus("seats")).holders], [
+      undefined,
+      []
+    ])
   })
 
-  it("can begin steps beside the lock and after it", async () => {
+  it("can begin steps beside the lock, around it and after it", async () => {
     const { advance, jobs, seen, titan } = await start()
     const slowly = () => titan.clock.sleep(2000)
     void jobs.work(async (_, job) => {
@@ -33,11 +38,16 @@ describe("a job that holds a lock", () => {
       const acquiring = () => titan.acquire("account").then((lock) => slowly().finally(lock.release))
       await Promise.all([job.step("acquire", acquiring), later("beside acquire")])
       await acquiring()
+      await job.step("book", () => titan.lock("account", () => seen.push("inside")))
       await job.sleep("settle", "10 seconds")
     })
     await jobs.add(1, { id: "a", attempts: 1 })
     await advance("1 minute")
-    assert.deepStrictEqual([(await jobs.get("a"))?.state, seen], ["completed", ["beside lock", "beside acquire"]])
+    assert.deepStrictEqual([(await jobs.get("a"))?.state, seen], ["completed", [
+      "beside lock",
+      "beside acquire",
+      "inside"
+    ]])
   })
 
   it("can run a step of another job, and a worker", async () => {

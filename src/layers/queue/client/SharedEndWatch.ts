@@ -56,8 +56,10 @@ export class SharedEndWatch {
     const { keys } = this.#queue
     const [key, prefix] = [keys.endOf(id), this.#prefix ?? ""]
     const enter = Effect.sync(() => {
-      const isShared = prefix !== "" && id.startsWith(prefix) && !this.#waiting.has(key)
-      return isShared ? this.#waiting.set(key, Deferred.makeUnsafe()).get(key) : undefined
+      if (prefix === "" || !id.startsWith(prefix) || this.#waiting.has(key)) return undefined
+      const ended = Deferred.makeUnsafe<boolean>()
+      this.#waiting.set(key, ended)
+      return ended
     })
     const leave = Effect.sync(() => {
       this.#waiting.delete(key)

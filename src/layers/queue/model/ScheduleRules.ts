@@ -18,7 +18,7 @@ interface Progress {
   readonly former: ReadonlyArray<number>
 }
 
-/** The numbers in `former`. */
+/** The greatest length of `former`, so that a wrong clock can't make a schedule grow for ever. */
 const formerMax = 16
 
 export interface ScheduleRecord extends Progress {

@@ -11,7 +11,10 @@ it.effect("two calls get the result of one job, wherever their fibers yield", ()
   Effect.gen(function*() {
     const queue = yield* (yield* startQueuesWith({ size: 1 })).queue()
     let id = ""
-    yield* inBackground(queue.work((payload, job) => Effect.as(Effect.sleep(1000), (id = job.id) && payload)))
+    yield* inBackground(queue.work((payload, job) => {
+      id = job.id
+      return Effect.as(Effect.sleep(1000), payload)
+    }))
     for (let left = 1; left < 20; left++) {
       // Only the ids that `run` has drawn share a watch.
       const first = yield* Effect.forkChild(queue.run("done"))
