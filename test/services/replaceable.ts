@@ -11,14 +11,14 @@ import * as RaftClient from "../../src/services/RaftClient.ts"
 import type { StateMachine } from "../../src/services/StateMachine.ts"
 import { ReplaceableServers } from "../simulation/programs/ReplaceableServers.ts"
 
-export const replaceable = Effect.fnUntraced(function*(stateMachine: Layer.Layer<StateMachine>) {
+export const replaceable = Effect.fnUntraced(function*(stateMachine: Layer.Layer<StateMachine>, size = 3) {
   const outside = Effect.runForkWith(yield* Effect.context<never>())
   const after = (delayMs: number, fire: () => void) => {
     const fiber = outside(Effect.andThen(Effect.sleep(delayMs), Effect.sync(fire)))
     return () => fiber.interruptUnsafe()
   }
   const servers = new ReplaceableServers({
-    size: 3,
+    size,
     seed: 1,
     electionTimeoutMs: 150,
     stateMachine,

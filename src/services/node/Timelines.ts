@@ -57,8 +57,8 @@ export interface Parts extends WaitingParts {
 }
 
 /** Returns a function that tells whether a server takes a read, and does not refuse it. */
-const isReader = (consistency: string | undefined) => (state: NodeState): boolean =>
-  isLeader(state) || (consistency === "follower" && knownLeader(state) !== undefined)
+const isReader = (isForFollowers: boolean) => (state: NodeState): boolean =>
+  isLeader(state) || (isForFollowers && knownLeader(state) !== undefined)
 
 export class Timelines {
   readonly #parts: Parts
@@ -208,17 +208,25 @@ export class Timelines {
           this.#hasBegun ? 0 : commands.reduce((sum, { command }) => sum + command.length, 0)
         ),
       openSession: Effect.suspend(() => held(() => requests.openSession, isLeader)),
-      read: (query, options) => held(() => requests.read(query, options), isReader(options?.consistency)),
-      readAll: (queries, options) => held(() => requests.readAll(queries, options), isReader(options?.consistency))
+      read: (query, options) =>
+        held(() => requests.read(query, options), isReader(options?.consistency === "follower")),
+      readAll: (queries, options) =>
+        held(() => requests.readAll(queries, options), isReader(options?.consistency === "follower"))
     }
   }
 
   /**
    * Wraps `step` so that the command that begins the timeline comes before all others. Refuses
-   * commands that have arrived too early, such as in the turn that made this server a leader.
+   * commands and reads that have arrived too early, such as in the turn that made this server a
+   * leader.
    */
   readonly preceding = (step: typeof Step.step): typeof Step.step => (state, event, nowMs) => {
-    if (this.#hasBegun || event._tag !== "Propose" || !isLeader(state)) return step(state, event, nowMs)
+    if (this.#hasBegun) return step(state, event, nowMs)
+    if (event._tag === "Read" && isReader(event.by === "Leader")(state) && this.#mustWait(state)) {
+      const refusal = { _tag: "NotLeader", leaderId: undefined } as const
+      return { state, commands: [{ _tag: "Refuse", requestIds: event.requestIds, refusal }] }
+    }
+    if (event._tag !== "Propose" || !isLeader(state)) return step(state, event, nowMs)
     const first = this.#proposal(state)
     const others = event.proposals.filter(({ bytes }) => bytes !== this.#command)
     if (first === undefined && others.length > 0 && this.#appendedTerm !== state.term && this.#mustWait(state)) {

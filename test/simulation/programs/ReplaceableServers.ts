@@ -62,5 +62,10 @@ export class ReplaceableServers extends Servers {
     )
   }
 
+  /** Sets the duration of a sync on all disks. */
+  slowDown(syncDelayMs: number): void {
+    for (const disk of this.ids.flatMap((id) => this.diskOf(id) ?? [])) disk.syncDelayMs = syncDelayMs
+  }
+
   readonly backup = (id: NodeId) => backupOf(this, id)
 }
