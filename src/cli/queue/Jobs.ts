@@ -39,7 +39,7 @@ const json = ({ payload, result, ...job }: Job) => ({
 
 const time = ({ at }: Job): string => at === undefined ? "-" : at.toISOString()
 
-const shown = (text: string): string => Shown.value(new TextEncoder().encode(text))
+export const shown = (text: string): string => Shown.value(new TextEncoder().encode(text))
 
 const worker = (job: Job): string => job.worker === undefined ? "gone" : Shown.text(describeWorker(job.worker))
 
@@ -182,26 +182,6 @@ export const get = Command.make("get", { name: Options.name, id, ...Client.flags
   )
 )
 
-const scheduleJson = (one: JobQueue.JobSchedule<string>) => ({ ...one, payload: Payload.parse(one.payload) })
-
-export const schedules = Command.make(
-  "schedules",
-  { name: Options.name, ...Client.flags },
-  Effect.fnUntraced(function*(flags) {
-    const all = yield* Options.read(flags, flags.name, (queue) => Stream.runCollect(queue.schedules))
-    const rows = all.map(({ name, next, payload = "", schedule, timeZone }) => [
-      ...[name, schedule, timeZone].map(Shown.text),
-      next.toISOString(),
-      shown(payload)
-    ])
-    yield* Client.print(
-      flags,
-      all.map(scheduleJson),
-      Table.format([["NAME", "SCHEDULE", "TIME ZONE", "NEXT", "PAYLOAD"], ...rows])
-    )
-  })
-).pipe(Command.withDescription("List the schedules that add jobs to a queue"))
-
 /** Returns a command that changes some jobs, or all failed ones. */
 const changing = (
   called: "retry" | "remove",
@@ -259,7 +239,7 @@ export const resume = Command.make("resume", { name: Options.name, ...Client.fla
     Client.print(flags, { resumed: flags.name }, `${Shown.text(flags.name)} goes on`)
   )).pipe(Command.withDescription("Let the jobs of a paused queue begin again"))
 
-const refused = (tag: string, reason: string): CommandFailed =>
+export const refused = (tag: string, reason: string): CommandFailed =>
   new CommandFailed({ exitCode: notMet, message: `not applied: ${reason}`, tag, outcome: "not-applied" })
 
 const messageName = Argument.String("NAME").pipe(Argument.withDescription("Name of the message, as in job.waitFor"))
@@ -298,18 +278,3 @@ export const cancel = Command.make(
 ).pipe(
   Command.withDescription("Remove a job, and stop it if it runs. Exit code 3: there is no such job, or it has ended")
 )
-
-const scheduleName = Argument.String("NAME").pipe(Argument.withDescription("Name of the schedule"))
-
-export const unschedule = Command.make(
-  "unschedule",
-  { name: Options.name, schedule: scheduleName, ...Client.flags },
-  Effect.fnUntraced(function*(flags) {
-    const { name, schedule } = flags
-    if (!(yield* Options.write(flags, name, (queue) => queue.unschedule(schedule)))) {
-      const reason = `the queue ${JSON.stringify(name)} has no schedule ${JSON.stringify(schedule)}`
-      return yield* refused("ScheduleNotFound", `${reason}; titan queue schedules ${shellWord(name)} lists them`)
-    }
-    yield* Client.print(flags, { unscheduled: schedule }, `${Shown.text(schedule)} unscheduled`)
-  })
-).pipe(Command.withDescription("Remove a schedule, and keep the jobs that it has added. Exit code 3: no such schedule"))

@@ -3,6 +3,7 @@ import * as Command from "effect/cli/Command"
 import * as Add from "./Add.ts"
 import * as Jobs from "./Jobs.ts"
 import * as Removal from "./Removal.ts"
+import * as Schedules from "./Schedules.ts"
 import * as Watch from "./Watch.ts"
 import * as Work from "./Work.ts"
 
@@ -13,8 +14,8 @@ export const command = Command.make("queue").pipe(
     Work.command,
     Jobs.list,
     Jobs.get,
-    Jobs.schedules,
-    Jobs.unschedule,
+    Schedules.list,
+    Schedules.remove,
     Jobs.send,
     Jobs.retry,
     Jobs.remove,
