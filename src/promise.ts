@@ -32,6 +32,7 @@ export * as Txn from "./layers/kv/client/Txn.ts"
 export {
   type Added,
   type AddOptions,
+  type AsJson,
   type AttemptError,
   type Job,
   type JobError,

@@ -7,11 +7,11 @@ import * as Option from "effect/Option"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { JobLost, Unrecoverable } from "../layers/queue/client/JobErrors.ts"
 import { type JobSteps, plainJson, Within } from "../layers/queue/client/JobSteps.ts"
-import { checked } from "../layers/queue/client/StepApi.ts"
+import { type AsJson, checked } from "../layers/queue/client/StepApi.ts"
 import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import type * as Durations from "../services/Durations.ts"
 import { forCaller, fromProgram } from "./Errors.ts"
-import { isLocked, unlocked } from "./JobLocks.ts"
+import { currentPart, type JobLocks } from "./JobLocks.ts"
 import type { Database, Transaction } from "./sql/Database.ts"
 
 // oxlint-disable-next-line typescript/no-explicit-any
@@ -20,7 +20,7 @@ type Json = any
 /**
  * The steps of a running job. Steps are found by their name, which is unique within the job. After
  * a failure or a wait, the work runs from its start again, and finished steps return their results.
- * Results are stored as JSON, so a date becomes text. Take locks inside a step, not around one.
+ * Results are stored as JSON, so a date becomes text. Take locks and leases inside a step.
  *
  * @category models
  * @since 0.2.0
@@ -30,9 +30,13 @@ export interface Steps {
    * Runs `work` unless an earlier attempt has finished it. An interrupted step runs again with the
    * same `key`, which other systems can use for idempotency.
    */
-  readonly step: <A>(name: string, work: (step: { readonly key: string }) => Promise<A> | A) => Promise<A>
+  readonly step: <A>(name: string, work: (step: { readonly key: string }) => Promise<A> | A) => Promise<AsJson<A>>
   /** Runs a transaction of a database, which takes effect exactly once. */
-  readonly transaction: <A>(name: string, database: Database, body: (tx: Transaction) => Promise<A> | A) => Promise<A>
+  readonly transaction: <A>(
+    name: string,
+    database: Database,
+    body: (tx: Transaction) => Promise<A> | A
+  ) => Promise<AsJson<A>>
   /**
    * Lets the job leave its worker for some time, without using an attempt. This promise then never
    * settles, and a later run of the work goes on behind it.
@@ -50,36 +54,43 @@ export interface Steps {
 interface Attempt {
   readonly steps: () => JobSteps
   readonly context: Context.Context<never>
+  readonly locks: JobLocks
   readonly signal: AbortSignal
   /** Returns true if the work may have returned early because of `signal`. */
   readonly mayBeCut: () => boolean
 }
 
-const within = new AsyncLocalStorage<JobSteps>()
-
 /** Returns the asynchronous context of this call for the work of a step, which runs later. */
-const contextOfStep = ({ signal, steps }: Attempt) =>
-  within.run(steps(), () => unlocked(signal, AsyncLocalStorage.snapshot))
+const contextOfStep = ({ locks, steps }: Attempt) => locks.enter(AsyncLocalStorage.snapshot, steps())
 
-const lockProblem = "a job can't begin a step or a wait while it holds a lock; take and release the lock inside a step"
+const lockAdvice = "holds a lock or lease; take and release it inside a step"
 
 /** Runs a step. No step begins after an abort, and none returns after the job has left to wait. */
-const run = <A>({ context, signal, steps }: Attempt, step: Effect.Effect<A, unknown>): Promise<A> => {
+const run = <A>({ context, locks, signal, steps }: Attempt, step: Effect.Effect<A, unknown>): Promise<A> => {
+  const [caller, fork] = [currentPart(), Effect.runForkWith(context)]
   const result = new Promise<A>((resolve, fail) => {
-    const reject = (error: unknown) => {
-      // The end of an attempt must not end a program that awaits this step later, or never.
-      if (signal.aborted || error instanceof JobLost) queueMicrotask(() => void result.catch(() => {}))
+    const reject = (error: unknown, isOver: boolean = signal.aborted || error instanceof JobLost): void => {
+      // The end of a run must not end a program that awaits this step later, or never.
+      if (isOver) queueMicrotask(() => void result.catch(() => {}))
       fail(error)
     }
+    const unwind = (): void => {
+      const message = `${steps().title} has left its worker, but its work still ${lockAdvice}`
+      fork(Effect.logWarning(message))
+      reject(new Unrecoverable(message), true)
+    }
     if (signal.aborted) return reject(signal.reason)
-    if (isLocked(signal)) return reject(forCaller(new Unrecoverable(lockProblem)))
-    if (steps().suspension !== undefined) Effect.runForkWith(context)(steps().wentOn)
-    Effect.runForkWith(context)(Effect.provideService(step, Within, within.getStore())).addObserver((exit) => {
-      if (steps().suspension !== undefined) return
-      if (Exit.isSuccess(exit)) resolve(exit.value)
+    if (caller?.run === locks && caller.held.size > 0) {
+      return reject(new Unrecoverable(`a job can't begin a step or a wait while it ${lockAdvice}`))
+    }
+    if (steps().suspension !== undefined) fork(steps().wentOn)
+    fork(Effect.provideService(step, Within, caller?.within)).addObserver((exit) => {
+      if (steps().suspension !== undefined) locks.abandon(caller, unwind)
+      else if (Exit.isSuccess(exit)) resolve(exit.value)
       else if (!Cause.hasInterruptsOnly(exit.cause)) reject(forCaller(Cause.squash(exit.cause)))
-      // Otherwise the work has ended without this step, such as the loser of a race.
       else if (signal.aborted) reject(signal.reason)
+      // The work has ended without this step, such as the loser of a race.
+      else locks.abandon(caller, unwind)
     })
   })
   return result

@@ -214,8 +214,7 @@ const acquiring = (lock: PromiseLocks["lock"]): PromiseLocks["acquire"] => (name
         }
         resolve({ ...held, release, [Symbol.asyncDispose]: release })
       })
-    const counting = JobLocks.counter()
-    const ended = lock(name, (held) => counting(() => untilReleased(held)), options)
+    const ended = lock(name, untilReleased, options)
     // Does nothing once the lock is held. Its signal then tells about the end.
     ended.catch(reject)
   })
@@ -231,7 +230,7 @@ export const make = (promises: Promises): PromiseLocks => {
     )
   return {
     lock,
-    acquire: acquiring(lock),
+    acquire: (name, options) => JobLocks.counted(acquiring(lock)(name, options)),
     tryLock: (name, given, options) =>
       work({ kind: "lock", name }, (store, others, signal) =>
         Effect.map(

@@ -17,7 +17,7 @@ import type * as JobQueue from "../layers/queue/JobQueue.ts"
 import * as KnownOptions from "../services/KnownOptions.ts"
 import * as EffectServices from "./EffectServices.ts"
 import { withCaller } from "./Errors.ts"
-import { unlocked } from "./JobLocks.ts"
+import { JobLocks } from "./JobLocks.ts"
 import { type Steps, stepsOf } from "./JobSteps.ts"
 import { type Abortable, onlySignal, type Promises, timeLimitReached } from "./Runner.ts"
 import { noticingEnd } from "./RunningWork.ts"
@@ -208,14 +208,19 @@ const attempting = <A, B>(
       progress: (value) => report(context, job.progress(value))
     }
     const ownReason = () => isLost?.() === true ? new JobLost({ queue, id: job.id }) : timeLimitReached()
-    const ending = Effect.sync(() =>
-      steps().suspension
-        ? { afterwards: steps().wentOn }
-        : { reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }
-    )
+    const ending = Effect.sync(() => {
+      const { isPostponed, suspension, wentOn } = steps()
+      if (suspension === undefined) {
+        return { reason: stopping.aborted ? stopping.reason : ownReason(), isPatient: false }
+      }
+      // Other steps may still run, and the next run repeats them.
+      if (isPostponed) controller.abort(new DOMException("the job has left until the store has room", "AbortError"))
+      return { afterwards: isPostponed ? Effect.void : wentOn }
+    })
+    const locks = new JobLocks(context)
     const begin = (given: RunningJob, mayBeCut: () => boolean) =>
-      perform(payload, Object.assign(given, stepsOf({ context, mayBeCut, signal: controller.signal, steps })))
-    const work = () => unlocked(controller.signal, () => noticingEnd(running, begin, finish))
+      perform(payload, Object.assign(given, stepsOf({ context, locks, mayBeCut, signal: controller.signal, steps })))
+    const work = () => locks.enter(() => noticingEnd(running, begin, finish))
     return untilSettled(work, controller, ending)
   })
 

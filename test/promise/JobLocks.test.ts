@@ -1,6 +1,9 @@
 /** Jobs with steps that hold locks. */
+import { AsyncLocalStorage } from "node:async_hooks"
 import { assert, describe, it } from "vitest"
 import { start } from "./jobCluster.ts"
+
+type Titan = Awaited<ReturnType<typeof start>>["titan"]
 
 describe("a job that holds a lock", () => {
   it("fails for good if it begins a step or a wait, and releases the lock", async () => {
@@ -11,10 +14,10 @@ describe("a job that holds a lock", () => {
       if (kind === "step") return titan.readLock("account", step)
       if (kind === "leader") return titan.elect("boss", step)
       if (kind === "nested") return job.step("outer", () => titan.semaphore("seats", 1, step))
-      const lock = await titan.acquire("account")
+      const lock = await (kind === "lease" ? titan.lease({ ttl: "10 seconds" }) : titan.acquire("account"))
       return step().finally(lock.release)
     })
-    const ids = ["wait", "step", "leader", "nested", "acquire"]
+    const ids = ["wait", "step", "leader", "nested", "acquire", "lease"]
     await jobs.addMany(ids.map((id) => ({ id, payload: id })))
     await advance("1 minute")
     for (const id of ids) {
@@ -48,6 +51,61 @@ describe("a job that holds a lock", () => {
       "beside acquire",
       "inside"
     ]])
+  })
+
+  type Locking = (titan: Titan, wait: () => Promise<void>) => Promise<unknown>
+  const outside = AsyncLocalStorage.snapshot()
+  const waysToWait: Record<string, Locking> = {
+    "awaits an earlier wait under the lock": (titan, wait) => {
+      const waiting = wait()
+      return titan.lock("account", () => waiting)
+    },
+    "gets the lock after it has left": async (titan, wait) => {
+      const waiting = wait()
+      await titan.clock.sleep(5000)
+      return titan.lock("account", () => waiting)
+    },
+    "keeps the lock beyond an outer one": async (titan, wait) => {
+      const { release } = await titan.lock("outer", () => titan.acquire("account"))
+      return wait().finally(release)
+    },
+    "takes the lock without its asynchronous context": (titan, wait) => outside(() => titan.lock("account", wait))
+  }
+
+  it.each(Object.entries(waysToWait))("releases it, warns and completes if it %s", async (_, way) => {
+    const lines: Array<unknown> = []
+    const { advance, jobs, titan } = await start({ logLevel: "warn", log: (line) => lines.push(line) })
+    void jobs.work((_, job) => way(titan, () => job.sleep("settle", "1 minute")))
+    await jobs.add(1, { id: "a", attempts: 1 })
+    await advance("3 minutes")
+    assert.deepStrictEqual([(await jobs.get("a"))?.state, (await titan.lockStatus("account")).holders], [
+      "completed",
+      []
+    ])
+    assert.include(JSON.stringify(lines), "has left its worker, but its work still holds a lock or lease")
+  })
+
+  it("releases it if the wait under it has lost a race", async () => {
+    const { advance, jobs, titan } = await start()
+    void jobs.work((_, job) => {
+      const reply = job.waitFor("reply")
+      return Promise.race([titan.lock("account", () => reply), job.step("quick", () => titan.clock.sleep(500))])
+    })
+    await jobs.add(1)
+    await advance("1 minute")
+    assert.deepStrictEqual((await titan.lockStatus("account")).holders, [])
+  })
+
+  it("gets no error in a wait beside a short lock, or after a step whose lease lasts", async () => {
+    const { advance, jobs, seen, titan } = await start()
+    void jobs.work(async (_, job) => {
+      await job.step("register", async () => (await titan.lease({ ttl: "1 minute" })).id)
+      await Promise.all([titan.lock("account", () => titan.clock.sleep("20 seconds")), job.sleep("nap", "2 minutes")])
+        .catch((error) => seen.push(error))
+    })
+    await jobs.add(1, { id: "a" })
+    await advance("3 minutes")
+    assert.deepStrictEqual([(await jobs.get("a"))?.state, seen], ["completed", []])
   })
 
   it("can run a step of another job, and a worker", async () => {

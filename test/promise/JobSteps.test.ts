@@ -1,5 +1,6 @@
 /** The steps of jobs, with promises and in simulated time. */
-import { assert, describe, it } from "vitest"
+import { assert, describe, expectTypeOf, it } from "vitest"
+import { errorLines } from "../../src/layers/queue/model/AttemptErrors.ts"
 import { failure, start } from "./jobCluster.ts"
 
 describe("a step", () => {
@@ -32,6 +33,50 @@ describe("a step", () => {
     assert.match(await failure(jobs.run("map")), /after 1 attempt: .*step "a" can't be stored: .*Map/)
     assert.match(await failure(jobs.run("large")), /after 1 attempt: .*step "a" can't be stored: it has over/)
     assert.match(await failure(jobs.run("empty")), /after 1 attempt: .*the name of a step must be text/)
+  })
+
+  it("is named in the error of its job, unless the work has thrown another one", async () => {
+    const { advance, jobs } = await start()
+    void jobs.work((isReplaced, job) =>
+      job.step("pay", () => job.step("charge", () => Promise.reject(new Error("declined")))).catch((error) => {
+        throw isReplaced ? new Error("unpaid") : error
+      })
+    )
+    const results = [false, true].map((one) => failure(jobs.run(one, { id: `${one}`, attempts: 1 })))
+    await advance("1 second")
+    assert.deepStrictEqual(await Promise.all(results), [
+      "JobFailed: job \"false\" of queue \"jobs\" has failed in step \"charge\" after 1 attempt: Error: declined",
+      "JobFailed: job \"true\" of queue \"jobs\" has failed after 1 attempt: Error: unpaid"
+    ])
+    assert.deepStrictEqual((await jobs.get("false"))?.errors?.flatMap(errorLines), [
+      "Error in step \"charge\": declined"
+    ])
+  })
+
+  it("causes a warning if it has failed and the work goes on to wait", async () => {
+    const lines: Array<unknown> = []
+    const { advance, jobs } = await start({ logLevel: "warn", log: (line) => lines.push(line) })
+    void jobs.work(async (_, job) => {
+      const decline = () => Promise.reject(new Error("declined"))
+      await job.step("repeated", decline).catch(() => job.step("repeated", () => 1))
+      await job.step("skipped", decline).catch(() => {})
+      await job.waitFor("shipped")
+    })
+    await jobs.add(1, { id: "a" })
+    await advance("1 minute")
+    assert.lengthOf(lines, 1)
+    assert.match(JSON.stringify(lines), /skipped.* has failed, and runs again after the wait/)
+  })
+
+  it("returns the JSON of its result in the first run too, and has that type", async () => {
+    type Tree = Date | Array<Tree>
+    const { jobs } = await start()
+    void jobs.work(async (_, job) => {
+      const result = await job.step("a", () => ({ at: new Date(0), pair: [1, new Date(0)] as const, tree: [] as Tree }))
+      expectTypeOf(result.pair).toEqualTypeOf<readonly [1, string]>()
+      return result.at.slice(0, 4)
+    })
+    assert.strictEqual(await jobs.run(1), "1970")
   })
 
   it("stores nothing after its worker has lost the job, and spares the worker's next job", async () => {

@@ -34,6 +34,20 @@ describe("a child of a step that fails", () => {
     assert.deepStrictEqual([await parent, await root], ["done", ["done"]])
   })
 
+  it("is named by `run` and in lists if it holds up its parent, unlike the loser of a race", async () => {
+    const { advance, jobs } = await startParts()
+    void jobs.work(async (_, job) => {
+      await Promise.race([job.waitForChildren("first", [{ ...bad, id: "loser" }]), job.sleep("limit", "1 second")])
+      return job.waitForChildren("second", [{ ...bad, id: "needed" }])
+    })
+    const result = failure(jobs.run(1))
+    await advance("1 minute")
+    const errors = [await result]
+    for await (const { error = "" } of jobs.jobs("delayed")) errors.push(`JobFailed: ${error}`)
+    const expected = "JobFailed: job \"needed\" of queue \"parts\" has failed after 1 attempt: Error: no paper"
+    assert.deepStrictEqual(errors, [expected, expected])
+  })
+
   it.each(["adds", "root"])("is reported at once by the run of %s, which goes on after the retry", async (top) => {
     const { advance, failing, jobs, seen, titan } = await startParts()
     void jobs.work((name, job) => job.waitForChildren("all", [name === "root" ? { payload: "adds" } : bad]))
@@ -67,7 +81,10 @@ describe("a child of a step that fails", () => {
       return parts
     })
     const text = await failure(jobs.run(1, { onChildFailure: "fail" }))
-    assert.match(text, /"jobs" has failed after 1 attempt: .*"parts" has failed after 1 attempt: Error: no paper/)
+    assert.match(
+      text,
+      /"jobs" has failed in step "\w+" after 1 attempt: .*"parts" has failed after 1 attempt: Error: no paper/
+    )
   })
 })
 

@@ -31,7 +31,7 @@ export {
 export type { JobEvent } from "./client/JobEvents.ts"
 export type { Added, Counts, JobQueue, Options } from "./client/QueueApi.ts"
 export type { JobSchedule, ScheduleOptions } from "./client/Schedules.ts"
-export type { StepOptions, Steps } from "./client/StepApi.ts"
+export type { AsJson, StepOptions, Steps } from "./client/StepApi.ts"
 export type { StepError } from "./client/StepJournal.ts"
 export type { JobWithSteps, RunningJob } from "./client/WorkLoop.ts"
 export type { AttemptError, JobError } from "./model/AttemptErrors.ts"

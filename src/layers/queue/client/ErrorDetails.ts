@@ -117,10 +117,10 @@ const toError = (thrown: unknown, walk: Walk, causes: number): JobError =>
  * Returns the first error of a cause, with as much as fits into `errorDetailsBytesMax`. The walks
  * get wider, so that a huge field displaces no small one, and is never read completely.
  */
-export const detailsOf = (cause: Cause.Cause<unknown>): JobError => {
+export const detailsOf = (cause: Cause.Cause<unknown>, step?: string): JobError => {
   let fitting = "{}"
   for (let width = 1; width <= widthMax; width *= 2) {
-    const json = JSON.stringify(toError(cause, { width, path: [] }, Math.min(width - 1, causesMax)))
+    const json = JSON.stringify({ ...toError(cause, { width, path: [] }, Math.min(width - 1, causesMax)), step })
     if (Buffer.byteLength(json) > errorDetailsBytesMax) break
     const isWhole = json === fitting && !json.includes("…")
     fitting = json

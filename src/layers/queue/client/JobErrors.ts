@@ -20,7 +20,8 @@ const errorFields = {
   tag: Schema.String,
   message: Schema.String,
   fields: Schema.Record(Schema.String, Schema.Unknown),
-  cause: Schema.optionalKey(Schema.suspend((): Schema.Codec<JobError> => jobError))
+  cause: Schema.optionalKey(Schema.suspend((): Schema.Codec<JobError> => jobError)),
+  step: Schema.optionalKey(Schema.String)
 }
 
 const jobError: Schema.Codec<JobError> = Schema.Struct(errorFields)
@@ -47,7 +48,9 @@ export class JobFailed extends Schema.TaggedError<JobFailed>()("JobFailed", {
 }) {
   override get message(): string {
     const after = this.attempts === 0 ? "" : ` after ${counted(this.attempts, "attempt")}`
-    return `${named(this)} has failed${after}: ${this.error.split("\n", 1)[0]}`
+    const { attempt, step } = this.errors?.at(-1) ?? {}
+    const where = step !== undefined && attempt === this.attempts ? ` in step ${JSON.stringify(step)}` : ""
+    return `${named(this)} has failed${where}${after}: ${this.error.split("\n", 1)[0]}`
   }
 }
 

@@ -149,6 +149,9 @@ export const complete = Effect.fnUntraced(function*(
   const isNeeded = state !== "completed" && (header?.payloadBytes ?? 0) <= bytesMax
   const payload = isNeeded ? yield* readPayload(store, keys.job(id), place.at) : kept
   if (isNeeded && payload === undefined) return undefined
+  const below = isHeldByChild(place, header)
+    ? yield* failureBelow(store, { queue: keys.name, id }, "latest")
+    : undefined
   return {
     id,
     state,
@@ -160,7 +163,7 @@ export const complete = Effect.fnUntraced(function*(
     at: at === undefined ? undefined : new Date(at),
     worker: state === "running" ? yield* readWorker(store, keys, place) : undefined,
     progress,
-    error,
+    error: below?.message ?? error,
     result
   }
 })
@@ -250,10 +253,14 @@ const failureOf = Effect.fnUntraced(
 export const isHidden = (error: KeyValueClient.RangeError): boolean =>
   error._tag === "Unauthorized" && error.part !== undefined
 
-/** Returns the failure of a job on any level below a parent, or below some of its children. */
-export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: JobRef, range?: Range) {
+/**
+ * Returns the failure of a job on any level below a parent: below its first child that has one,
+ * the first of a range, or the latest.
+ */
+export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: JobRef, among?: Range | "latest") {
   const prefix = flowKeysOf(parent).failed
-  const { items: [first] } = yield* store.range(range ? rangeIn(prefix, range) : { prefix }, { limit: 1 })
+  const keys = typeof among === "object" ? rangeIn(prefix, among) : { prefix }
+  const { items: [first] } = yield* store.range(keys, { limit: 1, descending: among === "latest" })
   if (first === undefined) return undefined
   const { id, queue } = decodeChild(first.value)
   // The leader follows a retry a moment later.
@@ -265,14 +272,20 @@ export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: Jo
   return job?.state === "failed" ? yield* failureOf(store, keysOf(queue), job) : undefined
 })
 
-/** Returns that failure if it holds up the parent. Children that have lost a race don't. */
+const isHeldByChild = ({ state }: Place, header: JobHeader | undefined): boolean =>
+  state === "delayed" && header?.options?.suspended === "for children"
+
+/**
+ * Returns that failure if it holds up the parent. Children that have lost a race don't, and they
+ * come before those of the step in which the parent waits.
+ */
 export const failureHolding = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string) {
   const failure = yield* failureBelow(store, { queue: keys.name, id })
   const place = failure && (yield* find(store, keys, id))
   if (place === undefined) return undefined
   const { error, header } = read(keys, place)
-  const isHeld = place.state === "delayed" && header?.options?.suspended === "for children"
-  return isHeld || place.entry.key.startsWith(keys.blocked) || error?.endsWith(failedBelow) ? failure : undefined
+  if (isHeldByChild(place, header)) return yield* failureBelow(store, { queue: keys.name, id }, "latest")
+  return place.entry.key.startsWith(keys.blocked) || error?.endsWith(failedBelow) ? failure : undefined
 })
 
 /** A job can add children later. Only a slow job gets a watch for them, so quick ones cost less. */

@@ -2,6 +2,7 @@
  * The steps of one attempt. Each run of a job calls its work from the start, and a finished step
  * returns its stored result. Once the work only waits, the job leaves its worker.
  */
+import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -73,6 +74,8 @@ export class JobSteps {
   readonly #isOver: Latch.Latch
   /** The ends of the steps that are under way, by `KIND/NAME`. */
   readonly #pending = new Map<string, Latch.Latch>()
+  /** The errors of the steps that have failed and not begun again, the innermost first. */
+  readonly #failed = new Map<string, unknown>()
   /** Counts the beginnings and ends of steps. */
   #events = 0
   #replayed = 0
@@ -80,6 +83,8 @@ export class JobSteps {
   #nextChild = 0
   /** Set once the job leaves its worker to wait. */
   suspension: Outcome | undefined
+  /** True if the job has left because the store has no room for a step. */
+  isPostponed = false
   /** True once two steps were under way together. */
   hasOverlap = false
   /** When the job has left, until its work has gone on. */
@@ -93,9 +98,22 @@ export class JobSteps {
     this.#input = input
     const postpone = Effect.flatMap(
       Effect.suspend(() => worker.queue.clock.after(roomMs)),
-      (dueMs) => this.suspend([{ dueMs: Math.ceil(dueMs), isForChildren: false }])
+      (dueMs) => {
+        this.isPostponed ||= !this.#isOver.isOpen()
+        return this.suspend([{ dueMs: Math.ceil(dueMs), isForChildren: false }])
+      }
     )
     this.#journal = new StepJournal(worker, job, postpone)
+  }
+
+  /** Names the job in a message. */
+  get title(): string {
+    return named({ queue: this.#queue.keys.name, id: this.#job.id })
+  }
+
+  /** Returns the name of the step that has failed with this cause. */
+  nameOf(cause: Cause.Cause<unknown>): string | undefined {
+    return [...this.#failed].find(([, error]) => error === Cause.squash(cause))?.[0]
   }
 
   /** Interrupts the waits, and steps that begin later. Running ones have `limitMs` to be stored. */
@@ -128,6 +146,7 @@ export class JobSteps {
       const problem = this.#problemOf(kind, name, fiber.getRef(Within))
       if (problem !== undefined) return Effect.fail(new Unrecoverable(problem))
       this.#names.add(name)
+      this.#failed.delete(name)
       const [key, began, ended] = [`${kind}/${name}`, ++this.#events, Latch.makeUnsafe()]
       this.hasOverlap ||= this.#pending.size > 0
       this.#pending.set(key, ended)
@@ -141,8 +160,10 @@ export class JobSteps {
           this.#events++
           this.#pending.delete(key)
           ended.openUnsafe()
+          if (Exit.isSuccess(exit)) return
           // The work may try a failed step again.
-          if (Exit.isFailure(exit)) this.#names.delete(name)
+          this.#names.delete(name)
+          if (!Cause.hasInterruptsOnly(exit.cause)) this.#failed.set(name, Cause.squash(exit.cause))
         }))
     })
   }
@@ -187,10 +208,19 @@ export class JobSteps {
     const stayMs = 2 * Math.ceil(this.#stayMs + overlapMs + queue.clock.elapsedMs - this.#leftMs)
     this.#leftMs = undefined
     if (yield* this.#journal.isOutdated) return
-    const job = named({ queue: queue.keys.name, id })
-    yield* Effect.logWarning(`${job} has gone on after it left to wait, and runs again; put slow work into steps`)
+    yield* Effect.logWarning(
+      `${this.title} has gone on after it left to wait, and runs again; put slow work into steps`
+    )
     yield* queue.sendAbout({ _tag: "Send", id, name: overrun, message: Buffer.from(`${stayMs}`) })
   }).pipe(Effect.catch(({ message }) => Effect.logWarning(`the job runs again only after its wait: ${message}`)))
+
+  /** Errors are not stored, so work that has caught one may take another branch after a wait. */
+  readonly #warnOfFailures = Effect.forEach(this.#failed, ([name]) =>
+    Effect.logWarning(
+      `step ${
+        JSON.stringify(name)
+      } of ${this.title} has failed, and runs again after the wait; to go on without it, catch the error inside the step`
+    ))
 
   /**
    * Waits until `check` has a result. A lone wait suspends the job at once. After other steps have
@@ -211,7 +241,9 @@ export class JobSteps {
         // The servers would wake the job at once if any of its waits is about to end.
         const isLong = [...this.#waits].every(({ dueMs }) => dueMs - nowMs > briefWaitMs)
         const mayLeave = this.#queue.clock.elapsedMs - this.#job.sinceMs >= this.#stayMs
-        if (isIdle && isLong && mayLeave) return yield* this.suspend([...this.#waits])
+        if (isIdle && isLong && mayLeave) {
+          return yield* Effect.ensuring(this.suspend([...this.#waits]), this.#warnOfFailures)
+        }
         quietSince = this.#events
         yield* Effect.timeoutOption(this.#isOver.await, Math.min(wait.dueMs - nowMs, overlapMs))
       }

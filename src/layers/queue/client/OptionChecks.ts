@@ -65,8 +65,8 @@ const valueProblem = (row: Row, given: unknown): string | undefined => {
       : `${name} must be one of ${choices.join(", ")}, but is ${Arguments.shown(given)}`
   }
   if (type === "integer") return wholeProblem(name, given, min, max)
-  if (name === "jitter" && typeof given === "number" && given > 0 && given <= 1) {
-    return `jitter is a time above 1 ms, such as "${example}", not a fraction of the backoff`
+  if (row.fractionOf !== undefined && typeof given === "number" && given > 0 && given <= 1) {
+    return `${name} is a time above 1 ms, such as "${example}", not a fraction of ${row.fractionOf}`
   }
   if (type === "duration") return (min ? positiveProblem : Arguments.duration)(name, given, example)
   if (type === "backoff") return backoffProblem(given)

@@ -37,8 +37,8 @@ export const delayed = ({ clock }: QueueClient, ms: number, error: string | unde
   })
 
 /** Returns the parts of an `Ending` that describe its error. */
-export const explain = (cause: Cause.Cause<unknown>) => {
-  const details = detailsOf(cause)
+export const explain = (cause: Cause.Cause<unknown>, step?: string) => {
+  const details = detailsOf(cause, step)
   return { cause, error: errorText(cause, details), details: Buffer.from(JSON.stringify(details)) }
 }
 
@@ -46,7 +46,8 @@ export const afterFailure = (
   queue: QueueClient,
   header: JobHeader,
   options: StoredOptions,
-  cause: Cause.Cause<unknown>
+  cause: Cause.Cause<unknown>,
+  step?: string
 ): Effect.Effect<Ending> => {
   const when = find(cause, RetryLater)?.when
   if (when !== undefined) {
@@ -54,7 +55,7 @@ export const afterFailure = (
       ? delayed(queue, when.delayMs, undefined, false)
       : Effect.succeed({ _tag: "Delayed", dueMs: when.atMs, isCounted: false })
   }
-  const [{ error, ...explained }, count] = [explain(cause), (options.declines ?? 0) + 1]
+  const [{ error, ...explained }, count] = [explain(cause, step), (options.declines ?? 0) + 1]
   if (find(cause, Declined) && count <= declines.max) {
     return Effect.map(
       delayed(queue, pauseMs(declines.pauses, count), error, false),

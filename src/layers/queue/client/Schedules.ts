@@ -2,6 +2,7 @@
 import type * as Cron from "effect/Cron"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import { Buffer } from "node:buffer"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import * as CronSchedule from "../../cron/CronSchedule.ts"
 import * as Arguments from "../../kv/Arguments.ts"
@@ -12,7 +13,7 @@ import type { AddOptions } from "../model/JobOptions.ts"
 import { timeMax } from "../model/Limits.ts"
 import { type QueueKeys, scheduledId } from "../model/QueueKeys.ts"
 import { textOf } from "../model/QueueRecords.ts"
-import { decodeSchedule, encodeSchedule } from "../model/ScheduleRules.ts"
+import { contentBytesMax, decodeSchedule, encodeSchedule } from "../model/ScheduleRules.ts"
 import { type Input, toCheckedJob, toNewJob } from "./AddJob.ts"
 import { nameProblem, namesOf } from "./OptionChecks.ts"
 import type { QueueClient } from "./QueueClient.ts"
@@ -86,6 +87,9 @@ export const set = Effect.fnUntraced(function*(
   const job = yield* Effect.withTracerEnabled(toNewJob(queue, { ...checked, id: scheduledId(name, timeMax) }), false)
   yield* queue.requireLevel4("schedules")
   const [times, nowMs] = [JSON.stringify(stored), yield* queue.clock.nowMs]
+  const roomBytes = contentBytesMax - Buffer.byteLength(times) - job.ticket.length
+  const tooLong = `the payload of this schedule may have at most ${roomBytes} bytes; store it elsewhere`
+  yield* refuseIf(Buffer.byteLength(checked.payload) > roomBytes ? tooLong : undefined)
   const firstMs = Math.min(timeMax, new CronSchedule.Occurrences(stored).after(nowMs))
   // A program that stores its schedules at each start must not skip a time that is due.
   yield* replace(queue, name, (before) => {

@@ -25,6 +25,23 @@ export interface StepOptions<A> {
   readonly schema?: Schema.Codec<A, unknown> | undefined
 }
 
+/**
+ * The type of a value after it was stored as JSON. For example, a `Date` becomes a `string`.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export type AsJson<A> = A extends { readonly toJSON: () => infer J } ? J
+  : A extends string | number | boolean ? A
+  // The compiler would expand a recursive list without an end.
+  : A extends ReadonlyArray<infer E> ?
+    (number extends A["length"] ? Array<AsJson<E>> : { [K in keyof A]: AsJson<A[K]> })
+  : A extends object ? { [K in keyof A]: AsJson<A[K]> }
+  : A
+
+/** The result of a step that has the options `O`. */
+type ResultOf<A, O> = O extends { readonly schema: object } ? A : AsJson<A>
+
 /** The part of a database's transaction that a step needs. Databases are built on queues. */
 export interface Sealable {
   readonly require: (condition: Txn.Condition) => Effect.Effect<void, unknown>
@@ -45,18 +62,18 @@ export interface Steps {
    * Runs `work` unless an earlier attempt has finished it. An interrupted step runs again with the
    * same `key`, which other systems can use for idempotency.
    */
-  readonly step: <A, E, R>(
+  readonly step: <A, E, R, O extends StepOptions<A> = StepOptions<A>>(
     name: string,
     work: Effect.Effect<A, E, R> | ((step: { readonly key: string }) => Effect.Effect<A, E, R>),
-    options?: StepOptions<A>
-  ) => Effect.Effect<A, E | StepError, R>
+    options?: O & StepOptions<A>
+  ) => Effect.Effect<ResultOf<A, O>, E | StepError, R>
   /** Runs a transaction of a database, which takes effect exactly once. */
-  readonly transaction: <T extends Sealable, A, E, R>(
+  readonly transaction: <T extends Sealable, A, E, R, O extends StepOptions<A> = StepOptions<A>>(
     name: string,
     database: { readonly transaction: (body: (tx: T) => Effect.Effect<void>) => Effect.Effect<void, unknown> },
     body: (tx: T) => Effect.Effect<A, E, R>,
-    options?: StepOptions<A>
-  ) => Effect.Effect<A, E | FailureOf<T> | StepError, R>
+    options?: O & StepOptions<A>
+  ) => Effect.Effect<ResultOf<A, O>, E | FailureOf<T> | StepError, R>
   /** Lets the job leave its worker for some time. That interrupts the work, and uses no attempt. */
   readonly sleep: (name: string, duration: Durations.Input) => Effect.Effect<void, StepError>
   /** Waits in the same way for the message with this name. Has none after `timeout`. */
@@ -108,15 +125,15 @@ const waiting = <A, E>(steps: JobSteps, work: unknown, wait: Effect.Effect<A, E>
 
 /** Call it in the fiber of the work. */
 export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent()): Steps => ({
-  step: (name, work, options = {}) =>
+  step: (name, work, options: object = {}) =>
     checked(
       options,
       ["schema"],
       () =>
         steps().step(name, formatIn(options), (key) =>
           Effect.isEffect(work) ? work : effectOf(isFunction(work) ? work({ key }) : work))
-    ),
-  transaction: (name, database, body, options = {}) =>
+    ) as never,
+  transaction: (name, database, body, options: object = {}) =>
     checked(
       options,
       ["schema"],
@@ -128,7 +145,7 @@ export const stepsOf = (steps: () => JobSteps, fiber: unknown = Fiber.getCurrent
             yield* tx.store(operation)
             // A database passes on the errors and the needs of its body.
           }) as never) as Effect.Effect<void>)
-    ),
+    ) as never,
   sleep: (name, duration) => Effect.suspend(() => waiting(steps(), fiber, steps().sleep(name, duration))),
   waitFor: (name, options = {}) =>
     checked(

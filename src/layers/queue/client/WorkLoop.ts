@@ -191,7 +191,7 @@ const attempt = <A, B, E, R>(
   const fail = (cause: Cause.Cause<unknown>) =>
     worker.isStopping && Cause.hasInterruptsOnly(cause)
       ? Effect.succeed(released)
-      : afterFailure(queue, job.header, options, cause)
+      : afterFailure(queue, job.header, options, cause, begun?.nameOf(cause))
   const conclude = (outer: Exit.Exit<Exit.Exit<B, unknown>>) => {
     if (begun?.suspension !== undefined) return Effect.as(logs?.stored ?? Effect.void, begun.suspension)
     const exit = outer._tag === "Success" ? outer.value : finished

@@ -16,6 +16,8 @@ export interface JobError {
    */
   readonly fields: Readonly<Record<string, unknown>>
   readonly cause?: JobError
+  /** The name of the step that has failed with this error, if any. */
+  readonly step?: string
 }
 
 /**
@@ -31,8 +33,9 @@ export interface AttemptError extends JobError {
 }
 
 /** Returns a line for an error, and one for each cause. Example: `MailError: {"code":552}`. */
-export const errorLines = ({ cause, fields, message, tag }: JobError): ReadonlyArray<string> => {
+export const errorLines = ({ cause, fields, message, step, tag }: JobError): ReadonlyArray<string> => {
   const text = [message, JSON.stringify(fields)].filter((part) => part !== "" && part !== "{}").join(" ")
   const causes = cause === undefined ? [] : errorLines(cause)
-  return [text === "" ? tag : `${tag}: ${text}`, ...causes.map((line, i) => i === 0 ? `caused by ${line}` : line)]
+  const title = step === undefined ? tag : `${tag} in step ${JSON.stringify(step)}`
+  return [text === "" ? title : `${title}: ${text}`, ...causes.map((line, i) => i === 0 ? `caused by ${line}` : line)]
 }

@@ -157,6 +157,8 @@ export interface Row {
   readonly example?: string
   /** Ends the error message for a wrong text. */
   readonly advice?: string
+  /** Other queues take this time as a fraction of something, so numbers up to 1 are refused. */
+  readonly fractionOf?: string
   /** The field that stores the option with the job, unless it has the value `omitted`. */
   readonly field?: keyof StoredOptions
   readonly omitted?: number | string
@@ -249,6 +251,7 @@ export const table: ReadonlyArray<Row> = [{
   type: "duration",
   takers: ["job", "queue", "worker"],
   example: "10 seconds",
+  fractionOf: "the backoff",
   field: "jitterMs",
   text: "Each pause before an attempt is longer by a random time up to this one; default 0",
   hint: "0"

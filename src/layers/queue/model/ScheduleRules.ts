@@ -30,6 +30,9 @@ export interface ScheduleRecord extends Progress {
 export const encodeSchedule = ({ former, header, nextMs, payload, sinceMs, times }: ScheduleRecord): string =>
   [[nextMs, sinceMs, ...former].join(" "), times, header, payload].join("\n")
 
+/** The longest header, times and payload, with which a schedule fits whatever its progress. */
+export const contentBytesMax = valueBytesMax - (2 + formerMax) * `${timeMax} `.length - 2
+
 export const decodeSchedule = (value: Uint8Array): ScheduleRecord => {
   const [progress = "", times = "", header = "", ...payload] = textOf(value).split("\n")
   const [nextMs = 0, sinceMs = 0, ...former] = progress.split(" ", 2 + formerMax).map(Number)

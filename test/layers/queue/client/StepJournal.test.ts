@@ -1,10 +1,17 @@
 /** Steps in a full quota, messages that no wait has accepted, and late news of children. */
 import { assert, describe, it } from "@effect/vitest"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as TestClock from "effect/testing/TestClock"
+import { once } from "node:events"
+import { KeyValueClient } from "../../../../src/layers/kv/KeyValueClient.ts"
 import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
+import * as Queue from "../../../../src/promise/Queue.ts"
+import * as Runner from "../../../../src/promise/Runner.ts"
 import { whileTimePasses as run } from "../../../../src/testing/TestCluster.ts"
 import { inBackground, startQueuesWith } from "../QueueProcesses.ts"
 
@@ -26,6 +33,24 @@ describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
         }), { concurrency: 2 }))
       yield* TestClock.adjust("10 minutes")
       assert.deepStrictEqual(counts, { fetched: 50, done: 50 })
+    }))
+
+  it.effect("aborts the signal of promises if a job leaves while another of its steps runs", () =>
+    Effect.gen(function*() {
+      const { store } = yield* startQueuesWith({ size: 1, quotas: ["queue:jobs=20000"] })
+      const context = Context.add(yield* Effect.context<never>(), KeyValueClient, store)
+      const promises = Runner.make(ManagedRuntime.make(Layer.succeedContext(context)))
+      yield* Effect.addFinalizer(() => run(Effect.promise(() => promises.close())))
+      const [jobs, reasons] = [Queue.make(promises)("jobs"), [] as Array<string>]
+      void jobs.work((isLarge, job) =>
+        isLarge && Promise.all([
+          job.step("slow", () => once(job.signal, "abort").then(() => reasons.push(job.signal.reason.message))),
+          ...["a", "b", "c"].map((name) => job.step(name, () => "x".repeat(15_000)))
+        ])
+      )
+      yield* run(Effect.promise(() => jobs.addMany([{ payload: true }, { payload: false }])))
+      for (let seconds = 0; seconds < 45; seconds++) yield* TestClock.adjust("1 second")
+      assert.deepStrictEqual(reasons, ["the job has left until the store has room"])
     }))
 
   it.effect.each([["workers", {}], ["turns", { group: "all" }]] as const)(

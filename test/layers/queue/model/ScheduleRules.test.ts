@@ -6,6 +6,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { Buffer } from "node:buffer"
 import { valueBytesMax } from "../../../../src/layers/kv/model/Limits.ts"
 import { keysOf } from "../../../../src/layers/queue/model/QueueKeys.ts"
+import { decodeSchedule } from "../../../../src/layers/queue/model/ScheduleRules.ts"
 import { whileTimePasses as run } from "../../../../src/testing/TestCluster.ts"
 import { type ClusterOptions, inBackground, startQueuesWith } from "../QueueProcesses.ts"
 
@@ -103,6 +104,24 @@ describe("a schedule", () => {
       setClock(86_400_000)
       assert.strictEqual(yield* waitingAfter(5000), 1)
     }))
+
+  it.effect(
+    "goes on with the longest payload that it accepts, however often the clock is set back",
+    () =>
+      Effect.gen(function*() {
+        const { jobs, restartWith, setClock, store, waitingAfter } = yield* start()
+        setClock(4000 * 86_400_000)
+        const scheduleWith = (bytes: number) => jobs.schedule("daily", "0 12 * * *", "x".repeat(bytes - 2))
+        const { message } = yield* run(Effect.flip(scheduleWith(valueBytesMax - 200)))
+        yield* run(scheduleWith(Number(/may have at most (\d+) bytes/.exec(message)?.[1])))
+        for (let i = 0; i < 10; i++) yield* Effect.andThen(restartWith(-90 * 86_400_000), TestClock.adjust("6 minutes"))
+        const { items } = yield* run(store.range({ prefix: keys.schedules }))
+        assert.lengthOf(items.flatMap(({ value }) => decodeSchedule(value).former), 16)
+        setClock(86_400_000)
+        assert.strictEqual(yield* waitingAfter(5000), 1)
+      }),
+    { tags: "slow" }
+  )
 
   it.effect("repeats no time after the clock was set back a little", () =>
     Effect.gen(function*() {
