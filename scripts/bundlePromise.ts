@@ -41,6 +41,8 @@ await build({
   checks: { ...checks, ineffectiveDynamicImport: false },
   plugins: [lazyModules, sourceMaps, licenses("promise/licenses.txt")],
   transform: withoutNativeMasks,
+  // The source maps name the modules, so the code needs no comments that do.
+  experimental: { attachDebugInfo: "none" },
   output: {
     dir: dist,
     // The hash keeps a running program from loading a part of a version that was installed later.
