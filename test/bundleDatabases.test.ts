@@ -2,7 +2,7 @@
  * Runs databases in each form of `dist`, also after a program has bundled it again. Only a server
  * with databases may load SQLite.
  *
- * @module-tag slow
+ * @module-tag long/package
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

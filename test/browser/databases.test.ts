@@ -1,7 +1,7 @@
 /**
  * Shows the tables of a database in a browser, and runs statements.
  *
- * @module-tag slow
+ * @module-tag long/tools
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

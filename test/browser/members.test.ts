@@ -1,7 +1,7 @@
 /**
  * Changes the members of a real cluster on the page Members, with the mouse and with the keyboard.
  *
- * @module-tag slow
+ * @module-tag long/tools
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

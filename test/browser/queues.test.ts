@@ -1,7 +1,7 @@
 /**
  * Shows the jobs of a queue in a browser, and changes them.
  *
- * @module-tag slow
+ * @module-tag long/tools
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -1,7 +1,7 @@
 /**
  * Opens the dashboard with a token that is limited to parts of the data.
  *
- * @module-tag slow
+ * @module-tag long/tools
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -64,11 +64,15 @@ export const parts: ReadonlyArray<Part> = [
   },
   {
     name: "upgrades",
-    about: "upgrades from the releases before the latest, and of queues and databases",
+    about: "all tests in which releases meet this version, but one rolling upgrade",
     needs: ["the git history"],
     commands: tagged("long/upgrades")
   },
-  { name: "faults", about: "long runs with faults and load", commands: tagged("long/faults") },
+  {
+    name: "faults",
+    about: "chaos, and other runs of real servers with faults and load",
+    commands: tagged("long/faults")
+  },
   {
     name: "package",
     about: "the types of the package and of the releases, its build, and the oldest Effect",
@@ -76,7 +80,7 @@ export const parts: ReadonlyArray<Part> = [
   },
   {
     name: "tools",
-    about: "Deno, Bun, Prometheus, PostgreSQL, many tabs of a browser, and the tools of the tests",
+    about: "Deno, Bun, Prometheus, PostgreSQL, most pages of the dashboard in a browser, and the tools of the tests",
     needs: ["Deno", "Bun", "promtool", "Chromium"],
     commands: tagged("long/tools")
   }

@@ -1,7 +1,7 @@
 /**
  * Real processes with a database. Each order is a row and a job, and none may be lost or repeated.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -180,7 +180,7 @@ describe("three servers with a database", () => {
   )
 })
 
-describe("a server with a database", { tags: "long/faults" }, () => {
+describe("a server with a database", () => {
   it.live("has its orders after a recovery, and those of a backup after a restore", () =>
     Effect.gen(function*() {
       const { acknowledged, check, cluster, create, orders, root } = yield* start(3)

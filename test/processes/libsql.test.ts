@@ -1,7 +1,7 @@
 /**
  * Three real servers that serve libSQL's protocol.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -2,7 +2,7 @@
  * Gives the same random commands to a plain state machine of the release with feature level 2 and
  * of this version. Below level 3, any difference would let a mixed cluster diverge.
  *
- * @module-tag slow
+ * @module-tag long/upgrades
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -10,7 +10,7 @@ import { type TitanClient, Txn } from "../../src/promise.ts"
 import * as Titan from "../cli/titan.ts"
 import { describeWith } from "../tools/describeWith.ts"
 import { connect, patienceMs, type QueueClient, queueClient } from "./queueClients.ts"
-import { build, current, releases, tagOf, type Version } from "./releases.ts"
+import { build, current, releases, type Version } from "./releases.ts"
 import * as VersionedCluster from "./VersionedCluster.ts"
 
 const withQueues = releases.filter(({ level }) => level > 0)
@@ -224,6 +224,6 @@ describeWith(["the git history"], "job queues in a rolling upgrade", () => {
         // A released program may not store the end of its last job when it closes.
         assert.sameMembers(jobs("ran", ofReleased), [...new Set(jobs("ran", ofReleased))])
         assert.isAtMost(jobs("ran").length - new Set(jobs("ran")).size, released.length)
-      }).pipe(Effect.scoped), { tags: tagOf(release), timeout: 300_000 })
+      }).pipe(Effect.scoped), { tags: "long/upgrades", timeout: 300_000 })
   }
 })

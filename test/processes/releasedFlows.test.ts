@@ -1,7 +1,7 @@
 /**
  * Workers of earlier releases run the children of a flow.
  *
- * @module-tag slow
+ * @module-tag long/upgrades
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -1,7 +1,7 @@
 /**
  * Earlier releases share jobs that have a trace, the details of their errors, steps or a schedule.
  *
- * @module-tag slow
+ * @module-tag long/upgrades
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -2,7 +2,7 @@
  * Upgrades clusters and data directories from the release without feature levels, and tests what
  * only that upgrade has: watches and the history begin with it.
  *
- * @module-tag slow
+ * @module-tag long/upgrades
  */
 import { assert, it } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -155,7 +155,7 @@ describeWith(["the git history"], "three servers that are upgraded one by one", 
         const [changed] = (yield* store.range({ key: "old" })).items
         assert.deepInclude(changed, { createRevision: revision, version: 3 })
       }).pipe(Effect.scoped),
-    { tags: "long/upgrades", timeout: 180_000 }
+    { timeout: 180_000 }
   )
 })
 

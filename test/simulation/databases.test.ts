@@ -8,7 +8,7 @@ import { deposing, withDatabases } from "./databases.ts"
 /** The first six reach all situations. The others run only if the code has changed that. */
 const seeds = [15, 26, 61, 4, 13, ...Array.from({ length: 60 }, (_, i) => 100 + i)]
 
-describe("simulated clusters with a database", { tags: "slow", timeout: 600_000 }, () => {
+describe("simulated clusters with a database", { tags: "long/seeds", timeout: 600_000 }, () => {
   it("agree with one plain SQLite, in every situation of their coverage", () =>
     withDatabases((clients, coverage) => {
       const missing = () => Object.entries(coverage).flatMap(([name, count]) => count === 0 ? [name] : [])

@@ -4,8 +4,6 @@
  * says what kind of run it was.
  */
 export const keptSeeds: ReadonlyArray<{ readonly seed: number; readonly why: string }> = [
-  { seed: 1, why: "a sample: the first" },
-  { seed: 2, why: "a sample" },
   { seed: 42, why: "a sample with transactions, leases and watches" },
   { seed: 385, why: "a late denial of a request from an older term took back a vote that had been granted" },
   { seed: 76, why: "The log of a new cluster moved to its first index while its leader handed over (rule M7)." },

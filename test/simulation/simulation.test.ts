@@ -59,15 +59,15 @@ describe("a run", () => {
     assert.strictEqual(Simulation.shrink(report, workload), report)
   })
 
-  it("is exactly the same for the same seed", { tags: "slow" }, () => {
-    for (const seed of [2, 3, 42]) {
+  for (const seed of [2, 3, 42]) {
+    it(`is exactly the same for the same seed: ${seed}`, { tags: seed === 42 ? "slow" : "long/seeds" }, () => {
       const [one, other] = [traced(seed), traced(seed)]
       assert.isAbove(one.trace.length, 500)
       assert.deepEqual(one.trace, other.trace)
       assert.strictEqual(one.history, other.history)
       assert.deepEqual(one.counts, other.counts)
-    }
-  })
+    })
+  }
 
   it("differs for another seed, even with the same plan", () => {
     const plan = Swarm.plan(3)
