@@ -1,9 +1,8 @@
 /**
  * Knows the locks and leases of a job's work. A step never returns once its job has left the
  * worker, so the work around it would keep them for ever. Steps refuse to begin under one. Work can
- * also reach a step in other ways, so an abandoned step fails if a lock stays held for long.
+ * also await a step that has begun elsewhere, so a job stays in its worker while it holds one.
  */
-import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { AsyncLocalStorage } from "node:async_hooks"
@@ -18,6 +17,8 @@ export interface Part {
   readonly run?: JobLocks
   /** The steps of the job, if this part runs in one of them. */
   readonly within?: JobSteps | undefined
+  /** True in work that outlasts the job, such as an election. */
+  readonly isLasting?: boolean
   readonly held: Set<Release>
 }
 
@@ -25,17 +26,19 @@ const current = new AsyncLocalStorage<Part>()
 
 export const currentPart = (): Part | undefined => current.getStore()
 
-/** A lock beside an abandoned step has this time to end by itself. */
-const patienceMs = 30_000
+/** A lock beside a wait causes a warning after this time. */
+const quietMs = 30_000
 
-/** The locks and leases that one run of a job holds outside of its steps. */
+/** The locks and leases that one run of a job holds. */
 export class JobLocks {
-  readonly #context: Context.Context<never>
+  readonly #fork: (effect: Effect.Effect<void>) => unknown
   readonly #held = new Set<Release>()
-  readonly #abandoned: Array<() => void> = []
+  #warning: Effect.Effect<void>
+  #isWaiting = false
 
-  constructor(context: Context.Context<never>) {
-    this.#context = context
+  constructor(fork: (effect: Effect.Effect<void>) => unknown, warning: Effect.Effect<void>) {
+    this.#fork = fork
+    this.#warning = warning
   }
 
   /** Runs the work of the job or of a step, which holds no lock yet. */
@@ -44,61 +47,80 @@ export class JobLocks {
   }
 
   add(release: Release): void {
+    for (const one of this.#held) if (one.isOpen()) this.#held.delete(one)
     this.#held.add(release)
-    for (const fail of this.#abandoned) this.#watch(release, fail)
+    if (this.#isWaiting) this.#watch(release)
   }
 
-  delete(release: Release): void {
-    this.#held.delete(release)
+  /** Notes that the job only waits, or that a step won't return. True if it holds a lock. */
+  readonly noteWait = (): boolean => {
+    if (!this.#isWaiting) { for (const release of this.#held) this.#watch(release) }
+    this.#isWaiting = true
+    return [...this.#held].some((release) => !release.isOpen())
   }
 
-  /** Calls `fail` if a lock of the job, or of the step's caller, seems to wait for the step. */
-  abandon(caller: Part | undefined, fail: () => void): void {
-    this.#abandoned.push(fail)
-    for (const release of [...this.#held, ...caller?.held ?? []]) this.#watch(release, fail)
-  }
-
-  #watch(release: Release, fail: () => void): void {
-    Effect.runForkWith(this.#context)(
-      Effect.timeoutOrElse(release.await, { duration: patienceMs, orElse: () => Effect.sync(fail) })
-    )
+  #watch(release: Release): void {
+    const warnOnce = (): Effect.Effect<void> => {
+      const warning = this.#warning
+      this.#warning = Effect.void
+      return warning
+    }
+    this.#fork(Effect.timeoutOrElse(release.await, { duration: quietMs, orElse: warnOnce }))
   }
 }
 
-/** Counts a lock or lease for a part. Returns the function that ends it. */
-const count = ({ held, run, within }: Part): () => void => {
+/** Counts a lock or lease for a part's job. A step ends its own, unless it `mayOutlastStep`. */
+const count = ({ isLasting, run, within }: Part, mayOutlastStep: boolean): Release => {
   const release = Latch.makeUnsafe()
-  held.add(release)
-  if (within === undefined) run?.add(release)
-  return () => {
+  if (isLasting !== true && (within === undefined || mayOutlastStep)) run?.add(release)
+  return release
+}
+
+/** Counts work such as a lock from its request on, because the job must not leave meanwhile. */
+export const requesting = <A>(begin: () => Promise<A>): Promise<A> => {
+  const part = current.getStore()
+  if (part === undefined) return begin()
+  const [ended, release] = [begin(), count(part, false)]
+  void Promise.allSettled([ended]).then(() => release.openUnsafe())
+  return ended
+}
+
+/** Begins work without an end of its own, which keeps no job in its worker. */
+export const lasting = <A>(begin: () => A): A =>
+  current.run({ ...current.getStore(), isLasting: true, held: new Set() }, begin)
+
+/** Runs the work of a lock as a part of its own, because steps beside it are safe. */
+export const holding = async <A>(work: () => Promise<A> | A): Promise<A> => {
+  const release = Latch.makeUnsafe()
+  const held = new Set([release])
+  try {
+    return await current.run({ ...current.getStore(), held }, work)
+  } finally {
     held.delete(release)
-    run?.delete(release)
     release.openUnsafe()
   }
 }
 
-/** Counts a lock or lease for the caller's part, until it is released or lost. */
+/**
+ * Counts a lock or lease for the caller's part, until it is released or lost. A step may leave a
+ * lease to the program, but a lock that it keeps would block the next run of its job.
+ */
 export const counted = async <H extends { readonly signal: AbortSignal; readonly release: () => Promise<void> }>(
+  kind: "lock" | "lease",
   taking: Promise<H>
 ): Promise<H> => {
   const [part, taken] = [current.getStore(), await taking]
   if (part === undefined) return taken
-  const end = count(part)
+  const latch = count(part, kind === "lock")
+  part.held.add(latch)
+  const end = (): void => {
+    part.held.delete(latch)
+    latch.openUnsafe()
+  }
   taken.signal.addEventListener("abort", end)
   const release = (): Promise<void> => {
     end()
     return taken.release()
   }
   return { ...taken, release, [Symbol.asyncDispose]: release }
-}
-
-/** Runs the work of a lock as a part of its own, because steps beside it are safe. */
-export const holding = async <A>(work: () => Promise<A> | A): Promise<A> => {
-  const part: Part = { ...current.getStore(), held: new Set() }
-  const end = count(part)
-  try {
-    return await current.run(part, work)
-  } finally {
-    end()
-  }
 }

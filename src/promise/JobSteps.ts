@@ -65,6 +65,9 @@ const contextOfStep = ({ locks, steps }: Attempt) => locks.enter(AsyncLocalStora
 
 const lockAdvice = "holds a lock or lease; take and release it inside a step"
 
+export const lockWarning = (steps: () => JobSteps): Effect.Effect<void> =>
+  Effect.suspend(() => Effect.logWarning(`${steps().title} has begun a wait, but its work still ${lockAdvice}`))
+
 /** Runs a step. No step begins after an abort, and none returns after the job has left to wait. */
 const run = <A>({ context, locks, signal, steps }: Attempt, step: Effect.Effect<A, unknown>): Promise<A> => {
   const [caller, fork] = [currentPart(), Effect.runForkWith(context)]
@@ -74,23 +77,21 @@ const run = <A>({ context, locks, signal, steps }: Attempt, step: Effect.Effect<
       if (isOver) queueMicrotask(() => void result.catch(() => {}))
       fail(error)
     }
-    const unwind = (): void => {
-      const message = `${steps().title} has left its worker, but its work still ${lockAdvice}`
-      fork(Effect.logWarning(message))
-      reject(new Unrecoverable(message), true)
-    }
     if (signal.aborted) return reject(signal.reason)
     if (caller?.run === locks && caller.held.size > 0) {
-      return reject(new Unrecoverable(`a job can't begin a step or a wait while it ${lockAdvice}`))
+      return reject(new Unrecoverable(`a job can't begin a step or a wait while it ${lockAdvice}`), true)
     }
+    // The caller's lock may be this job's, but taken in the context of another one.
+    for (const release of caller?.held ?? []) locks.add(release)
+    steps().mustStay = locks.noteWait
     if (steps().suspension !== undefined) fork(steps().wentOn)
     fork(Effect.provideService(step, Within, caller?.within)).addObserver((exit) => {
-      if (steps().suspension !== undefined) locks.abandon(caller, unwind)
+      if (steps().suspension !== undefined) locks.noteWait()
       else if (Exit.isSuccess(exit)) resolve(exit.value)
       else if (!Cause.hasInterruptsOnly(exit.cause)) reject(forCaller(Cause.squash(exit.cause)))
       else if (signal.aborted) reject(signal.reason)
       // The work has ended without this step, such as the loser of a race.
-      else locks.abandon(caller, unwind)
+      else locks.noteWait()
     })
   })
   return result

@@ -230,7 +230,7 @@ export const make = (promises: Promises): PromiseLocks => {
     )
   return {
     lock,
-    acquire: (name, options) => JobLocks.counted(acquiring(lock)(name, options)),
+    acquire: (name, options) => JobLocks.counted("lock", acquiring(lock)(name, options)),
     tryLock: (name, given, options) =>
       work({ kind: "lock", name }, (store, others, signal) =>
         Effect.map(

@@ -18,7 +18,7 @@ import * as KnownOptions from "../services/KnownOptions.ts"
 import * as EffectServices from "./EffectServices.ts"
 import { withCaller } from "./Errors.ts"
 import { JobLocks } from "./JobLocks.ts"
-import { type Steps, stepsOf } from "./JobSteps.ts"
+import { lockWarning, type Steps, stepsOf } from "./JobSteps.ts"
 import { type Abortable, onlySignal, type Promises, timeLimitReached } from "./Runner.ts"
 import { noticingEnd } from "./RunningWork.ts"
 import { formatOf, type Given } from "./TypedValues.ts"
@@ -217,7 +217,7 @@ const attempting = <A, B>(
       if (isPostponed) controller.abort(new DOMException("the job has left until the store has room", "AbortError"))
       return { afterwards: isPostponed ? Effect.void : wentOn }
     })
-    const locks = new JobLocks(context)
+    const locks = new JobLocks(Effect.runForkWith(context), lockWarning(steps))
     const begin = (given: RunningJob, mayBeCut: () => boolean) =>
       perform(payload, Object.assign(given, stepsOf({ context, locks, mayBeCut, signal: controller.signal, steps })))
     const work = () => locks.enter(() => noticingEnd(running, begin, finish))

@@ -8,6 +8,7 @@ import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { Closed, forCaller } from "./Errors.ts"
+import * as JobLocks from "./JobLocks.ts"
 
 /** Describes work for the log of `close`. */
 export interface Work {
@@ -63,7 +64,8 @@ export class RunningWork {
     if (given?.aborted === true) onAbort()
     given?.addEventListener("abort", onAbort)
     const signal = AbortSignal.any([this.#ending.signal, controller.signal])
-    const ended = this.#inside.run(true, () => begin(signal, request))
+    const enter = (): Promise<A> => this.#inside.run(true, () => begin(signal, request))
+    const ended = work.isLasting === true ? JobLocks.lasting(enter) : JobLocks.requesting(enter)
     this.#running.set(ended, work)
     return ended.finally(() => {
       this.#running.delete(ended)

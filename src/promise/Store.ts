@@ -142,7 +142,7 @@ export const make = ({ follow, hold, iterate, run }: Requests): PromiseStore => 
   watch: (keys, options) => follow((store, others, from) => store.watch(keys, WatchStart.from(from, others)), options),
   watchRevisions: (keys, options) =>
     follow((store, others, from) => store.watchRevisions(keys, WatchStart.from(from, others)), options),
-  lease: (options) => JobLocks.counted(run((store, others) => hold(store.lease(others ?? options)), options)),
+  lease: (options) => JobLocks.counted("lease", run((store, others) => hold(store.lease(others ?? options)), options)),
   leases: {
     grant: (options) => run(({ leases }, others) => leases.grant(others ?? options), options),
     keepAlive: (lease, options) =>

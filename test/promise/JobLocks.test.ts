@@ -1,7 +1,9 @@
 /** Jobs with steps that hold locks. */
 import { AsyncLocalStorage } from "node:async_hooks"
+import { once } from "node:events"
 import { assert, describe, it } from "vitest"
-import { start } from "./jobCluster.ts"
+import type { Steps } from "../../src/promise.ts"
+import { start, startWithWarnings } from "./jobCluster.ts"
 
 type Titan = Awaited<ReturnType<typeof start>>["titan"]
 
@@ -53,59 +55,60 @@ describe("a job that holds a lock", () => {
     ]])
   })
 
-  type Locking = (titan: Titan, wait: () => Promise<void>) => Promise<unknown>
+  type Locking = (titan: Titan, wait: () => Promise<void>, job: Steps) => Promise<unknown>
   const outside = AsyncLocalStorage.snapshot()
   const waysToWait: Record<string, Locking> = {
     "awaits an earlier wait under the lock": (titan, wait) => {
       const waiting = wait()
       return titan.lock("account", () => waiting)
     },
-    "gets the lock after it has left": async (titan, wait) => {
-      const waiting = wait()
-      await titan.clock.sleep(5000)
-      return titan.lock("account", () => waiting)
-    },
     "keeps the lock beyond an outer one": async (titan, wait) => {
       const { release } = await titan.lock("outer", () => titan.acquire("account"))
+      return wait().finally(release)
+    },
+    "keeps the lock beyond a step": async (titan, wait, job) => {
+      let release = async () => {}
+      await job.step("take", async () => void ({ release } = await titan.acquire("account")))
       return wait().finally(release)
     },
     "takes the lock without its asynchronous context": (titan, wait) => outside(() => titan.lock("account", wait))
   }
 
-  it.each(Object.entries(waysToWait))("releases it, warns and completes if it %s", async (_, way) => {
-    const lines: Array<unknown> = []
-    const { advance, jobs, titan } = await start({ logLevel: "warn", log: (line) => lines.push(line) })
-    void jobs.work((_, job) => way(titan, () => job.sleep("settle", "1 minute")))
+  it.each(Object.entries(waysToWait))("stays, warns once and releases it at the end if it %s", async (_, way) => {
+    const { advance, jobs, seen, titan, warnings } = await startWithWarnings()
+    void jobs.work((_, job) => {
+      seen.push("run")
+      return way(titan, () => job.sleep("settle", "2 minutes"), job)
+    })
     await jobs.add(1, { id: "a", attempts: 1 })
     await advance("3 minutes")
-    assert.deepStrictEqual([(await jobs.get("a"))?.state, (await titan.lockStatus("account")).holders], [
-      "completed",
-      []
-    ])
-    assert.include(JSON.stringify(lines), "has left its worker, but its work still holds a lock or lease")
+    const { holders } = await titan.lockStatus("account")
+    assert.deepStrictEqual([(await jobs.get("a"))?.state, holders, seen], ["completed", [], ["run"]])
+    assert.lengthOf(warnings, 1)
+    assert.include(warnings[0], "has begun a wait, but its work still holds a lock or lease")
   })
 
-  it("releases it if the wait under it has lost a race", async () => {
-    const { advance, jobs, titan } = await start()
+  it("warns if it awaits the loser of a race under the lock", async () => {
+    const { advance, jobs, titan, warnings } = await startWithWarnings()
     void jobs.work((_, job) => {
       const reply = job.waitFor("reply")
       return Promise.race([titan.lock("account", () => reply), job.step("quick", () => titan.clock.sleep(500))])
     })
     await jobs.add(1)
     await advance("1 minute")
-    assert.deepStrictEqual((await titan.lockStatus("account")).holders, [])
+    assert.include(warnings[0], "has begun a wait, but its work still holds a lock or lease")
   })
 
-  it("gets no error in a wait beside a short lock, or after a step whose lease lasts", async () => {
-    const { advance, jobs, seen, titan } = await start()
+  it("leaves at the release, although a step's lease and an election go on", async () => {
+    const { advance, jobs, titan, warnings } = await startWithWarnings()
     void jobs.work(async (_, job) => {
+      void titan.elect("boss", ({ signal }) => titan.lock("desk", () => once(signal, "abort")))
       await job.step("register", async () => (await titan.lease({ ttl: "1 minute" })).id)
-      await Promise.all([titan.lock("account", () => titan.clock.sleep("20 seconds")), job.sleep("nap", "2 minutes")])
-        .catch((error) => seen.push(error))
+      await Promise.all([titan.lock("account", () => titan.clock.sleep("20 seconds")), job.waitFor("reply")])
     })
     await jobs.add(1, { id: "a" })
-    await advance("3 minutes")
-    assert.deepStrictEqual([(await jobs.get("a"))?.state, seen], ["completed", []])
+    const stateAfter = (ms: number) => advance(ms).then(async () => (await jobs.get("a"))?.state)
+    assert.deepStrictEqual([await stateAfter(15_000), await stateAfter(45_000), warnings], ["running", "delayed", []])
   })
 
   it("can run a step of another job, and a worker", async () => {

@@ -1,7 +1,7 @@
 /** The steps of jobs, with promises and in simulated time. */
 import { assert, describe, expectTypeOf, it } from "vitest"
 import { errorLines } from "../../src/layers/queue/model/AttemptErrors.ts"
-import { failure, start } from "./jobCluster.ts"
+import { failure, start, startWithWarnings } from "./jobCluster.ts"
 
 describe("a step", () => {
   it("does not run again after it has finished, and keeps its key until then", async () => {
@@ -45,27 +45,27 @@ describe("a step", () => {
     const results = [false, true].map((one) => failure(jobs.run(one, { id: `${one}`, attempts: 1 })))
     await advance("1 second")
     assert.deepStrictEqual(await Promise.all(results), [
-      "JobFailed: job \"false\" of queue \"jobs\" has failed in step \"charge\" after 1 attempt: Error: declined",
+      "JobFailed: job \"false\" of queue \"jobs\" has failed in step \"pay\" after 1 attempt: Error: declined",
       "JobFailed: job \"true\" of queue \"jobs\" has failed after 1 attempt: Error: unpaid"
     ])
     assert.deepStrictEqual((await jobs.get("false"))?.errors?.flatMap(errorLines), [
-      "Error in step \"charge\": declined"
+      "Error in step \"pay\": declined"
     ])
   })
 
   it("causes a warning if it has failed and the work goes on to wait", async () => {
-    const lines: Array<unknown> = []
-    const { advance, jobs } = await start({ logLevel: "warn", log: (line) => lines.push(line) })
+    const { advance, jobs, warnings } = await startWithWarnings()
     void jobs.work(async (_, job) => {
       const decline = () => Promise.reject(new Error("declined"))
       await job.step("repeated", decline).catch(() => job.step("repeated", () => 1))
+      await job.step("outer", () => job.step("inner", decline).catch(() => {}))
       await job.step("skipped", decline).catch(() => {})
       await job.waitFor("shipped")
     })
     await jobs.add(1, { id: "a" })
     await advance("1 minute")
-    assert.lengthOf(lines, 1)
-    assert.match(JSON.stringify(lines), /skipped.* has failed, and runs again after the wait/)
+    assert.lengthOf(warnings, 1)
+    assert.match(warnings.join(), /skipped.* has failed, and runs again after the wait/)
   })
 
   it("returns the JSON of its result in the first run too, and has that type", async () => {

@@ -16,5 +16,10 @@ export const start = async (options: Parameters<typeof serveInMemory>[0] = {}) =
   return { titan, jobs: titan.queue("jobs"), advance: titan.clock.advance, leftKeys, seen: [] as Array<unknown> }
 }
 
+export const startWithWarnings = async () => {
+  const warnings: Array<string> = []
+  return { ...await start({ logLevel: "warn", log: (line) => warnings.push(JSON.stringify(line)) }), warnings }
+}
+
 export const failure = (promise: Promise<unknown>): Promise<string> =>
   promise.then(() => "no error", (error: Error) => `${error.name}: ${error.message}`)

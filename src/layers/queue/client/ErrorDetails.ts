@@ -132,7 +132,8 @@ export const detailsOf = (cause: Cause.Cause<unknown>, step?: string): JobError 
 /** Returns an error as text, with its stack. Its fields stand in for an empty message. */
 export const errorText = (cause: Cause.Cause<unknown>, details: JobError = detailsOf(cause)): string =>
   orElse(() => {
-    const [text, [line]] = [Cause.pretty(cause), errorLines(details)]
+    const { step: _, ...error } = details
+    const [text, [line]] = [Cause.pretty(cause), errorLines(error)]
     const hasOnlyFields = details.message === "" && Object.keys(details.fields).length > 0
     return (hasOnlyFields ? text.replace(/^\S+: (?=\n|$)/, () => line ?? "") : text).slice(0, errorMax).toWellFormed()
   }, "the attempt has failed with an error that throws when it is read; check its message and its toString")

@@ -156,7 +156,7 @@ export class JobLost extends Schema.TaggedError<JobLost>()("JobLost", { queue: S
   override get message(): string {
     return `this worker has lost ${
       named(this)
-    }, because its ttl has passed or the job was cancelled or deleted; stop the work, whose result would be ignored`
+    }, because the job was cancelled or deleted, or the worker's ttl has passed; stop the work, whose result would be ignored`
   }
 }
 

@@ -74,7 +74,7 @@ export class JobSteps {
   readonly #isOver: Latch.Latch
   /** The ends of the steps that are under way, by `KIND/NAME`. */
   readonly #pending = new Map<string, Latch.Latch>()
-  /** The errors of the steps that have failed and not begun again, the innermost first. */
+  /** The errors of the outermost steps that have failed, and have not begun again. */
   readonly #failed = new Map<string, unknown>()
   /** Counts the beginnings and ends of steps. */
   #events = 0
@@ -85,6 +85,8 @@ export class JobSteps {
   suspension: Outcome | undefined
   /** True if the job has left because the store has no room for a step. */
   isPostponed = false
+  /** Called when the job would leave to wait. Returns true if it must stay in its worker. */
+  mustStay = (): boolean => false
   /** True once two steps were under way together. */
   hasOverlap = false
   /** When the job has left, until its work has gone on. */
@@ -113,7 +115,7 @@ export class JobSteps {
 
   /** Returns the name of the step that has failed with this cause. */
   nameOf(cause: Cause.Cause<unknown>): string | undefined {
-    return [...this.#failed].find(([, error]) => error === Cause.squash(cause))?.[0]
+    return [...this.#failed].findLast(([, error]) => error === Cause.squash(cause))?.[0]
   }
 
   /** Interrupts the waits, and steps that begin later. Running ones have `limitMs` to be stored. */
@@ -123,10 +125,10 @@ export class JobSteps {
     return this.#pending.size === 0 ? Effect.void : Effect.timeoutOption(ended, limitMs)
   }
 
-  #problemOf(kind: Kind, name: string, within: JobSteps | undefined): string | undefined {
+  #problemOf(kind: Kind, name: string, isNested: boolean): string | undefined {
     const problem = nameProblem("a step", name)
     if (problem !== undefined) return problem
-    if (within === this && kind !== "step" && kind !== "transaction") {
+    if (isNested && kind !== "step" && kind !== "transaction") {
       return `a job can't wait inside a step; move ${JSON.stringify(name)} out of it`
     }
     if (this.#names.has(name)) {
@@ -143,7 +145,8 @@ export class JobSteps {
   #call<A, E, R>(kind: Kind, name: string, run: (began: number) => Effect.Effect<A, E, R>) {
     return Effect.withFiber((fiber): Effect.Effect<A, E | StepError, R> => {
       if (this.#isOver.isOpen() || this.#job.isLost === true) return Effect.interrupt
-      const problem = this.#problemOf(kind, name, fiber.getRef(Within))
+      const isNested = fiber.getRef(Within) === this
+      const problem = this.#problemOf(kind, name, isNested)
       if (problem !== undefined) return Effect.fail(new Unrecoverable(problem))
       this.#names.add(name)
       this.#failed.delete(name)
@@ -163,7 +166,7 @@ export class JobSteps {
           if (Exit.isSuccess(exit)) return
           // The work may try a failed step again.
           this.#names.delete(name)
-          if (!Cause.hasInterruptsOnly(exit.cause)) this.#failed.set(name, Cause.squash(exit.cause))
+          if (!isNested && !Cause.hasInterruptsOnly(exit.cause)) this.#failed.set(name, Cause.squash(exit.cause))
         }))
     })
   }
@@ -241,7 +244,7 @@ export class JobSteps {
         // The servers would wake the job at once if any of its waits is about to end.
         const isLong = [...this.#waits].every(({ dueMs }) => dueMs - nowMs > briefWaitMs)
         const mayLeave = this.#queue.clock.elapsedMs - this.#job.sinceMs >= this.#stayMs
-        if (isIdle && isLong && mayLeave) {
+        if (isIdle && isLong && mayLeave && !this.mustStay()) {
           return yield* Effect.ensuring(this.suspend([...this.#waits]), this.#warnOfFailures)
         }
         quietSince = this.#events

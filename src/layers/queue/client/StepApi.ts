@@ -31,16 +31,20 @@ export interface StepOptions<A> {
  * @category models
  * @since 0.2.0
  */
-export type AsJson<A> = A extends { readonly toJSON: () => infer J } ? J
+export type AsJson<A> = A extends { readonly toJSON: (key: never) => infer J } ? (J extends A ? J : AsJson<J>)
   : A extends string | number | boolean ? A
-  // The compiler would expand a recursive list without an end.
-  : A extends ReadonlyArray<infer E> ?
-    (number extends A["length"] ? Array<AsJson<E>> : { [K in keyof A]: AsJson<A[K]> })
+  : A extends readonly [unknown, ...Array<unknown>] ? { [K in keyof A]: AsJson<A[K]> }
+  // The compiler would expand a recursive list without an end, if it were mapped like the others.
+  : A extends ReadonlyArray<infer E> ? Array<AsJson<E>>
   : A extends object ? { [K in keyof A]: AsJson<A[K]> }
   : A
 
+interface NoSchema {
+  readonly schema?: undefined
+}
+
 /** The result of a step that has the options `O`. */
-type ResultOf<A, O> = O extends { readonly schema: object } ? A : AsJson<A>
+type ResultOf<A, O> = O extends { readonly schema: object } ? A : O extends NoSchema ? AsJson<A> : A | AsJson<A>
 
 /** The part of a database's transaction that a step needs. Databases are built on queues. */
 export interface Sealable {
@@ -62,13 +66,13 @@ export interface Steps {
    * Runs `work` unless an earlier attempt has finished it. An interrupted step runs again with the
    * same `key`, which other systems can use for idempotency.
    */
-  readonly step: <A, E, R, O extends StepOptions<A> = StepOptions<A>>(
+  readonly step: <A, E, R, O extends StepOptions<A> = NoSchema>(
     name: string,
     work: Effect.Effect<A, E, R> | ((step: { readonly key: string }) => Effect.Effect<A, E, R>),
     options?: O & StepOptions<A>
   ) => Effect.Effect<ResultOf<A, O>, E | StepError, R>
   /** Runs a transaction of a database, which takes effect exactly once. */
-  readonly transaction: <T extends Sealable, A, E, R, O extends StepOptions<A> = StepOptions<A>>(
+  readonly transaction: <T extends Sealable, A, E, R, O extends StepOptions<A> = NoSchema>(
     name: string,
     database: { readonly transaction: (body: (tx: T) => Effect.Effect<void>) => Effect.Effect<void, unknown> },
     body: (tx: T) => Effect.Effect<A, E, R>,
