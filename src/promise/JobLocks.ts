@@ -32,9 +32,12 @@ const quietMs = 30_000
 /** The locks and leases that one run of a job holds. */
 export class JobLocks {
   readonly #fork: (effect: Effect.Effect<void>) => unknown
-  readonly #held = new Set<Release>()
+  /** Whether each keeps the job in its worker. The others only cause the warning. */
+  readonly #held = new Map<Release, boolean>()
+  /** Those that keep the job now. Later ones don't: a limiter may run other jobs in its context. */
+  #keeping: ReadonlyArray<Release> | undefined
   #warning: Effect.Effect<void>
-  #isWaiting = false
+  #isOver = false
 
   constructor(fork: (effect: Effect.Effect<void>) => unknown, warning: Effect.Effect<void>) {
     this.#fork = fork
@@ -46,17 +49,32 @@ export class JobLocks {
     return current.run({ run: this, within, held: new Set() }, work)
   }
 
-  add(release: Release): void {
-    for (const one of this.#held) if (one.isOpen()) this.#held.delete(one)
-    this.#held.add(release)
-    if (this.#isWaiting) this.#watch(release)
+  add(release: Release, keepsJob: boolean): void {
+    this.#held.set(release, keepsJob)
+    if (this.#isOver) this.#watch(release)
   }
 
-  /** Notes that the job only waits, or that a step won't return. True if it holds a lock. */
-  readonly noteWait = (): boolean => {
-    if (!this.#isWaiting) { for (const release of this.#held) this.#watch(release) }
-    this.#isWaiting = true
-    return [...this.#held].some((release) => !release.isOpen())
+  delete(release: Release): void {
+    this.#held.delete(release)
+  }
+
+  /** The lock of a step's caller may be this job's, but taken in the context of another one. */
+  beginStep(caller: Part | undefined): void {
+    for (const release of caller?.held ?? []) this.add(release, true)
+    this.#keeping = undefined
+  }
+
+  /** Called while the job only waits. Returns true if it must stay in its worker. */
+  readonly mustStay = (): boolean => {
+    if (this.#keeping === undefined) { for (const release of this.#held.keys()) this.#watch(release) }
+    this.#keeping ??= [...this.#held].flatMap(([release, keepsJob]) => keepsJob ? [release] : [])
+    return this.#keeping.some((release) => !release.isOpen())
+  }
+
+  /** Notes that a step will never return. */
+  abandonStep(): void {
+    if (!this.#isOver) { for (const release of this.#held.keys()) this.#watch(release) }
+    this.#isOver = true
   }
 
   #watch(release: Release): void {
@@ -69,19 +87,22 @@ export class JobLocks {
   }
 }
 
-/** Counts a lock or lease for a part's job. A step ends its own, unless it `mayOutlastStep`. */
-const count = ({ isLasting, run, within }: Part, mayOutlastStep: boolean): Release => {
+/** Counts a lock or lease for a part's job. In a step, only one that `mayOutlastStep` counts. */
+const count = ({ held, isLasting, run, within }: Part, mayOutlastStep: boolean) => {
   const release = Latch.makeUnsafe()
-  if (isLasting !== true && (within === undefined || mayOutlastStep)) run?.add(release)
-  return release
+  if (isLasting !== true && (within === undefined || mayOutlastStep)) run?.add(release, within === undefined)
+  const end = (): void => {
+    held.delete(release)
+    run?.delete(release)
+    release.openUnsafe()
+  }
+  return { end, release }
 }
 
-/** Counts work such as a lock from its request on, because the job must not leave meanwhile. */
+/** Counts a lock from its request on, because the job must not leave meanwhile. */
 export const requesting = <A>(begin: () => Promise<A>): Promise<A> => {
-  const part = current.getStore()
-  if (part === undefined) return begin()
-  const [ended, release] = [begin(), count(part, false)]
-  void Promise.allSettled([ended]).then(() => release.openUnsafe())
+  const [part, ended] = [current.getStore(), begin()]
+  if (part !== undefined) void Promise.allSettled([ended]).then(count(part, false).end)
   return ended
 }
 
@@ -111,12 +132,8 @@ export const counted = async <H extends { readonly signal: AbortSignal; readonly
 ): Promise<H> => {
   const [part, taken] = [current.getStore(), await taking]
   if (part === undefined) return taken
-  const latch = count(part, kind === "lock")
+  const { end, release: latch } = count(part, kind === "lock")
   part.held.add(latch)
-  const end = (): void => {
-    part.held.delete(latch)
-    latch.openUnsafe()
-  }
   taken.signal.addEventListener("abort", end)
   const release = (): Promise<void> => {
     end()

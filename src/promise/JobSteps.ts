@@ -81,17 +81,16 @@ const run = <A>({ context, locks, signal, steps }: Attempt, step: Effect.Effect<
     if (caller?.run === locks && caller.held.size > 0) {
       return reject(new Unrecoverable(`a job can't begin a step or a wait while it ${lockAdvice}`), true)
     }
-    // The caller's lock may be this job's, but taken in the context of another one.
-    for (const release of caller?.held ?? []) locks.add(release)
-    steps().mustStay = locks.noteWait
+    locks.beginStep(caller)
+    steps().mustStay = locks.mustStay
     if (steps().suspension !== undefined) fork(steps().wentOn)
     fork(Effect.provideService(step, Within, caller?.within)).addObserver((exit) => {
-      if (steps().suspension !== undefined) locks.noteWait()
+      if (steps().suspension !== undefined) locks.abandonStep()
       else if (Exit.isSuccess(exit)) resolve(exit.value)
       else if (!Cause.hasInterruptsOnly(exit.cause)) reject(forCaller(Cause.squash(exit.cause)))
       else if (signal.aborted) reject(signal.reason)
       // The work has ended without this step, such as the loser of a race.
-      else locks.noteWait()
+      else locks.abandonStep()
     })
   })
   return result

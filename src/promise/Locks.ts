@@ -224,7 +224,7 @@ export const make = (promises: Promises): PromiseLocks => {
   const during = <A>(given: Work<A>, signal: AbortSignal) => (held: Held) => running(held, given, promises, signal)
   const lock: PromiseLocks["lock"] = (name, given, options) =>
     work(
-      { kind: "lock", name },
+      { kind: "lock", name, isLock: true },
       (store, others, signal) => withWork(store, given)(Lock.withLock(name, during(given, signal), others)),
       options
     )
@@ -232,7 +232,7 @@ export const make = (promises: Promises): PromiseLocks => {
     lock,
     acquire: (name, options) => JobLocks.counted("lock", acquiring(lock)(name, options)),
     tryLock: (name, given, options) =>
-      work({ kind: "lock", name }, (store, others, signal) =>
+      work({ kind: "lock", name, isLock: true }, (store, others, signal) =>
         Effect.map(
           withWork(store, given)(Lock.tryLock(name, during(given, signal), others)),
           Option.match({
@@ -242,7 +242,7 @@ export const make = (promises: Promises): PromiseLocks => {
         ), options),
     readLock: (name, given, options) =>
       work(
-        { kind: "lock", name },
+        { kind: "lock", name, isLock: true },
         (store, others, signal) => withWork(store, given)(Lock.withReadLock(name, during(given, signal), others)),
         options
       ),
@@ -267,7 +267,7 @@ export const make = (promises: Promises): PromiseLocks => {
         options
       ),
     semaphore: (name, permits, given, options) =>
-      work({ kind: "semaphore", name }, (store, others, signal) => {
+      work({ kind: "semaphore", name, isLock: true }, (store, others, signal) => {
         const wanted = typeof permits === "number" ? { permits } : permits
         return withWork(store, given)(Semaphore.withPermits(name, wanted, during(given, signal), others))
       }, options),

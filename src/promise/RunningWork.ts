@@ -17,6 +17,8 @@ export interface Work {
   readonly name: string | ReadonlyArray<string>
   /** True if the work has no end of its own, so that `close` has to ask it to stop. */
   readonly isLasting?: boolean
+  /** True if the work holds a lock or permits. */
+  readonly isLock?: boolean
 }
 
 /** Work that ends within this time after `close` is not worth a line in the log. */
@@ -65,7 +67,11 @@ export class RunningWork {
     given?.addEventListener("abort", onAbort)
     const signal = AbortSignal.any([this.#ending.signal, controller.signal])
     const enter = (): Promise<A> => this.#inside.run(true, () => begin(signal, request))
-    const ended = work.isLasting === true ? JobLocks.lasting(enter) : JobLocks.requesting(enter)
+    const ended = work.isLasting === true
+      ? JobLocks.lasting(enter)
+      : work.isLock === true
+      ? JobLocks.requesting(enter)
+      : enter()
     this.#running.set(ended, work)
     return ended.finally(() => {
       this.#running.delete(ended)

@@ -2,7 +2,6 @@
 import { AsyncLocalStorage } from "node:async_hooks"
 import { once } from "node:events"
 import { assert, describe, it } from "vitest"
-import type { Steps } from "../../src/promise.ts"
 import { start, startWithWarnings } from "./jobCluster.ts"
 
 type Titan = Awaited<ReturnType<typeof start>>["titan"]
@@ -55,7 +54,7 @@ describe("a job that holds a lock", () => {
     ]])
   })
 
-  type Locking = (titan: Titan, wait: () => Promise<void>, job: Steps) => Promise<unknown>
+  type Locking = (titan: Titan, wait: () => Promise<void>) => Promise<unknown>
   const outside = AsyncLocalStorage.snapshot()
   const waysToWait: Record<string, Locking> = {
     "awaits an earlier wait under the lock": (titan, wait) => {
@@ -66,11 +65,6 @@ describe("a job that holds a lock", () => {
       const { release } = await titan.lock("outer", () => titan.acquire("account"))
       return wait().finally(release)
     },
-    "keeps the lock beyond a step": async (titan, wait, job) => {
-      let release = async () => {}
-      await job.step("take", async () => void ({ release } = await titan.acquire("account")))
-      return wait().finally(release)
-    },
     "takes the lock without its asynchronous context": (titan, wait) => outside(() => titan.lock("account", wait))
   }
 
@@ -78,7 +72,7 @@ describe("a job that holds a lock", () => {
     const { advance, jobs, seen, titan, warnings } = await startWithWarnings()
     void jobs.work((_, job) => {
       seen.push("run")
-      return way(titan, () => job.sleep("settle", "2 minutes"), job)
+      return way(titan, () => job.sleep("settle", "2 minutes"))
     })
     await jobs.add(1, { id: "a", attempts: 1 })
     await advance("3 minutes")
@@ -86,6 +80,31 @@ describe("a job that holds a lock", () => {
     assert.deepStrictEqual([(await jobs.get("a"))?.state, holders, seen], ["completed", [], ["run"]])
     assert.lengthOf(warnings, 1)
     assert.include(warnings[0], "has begun a wait, but its work still holds a lock or lease")
+  })
+
+  it.each(["acquired in a step", "requested after the job has left"])("leaves and warns if it is %s", async (how) => {
+    const { advance, jobs, titan, warnings } = await startWithWarnings()
+    void jobs.work(async (_, job) => {
+      if (how === "acquired in a step") await job.step("take", async () => void await titan.acquire("account"))
+      const reply = job.waitFor("reply")
+      await titan.clock.sleep(5000)
+      await (how === "acquired in a step" ? reply : titan.lock("account", () => reply))
+    })
+    await jobs.add(1, { id: "a" })
+    await advance("1 minute")
+    assert.strictEqual((await jobs.get("a"))?.state, "delayed")
+    assert.include(warnings[0], "has begun a wait, but its work still holds a lock or lease")
+  })
+
+  it("is not kept by the locks that follow in its context, nor by a barrier", async () => {
+    const { advance, jobs, titan, warnings } = await startWithWarnings()
+    const takeInTurn = async () => {
+      for (let i = 0; i < 10; i++) await titan.lock("account", () => titan.clock.sleep(5000))
+    }
+    void jobs.work((_, job) => Promise.all([takeInTurn(), titan.barrier("start", 2), job.waitFor("reply")]))
+    await jobs.add(1, { id: "a" })
+    await advance("15 seconds")
+    assert.deepStrictEqual([(await jobs.get("a"))?.state, warnings], ["delayed", []])
   })
 
   it("warns if it awaits the loser of a race under the lock", async () => {
