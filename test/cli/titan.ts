@@ -2,6 +2,7 @@
  * Runs the command line: as a process with the built program, like users do, or from its source in
  * this process, which starts faster.
  */
+import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as TestConsole from "effect/testing/TestConsole"
@@ -130,6 +131,13 @@ export const runHere = Effect.fnUntraced(function*(
   const [stdout, stderr] = [yield* TestConsole.logLines, yield* TestConsole.errorLines]
   return { code, stdout: stdout.join("\n"), stderr: stderr.join("\n") }
 }, Effect.provide(TestConsole.layer))
+
+/** Waits until a sole server has stored an entry. It logs that it leads before that. */
+export const untilStored = Effect.fnUntraced(function*(server: Running, port: number) {
+  yield* server.printed(/leads the cluster/)
+  const { code, stderr } = yield* run(["list", "--endpoint", `http://127.0.0.1:${port}`, "--timeout-ms", "30000"])
+  assert.strictEqual(code, 0, stderr)
+})
 
 export const directory: Effect.Effect<string, never, Scope.Scope> = Effect.acquireRelease(
   Effect.sync(() => mkdtempSync(join(tmpdir(), "titan-cli-"))),

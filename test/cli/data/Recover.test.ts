@@ -18,7 +18,7 @@ const ran = Effect.fnUntraced(function*(directory: string, ids: ReadonlyArray<st
   const peers = ids.flatMap((id, i) => ["--peer", `${id}=http://127.0.0.1:${port + i}`])
   const args = ["serve", "--id", "n1", "--data-dir", directory, ...peers]
   const server = yield* Titan.start(args)
-  yield* server.printed(ids.length === 1 ? /leads the cluster/ : /listening/)
+  yield* ids.length === 1 ? Titan.untilStored(server, port) : server.printed(/listening/)
   server.process.kill("SIGTERM")
   assert.strictEqual((yield* server.ended).code, 0)
   return args

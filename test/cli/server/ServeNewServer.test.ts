@@ -57,7 +57,7 @@ describe("titan serve", () => {
           "logfmt",
           ...peers
         ])
-        yield* server.printed(/leads the cluster/)
+        yield* Titan.untilStored(server, port)
         server.process.kill("SIGTERM")
         const { stderr, stdout } = yield* server.ended
         return (stdout + stderr).split("\n").filter((line) => line.includes("--peer differs from the members in force"))
@@ -134,7 +134,7 @@ describe("titan serve", () => {
       const serve = (...args: ReadonlyArray<string>) =>
         Titan.start(["serve", "--id", "n1", "--data-dir", path, "--peer", `n1=http://127.0.0.1:${port}`, ...args])
       const one = yield* serve("--cluster", "one")
-      yield* one.printed(/leads the cluster/)
+      yield* Titan.untilStored(one, port)
       one.process.kill("SIGTERM")
       assert.strictEqual((yield* one.ended).code, 0)
       const { code, stderr } = yield* Effect.flatMap(serve("--cluster", "two"), ({ ended }) => ended)
