@@ -87,8 +87,13 @@ export class JobLocks {
   }
 }
 
+interface Counted {
+  readonly release: Release
+  readonly end: () => void
+}
+
 /** Counts a lock or lease for a part's job. In a step, only one that `mayOutlastStep` counts. */
-const count = ({ held, isLasting, run, within }: Part, mayOutlastStep: boolean) => {
+const count = ({ held, isLasting, run, within }: Part, mayOutlastStep: boolean): Counted => {
   const release = Latch.makeUnsafe()
   if (isLasting !== true && (within === undefined || mayOutlastStep)) run?.add(release, within === undefined)
   const end = (): void => {

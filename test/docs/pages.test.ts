@@ -12,12 +12,17 @@ import * as Workshop from "./Workshop.ts"
 /** This page replaces servers of the cluster that pages share, so it runs last. */
 const isLast = ({ path }: Pages.Page) => path === "docs/how-to/members.md"
 
+/** These tutorials take longest, so CI leaves them to the long checks. */
+const isLong = ({ path }: Pages.Page) =>
+  /^docs\/tutorials\/(?:effect-cluster|run-once|state-machine|testing|testing-faults|three-nodes)\.md$/.test(path)
+
 const pages = Pages.all.filter((page) => page.fences.some(Shell.isRun))
 
 layer(Workshop.layer, { timeout: "2 minutes", excludeTestServices: true })("the pages of docs/", (it) => {
   for (const page of [...pages.filter((one) => !isLast(one)), ...pages.filter(isLast)]) {
     it.effect(`${page.path} shows the real output`, () => Shell.run(page), {
       concurrent: !isLast(page),
+      tags: isLong(page) ? "long/tutorials" : "slow",
       timeout: 600_000
     })
   }

@@ -78,6 +78,7 @@ export const parts: ReadonlyArray<Part> = [
     about: "the types of the package and of the releases, its build, and the oldest Effect",
     commands: tagged("long/package")
   },
+  { name: "tutorials", about: "the commands of the six longest tutorials", commands: tagged("long/tutorials") },
   {
     name: "tools",
     about: "Deno, Bun, Prometheus, PostgreSQL, most pages of the dashboard in a browser, and the tools of the tests",

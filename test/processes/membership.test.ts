@@ -2,7 +2,7 @@
  * Changes the members of a cluster of real processes, and restarts them one after the other, while
  * clients write without pause.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Console from "effect/Console"

@@ -46,7 +46,7 @@ it.live("a client finds its own writes at the same server, and watches only late
       const future = yield* Effect.flip(range({ key, serializable: true, revision: 2n ** 52n }))
       assert.include(future.details, "future revision")
     }
-  }), { tags: "slow" })
+  }), { tags: "long/etcd" })
 
 it.live(
   "a server that has restarted without a leader serves its status, but not its old state",
@@ -81,7 +81,7 @@ it.live(
       yield* serve("n2")
       assert.strictEqual((yield* range(all)).kvs.length, 1)
     }),
-  { tags: "slow" }
+  { tags: "long/etcd" }
 )
 
 it.effect("a new cluster with a leader has a header for its members before its store is ready", () =>
