@@ -41,7 +41,7 @@ await build({
   checks: { ...checks, ineffectiveDynamicImport: false },
   plugins: [lazyModules, sourceMaps, licenses("promise/licenses.txt")],
   transform: withoutNativeMasks,
-  // The source maps name the modules, so the code needs no comments that do.
+  // Leaves out the comments that name each module, to keep the package small.
   experimental: { attachDebugInfo: "none" },
   output: {
     dir: dist,

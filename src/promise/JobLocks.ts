@@ -32,9 +32,12 @@ const quietMs = 30_000
 /** The locks and leases that one run of a job holds. */
 export class JobLocks {
   readonly #fork: (effect: Effect.Effect<void>) => unknown
-  /** Whether each keeps the job in its worker. The others only cause the warning. */
+  /** Maps a lock to true if it keeps the job in its worker, and to false if it only warns. */
   readonly #held = new Map<Release, boolean>()
-  /** Those that keep the job now. Later ones don't: a limiter may run other jobs in its context. */
+  /**
+   * The locks that the job held when it began to wait. Later locks may belong to other jobs, which
+   * a shared limiter runs in this job's context.
+   */
   #keeping: ReadonlyArray<Release> | undefined
   #warning: Effect.Effect<void>
   #isOver = false
@@ -66,15 +69,21 @@ export class JobLocks {
 
   /** Called while the job only waits. Returns true if it must stay in its worker. */
   readonly mustStay = (): boolean => {
-    if (this.#keeping === undefined) { for (const release of this.#held.keys()) this.#watch(release) }
-    this.#keeping ??= [...this.#held].flatMap(([release, keepsJob]) => keepsJob ? [release] : [])
+    if (this.#keeping === undefined) {
+      this.#watchAll()
+      this.#keeping = [...this.#held].flatMap(([release, keepsJob]) => keepsJob ? [release] : [])
+    }
     return this.#keeping.some((release) => !release.isOpen())
   }
 
   /** Notes that a step will never return. */
   abandonStep(): void {
-    if (!this.#isOver) { for (const release of this.#held.keys()) this.#watch(release) }
+    if (!this.#isOver) this.#watchAll()
     this.#isOver = true
+  }
+
+  #watchAll(): void {
+    for (const release of this.#held.keys()) this.#watch(release)
   }
 
   #watch(release: Release): void {

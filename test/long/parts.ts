@@ -64,7 +64,7 @@ export const parts: ReadonlyArray<Part> = [
   },
   {
     name: "upgrades",
-    about: "all tests in which releases meet this version, but one rolling upgrade",
+    about: "upgrades from the releases, and their clients beside this version",
     needs: ["the git history"],
     commands: tagged("long/upgrades")
   },

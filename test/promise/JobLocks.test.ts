@@ -1,8 +1,9 @@
 /** Jobs with steps that hold locks. */
 import { AsyncLocalStorage } from "node:async_hooks"
 import { once } from "node:events"
-import { assert, describe, it } from "vitest"
-import { start, startWithWarnings } from "./jobCluster.ts"
+import { setImmediate } from "node:timers/promises"
+import { assert, describe, it, onTestFinished } from "vitest"
+import { failure, start, startWithWarnings } from "./jobCluster.ts"
 
 type Titan = Awaited<ReturnType<typeof start>>["titan"]
 
@@ -94,6 +95,37 @@ describe("a job that holds a lock", () => {
     await advance("1 minute")
     assert.strictEqual((await jobs.get("a"))?.state, "delayed")
     assert.include(warnings[0], "has begun a wait, but its work still holds a lock or lease")
+  })
+
+  it("causes no unhandled rejection if it awaits a refused wait later", async () => {
+    const { jobs, titan } = await start()
+    void jobs.work((_, job) =>
+      titan.lock("account", async () => {
+        const reply = job.waitFor("reply")
+        // Node reports unhandled rejections between two turns of its event loop.
+        await setImmediate()
+        await reply
+      })
+    )
+    const unhandled: Array<unknown> = []
+    const note = (error: unknown) => void unhandled.push(error)
+    process.on("unhandledRejection", note)
+    onTestFinished(() => void process.off("unhandledRejection", note))
+    assert.include(await failure(jobs.run(1)), "can't begin a step or a wait while it holds a lock")
+    assert.deepStrictEqual(unhandled, [])
+  })
+
+  it("stays for the lock of a second wait in the same run", async () => {
+    const { advance, jobs, titan } = await start()
+    void jobs.work(async (_, job) => {
+      for (const name of ["first", "second"]) {
+        const waiting = job.sleep(name, "10 seconds")
+        await titan.lock("account", () => waiting)
+      }
+    })
+    await jobs.add(1, { id: "a" })
+    await advance("25 seconds")
+    assert.strictEqual((await jobs.get("a"))?.state, "completed")
   })
 
   it("is not kept by the locks that follow in its context, nor by a barrier", async () => {

@@ -53,6 +53,15 @@ describe("a step", () => {
     ])
   })
 
+  it("is named once in an error that has only fields", async () => {
+    const { jobs } = await start()
+    void jobs.work((_, job) => job.step("mail", () => Promise.reject(Object.assign(new Error(), { code: 552 }))))
+    assert.strictEqual(
+      await failure(jobs.run(1, { id: "a", attempts: 1 })),
+      "JobFailed: job \"a\" of queue \"jobs\" has failed in step \"mail\" after 1 attempt: Error: {\"code\":552}"
+    )
+  })
+
   it("causes a warning if it has failed and the work goes on to wait", async () => {
     const { advance, jobs, warnings } = await startWithWarnings()
     void jobs.work(async (_, job) => {
