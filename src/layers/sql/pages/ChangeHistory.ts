@@ -67,13 +67,18 @@ export class ChangeHistory {
 
   /** Keeps a block in memory if the disk is full. */
   #store(span: Span, bytes: Uint8Array): Block {
-    const [at, checksum, { length }] = [this.#at, crc32(bytes), bytes]
+    const at = this.#at
     const file = orUndefined(() => {
       writeAll(this.#file ??= openSync(this.#path, "w+", 0o600), bytes, at)
       return this.#file
     })
     if (file === undefined) return inMemory(span, new Uint8Array(bytes))
-    this.#at = at + length < ringBytes ? at + length : 0
+    this.#at = at + bytes.length < ringBytes ? at + bytes.length : 0
+    return this.#inFile(span, file, at, bytes.length, crc32(bytes))
+  }
+
+  /** Must not see the block's bytes, because all closures of a function share their variables. */
+  #inFile(span: Span, file: number, at: number, length: number, checksum: number): Block {
     const read = (): Uint8Array | undefined => {
       const stored = Buffer.allocUnsafe(length)
       const count = this.#file === file ? orUndefined(() => readSync(file, stored, 0, length, at)) : 0
@@ -129,7 +134,8 @@ export class ChangeHistory {
         const revision = input.number()
         const [key, piece] = [keyOf(revision) - BigInt(input.number()), input.bytes()]
         if (key > after) {
-          found.push({ key, previous, sections: numbered(chunks.decode(piece), revision) })
+          // Watches keep the chunk, and a view would keep its whole block.
+          found.push({ key, previous, sections: numbered(chunks.decode(new Uint8Array(piece)), revision) })
           if ((size += chunkCost + piece.length) >= bytesMin) return [found, size]
         }
         previous = key

@@ -19,6 +19,9 @@ const pageBytes = 128 << 10
 /** The most bytes of pages that are kept for other watches. */
 const cacheBytesMax = 2 << 20
 
+/** The memory of a page besides its chunks, in bytes. */
+const pageOverheadBytes = 2048
+
 /** Watches of quiet tables learn their position after so many bytes, so that they can reconnect. */
 const progressBytes = 1 << 20
 
@@ -97,10 +100,10 @@ export class Watches {
     for (const [oldest, { bytes }] of this.#pages) {
       if (this.#cacheBytes + page.bytes <= cacheBytesMax) break
       this.#pages.delete(oldest)
-      this.#cacheBytes -= bytes
+      this.#cacheBytes -= pageOverheadBytes + bytes
     }
     this.#pages.set(key, page)
-    this.#cacheBytes += page.bytes
+    this.#cacheBytes += pageOverheadBytes + page.bytes
     return page
   }
 

@@ -7,6 +7,8 @@ import { historyBytesMax } from "../../../../src/layers/sql/model/Limits.ts"
 import { ChangeHistory } from "../../../../src/layers/sql/pages/ChangeHistory.ts"
 import { PageLedger } from "../../../../src/layers/sql/pages/PageLedger.ts"
 import * as SnapshotContent from "../../../../src/layers/sql/server/SnapshotContent.ts"
+import { Watches } from "../../../../src/layers/sql/server/Watches.ts"
+import { memoryGrowth } from "../../../heldMemory.ts"
 import { newPath, spoil } from "../server/rig.ts"
 
 const opened = Effect.flatMap(newPath, (path) =>
@@ -31,6 +33,33 @@ const after = (history: ChangeHistory, revision: number): readonly [number, Arra
 }
 
 const range = (from: number, to: number): Array<number> => Array.from({ length: to - from + 1 }, (_, i) => from + i)
+
+describe("the memory of the history", () => {
+  it.effect("has none of the blocks that are in the file", () =>
+    Effect.gen(function*() {
+      const { history } = yield* opened
+      const growth = memoryGrowth()
+      add(history, 1, 100, 40_000)
+      assert.isBelow(growth().buffers, 1e6)
+    }))
+
+  it.effect("stays small while a watch follows many small changes", () =>
+    Effect.gen(function*() {
+      const { history } = yield* opened
+      const watches = new Watches(() => history)
+      const pull = yield* Stream.toPull(watches.watch({ _tag: "Watch", table: "t", from: 1 }, "id", () => 0))
+      yield* pull
+      const growth = memoryGrowth()
+      for (let revision = 1; revision <= 6000; revision++) {
+        add(history, revision, revision, 20)
+        yield* pull
+      }
+      const { buffers, heap } = growth()
+      assert.isBelow(buffers, 1e6)
+      assert.isBelow(heap, 4e6)
+      watches.stop()
+    }), { tags: "slow" })
+})
 
 describe("the history", () => {
   it.effect("keeps the latest 64 MiB in a file of limited size", () =>
