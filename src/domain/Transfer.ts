@@ -50,6 +50,10 @@ const checkTransfer = (state: NodeState, to: NodeId | undefined, nowMs: number):
   return isFit(state, to, nowMs) ? undefined : { _tag: "Impossible", reason: "NotCaughtUp", message }
 }
 
+/** Returns true if a transfer to this server, or else to the best one, could begin now. */
+export const isPossible = (state: NodeState, to: NodeId | undefined, nowMs: number): boolean =>
+  isLeader(state) && checkTransfer(state, to ?? best(state, nowMs), nowMs) === undefined
+
 export const onTransferLeadership = (
   state: NodeState,
   requestId: RequestId,

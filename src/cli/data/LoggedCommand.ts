@@ -194,6 +194,10 @@ const describeNamed = (bytes: Uint8Array): Described => {
   }
   const { name, request } = NamedRequests.decode(bytes)
   if (request.length === 0) throw new RangeError("the command ends within the name of its machine")
+  if (name.startsWith(machinePrefix) && Sql.isTransferNotice(request)) {
+    const database = name.slice(machinePrefix.length)
+    return { json: { _tag: "CheckPages", database }, text: `database ${JSON.stringify(database)}: check the pages` }
+  }
   const sql = name.startsWith(machinePrefix) ? Sql.decodeCommand(request) : undefined
   if (sql !== undefined && sql._tag !== "Run") {
     return describeSql(name.slice(machinePrefix.length), sql, Sql.storeCommandOf(request))

@@ -34,7 +34,12 @@ export interface EarlyWork {
   readonly voided: (command: Uint8Array) => Uint8Array
   /** Runs a command that no session has an answer for. */
   readonly run: (command: EarlyCommand) => void
+  /** Returns the work that prepares the followers for a planned transfer, if they need any. */
+  readonly beforeTransfer: () => Effect.Effect<unknown> | undefined
 }
+
+/** A transfer waits at most so long for `beforeTransfer`, within the default deadline of clients. */
+export const preparationMsMax = 3000
 
 /** The parts of its node that such a machine uses. */
 export interface NodeAccess {
@@ -47,7 +52,10 @@ export interface NodeAccess {
   readonly confirm: Effect.Effect<unknown, ReadError>
   /** Asks the key-value store of this server. */
   readonly askStore: (query: Uint8Array) => Effect.Effect<Uint8Array, unknown>
+  /** Transfers the leadership at once, if another server can take it. */
   readonly handOver: Effect.Effect<void>
+  /** Takes a snapshot. The node reports a failure itself. */
+  readonly requestSnapshot: Effect.Effect<void>
   /** Passes the machine's content in the latest snapshot to `read`, if it has any. */
   readonly readSnapshot: (
     read: (content: Stream.Stream<Uint8Array, StorageError>) => Effect.Effect<void, StorageError>

@@ -50,6 +50,10 @@ export const earlyWorkOf = (
         const [work, { name, request }] = find(given.command)
         const append: typeof given.append = (entry, onEnd) => given.append(NamedRequests.encode(name, entry), onEnd)
         work?.run({ ...given, command: request, append })
+      },
+      beforeTransfer: () => {
+        const work = all.flatMap(({ early }) => early?.beforeTransfer() ?? [])
+        return work.length === 0 ? undefined : Effect.all(work, { concurrency: "unbounded" })
       }
     },
     attach: (node) => {

@@ -4,30 +4,51 @@ import type { Configuration } from "../../domain/Configuration.ts"
 import * as Membership from "../../domain/Membership.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import * as NodeState from "../../domain/NodeState.ts"
+import * as Transfer from "../../domain/Transfer.ts"
+import { preparationMsMax } from "../machine/EarlyWork.ts"
 import { type ChangeError, Overloaded, Stopped } from "../RaftErrors.ts"
 import type { NodeRequests, Parts } from "./NodeRequests.ts"
 import { type Resume, toError } from "./PendingRequests.ts"
 
+type Requesting = Pick<Parts, "isStopped" | "now" | "requests" | "turns">
+
+const submitted = (
+  { isStopped, requests }: Requesting,
+  submit: (resume: Resume<void, ChangeError>) => number
+): Effect.Effect<void, ChangeError> =>
+  Effect.callback((resume) => {
+    if (isStopped()) return resume(Effect.fail(new Stopped()))
+    if (requests.isFull) return resume(Effect.fail(requests.counts.refuse(new Overloaded())))
+    const requestId = submit(resume)
+    return Effect.sync(() => requests.cancel(requestId))
+  })
+
+const transferAtOnce = (parts: Requesting, to?: NodeId): Effect.Effect<void, ChangeError> =>
+  submitted(parts, (resume) => {
+    const requestId = parts.requests.transfer(parts.now(), to, resume)
+    parts.turns.offer({ _tag: "TransferLeadership", requestId, to })
+    return requestId
+  })
+
+/** Transfers the leadership if this server has it. By default, it doesn't prepare the followers. */
+export const handOver = (parts: Requesting, transfer = transferAtOnce(parts)): Effect.Effect<void> =>
+  Effect.suspend(() => NodeState.isLeader(parts.turns.state()) ? Effect.ignore(transfer) : Effect.void)
+
 export const make = (
-  { isStopped, now, requests, turns: { offer, state } }: Parts
+  parts: Parts
 ): Pick<NodeRequests, "reconfigure" | "previewReconfigure" | "transferLeadership" | "handOver"> => {
-  const submitted = (submit: (resume: Resume<void, ChangeError>) => number): Effect.Effect<void, ChangeError> =>
-    Effect.callback((resume) => {
-      if (isStopped()) return resume(Effect.fail(new Stopped()))
-      if (requests.isFull) return resume(Effect.fail(requests.counts.refuse(new Overloaded())))
-      const requestId = submit(resume)
-      return Effect.sync(() => requests.cancel(requestId))
-    })
-  const transferLeadership = (to?: NodeId) =>
-    submitted((resume) => {
-      const requestId = requests.transfer(now(), to, resume)
-      offer({ _tag: "TransferLeadership", requestId, to })
-      return requestId
+  const { isStopped, machine, now, requests, turns: { offer, state } } = parts
+  const transferLeadership = (to?: NodeId): Effect.Effect<void, ChangeError> =>
+    Effect.suspend(() => {
+      const preparation = Transfer.isPossible(state(), to, now()) ? machine.early?.beforeTransfer() : undefined
+      const transfer = transferAtOnce(parts, to)
+      if (preparation === undefined) return transfer
+      return Effect.andThen(Effect.timeoutOption(preparation, preparationMsMax), transfer)
     })
   return {
     reconfigure: (asked) =>
       Effect.map(
-        submitted((resume) => {
+        submitted(parts, (resume) => {
           const requestId = requests.change(now(), resume)
           offer({ _tag: "Reconfigure", requestId, changes: asked })
           return requestId
@@ -41,6 +62,6 @@ export const make = (
         return "next" in previewed ? Effect.succeed(previewed.next) : Effect.fail(toError(previewed.refusal))
       }),
     transferLeadership,
-    handOver: Effect.suspend(() => NodeState.isLeader(state()) ? Effect.ignore(transferLeadership()) : Effect.void)
+    handOver: handOver(parts, transferLeadership())
   }
 }

@@ -14,6 +14,7 @@ import { Overloaded, type ProposeError, type SessionExpired, Stopped } from "../
 import type { Storage } from "../Storage.ts"
 import { Shares, type Team } from "../Teams.ts"
 import * as Timer from "../Timer.ts"
+import { handOver } from "./ChangeRequests.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
 import type { Asked, NodeRequests, Parts } from "./NodeRequests.ts"
 import { noQuery } from "./NoQuery.ts"
@@ -155,8 +156,8 @@ export const untilRoomInLog = (parts: Pick<Parts, "turns">): Effect.Effect<void>
   })
 
 export const accessTo = (
-  parts: Appending,
-  requests: Pick<NodeRequests, "handOver" | "read" | "readStale">,
+  parts: Appending & Pick<Parts, "compactor">,
+  requests: Pick<NodeRequests, "read" | "readStale">,
   { openSnapshot }: Storage["Service"],
   levels: Pick<FeatureLevels, "refusalOfLevel">
 ): NodeAccess => ({
@@ -174,7 +175,8 @@ export const accessTo = (
     ),
   confirm: requests.read(noQuery),
   askStore: (query) => Effect.map(requests.readStale(query), ({ answer }) => answer),
-  handOver: requests.handOver,
+  handOver: handOver(parts),
+  requestSnapshot: Effect.ignore(parts.compactor.take),
   readSnapshot: (read) =>
     Effect.scoped(
       Effect.flatMap(

@@ -19,6 +19,7 @@ import type {
 import type { Consistency, StaleAnswer } from "../Reads.ts"
 import type * as Applier from "./Applier.ts"
 import type { CommandTraces } from "./CommandTraces.ts"
+import type { Compactor } from "./Compactor.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 import type * as TurnLoop from "./TurnLoop.ts"
@@ -149,7 +150,8 @@ export interface NodeRequests {
   /**
    * Transfers leadership to `to`, or to the voter that is best suited (thesis §3.10). Resolves when
    * this server has stepped down for it. Until then this server takes no commands. It gives up
-   * after an election timeout.
+   * after an election timeout. With large SQL databases, the servers first check their pages for up
+   * to 3 seconds, while commands go on.
    */
   readonly transferLeadership: (to?: NodeId) => Effect.Effect<void, ChangeError>
   /**
@@ -178,6 +180,7 @@ export interface Parts {
   readonly requests: PendingRequests
   readonly turns: TurnLoop.TurnLoop
   readonly windows: WritePacing
+  readonly compactor: Pick<Compactor, "take">
   readonly applier: Applier.Applier
   readonly now: () => number
   readonly isStopped: () => boolean

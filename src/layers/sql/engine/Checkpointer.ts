@@ -1,6 +1,6 @@
 /** Lets SQLite copy the WAL of a server's file into the main file, and sync both. */
 import { closeSync, fsyncSync, openSync } from "node:fs"
-import { DatabaseSync } from "../model/Sqlite.ts"
+import { type DatabaseSync, openPlain } from "../model/Sqlite.ts"
 
 /** The longest wait for reads to end. Newer commits are hidden meanwhile. */
 const busyMs = 20
@@ -11,7 +11,7 @@ export class Checkpointer {
 
   constructor({ isInThread, path }: { readonly path: string; readonly isInThread: boolean }) {
     this.#walPath = `${path}-wal`
-    this.#database = new DatabaseSync(path, { timeout: isInThread ? 0 : busyMs })
+    this.#database = openPlain(path, { timeout: isInThread ? 0 : busyMs })
     this.#database.exec("pragma synchronous = normal")
   }
 

@@ -9,6 +9,7 @@ import { TextCache } from "../model/TextCache.ts"
 import type { Value } from "../model/Values.ts"
 import { type Authorizer, mentionsOwn, ownPrefix, recorderName, Sightings } from "./Authorizer.ts"
 import { codeOf, Refusal } from "./Failures.ts"
+import { withSchema } from "./MissingFunctions.ts"
 import { type Cost, costOf, type Instruction } from "./StatementCost.ts"
 import { type Additions, openWith, toBound } from "./UserFunctions.ts"
 
@@ -94,7 +95,8 @@ export class Connection {
     this.database.limits.length = answerBytesMax
     this.database.setAuthorizer(this.authorizer.authorize)
     if (settings !== undefined) {
-      this.database.exec(`${settings}; create temp table ${countersTable} (id integer primary key)`)
+      const first = `${settings}; create temp table ${countersTable} (id integer primary key)`
+      withSchema(this.database, () => this.database.exec(first))
     }
   }
 

@@ -1,6 +1,7 @@
 /** Copies a database into a plain SQLite file, while other connections go on writing. */
-import { DatabaseSync } from "../model/Sqlite.ts"
+import { type DatabaseSync, openPlain } from "../model/Sqlite.ts"
 import { ownPrefix } from "./Authorizer.ts"
+import { withSchema } from "./MissingFunctions.ts"
 import { type Additions, openWith } from "./UserFunctions.ts"
 
 export class Exporter {
@@ -12,10 +13,10 @@ export class Exporter {
 
   /** Writes the state of one moment into the empty file `target`. */
   copyTo(target: string): void {
-    this.#source.exec("pragma synchronous = off")
+    withSchema(this.#source, () => this.#source.exec("pragma synchronous = off"))
     // Unlike a plain `vacuum`, this keeps all rowids. It leaves out deleted data.
     this.#source.prepare("vacuum into ?").run(target)
-    const database = new DatabaseSync(target)
+    const database = openPlain(target)
     try {
       database.exec("pragma journal_mode = memory; pragma synchronous = off; pragma secure_delete = on")
       // Up to feature level 3, a file has tables of Titan.

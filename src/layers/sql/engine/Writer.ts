@@ -25,6 +25,7 @@ import {
   type Work
 } from "../model/Messages.ts"
 import { codeOf, keywordOf } from "../model/SqlText.ts"
+import type { Stamp } from "../pages/PageLedger.ts"
 import { Authorizer } from "./Authorizer.ts"
 import { ChangeRecorder } from "./ChangeRecorder.ts"
 import { Connection, tooMuch } from "./Connection.ts"
@@ -35,6 +36,7 @@ import { SeededFunctions } from "./SeededFunctions.ts"
 import { SpaceLimit } from "./SpaceLimit.ts"
 import { type Parts, Transaction } from "./Transaction.ts"
 import type { Additions, WithOptions } from "./UserFunctions.ts"
+import { findDifference } from "./WriterProof.ts"
 
 const task = struct({ work: bytes }, {
   /** Continues the open transaction, after so many statements of `work`. */
@@ -323,10 +325,13 @@ export class Writers {
     this.#additions = additions
   }
 
-  open(options: Options): void {
+  /** Opens no writer, and returns the reason, if the files are not the database with this stamp. */
+  open(options: Options, stamp: Stamp): string | undefined {
     this.close()
     try {
-      this.#present = new Writer(options, this.#additions)
+      const difference = findDifference(options.path, stamp)
+      if (difference === undefined) this.#present = new Writer(options, this.#additions)
+      return difference
     } catch (error) {
       // The garbage collector closes the connection, which then must find nothing to copy.
       truncateSync(`${options.path}-wal`)

@@ -236,6 +236,15 @@ const readWhole = <T>(format: Format<T>, input: Input): T => {
 const plain = codecOf(plainKind, command)
 const joint = codecOf(jointKind, struct({ store: bytes, command }))
 
+/**
+ * Tells all servers that their leader is about to hand over, so that they check their pages. It is
+ * no `Command`, so it changes nothing at any feature level.
+ */
+export const transferNotice = Uint8Array.of(254)
+
+export const isTransferNotice = (encoded: Uint8Array): boolean =>
+  encoded.length === 1 && encoded[0] === transferNotice[0]
+
 export const queries = codecOf(plainKind, query)
 export const subscriptions = codecOf(plainKind, subscription)
 export const exportHeads = codecOf(understood, struct({ revision: count, bytes: count }))

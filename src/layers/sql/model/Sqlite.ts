@@ -7,3 +7,19 @@ import type * as Sqlite from "node:sqlite"
 export const { constants, DatabaseSync } = process.getBuiltinModule("node:sqlite")
 
 export type DatabaseSync = Sqlite.DatabaseSync
+
+/** Makes SQLite leave out the definitions that it can't parse, instead of refusing the file. */
+export const ignoreSchemaErrors = (database: DatabaseSync): void => {
+  database.enableDefensive(false)
+  database.exec("pragma writable_schema = on")
+}
+
+/**
+ * Opens a connection that runs no statement of a program. It lacks the program's functions and
+ * extensions, so it must not depend on the schema.
+ */
+export const openPlain = (path: string, options: { readOnly?: boolean; timeout?: number } = {}): DatabaseSync => {
+  const database = new DatabaseSync(path, options)
+  ignoreSchemaErrors(database)
+  return database
+}

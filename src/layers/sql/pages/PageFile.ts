@@ -6,13 +6,13 @@
  * loss, so the stamp always tells where in the log the file is.
  */
 import { Buffer } from "node:buffer"
-import { closeSync, fstatSync, openSync, readSync, statSync } from "node:fs"
+import { closeSync, fstatSync, openSync, statSync } from "node:fs"
 import { orUndefined } from "../model/Messages.ts"
-import { DatabaseSync } from "../model/Sqlite.ts"
+import { type DatabaseSync, openPlain } from "../model/Sqlite.ts"
 import { applyPatch, checksumOf, newPage, pageBytes, type Patch, stampAt } from "./ChangedPages.ts"
-import type { PageLedger, Stamp } from "./PageLedger.ts"
+import { type PageLedger, type Stamp, stampOf } from "./PageLedger.ts"
 import { Uint32List } from "./Uint32List.ts"
-import { readPage, Wal, walBytes } from "./Wal.ts"
+import { readPage, readStampedPage, Wal, walBytes } from "./Wal.ts"
 
 export class Damaged extends Error {
   override readonly name = "Damaged"
@@ -59,6 +59,8 @@ export class PageFile {
   readonly #wal: Wal
   /** The latest committed frame of each page. */
   #frameOf = new Uint32List()
+  /** The pages that checkpoints have moved into the main file, and that no check has read since. */
+  readonly moved = new Uint32List()
   readonly #clean = new Map<number, Buffer>()
   readonly #dirty = new Map<number, Buffer>()
   /** The pages of the unfinished transaction: those in memory follow those in the last frames. */
@@ -79,7 +81,7 @@ export class PageFile {
 
   constructor(path: string) {
     this.#path = path
-    this.#anchor = new DatabaseSync(path, { timeout: busyMs })
+    this.#anchor = openPlain(path, { timeout: busyMs })
     const opened: Array<number> = []
     try {
       this.schema = Number(this.#anchor.prepare("pragma schema_version").get()?.["schema_version"])
@@ -88,14 +90,7 @@ export class PageFile {
       this.descriptors = { main, wal, index }
       this.#wal = new Wal(wal, index)
       this.reload()
-      const [first, frame] = [newPage(), this.#frameOf.get(1)]
-      readSync(frame === 0 ? main : wal, first, 0, pageBytes, frame === 0 ? 0 : walBytes(frame) - pageBytes)
-      const [at, term, sum] = [
-        first.readDoubleBE(stampAt),
-        first.readDoubleBE(stampAt + 8),
-        first.readUInt32BE(stampAt + 16)
-      ]
-      this.stamp = { index: at, term, sum }
+      this.stamp = stampOf(readStampedPage(this.descriptors, 1, this.#frameOf.get(1)))
       this.size = Number(this.#anchor.prepare("pragma page_count").get()?.["page_count"])
     } catch (error) {
       this.disconnect()
@@ -106,9 +101,22 @@ export class PageFile {
 
   /** Reads the state of the WAL, which a checkpoint may have emptied. All frames must be shown. */
   reload(): void {
-    this.#wal.load()
+    const wal = this.#wal
+    const known = this.moved.length
+    for (let frame = 1; frame <= wal.frames; frame++) {
+      if (this.#frameOf.get(wal.pageOf(frame)) === frame) this.moved.push(wal.pageOf(frame))
+    }
+    const { frames } = wal
+    wal.load()
+    if (wal.frames === frames) this.moved.length = known
     this.#frameOf = new Uint32List()
     this.#noteFrames(0)
+  }
+
+  /** Repairs any damage in the index of the WAL. */
+  renewIndex(): void {
+    // A full disk must not cause a rebuild. The next commit reports it.
+    if (!this.isPaused) orUndefined(() => this.#wal.renewIndex())
   }
 
   #noteFrames(after: number): void {
@@ -242,7 +250,7 @@ export class PageFile {
     const [frameOf, dirty, staged] = [this.#frameOf.copy(), copyOf(this.#dirty), copyOf(this.#staged)]
     const firstStaged = this.#wal.frames - this.#stagedFrames + 1
     // A read keeps a checkpoint that is on its way from copying later commits into the main file.
-    const reader = orUndefined(() => new DatabaseSync(this.#path, { readOnly: true, timeout: busyMs }))
+    const reader = orUndefined(() => openPlain(this.#path, { readOnly: true, timeout: busyMs }))
     orUndefined(() => reader?.exec("begin; pragma schema_version"))
     return {
       close: () => reader?.isOpen === true ? reader.close() : undefined,
@@ -255,7 +263,7 @@ export class PageFile {
 
   /** The last connection would copy the WAL into the main file, unless it can only read. */
   disconnect(): void {
-    const last = orUndefined(() => new DatabaseSync(this.#path, { readOnly: true }))
+    const last = orUndefined(() => openPlain(this.#path, { readOnly: true }))
     orUndefined(() => last?.exec("pragma schema_version"))
     this.#anchor.close()
     last?.close()

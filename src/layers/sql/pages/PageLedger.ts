@@ -3,8 +3,9 @@
  * Only the log decides it, so applying a command never depends on a file. The checksums tell a
  * server whether its own file is right.
  */
+import type { Buffer } from "node:buffer"
 import { isSame, type Version } from "../model/Messages.ts"
-import { checksumOf, firstPage, pageBytes, type Part, type Patch } from "./ChangedPages.ts"
+import { checksumOf, firstPage, pageBytes, type Part, type Patch, stampAt } from "./ChangedPages.ts"
 import { Uint32List } from "./Uint32List.ts"
 
 /** A command of the log. Both numbers are 0 before the first one. */
@@ -19,6 +20,13 @@ export const beginning: Position = { index: 0, term: 0 }
 export interface Stamp extends Position {
   readonly sum: number
 }
+
+/** Reads the stamp in the first page of a file. */
+export const stampOf = (first: Buffer): Stamp => ({
+  index: first.readDoubleBE(stampAt),
+  term: first.readDoubleBE(stampAt + 8),
+  sum: first.readUInt32BE(stampAt + 16)
+})
 
 /** The parts of a transaction that has not ended yet. */
 export interface Staged {

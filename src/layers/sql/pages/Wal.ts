@@ -14,16 +14,21 @@ export const frameBytes = frameHeadBytes + pageBytes
 /** Returns the size of a WAL with so many frames, which is also the position of the next one. */
 export const walBytes = (frames: number): number => walHeadBytes + frames * frameBytes
 
+interface Descriptors {
+  readonly main: number
+  readonly wal: number
+}
+
 /** Reads a page from a frame, or from the main file if `frame` is 0. Missing bytes are zeros. */
-export const readPage = (
-  files: { main: number; wal: number },
-  number: number,
-  frame: number,
-  page = newPage()
-): Buffer => {
+export const readStampedPage = (files: Descriptors, number: number, frame: number, page = newPage()): Buffer => {
   if (frame === 0) readSync(files.main, page, 0, pageBytes, (number - 1) * pageBytes)
   else readSync(files.wal, page, 0, pageBytes, walBytes(frame) - pageBytes)
-  unstamp(number, page)
+  return page
+}
+
+/** Reads a page as all servers have it. */
+export const readPage = (files: Descriptors, number: number, frame: number, page = newPage()): Buffer => {
+  unstamp(number, readStampedPage(files, number, frame, page))
   return page
 }
 
@@ -43,6 +48,31 @@ const sum = (words: Int32Array, [first, second]: Sum): Sum => {
 }
 
 const aligned = (length: number): Buffer => Buffer.from(new ArrayBuffer(length))
+
+/** Continues the checksum with the frame that begins at byte `at`. */
+const sumFrame = (words: Int32Array, at: number, before: Sum): Sum => {
+  const head = sum(words.subarray(at >> 2, (at + 8) >> 2), before)
+  return sum(words.subarray((at + frameHeadBytes) >> 2, (at + frameBytes) >> 2), head)
+}
+
+const hasSum = (bytes: Buffer, at: number, [first, second]: Sum): boolean =>
+  bytes.readInt32BE(at) === first && bytes.readInt32BE(at + 4) === second
+
+/** Passes on the frames that SQLite would recover. Returns the reason if they are not all. */
+export const scanFrames = (file: number, onFrame: (frame: number, page: number) => void): string | undefined => {
+  const head = aligned(walHeadBytes)
+  if (readSync(file, head, 0, walHeadBytes, 0) === 0) return undefined
+  let total = sum(wordsOf(head.subarray(0, 24)), [0, 0])
+  if (!hasSum(head, 24, total)) return "the header of the WAL has a wrong checksum"
+  const bytes = aligned(frameBytes)
+  for (let frame = 1; readSync(file, bytes, 0, frameBytes, walBytes(frame - 1)) > 0; frame++) {
+    total = sumFrame(wordsOf(bytes), 0, total)
+    const hasSalt = bytes.compare(head, 16, 24, 8, 16) === 0
+    if (!hasSalt || !hasSum(bytes, 16, total)) return `frame ${frame} of the WAL has a wrong checksum`
+    onFrame(frame, bytes.readUInt32BE(0))
+  }
+  return undefined
+}
 
 const isBigEndian = Number(endianness() === "BE")
 
@@ -127,8 +157,7 @@ export class Wal {
       frames.writeUInt32BE(at + frameBytes === frames.length ? size : 0, frames.writeUInt32BE(number, at))
       frames.set(this.#salt, at + 8)
       frames.set(page, at + frameHeadBytes)
-      total = sum(words.subarray(at >> 2, (at + 8) >> 2), total)
-      total = sum(words.subarray((at + frameHeadBytes) >> 2, (at + frameBytes) >> 2), total)
+      total = sumFrame(words, at, total)
       frames.writeInt32BE(total[1], frames.writeInt32BE(total[0], at + 16))
       at += frameBytes
     }
@@ -144,18 +173,24 @@ export class Wal {
   }
 
   /** Readers use a block meanwhile. Their entries get the same bytes again. */
-  #writeBlock(block: number): void {
+  #writeBlock(block: number, frames = this.frames): void {
     const bytes = aligned(blockBytes)
     const [pages, table] = [wordsOf(bytes), new Uint16Array(bytes.buffer, 4 * blockFrames)]
     const skipped = block === 0 ? skippedFrames : 0
     const first = block * blockFrames + skipped - skippedFrames
-    for (let i = 0; skipped + i < blockFrames && first + i < this.frames; i++) {
+    for (let i = 0; skipped + i < blockFrames && first + i < frames; i++) {
       const page = pages[skipped + i] = this.#pages.get(first + i)
       let slot = Math.imul(page, 383) & (slots - 1)
       while (table[slot] !== 0) slot = (slot + 1) & (slots - 1)
       table[slot] = i + 1
     }
     writeAll(this.#index, bytes.subarray(4 * skipped), block * blockBytes + 4 * skipped)
+  }
+
+  /** Writes the index again. It has no checksums, and tells a checkpoint where each frame belongs. */
+  renewIndex(): void {
+    if (this.published === 0) return
+    for (let block = 0; block <= blockOf(this.published); block++) this.#writeBlock(block, this.published)
   }
 
   /** Shows all frames to new readers. The caller must hold SQLite's lock for writing. */

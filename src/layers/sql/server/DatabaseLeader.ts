@@ -114,14 +114,20 @@ export class DatabaseLeader {
   readonly #open = Effect.gen({ self: this }, function*() {
     const { isInThread, isRecorded, replica: { pages }, usage: { bytesMax } } = this.#parts
     const chain = yield* this.#newChain
-    const { copy, ledger: { freePages, size } } = pages
+    const { copy, ledger: { freePages, size, stamp } } = pages
     if (copy === undefined) return chain.break()
     const isSeeded = this.#isSeeded
-    const options = { size, freePages, bytesMax, isRecorded, isSeeded, isTimed: !isInThread }
+    const options = { size, freePages, stamp, bytesMax, isRecorded, isSeeded, isTimed: !isInThread }
     // The deadlines of clients stand still while their requests wait here.
     const impatience = this.#parts.fork(Effect.delay(Effect.sync(() => this.#refuseAll()), handOverMs))
+    const opened = Effect.map(this.#writer.open(copy, options, this.#parts.replica.shortenWal), (difference) => {
+      // A late command of an earlier chain changes the files too.
+      if (difference !== undefined && !chain.isBroken) pages.rebuild(difference)
+    })
+    // The check comes last, so that no checkpoint gives the writer unchecked pages.
+    const checked = Effect.tap(Effect.exit(opened), pages.checks.beforeWriting(this.#parts.node.term()))
     yield* Effect.ensuring(
-      this.#writer.open(copy, options, this.#parts.replica.shortenWal),
+      Effect.flatten(checked),
       Effect.sync(() => {
         impatience.interruptUnsafe()
         pages.rebuildIfDeleted()
@@ -202,8 +208,9 @@ export class DatabaseLeader {
       // The client then sends each write alone, which shows the one to blame.
       if (request.run.isGroup === true) request.reply = again
       else if (isTimeout) request.reply = timeLimit(limitMs)
-      else if (isDamaged && !(yield* this.#parts.replica.pages.suspect)) request.reply = failed("Statement", message)
-      else if (++request.failures < failuresMax) return
+      else if (isDamaged && !(yield* this.#parts.replica.pages.checks.suspect)) {
+        request.reply = failed("Statement", message)
+      } else if (++request.failures < failuresMax) return
       else if (lacksRoom(message)) request.reply = failed("Full", diskFull)
       else request.reply = failed("Limit", `SQLite has failed ${failuresMax} times on the leader: ${message}`)
     }
@@ -304,7 +311,7 @@ export class DatabaseLeader {
     const { isDamaged, message: problem } = Object(Cause.squash(cause))
     this.#chain?.break()
     yield* this.#writer.stop
-    if ((isDamaged === true && (yield* replica.pages.suspect)) || ++this.#failures < failuresMax) return
+    if ((isDamaged === true && (yield* replica.pages.checks.suspect)) || ++this.#failures < failuresMax) return
     this.problem = problem
     const line = Effect.logError(
       "cannot run the writes of a database, and tries again: check the free space, the disk and the memory"
@@ -322,7 +329,7 @@ export class DatabaseLeader {
 
   /** Calls `onEnd` before it refuses the requests that are left. */
   run(onEnd: () => void): Effect.Effect<never> {
-    const { replica } = this.#parts
+    const { node, replica } = this.#parts
     replica.pages.observer = {
       onApplied: (version) => this.#chain?.onApplied(version),
       onLoss: () => {
@@ -339,6 +346,7 @@ export class DatabaseLeader {
     })
     return replica.hasPages.await.pipe(
       Effect.andThen(replica.open),
+      Effect.andThen(Effect.sync(() => replica.pages.checks.onLeading(node.term()))),
       Effect.andThen(Effect.forever(step, { disableYield: true })),
       Effect.ensuring(end)
     )

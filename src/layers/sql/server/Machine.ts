@@ -65,7 +65,7 @@ const reading = (replica: Replica, { resign }: Writes, limitMs: number) => {
         const { isDamaged, isTimeout, message } = result.failure
         if (isTimeout === true) return Effect.succeed(timeLimit(limitMs))
         if (isDamaged !== true || copy === undefined) return Effect.succeed(unusable(message))
-        return Effect.flatMap(replica.pages.suspect, (isRebuilt) =>
+        return Effect.flatMap(replica.pages.checks.suspect, (isRebuilt) =>
           isRebuilt ? read(statement) : Effect.succeed(failed("Statement", message)))
       })
     })

@@ -15,12 +15,13 @@ import { SnapshotPostponed } from "../../../services/machine/SnapshotPostponed.t
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
 import { StorageError } from "../../../services/Storage.ts"
 import { keyOf } from "../model/Changes.ts"
-import { replies, storeCommandOf, type Version, withRevision } from "../model/Messages.ts"
+import { isTransferNotice, replies, storeCommandOf, type Version, withRevision } from "../model/Messages.ts"
 import { partPages } from "../pages/ChangedPages.ts"
 import { ChangeHistory } from "../pages/ChangeHistory.ts"
 import { Damaged, type PageFile } from "../pages/PageFile.ts"
 import { PageLedger } from "../pages/PageLedger.ts"
 import { Files } from "./Files.ts"
+import { PageChecks } from "./PageChecks.ts"
 import { applyStep, rebuild, type Step, toStep } from "./Rebuilding.ts"
 import { deletion, ReplicaFile } from "./ReplicaFile.ts"
 import * as SnapshotContent from "./SnapshotContent.ts"
@@ -64,16 +65,11 @@ export const [pauseMs, attemptsPerLine] = [1000, 60]
 /** Other programs, such as `sqlite3`, see a commit after at most so many milliseconds. */
 const flushMs = 200
 
-/** The pages are checked after a start, and then after pauses. A check takes 13 MB per second. */
-const [firstCheckMs, checkMs, slicePauseMs] = [10_000, 600_000, 20]
-
-/** After a check without a finding, errors of SQLite count as those of statements for so long. */
-const trustMs = 60_000
-
 export class PageReplica {
   readonly #parts: Parts
   readonly #files: Files
   readonly history: ChangeHistory
+  readonly checks: PageChecks
   ledger = new PageLedger()
   /** Absent while the file is rebuilt. After a restart, it can be ahead of the ledger. */
   copy: ReplicaFile | undefined
@@ -82,7 +78,6 @@ export class PageReplica {
   observer: Observer | undefined
   #applied: Array<number> = []
   #rebuilding: Fiber.Fiber<unknown> | undefined
-  #checking: Fiber.Fiber<unknown> | undefined
   readonly #dropping = Semaphore.makeUnsafe(1)
   #isTending = false
   #release: (() => void) | undefined
@@ -91,10 +86,12 @@ export class PageReplica {
     this.#parts = parts
     this.#files = new Files(parts.path, parts.isInThread, Effect.orDie)
     this.history = new ChangeHistory(`${parts.path}-changes`)
-    const checked = Effect.suspend(() => this.#check(Effect.sleep(slicePauseMs)))
-    if (!parts.isInThread) {
-      parts.fork(Effect.delay(Effect.forever(Effect.andThen(checked, Effect.sleep(checkMs))), firstCheckMs))
-    }
+    this.checks = new PageChecks({
+      ...parts,
+      copy: () => this.copy,
+      ledger: () => this.ledger,
+      onDamage: (copy, error) => this.#lose(copy, error)
+    })
   }
 
   openCopy(): ReplicaFile {
@@ -164,25 +161,6 @@ export class PageReplica {
     if (this.copy?.file.isDeleted === true) this.rebuild(deletion)
   }
 
-  #check(pause: Effect.Effect<void>): Effect.Effect<void> {
-    const { copy, ledger } = this
-    if (copy === undefined || !ledger.isShared || copy.file.stamp.index !== ledger.stamp.index) return Effect.void
-    return Effect.catchDefect(
-      copy.check(() => this.ledger, pause),
-      (error) => Effect.sync(() => this.#lose(copy, error))
-    )
-  }
-
-  /** Checks the file after SQLite has called it damaged. Returns true if it is being rebuilt. */
-  readonly suspect: Effect.Effect<boolean> = Effect.suspend(() => {
-    const [{ copy }, { fork }] = [this, this.#parts]
-    const checking = this.#checking ??= fork(Effect.map(this.#check(Effect.yieldNow), () => {
-      const distrust = Effect.sync(() => void (this.#checking = undefined))
-      fork(Effect.delay(distrust, copy === this.copy ? trustMs : 0))
-    }))
-    return Effect.map(Fiber.await(checking), () => copy === undefined || copy !== this.copy)
-  })
-
   /** A full disk only delays such work. After a failed sync, nothing in the file is certain. */
   #syncing(work: (copy: ReplicaFile) => Effect.Effect<unknown, HostError>): Effect.Effect<void> {
     const { copy } = this
@@ -194,7 +172,9 @@ export class PageReplica {
       }))
   }
 
-  readonly checkpoint: Effect.Effect<void> = Effect.suspend(() => this.#syncing((copy) => copy.checkpoint))
+  readonly checkpoint: Effect.Effect<void> = Effect.suspend(() =>
+    Effect.map(this.#syncing((copy) => copy.checkpoint), () => void this.#parts.fork(this.checks.afterCheckpoint))
+  )
 
   readonly checkpointIfDue: Effect.Effect<void> = Effect.suspend(() =>
     this.copy?.isCheckpointDue === true ? this.checkpoint : Effect.void
@@ -243,9 +223,16 @@ export class PageReplica {
     if (own.index !== stamp.index || own.sum !== stamp.sum) this.#lose(copy, foreign)
   }
 
+  #requestSnapshot(): void {
+    this.#parts.fork(Effect.flatMap(Deferred.await(this.#parts.node), ({ requestSnapshot }) => requestSnapshot))
+  }
+
   #take(step: Step): Uint8Array {
     const { at: { index, term }, command: { serial }, part: { end } } = step
+    const wasShared = this.ledger.isShared
     const changes = applyStep(step, this.ledger, (change) => this.#withFile(index, change))
+    // Otherwise each start would run the old statements, and convert their file again.
+    if (this.ledger.isShared && !wasShared) this.#requestSnapshot()
     this.#applied.push(index)
     this.observer?.onApplied({ term, serial })
     if (end === undefined) return received
@@ -261,8 +248,9 @@ export class PageReplica {
       let pages = 0
       for (const committed of commands) {
         const step = toStep(committed, committed.command)
+        if (step === undefined && isTransferNotice(committed.command)) this.checks.onTransferAnnounced(committed.term)
         const misfit = step && this.ledger.misfit(step.command.base, step.part, step.patches)
-        if (misfit === "Damaged" && this.observer !== undefined) this.#parts.fork(this.suspect)
+        if (misfit === "Damaged" && this.observer !== undefined) this.#parts.fork(this.checks.suspect)
         if (step === undefined || misfit !== undefined) {
           results.push(step === undefined ? Reply.unreadable : step.command.isForLevel3 === true ? conflict : again)
         } else {

@@ -100,6 +100,7 @@ export class ReplicaFile {
 
   /** One long sync at the end would delay those of the log, so a long WAL gets many short ones. */
   #copyWal(): Effect.Effect<void, HostError> {
+    this.file.renewIndex()
     const copied = this.#run("passive")
     if (this.#isInThread || !this.isWalLong) return copied
     const syncing = Effect.forever(Effect.delay(this.sync("main"), syncPauseMs))
@@ -147,6 +148,7 @@ export class ReplicaFile {
   /** Compares all pages with their checksums. Dies with `Damaged` if one differs. */
   check(ledger: () => PageLedger, pause: Effect.Effect<void>): Effect.Effect<void> {
     if (this.file.isDeleted) return deleted
+    this.file.renewIndex()
     const checkSlice = ([first, count]: readonly [number, number]): Effect.Effect<void> =>
       Effect.map(this.#readMain(first, count), (slice) => {
         const now = ledger()
@@ -166,6 +168,19 @@ export class ReplicaFile {
         ),
       { discard: true }
     )
+  }
+
+  /** Does the same for `file.moved`. */
+  checkMoved(ledger: () => PageLedger): Effect.Effect<void> {
+    const { moved } = this.file
+    return Effect.suspend(() => {
+      if (this.#isClosed) return Effect.void
+      for (let i = 0; i < slicePages && moved.length > 0; i++) {
+        const number = moved.get(--moved.length)
+        if (number <= ledger().size) this.file.read(number, ledger())
+      }
+      return moved.length === 0 ? Effect.void : Effect.andThen(Effect.yieldNow, this.checkMoved(ledger))
+    })
   }
 
   /** Returns the present pages, and then the staged ones. The caller must hold this copy. */

@@ -5,6 +5,7 @@ import { type FileHandle, open } from "node:fs/promises"
 import type { Additions } from "../engine/UserFunctions.ts"
 import { answers, type Options, type Task, tasks } from "../engine/Writer.ts"
 import { orUndefined } from "../model/Messages.ts"
+import type { Stamp } from "../pages/PageLedger.ts"
 import type { Files } from "./Files.ts"
 import type { ReplicaFile } from "./ReplicaFile.ts"
 import type { Host, HostError, MakeHost } from "./SqliteProcess.ts"
@@ -16,6 +17,8 @@ const briefMs = 10_000
 
 /** The WAL is synced once a call has taken so long, and then after each of these pauses. */
 const [longMs, syncPauseMs] = [100, 10]
+
+type Opening = Omit<Options, "path"> & { readonly stamp: Stamp }
 
 export class WriterFiles {
   readonly #files: Files
@@ -33,9 +36,12 @@ export class WriterFiles {
     this.#host = makeHost(() => ({ role: "Writers", options: { path: files.path, additions } }))
   }
 
-  /** Gives the writer the applied state: the main file, and a copy of the server's WAL. */
+  /**
+   * Gives the writer the applied state: the main file, and a copy of the server's WAL. If they don't
+   * have `stamp`, the writer stays closed, and the result says why.
+   */
   readonly open = Effect.fnUntraced(
-    function*(this: WriterFiles, copy: ReplicaFile, options: Omit<Options, "path">, shortenWal: Effect.Effect<void>) {
+    function*(this: WriterFiles, copy: ReplicaFile, { stamp, ...options }: Opening, shortenWal: Effect.Effect<void>) {
       const [files, path, { file }] = [this.#files, this.#name, copy]
       yield* this.close
       yield* files.unlink(path, ends)
@@ -44,11 +50,14 @@ export class WriterFiles {
       const copied = () =>
         file.flush() ? files.fork(path, walBytes = file.walBytes) : Effect.die(new Error(file.problem))
       yield* Effect.acquireUseRelease(copy.hold, copied, Effect.sync)
-      yield* this.#host.call("open", [{ ...options, path }], { limitMs: briefMs + walBytes / 1000 })
+      const limitMs = briefMs + walBytes / 1000
+      const difference = yield* this.#host.call("open", [{ ...options, path }, stamp], { limitMs })
+      if (difference !== undefined) return yield* Effect.as(this.stop, difference)
       if (options.isTimed) this.#wal = yield* Effect.promise(() => open(`${path}-wal`, "r+"))
       // Another program that opened these names would copy uncommitted pages into the main file.
       yield* Effect.ignoreCause(files.unlink(path, ends))
       this.state = "Fresh"
+      return undefined
     }
   )
 

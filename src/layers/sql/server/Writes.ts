@@ -14,6 +14,7 @@ import {
   replies,
   type Run,
   storeCommandOf,
+  transferNotice,
   type Version,
   type Work
 } from "../model/Messages.ts"
@@ -49,6 +50,14 @@ export class Writes implements EarlyWork {
 
   /** Lets another server lead, because this one can't show its latest commits. */
   readonly resign: Effect.Effect<unknown> = Effect.suspend(() => this.#lead?.resign ?? Effect.void)
+
+  /** The followers check their pages at the same time as this server, so they end at about the same time. */
+  readonly beforeTransfer = (): Effect.Effect<unknown> | undefined => {
+    const { node, pages: { checks } } = this.#parts.replica
+    if (checks.isSmall) return undefined
+    const announced = Effect.flatMap(Deferred.await(node), ({ append }) => append(transferNotice))
+    return Effect.ignore(Effect.andThen(announced, checks.announcedCheck))
+  }
 
   readonly levelFor = (): number => pagesLevel
 

@@ -91,7 +91,7 @@ it.effect.each(seeds)(
           kept += Number(aheadIndex > 0)
           yield* catchUp
           assert.deepEqual(contentOfFile(path), contents[rest.log.length - 1], moment)
-          assert.deepEqual([yield* replica.pages.suspect, errors], [false, []], moment)
+          assert.deepEqual([yield* replica.pages.checks.suspect, errors], [false, []], moment)
         }))
       }
       assert.isAbove(kept, cuts.length / 3)
