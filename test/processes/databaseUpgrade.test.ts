@@ -11,7 +11,7 @@ import * as Titan from "../cli/titan.ts"
 import { describeWith } from "../tools/describeWith.ts"
 import { MixedClients } from "./mixedClients.ts"
 import * as MixedShop from "./mixedShop.ts"
-import { build, current, latest, programOf, type Version } from "./releases.ts"
+import { build, current, programOf, type Version, withStatements } from "./releases.ts"
 import * as VersionedCluster from "./VersionedCluster.ts"
 import { temporaryDirectory } from "./withCluster.ts"
 
@@ -23,11 +23,14 @@ const all = [0, 1, 2]
 const largeMegabytes = Number(process.env["MEGABYTES"] ?? 20)
 
 const start = Effect.fnUntraced(function*(megabytes = 0) {
-  yield* build(latest)
+  yield* build(withStatements)
   const migrations = yield* temporaryDirectory
   writeFileSync(join(migrations, "1.sql"), "create table stock (item)")
-  const cluster = yield* VersionedCluster.make([latest, latest, latest], ["--database", `shop=${migrations}`])
-  yield* VersionedCluster.reachLevel(cluster.urls, latest.level)
+  const cluster = yield* VersionedCluster.make([withStatements, withStatements, withStatements], [
+    "--database",
+    `shop=${migrations}`
+  ])
+  yield* VersionedCluster.reachLevel(cluster.urls, withStatements.level)
   const shop = yield* MixedShop.make(cluster.urls)
   const revision = yield* shop.create(megabytes)
   yield* shop.order(shop.old)
@@ -54,7 +57,7 @@ const tryWrites = Effect.fnUntraced(function*(url: string, versions: ReadonlyArr
   return [`${response.status} ${yield* Effect.promise(() => response.text())}`, ...commands.map(({ stderr }) => stderr)]
 })
 
-describeWith(["the git history"], "a database of the latest release", () => {
+describeWith(["the git history"], "a database of the release of level 3", () => {
   it.live(
     "keeps its rows, jobs and watches through a rolling upgrade, which can be undone",
     () =>
@@ -64,7 +67,7 @@ describeWith(["the git history"], "a database of the latest release", () => {
         const watches = [shop.watch(shop.old, from), shop.watch(shop.current, from)]
         const first = yield* shop.nextOrder({ from })
         const others = yield* Effect.acquireRelease(
-          Effect.promise(() => MixedClients.start(latest, cluster.urls, "others")),
+          Effect.promise(() => MixedClients.start(withStatements, cluster.urls, "others")),
           (clients) => Effect.promise(() => clients.close())
         )
         const startBehind = (i: number, version: Version) =>
@@ -77,17 +80,17 @@ describeWith(["the git history"], "a database of the latest release", () => {
             startBehind(0, current)
           ])
           yield* Effect.all([cluster.lead(2), cluster.restart(1, current, "SIGKILL"), cluster.lead(2)])
-          const [overHttp, ofOld, ofCurrent] = yield* tryWrites(atThird, [latest, current])
+          const [overHttp, ofOld, ofCurrent] = yield* tryWrites(atThird, [withStatements, current])
           assert.match(`${overHttp} ${ofOld}`, /^200 .*\} $/)
           assert.match(ofCurrent ?? "", /not applied.*upgrade n3\b/)
 
           yield* Effect.all([cluster.lead(0), cluster.stop(2), Effect.promise(() => others.progress())])
-          yield* Effect.all([cluster.takeSnapshots(0, 1), startBehind(2, latest)])
-          for (const answer of yield* tryWrites(atFirst, [latest, current])) {
+          yield* Effect.all([cluster.takeSnapshots(0, 1), startBehind(2, withStatements)])
+          for (const answer of yield* tryWrites(atFirst, [withStatements, current])) {
             assert.match(answer, /not applied.*upgrade n3\b/)
           }
 
-          yield* Effect.all([cluster.restart(1, latest), cluster.lead(1), shop.order(shop.old)])
+          yield* Effect.all([cluster.restart(1, withStatements), cluster.lead(1), shop.order(shop.old)])
           yield* Effect.all([cluster.restart(1, current), cluster.restart(2, current), reachPages])
           yield* Effect.all([shop.order(shop.old), shop.order(shop.current)])
           yield* cluster.restart(yield* cluster.leader, current, "SIGKILL")
@@ -144,8 +147,8 @@ describeWith(["the git history"], "a database of the latest release", () => {
         yield* Effect.forEach(all, (i) => cluster.start(i, current), { concurrency: 3 })
         yield* Effect.all([reachPages, shop.order(shop.old), shop.order(shop.current), check])
       })
-      yield* restore("statements", latest)
-      yield* restore("pages", latest)
+      yield* restore("statements", withStatements)
+      yield* restore("pages", withStatements)
       const left = yield* cluster.leader
       yield* Effect.forEach(all, (i) => cluster.stop(i, "SIGKILL"))
       yield* VersionedCluster.titan("recover", "--data-dir", cluster.directoryOf(left), "--as-single-node", "--yes")

@@ -1,4 +1,4 @@
-/** Clients of the latest release and of this version that use the database `shop` together. */
+/** Clients of the release of level 3 and of this version that use the database `shop` together. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { readdirSync } from "node:fs"
@@ -7,7 +7,7 @@ import { DatabaseSync } from "node:sqlite"
 import { setTimeout as sleep } from "node:timers/promises"
 import * as Current from "../../src/promise.ts"
 import { connectAs } from "./mixedClients.ts"
-import { latest } from "./releases.ts"
+import { withStatements } from "./releases.ts"
 import { eventually } from "./VersionedCluster.ts"
 
 /** Has everything that a copy of the rows could lose. Repeated orders would stay. */
@@ -51,7 +51,7 @@ const readFile = (directory: string): unknown => {
 
 export const make = Effect.fnUntraced(function*(endpoints: ReadonlyArray<string>) {
   const options = { endpoints, deadlineMs: 60_000 }
-  const old = yield* connect(() => connectAs(latest, options))
+  const old = yield* connect(() => connectAs(withStatements, options))
   const current = yield* connect(async () => Current.connect(options))
   const shop = old.database("shop")
   const [acknowledged, refusals] = [new Array<string>(), new Set<string>()]

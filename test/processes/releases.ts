@@ -40,13 +40,16 @@ const releaseAt = (name: string, level: number, commit: string): Release => ({
 
 export const withoutLevels: Release = releaseAt("0.1.0", 0, "711bddcb0ffb88b77c790e85d8308a3b56133cc3")
 
-export const latest: Release = releaseAt("0.2.0 with databases", 3, "c7ea155259bc60918a4e65235259535e00b756b2")
+export const withStatements: Release = releaseAt("0.2.0 with databases", 3, "c7ea155259bc60918a4e65235259535e00b756b2")
+
+export const latest: Release = releaseAt("0.2.0 with pages", 4, "bccb7410af820c666f9e3256df46dcdd6080b527")
 
 /** All releases, oldest first. */
 export const releases: ReadonlyArray<Release> = [
   withoutLevels,
   releaseAt("0.1.0 with transactions", 1, "0a12b3614588ede66401a5269e3fc80537e2dcbf"),
   releaseAt("0.2.0", 2, "9108b42b9cb721176c05506a212445747cde328f"),
+  withStatements,
   latest
 ]
 

@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import { cpSync, rmSync } from "node:fs"
 import { join } from "node:path"
@@ -10,7 +11,7 @@ import { fileIn, startShop } from "../../fixtures/databases.ts"
 import { quietly, temporaryDirectory } from "../storageDirectory.ts"
 
 describe("a directory with a database", () => {
-  it.live.each([[1, "with"], [1, "without"], [2, "with"], [2, "without"]] as const)(
+  it.live.each([1, 2, 3].flatMap((format) => [[format, "with"], [format, "without"]] as const))(
     "has the rows, keys and changes of databases-$0, $1 its SQLite file",
     ([format, having]) =>
       Effect.gen(function*() {
@@ -33,4 +34,18 @@ describe("a directory with a database", () => {
         }
       }).pipe(quietly)
   )
+
+  it.live("gets a snapshot after its conversion to pages", () =>
+    Effect.gen(function*() {
+      const directory = yield* temporaryDirectory
+      cpSync(join(import.meta.dirname, "../../fixtures/databases-1"), directory, { recursive: true })
+      const { server: { node } } = yield* startShop(directory)
+      const { lastLogIndex } = yield* node.status
+      const { machines, snapshot } = yield* Effect.repeat(node.status, {
+        until: (status) => status.snapshot.last.index > lastLogIndex,
+        schedule: Schedule.spaced(10),
+        times: 2000
+      })
+      assert.isAtLeast(snapshot.last.index, machines?.[0]?.revision ?? Infinity)
+    }).pipe(quietly))
 })

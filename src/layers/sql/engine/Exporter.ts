@@ -1,7 +1,7 @@
 /** Copies a database into a plain SQLite file, while other connections go on writing. */
 import { type DatabaseSync, openPlain } from "../model/Sqlite.ts"
 import { ownPrefix } from "./Authorizer.ts"
-import { withSchema } from "./MissingFunctions.ts"
+import { loadSchema } from "./MissingFunctions.ts"
 import { type Additions, openWith } from "./UserFunctions.ts"
 
 export class Exporter {
@@ -13,7 +13,8 @@ export class Exporter {
 
   /** Writes the state of one moment into the empty file `target`. */
   copyTo(target: string): void {
-    withSchema(this.#source, () => this.#source.exec("pragma synchronous = off"))
+    loadSchema(this.#source)
+    this.#source.exec("pragma synchronous = off")
     // Unlike a plain `vacuum`, this keeps all rowids. It leaves out deleted data.
     this.#source.prepare("vacuum into ?").run(target)
     const database = openPlain(target)

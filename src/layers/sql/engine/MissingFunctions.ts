@@ -46,3 +46,7 @@ export const withSchema = <A>(database: DatabaseSync, load: () => A, replaced?: 
     return withSchema(database, load, known.add(name))
   }
 }
+
+/** Loads the schema. Throws if the file is damaged. */
+export const loadSchema = (database: DatabaseSync): void =>
+  withSchema(database, () => database.exec("select 1 from sqlite_schema limit 0"))

@@ -1,9 +1,20 @@
 /** Reads the committed pages from the writer's WAL, and compares them with those before. */
 import { Buffer } from "node:buffer"
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync } from "node:fs"
-import { checksumOf, type End, newPage, pageBytes, PartWriter, unstamp, zeros } from "../pages/ChangedPages.ts"
+import {
+  checksumOf,
+  type End,
+  newPage,
+  pageBytes,
+  type Part,
+  parts,
+  PartWriter,
+  unstamp,
+  zeros
+} from "../pages/ChangedPages.ts"
 import { Uint32List } from "../pages/Uint32List.ts"
 import { frameBytes, frameHeadBytes, readPage, walBytes } from "../pages/Wal.ts"
+import type { ChangePacker } from "./ChangePacker.ts"
 
 /** Most transactions have at most so many frames, and need one read. */
 const windowFrames = 16
@@ -22,6 +33,7 @@ export class PageDiff {
   readonly #files: { readonly main: number; readonly wal: number }
   /** Asks SQLite for the number of committed frames. */
   readonly #committed: () => number
+  readonly #packer: ChangePacker | undefined
   readonly #out = new PartWriter()
   /** The latest frame of each page, or 0 if the main file has it. */
   readonly #frameOf = new Uint32List()
@@ -34,7 +46,8 @@ export class PageDiff {
   size: number
   freePages: number
 
-  constructor(path: string, size: number, freePages: number, committed: () => number) {
+  constructor(path: string, size: number, freePages: number, committed: () => number, packer?: ChangePacker) {
+    this.#packer = packer
     this.#files = { main: openSync(path, "r"), wal: openSync(`${path}-wal`, "r+") }
     this.#committed = committed
     this.size = size
@@ -114,11 +127,13 @@ export class PageDiff {
     this.#known.set(number, known)
   }
 
-  /** Yields the parts of the commits since the previous call, and returns the last part. */
-  *parts(changes: ReadonlyArray<Uint8Array>, end: End, hasSeveral: boolean): Generator<Uint8Array, Uint8Array> {
-    const [first, last, sizeBefore, out] = [this.#frames + 1, this.#lastFrame(hasSeveral), this.size, this.#out]
-    if (last < first) return out.take(changes, end)
-    const [numbers, framesBefore] = [new Uint32List(), new Uint32List()]
+  /** Adds the pages up to frame `last`. Yields the finished share of them whenever a part is full. */
+  *#addAll(last: number): Generator<number> {
+    const first = this.#frames + 1
+    const sizeBefore = this.size
+    const out = this.#out
+    const numbers = new Uint32List()
+    const framesBefore = new Uint32List()
     for (let frame = first; frame <= last; frame++) {
       const number = this.#pageIn(frame)
       const before = this.#frameOf.get(number)
@@ -130,20 +145,40 @@ export class PageDiff {
     }
     this.#frames = last
     const size = this.size = this.#sizeIn(last)
-    for (const piece of changes.slice(0, -1)) yield out.take([piece])
     for (let i = 0; i < numbers.length; i++) {
-      if (out.isFull) yield out.take()
+      if (out.isFull) yield i / numbers.length
       if (numbers.get(i) <= size) this.#add(numbers.get(i), framesBefore.get(i), numbers.get(i) > sizeBefore)
     }
     for (let number = sizeBefore + 1; number <= size; number++) {
       const frame = this.#frameOf.get(number)
       if (frame >= first && frame !== hole) continue
-      if (out.isFull) yield out.take()
+      if (out.isFull) yield 1
       this.#frameOf.set(number, hole)
       this.#known.delete(number)
       out.add(number, zeros)
     }
-    return out.take(changes.slice(-1), { ...end, size, freePages: this.freePages })
+  }
+
+  /**
+   * Yields the parts of the commits since the previous call, and returns the last part. A part has at
+   * most one piece of `changes`. The pieces keep pace with the pages, to which the packer refers.
+   */
+  *parts(changes: ReadonlyArray<Uint8Array>, end: End, hasSeveral: boolean): Generator<Uint8Array, Uint8Array> {
+    const last = this.#lastFrame(hasSeveral)
+    const hasPages = last > this.#frames
+    const packer = changes.length > 0 ? this.#packer : undefined
+    const take = (pieces?: Part["changes"], ending?: End): Uint8Array => {
+      const part = this.#out.takePart(pieces, ending)
+      return parts.encode(packer?.pack(part) ?? part)
+    }
+    let sent = 0
+    for (const share of hasPages ? this.#addAll(last) : []) {
+      const due = Math.floor(share * (changes.length - 1))
+      if (sent >= due) yield take()
+      for (; sent < due; sent++) yield take(changes.slice(sent, sent + 1))
+    }
+    for (const piece of changes.slice(sent, -1)) yield take([piece])
+    return take(changes.slice(-1), hasPages ? { ...end, size: this.size, freePages: this.freePages } : end)
   }
 
   /** Empties the WAL, so that SQLite can't copy it into the main file when it closes. */

@@ -7,7 +7,7 @@ import { narrowed } from "../model/Values.ts"
 import { Authorizer, onlyInTransaction } from "./Authorizer.ts"
 import { Connection, describe, type Prepared, typesOf } from "./Connection.ts"
 import { Refusal, toFailure } from "./Failures.ts"
-import { withSchema } from "./MissingFunctions.ts"
+import { loadSchema } from "./MissingFunctions.ts"
 import { SeededFunctions } from "./SeededFunctions.ts"
 import { scannedBy } from "./StatementCost.ts"
 import type { Additions } from "./UserFunctions.ts"
@@ -61,9 +61,8 @@ export class Reader {
 
   #prepare(sql: string, schema: number): Prepared {
     if (schema !== this.#schema) {
-      const { database } = this.#connection
       this.#connection.reload()
-      withSchema(database, () => database.exec("select 1 from sqlite_schema limit 0"))
+      loadSchema(this.#connection.database)
     }
     this.#schema = schema
     return this.#connection.prepare(sql)

@@ -27,6 +27,7 @@ import {
 import { codeOf, keywordOf } from "../model/SqlText.ts"
 import type { Stamp } from "../pages/PageLedger.ts"
 import { Authorizer } from "./Authorizer.ts"
+import { ChangePacker } from "./ChangePacker.ts"
 import { ChangeRecorder } from "./ChangeRecorder.ts"
 import { Connection, tooMuch } from "./Connection.ts"
 import type { Executed } from "./Execution.ts"
@@ -74,6 +75,8 @@ export interface Options {
   readonly freePages: number
   readonly bytesMax: number
   readonly isRecorded: boolean
+  /** True if all servers read packed changes. */
+  readonly isPacked: boolean
   /** Takes the time and the random numbers from each request, so that a second run equals it. */
   readonly isSeeded: boolean
   /** False in simulations, where nothing may depend on how long a statement takes. */
@@ -139,7 +142,8 @@ export class Writer {
       additions
     )
     const committed = (): number => Number(connection.own("pragma wal_checkpoint(noop)").get()?.["log"])
-    this.#differences = new PageDiff(path, size, freePages, committed)
+    const packer = options.isPacked ? new ChangePacker() : undefined
+    this.#differences = new PageDiff(path, size, freePages, committed, packer)
     this.#firstBytes = this.#differences.walBytes
     this.#progress = openSync(`${path}-task`, "w")
     this.#parts = {

@@ -6,7 +6,7 @@
  * ```
  */
 import { bytes, count, list, struct, text, type TypeOf, union } from "../../wire/Encoding.ts"
-import { historyBytesMax } from "./Limits.ts"
+import { answerBytesMax, historyBytesMax } from "./Limits.ts"
 import { codecOf } from "./Messages.ts"
 
 /** The kinds of changes, by their byte. */
@@ -87,17 +87,34 @@ export interface Chunk {
 /** The changes of a transaction travel in pieces of about this size. */
 const pieceBytes = 128 << 10
 
+/** The most bytes of one change with its names, and of all. Longer ones would not fit the history. */
+const sectionBytesMax = answerBytesMax - 2 * pieceBytes
+const totalBytesMax = 2 * historyBytesMax
+
+/** A character of a name takes up to three bytes. */
+const namedSize = ({ rows, shape }: Recorded, bytesPerCharacter = 1): number =>
+  rows.length + bytesPerCharacter * shape.columns.reduce((sum, name) => sum + name.length, shape.table.length)
+
+/** Each change of the table repeats its names, so long names can outgrow the limits of the rows. */
+const withinLimits = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Recorded> => {
+  const total = recorded.reduce((sum, one) => sum + namedSize(one), 0)
+  if (total < pieceBytes) return recorded
+  if (total <= totalBytesMax && recorded.every((one) => namedSize(one, 3) <= sectionBytesMax)) return recorded
+  const tables = new Set(recorded.map(({ shape }) => shape.table))
+  return Array.from(tables, (table) => ({ shape: { table, columns: [] }, rows: noRows }))
+}
+
 /** Encodes the changes of a transaction as `chunks`. Their revision is still 0. */
 export const toPieces = (recorded: ReadonlyArray<Recorded>): ReadonlyArray<Uint8Array> => {
   const pieces: Array<Array<Section>> = []
   let size = pieceBytes
-  for (const { isEnd, rows, shape } of recorded) {
+  for (const { isEnd, rows, shape } of withinLimits(recorded)) {
     if (size >= pieceBytes) {
       pieces.push([])
       size = 0
     }
     pieces.at(-1)?.push({ ...shape, runs: isEnd === true ? [] : [{ revision: 0, rows }] })
-    size += shape.columns.reduce((sum, name) => sum + name.length, shape.table.length + rows.length)
+    size += namedSize({ rows, shape })
   }
   return pieces.map(chunks.encode)
 }

@@ -19,8 +19,11 @@ export const pageBytes = 4096
 const end = struct({ reply: bytes }, { size: count, freePages: count, isUnrecorded: flag })
 export type End = TypeOf<typeof end>
 
-/** `before` combines the previous checksums of the pages that are not new. */
-const part = struct({ pages: bytes, before: count, changes: list(bytes) }, { end })
+/**
+ * `before` combines the previous checksums of the pages that are not new. With `isPacked`, `pages`
+ * joins the `RecentBytes`, and `changes` has their format.
+ */
+const part = struct({ pages: bytes, before: count, changes: list(bytes) }, { end, isPacked: flag })
 export type Part = TypeOf<typeof part>
 
 export const parts = codecOf(1, part)
@@ -99,11 +102,16 @@ export class PartWriter {
     return checksum
   }
 
-  /** Returns the encoded part, and begins the next one. */
-  take(changes: Part["changes"] = [], end?: End): Uint8Array {
+  /** Returns the part, whose `pages` are valid until the next `add`, and begins the next one. */
+  takePart(changes: Part["changes"] = [], end?: End): Part {
     const part = { pages: this.#out.subarray(0, this.#at), before: this.#before >>> 0, changes, ...(end && { end }) }
     this.#at = this.#count = this.#before = 0
-    return parts.encode(part)
+    return part
+  }
+
+  /** Does the same, and encodes the part. */
+  take(changes?: Part["changes"], end?: End): Uint8Array {
+    return parts.encode(this.takePart(changes, end))
   }
 }
 

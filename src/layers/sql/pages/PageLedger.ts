@@ -6,6 +6,7 @@
 import type { Buffer } from "node:buffer"
 import { isSame, type Version } from "../model/Messages.ts"
 import { checksumOf, firstPage, pageBytes, type Part, type Patch, stampAt } from "./ChangedPages.ts"
+import { RecentBytes } from "./RecentBytes.ts"
 import { Uint32List } from "./Uint32List.ts"
 
 /** A command of the log. Both numbers are 0 before the first one. */
@@ -51,6 +52,7 @@ export class PageLedger {
   /** False while each server still has the pages that it has made from statements. */
   isShared = true
   staged: Staged | undefined
+  recent = new RecentBytes()
 
   get usedBytes(): number {
     return (this.size - this.freePages) * pageBytes
@@ -67,13 +69,21 @@ export class PageLedger {
     return expected >>> 0 === before ? undefined : "Damaged"
   }
 
+  #changesOf({ changes, isPacked, pages }: Part): ReadonlyArray<Uint8Array> {
+    if (isPacked !== true) return changes
+    this.recent.add(pages)
+    return changes.map((packed) => this.recent.unpack(packed))
+  }
+
   /** Applies a part that fits. Returns the recorded changes if it ends its transaction. */
   apply(
     { index, term }: Position,
     { base, serial }: { readonly base: Version; readonly serial: number },
-    { changes, end }: Part,
+    part: Part,
     patches: ReadonlyArray<Patch>
   ): ReadonlyArray<Uint8Array> {
+    const { end } = part
+    const changes = this.#changesOf(part)
     const version = { term, serial }
     const earlier = this.continuesStaged(base) ? this.staged : undefined
     if (end === undefined) {
@@ -117,6 +127,7 @@ export class PageLedger {
     const { checksums, staged } = this
     return Object.assign(new PageLedger(), this, {
       checksums: checksums.copy(),
+      recent: this.recent.copy(),
       staged: staged &&
         { ...staged, pages: staged.pages.copy(), checksums: staged.checksums.copy(), changes: [...staged.changes] }
     })

@@ -112,12 +112,13 @@ export class DatabaseLeader {
   })
 
   readonly #open = Effect.gen({ self: this }, function*() {
-    const { isInThread, isRecorded, replica: { pages }, usage: { bytesMax } } = this.#parts
+    const { isInThread, isRecorded, replica: { hasPacking, pages }, usage: { bytesMax } } = this.#parts
     const chain = yield* this.#newChain
     const { copy, ledger: { freePages, size, stamp } } = pages
     if (copy === undefined) return chain.break()
     const isSeeded = this.#isSeeded
-    const options = { size, freePages, stamp, bytesMax, isRecorded, isSeeded, isTimed: !isInThread }
+    const isPacked = hasPacking.isOpen()
+    const options = { size, freePages, stamp, bytesMax, isRecorded, isPacked, isSeeded, isTimed: !isInThread }
     // The deadlines of clients stand still while their requests wait here.
     const impatience = this.#parts.fork(Effect.delay(Effect.sync(() => this.#refuseAll()), handOverMs))
     const opened = Effect.map(this.#writer.open(copy, options, this.#parts.replica.shortenWal), (difference) => {
@@ -133,7 +134,7 @@ export class DatabaseLeader {
         pages.rebuildIfDeleted()
       })
     )
-    if (isSeeded !== this.#isSeeded) this.#writer.wear()
+    if (isSeeded !== this.#isSeeded || isPacked !== hasPacking.isOpen()) this.#writer.wear()
     this.#failures = 0
     this.problem = undefined
   })
@@ -329,7 +330,8 @@ export class DatabaseLeader {
 
   /** Calls `onEnd` before it refuses the requests that are left. */
   run(onEnd: () => void): Effect.Effect<never> {
-    const { node, replica } = this.#parts
+    const { fork, node, replica } = this.#parts
+    if (!replica.hasPacking.isOpen()) fork(Effect.map(replica.hasPacking.await, () => this.#writer.wear()))
     replica.pages.observer = {
       onApplied: (version) => this.#chain?.onApplied(version),
       onLoss: () => {

@@ -16,7 +16,7 @@ import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
 import { StorageError } from "../../../services/Storage.ts"
 import { keyOf } from "../model/Changes.ts"
 import { isTransferNotice, replies, storeCommandOf, type Version, withRevision } from "../model/Messages.ts"
-import { partPages } from "../pages/ChangedPages.ts"
+import { pageBytes, partPages } from "../pages/ChangedPages.ts"
 import { ChangeHistory } from "../pages/ChangeHistory.ts"
 import { Damaged, type PageFile } from "../pages/PageFile.ts"
 import { PageLedger } from "../pages/PageLedger.ts"
@@ -65,6 +65,9 @@ export const [pauseMs, attemptsPerLine] = [1000, 60]
 /** Other programs, such as `sqlite3`, see a commit after at most so many milliseconds. */
 const flushMs = 200
 
+/** A server takes a snapshot after so many bytes of recorded rows, plus the size of the database. */
+const unpackedBytesMax = 512 << 20
+
 export class PageReplica {
   readonly #parts: Parts
   readonly #files: Files
@@ -79,6 +82,8 @@ export class PageReplica {
   #applied: Array<number> = []
   #rebuilding: Fiber.Fiber<unknown> | undefined
   readonly #dropping = Semaphore.makeUnsafe(1)
+  #unpackedBytes = 0
+  #unpackedAtSnapshot = 0
   #isTending = false
   #release: (() => void) | undefined
 
@@ -227,6 +232,14 @@ export class PageReplica {
     this.#parts.fork(Effect.flatMap(Deferred.await(this.#parts.node), ({ requestSnapshot }) => requestSnapshot))
   }
 
+  /** The size of the log doesn't limit the rows that a start has to unpack, so this does. */
+  #countUnpacked(changes: ReadonlyArray<Uint8Array>): void {
+    for (const { length } of changes) this.#unpackedBytes += length
+    if (this.#unpackedBytes - this.#unpackedAtSnapshot < unpackedBytesMax + this.ledger.usedBytes) return
+    this.#unpackedAtSnapshot = this.#unpackedBytes
+    this.#requestSnapshot()
+  }
+
   #take(step: Step): Uint8Array {
     const { at: { index, term }, command: { serial }, part: { end } } = step
     const wasShared = this.ledger.isShared
@@ -236,7 +249,9 @@ export class PageReplica {
     this.#applied.push(index)
     this.observer?.onApplied({ term, serial })
     if (end === undefined) return received
-    if (end.isUnrecorded === true && end.size !== undefined) this.history.clear(keyOf(index))
+    if (step.part.isPacked === true) this.#countUnpacked(changes)
+    const isUnrecorded = end.isUnrecorded === true && end.size !== undefined
+    if (isUnrecorded || changes.some(({ length }) => length === 0)) this.history.clear(keyOf(index))
     else this.history.addAll(index, changes)
     return withRevision(end.reply, index)
   }
@@ -247,6 +262,7 @@ export class PageReplica {
       const results: Array<Uint8Array> = []
       let pages = 0
       for (const committed of commands) {
+        const unpackedBefore = this.#unpackedBytes
         const step = toStep(committed, committed.command)
         if (step === undefined && isTransferNotice(committed.command)) this.checks.onTransferAnnounced(committed.term)
         const misfit = step && this.ledger.misfit(step.command.base, step.part, step.patches)
@@ -259,8 +275,9 @@ export class PageReplica {
           results.push(reply === undefined ? this.#take(step) : replies.encode({ _tag: "StoreRefused", reply }))
         }
         this.#compareStamps(committed.index)
-        // A few bytes of the log can change many pages.
-        if ((pages += step?.patches.length ?? 0) < partPages) continue
+        // A few bytes of the log can change many pages, or stand for large rows.
+        pages += (step?.patches.length ?? 0) + (this.#unpackedBytes - unpackedBefore) / pageBytes
+        if (pages < partPages) continue
         pages = 0
         yield* Effect.yieldNow
       }
@@ -290,6 +307,7 @@ export class PageReplica {
       this.#tend()
     }
     this.#applied.splice(0, this.#applied.findLastIndex((index) => node.commandAt(index) === undefined) + 1)
+    this.#unpackedAtSnapshot = this.#unpackedBytes
     const ledger = this.ledger.copy()
     const pages = Stream.catchCause(copy.pages(view, ledger), (cause) => {
       if (!Cause.hasDies(cause)) return Stream.failCause(cause)

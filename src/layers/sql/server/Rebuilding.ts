@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import type { StorageError } from "../../../services/Storage.ts"
+import { countBytes } from "../../wire/Buffers.ts"
 import { type Command, decodeCommand } from "../model/Messages.ts"
 import { firstPage, pageBytes, type Part, parts, type Patch, patchesOf } from "../pages/ChangedPages.ts"
 import { type PageFile, stamped } from "../pages/PageFile.ts"
@@ -73,7 +74,7 @@ const fromSnapshot = Effect.fnUntraced(function*({ files, node, open }: Parts, l
     SnapshotContent.byFormat(
       content,
       (format, whole) =>
-        format === SnapshotContent.format ? SnapshotContent.readAll(whole, ledger, onPages) : Effect.void
+        SnapshotContent.hasPages(format) ? SnapshotContent.readAll(whole, ledger, onPages) : Effect.void
     )
   )
   if (count === 0) yield* onPages(firstPage())
@@ -102,8 +103,9 @@ export const rebuild = Effect.fnUntraced(function*(
     if (ledger.misfit(step.command.base, step.part, step.patches) !== undefined) {
       throw new Error("a newer snapshot has replaced the log")
     }
-    applyStep(step, ledger, (change) => change(copy.file))
-    if ((pages += 1 + step.patches.length) < slicePages) continue
+    const changes = applyStep(step, ledger, (change) => change(copy.file))
+    pages += 1 + step.patches.length + countBytes(changes) / pageBytes
+    if (pages < slicePages) continue
     pages = 0
     yield* copy.isCheckpointDue ? Effect.orDie(copy.checkpoint) : Effect.yieldNow
   }

@@ -11,16 +11,19 @@ import { Buffer } from "node:buffer"
 import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs"
 import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import type { ApplyToStore, Committed } from "../../../services/StateMachine.ts"
+import { loadSchema } from "../engine/MissingFunctions.ts"
 import type { Head } from "../engine/Reader.ts"
 import type { Additions } from "../engine/UserFunctions.ts"
 import { chunks } from "../model/Changes.ts"
-import { pagesLevel } from "../model/Limits.ts"
+import { packingLevel, pagesLevel } from "../model/Limits.ts"
 import { orUndefined, type Outcome, type Statement } from "../model/Messages.ts"
+import { DatabaseSync } from "../model/Sqlite.ts"
 import { PageLedger, type Position } from "../pages/PageLedger.ts"
 import { Uint32List } from "../pages/Uint32List.ts"
 import { Checkpoints } from "./Checkpoints.ts"
 import { PageReplica, type Parts } from "./PageReplica.ts"
 import { Readers } from "./Readers.ts"
+import type { ReplicaFile } from "./ReplicaFile.ts"
 import * as SnapshotContent from "./SnapshotContent.ts"
 import { inProcess, inThread } from "./SqliteProcess.ts"
 import type { StatementReplica } from "./StatementReplica.ts"
@@ -33,6 +36,17 @@ const hasWal = (path: string): boolean => {
     return readSync(file, head) === head.length && head[18] === 2
   } finally {
     closeSync(file)
+  }
+}
+
+/** Opens the file that a start finds. Throws if SQLite sees damage, which a `PageFile` ignores. */
+const openFound = (path: string, pages: PageReplica): ReplicaFile => {
+  const strict = new DatabaseSync(path, { readOnly: true })
+  try {
+    loadSchema(strict)
+    return pages.openCopy()
+  } finally {
+    strict.close()
   }
 }
 
@@ -56,6 +70,8 @@ export class Replica {
   readonly present = Latch.makeUnsafe(false)
   /** Opens at the feature level of pages. */
   readonly hasPages = Latch.makeUnsafe(false)
+  /** Opens at the feature level of packed changes. */
+  readonly hasPacking = Latch.makeUnsafe(false)
   readonly node = Deferred.makeUnsafe<NodeAccess>()
   /** See `StateMachine.halted`. */
   readonly halted = Deferred.makeUnsafe<never>()
@@ -152,7 +168,7 @@ export class Replica {
   readonly reopen = Effect.fnUntraced(function*(this: Replica, isInLog: (entry: Position) => boolean) {
     const { path } = this.#parts
     if (!existsSync(path)) return 0
-    const copy = orUndefined(() => hasWal(path) ? this.pages.openCopy() : undefined)
+    const copy = orUndefined(() => hasWal(path) ? openFound(path, this.pages) : undefined)
     if (copy === undefined || (copy.file.stamp.index === 0 && copy.file.stamp.sum === 0)) {
       yield* copy?.close ?? Effect.void
       return yield* (yield* this.#useStatements).reopen(isInLog)
@@ -219,6 +235,7 @@ export class Replica {
   }
 
   onLevel(level: number): void {
+    if (level >= packingLevel) this.hasPacking.openUnsafe()
     if (level >= pagesLevel) this.hasPages.openUnsafe()
   }
 
@@ -251,7 +268,7 @@ export class Replica {
     const restored = SnapshotContent.byFormat(
       content,
       (format, whole) =>
-        format === SnapshotContent.format
+        SnapshotContent.hasPages(format)
           ? ofPages(whole)
           : Effect.flatMap(this.#useStatements, (old) => old.restore(whole))
     )

@@ -3,7 +3,7 @@
  * that can keep its file reads only the state.
  *
  * ```
- * content = 2 · (length u32 · Piece)…     the state, then `Pages` in order, then those that are staged
+ * content = format u8 · (length u32 · Piece)…     the state, then `Pages` in order, then those that are staged
  * ```
  */
 import * as Effect from "effect/Effect"
@@ -16,7 +16,12 @@ import type { Block, ChangeHistory } from "../pages/ChangeHistory.ts"
 import { PageLedger } from "../pages/PageLedger.ts"
 import { Uint32List } from "../pages/Uint32List.ts"
 
-export const format = 2
+const format = 2
+
+/** This format has `Recent` too, which only a log of feature level 5 leads to. */
+const formatWithRecent = 3
+
+export const hasPages = (given: number | undefined): boolean => given === format || given === formatWithRecent
 
 const key: Format<bigint> = {
   write: (out, value) => {
@@ -41,7 +46,9 @@ const piece = union({
   Changes: struct({ key, previous: key, bytes }),
   /** Ends the state. */
   LastChange: struct({ key }),
-  Pages: struct({ bytes })
+  Pages: struct({ bytes }),
+  /** The next bytes of `PageLedger.recent`. */
+  Recent: struct({ bytes })
 })
 type Piece = TypeOf<typeof piece>
 
@@ -58,6 +65,7 @@ const listsOf = ({ checksums, staged }: PageLedger): ReadonlyArray<Uint32List> =
   staged === undefined ? [checksums] : [checksums, staged.pages, staged.checksums]
 
 const numbersPerPiece = 16 << 10
+const recentPerPiece = 64 << 10
 
 function* stateOf(ledger: PageLedger, blocks: ReadonlyArray<Block>, last: bigint): Generator<Piece> {
   const { freePages, isShared, revision, size, staged, stamp } = ledger
@@ -79,6 +87,10 @@ function* stateOf(ledger: PageLedger, blocks: ReadonlyArray<Block>, last: bigint
     }
   }
   for (const one of staged?.changes ?? []) yield { _tag: "StagedChanges", bytes: one }
+  const { kept } = ledger.recent
+  for (let at = 0; at < kept.length; at += recentPerPiece) {
+    yield { _tag: "Recent", bytes: kept.subarray(at, at + recentPerPiece) }
+  }
   for (const block of blocks) {
     const stored = block.read()
     if (stored !== undefined) yield { _tag: "Changes", key: block.key, previous: block.previous, bytes: stored }
@@ -97,7 +109,8 @@ export const write = (
     Stream.fromIterable(state, { chunkSize: 4 }),
     Stream.map(pages, (some): Piece => ({ _tag: "Pages", bytes: some }))
   )
-  return Stream.concat(Stream.succeed(Uint8Array.of(format)), Stream.map(all, framed))
+  const head = Uint8Array.of(ledger.recent.end === 0 ? format : formatWithRecent)
+  return Stream.concat(Stream.succeed(head), Stream.map(all, framed))
 }
 
 const piecesIn = <E>(content: Stream.Stream<Uint8Array, E>): Stream.Stream<Piece, E> =>
@@ -133,6 +146,8 @@ const take = (
     }
     case "StagedChanges":
       return void ledger.staged?.changes.push(new Uint8Array(one.bytes))
+    case "Recent":
+      return ledger.recent.add(one.bytes)
     case "Changes":
       return history?.addBlock({ key: one.key, previous: one.previous }, one.bytes)
     case "LastChange":

@@ -14,7 +14,7 @@ import { applyStep, toStep } from "../../../../src/layers/sql/server/Rebuilding.
 import type { Committed } from "../../../../src/services/StateMachine.ts"
 import { brief, type Given, workOf } from "./work.ts"
 
-export type Chosen = Partial<Pick<Options, "isRecorded" | "isSeeded" | "isTimed">>
+export type Chosen = Partial<Pick<Options, "isPacked" | "isRecorded" | "isSeeded" | "isTimed">>
 
 export class Copy {
   readonly path: string
@@ -80,7 +80,7 @@ export class Copy {
     this.flush()
     Fs.linkSync(this.path, path)
     Fs.writeFileSync(`${path}-wal`, Fs.readFileSync(`${this.path}-wal`).subarray(0, this.file.walBytes))
-    const usual = { bytesMax: Infinity, isRecorded: true, isSeeded: false, isTimed: false }
+    const usual = { bytesMax: Infinity, isRecorded: true, isPacked: true, isSeeded: false, isTimed: false }
     const writer = new Writer({ ...usual, ...this.#chosen, path, size, freePages })
     for (const end of ["", "-wal"]) Fs.rmSync(path + end)
     return writer

@@ -122,7 +122,7 @@ describe("in the middle of a large transaction", () => {
   it.effect("a snapshot fails without harm if other pages replace the parts before it is read", () =>
     Effect.gen(function*() {
       const { capture, catchUp, errors, isRight, leader, takeSnapshot } = yield* running
-      leader.run(workOf([large("x")]), {}, 7)
+      leader.run(workOf([large("x")]), {}, 2)
       yield* catchUp
       const save = yield* capture
       leader.write(large("y"))

@@ -80,7 +80,7 @@ describe("a server rebuilds its file", () => {
       Effect.gen(function*() {
         const { errors, isRight, path, replica } = yield* running
         Fs.rmSync(path)
-        yield* replica.pages[work]
+        yield* work === "suspect" ? replica.pages.checks.suspect : replica.pages[work]
         yield* Effect.andThen(replica.shown, isRight)
         wasDamaged(errors)
       })

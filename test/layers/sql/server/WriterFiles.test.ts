@@ -37,7 +37,16 @@ const prepared = Effect.gen(function*() {
   const writer = new WriterFiles(new Files(path, true, Effect.orDie), makeHost, undefined)
   yield* Effect.addFinalizer(() => writer.stop)
   const { copy = assert.fail(), ledger: { freePages, size, stamp } } = replica.pages
-  const options = { size, freePages, stamp, bytesMax: 1e9, isRecorded: false, isSeeded: false, isTimed: true }
+  const options = {
+    size,
+    freePages,
+    stamp,
+    bytesMax: 1e9,
+    isRecorded: false,
+    isPacked: true,
+    isSeeded: false,
+    isTimed: true
+  }
   const rows = Effect.map(
     Effect.suspend(() => writer.run([count], 1000)),
     ([answer]) => answer?._tag === "Read" ? brief(replies.decode(answer.reply)) : answer

@@ -64,3 +64,14 @@ export const spoil = (path: string, number: number, at = pageBytes - 8): void =>
   Fs.writeSync(file, "spoiled!", (number - 1) * pageBytes + at)
   Fs.closeSync(file)
 }
+
+export const flipBit = (path: string, at: number, bit = 0): void => {
+  const file = Fs.openSync(path, "r+")
+  const byte = new Uint8Array(1)
+  Fs.readSync(file, byte, 0, 1, at)
+  Fs.writeSync(file, byte.map((value) => value ^ 1 << bit), 0, 1, at)
+  Fs.closeSync(file)
+}
+
+/** Returns the last position of a text in a file. */
+export const placeOf = (path: string, text: string): number => Fs.readFileSync(path).lastIndexOf(text)
