@@ -38,7 +38,9 @@ export interface EarlyWork {
   readonly beforeTransfer: () => Effect.Effect<unknown> | undefined
 }
 
-/** A transfer waits at most so long for `beforeTransfer`, within the default deadline of clients. */
+/**
+ * A transfer waits at most so long for `beforeTransfer`, within the default deadline of clients.
+ */
 export const preparationMsMax = 3000
 
 /** The parts of its node that such a machine uses. */

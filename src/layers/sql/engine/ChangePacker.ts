@@ -1,6 +1,6 @@
 /**
- * Packs recorded rows in the format of `RecentBytes.ts`. A packer refers only to its own parts, which
- * all servers apply in the same order, so a new writer needs nothing from earlier ones.
+ * Packs recorded rows in the format of `RecentBytes.ts`. A packer refers only to its own parts,
+ * which all servers apply in the same order, so a new writer needs nothing from earlier ones.
  */
 import { Buffer } from "node:buffer"
 import { crc32, deflateRawSync } from "node:zlib"
@@ -19,7 +19,9 @@ const hashBits = 19
 /** Starting zlib would take longer than fewer bytes are worth. */
 const deflatedBytesMin = 1024
 
-/** Returns longer steps in bytes that don't repeat. They are odd, so that they still meet the grid. */
+/**
+ * Returns longer steps in bytes that don't repeat. They are odd, so that they still meet the grid.
+ */
 const stepAfter = (missedBytes: number): number => Math.min(missedBytes >> 7, 30) | 1
 
 const hashAt = (bytes: DataView, at: number): number => {

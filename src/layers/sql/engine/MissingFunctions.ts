@@ -9,7 +9,9 @@ import { Refusal } from "./Failures.ts"
 /** `SQLITE_DETERMINISTIC` in the flags of a function. */
 const deterministic = 0x800
 
-/** Returns a function in the definition of `object` that isn't deterministic; the program's first. */
+/**
+ * Returns a function in the definition of `object` that isn't deterministic; the program's first.
+ */
 const findChanging = (database: DatabaseSync, object: string, known: ReadonlySet<string>): string | undefined => {
   ignoreSchemaErrors(database)
   try {
@@ -29,7 +31,9 @@ const missing = (name: string, object: string) => (): never => {
   throw new Refusal("Statement", `${object} needs the program's deterministic function ${name}(); ${advice}`)
 }
 
-/** Runs `load`, which reads the schema. Replaces each function that prevents this by one that fails. */
+/**
+ * Runs `load`, which reads the schema. Replaces each function that prevents this by one that fails.
+ */
 export const withSchema = <A>(database: DatabaseSync, load: () => A, replaced?: ReadonlySet<string>): A => {
   try {
     return load()

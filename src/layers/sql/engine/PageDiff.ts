@@ -127,7 +127,9 @@ export class PageDiff {
     this.#known.set(number, known)
   }
 
-  /** Adds the pages up to frame `last`. Yields the finished share of them whenever a part is full. */
+  /**
+   * Adds the pages up to frame `last`. Yields the finished share of them whenever a part is full.
+   */
   *#addAll(last: number): Generator<number> {
     const first = this.#frames + 1
     const sizeBefore = this.size
@@ -160,8 +162,9 @@ export class PageDiff {
   }
 
   /**
-   * Yields the parts of the commits since the previous call, and returns the last part. A part has at
-   * most one piece of `changes`. The pieces keep pace with the pages, to which the packer refers.
+   * Yields the parts of the commits since the previous call, and returns the last part. A part has
+   * at most one piece of `changes`. The pieces keep pace with the pages, to which the packer
+   * refers.
    */
   *parts(changes: ReadonlyArray<Uint8Array>, end: End, hasSeveral: boolean): Generator<Uint8Array, Uint8Array> {
     const last = this.#lastFrame(hasSeveral)

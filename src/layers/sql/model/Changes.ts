@@ -87,7 +87,9 @@ export interface Chunk {
 /** The changes of a transaction travel in pieces of about this size. */
 const pieceBytes = 128 << 10
 
-/** The most bytes of one change with its names, and of all. Longer ones would not fit the history. */
+/**
+ * The most bytes of one change with its names, and of all. Longer ones would not fit the history.
+ */
 const sectionBytesMax = answerBytesMax - 2 * pieceBytes
 const totalBytesMax = 2 * historyBytesMax
 

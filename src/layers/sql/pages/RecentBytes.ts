@@ -1,7 +1,8 @@
 /**
  * The latest bytes of a database's pages and recorded rows, from feature level 5 on. Most bytes of
  * a recorded row are among them: in the changed pages, in the row before its update, or in its
- * previous update. So the log refers to them, as LZ77 does. zlib's own window is too small for that.
+ * previous update. So the log refers to them, as LZ77 does. zlib's own window is too small for
+ * that.
  *
  * ```
  * packed = isDeflated u8 · length number · checksum number · steps
@@ -77,7 +78,9 @@ export class RecentBytes {
     return piece
   }
 
-  /** Adds a packed piece and returns it. Returns no bytes if it refers to other bytes than these. */
+  /**
+   * Adds a packed piece and returns it. Returns no bytes if it refers to other bytes than these.
+   */
   unpack(packed: Uint8Array): Uint8Array {
     return orUndefined(() => this.#unpack(packed)) ?? new Uint8Array()
   }

@@ -187,7 +187,9 @@ export class Wal {
     writeAll(this.#index, bytes.subarray(4 * skipped), block * blockBytes + 4 * skipped)
   }
 
-  /** Writes the index again. It has no checksums, and tells a checkpoint where each frame belongs. */
+  /**
+   * Writes the index again. It has no checksums, and tells a checkpoint where each frame belongs.
+   */
   renewIndex(): void {
     if (this.published === 0) return
     for (let block = 0; block <= blockOf(this.published); block++) this.#writeBlock(block, this.published)

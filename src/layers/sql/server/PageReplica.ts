@@ -65,7 +65,9 @@ export const [pauseMs, attemptsPerLine] = [1000, 60]
 /** Other programs, such as `sqlite3`, see a commit after at most so many milliseconds. */
 const flushMs = 200
 
-/** A server takes a snapshot after so many bytes of recorded rows, plus the size of the database. */
+/**
+ * A server takes a snapshot after so many bytes of recorded rows, plus the size of the database.
+ */
 const unpackedBytesMax = 512 << 20
 
 export class PageReplica {

@@ -37,8 +37,8 @@ export class WriterFiles {
   }
 
   /**
-   * Gives the writer the applied state: the main file, and a copy of the server's WAL. If they don't
-   * have `stamp`, the writer stays closed, and the result says why.
+   * Gives the writer the applied state: the main file, and a copy of the server's WAL. If they
+   * don't have `stamp`, the writer stays closed, and the result says why.
    */
   readonly open = Effect.fnUntraced(
     function*(this: WriterFiles, copy: ReplicaFile, { stamp, ...options }: Opening, shortenWal: Effect.Effect<void>) {

@@ -51,7 +51,10 @@ export class Writes implements EarlyWork {
   /** Lets another server lead, because this one can't show its latest commits. */
   readonly resign: Effect.Effect<unknown> = Effect.suspend(() => this.#lead?.resign ?? Effect.void)
 
-  /** The followers check their pages at the same time as this server, so they end at about the same time. */
+  /**
+   * The followers check their pages at the same time as this server, so they end at about the same
+   * time.
+   */
   readonly beforeTransfer = (): Effect.Effect<unknown> | undefined => {
     const { node, pages: { checks } } = this.#parts.replica
     if (checks.isSmall) return undefined

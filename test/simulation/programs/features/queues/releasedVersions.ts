@@ -13,7 +13,8 @@ export const loadOne = async (release: Release): Promise<Version> => {
   const version: Version = { ...await moduleAt("index.js"), level: release.level }
   if (release.level === 1) return version
   if (release.level > 2) {
-    countJobs((await moduleAt("layers/effect/queue/QueueAccess.js")).operationsOf)
+    const path = release.level === 3 ? "layers/effect/queue/QueueAccess.js" : "layers/queue/client/QueueClient.js"
+    countJobs((await moduleAt(path)).operationsOf)
     return version
   }
   // This release counts the jobs of a process, and orders them by the last six digits.

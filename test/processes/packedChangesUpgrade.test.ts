@@ -1,0 +1,48 @@
+/**
+ * Upgrades a database from feature level 4, whose log has recorded rows unpacked.
+ *
+ * @module-tag long/upgrades
+ */
+import { assert, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { connect } from "../../src/promise.ts"
+import { describeWith } from "../tools/describeWith.ts"
+import { build, current, releases } from "./releases.ts"
+import * as VersionedCluster from "./VersionedCluster.ts"
+
+const release = releases.find(({ level }) => level === 4) ?? assert.fail()
+
+describeWith(["the git history"], "a database of level 4", () => {
+  it.live("has the same changes on every server during and after an upgrade", () =>
+    Effect.gen(function*() {
+      yield* build(release)
+      const cluster = yield* VersionedCluster.make([release, release, release], ["--database", "shop"])
+      const titan = connect({ endpoints: cluster.urls, deadlineMs: 60_000 })
+      yield* Effect.addFinalizer(() => Effect.promise(() => titan.close()))
+      const shop = titan.database("shop")
+      const count = Effect.promise(() => shop.run("update t set n = n + 1"))
+      yield* VersionedCluster.reachLevel(cluster.urls, release.level)
+      yield* Effect.promise(() => shop.migrate("create table t (n, body); insert into t values (0, randomblob(900))"))
+      const steps = [
+        cluster.restart(0, current),
+        cluster.lead(0),
+        cluster.assertSameState,
+        cluster.restart(1, current),
+        cluster.restart(2, current),
+        VersionedCluster.reachLevel(cluster.urls, current.level),
+        cluster.stop(2),
+        cluster.takeSnapshots(0, 1),
+        cluster.start(2, current),
+        cluster.restart(1, current, "SIGKILL")
+      ]
+      for (const step of steps) yield* Effect.andThen(step, count)
+      yield* cluster.assertSameState
+      yield* Effect.promise(async () => {
+        let expected = 0
+        for await (const { after } of shop.watch("t", { from: 1 })) {
+          assert.strictEqual(after?.["n"], expected)
+          if (expected++ === steps.length) break
+        }
+      })
+    }), 300_000)
+})
