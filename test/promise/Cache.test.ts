@@ -8,6 +8,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as CachePromises from "../../src/promise/Cache.ts"
 import { TooLarge } from "../../src/services/RaftErrors.ts"
 import * as TestCluster from "../../src/testing/TestCluster.ts"
+import { memoryGrowth } from "../heldMemory.ts"
 import { startProcess } from "../layers/coordination/programs.ts"
 import { start } from "../layers/expiring-state/storeCluster.ts"
 import { program, settled } from "./promisePrograms.ts"
@@ -238,4 +239,17 @@ describe("titan.cache", () => {
       assert.include(String(yield* settled(() => cache("rates", options).get("a"))), "can't be written as JSON")
       assert.include(String(yield* settled(() => cache("rates", options).get(7 as never))), "key must be text")
     }))
+})
+
+describe("the memory of titan.cache", () => {
+  it.effect("does not hold the texts that its keys were cut from", () =>
+    Effect.gen(function*() {
+      const { store } = yield* start(1)
+      const cache = CachePromises.make(yield* program(store))("sizes", { lookup: () => 1, timeToLive: "1 hour" })
+      const get = (i: number) => settled(() => cache.get(`${i}`.padEnd(2e6, "x").slice(0, 20)))
+      const growth = memoryGrowth()
+      for (let i = 0; i < 20; i++) yield* get(i)
+      assert.isBelow(growth().heap, 15e6)
+      assert.strictEqual(yield* get(0), 1)
+    }), { tags: "slow" })
 })

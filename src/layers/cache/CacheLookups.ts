@@ -11,6 +11,7 @@ import type { PersistenceError } from "effect/persistence/Persistence"
 import * as Schema from "effect/Schema"
 import { bootMs } from "../../services/BootClock.ts"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
+import * as Keepable from "../../support/Keepable.ts"
 import { LinkedMap } from "../../support/LinkedMap.ts"
 import { report } from "../expiring-state/ErrorMessages.ts"
 import type { CacheEntries, Claim } from "./CacheEntries.ts"
@@ -187,7 +188,8 @@ export class CacheLookups {
     this.#memory.delete(key)
     if (memoryMs <= 0) return
     const untilMs = bootMs(this.#clock) + Math.min(memoryMs, expiresMs - this.#clock.currentTimeMillisUnsafe())
-    this.#memory.set(key, { key, text, expiresMs, untilMs, invalidations })
+    const kept = Keepable.text(key)
+    this.#memory.set(kept, { key: kept, text, expiresMs, untilMs, invalidations })
     const { first } = this.#memory
     if (first !== undefined && this.#memory.size > capacity) this.#memory.delete(first.key)
   }

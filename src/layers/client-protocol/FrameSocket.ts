@@ -6,8 +6,10 @@ import * as Effect from "effect/Effect"
 import * as Socket from "effect/socket/Socket"
 import { Buffer } from "node:buffer"
 import type { Duplex } from "node:stream"
+import * as Keepable from "../../support/Keepable.ts"
 import { forEachChunk } from "../http/StreamReads.ts"
 import * as WebSocketRoute from "../http/WebSocketRoute.ts"
+import { joined } from "../wire/Buffers.ts"
 import * as Frames from "../wire/Frames.ts"
 import { kinds } from "./ClientFrames.ts"
 
@@ -38,10 +40,11 @@ export class FrameWriter {
     this.#bytes = 0
     const stream = this.#stream
     if (stream.destroyed || stream.writableEnded) return
-    const [first] = frames
-    if (frames.length === 1 && first !== undefined) stream.write(first)
-    else if (bytes <= Frames.joinedBytesMax) stream.write(Buffer.concat(frames, bytes))
-    else {
+    if (frames.length === 1 || bytes <= Frames.joinedBytesMax) {
+      const whole = joined(frames)
+      const mustWait = stream.writableLength > 0
+      stream.write(mustWait ? Keepable.bytes(whole) : whole)
+    } else {
       stream.cork()
       for (const frame of frames) stream.write(frame)
       stream.uncork()

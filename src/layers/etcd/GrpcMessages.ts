@@ -4,6 +4,7 @@
  */
 import { Buffer } from "node:buffer"
 import { gunzipSync, inflateSync } from "node:zlib"
+import * as Keepable from "../../support/Keepable.ts"
 import { codes, EtcdError } from "./Errors.ts"
 import { messageBytesMax } from "./Limits.ts"
 
@@ -88,7 +89,7 @@ export class Reader {
       this.#needed = end
       if (bytes.length < end) break
       const message = bytes.subarray(headBytes, end)
-      messages.push(bytes[0] === 0 ? message : expand(message, this.#encoding))
+      messages.push(Keepable.bytes(bytes[0] === 0 ? message : expand(message, this.#encoding)))
       this.#needed = headBytes
       bytes = bytes.subarray(end)
     }
@@ -108,7 +109,7 @@ export class Reader {
   #append(part: Buffer): Buffer {
     const length = this.#length + part.length
     if (length > this.#buffer.length) {
-      const larger = Buffer.allocUnsafe(Math.max(length, Math.min(2 * length, this.#needed)))
+      const larger = Buffer.allocUnsafeSlow(Math.max(length, Math.min(2 * length, this.#needed)))
       this.#buffer.copy(larger, 0, 0, this.#length)
       this.#buffer = larger
     }

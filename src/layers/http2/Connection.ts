@@ -6,6 +6,7 @@
  */
 import { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
+import * as Keepable from "../../support/Keepable.ts"
 import { FramePacing } from "./FramePacing.ts"
 import * as Frames from "./Frames.ts"
 import { errors, flags, headBytes, types } from "./Frames.ts"
@@ -296,7 +297,7 @@ export class Connection {
   #continuation(frame: Frame): void {
     const partial = this.#partial
     if (partial?.frame.stream !== frame.stream) throw new Violation(errors.protocol, "there is nothing to continue")
-    partial.blocks.push(frame.payload)
+    partial.blocks.push(Keepable.bytes(frame.payload))
     // Empty frames would never end.
     partial.bytes += frame.payload.length + headBytes
     if (partial.bytes > headerBytesMax) throw new Violation(errors.enhanceYourCalm, "the headers are too long")

@@ -3,6 +3,7 @@
  */
 import { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
+import * as Keepable from "../../support/Keepable.ts"
 
 /** More than this is written at once. */
 const togetherBytesMax = 64 << 10
@@ -65,7 +66,8 @@ export class Output {
     this.#frames = []
     this.#bytes = 0
     if (!this.#socket.writable) return
-    this.isFull = !this.#socket.write(bytes)
+    const mustWait = this.#socket.writableLength > 0
+    this.isFull = !this.#socket.write(mustWait ? Keepable.bytes(bytes) : bytes)
     if (this.isOverfull) this.#socket.pause()
   }
 

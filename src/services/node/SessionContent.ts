@@ -121,7 +121,7 @@ const decodeSession = (bytes: Uint8Array, hasOwners: boolean): SavedSession => {
   for (let at = answersAt; at < bytes.length;) {
     const end = at + answerBytes + view.getUint32(at + 6)
     // Copy the result, so that it does not keep the piece it came in alive.
-    answers.push({ sequence: readU48(view, at), result: bytes.slice(at + answerBytes, end) })
+    answers.push({ sequence: readU48(view, at), result: new Uint8Array(bytes.subarray(at + answerBytes, end)) })
     at = end
   }
   const session = { id: readU48(view, 0), lastUsedMs: readU48(view, 6), firstKept: readU48(view, 12), answers }

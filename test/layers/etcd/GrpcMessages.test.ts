@@ -49,3 +49,14 @@ describe("a reader of messages", () => {
     assert.strictEqual(read("gzip", gzipSync(Buffer.alloc(messageBytesMax + 1))), codes.resourceExhausted)
   })
 })
+
+describe("a message, which a watch or a waiting lock keeps", () => {
+  it("holds neither the bytes around it nor a slab of Node's pool", () => {
+    const text = Buffer.from("a".repeat(100))
+    const bytes = Buffer.concat([encode(text), compressed(gzipSync(text)), encode(text)])
+    const reader = new Reader("gzip")
+    const messages = [reader.read(bytes.subarray(0, -1)), reader.read(bytes.subarray(-1))].flat() as Array<Buffer>
+    assert.deepEqual(messages.map(String), [text, text, text].map(String))
+    for (const { buffer } of messages) assert.isBelow(buffer.byteLength, 200)
+  })
+})

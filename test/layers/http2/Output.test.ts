@@ -41,3 +41,16 @@ describe("a deferred frame", () => {
     assert.deepStrictEqual(writes, ["aa"])
   })
 })
+
+describe("a frame that waits for a slow client", () => {
+  it("holds no slab of Node's pool", () => {
+    const held: Array<number> = []
+    const socket = new Socket()
+    vi.spyOn(socket, "writableLength", "get").mockReturnValue(1)
+    vi.spyOn(socket, "write").mockImplementation((bytes) => held.push((bytes as Uint8Array).buffer.byteLength) > 0)
+    const output = new Output(socket, () => {})
+    output.push(Buffer.from("a".repeat(100)))
+    output.flush()
+    assert.deepStrictEqual(held, [100])
+  })
+})

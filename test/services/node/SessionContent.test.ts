@@ -102,3 +102,12 @@ describe("sessions in a snapshot", () => {
       assert.deepStrictEqual(nothingSaved.sessions, [])
     }))
 })
+
+describe("an answer from a snapshot", () => {
+  it.effect("does not hold the Buffer that it came in", () =>
+    Effect.gen(function*() {
+      const bytes = yield* bytesOf(SessionContent.write(table(1, 1, 100).capture(), Stream.make(machine)))
+      const { saved } = yield* read(bytes, bytes.length)
+      assert.strictEqual(saved.sessions[0]?.answers[0]?.result.buffer.byteLength, 100)
+    }))
+})

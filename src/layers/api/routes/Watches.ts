@@ -14,6 +14,7 @@ import { Buffer } from "node:buffer"
 import type { Forbidden } from "../../../services/RaftErrors.ts"
 import type { SubscriptionFailed } from "../../../services/RaftNode.ts"
 import { Malformed } from "../../../services/StateMachine.ts"
+import * as Keepable from "../../../support/Keepable.ts"
 import * as NodeHttpServerRequest from "../../http/platform/NodeHttpServerRequest.ts"
 import type * as Tokens from "../../http/Tokens.ts"
 import { toKeys } from "../../kv/client/KeyRange.ts"
@@ -53,7 +54,7 @@ const toRequest = (query: Query, lastEventId: string): WatchRequest => ({
 const isEventSource = ({ headers }: Request): boolean => headers["accept"]?.includes("text/event-stream") === true
 
 const eventStream = (events: Stream.Stream<string>): Answer =>
-  HttpServerResponse.stream(Stream.map(events, (text) => Buffer.from(text)), {
+  HttpServerResponse.stream(Stream.map(events, (text) => Keepable.bytes(Buffer.from(text))), {
     contentType: "text/event-stream",
     headers: {
       // Lets a client that connects again choose another server behind a load balancer.

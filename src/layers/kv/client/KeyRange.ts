@@ -1,4 +1,5 @@
 /** Keys and ranges of keys as callers give them, and keys as callers get them. */
+import * as Keepable from "../../../support/Keepable.ts"
 import type { Keys, KeyValue } from "../v2/Operations.ts"
 import { readable, type ReadableValue } from "./ReadableValue.ts"
 
@@ -69,7 +70,17 @@ export const decodeKey = (key: Uint8Array): string => {
 
 export const encodeKey = (key: Key): Uint8Array => typeof key === "string" ? encoder.encode(key) : key
 
-export const toEntry = ({ key, ...item }: KeyValue): Entry => readable({ key: decodeKey(key), keyBytes: key, ...item })
+/** A program may keep one entry of a large message. */
+export const toEntry = ({ createRevision, key, lease, revision, value, version }: KeyValue): Entry =>
+  readable({
+    key: decodeKey(key),
+    keyBytes: Keepable.bytes(key),
+    value: Keepable.bytes(value),
+    createRevision,
+    revision,
+    version,
+    lease
+  })
 
 const endOfAll = new Uint8Array(0)
 

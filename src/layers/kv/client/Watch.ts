@@ -9,6 +9,7 @@ import * as Backoff from "../../../services/Backoff.ts"
 import * as RaftClient from "../../../services/RaftClient.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
+import * as Keepable from "../../../support/Keepable.ts"
 import { store } from "../v1/Protocol.ts"
 import { valuesOfMax, type WatchRequest, watchRequest } from "../v2/Messages.ts"
 import { positionAfter, startAfter } from "../v2/ResumePosition.ts"
@@ -231,7 +232,7 @@ const toChange = (change: WatchFrames.Change, revision: number, position: string
   const previous = change.previous === undefined ? undefined : toEntry(change.previous)
   return change._tag === "Put"
     ? readable({ type: "put", ...toEntry(change.item), previous, position })
-    : { type: "delete", key: decodeKey(change.key), keyBytes: change.key, revision, previous, position }
+    : { type: "delete", key: decodeKey(change.key), keyBytes: Keepable.bytes(change.key), revision, previous, position }
 }
 
 const canRetry = (error: WatchError): boolean => error._tag === "SubscriptionFailed" && error.canRetry

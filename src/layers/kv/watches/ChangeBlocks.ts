@@ -4,6 +4,7 @@
  */
 import { Buffer } from "node:buffer"
 import type { LogIndex } from "../../../domain/Entry.ts"
+import * as Keepable from "../../../support/Keepable.ts"
 import type { ChangeLog, KeyChange } from "../store/ChangeLog.ts"
 import * as StoredValue from "../store/StoredValue.ts"
 import { hasPreviousFlag, headerBytes, isLastFlag, itemHeaderBytes, kinds } from "../v2/WatchFrames.ts"
@@ -70,6 +71,9 @@ const blockBytes = 64 << 10
 /** The blocks that are kept for other watches, in bytes. */
 const keptBytesMax = 4 << 20
 
+/** The memory of a kept block besides its bytes, in the heap and outside of it. */
+const blockOverheadBytes = 1024
+
 type BlockId = number | string
 
 /** Adds the form to an even number that stands for some changes. */
@@ -119,9 +123,10 @@ export class ChangeBlocks {
       this.#kept.clear()
       this.#keptBytes = 0
     }
-    this.#keptBytes += block.bytes.length
-    this.#kept.set(id, block)
-    return block
+    const kept = { ...block, bytes: Keepable.bytes(block.bytes) }
+    this.#keptBytes += blockOverheadBytes + kept.bytes.length
+    this.#kept.set(id, kept)
+    return kept
   }
 
   /** `isLast` belongs to the last change. If it is absent, the next change in the log decides. */

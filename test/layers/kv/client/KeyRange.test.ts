@@ -1,5 +1,5 @@
 import { assert, describe, it } from "@effect/vitest"
-import { decodeKey, keysAfter, toKeys } from "../../../../src/layers/kv/client/KeyRange.ts"
+import { decodeKey, keysAfter, toEntry, toKeys } from "../../../../src/layers/kv/client/KeyRange.ts"
 import type { Keys } from "../../../../src/layers/kv/v2/Operations.ts"
 
 const shown = ({ from, to }: Keys) =>
@@ -42,5 +42,15 @@ describe("keysOf", () => {
   it("has no text for bytes that are not UTF-8", () => {
     assert.strictEqual(decodeKey(new TextEncoder().encode("é\ufeff")), "é\ufeff")
     assert.strictEqual(decodeKey(Uint8Array.of(255)), "")
+  })
+})
+
+describe("an entry", () => {
+  it("does not hold the message that it came in", () => {
+    const message = new Uint8Array(1 << 16).fill(97)
+    const item = { createRevision: 1, revision: 1, version: 1, lease: 0 }
+    const entry = toEntry({ ...item, key: message.subarray(0, 2), value: message.subarray(2, 102) })
+    assert.deepEqual([entry.key, entry.text()], ["aa", "a".repeat(100)])
+    assert.deepEqual([entry.keyBytes.buffer.byteLength, entry.value.buffer.byteLength], [2, 100])
   })
 })
