@@ -72,6 +72,8 @@ export type Refusal =
   | { readonly _tag: "NotLeader"; readonly leaderId: NodeId | undefined }
   /** The leader holds too many uncommitted bytes (rule L10). The request had no effect. */
   | { readonly _tag: "Overloaded" }
+  /** No message could carry the command's entry (`EntryLimit.ts`). The request had no effect. */
+  | { readonly _tag: "TooLarge"; readonly sizeBytes: number; readonly limitBytes: number }
   /**
    * The configuration change or the transfer is impossible, at least now, and `message` gives the
    * reason. Nothing was changed.

@@ -5,6 +5,7 @@
 import * as Compaction from "./Compaction.ts"
 import { isJoint } from "./Configuration.ts"
 import { command, type Entry, memoryBytes, ownersLevel, type Payload } from "./Entry.ts"
+import * as EntryLimit from "./EntryLimit.ts"
 import type { Proposal, RequestId } from "./Event.ts"
 import * as Levels from "./Levels.ts"
 import { isLeader, knownLeader, type LeaderState, mustMove, type NodeState } from "./NodeState.ts"
@@ -60,10 +61,25 @@ const refuseAtTheBeginning = (
   return state
 }
 
+const fits = ({ bytes }: Proposal): boolean => EntryLimit.fits(bytes)
+
+/**
+ * Refuses commands that no message can carry, and returns the others. A single server does so too,
+ * because it may get members later.
+ */
+const refuseTooLarge = (proposals: ReadonlyArray<Proposal>, turn: Turn.Turn): ReadonlyArray<Proposal> => {
+  for (const { bytes, requestId } of proposals.filter((proposal) => !fits(proposal))) {
+    const refusal = { _tag: "TooLarge", sizeBytes: bytes.length, limitBytes: EntryLimit.commandBytesMax } as const
+    turn.commands.push({ _tag: "Refuse", requestIds: [requestId], refusal })
+  }
+  return proposals.filter(fits)
+}
+
 /**
  * "If command received from client: append entry to local log" (Figure 2), as one batch. Commands
  * beyond the limit for uncommitted bytes are refused (rule L10), but an idle leader accepts one
- * command of any size. A leader with a full log accepts none until a snapshot has made room.
+ * command of any size within `EntryLimit`. A leader with a full log accepts none until a snapshot
+ * has made room.
  */
 export const onPropose = (state: NodeState, proposals: ReadonlyArray<Proposal>, turn: Turn.Turn): NodeState => {
   if (proposals.length === 0) return state
@@ -74,6 +90,7 @@ export const onPropose = (state: NodeState, proposals: ReadonlyArray<Proposal>, 
   }
   if (isEnding(state)) return refuseAtTheEnd(state, proposals.map((one) => one.requestId), turn)
   if (mustMove(state)) return refuseAtTheBeginning(state, proposals.map((one) => one.requestId), turn)
+  if (!proposals.every(fits)) return onPropose(state, refuseTooLarge(proposals, turn), turn)
   const entries: Array<Entry> = []
   let bytes = state.role.uncommittedBytes
   for (const proposal of Compaction.isFull(state) ? [] : proposals) {

@@ -139,8 +139,8 @@ export const diskStallMs = ({ electionTimeoutMsMax }: Settings): number => 2 * e
  *
  * **Details**
  *
- * It has room for an AppendEntries of `appendBytesMax`, or for one with a single larger entry. A
- * message that no transport accepts would be sent again forever.
+ * It has room for an AppendEntries of `appendBytesMax`, or for one with a single larger entry. The
+ * leader refuses a command whose entry would not fit, with `TooLarge`.
  *
  * @category constants
  * @since 0.1.0

@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
+import * as EntryLimit from "../domain/EntryLimit.ts"
 import * as ErrorIdentity from "./ErrorIdentity.ts"
 import * as ErrorResponse from "./ErrorResponse.ts"
 import * as Refusal from "./Refusal.ts"
@@ -114,8 +115,10 @@ export class TooLarge extends Schema.TaggedError<TooLarge>()("TooLarge", {
   outcome: Schema.tag("not-applied")
 }) {
   override get message(): string {
-    return `not applied: the whole command has ${this.sizeBytes} bytes, and ${this.limitBytes} are allowed; `
-      + "for the store and for databases, that is a little more than --value-bytes-max (valueBytesMax) of the servers"
+    const advice = this.limitBytes === EntryLimit.commandBytesMax
+      ? "servers can't replicate a larger entry, so split the command"
+      : "for the store and for databases, that is a little more than --value-bytes-max (valueBytesMax) of the servers"
+    return `not applied: the whole command has ${this.sizeBytes} bytes, and ${this.limitBytes} are allowed; ${advice}`
   }
 
   [ErrorResponse.symbol]() {

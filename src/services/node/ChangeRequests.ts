@@ -59,7 +59,9 @@ export const make = (
       Effect.suspend((): Effect.Effect<Configuration, ChangeError> => {
         if (isStopped()) return Effect.fail(new Stopped())
         const previewed = Membership.preview(state(), asked, now())
-        return "next" in previewed ? Effect.succeed(previewed.next) : Effect.fail(toError(previewed.refusal))
+        if ("next" in previewed) return Effect.succeed(previewed.next)
+        const error = toError(previewed.refusal)
+        return error._tag === "TooLarge" ? Effect.die(error) : Effect.fail(error)
       }),
     transferLeadership,
     handOver: handOver(parts, transferLeadership())

@@ -22,7 +22,8 @@ import {
   type ReadError,
   ReadUnconfirmed,
   SessionExpired,
-  Stopped
+  Stopped,
+  TooLarge
 } from "../RaftErrors.ts"
 import type { Answered } from "../Reads.ts"
 import { Shares, type Team } from "../Teams.ts"
@@ -108,12 +109,14 @@ const transferred = (leader: NodeId, successor: NodeId | undefined): Exit.Exit<v
   )
 
 /** Returns the caller's error for a refusal of the core. */
-export const toError = (refusal: Refusal): NotLeader | Overloaded | OutcomeUnknown | ChangeRefused => {
+export const toError = (refusal: Refusal): NotLeader | Overloaded | OutcomeUnknown | ChangeRefused | TooLarge => {
   switch (refusal._tag) {
     case "NotLeader":
       return notLeader(refusal.leaderId)
     case "Overloaded":
       return new Overloaded()
+    case "TooLarge":
+      return new TooLarge({ sizeBytes: refusal.sizeBytes, limitBytes: refusal.limitBytes })
     case "OutcomeUnknown":
       return new OutcomeUnknown()
     case "Impossible":
@@ -275,9 +278,11 @@ export class PendingRequests {
     for (const id of requestIds) {
       const waiting = this.#take(id)
       if (waiting === undefined) continue
-      if (error._tag === "OutcomeUnknown") this.#unanswered(waiting)
+      if (error._tag === "TooLarge" && waiting._tag === "Proposal") {
+        waiting.resume(Exit.fail(this.counts.refuse(error)), waiting.at)
+      } else if (error._tag === "OutcomeUnknown" || error._tag === "TooLarge") this.#unanswered(waiting)
       else if (waiting._tag === "Change") waiting.resume(Exit.fail(this.counts.refuse(error)), waiting.at)
-      // The core refuses commands and reads only with `NotLeader` or `Overloaded`.
+      // The core refuses only changes with `Impossible`, and only commands with `TooLarge`.
       else if (error._tag !== "ChangeRefused") waiting.resume(Exit.fail(this.counts.refuse(error)), waiting.at)
       else this.#unanswered(waiting)
     }
