@@ -37,7 +37,10 @@ export interface PeerLimits extends WindowLimits {
   readonly outboxBytesMax: number
   /** The size of a batch. A single larger message is sent alone. */
   readonly batchBytesMax: number
-  /** Larger messages are dropped with a warning. Far below `WebSocketRoute.frameBytesMax`. */
+  /**
+   * Larger messages with entries are sent in fragments, and others are dropped with a warning. Far
+   * below `WebSocketRoute.frameBytesMax`.
+   */
   readonly messageBytesMax: number
 }
 

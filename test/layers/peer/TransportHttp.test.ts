@@ -228,27 +228,17 @@ for (const [kind, layer] of layers) {
     })
 
     describe("size", () => {
-      it.live("an entry of 8 MiB arrives; only an entry over the limit is dropped, with a warning", () =>
-        withLog((lines) =>
-          Effect.gen(function*() {
-            const { start } = yield* here()
-            const n1 = yield* start("n1")
-            const lost = yield* listen(n1)
-            const events = yield* listen(yield* start("n2"))
-            const large = entryOf(8 << 20)
-            for (
-              const message of [heartbeat(1), large, entryOf(TransportHttp.defaults.messageBytesMax), heartbeat(2)]
-            ) {
-              yield* n1.send("n2", message)
-            }
-            for (const message of [heartbeat(1), large, heartbeat(2)]) {
-              assert.deepStrictEqual(yield* Queue.take(events), { _tag: "Received", from: "n1", message })
-            }
-            const line = yield* takeLine(lines, "n1", "dropped a message that is too large")
-            assert.strictEqual(line.level, "Warn")
-            assert.deepStrictEqual(yield* Queue.clear(lost), [])
-          })
-        ))
+      it.live("an entry of 8 MiB arrives", () =>
+        Effect.gen(function*() {
+          const { start } = yield* here()
+          const n1 = yield* start("n1")
+          const events = yield* listen(yield* start("n2"))
+          const messages = [heartbeat(1), entryOf(8 << 20), heartbeat(2)]
+          for (const message of messages) yield* n1.send("n2", message)
+          for (const message of messages) {
+            assert.deepStrictEqual(yield* Queue.take(events), { _tag: "Received", from: "n1", message })
+          }
+        }))
     })
   })
 }

@@ -14,6 +14,7 @@ import { isNodeId, type NodeId } from "../../../domain/NodeId.ts"
 import * as LogGate from "../../../services/LogGate.ts"
 import { type DiskId, isDiskId } from "../../../services/Storage.ts"
 import * as Tls from "../../http/Tls.ts"
+import * as Fragments from "../../wire/Fragments.ts"
 import * as MessageCodec from "../../wire/MessageCodec.ts"
 import * as MessageFrame from "../../wire/MessageFrame.ts"
 import * as ClusterMismatch from "../ClusterMismatch.ts"
@@ -171,10 +172,12 @@ export const make = (inbox: PeerInbox["Service"]): InboundPeers => {
   // maps.
   const tokenOf = new Map<NodeId, string>()
   const callers = new Map<string, Caller>()
+  const fragments = new Fragments.Joiner()
 
   const end = (peer: NodeId): void => {
     callers.delete(tokenOf.get(peer) ?? "")
     tokenOf.delete(peer)
+    fragments.forget(peer)
   }
 
   const open = (caller: Caller): string => {
@@ -193,10 +196,12 @@ export const make = (inbox: PeerInbox["Service"]): InboundPeers => {
     const { diskId = "", from, level = 0 } = hello
     if (!isDiskId(diskId)) return yield* refuse("Malformed", `${from} did not say which disk it has`)
     const welcome = yield* inbox.greet(hello, diskId)
-    return { token: open({ from, diskId, level }), ...welcome }
+    return { token: open({ from, diskId, level }), ...welcome, joinsFragments: true }
   })
 
-  const deliver = (from: NodeId, frame: Uint8Array): Effect.Effect<void> | undefined => {
+  const deliver = (from: NodeId, bytes: Uint8Array): Effect.Effect<void> | undefined => {
+    const frame = Fragments.isFragment(bytes) ? fragments.add(from, bytes) : bytes
+    if (frame === undefined) return undefined
     const messages = MessageFrame.decode(frame)
     if ("problem" in messages) return warn(from, "dropped malformed messages", messages.problem)
     inbox.heard?.(from, messages.length, frame.length)

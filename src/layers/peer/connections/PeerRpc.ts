@@ -91,6 +91,8 @@ export const Welcome = Schema.Struct({
   version: Schema.optionalKey(Schema.String),
   /** The URL at which the called server serves clients of etcd, if it does. */
   etcdUrl: Schema.optionalKey(Schema.String),
+  /** True if the called server understands `wire/Fragments.ts`. */
+  joinsFragments: Schema.optionalKey(Schema.Boolean),
   /** The random id of the called process. */
   processId: Schema.optionalKey(Schema.String)
 })

@@ -1,12 +1,15 @@
 /** The bounded queue of messages for one peer, and whether messages were lost. */
 import * as Latch from "effect/Latch"
+import type { AppendEntries } from "../../../domain/Message.ts"
 import type { NodeId } from "../../../domain/NodeId.ts"
 import * as Eager from "../../../services/Eager.ts"
 import type { PeerMessage } from "../../../services/Transport.ts"
 
-interface Waiting {
+export interface Waiting {
   readonly message: PeerMessage
   readonly sizeBytes: number
+  /** The same message, if it needs frames of its own. It waits until the last of them has left. */
+  readonly oversized?: AppendEntries
 }
 
 export interface Outbox {
@@ -49,14 +52,18 @@ export const make = (peer: NodeId): Outbox => ({
   isOverflowing: false
 })
 
-/** Takes as many messages from the front as fit into `bytesMax`, but at least one. */
+/**
+ * Takes as many messages from the front as fit into `bytesMax`, but at least one. Stops before an
+ * oversized message.
+ */
 export const takeBatch = (
   outbox: Outbox,
   bytesMax: number
 ): { readonly messages: Array<PeerMessage>; readonly bytes: number } => {
   const messages: Array<PeerMessage> = []
   let bytes = 0
-  for (const { message, sizeBytes } of outbox.waiting) {
+  for (const { message, oversized, sizeBytes } of outbox.waiting) {
+    if (oversized !== undefined) break
     if (messages.length > 0 && bytes + sizeBytes > bytesMax) break
     messages.push(message)
     bytes += sizeBytes

@@ -16,17 +16,22 @@ import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import type { AppendEntries } from "../../../domain/Message.ts"
 import { monotonicMs } from "../../../services/MonotonicClock.ts"
+import { countBytes } from "../../wire/Buffers.ts"
 import * as MessageFrame from "../../wire/MessageFrame.ts"
 import type * as PeerConnection from "../connections/PeerConnection.ts"
 import * as Outbox from "../messages/Outbox.ts"
 import { SendWindow } from "../messages/SendWindow.ts"
 import { roundTripMsMax } from "../PeerLimits.ts"
-import { annotations, type TransportState } from "../TransportState.ts"
+import { annotations, logNews, type TransportState } from "../TransportState.ts"
+import * as OversizedEntries from "./OversizedEntries.ts"
 
 const slowLink =
   "the round trip to a peer is too long for the election timeout: elections fail, or leaders change for no reason; "
   + "set --election-timeout-ms (electionTimeoutMsMin and electionTimeoutMsMax) to ten times the round trip on all servers"
+
+const tooOld = "an entry is too large for the version of a peer; upgrade that server"
 
 /** Warns if the round trip leaves too little time for elections. */
 const warnOfSlowLink = (state: TransportState, outbox: Outbox.Outbox): Effect.Effect<void> => {
@@ -45,7 +50,7 @@ export const sendAll = Effect.fnUntraced(
   function*(
     state: TransportState,
     outbox: Outbox.Outbox,
-    { broken, deliver, notify }: PeerConnection.PeerConnection
+    { broken, deliver, notify, welcome }: PeerConnection.PeerConnection
   ) {
     const clock = yield* Clock.Clock
     const window = new SendWindow(state.limits)
@@ -64,14 +69,32 @@ export const sendAll = Effect.fnUntraced(
       // closing the client ends its calls at once.
       return Effect.forkDetach(answered, { startImmediately: true })
     }
+    const send = (
+      frame: ReadonlyArray<Uint8Array>,
+      messages: number,
+      bytes: number
+    ): Effect.Effect<unknown, unknown> => {
+      const isAsked = window.add(bytes, monotonicMs(clock))
+      state.traffic.sent(traffic, messages, frame)
+      return isAsked ? ask(frame) : notify(frame)
+    }
+    /** The remaining frames of the oversized message at the front of the outbox. */
+    let frames: Array<ReadonlyArray<Uint8Array>> = []
+    const sendNextFrame = (message: AppendEntries): Effect.Effect<unknown, unknown> => {
+      if (frames.length === 0) frames = OversizedEntries.framesOf(message, welcome)
+      const frame = frames.shift()
+      if (frames.length === 0) outbox.waiting.shift()
+      return frame === undefined
+        ? logNews(state, outbox, Effect.logWarning, tooOld, `entry ${message.prev.index + 1}`)
+        : send(frame, frames.length === 0 ? 1 : 0, countBytes(frame))
+    }
     // A message leaves at once, within the turn of the node that sends it.
     const sendBatches = outbox.sender.run((): Effect.Effect<unknown, unknown> | undefined => {
       if (outbox.waiting.length === 0 || !window.hasRoom || !state.isAdmitted(outbox.peer)) return undefined
+      const oversized = outbox.waiting[0]?.oversized
+      if (oversized !== undefined) return sendNextFrame(oversized)
       const { bytes, messages } = Outbox.takeBatch(outbox, state.limits.batchBytesMax)
-      const isAsked = window.add(bytes, monotonicMs(clock))
-      const frame = MessageFrame.pieces(messages)
-      state.traffic.sent(traffic, messages.length, frame)
-      return isAsked ? ask(frame) : notify(frame)
+      return send(MessageFrame.pieces(messages), messages.length, bytes)
     })
     return yield* Effect.raceFirst(sendBatches, Deferred.await(broken))
   }

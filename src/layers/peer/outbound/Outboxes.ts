@@ -15,6 +15,7 @@ import * as MessageCodec from "../../wire/MessageCodec.ts"
 import * as Outbox from "../messages/Outbox.ts"
 import { logNews, reportLoss, type TransportState } from "../TransportState.ts"
 import { compareAddresses } from "./AddressChecks.ts"
+import * as OversizedEntries from "./OversizedEntries.ts"
 import { keepConnected } from "./Reconnector.ts"
 
 /**
@@ -29,12 +30,20 @@ const offer = (
 ): Effect.Effect<void> => {
   const { messageBytesMax } = state.limits
   const sizeBytes = MessageCodec.sizeBytes(message)
-  if (sizeBytes > messageBytesMax) {
+  let waiting: Outbox.Waiting = { message, sizeBytes }
+  if (sizeBytes > messageBytesMax && message._tag === "AppendEntries") {
+    // A leader that probes sends the entries again when the first heartbeat is answered.
+    if (outbox.waiting.some(({ oversized }) => oversized && OversizedEntries.areSame(oversized, message))) {
+      return Effect.void
+    }
+    // The log holds these bytes anyway, and they would leave no room for heartbeats.
+    waiting = { message, sizeBytes: 0, oversized: message }
+  } else if (sizeBytes > messageBytesMax) {
     const reason = `${message._tag} takes up to ${sizeBytes} bytes, and ${messageBytesMax} are allowed`
     return logNews(state, outbox, Effect.logWarning, "dropped a message that is too large", reason)
   }
   // Reports from another fiber, because `send` must never call the node's receiver.
-  return Outbox.put(outbox, { message, sizeBytes }, state.limits)
+  return Outbox.put(outbox, waiting, state.limits)
     ? Effect.asVoid(Effect.forkIn(reportLoss(state, outbox), scope))
     : Effect.void
 }

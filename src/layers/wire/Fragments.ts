@@ -1,0 +1,65 @@
+/**
+ * Splits a frame of messages that is too large to be sent at once, and joins it again.
+ *
+ * ```
+ * fragment = 255 u8 · length of the frame u32 · offset u32 · bytes              (big-endian)
+ * ```
+ *
+ * No frame of `MessageFrame.ts` begins with 255.
+ */
+import { Buffer } from "node:buffer"
+import { countBytes } from "./Buffers.ts"
+import { readU32 } from "./Bytes.ts"
+import { ChunkBuffer } from "./ChunkBuffer.ts"
+
+const mark = 255
+
+const headBytes = 9
+
+/** The longest frame. No record of the write-ahead log is longer. */
+export const frameBytesMax: number = 1 << 30
+
+export const isFragment = (bytes: Uint8Array): boolean => bytes[0] === mark && bytes.length > headBytes
+
+/** Returns the fragments of a frame, each as its head and a view of at most `bytesMax` bytes. */
+export const split = (frame: ReadonlyArray<Uint8Array>, bytesMax: number): Array<ReadonlyArray<Uint8Array>> => {
+  const length = countBytes(frame)
+  const fragments: Array<ReadonlyArray<Uint8Array>> = []
+  let offset = 0
+  for (const piece of frame) {
+    for (let at = 0; at < piece.length; at += bytesMax) {
+      const head = Buffer.alloc(headBytes, mark)
+      head.writeUInt32BE(length, 1)
+      head.writeUInt32BE(offset + at, 5)
+      fragments.push([head, piece.subarray(at, at + bytesMax)])
+    }
+    offset += piece.length
+  }
+  return fragments
+}
+
+/**
+ * Joins fragments. It holds one frame for all senders, because only the leader sends entries. A
+ * frame with a gap is lost, and so is one that a later frame interrupts.
+ */
+export class Joiner {
+  #open: { readonly sender: string; readonly length: number; readonly bytes: ChunkBuffer } | undefined
+
+  /** Returns the frame that `fragment` completes. */
+  add(sender: string, fragment: Uint8Array): Uint8Array | undefined {
+    const length = readU32(fragment, 1)
+    const offset = readU32(fragment, 5)
+    if (offset === 0 && length <= frameBytesMax) this.#open = { sender, length, bytes: new ChunkBuffer() }
+    const open = this.#open
+    if (open?.sender !== sender) return undefined
+    const isNext = length === open.length && offset === open.bytes.length
+    if (isNext) open.bytes.push(fragment.subarray(headBytes))
+    if (!isNext || open.bytes.length >= length) this.#open = undefined
+    return isNext && open.bytes.length === length ? open.bytes.take() : undefined
+  }
+
+  /** Frees the unfinished frame of `sender`. */
+  forget(sender: string): void {
+    if (this.#open?.sender === sender) this.#open = undefined
+  }
+}
