@@ -32,11 +32,8 @@ const fetch = Effect.fnUntraced(function*(read: Read, ticket: string) {
 
 /** Returns the outcome of a query, however long its statement takes. */
 export const ask = (read: Read, query: Query, beginning = 1): Effect.Effect<Outcome, SqlFailure> =>
-  Effect.flatMap(read(query), (first) => {
-    if (first._tag !== "Slow") return Effect.succeed(first)
-    return Effect.filterOrElse(
-      fetch(read, first.ticket),
-      ({ _tag }) => _tag !== "NoTicket",
-      () => beginning < beginningsMax ? ask(read, query, beginning + 1) : Effect.fail(lost())
-    )
+  Effect.flatMap(read(query), function follow(outcome): Effect.Effect<Outcome, SqlFailure> {
+    if (outcome._tag === "Slow") return Effect.flatMap(fetch(read, outcome.ticket), follow)
+    if (outcome._tag !== "NoTicket") return Effect.succeed(outcome)
+    return beginning < beginningsMax ? ask(read, query, beginning + 1) : Effect.fail(lost())
   })

@@ -50,13 +50,18 @@ export class SlowQueryTickets {
     return replies.encode({ _tag: "Slow", ticket })
   }
 
+  /** Clients of earlier versions understand `noTicket` only as the answer to a ticket. */
+  #first(exit: Exit.Exit<Uint8Array>, fiber: Fiber.Fiber<Uint8Array>): Exit.Exit<Uint8Array> {
+    return Exit.isSuccess(exit) && exit.value === noTicket ? Exit.succeed(this.#issue(fiber)) : exit
+  }
+
   /** Returns the reply of `answer`, or a ticket for it. */
   run(answer: Effect.Effect<Uint8Array>): Effect.Effect<Uint8Array> {
     return Effect.contextWith((context: Context.Context<never>) =>
       Effect.callback((resume) => {
         const fiber = Effect.runForkWith(context)(answer)
         const exit = fiber.pollUnsafe()
-        if (exit !== undefined) return resume(exit)
+        if (exit !== undefined) return resume(this.#first(exit, fiber))
         // Only statements in other processes take time, and no test clock controls these.
         const timer = setTimeout(() => {
           ignore()
@@ -64,7 +69,7 @@ export class SlowQueryTickets {
         }, promptMs)
         const ignore = fiber.addObserver((ended) => {
           clearTimeout(timer)
-          resume(ended)
+          resume(this.#first(ended, fiber))
         })
         return Effect.sync(() => fiber.interruptUnsafe())
       })

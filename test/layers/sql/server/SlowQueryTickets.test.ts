@@ -5,7 +5,7 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import * as SlowQueries from "../../../../src/layers/sql/client/SlowQueries.ts"
 import { type Outcome, type Query, replies } from "../../../../src/layers/sql/model/Messages.ts"
-import { SlowQueryTickets } from "../../../../src/layers/sql/server/SlowQueryTickets.ts"
+import { noTicket, SlowQueryTickets } from "../../../../src/layers/sql/server/SlowQueryTickets.ts"
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] }))
 afterEach(() => void vi.useRealTimers())
@@ -54,6 +54,22 @@ describe("a slow statement", () => {
       yield* Effect.all([pass(200), Effect.sync(() => server.close()), pass(200), finish, pass(200)])
       assert.deepEqual(yield* Fiber.join(client), done)
       assert.strictEqual(counts.begun, 2)
+    }))
+
+  it.effect("gets a ticket even if it is lost at once, because earlier clients need one", () =>
+    Effect.gen(function*() {
+      const server = new SlowQueryTickets()
+      for (const before of [Effect.void, Effect.promise(() => Promise.resolve())]) {
+        const first = replies.decode(yield* server.run(Effect.as(before, noTicket)))
+        assert(first._tag === "Slow")
+        assert.strictEqual(yield* server.fetch(first.ticket), noTicket)
+      }
+    }))
+
+  it.effect("begins again if an earlier server loses it at once", () =>
+    Effect.gen(function*() {
+      const outcomes: Array<Outcome> = [{ _tag: "NoTicket" }]
+      assert.deepEqual(yield* SlowQueries.ask(() => Effect.succeed(outcomes.pop() ?? done), query), done)
     }))
 
   it.effect("is given up when its client no longer asks", () =>
