@@ -10,6 +10,7 @@ import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Arguments from "../../kv/client/StoreArguments.ts"
 import { Compacted } from "../../kv/client/StoreErrors.ts"
+import { passing } from "../../kv/client/TransientErrors.ts"
 import { pauses, serverEnded } from "../../kv/client/Watch.ts"
 import { positionAfter, startAfter } from "../../kv/v2/ResumePosition.ts"
 import { Input } from "../../wire/MessageBytes.ts"
@@ -210,6 +211,32 @@ const noTable = (table: string, type: Value | undefined): DatabaseError =>
       : `cannot watch ${table}: views, virtual tables and internal tables have no changes. Watch an ordinary table`
   })
 
+/** The pause before a watch that has not started asks again, in milliseconds. */
+const startPauseMs = 250
+
+const logWait = ({ message }: { readonly message: string }): Effect.Effect<void> =>
+  Effect.andThen(Effect.logWarning(`a watch waits until the cluster answers: ${message}`), Effect.sleep(startPauseMs))
+
+/** Repeats a request without a deadline, because a program can start before its cluster. */
+const untilAnswered = <A>(request: Effect.Effect<A, SqlFailure>): Effect.Effect<A, SqlFailure> =>
+  Effect.catchIf(
+    request,
+    ({ _tag }) => passing.has(_tag),
+    (error) => Effect.andThen(logWait(error), untilAnswered(request))
+  )
+
+/** Waits while the leader has migrations to apply, which may create the missing table. */
+const untilMigrated = (access: Access, table: string): Effect.Effect<void, SqlFailure> => {
+  const statement = { sql: `select 1 from "${table.replaceAll("\"", "\"\"")}" limit 0`, values: [] }
+  return Effect.flatMap(
+    untilAnswered(access.ask({ _tag: "Read", statement })),
+    (outcome) =>
+      outcome._tag === "Failed" && outcome.reason === "Migration"
+        ? Effect.andThen(logWait(outcome), () => untilMigrated(access, table))
+        : Effect.void
+  )
+}
+
 /** Returns the watches of a database, and an access whose writes wait for them to start. */
 export const make = (access: Access) => {
   const unfixed = new Set<Start>()
@@ -225,16 +252,11 @@ export const make = (access: Access) => {
       })
     })
   const fix = ask({ _tag: "Revision" })
-  const waitFor = (table: string): ReturnType<typeof ask> =>
-    Effect.catchTag(
-      ask({ _tag: "Read", statement: { sql: lookUp, values: [table] } }),
-      "NoLeader",
-      ({ message }) =>
-        Effect.logWarning(`a watch waits until the cluster answers: ${message}`).pipe(
-          Effect.andThen(Effect.sleep(1000)),
-          Effect.andThen(() => waitFor(table))
-        )
-    )
+  const waitFor = Effect.fnUntraced(function*(table: string): Effect.fn.Return<ReadonlyArray<Value>, SqlFailure> {
+    const find = untilAnswered(ask({ _tag: "Read", statement: { sql: lookUp, values: [table] } }))
+    const found = yield* find
+    return found.length > 0 ? found : yield* Effect.andThen(untilMigrated(access, table), find)
+  })
   const open = (table: string, options: WatchOptions, start: Start): Stream.Stream<Change, WatchError> =>
     Stream.unwrap(Effect.map(waitFor(table), ([name, type]): Stream.Stream<Change, WatchError> => {
       if (type !== "table" || /^(?:sqlite_|_titan)/.test(String(name))) return Stream.fail(noTable(table, type))

@@ -4,7 +4,9 @@ import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import type { Client } from "../../../../src/layers/sql/client/Access.ts"
 import * as Database from "../../../../src/layers/sql/Database.ts"
-import { SubscriptionFailed } from "../../../../src/services/RaftErrors.ts"
+import { failed, replies } from "../../../../src/layers/sql/model/Messages.ts"
+import { DeadlineExceeded } from "../../../../src/services/RaftClient.ts"
+import { Overloaded, SubscriptionFailed } from "../../../../src/services/RaftErrors.ts"
 import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 import * as SqlServer from "../../api/routes/sqlServer.ts"
 
@@ -27,6 +29,22 @@ const ids = (changes: ReadonlyArray<Database.Change>) => changes.map(({ after })
 const upTo = (count: number): Array<number> => Array.from({ length: count }, (_, i) => i + 1)
 
 describe("a watch of a table", () => {
+  it.effect("waits for a cluster that starts later, and for the migration that creates the table", () =>
+    Effect.gen(function*() {
+      const { cluster, order } = yield* start()
+      const { revision } = yield* order("tea")
+      const early: Array<ReturnType<Client["read"]>> = [
+        Effect.fail(new DeadlineExceeded({ deadlineMs: 5000, attempts: [] })),
+        Effect.fail(new Overloaded()),
+        Effect.succeed(replies.encode({ _tag: "Done", revision: 0, results: [] })),
+        Effect.succeed(failed("Migration", "not applied yet")),
+        Effect.succeed(failed("Migration", "not applied yet"))
+      ]
+      const read: Client["read"] = (...given) => early.shift() ?? cluster.client.read(...given)
+      const changes = Database.make({ ...cluster.client, read }, "shop").watch("orders", { from: revision })
+      assert.deepEqual(ids(yield* passing(first(changes, 1))), [1])
+    }))
+
   it.effect("delivers the writes after its start, with whole rows", () =>
     Effect.gen(function*() {
       const { order, shop } = yield* start()
