@@ -17,6 +17,7 @@ import { getHeapStatistics } from "node:v8"
 import * as KnownOptions from "../services/KnownOptions.ts"
 import { combine } from "../services/named-machines/Combined.ts"
 import { StateMachine, type Typed } from "../services/StateMachine.ts"
+import * as ByteSize from "../support/ByteSize.ts"
 import type * as Protocol from "./KeyValueProtocol.ts"
 import * as Machine from "./kv/machine/Machine.ts"
 import * as NamedLayers from "./kv/machine/NamedLayers.ts"
@@ -78,9 +79,9 @@ export interface Limits {
   /**
    * Keys, values and history together, in bytes. Default: a quarter of the limit on Node's heap.
    */
-  readonly storeBytesMax?: number | undefined
+  readonly storeBytesMax?: number | string | undefined
   /** History alone, in bytes. Default: 64 MiB, but at most a quarter of `storeBytesMax`. */
-  readonly historyBytesMax?: number | undefined
+  readonly historyBytesMax?: number | string | undefined
   /**
    * Limits for the keys and values of parts of the store, such as `"shop/=100MiB"` or
    * `"queue:emails=1GiB"`. The leader refuses writes that would make a part larger.
@@ -90,8 +91,10 @@ export interface Limits {
 
 const makeStore = (limits: Limits, context: Context.Context<never>): StateMachine["Service"] => {
   KnownOptions.check(limits, { storeBytesMax: true, historyBytesMax: true, quotas: true }, "the store")
-  const { storeBytesMax = Math.floor(getHeapStatistics().heap_size_limit / 4) } = limits
-  const { historyBytesMax = Math.min(historyBytesMaxDefault, Math.floor(storeBytesMax / 4)) } = limits
+  const storeBytesMax = ByteSize.ofOption("storeBytesMax", limits.storeBytesMax)
+    ?? Math.floor(getHeapStatistics().heap_size_limit / 4)
+  const historyBytesMax = ByteSize.ofOption("historyBytesMax", limits.historyBytesMax)
+    ?? Math.min(historyBytesMaxDefault, Math.floor(storeBytesMax / 4))
   const parsed = Quota.parseAll([limits.quotas ?? []].flat().map(String))
   if ("problem" in parsed) throw new RangeError(`quotas ${parsed.problem}`)
   const quotas = parsed.length === 0 ? undefined : new Quotas(parsed, queues)

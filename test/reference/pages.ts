@@ -40,6 +40,7 @@ const typeOf = ({ type }: Setting.Setting): string =>
     {
       text: "text",
       number: "whole number",
+      size: "size",
       switch: "on or off",
       word: "",
       list: "list",
@@ -91,6 +92,8 @@ Each setting comes from the first of these places that has it:
 
 \`titan serve --print-config\` prints all settings of a server with their origins, checks them and the files that they name, and exits.
 It opens no port and no data directory. Its output is a valid file for \`--config\`. When a server starts, it logs all settings that are not defaults, with their origins; \`--log-level debug\` adds the defaults.
+
+A size is a number of bytes, or has a unit, as in \`64MB\` or \`1.5GiB\`. kB, MB, GB and TB are powers of 1000, and KiB, MiB, GiB and TiB powers of 1024. Files and the options of programs take a size with a unit as text: \`"64MB"\`.
 
 ## Servers
 

@@ -11,6 +11,8 @@ const required = (key: Key): Flag.Flag<unknown> => {
       return Sources.text(flag, about)
     case "number":
       return Sources.int(flag, about)
+    case "size":
+      return Sources.size(flag, about)
     case "switch":
       return Sources.boolean(flag, about)
     case "file":

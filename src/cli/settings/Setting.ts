@@ -5,10 +5,11 @@
  */
 
 import * as ValidValues from "../../layers/server/ValidValues.ts"
+import * as ByteSize from "../../support/ByteSize.ts"
 
 /** The type of a setting's value, and its parsers. They return `undefined` for an invalid value. */
 export interface Type<A> {
-  readonly kind: "text" | "number" | "switch" | "word" | "list" | "file" | "directory" | "secret"
+  readonly kind: "text" | "number" | "size" | "switch" | "word" | "list" | "file" | "directory" | "secret"
   /** For error messages, as in "expected a whole number". */
   readonly words: string
   /** The allowed words if `kind` is "word". */
@@ -57,6 +58,15 @@ export const number: Type<number> = {
   words: ValidValues.wholeNumber,
   ofText: wholeNumber,
   ofFile: orQuoted(wholeNumber, (value) => Number.isSafeInteger(value) ? Number(value) : undefined)
+}
+
+const bytes = (given: string): number | undefined => wholeNumber(given) ?? ByteSize.parseSetting(unquoted(given))
+
+export const size: Type<number> = {
+  kind: "size",
+  words: ByteSize.expected,
+  ofText: bytes,
+  ofFile: orQuoted(bytes, number.ofFile)
 }
 
 export const onOff: Type<boolean> = {
@@ -120,9 +130,9 @@ export const inFiles = (key: string): Setting | undefined => all().find((setting
 
 /** Returns the unit of a number or of a range of times, and an empty text for other settings. */
 export const findUnit = ({ name, type }: Setting): string =>
-  type.kind === "number" || name.endsWith("-ms") ? ValidValues.unitOf(name) : ""
+  type.kind === "number" || type.kind === "size" || name.endsWith("-ms") ? ValidValues.unitOf(name) : ""
 
-/** Describes valid values for error messages, such as "a whole number of bytes". */
+/** Describes valid values for error messages, such as "a whole number of entries". */
 export const expected = ({ name, type }: Setting): string =>
   type.kind === "number" ? ValidValues.wholeNumberOf(name) : type.words
 

@@ -211,6 +211,10 @@ export const directory = (name: string, about: About): Flag.Flag<string> =>
 export const int = (name: string, about: About): Flag.Flag<number> =>
   makeFlag(name, Setting.number, about).pipe(Flag.withMetavar("integer"))
 
+/** A number of bytes, with or without a unit. */
+export const size = (name: string, about: About): Flag.Flag<number> =>
+  makeFlag(name, Setting.size, about).pipe(Flag.withMetavar("size"))
+
 /** On or off: `--name` and `--no-name`, and `true` or `false` in the other sources. */
 export const boolean = (name: string, about: About): Flag.Flag<boolean> => makeFlag(name, Setting.onOff, about)
 

@@ -20,6 +20,7 @@ import { isStoreFull } from "../../services/status/LimitAdvice.ts"
 import * as Readiness from "../../services/status/Readiness.ts"
 import { report, type UrlOf } from "../../services/status/ServerStatus.ts"
 import * as SnapshotReport from "../../services/status/SnapshotReport.ts"
+import * as ByteSize from "../../support/ByteSize.ts"
 import * as RequestBody from "../http/RequestBody.ts"
 import type * as Tokens from "../http/Tokens.ts"
 import * as Limits from "../kv/model/Limits.ts"
@@ -48,7 +49,7 @@ export interface Options {
   /** Finds the base URL of a server, for redirects and status. */
   readonly urlOf: UrlOf
   /** The longest accepted value, in bytes. Default 1 MiB, at most 8 MiB. */
-  readonly valueBytesMax?: number | undefined
+  readonly valueBytesMax?: number | string | undefined
   /** Without tokens, every client may do everything. */
   readonly tokens?: Tokens.Tokens | undefined
   /**
@@ -257,7 +258,10 @@ const guard = (options: Options, hasStore: boolean) =>
 export const layer = (options: Options) => {
   const complete: Store.Options = {
     urlOf: options.urlOf,
-    valueBytesMax: Math.min(options.valueBytesMax ?? Limits.valueBytesMaxDefault, Limits.valueBytesMax),
+    valueBytesMax: Math.min(
+      ByteSize.ofOption("valueBytesMax", options.valueBytesMax) ?? Limits.valueBytesMaxDefault,
+      Limits.valueBytesMax
+    ),
     tokens: options.tokens
   }
   return Layer.merge(

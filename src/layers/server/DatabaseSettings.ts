@@ -3,6 +3,7 @@ import * as Effect from "effect/Effect"
 import { isAbsolute, resolve } from "node:path"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
+import * as ByteSize from "../../support/ByteSize.ts"
 import { shown } from "../kv/Arguments.ts"
 import { flags } from "../kv/client/StoreArguments.ts"
 import { nameProblem, statementMsLongest } from "../sql/model/Limits.ts"
@@ -28,6 +29,11 @@ const limitProblem = (name: string, value: unknown, max: number): string | undef
   value === undefined || (Number.isSafeInteger(value) && Number(value) >= 1 && Number(value) <= max)
     ? undefined
     : `${name}: expected a whole number from 1 to ${max}, but it is ${shown(value)}`
+
+const sizeProblem = (bytes: unknown): string | undefined =>
+  typeof bytes === "string"
+    ? `bytesMax: expected ${ByteSize.expected}, but it is ${shown(bytes)}`
+    : limitProblem("bytesMax", bytes, Number.MAX_SAFE_INTEGER)
 
 const migrationsProblem = (given: unknown): string | undefined => {
   if (given === undefined || (typeof given === "string" && given !== "")) return undefined
@@ -72,7 +78,7 @@ const databaseProblem = (name: string, given: DatabaseOptions): string | undefin
   }
   const unknown = KnownOptions.problem(given, optionNames, `the database ${name}`)
   const problem = migrationsProblem(given.migrations)
-    ?? limitProblem("bytesMax", given.bytesMax, Number.MAX_SAFE_INTEGER)
+    ?? sizeProblem(ByteSize.normalized(given.bytesMax))
     ?? limitProblem("statementMsMax", given.statementMsMax, statementMsLongest)
     ?? flags(given, ["recordsChanges"])
     ?? additionsProblem(given)
@@ -199,7 +205,7 @@ export const check = Effect.fnUntraced(function*(
         migrations,
         ...loaded,
         ...(migrations.length === 0 && isDirectory(options.migrations) && { emptyDirectory: `${options.migrations}` }),
-        bytesMax: options.bytesMax ?? databaseBytesMax,
+        bytesMax: ByteSize.ofOption("bytesMax", options.bytesMax) ?? databaseBytesMax,
         statementMsMax: options.statementMsMax ?? statementMsMax,
         recordsChanges: options.recordsChanges ?? recordsChanges
       }

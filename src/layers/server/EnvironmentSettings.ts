@@ -4,6 +4,7 @@ import { SourceError } from "effect/ConfigProvider"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
+import * as ByteSize from "../../support/ByteSize.ts"
 import * as Options from "./Options.ts"
 import { describe, type Key, keys, type Values } from "./ServerSettings.ts"
 import * as SettingNames from "./SettingNames.ts"
@@ -20,10 +21,17 @@ const Text = Schema.NonEmptyString.check(
   Schema.makeFilter((text) => text.endsWith("\r") ? ValidValues.unixLines : undefined)
 )
 
+const parseSize = (text: string): number | undefined => ByteSize.parseSetting(text.trim())
+
+const Size = Schema.String.check(Schema.makeFilter((text) => parseSize(text) !== undefined))
+
 const makeConfig = (key: Key): Config.Config<unknown> => {
   const variable = SettingNames.variable(key)
   const { type } = describe(key)
   if (type === "number") return Config.Int(variable)
+  if (type === "size") {
+    return Config.orElse(Config.map(Config.schema(Size, variable), parseSize), () => Config.Int(variable))
+  }
   if (type === "switch") return Config.Boolean(variable)
   if (type === "list") return Config.map(Config.NonEmptyString(variable), split)
   return typeof type === "string" ? Config.schema(Text, variable) : Config.Literals(type, variable)
@@ -48,6 +56,7 @@ const invalid = (key: Key) => {
         Effect.fail(configError(`Invalid value for ${variable}: ${JSON.stringify(text)}. Expected: ${expected}`))
     )
   if (type === "number") return refuse(ValidValues.wholeNumberOf(flag))
+  if (type === "size") return refuse(ByteSize.expected)
   if (type === "switch") return refuse(ValidValues.trueOrFalse)
   return typeof type === "string" ? invalidText(variable) : refuse(ValidValues.oneOf(type))
 }

@@ -3,6 +3,7 @@
  * `ServerSettings.ts`, and its place in `tls` or `settings`.
  */
 import * as Raft from "../../domain/Settings.ts"
+import * as ByteSize from "../../support/ByteSize.ts"
 import { shown } from "../kv/Arguments.ts"
 import { describe, type Key, keys, type settings, type Values } from "./ServerSettings.ts"
 import * as ValidValues from "./ValidValues.ts"
@@ -17,9 +18,9 @@ type NamesOf<K extends Key> =
   | (Table[K] extends { readonly plural: infer Plural } ? CamelCase<Plural> : never)
   | (Table[K] extends { readonly option: string } ? never : K)
 
-/** The options that the table of settings describes. A list may also be a single text. */
+/** The options that the table of settings describes. A list or a size may also be a text. */
 export type FlagOptions = {
-  readonly [K in Key as NamesOf<K>]?: Values[K] | (Table[K]["type"] extends "list" ? string : never)
+  readonly [K in Key as NamesOf<K>]?: Values[K] | (Table[K]["type"] extends "list" | "size" ? string : never)
 }
 
 const camelCase = (flag: string): string => flag.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase())
@@ -57,14 +58,16 @@ const expected = (key: Key, value: unknown): string | undefined => {
   const { flag, type } = describe(key)
   if (typeof type !== "string") return type.includes(value as string) ? undefined : ValidValues.oneOf(type)
   if (type === "number") return typeof value === "number" ? undefined : ValidValues.wholeNumberOf(flag)
+  if (type === "size") return typeof value === "number" ? undefined : ByteSize.expected
   if (type === "switch") return typeof value === "boolean" ? undefined : ValidValues.trueOrFalse
   if (type === "list") return [value].flat().every((one) => typeof one === "string") ? undefined : "a list of texts"
   if (typeof value === "string") return undefined
   return Object.hasOwn(examples, key) ? `text, such as "${examples[key]}"` : "text"
 }
 
-/** Programs may give durations in milliseconds, and host names from unset variables. */
+/** Programs may give sizes with units, durations in milliseconds, and unset host names. */
 const normalized = (key: Key, value: unknown): unknown => {
+  if (describe(key).type === "size") return ByteSize.normalized(value)
   if (key === "backupEvery" && typeof value === "number") return `${value}ms`
   return key === "allowedHosts" && Array.isArray(value) ? value.filter((one) => one !== undefined) : value
 }

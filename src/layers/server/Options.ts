@@ -6,6 +6,7 @@ import { defaults, type Settings } from "../../domain/Settings.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import type { Options as ClientOptions } from "../../services/RaftClient.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
+import * as ByteSize from "../../support/ByteSize.ts"
 import { shown } from "../kv/Arguments.ts"
 import * as NamedLayers from "../kv/machine/NamedLayers.ts"
 import type { Databases } from "../sql/model/Options.ts"
@@ -20,7 +21,8 @@ import type { Description } from "./Startup.ts"
 /**
  * The options of a server. Only `id`, `directory`, and either `peers` or `join` are needed. Every
  * flag of `titan serve` that configures the server is an option too, in camel case: `heartbeatMs`
- * is `--heartbeat-ms`. A setting may be given under only one of its names.
+ * is `--heartbeat-ms`. A setting may be given under only one of its names. A size is a number of
+ * bytes, or text such as `"64MiB"`.
  *
  * @category options
  * @since 0.2.0
@@ -71,7 +73,7 @@ export interface Options
   /** Other host names that clients use for this server, such as the name of a load balancer. */
   readonly allowedHosts?: ReadonlyArray<string> | undefined
   /** Settings of Raft, such as the election timeout. */
-  readonly settings?: Partial<Settings> | undefined
+  readonly settings?: ByteSize.WithUnits<Partial<Settings>> | undefined
   /** Time limits of the clients in this program. */
   readonly client?: Omit<ClientOptions, "endpoints"> | undefined
   /** The most connections of clients. Default 12,000. */
@@ -79,9 +81,9 @@ export interface Options
   /** The most unanswered requests. Default 100,000. */
   readonly waitingRequestsMax?: number | undefined
   /** The most bytes of unanswered requests. Default 256 MiB. */
-  readonly waitingBytesMax?: number | undefined
+  readonly waitingBytesMax?: number | string | undefined
   /** The size of a file of the log, in bytes. */
-  readonly logSegmentBytes?: number | undefined
+  readonly logSegmentBytes?: number | string | undefined
   /** The protocol for calls to other servers. Default `frames`. */
   readonly peerProtocol?: PeerProtocol | undefined
 }
@@ -94,11 +96,11 @@ export interface Options
  */
 export interface StoreLimits {
   /** The longest value, in bytes. Default 1 MiB. */
-  readonly valueBytesMax?: number | undefined
+  readonly valueBytesMax?: number | string | undefined
   /** The most memory for keys, values and history. Default: a quarter of the heap's limit. */
-  readonly storeBytesMax?: number | undefined
+  readonly storeBytesMax?: number | string | undefined
   /** The most memory for the history alone. */
-  readonly historyBytesMax?: number | undefined
+  readonly historyBytesMax?: number | string | undefined
   /** Limits for parts of the store, such as `["shop/=100MiB", "queue:emails=1GiB"]`. */
   readonly quotas?: ReadonlyArray<string> | string | undefined
 }
@@ -200,7 +202,11 @@ export const describe = Effect.fnUntraced(function*(options: Given): Effect.fn.R
   })
   if ("problem" in found) return yield* invalid(found.problem)
   return {
-    description: { values: found.values, raft: settings, databases },
+    description: {
+      values: found.values,
+      raft: settings && ByteSize.allNormalized<Partial<Settings>>(settings),
+      databases
+    },
     token: tokenFile === undefined ? token : yield* readToken("tokenFile", tokenFile),
     name: SettingNames.asGiven(found.givenAs)
   }
@@ -210,8 +216,9 @@ export const describe = Effect.fnUntraced(function*(options: Given): Effect.fn.R
  * A `heartbeatMs` that is too slow for the default election timeout brings its own, with the same
  * ratio as the defaults have.
  */
-const withElectionTimeout = ({ heartbeatMs, ...others }: Given, described: Described): Described => {
-  const [{ description }, settings] = [described, others.settings ?? {}]
+const withElectionTimeout = ({ heartbeatMs }: Given, described: Described): Described => {
+  const { description } = described
+  const settings = description.raft ?? {}
   const given = description.values.electionTimeoutMs ?? settings.electionTimeoutMsMin ?? settings.electionTimeoutMsMax
   if (heartbeatMs === undefined || given !== undefined || 2 * heartbeatMs <= defaults.electionTimeoutMsMin) {
     return described

@@ -13,6 +13,7 @@ import * as RaftNode from "../../services/RaftNode.ts"
 import * as RecentEvents from "../../services/RecentEvents.ts"
 import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import type { StorageError } from "../../services/Storage.ts"
+import * as ByteSize from "../../support/ByteSize.ts"
 import * as AccessControl from "../api/AccessControl.ts"
 import * as KvHttp from "../api/KeyValueHttp.ts"
 import * as ClientHttp from "../client-protocol/ClientHttp.ts"
@@ -280,7 +281,7 @@ export const store = (
   { cluster: { id }, storeLimits, valueBytesMax }: StoreOptions,
   machines: Store.Machines = {}
 ) => {
-  const { storeBytesMax = Infinity } = storeLimits
+  const storeBytesMax = ByteSize.ofOption("storeBytesMax", storeLimits.storeBytesMax) ?? Infinity
   const warning = Effect.gen(function*() {
     const name = yield* SettingNames
     const text =

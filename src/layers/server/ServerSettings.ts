@@ -13,6 +13,7 @@ import { segmentBytesDefault, segmentBytesMax } from "../storage/Limits.ts"
 export type Type =
   | "text"
   | "number"
+  | "size"
   | "switch"
   | "list"
   | "file"
@@ -110,7 +111,7 @@ const server = {
   },
   valueBytesMax: {
     flag: "value-bytes-max",
-    type: "number",
+    type: "size",
     default: valueBytesMaxDefault,
     min: 1,
     max: valueBytesMax,
@@ -118,7 +119,7 @@ const server = {
   },
   logSegmentBytes: {
     flag: "log-segment-bytes",
-    type: "number",
+    type: "size",
     default: segmentBytesDefault,
     min: logSegmentBytesMin,
     max: segmentBytesMax,
@@ -140,14 +141,14 @@ const server = {
   },
   waitingBytesMax: {
     flag: "waiting-bytes-max",
-    type: "number",
+    type: "size",
     default: RaftNode.defaults.waitingBytesMax,
     min: 1,
     meaning: "Maximum bytes of unanswered commands and queries, for all clients together"
   },
   storeBytesMax: {
     flag: "store-bytes-max",
-    type: "number",
+    type: "size",
     otherwise: "a quarter of the limit on Node's heap",
     min: 1,
     meaning:
@@ -155,7 +156,7 @@ const server = {
   },
   historyBytesMax: {
     flag: "history-bytes-max",
-    type: "number",
+    type: "size",
     otherwise: "67108864, but at most a quarter of --store-bytes-max",
     min: 1,
     meaning:
@@ -184,7 +185,7 @@ const server = {
   },
   databaseBytesMax: {
     flag: "database-bytes-max",
-    type: "number",
+    type: "size",
     default: databaseDefaults.bytesMax,
     min: 1,
     meaning: "Maximum size of each SQL database; the leader refuses writes that may need more room"
@@ -273,7 +274,7 @@ const raft = {
   },
   snapshotBytes: {
     flag: "snapshot-bytes",
-    type: "number",
+    type: "size",
     default: Raft.defaults.snapshotBytes,
     meaning: "Take a snapshot after entries of this size in memory were applied since the last one"
   },
@@ -292,13 +293,13 @@ const raft = {
   },
   snapshotChunkBytes: {
     flag: "snapshot-chunk-bytes",
-    type: "number",
+    type: "size",
     default: Raft.defaults.snapshotChunkBytes,
     meaning: "Maximum bytes of a snapshot in one message"
   },
   snapshotBytesPerSecondMax: {
     flag: "snapshot-bytes-per-second",
-    type: "number",
+    type: "size",
     default: Raft.defaults.snapshotBytesPerSecondMax,
     meaning: "Approximate maximum rate at which a snapshot is sent to a follower"
   },
@@ -322,7 +323,7 @@ const raft = {
   },
   uncommittedBytesMax: {
     flag: "uncommitted-bytes-max",
-    type: "number",
+    type: "size",
     default: Raft.defaults.uncommittedBytesMax,
     meaning: "Maximum memory for entries that a leader has accepted but not committed"
   },
@@ -347,7 +348,7 @@ const raft = {
   },
   logBytesMax: {
     flag: "log-bytes-max",
-    type: "number",
+    type: "size",
     default: Raft.defaults.logBytesMax,
     meaning: "Maximum memory for the log, with the same rules; the default is at most a fifth of the heap"
   },
@@ -365,7 +366,7 @@ export const settings = { ...server, ...raft }
 
 export type Key = keyof typeof settings
 
-type ValueOf<T extends Type> = T extends "number" ? number
+type ValueOf<T extends Type> = T extends "number" | "size" ? number
   : T extends "switch" ? boolean
   : T extends "list" ? ReadonlyArray<string>
   : T extends ReadonlyArray<infer Word> ? Word

@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { shared, toArguments } from "../../../src/cli/server/SettingFlags.ts"
+import { settings } from "../../../src/layers/server/ServerSettings.ts"
 import { serve } from "../singleServer.ts"
 import { runHere } from "../titan.ts"
 
@@ -53,12 +54,20 @@ describe("the flags of a server", () => {
       )
     }))
 
+  it.live("take a unit for every size", () =>
+    Effect.gen(function*() {
+      for (const flag of Object.values(settings).map((one) => one.flag).filter((one) => one.includes("bytes"))) {
+        const { stderr, stdout } = yield* runHere([...check, `--${flag}`, "4MiB"], { TITAN_SNAPSHOT_BYTES: "1MB" })
+        assert.include(stdout, `\n${flag} = 4194304 `, stderr)
+      }
+    }))
+
   it.live("are refused with their unit, and an election timeout with a MIN above its MAX", () =>
     Effect.gen(function*() {
       const problems = [
-        [["--store-bytes-max", "64MB"], "Expected: a whole number of bytes"],
+        [["--store-bytes-max", "64 apples"], "Expected: a whole number of bytes"],
         [["--heartbeat-ms", "1s"], "Expected: a whole number of milliseconds"],
-        [["--snapshot-bytes-per-second", "1M"], "Expected: a whole number of bytes per second"],
+        [["--snapshot-bytes-per-second", "1M"], "Expected: a whole number of bytes, or a size with kB"],
         [["--timeout-ms", "1s"], "Expected: a whole number of milliseconds"],
         [
           ["--election-timeout-ms", "300-100"],

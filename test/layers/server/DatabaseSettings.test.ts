@@ -32,6 +32,19 @@ const databasesOf = (options: Given, env: Record<string, string>) =>
   )
 
 describe("the databases of a server", () => {
+  it.effect("take their size with a unit", () =>
+    Effect.gen(function*() {
+      const databases = { shop: { bytesMax: 2 ** 30 }, logs: {} }
+      const sizes = (options: Given, text: string) =>
+        Effect.map(
+          databasesOf({ databases, ...options }, { TITAN_DATABASE_BYTES_MAX: text }),
+          (all) => Object.values(all).map(({ bytesMax }) => bytesMax)
+        )
+      assert.deepStrictEqual(yield* sizes({ settings: { snapshotBytes: "8MB" } }, "5MB"), [2 ** 30, 5e6])
+      assert.deepStrictEqual(yield* sizes({ databaseBytesMax: "7MB" }, "5000"), [2 ** 30, 7e6])
+      assert.include((yield* Effect.flip(sizes({}, "5M"))).message, "such as 64MiB")
+    }))
+
   it.effect("come from variables, unless the program has its own", () =>
     Effect.gen(function*() {
       const env = { TITAN_DATABASES: "shop, logs", TITAN_STATEMENT_MS_MAX: "700", TITAN_RECORD_CHANGES: "false" }
@@ -58,7 +71,7 @@ describe("the databases of a server", () => {
         [{ databases: { shop: { migrations: ["a"] } } }, /^databases.shop.migrations: expected the path/],
         [{ databases: { shop: { migrations: { a: 1 } } } }, /^databases.shop.migrations.a: expected SQL/],
         [{ databases: { shop: { migrations: "missing" } } }, /^databases.shop.migrations: \/.*missing is no directory/],
-        [{ databases: { shop: { bytesMax: "1GB" } } }, /^databases.shop.bytesMax: expected a whole number/],
+        [{ databases: { shop: { bytesMax: "1G" } } }, /^databases.shop.bytesMax: expected a whole number/],
         [{ databases: { shop: { statementMsMax: Infinity } } }, /^databases.shop.statementMsMax: expected/],
         [{ databases: { shop: { functions: [Math.abs] } } }, /^databases.shop.functions: expected an object/],
         [{ databases: { shop: { functions: { "a b": Math.abs } } } }, /"a b" is no name of a function/],

@@ -111,7 +111,7 @@ describe("the options of a server", () => {
     Effect.forEach(keys, (key) =>
       Effect.gen(function*() {
         const { flag, plural = flag, type } = settings[key] as Setting
-        const samples: Record<string, unknown> = { number: 7, switch: true, list: ["n1=a"] }
+        const samples: Record<string, unknown> = { number: 7, size: 7, switch: true, list: ["n1=a"] }
         const value = typeof type === "string" ? samples[type] ?? "text" : type.at(-1)
         for (const words of [flag, plural]) {
           const option = words.replaceAll(/-./g, (two) => two.slice(1).toUpperCase())
