@@ -32,7 +32,7 @@ spec:
   replicas: 3
   # All at once: no server is ready before a majority runs. Updates still go one after the other.
   podManagementPolicy: Parallel
-  # Time to catch up, before the next one is stopped.
+  # A ready server has caught up. Clients get this time to return to it before the next one is stopped.
   minReadySeconds: 10
   selector:
     matchLabels: { app.kubernetes.io/name: titan }

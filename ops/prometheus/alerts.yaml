@@ -69,6 +69,29 @@ groups:
           summary: "No leader in the cluster {{ or $labels.exported_cluster $labels.cluster }}, and nothing can be written or read linearizably"
           action: "If a restore or a recovery has replaced this cluster, stop its remaining servers. Otherwise run titan status: a majority of the voters must run, reach each other, and have the same cluster id. Start those that are down, and look in the logs for 'cannot reach a peer', refused peers and stalled state machines. If a majority is lost for good, see docs/how-to/lost-quorum.md."
 
+      - alert: TitanCommitsStalled
+        expr: >-
+          max by (cluster, exported_cluster) (
+            titan_raft_commit_stalled_seconds
+            * on (job, instance) group_left (cluster, exported_cluster)
+            max by (job, instance, cluster, exported_cluster) (titan_build_info)
+          ) > 0
+        for: 15s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The leader has committed nothing for {{ $value | humanizeDuration }}, although entries wait in the cluster {{ or $labels.exported_cluster $labels.cluster }}"
+          action: "Nothing can be written. A majority hears the leader, but doesn't store its entries. Run titan status, look in the logs of all servers for full or slow disks and for dropped messages, and check that the network passes large packets."
+
+      - alert: TitanNotReady
+        expr: titan_ready == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is not ready for clients"
+          action: "titan status and its /readyz have the reason. A server that catches up or builds the file of a database gets ready by itself, and a restart makes it begin again."
+
       - alert: TitanNoFailureTolerated
         expr: titan_raft_failures_tolerated < 1 and on (job, instance) titan_raft_members{kind="voter"} > 2
         for: 1m
@@ -225,7 +248,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} cannot use its file of the database {{ $labels.database }}"
-          action: "The file is damaged, or the disk refuses writes. titan status and the log have the error. Free space or repair the disk; the server rebuilds the file by itself, without a restart."
+          action: "The file is damaged, the disk refuses writes, or SQLite keeps failing. titan status and the log have the error. Free space or repair the disk; the server rebuilds the file by itself, without a restart."
 
       - alert: TitanLimitNear
         # The other rules have the limits that are left out here. A full history is normal.

@@ -135,6 +135,22 @@ tests:
         eval_time: 6m
         exp_samples: [{ labels: '{alertname="TitanQuotaFillsUp", part="shop/"}', value: 1 }]
 
+  - name: one of two clusters commits nothing, and a server of the other catches up for a minute
+    interval: 15s
+    input_series:
+      - { series: 'titan_build_info{job="titan", instance="a", cluster="c"}', values: "1x40" }
+      - { series: 'titan_build_info{job="titan", instance="b", cluster="d"}', values: "1x40" }
+      - { series: 'titan_raft_commit_stalled_seconds{job="titan", instance="a"}', values: "5+15x40" }
+      - { series: 'titan_raft_commit_stalled_seconds{job="titan", instance="b"}', values: "0x40" }
+      - { series: 'titan_ready{job="titan", instance="a"}', values: "0x40" }
+      - { series: 'titan_ready{job="titan", instance="b"}', values: "1x20 0x4 1x14" }
+    promql_expr_test:
+      - expr: count by (alertname, cluster, instance) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="TitanCommitsStalled", cluster="c"}', value: 1 }
+          - { labels: '{alertname="TitanNotReady", instance="a"}', value: 1 }
+
   - name: one database is full and stuck, and another has slow statements and mistakes
     interval: 15s
     input_series:

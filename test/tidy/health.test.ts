@@ -33,6 +33,8 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   leaderOutOfReach: view([down("n1", 0), up("n2", { leader: { id: "n1", url: null } }), leaderless("n3")], null),
   election: view([up("n1", { leader: null, leaderlessMs: 2999 })], null),
   noLeader: view([up("n1", { leader: null, leaderlessMs: 3000 })], null),
+  commitsStalled: withLeader({ commitStalledMs: 5000 }),
+  catchingUp: withThird(up("n3", { notReady: "n3 is catching up with the log", failedCheck: "log" })),
   diskFull: withThird(up("n3", { disk: "full" })),
   disksStopWrites: withLeader({ disk: "full" }),
   notAsked: withThird(silent("n3", "its URL is unknown")),

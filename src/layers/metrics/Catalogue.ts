@@ -5,6 +5,7 @@
 import type { Traffic } from "../../services/Measures.ts"
 import type { Status } from "../../services/RaftNode.ts"
 import { measureLag } from "../../services/status/FollowerLag.ts"
+import { ready } from "../../services/status/Readiness.ts"
 import { faultTolerance, version } from "../../services/status/ServerStatus.ts"
 import * as BackupMetrics from "./BackupMetrics.ts"
 import * as DatabaseMetrics from "./DatabaseMetrics.ts"
@@ -123,6 +124,12 @@ const raft: ReadonlyArray<Metric> = [
     "How long the state machine has been stalled at the same commands or query; 0 if it is not stalled",
     ({ status }) => seconds(status.stalled?.ms) ?? 0
   ),
+  gauge(
+    "titan_raft_commit_stalled_seconds",
+    "How long the leader has committed nothing although entries wait; 0 until that counts as a stall",
+    ({ status }) => seconds(status.commitStalledMs) ?? 0
+  ),
+  gauge("titan_ready", "1 if `/readyz` answers 200", ({ status }) => Number(ready(status).every(({ isOk }) => isOk))),
   gauge("titan_raft_last_log_index", "The last index of this server's log", ({ status }) => status.lastLogIndex),
   gauge("titan_raft_feature_level", "The feature level in force", ({ status }) => status.level),
   gauge(

@@ -22,7 +22,7 @@ export const all: ReadonlyArray<Metric> = [
   ),
   gauge(
     "titan_sql_write_stuck",
-    "1 while this server cannot write the file of a database, or rebuilds a damaged one",
+    "1 while this server cannot open, read or write the file of a database, or rebuilds a damaged one",
     ofDatabases(({ writeProblem }) => Number(writeProblem !== undefined)),
     "database"
   ),

@@ -27,15 +27,25 @@ const oldLeaders = (statuses: Statuses, { clusterId, id, term }: ServerStatus): 
   return ifAny("oldLeader", idsOf(old), { leader: id })
 }
 
-const ownTrouble = ({ id, leaderlessMs, notReady, stalled }: ServerStatus, isLed: boolean): Findings => {
+/** Followers count too, because the leader may not answer, or run an earlier version. */
+const stalledCommits = (statuses: Statuses): Findings => {
+  const stalled = statuses.filter(({ commitStalledMs }) => commitStalledMs !== undefined)
+  const ms = Math.max(0, ...stalled.map(({ commitStalledMs = 0 }) => commitStalledMs))
+  return ifAny("commitsStalled", idsOf(stalled), { time: duration(ms) })
+}
+
+const ownTrouble = (status: ServerStatus, isLed: boolean): Findings => {
+  const { failedCheck, id, leaderlessMs, notReady, stalled } = status
   const work = stalled ? describeStalledWork(stalled) : undefined
   const isLong = (stalled?.ms ?? 0) >= problems.stalledLong.threshold
   const stall = work === undefined ? [] : [finding(isLong ? "stalledLong" : "stalled", [id], { work })]
-  // A stall and a cluster without a leader have findings of their own.
+  // Stalls, a failing database and a cluster without a leader have findings of their own.
+  if (failedCheck === "commits" || (failedCheck === "databases" && stuckDatabases(status).length > 0)) return stall
   if (!notReady || (work !== undefined && notReady.endsWith(work)) || (!isLed && typeof leaderlessMs === "number")) {
     return stall
   }
-  return [finding("notReady", [id], { reason: notReady.startsWith(id) ? notReady : `${id}: ${notReady}` }), ...stall]
+  const name = failedCheck === "log" || failedCheck === "databases" ? "catchingUp" : "notReady"
+  return [finding(name, [id], { reason: notReady.startsWith(id) ? notReady : `${id}: ${notReady}` }), ...stall]
 }
 
 /** Returns a finding for each limit, with the servers on which it is near. */
@@ -236,6 +246,7 @@ export const judge = (answers: Answers): Findings => {
   return [
     ...Availability.leadership(answers),
     ...ifAny(ClusterHealth.areWritesOutOfRoom(answers) ? "disksStopWrites" : "diskFull", full),
+    ...stalledCommits(statuses),
     ...differences("clusters", statuses, ({ clusterId }) => clusterId),
     ...Availability.silence(answers),
     ...(leader === undefined ? [] : oldLeaders(statuses, leader)),

@@ -111,6 +111,13 @@ export const problems = {
       "check the network and the addresses between the servers. Their logs say why they elect none, such as round trips or disks that are too slow for --election-timeout-ms. A new cluster first waits for all voters",
     alerts: ["TitanNoLeader"]
   },
+  commitsStalled: {
+    ...fail("commits", "commits"),
+    text: "the leader has committed nothing for {time}, although entries wait",
+    advice:
+      "a majority hears the leader, but doesn't store its entries. Look in the logs of all servers for full or slow disks and for dropped messages, and check that the network passes large packets",
+    alerts: ["TitanCommitsStalled"]
+  },
   diskFull: {
     ...warn("servers", "disk-full"),
     text: "the disk of {servers} is full, and it takes no writes while it leads",
@@ -185,7 +192,17 @@ export const problems = {
     text: "{servers} still acts as leader, but {leader} has replaced it, and writes to {servers} fail",
     advice: `if this lasts, ${checkNetwork}`
   },
-  notReady: { ...warn("servers", "not-ready"), text: "{reason}", advice: "the log of {servers} has the details" },
+  notReady: {
+    ...warn("servers", "not-ready"),
+    text: "{reason}",
+    advice: "the log of {servers} has the details",
+    alerts: ["TitanNotReady"]
+  },
+  catchingUp: {
+    ...warn("servers", "behind"),
+    text: "{reason}",
+    advice: "wait before you stop another server. If it makes no progress, check its disk and its network"
+  },
   clusters: {
     ...warn("servers", "clusters"),
     text: "these are servers of different clusters: {values}",
@@ -216,7 +233,7 @@ export const problems = {
     ...fail("database files", "database-files"),
     text: "{servers} cannot use its file of the database {database}{detail}",
     advice:
-      "check the disk and its free space. The server rebuilds a damaged file by itself, and its reads of this database wait or fail meanwhile",
+      "check the disk, its free space and the memory. The server rebuilds a damaged file by itself, and its reads of this database wait or fail meanwhile",
     alerts: ["TitanDatabaseStuck"]
   },
   databaseMissing: {

@@ -46,6 +46,10 @@ export class ApplyMonitor {
     return begun
   }
 
+  get isWorking(): boolean {
+    return this.#sinceMs !== Infinity
+  }
+
   #end(exit: Exit.Exit<unknown, unknown>): void {
     if (!Exit.hasInterrupts(exit)) this.#longestMs = Math.max(this.#longestMs, this.#now() - this.#sinceMs)
     this.#sinceMs = Infinity

@@ -8,6 +8,7 @@ import { isEmpty } from "../../domain/NewServer.ts"
 import * as NodeState from "../../domain/NodeState.ts"
 import type { StateMachine } from "../StateMachine.ts"
 import { hasLasted, LeaderlessClock } from "../status/LeaderlessClock.ts"
+import type { LogProgress } from "../status/LogProgress.ts"
 import { electionsMax } from "../status/Readiness.ts"
 import type { Transport } from "../Transport.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
@@ -17,6 +18,9 @@ import type { PendingRequests } from "./PendingRequests.ts"
 import { Subscriptions } from "./Subscriptions.ts"
 import { newId, Timelines } from "./Timelines.ts"
 import { WritePacing } from "./WritePacing.ts"
+
+const isCutOff = ({ settings }: NodeState.NodeState, leaderless: LeaderlessClock): boolean =>
+  hasLasted(leaderless.gap(), electionsMax, settings.electionTimeoutMsMax)
 
 /**
  * Returns why a server learns about no new commands, or `undefined` if it does, or if its cluster
@@ -29,9 +33,7 @@ const findOutage = (
 ): string | undefined => {
   if (NodeState.needsSnapshot(state)) return "this server has lost its state and waits for a snapshot"
   if (isEmpty(state) && isWaiting?.() !== true) return undefined
-  return hasLasted(leaderless.gap(), electionsMax, state.settings.electionTimeoutMsMax)
-    ? "this server hears no leader"
-    : undefined
+  return isCutOff(state, leaderless) ? "this server hears no leader" : undefined
 }
 
 export const make = Effect.fnUntraced(function*(
@@ -40,7 +42,8 @@ export const make = Effect.fnUntraced(function*(
   levels: FeatureLevels,
   transport: Transport["Service"],
   node: Pick<ConstructorParameters<typeof Timelines>[0], "now" | "state" | "offer">,
-  requests: PendingRequests
+  requests: PendingRequests,
+  progress: LogProgress
 ) {
   const { clusterId } = served
   const run = Effect.runForkWith(yield* Effect.context<never>())
@@ -55,6 +58,7 @@ export const make = Effect.fnUntraced(function*(
   const onTurn = (latest: NodeState.NodeState): void => {
     transport.useGrace?.(latest.graceMs)
     leaderless.observe(latest)
+    progress.observe(latest, isCutOff(latest, leaderless))
     leadership.observe(latest)
     subscriptions.observe()
     levels.observe(latest)
@@ -62,5 +66,5 @@ export const make = Effect.fnUntraced(function*(
     openings.observe(latest)
     windows.observe(latest)
   }
-  return { leadership, leaderless, levels, openings, subscriptions, timelines, windows, onTurn }
+  return { leadership, leaderless, levels, openings, progress, subscriptions, timelines, windows, onTurn }
 })

@@ -16,8 +16,13 @@ export const MachineStatus = Schema.Struct({
   bytes: Schema.Finite,
   /** The log index of its last command. */
   revision: Schema.Int,
-  /** The error of its own file, while the server tries a write again or rebuilds the file. */
+  /** The error of its file, its writer or its readers, until the server has overcome it. */
   writeProblem: Schema.optionalKey(Schema.String),
+  /**
+   * Present while it can't serve requests, so that the server isn't ready: Loading, Failing, or a
+   * word that a later version adds.
+   */
+  unavailable: Schema.optionalKey(Schema.String),
   /** Only servers of feature level 3 compare their copies, and report the latest result. */
   comparison: Schema.optionalKey(Comparison),
   /** Counts of events since the server started, for metrics. */

@@ -66,6 +66,16 @@ export interface Status {
    */
   readonly stalled?: Stall | undefined
   /**
+   * The milliseconds for which the leader has committed nothing although entries wait. Present from
+   * 5 seconds on, or from 10 of the longest election timeouts if that is longer.
+   */
+  readonly commitStalledMs?: number
+  /**
+   * Present after a start or an outage, until the server has applied the cluster's log. `entries`
+   * counts those that it knows to be left.
+   */
+  readonly catchingUp?: { readonly entries: number }
+  /**
    * The number of sessions that this server has refused since it started, because all were in use.
    */
   readonly sessionsRefused?: number
@@ -138,6 +148,8 @@ type Around =
   | "supportedLevels"
   | "disk"
   | "stalled"
+  | "commitStalledMs"
+  | "catchingUp"
   | "sessionsRefused"
   | "answered"
   | "lastEvent"

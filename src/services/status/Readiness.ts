@@ -14,6 +14,7 @@ import { duration, listed } from "../text/Wording.ts"
 import type { ContactProblem } from "../Transport.ts"
 import { hasLasted } from "./LeaderlessClock.ts"
 import { isStoreFull, whenStoreFull } from "./LimitAdvice.ts"
+import { databasesIn } from "./MachineStatus.ts"
 import type { Stall, Status } from "./NodeStatus.ts"
 
 export interface Check {
@@ -141,6 +142,37 @@ const state = ({ id, isRecovering, lastApplied, leaderId, prevLogIndex, snapshot
     `applied up to index ${lastApplied}`
   )
 
+/** Fails only if the disk has room, because a full one explains the problem. See `disk`. */
+const unlessFull = (status: Status, name: string, problem: string | undefined, text: string): Check =>
+  check(name, status.disk === "full" ? undefined : problem, problem ?? text)
+
+export const describeCommitStall = (ms: number): string =>
+  `the leader has committed nothing for ${duration(ms)}, although entries wait`
+
+const commits = (status: Status): Check => {
+  const { commitIndex, commitStalledMs } = status
+  const problem = commitStalledMs === undefined ? undefined : describeCommitStall(commitStalledMs)
+  return unlessFull(status, "commits", problem, `committed up to index ${commitIndex}`)
+}
+
+const log = (status: Status): Check => {
+  const { catchingUp, id, lastApplied, receiving } = status
+  const isReceiving = receiving !== undefined && receiving.index > lastApplied
+  const bySnapshot = isReceiving ? `${id} is catching up with a snapshot from ${receiving.from}` : undefined
+  if (catchingUp === undefined) return unlessFull(status, "log", bySnapshot, "not catching up")
+  const { entries } = catchingUp
+  const left = entries === 0 ? "" : `, and has ${entries} ${entries === 1 ? "entry" : "entries"} left to apply`
+  return check("log", bySnapshot ?? `${id} is catching up with the log${left}`, "")
+}
+
+/** Leaves out names and errors, because `/readyz` needs no token. */
+const databases = (status: Status): ReadonlyArray<Check> => {
+  const states = databasesIn(status).map(({ unavailable }) => unavailable)
+  const loading = states.includes("Loading") ? `${status.id} is building the file of a database` : undefined
+  const problem = states.includes("Failing") ? `${status.id} cannot use a database` : loading
+  return states.length === 0 ? [] : [unlessFull(status, "databases", problem, "available")]
+}
+
 /** A server whose disk or state machine has failed accepts nothing more until a restart. */
 const node = ({ id, isStopped }: Status): Check =>
   check(
@@ -174,6 +206,9 @@ export const ready = (status: Status): ReadonlyArray<Check> => [
   state(status),
   machine(status),
   leader(status),
+  commits(status),
+  log(status),
+  ...databases(status),
   disk(status),
   ...store(status)
 ]

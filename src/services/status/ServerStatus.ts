@@ -65,6 +65,10 @@ const Peer = Schema.Struct({
 const addedFields = {
   /** The reason why this server isn't ready (`/readyz`); null if it is. */
   notReady: Schema.optionalKey(Schema.NullOr(Schema.String)),
+  /** The name of the check that `notReady` describes, as in `/readyz?verbose`. */
+  failedCheck: Schema.optionalKey(Schema.String),
+  /** Present if the leader has committed nothing for too long although entries wait. */
+  commitStalledMs: Schema.optionalKey(Schema.Int),
   /** The time without a known leader, in milliseconds; null while it knows one. */
   leaderlessMs: Schema.optionalKey(Schema.NullOr(Schema.Int)),
   peers: Schema.optionalKey(Schema.Array(Peer)),
@@ -224,8 +228,14 @@ export const listMembers = (configuration: Configuration.Configuration, urlOf: U
 
 const rounded = (ms: number | undefined): number | null => ms === undefined ? null : Math.round(ms)
 
+const readiness = (status: Status): Pick<ServerStatus, "failedCheck" | "notReady"> => {
+  const failed = Readiness.ready(status).find(({ isOk }) => !isOk)
+  return failed === undefined ? { notReady: null } : { notReady: failed.text, failedCheck: failed.name }
+}
+
 const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedFields> => ({
-  notReady: Readiness.firstFailure(Readiness.ready(status)) ?? null,
+  ...readiness(status),
+  ...(status.commitStalledMs === undefined ? {} : { commitStalledMs: status.commitStalledMs }),
   leaderlessMs: rounded(status.leaderless?.forMs),
   peers: status.peers.map(({ ageMs, copy, clockAheadMs, id, problem, reason, roundTripMs, version }) => ({
     id,

@@ -58,6 +58,8 @@ describe("GET /metrics", () => {
         "titan_raft_peer_last_contact_seconds{peer=\"n2\"}": 0.02,
         "titan_raft_failures_tolerated": 0,
         "titan_state_machine_stalled_seconds": 0,
+        "titan_raft_commit_stalled_seconds": 0,
+        "titan_ready": 1,
         "titan_disk_full": 0
       })
       const stalled = { work: "Query", from: 39, to: 39, ms: 2500 } as const
@@ -67,6 +69,7 @@ describe("GET /metrics", () => {
         leaderId: undefined,
         term: 8,
         disk: "full",
+        commitStalledMs: 6000,
         followers: [],
         stalled
       }
@@ -77,6 +80,8 @@ describe("GET /metrics", () => {
         "titan_raft_term": 8,
         "titan_raft_has_leader": 0,
         "titan_state_machine_stalled_seconds": 2.5,
+        "titan_raft_commit_stalled_seconds": 6,
+        "titan_ready": 0,
         "titan_disk_full": 1
       })
       assert.notProperty(seen, "titan_raft_peer_lag_entries{peer=\"n2\"}")

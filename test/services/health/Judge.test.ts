@@ -11,6 +11,14 @@ import { down, leaderless, peer, silent, surveyOf, timeMs, up, view } from "../.
 const status = (cluster: ClusterView): string =>
   Overview.text(surveyOf(cluster)).split("\n").slice(1 + cluster.servers.length).join("\n")
 
+it.each<[string, Partial<ServerStatus>]>([
+  ["commits", { commitStalledMs: 6000 }],
+  ["databases", { machines: [{ name: "sql.shop", bytes: 0, revision: 0, writeProblem: "no memory" }] }]
+])("a server that fails the check %s has one problem, not two", (failedCheck, fields) => {
+  const cluster = view([up("n1", { ...fields, failedCheck, notReady: "a reason" })])
+  assert.deepStrictEqual(findProblems(cluster).map(({ level }) => level), ["fail"])
+})
+
 describe("a symptom", () => {
   const ahead = (clockAheadMs: number) => ({ peers: [peer("n3", { clockAheadMs })] })
   const situations: ReadonlyArray<readonly ["warn" | "fail", string, Partial<ServerStatus>]> = [

@@ -28,6 +28,7 @@ import {
   withStoreCommand
 } from "../model/Messages.ts"
 import { type DatabaseOptions } from "../model/Options.ts"
+import { DatabaseHealth } from "./DatabaseHealth.ts"
 import { lacksRoom } from "./DatabaseLeader.ts"
 import { Exports } from "./Exports.ts"
 import * as LocalReads from "./LocalReads.ts"
@@ -53,7 +54,7 @@ export interface Options extends Pick<DatabaseOptions, "bytesMax" | "statementMs
 const unusable = (problem: string): Uint8Array => Reply.failure(`${unusableFile}: ${problem}`)
 
 /** Answers a read, however long it takes. It waits while the file is rebuilt. */
-const reading = (replica: Replica, { resign }: Writes, limitMs: number) => {
+const reading = (replica: Replica, { resign }: Writes, health: DatabaseHealth, limitMs: number) => {
   const read = (statement: Statement): Effect.Effect<Uint8Array> =>
     Effect.flatMap(replica.shown, (head) => {
       if (typeof head === "string") return Effect.as(lacksRoom(head) ? resign : Effect.void, unusable(head))
@@ -64,6 +65,7 @@ const reading = (replica: Replica, { resign }: Writes, limitMs: number) => {
         if (result._tag === "Success") return Effect.succeed(result.success)
         const { isDamaged, isTimeout, message } = result.failure
         if (isTimeout === true) return Effect.succeed(timeLimit(limitMs))
+        health.suspectReaders()
         if (isDamaged !== true || copy === undefined) return Effect.succeed(unusable(message))
         return Effect.flatMap(replica.pages.checks.suspect, (isRebuilt) =>
           isRebuilt ? read(statement) : Effect.succeed(failed("Statement", message)))
@@ -72,9 +74,16 @@ const reading = (replica: Replica, { resign }: Writes, limitMs: number) => {
   return read
 }
 
-const answering = (replica: Replica, writes: Writes, tickets: SlowQueryTickets, usage: SizeLimit, options: Options) => {
+const answering = (
+  replica: Replica,
+  writes: Writes,
+  tickets: SlowQueryTickets,
+  usage: SizeLimit,
+  health: DatabaseHealth,
+  options: Options
+) => {
   const { gate, onLocalReads, statementMsMax = databaseDefaults.statementMsMax } = options
-  const read = reading(replica, writes, statementMsMax)
+  const read = reading(replica, writes, health, statementMsMax)
   const counted = (statement: Statement): Effect.Effect<Uint8Array> =>
     Effect.map(gate?.around(() => read(statement)) ?? read(statement), (reply) => usage.count(reply, "reads"))
   const ask = (query: Query, context: ReadContext | undefined): Effect.Effect<Uint8Array> => {
@@ -136,9 +145,10 @@ const make = Effect.fnUntraced(function*(options: Options) {
   close = replica.close
   const usage = new SizeLimit(options.bytesMax ?? databaseDefaults.bytesMax)
   const writes = new Writes({ path, isInThread, isRecorded: recordsChanges, statementMsMax, gate, replica, usage })
+  const health = new DatabaseHealth(replica, fork)
   return StateMachine.of({
     apply: (commands, store) => Effect.map(replica.apply(commands, store), usage.countApplied),
-    query: answering(replica, writes, tickets, usage, options),
+    query: answering(replica, writes, tickets, usage, health, options),
     subscribe: subscribing(replica, new Exports(replica, path), options),
     early: writes,
     whileLeading: (leader) => writes.whileLeading(leader),
@@ -152,8 +162,8 @@ const make = Effect.fnUntraced(function*(options: Options) {
     halted: Deferred.await(replica.halted),
     limits: () => [{ name: "bytes", used: replica.bytes, max: usage.bytesMax }],
     status: () => {
-      const { bytes, problem: writeProblem = writes.problem, revision } = replica
-      return { bytes, revision, counts: { ...usage.counts }, ...(writeProblem === undefined ? {} : { writeProblem }) }
+      const { bytes, revision } = replica
+      return { bytes, revision, counts: { ...usage.counts }, ...health.report(writes.problem) }
     },
     patienceMs: () => replica.statements?.patienceMs ?? 0,
     storeCommandOf,

@@ -57,6 +57,13 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
     steps: [],
     page: "docs/how-to/troubleshoot.md"
   },
+  commits: {
+    title: "The cluster commits nothing",
+    meaning:
+      "A leader is elected, but a majority of the servers doesn't store its entries. Writes time out, and may still take effect later. No committed write is lost.",
+    steps: ["Check the disks of all servers.", "Look in their logs for dropped messages and lost connections."],
+    page: "docs/how-to/troubleshoot.md"
+  },
   "not-ready": {
     title: "A server can't take part",
     meaning:
@@ -115,7 +122,7 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
   "database-files": {
     title: "A server cannot use the file of a database",
     meaning:
-      "The file is damaged or missing, or the disk refuses writes. The server rebuilds the file from its snapshot and its log, and a leader hands over first. No committed write is lost.",
+      "The file is damaged or missing, the disk refuses writes, or SQLite keeps failing. The server rebuilds a damaged file from its snapshot and its log, and a leader hands over first. No committed write is lost.",
     steps: ["Free some space if the disk is full.", "Replace the disk if the damage comes back."],
     page: "docs/how-to/sql.md"
   },

@@ -1,0 +1,139 @@
+/**
+ * Observes whether the cluster commits its log, and whether this server has applied it. It compares
+ * only indices and times, so it notices a standstill whatever the cause is.
+ */
+import type { LogIndex, Term } from "../../domain/Entry.ts"
+import * as Log from "../../domain/Log.ts"
+import type { AppendEntries } from "../../domain/Message.ts"
+import { isLeader, knownLeader, type NodeState } from "../../domain/NodeState.ts"
+import { entriesAfter } from "../../domain/Numbering.ts"
+import type { Status } from "./NodeStatus.ts"
+
+/** An index may stand still for so many milliseconds, or of the longest election timeouts. */
+const patience = { ms: 5000, timeouts: 10 } as const
+
+/** A server has caught up once it applies entries within this time of their commit. */
+const currentMs = 1000
+
+const patienceMs = ({ settings }: NodeState): number =>
+  Math.max(patience.ms, patience.timeouts * settings.electionTimeoutMsMax)
+
+/** Measures how long an index has stood still although it should advance. */
+class Standstill {
+  #index: LogIndex = 0
+  #wasDue = false
+  ms = 0
+
+  observe(index: LogIndex, isDue: boolean, elapsedMs: number): void {
+    this.ms = isDue && this.#wasDue && index === this.#index ? this.ms + elapsedMs : 0
+    this.#index = index
+    this.#wasDue = isDue
+  }
+}
+
+/** A server catches up in rounds, because the cluster goes on committing (thesis §4.2.1). */
+interface Round {
+  /** The cluster's commit index at the beginning. */
+  readonly target: LogIndex
+  readonly beganMs: number
+  readonly previousMs: number
+}
+
+interface Parts {
+  /** Monotonic milliseconds. */
+  readonly now: () => number
+  /** `ApplyMonitor` judges the time that the state machine itself takes. */
+  readonly machine: { readonly isWorking: boolean }
+  readonly hasRoom: () => boolean
+}
+
+export class LogProgress {
+  readonly #parts: Parts
+  /** The end of the log at the start. */
+  readonly #storedIndex: LogIndex
+  readonly #committing = new Standstill()
+  readonly #applying = new Standstill()
+  #leaderTerm: Term = 0
+  /** The highest index that the leader of `#leaderTerm` has mentioned. */
+  #leaderLast: LogIndex = 0
+  #leaderCommit: LogIndex = 0
+  /** The time of the latest turn with a leader. */
+  #ledMs = -Infinity
+  #isCatchingUp = true
+  #round: Round | undefined
+
+  constructor(initial: NodeState, parts: Parts) {
+    this.#parts = parts
+    this.#storedIndex = initial.log.lastIndex
+  }
+
+  /** Heartbeats show the leader's indices also to a follower that gets no entries. */
+  heard({ entries, leaderCommit, prev, term }: AppendEntries, ownTerm: Term): void {
+    if (term < ownTerm) return
+    const last = prev.index + entries.length
+    this.#leaderLast = term === this.#leaderTerm ? Math.max(this.#leaderLast, last) : last
+    this.#leaderCommit = term === this.#leaderTerm ? Math.max(this.#leaderCommit, leaderCommit) : leaderCommit
+    this.#leaderTerm = term
+  }
+
+  #clusterCommit({ commitIndex, term }: NodeState): LogIndex {
+    return term === this.#leaderTerm ? Math.max(commitIndex, this.#leaderCommit) : commitIndex
+  }
+
+  #hasUncommitted(state: NodeState, commit: LogIndex): boolean {
+    if (isLeader(state)) return state.log.lastIndex > commit
+    if (state.term === this.#leaderTerm && this.#leaderLast > commit) return true
+    // Every leader begins its term with an entry.
+    return commit === state.commitIndex && Log.termAt(state.log, commit) !== state.term
+  }
+
+  #catchUp({ lastApplied, log, term }: NodeState, commit: LogIndex, nowMs: number): void {
+    const round = this.#round ??= { target: commit, beganMs: nowMs, previousMs: Infinity }
+    // A new leader knows the true commit index only once an entry of its own term is committed.
+    if (lastApplied < round.target || Log.termAt(log, lastApplied) !== term) return
+    const tookMs = nowMs - round.beganMs
+    // Under a load that delays every server, the rounds stop getting shorter.
+    this.#isCatchingUp = lastApplied < commit && tookMs > currentMs && tookMs < round.previousMs
+    this.#round = { target: commit, beganMs: nowMs, previousMs: tookMs }
+  }
+
+  #fallBehind(): void {
+    this.#isCatchingUp = true
+    this.#round = undefined
+  }
+
+  /** Call it after each turn. `isCutOff` means no leader for longer than an election takes. */
+  observe(state: NodeState, isCutOff: boolean): void {
+    if (isCutOff) this.#fallBehind()
+    if (knownLeader(state) === undefined) return
+    const nowMs = this.#parts.now()
+    const absentMs = nowMs - this.#ledMs
+    this.#ledMs = nowMs
+    // Elections and pauses of this process neither count in full nor end a standstill.
+    const elapsedMs = Math.min(absentMs, state.settings.electionTimeoutMsMax)
+    const commit = this.#clusterCommit(state)
+    const { lastApplied, log } = state
+    this.#committing.observe(commit, this.#hasUncommitted(state, commit), elapsedMs)
+    this.#applying.observe(lastApplied, lastApplied < commit, this.#parts.machine.isWorking ? 0 : elapsedMs)
+    const missedMs = Math.max(this.#applying.ms, isLeader(state) ? 0 : absentMs)
+    if (missedMs >= patienceMs(state) || lastApplied < log.prev.index) this.#fallBehind()
+    // Chunks of a snapshot name the leader, but not its commit index.
+    if (this.#isCatchingUp && (isLeader(state) || state.term === this.#leaderTerm)) this.#catchUp(state, commit, nowMs)
+  }
+
+  report(state: NodeState): Pick<Status, "catchingUp" | "commitStalledMs"> {
+    if (knownLeader(state) === undefined) return {}
+    const { lastApplied, log } = state
+    const { ms } = this.#committing
+    // A server with a full disk can apply no more than it has stored.
+    const isExcused = !this.#parts.hasRoom() && lastApplied >= this.#storedIndex
+    const commit = this.#clusterCommit(state)
+    // Before its first snapshot, a server doesn't know at which index the cluster's log begins.
+    const entries = entriesAfter(lastApplied, commit, commit) ||
+      entriesAfter(lastApplied, log.prev.index, log.lastIndex)
+    return {
+      ...(ms >= patienceMs(state) ? { commitStalledMs: Math.round(ms) } : {}),
+      ...(this.#isCatchingUp && !isExcused ? { catchingUp: { entries } } : {})
+    }
+  }
+}
