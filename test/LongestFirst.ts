@@ -4,6 +4,7 @@ import { BaseSequencer, type TestSpecification } from "vitest/node"
 const longest = [
   "test/installed.test.ts",
   "test/docs/pages.test.ts",
+  "test/chaos/chaos.test.ts",
   "test/processes/rollingUpgrade.test.ts",
   "test/simulation/simulation.test.ts"
 ]

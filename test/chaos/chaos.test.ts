@@ -12,10 +12,11 @@ import type { Summary } from "./Report.ts"
 
 const limitMs = 900_000
 const seed = 7
-const seconds = 60
 
-describe("five processes under a minute of faults", () => {
-  it("lose no acknowledged write, agree, and recover", { tags: "long/faults", timeout: limitMs }, async () => {
+const runs = [{ seconds: 20, tags: "slow" }, { seconds: 60, tags: "long/faults" }]
+
+describe.for(runs)("five processes under $seconds seconds of faults", ({ seconds, tags }) => {
+  it("lose no acknowledged write, agree, and recover", { tags, timeout: limitMs }, async () => {
     const keep = mkdtempSync(join(tmpdir(), "titan-chaos-"))
     const args = ["--seconds", `${seconds}`, "--seed", `${seed}`, "--keep", keep, "--json"]
     const child = spawn(process.execPath, [join(import.meta.dirname, "main.ts"), ...args], {
