@@ -74,6 +74,11 @@ export const parts: ReadonlyArray<Part> = [
     commands: tagged("long/faults")
   },
   {
+    name: "growth",
+    about: "all features at a low rate, while heap, buffers, handles and disk must not grow",
+    commands: [["test/growth/main.ts"]]
+  },
+  {
     name: "package",
     about: "the types of the package and of the releases, its build, and the oldest Effect",
     commands: tagged("long/package")
