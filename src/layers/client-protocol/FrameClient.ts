@@ -169,10 +169,10 @@ export interface FrameConnection extends Pick<ConnectionWith<Socket.SocketError>
   readonly socket: Socket.Socket
 }
 
-/** Encodes the answer to a probe. */
+/** Encodes the answer to a probe. It is copied, because a view would hold the encoder's 64 KiB. */
 const pong = Effect.map(RpcSerialization.RpcSerialization, (rpc) => {
   const encoded = rpc.makeUnsafe().encode({ _tag: "Pong" })
-  return typeof encoded === "string" ? new TextEncoder().encode(encoded) : encoded ?? new Uint8Array(0)
+  return typeof encoded === "string" ? new TextEncoder().encode(encoded) : new Uint8Array(encoded ?? [])
 }).pipe(Effect.provide(serialization))
 
 /** Opens a connection that lasts as long as the scope. */
