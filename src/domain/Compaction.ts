@@ -107,6 +107,12 @@ export const onSnapshotTaken = (state: NodeState, snapshot: Snapshot, turn: Turn
   return makeRoom(compacted, turn)
 }
 
+/** Shortens the tail of the log. A leader's snapshot that is not applied may not be durable yet. */
+export const trimLog = (state: NodeState, tailBytesMax: number, turn: Turn.Turn): NodeState =>
+  state.lastApplied < state.snapshot.last.index || mustMove(state)
+    ? state
+    : compact(state, chooseTail(state, state.snapshot, tailBytesMax), turn)
+
 /**
  * Handles a failed snapshot. If the log is full, requests the next one at once: the driver has
  * already paused after the failure.
@@ -118,9 +124,9 @@ export const onSnapshotFailed = (state: NodeState, turn: Turn.Turn): NodeState =
  * Returns how far the log can be compacted: up to the snapshot's last entry, except for a tail. The
  * tail alone never fills the log.
  */
-const chooseTail = ({ log, settings }: NodeState, { last }: Snapshot): LogIndex => {
+const chooseTail = ({ log, settings }: NodeState, { last }: Snapshot, bytesMax = Infinity): LogIndex => {
   const { logBytesMax, logTailEntriesMax, snapshotBytes } = settings
-  const tailBytesMax = Math.min(snapshotBytes, logBytesMax) / 4
+  const tailBytesMax = Math.min(snapshotBytes / 4, logBytesMax / 4, bytesMax)
   let { index } = last
   let tailBytes = 0
   while (index > log.prev.index && last.index - index < logTailEntriesMax) {

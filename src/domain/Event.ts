@@ -66,6 +66,8 @@ export type Event =
    * The driver repeats this event in every turn until the stall ends.
    */
   | { readonly _tag: "ApplyStalled" }
+  /** The disk is short of room, so the log keeps only a short tail before the snapshot. */
+  | { readonly _tag: "TrimLog"; readonly tailBytesMax: number }
   /** This server's own snapshot is durable. */
   | { readonly _tag: "SnapshotTaken"; readonly snapshot: Snapshot }
   /**

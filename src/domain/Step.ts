@@ -130,6 +130,8 @@ const dispatch = (state: NodeState, event: Event, turn: Turn.Turn): NodeState =>
       return Compaction.onApplied(state, event.index, event.logTimeMs, turn)
     case "SnapshotTaken":
       return Compaction.onSnapshotTaken(state, event.snapshot, turn)
+    case "TrimLog":
+      return Compaction.trimLog(state, event.tailBytesMax, turn)
     case "SnapshotFailed":
       return onSnapshotFailed(event.isUnwritable === true ? Bootstrap.onUnwritable(state) : state, turn)
     case "SnapshotSent":

@@ -196,6 +196,22 @@ export interface SnapshotWriter {
 }
 
 /**
+ * The free space of a storage's disk, and the space of its log.
+ *
+ * @category models
+ * @since 0.2.0
+ */
+export interface Space {
+  readonly freeBytes: number
+  /** The size of the log's files before the current one. */
+  readonly oldLogBytes: number
+  /** The log grows and shrinks in steps of this size. */
+  readonly segmentBytes: number
+  /** True if the log has taken the space of its next step already. */
+  readonly hasNextSegment: boolean
+}
+
+/**
  * Stores the term, the vote, the log and the snapshots of a node.
  *
  * **Details**
@@ -276,6 +292,11 @@ export class Storage extends Context.Service<Storage, {
    * need.
    */
   readonly hasRoom: () => boolean
+  /**
+   * Measures the disk, or returns `undefined` if that fails. With this optional property, the node
+   * keeps room for snapshots and deletes, and shortens the log early when room is short.
+   */
+  readonly space?: Effect.Effect<Space | undefined>
   /**
    * Writes `content` as the snapshot of the entries up to `last`, and returns once it is durable
    * and the latest one. If a later snapshot exists, that one stays and is returned. May overlap

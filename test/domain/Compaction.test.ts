@@ -51,6 +51,19 @@ const askedAfter = (before: NodeState, indices: ReadonlyArray<number>): Readonly
 
 const upTo = (last: number, first = 1) => Array.from({ length: last - first + 1 }, (_, i) => first + i)
 
+describe("a log on a disk that is short of room", () => {
+  const trim: Event = { _tag: "TrimLog", tailBytesMax: 2 * memoryBytes(entry(1, 1)) }
+  const { state } = after(following(9, {}), [applied(8), taken(7)], 1000)
+
+  it("keeps only a short tail before the snapshot", () => {
+    assert.deepEqual([state.log.prev.index, stepped(state, trim, 1000).state.log.prev.index], [0, 5])
+  })
+
+  it("keeps all entries until a leader's snapshot is applied", () => {
+    assert.strictEqual(stepped({ ...state, lastApplied: 6 }, trim, 1000).state.log.prev.index, 0)
+  })
+})
+
 describe("§7: a snapshot is due", () => {
   it("once snapshotEntries entries were applied since the last one", () => {
     assert.deepEqual(askedAfter(following(9, { snapshotEntries: 5 }), upTo(4)), [])

@@ -16,6 +16,10 @@ export const segmentBytesDefault = 16 << 20
  */
 export const segmentBytesMax = 1 << 30
 
+/** A segment takes at most this part of its disk, in multiples of `smallSegmentBytes`. */
+export const segmentsPerDiskMin = 64
+export const smallSegmentBytes = 1 << 20
+
 /** By default, a write to the log is reported as slow after this time. */
 export const slowWriteMsDefault = 1000
 

@@ -44,6 +44,7 @@ import { failed } from "./SnapshotRecovery.ts"
 import * as ClusterIdCorrection from "./wal/ClusterIdCorrection.ts"
 import { lock } from "./wal/DirectoryLock.ts"
 import * as File from "./wal/File.ts"
+import { segmentBytesOn } from "./wal/LogSpace.ts"
 import * as Recovery from "./wal/Recovery.ts"
 import * as Segment from "./wal/Segment.ts"
 import { SlowWrites } from "./wal/SlowWrites.ts"
@@ -72,6 +73,7 @@ export interface Options {
   readonly nodeId: NodeId
   /**
    * The size of a segment file, in bytes. A larger write gets a larger file. The default is 16 MiB.
+   * On a small disk, a file takes at most 1/64 of it, or 1 MiB.
    */
   readonly segmentBytes?: number
   /**
@@ -120,11 +122,13 @@ const correctCluster = Effect.fnUntraced(function*(
  * Reads the headers of all segments. In an empty directory, creates the first segment, and with it
  * the identity.
  */
-const openDirectory = Effect.fnUntraced(function*(directory: string, wanted: Wanted, segmentBytes: number) {
+const openDirectory = Effect.fnUntraced(function*(directory: string, wanted: Wanted, options: Options) {
+  const wantedBytes = Math.min(Math.max(options.segmentBytes ?? segmentBytesDefault, segmentBytesMin), segmentBytesMax)
   yield* DisposableFolders.check(directory)
   yield* File.makeDirectory(directory)
   yield* lock(directory)
   yield* File.warnIfOpen(directory)
+  const segmentBytes = yield* segmentBytesOn(directory, wantedBytes)
   const found = yield* Segment.list(directory)
   if (found.segments.length === 0) {
     if ((yield* File.list(directory)).includes(Segment.restoringName)) return yield* interruptedRestore(directory)
@@ -150,7 +154,7 @@ const openDirectory = Effect.fnUntraced(function*(directory: string, wanted: Wan
         Effect.annotateLogs({ directory, cluster: identity.clusterId })
       )
   }
-  return { blanks, identity, knownDisks, stored }
+  return { blanks, identity, knownDisks, segmentBytes, stored }
 })
 
 /** The storage after recovery. */
@@ -323,12 +327,11 @@ const optionNames: KnownOptions.Names<Options> = {
 const make = Effect.fnUntraced(function*(options: Options) {
   KnownOptions.check(options, optionNames, "the storage")
   const directory = Path.resolve(options.directory)
-  const segmentBytes = Math.min(Math.max(options.segmentBytes ?? segmentBytesDefault, segmentBytesMin), segmentBytesMax)
   const wanted: Wanted = { clusterId: options.clusterId, nodeId: options.nodeId }
   if (process.platform === "win32") return yield* failed(directory, withoutDirectorySync)
   const problem = File.permissionProblem() ?? Segment.identityProblem(wanted)
   if (problem !== undefined) return yield* failed(directory, problem)
-  const { identity, knownDisks, ...files } = yield* openDirectory(directory, wanted, segmentBytes)
+  const { identity, knownDisks, segmentBytes, ...files } = yield* openDirectory(directory, wanted, options)
   const [scope, verifying] = [yield* Effect.scope, yield* Verifying]
   const watch = new SlowWrites(directory, options.slowWriteMs ?? slowWriteMsDefault)
   const writing = Semaphore.makeUnsafe(1)
@@ -375,6 +378,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
       ),
     writes: watch.writes,
     hasRoom: () => opened?.writer.hasRoom() ?? true,
+    space: Effect.suspend(() => opened?.writer.space ?? Effect.undefined),
     saveSnapshot: (of, content) => whenRecovered(({ snapshots }) => snapshots.save(of, content)),
     prepareSnapshot: (of, content) => whenRecovered(({ snapshots }) => snapshots.prepare(of, content)),
     openSnapshot: whenRecovered(({ snapshots }) => snapshots.open),

@@ -16,10 +16,11 @@ import type * as Scope from "effect/Scope"
 import { Buffer } from "node:buffer"
 import type { HardState, Start } from "../../../domain/Command.ts"
 import type { Entry, EntryId } from "../../../domain/Entry.ts"
-import { type Identity, StorageError } from "../../../services/Storage.ts"
+import { type Identity, type Space, StorageError } from "../../../services/Storage.ts"
 import { fullPauseMs } from "../Limits.ts"
 import { DiskSpace, type WhileFull } from "./DiskSpace.ts"
 import * as File from "./File.ts"
+import * as LogSpace from "./LogSpace.ts"
 import { NextSegment } from "./NextSegment.ts"
 import * as Record from "./Record.ts"
 import type { Older, Recovery } from "./Recovery.ts"
@@ -58,6 +59,7 @@ export interface Writer {
   readonly room: Effect.Effect<void, StorageError>
   /** Returns false once the disk is known to have no room for more segments. */
   readonly hasRoom: () => boolean
+  readonly space: Effect.Effect<Space | undefined>
   /** The entry before the first one of the log. */
   readonly prev: () => EntryId
   /** Lets writes wait for room on a full disk. Before this call, during a start, they fail. */
@@ -433,6 +435,7 @@ export const make = (options: Options, recovery: Recovery): Writer => {
     reserve: makeReserve(state, next, prepare),
     room: Effect.catch(next.made, fail),
     hasRoom: () => room.hasRoom,
+    space: LogSpace.measuring(options, () => state.older, () => next.isMade(0)),
     allowLevels: allow(state, whileFull, "hasLevels"),
     begin: () => void (state.waitsForRoom = true),
     whileFull,
