@@ -51,7 +51,7 @@ export class RecentBytes {
   #repeat(at: number, length: number, distance: number): void {
     if (distance < 1 || distance > Math.min(at, distanceMax)) malformed("a reference is out of reach")
     const from = at - distance
-    for (let done = 0; done < length; done += distance + done) {
+    for (let done = 0; done < length; done = 2 * done + distance) {
       this.memory.copyWithin(at + done, from, from + Math.min(distance + done, length - done))
     }
   }
