@@ -32,6 +32,7 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import { none } from "../../domain/Snapshot.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import { type Identity, type Recovered, Storage, StorageError } from "../../services/Storage.ts"
+import * as ByteSize from "../../support/ByteSize.ts"
 import * as SnapshotFormat from "../wire/SnapshotFormat.ts"
 import * as DisksFile from "./DisksFile.ts"
 import * as DisposableFolders from "./DisposableFolders.ts"
@@ -75,7 +76,7 @@ export interface Options {
    * The size of a segment file, in bytes. A larger write gets a larger file. The default is 16 MiB.
    * On a small disk, a file takes at most 1/64 of it, or 1 MiB.
    */
-  readonly segmentBytes?: number
+  readonly segmentBytes?: number | string
   /**
    * A write to the log that takes longer than this, in milliseconds, is reported in the server's
    * log output. The default is 1000.
@@ -123,7 +124,7 @@ const correctCluster = Effect.fnUntraced(function*(
  * the identity.
  */
 const openDirectory = Effect.fnUntraced(function*(directory: string, wanted: Wanted, options: Options) {
-  const wantedBytes = Math.min(Math.max(options.segmentBytes ?? segmentBytesDefault, segmentBytesMin), segmentBytesMax)
+  const wantedBytes = segmentBytesOf(options)
   yield* DisposableFolders.check(directory)
   yield* File.makeDirectory(directory)
   yield* lock(directory)
@@ -322,6 +323,11 @@ const optionNames: KnownOptions.Names<Options> = {
   nodeId: true,
   segmentBytes: true,
   slowWriteMs: true
+}
+
+const segmentBytesOf = (options: Options): number => {
+  const wantedBytes = ByteSize.ofOption("segmentBytes", options.segmentBytes) ?? segmentBytesDefault
+  return Math.min(Math.max(wantedBytes, segmentBytesMin), segmentBytesMax)
 }
 
 const make = Effect.fnUntraced(function*(options: Options) {

@@ -34,7 +34,7 @@ const databasesOf = (options: Given, env: Record<string, string>) =>
 describe("the databases of a server", () => {
   it.effect("take their size with a unit", () =>
     Effect.gen(function*() {
-      const databases = { shop: { bytesMax: 2 ** 30 }, logs: {} }
+      const databases = { shop: { bytesMax: "1GiB" }, logs: {} }
       const sizes = (options: Given, text: string) =>
         Effect.map(
           databasesOf({ databases, ...options }, { TITAN_DATABASE_BYTES_MAX: text }),

@@ -1,16 +1,10 @@
 /** A limit for the bytes of a part of the store, and its spelling: `PART=SIZE`. */
 import { formatPart, parsePart, type Part, type Problem } from "../../../services/machine/Rights.ts"
+import * as ByteSize from "../../../support/ByteSize.ts"
 
 export interface Quota {
   readonly part: Part
   readonly bytesMax: number
-}
-
-const parseSize = (text: string): number | undefined => {
-  const [, amount, letter, binary] = /^(\d+(?:\.\d+)?) ?(?:([kKMG])(i)?B|B)?$/.exec(text) ?? []
-  const power = letter === undefined ? 0 : 1 + "KMG".indexOf(letter.toUpperCase())
-  const bytes = Math.floor(Number(amount) * (binary === undefined ? 1000 : 1024) ** power)
-  return Number.isSafeInteger(bytes) && bytes > 0 ? bytes : undefined
 }
 
 const withoutQuota: { readonly [K in Part["kind"]]?: string } = {
@@ -26,8 +20,8 @@ const parse = (text: string): Quota | Problem => {
   if ("problem" in part) return part
   const problem = withoutQuota[part.kind]
   if (problem !== undefined) return { problem }
-  const bytesMax = parseSize(text.slice(at + 1))
-  return bytesMax === undefined
+  const bytesMax = ByteSize.parse(text.slice(at + 1))
+  return bytesMax === undefined || bytesMax === 0
     ? { problem: "expected a size above 0 in bytes, or with KiB, MiB, GiB, kB, MB or GB, such as 100MiB" }
     : { part, bytesMax }
 }

@@ -23,7 +23,7 @@ export interface DatabaseOptions {
    */
   readonly migrations?: string | URL | Readonly<Record<string, string>> | undefined
   /** The size from which the database refuses writes that may need room. Default 10 GiB. */
-  readonly bytesMax?: number | undefined
+  readonly bytesMax?: number | string | undefined
   /** The longest time of a statement or batch, in milliseconds. Default 5,000. */
   readonly statementMsMax?: number | undefined
   /** Records changed rows, which watches need. `false` makes writes faster. Default `true`. */

@@ -12,6 +12,7 @@ import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import { type ReadContext, StateMachine } from "../../../services/StateMachine.ts"
+import * as ByteSize from "../../../support/ByteSize.ts"
 import type { Additions } from "../engine/UserFunctions.ts"
 import { databaseDefaults } from "../model/Limits.ts"
 import {
@@ -143,7 +144,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
   const nowMs = isInThread ? () => clock.currentTimeMillisUnsafe() : undefined
   const replica: Replica = new Replica({ path, isInThread, fork }, options.additions, nowMs)
   close = replica.close
-  const usage = new SizeLimit(options.bytesMax ?? databaseDefaults.bytesMax)
+  const usage = new SizeLimit(ByteSize.ofOption("bytesMax", options.bytesMax) ?? databaseDefaults.bytesMax)
   const writes = new Writes({ path, isInThread, isRecorded: recordsChanges, statementMsMax, gate, replica, usage })
   const health = new DatabaseHealth(replica, fork)
   return StateMachine.of({
