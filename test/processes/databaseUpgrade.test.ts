@@ -84,6 +84,14 @@ describeWith(["the git history"], "a database of the release of level 3", () => 
           assert.match(`${overHttp} ${ofOld}`, /^200 .*\} $/)
           assert.match(ofCurrent ?? "", /not applied.*upgrade n3\b/)
 
+          // The client rehearses only the statement that it has not run before.
+          const runOld = (sql: string) => Effect.promise(() => shop.old.database("shop").run(sql).catch(Object))
+          yield* runOld("insert into stock values (1)")
+          yield* cluster.lead(0)
+          for (const sql of ["insert into stock values (1)", "insert into stock values (2)"]) {
+            assert.include(yield* runOld(sql), { reason: "Migration", outcome: "not-applied" })
+          }
+
           yield* Effect.all([cluster.lead(0), cluster.stop(2), Effect.promise(() => others.progress())])
           yield* Effect.all([cluster.takeSnapshots(0, 1), startBehind(2, withStatements)])
           for (const answer of yield* tryWrites(atFirst, [withStatements, current])) {

@@ -32,6 +32,8 @@ export interface EarlyWork {
   readonly levelFor: (command: Uint8Array) => number | undefined
   /** Returns a command for the same machine that no version of it can read. */
   readonly voided: (command: Uint8Array) => Uint8Array
+  /** Rewords the reply to a command whose level is not in force, for clients that misread it. */
+  readonly tooNew?: (command: Uint8Array, reply: Uint8Array) => Uint8Array
   /** Runs a command that no session has an answer for. */
   readonly run: (command: EarlyCommand) => void
   /** Returns the work that prepares the followers for a planned transfer, if they need any. */

@@ -128,8 +128,12 @@ export const tooNew = (problem: typeof TooNew.Type): Uint8Array => {
 export const isTooNew = (reply: Uint8Array): boolean =>
   reply[0] === tooNewMark[0] && reply.length > tooNewMark.length && tooNewMark.every((byte, i) => reply[i] === byte)
 
+/** Returns the argument of `tooNew`. */
+export const problemIn = (reply: Uint8Array): typeof TooNew.Type =>
+  decodeTooNew(new TextDecoder().decode(reply.subarray(tooNewMark.length)))
+
 const readTooNew = (reply: Uint8Array): Malformed => {
-  const { message, servers } = decodeTooNew(new TextDecoder().decode(reply.subarray(tooNewMark.length)))
+  const { message, servers } = problemIn(reply)
   return new Malformed({ message: `not applied: ${message}`, reason: "TooNew", servers })
 }
 

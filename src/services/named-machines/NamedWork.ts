@@ -46,6 +46,10 @@ export const earlyWorkOf = (
         const [work, { name, request }] = find(command)
         return NamedRequests.encode(name, work?.voided(request) ?? request)
       },
+      tooNew: (command, reply) => {
+        const [work, { request }] = find(command)
+        return work?.tooNew?.(request, reply) ?? reply
+      },
       run: (given) => {
         const [work, { name, request }] = find(given.command)
         const append: typeof given.append = (entry, onEnd) => given.append(NamedRequests.encode(name, entry), onEnd)

@@ -125,7 +125,10 @@ export class FeatureLevels {
   refusalOf(state: NodeState, command: Uint8Array): Uint8Array | "Soon" | undefined {
     const { early, levels } = this.#machine
     if (levels === undefined || levels.supported <= Levels.latest(state.levels)) return undefined
-    return this.refusalOfLevel(state, Math.max(levels.neededFor(command), early?.levelFor(command) ?? 0))
+    const earlyLevel = early?.levelFor(command)
+    const refusal = this.refusalOfLevel(state, Math.max(levels.neededFor(command), earlyLevel ?? 0))
+    if (refusal === undefined || refusal === "Soon" || earlyLevel === undefined) return refusal
+    return early?.tooNew?.(command, refusal) ?? refusal
   }
 
   /** Does the same for anything that needs this level. */

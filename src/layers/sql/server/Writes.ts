@@ -20,6 +20,7 @@ import {
 } from "../model/Messages.ts"
 import { DatabaseLeader, type Parts } from "./DatabaseLeader.ts"
 import { noTicket } from "./SlowQueryTickets.ts"
+import { forOldClient } from "./UpgradeRefusal.ts"
 
 /** No version reads a command with this first byte. */
 const voided = Uint8Array.of(255)
@@ -66,6 +67,9 @@ export class Writes implements EarlyWork {
 
   readonly voided = (): Uint8Array => voided
 
+  readonly tooNew = (command: Uint8Array, reply: Uint8Array): Uint8Array =>
+    decodeCommand(command)?._tag === "Write" ? forOldClient(reply) : reply
+
   readonly run = ({ allowPolling, answer, append, command: bytes, isAwaited }: EarlyCommand): void => {
     const [command, store, lead] = [decodeCommand(bytes), storeCommandOf(bytes), this.#lead]
     if (command === undefined || command._tag === "Pages") return answer(Exit.succeed(Reply.unreadable))
@@ -85,7 +89,7 @@ export class Writes implements EarlyWork {
     return Effect.flatMap(Deferred.await(node), ({ tooNew }) =>
       Effect.callback((resume) => {
         const refusal = hasPages.isOpen() ? undefined : tooNew(pagesLevel)
-        if (refusal !== undefined) return resume(Effect.succeed(refusal))
+        if (refusal !== undefined) return resume(Effect.succeed(forOldClient(refusal)))
         const answer: EarlyCommand["answer"] = (ending) =>
           resume(Exit.isSuccess(ending) ? Effect.succeed(ending.value) : Effect.delay(Effect.succeed(noTicket), 100))
         if (this.#lead === undefined) return answer(Exit.fail(new Overloaded()))
