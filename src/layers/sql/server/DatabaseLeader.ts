@@ -11,7 +11,7 @@ import { NotLeader, Overloaded } from "../../../services/RaftErrors.ts"
 import { diskFull } from "../engine/SpaceLimit.ts"
 import type { Answer, Task } from "../engine/Writer.ts"
 import { migrationMsMax } from "../model/Limits.ts"
-import { failed, replies, timeLimit, type Version } from "../model/Messages.ts"
+import { encodeWork, failed, replies, timeLimit, type Version } from "../model/Messages.ts"
 import { emptyPart, parts } from "../pages/ChangedPages.ts"
 import { CommandChain } from "./CommandChain.ts"
 import { Files } from "./Files.ts"
@@ -56,6 +56,13 @@ export const lacksRoom = (problem: string): boolean => /disk is full|ENOSPC|EDQU
 type Committed = Extract<Answer, { readonly _tag: "Committed" }>
 
 const withoutPages = (reply: Uint8Array): Uint8Array => parts.encode({ ...emptyPart, end: { reply } })
+
+/** Changes nothing, and fails only in a writer that can run no statement at all. */
+const probe: Task = {
+  work: encodeWork({ statements: [{ sql: "select 1", values: [] }], timeMs: 0, seed: new Uint8Array(16) }),
+  isRehearsal: true
+}
+const probeLimitMs = 10_000
 
 export class DatabaseLeader {
   readonly #parts: Parts
@@ -135,6 +142,7 @@ export class DatabaseLeader {
       })
     )
     if (isSeeded !== this.#isSeeded || isPacked !== hasPacking.isOpen()) this.#writer.wear()
+    if (this.#failures > 0 && !chain.isBroken) yield* this.#writer.run([probe], probeLimitMs)
     this.#failures = 0
     this.problem = undefined
   })
@@ -251,6 +259,8 @@ export class DatabaseLeader {
     const reply = first.reply ?? (hasOnlyNewStatements(first) && !batch.isContinued ? again : undefined)
     if (reply === undefined) return this.#runAll(chain, batch)
     this.#turns.putBack(batch.requests.slice(1))
+    // The next step then probes the writer, because the request may not be to blame.
+    if (first.failures >= failuresMax) this.#failures++
     return Effect.sync(() => this.#endUnchanged(chain, first, reply, true))
   }
 

@@ -86,3 +86,19 @@ shopTest(
   }),
   single
 )
+
+shopTest(
+  "a writer that opens makes a server unready only if it fails at every statement",
+  Effect.fn(function*(given) {
+    const run = yield* during(vi.spyOn(Writer.prototype, "run"))
+    run.mockImplementationOnce(fail).mockImplementationOnce(fail).mockImplementationOnce(fail)
+    yield* Effect.flip(given.shop.run(order, ["tea"]))
+    assert.deepEqual(yield* healthAfter(given, 100), healthy)
+    run.mockImplementation(fail)
+    yield* Effect.flip(given.shop.run(order, ["tea"]))
+    assert.deepEqual(yield* healthAfter(given, 100), failing)
+    run.mockRestore()
+    assert.deepEqual(yield* healthAfter(given, 13_000), healthy)
+  }),
+  single
+)
