@@ -1,4 +1,5 @@
 /** Keeps something for the texts of recent statements. */
+import * as Keepable from "../../../support/Keepable.ts"
 
 const entriesMax = 1000
 const charactersMax = 1 << 20
@@ -14,8 +15,9 @@ export class TextCache<A> {
   /** Returns `value`. A full cache begins anew, because most programs have few statements. */
   set(sql: string, value: A): A {
     if (this.#entries.size >= entriesMax || this.#characters > charactersMax) this.clear()
-    if (!this.#entries.has(sql)) this.#characters += sql.length
-    this.#entries.set(sql, value)
+    const isNew = !this.#entries.has(sql)
+    if (isNew) this.#characters += sql.length
+    this.#entries.set(isNew ? Keepable.text(sql) : sql, value)
     return value
   }
 
