@@ -8,6 +8,7 @@ import type * as Stream from "effect/Stream"
 import type { LogIndex, Term } from "../../domain/Entry.ts"
 import type { ProposeError, ReadError, SessionExpired } from "../RaftErrors.ts"
 import type { StorageError } from "../Storage.ts"
+import type { DiskAccess } from "./DiskUse.ts"
 
 export type Ending = Exit.Exit<Uint8Array, ProposeError | SessionExpired>
 
@@ -47,6 +48,7 @@ export const preparationMsMax = 3000
 
 /** The parts of its node that such a machine uses. */
 export interface NodeAccess {
+  readonly disk?: DiskAccess | undefined
   readonly term: () => Term
   /** Returns the reply that names the members without this feature level, if there are any. */
   readonly tooNew: (level: number) => Uint8Array | undefined

@@ -18,6 +18,7 @@ import type {
 } from "../RaftErrors.ts"
 import type { Limit } from "../status/LimitAdvice.ts"
 import type { MachineStatus } from "../status/MachineStatus.ts"
+import type { DiskUse } from "./DiskUse.ts"
 import type { EarlyWork, NodeAccess } from "./EarlyWork.ts"
 import type { Caller } from "./Rights.ts"
 import type { SchemaLayout } from "./SchemaLayout.ts"
@@ -173,6 +174,12 @@ export class StateMachine extends Context.Service<StateMachine, {
    * @internal
    */
   readonly reserveQuota?: (command: Uint8Array) => Reservation
+  /**
+   * Lets the node keep room on the disk for the machine's snapshots and deletes.
+   *
+   * @internal
+   */
+  readonly disk?: DiskUse
   /**
    * Returns the limits of the state that this server keeps, and how much of each is in use, for
    * `titan status`, metrics and the log. It should be quick.

@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import * as Eager from "../Eager.ts"
+import type { DiskUse } from "../machine/DiskUse.ts"
 import type {
   ApplyToStore,
   Committed,
@@ -207,6 +208,11 @@ const whileLeading = ({ machine, name, ready }: NamedMachine, leader: Leader): R
 
 const named = (limit: Limit, machine: string): Limit => ({ ...limit, name: `${machine}-${limit.name}` })
 
+const limitsOf = (store: Machine, parts: Parts): ReadonlyArray<Limit> => [
+  ...store.limits?.() ?? [],
+  ...[...parts.values()].flatMap(({ machine, name }) => (machine.limits?.() ?? []).map((limit) => named(limit, name)))
+]
+
 /** Returns the command of the store within a command of another machine. */
 const storeCommandIn = (parts: Parts, command: Uint8Array): Uint8Array | undefined => {
   if (!NamedRequests.isNamed(command) || NamedRequests.isOpening(command)) return undefined
@@ -259,6 +265,15 @@ const reserving = ({ reserveQuota: reserve }: Machine, parts: Parts): Pick<Machi
       return ofStore === undefined ? undefined : reserve(ofStore)
     }
   }
+
+/** Only commands of the store have a known demand, also within those of other machines. */
+const diskUseOf = (store: Machine, parts: Parts, all: ReadonlyArray<Machine>): DiskUse => ({
+  users: all.flatMap(({ disk }) => disk?.users ?? []),
+  demandOf: (command) => {
+    const ofStore = NamedRequests.isNamed(command) ? storeCommandIn(parts, command) : command
+    return (ofStore && store.disk?.demandOf(ofStore)) ?? "None"
+  }
+})
 
 /** Returns the store together with `machines`, as the state machine of a node. */
 export const combine = (store: Machine, machines: Readonly<Record<string, Machine>>): Machine => {
@@ -313,13 +328,9 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     ...reserving(store, parts),
     patienceMs: () => all.reduce((most, machine) => Math.max(most, machine.patienceMs?.() ?? 0), 0),
     ...filesOf(all),
+    disk: diskUseOf(store, parts, all),
     ...earlyWorkOf(parts),
-    limits: () => [
-      ...store.limits?.() ?? [],
-      ...[...parts.values()].flatMap(({ machine, name }) =>
-        (machine.limits?.() ?? []).map((limit) => named(limit, name))
-      )
-    ],
+    limits: () => limitsOf(store, parts),
     roleFor: (kind: RequestKind, bytes) =>
       route(bytes, (machine, request) => machine.roleFor?.(kind, request), () => undefined),
     permit: permitting(store, parts),

@@ -50,13 +50,13 @@ const handOverPauseMsMax = 600_000
  * in turn, because one of them may have room. A server that does not lead redirects to the leader
  * instead.
  */
-const refusalWhenFull = ({ hasRoom, now, requests, turns: { offer, state } }: Parts) => {
+const refusalWhenFull = ({ disk, hasRoom, now, requests, turns: { offer, state } }: Parts) => {
   let nextMs = -Infinity
   let pauseMs = handOverPauseMsMin
   let turn = 0
-  return (): DiskFull | undefined => {
-    if (hasRoom()) {
-      pauseMs = handOverPauseMsMin
+  return (fits = hasRoom()): DiskFull | undefined => {
+    if (fits) {
+      if (!disk.isFull) pauseMs = handOverPauseMsMin
       return undefined
     }
     const node = state()
@@ -114,6 +114,18 @@ const refusalWhenStoreFull =
       ? new DiskFull({ isStoreFull: true })
       : undefined
 
+/** Refuses a command that would take the room of deletes. An applied retry gets its answer. */
+const refusalOfGrowth = (
+  { applier, disk, turns: { state } }: Parts,
+  { command, sequenced }: Asked,
+  full: (fits: boolean) => DiskFull | undefined
+): DiskFull | Overloaded | undefined => {
+  const verdict = NodeState.isLeader(state()) ? disk.admit(command) : "Fits"
+  if (verdict === "Fits") return undefined
+  if (sequenced !== undefined && isSettled(state()) && !applier.sessions().isNew(sequenced)) return undefined
+  return verdict === "Later" ? new Overloaded() : full(false)
+}
+
 /**
  * Reserves room within the quotas. As with a full store, a retry that was applied gets its answer.
  * A new leader doesn't know yet which commands these are, so it lets the client try again.
@@ -142,7 +154,7 @@ type Reception =
 const refuse = (error: Refusal): Reception => ({ _tag: "Refuse", error })
 const accepted: Reception = { _tag: "Accept", ifUnreadable: undefined }
 
-const receptions = (parts: Parts, full: () => DiskFull | undefined) => {
+const receptions = (parts: Parts, full: (fits?: boolean) => DiskFull | undefined) => {
   const { bytesMax, isStopped, levels, refusalOf, requests, turns: { state } } = parts
   const storeFull = refusalWhenStoreFull(parts)
   const commandRefusal = (command: Uint8Array, team: Team): Refusal | undefined => {
@@ -160,7 +172,7 @@ const receptions = (parts: Parts, full: () => DiskFull | undefined) => {
     // The level is about to rise, so the client tries again.
     if (tooNew === "Soon") return refuse(new Overloaded())
     if (tooNew !== undefined && sequenced === undefined) return { _tag: "Answer", answer: tooNew }
-    const noRoom = storeFull(asked)
+    const noRoom = storeFull(asked) ?? refusalOfGrowth(parts, asked, full)
     // A copy of a session's command may arrive after the level has risen, and must get the same
     // answer (rule R4). So the command goes through the log even if it is too new.
     if (noRoom !== undefined) return refuse(noRoom)
@@ -252,7 +264,7 @@ const runningEarly = ({ applier, requests, turns: { state } }: Parts, early: Ear
  * Returns a function that lets a command wait for its answer, and returns its proposal. A command
  * that is refused or answered at once has none.
  */
-const registering = (parts: Parts, full: () => DiskFull | undefined, early: EarlyCommands) => {
+const registering = (parts: Parts, full: (fits?: boolean) => DiskFull | undefined, early: EarlyCommands) => {
   const { machine: { early: work }, requests, traces } = parts
   const runEarly = runningEarly(parts, early)
   const receptionOf = receptions(parts, full)

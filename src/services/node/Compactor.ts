@@ -53,6 +53,7 @@ type Job =
   | Extract<Command, { readonly _tag: "TakeSnapshot" | "Compact" | "DiscardSnapshot" }>
   | { readonly _tag: "Take"; readonly taken: Waiting }
   | { readonly _tag: "Renew"; readonly taken: Waiting }
+  | { readonly _tag: "Notify"; readonly done: Deferred.Deferred<void> }
 
 export interface Compactor {
   readonly offer: (job: Job) => void
@@ -74,6 +75,8 @@ interface Parts {
   readonly state: () => NodeState
   readonly offer: (event: Event) => void
   readonly counts: Counts
+  /** Called when the state is copied. Its result gets the size of the snapshot. */
+  readonly onCapture?: () => (sizeBytes: number) => void
 }
 
 const reports = {
@@ -175,6 +178,13 @@ const report = Effect.fnUntraced(function*({ counts, state }: Parts, taken: Snap
   yield* Effect.annotateLogs(Effect.logInfo("took a snapshot"), fields)
 })
 
+const renewing = (jobs: Queue.Queue<Job>): Compactor["renew"] =>
+  Effect.suspend(() => {
+    const waiting: Waiting = Deferred.makeUnsafe()
+    Queue.offerUnsafe(jobs, { _tag: "Renew", taken: waiting })
+    return Deferred.await(waiting)
+  })
+
 export const make = Effect.fnUntraced(function*(parts: Parts) {
   const { applier, offer, state } = parts
   const storage = { ...parts.storage, saveSnapshot: saving(parts.storage.saveSnapshot) }
@@ -199,7 +209,9 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
       offer({ _tag: "SnapshotFailed" })
       return state().snapshot
     }
+    const onSaved = parts.onCapture?.()
     taken = yield* storage.saveSnapshot(captured.of, captured.content)
+    onSaved?.(taken.sizeBytes)
     offer({ _tag: "SnapshotTaken", snapshot: taken })
     yield* report(parts, taken, beganMs)
     return taken
@@ -221,10 +233,12 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
         return storage.compact(job.start)
       case "DiscardSnapshot":
         return storage.discardSnapshot(job.last)
+      case "Notify":
+        return Deferred.succeed(job.done, undefined)
     }
   }
 
-  const compactor: Compactor = {
+  return {
     offer: (job) => void Queue.offerUnsafe(jobs, job),
     take: Effect.suspend(() => {
       // The latest snapshot lacks the end of the old log.
@@ -235,12 +249,7 @@ export const make = Effect.fnUntraced(function*(parts: Parts) {
       Queue.offerUnsafe(jobs, { _tag: "Take", taken: waiting })
       return Deferred.await(waiting)
     }),
-    renew: Effect.suspend(() => {
-      const waiting: Waiting = Deferred.makeUnsafe()
-      Queue.offerUnsafe(jobs, { _tag: "Renew", taken: waiting })
-      return Deferred.await(waiting)
-    }),
+    renew: renewing(jobs),
     run: Effect.forever(Effect.flatMap(Queue.take(jobs), perform), { disableYield: true })
-  }
-  return compactor
+  } satisfies Compactor
 })

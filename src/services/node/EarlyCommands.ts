@@ -156,11 +156,12 @@ export const untilRoomInLog = (parts: Pick<Parts, "turns">): Effect.Effect<void>
   })
 
 export const accessTo = (
-  parts: Appending & Pick<Parts, "compactor">,
+  parts: Appending & Pick<Parts, "compactor" | "disk">,
   requests: Pick<NodeRequests, "read" | "readStale">,
   { openSnapshot }: Storage["Service"],
   levels: Pick<FeatureLevels, "refusalOfLevel">
 ): NodeAccess => ({
+  disk: parts.disk,
   term: () => parts.turns.state().term,
   tooNew: (level) => {
     const refusal = levels.refusalOfLevel(parts.turns.state(), level)

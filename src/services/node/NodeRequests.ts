@@ -20,6 +20,7 @@ import type { Consistency, StaleAnswer } from "../Reads.ts"
 import type * as Applier from "./Applier.ts"
 import type { CommandTraces } from "./CommandTraces.ts"
 import type { Compactor } from "./Compactor.ts"
+import type { DiskKeeper } from "./DiskKeeper.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 import type * as TurnLoop from "./TurnLoop.ts"
@@ -186,6 +187,7 @@ export interface Parts {
   readonly isStopped: () => boolean
   /** Returns whether the disk has room for more. */
   readonly hasRoom: () => boolean
+  readonly disk: DiskKeeper
   readonly bytesMax: number
   /**
    * Returns the reply to a command that the state machine cannot read, and `undefined` for any

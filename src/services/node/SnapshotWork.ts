@@ -1,25 +1,64 @@
 /** Builds the parts that take, send and receive snapshots. */
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type * as NodeState from "../../domain/NodeState.ts"
+import type { DiskUse } from "../machine/DiskUse.ts"
 import type { Storage } from "../Storage.ts"
 import * as Compactor from "./Compactor.ts"
+import { DiskKeeper } from "./DiskKeeper.ts"
 import * as FailedCommands from "./FailedCommands.ts"
 import type { Parts } from "./Interpreter.ts"
 import * as SnapshotReceiver from "./SnapshotReceiver.ts"
 import * as SnapshotRepair from "./SnapshotRepair.ts"
 import * as SnapshotSender from "./SnapshotSender.ts"
 
-export const make = Effect.fnUntraced(function*(
-  { applier, requests: { counts }, ...shared }:
-    & Pick<Parts, "transport" | "applier" | "requests" | "offer">
-    & { readonly storage: Storage["Service"]; readonly state: () => NodeState.NodeState }
-) {
-  const compactor = yield* Compactor.make({ ...shared, applier, counts })
+interface Given extends Pick<Parts, "transport" | "applier" | "requests" | "offer"> {
+  readonly storage: Storage["Service"]
+  readonly state: () => NodeState.NodeState
+  readonly now: () => number
+  readonly use: DiskUse | undefined
+}
+
+/** The time in which the core handles an event, and the storage deletes the previous snapshot. */
+const settleMs = 20
+
+const trimLog = Effect.fnUntraced(
+  function*(compactor: Compactor.Compactor, offer: Parts["offer"], tailBytesMax: number) {
+    // The compactor reports a failed snapshot, and pauses after it.
+    const isTaken = yield* Effect.isSuccess(compactor.take)
+    offer({ _tag: "TrimLog", tailBytesMax })
+    if (!isTaken) return
+    yield* Effect.sleep(settleMs)
+    const done = Deferred.makeUnsafe<void>()
+    compactor.offer({ _tag: "Notify", done })
+    yield* Deferred.await(done)
+  }
+)
+
+export const make = Effect.fnUntraced(function*({ applier, now, requests, use, ...shared }: Given) {
+  const { counts } = requests
+  const { checkSnapshot, identity: { nodeId }, space } = shared.storage
+  const disk: DiskKeeper = new DiskKeeper({
+    id: nodeId,
+    space: space ?? Effect.undefined,
+    use,
+    now,
+    lastApplied: applier.lastApplied,
+    latestBytes: () => shared.state().snapshot.sizeBytes,
+    waitingBytes: () => requests.bytes,
+    trimLog: (tailBytesMax) => trimLog(compactor, shared.offer, tailBytesMax)
+  })
+  const compactor: Compactor.Compactor = yield* Compactor.make({
+    ...shared,
+    applier,
+    counts,
+    onCapture: disk.onCapture
+  })
   const sender = yield* SnapshotSender.make({ ...shared, counts, renew: Effect.ignore(compactor.renew) })
   const receiver = yield* SnapshotReceiver.make({ ...shared, counts })
   const failedCommands = FailedCommands.make(compactor, () => shared.state().snapshot.last.index)
   const loops = [compactor.run, failedCommands.run, sender.run, receiver.run]
-  const { checkSnapshot, identity: { nodeId } } = shared.storage
+  if (space !== undefined) loops.push(disk.run)
   if (checkSnapshot !== undefined) loops.push(SnapshotRepair.run(nodeId, checkSnapshot, compactor))
-  return { compactor, sender, receiver, failedCommands, loops }
+  return { compactor, disk, sender, receiver, failedCommands, loops }
 })

@@ -29,6 +29,7 @@ import {
   type StoreQuery
 } from "../v2/Messages.ts"
 import { isPart } from "./DatabasePart.ts"
+import { StoreOnDisk } from "./DiskUse.ts"
 import type { Extension } from "./Extension.ts"
 import * as Inspection from "./Inspection.ts"
 import * as LocalWork from "./LocalWork.ts"
@@ -237,9 +238,12 @@ export const make = (
   const respond = TypedMachine.responding(text, (query) => TextRequests.respond(store.state, query))
   const usage = new Usage(store, bytesMax, extension)
   const grows = growing(extension)
+  const onDisk = new StoreOnDisk(store)
   return {
     ...old,
     ...localWork,
+    whileLeading: (leader) => onDisk.whileLeading(leader, localWork.whileLeading?.(leader) ?? Effect.never),
+    disk: { users: [onDisk], demandOf: (command) => usage.demandOf(command, grows) },
     apply: Eager.lazy(applying(store, extension, old)),
     query: PromptQueries.make((query, read) => {
       if (!isNew(query)) return answerOld(store, query, undefined, read, respond)

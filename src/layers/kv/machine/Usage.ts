@@ -1,6 +1,7 @@
 /**
  * Tells operators how full the store of this server is, and the leader which commands to refuse.
  */
+import type { Demand } from "../../../services/machine/DiskUse.ts"
 import type { Limit } from "../../../services/status/LimitAdvice.ts"
 import { allFlows, allQueues } from "../ReservedPrefixes.ts"
 import * as ByteKeys from "../store/ByteKeys.ts"
@@ -36,14 +37,20 @@ export class Usage {
     return true
   }
 
+  /** A full disk treats a command as a store would that has just reached its limit. */
+  demandOf(command: Uint8Array, grows: (command: Uint8Array) => boolean): Demand {
+    if (!grows(command)) return "None"
+    return this.#fitsReserves(command, this.#store.state.bytes) ? "Reserve" : "Growth"
+  }
+
   /** Returns true if a command changes only queues, and fits into their reserves. */
-  #fitsReserves(command: Uint8Array): boolean {
+  #fitsReserves(command: Uint8Array, max = this.#bytesMax): boolean {
     const { state } = this.#store
     if (state.keys.count(allQueues, allQueues + ByteKeys.end) === 0) return false
     const { changes, isLease = false } = estimate(state, command, this.#extension)
     const each = flatten(changes)
     const isOfQueues = each.length > 0 && each.every(({ key }) => key.startsWith(allQueues) || key.startsWith(allFlows))
-    const all = { used: state.bytes, max: this.#bytesMax }
+    const all = { used: state.bytes, max }
     const workers = {
       used: state.jobs.workerBytes + (isLease ? state.grants.size * grantBytes : 0),
       max: Math.max(Reserves.workerBytesMax, workerShare * this.#bytesMax)

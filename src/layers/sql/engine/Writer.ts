@@ -34,7 +34,7 @@ import type { Executed } from "./Execution.ts"
 import { toFailure } from "./Failures.ts"
 import { PageDiff } from "./PageDiff.ts"
 import { SeededFunctions } from "./SeededFunctions.ts"
-import { SpaceLimit } from "./SpaceLimit.ts"
+import { budget, SpaceLimit } from "./SpaceLimit.ts"
 import { type Parts, Transaction } from "./Transaction.ts"
 import type { Additions, WithOptions } from "./UserFunctions.ts"
 import { findDifference } from "./WriterProof.ts"
@@ -47,6 +47,8 @@ const task = struct({ work: bytes }, {
   /** Takes the statements back, and replies as servers of level 3 do. */
   isRehearsal: flag,
   hasStorePart: flag,
+  /** Holds for this task and the later ones. */
+  budget,
   /** `work` is a group, which begins no further write after so many milliseconds. */
   groupMs: count
 })
@@ -54,7 +56,7 @@ export type Task = TypeOf<typeof task>
 
 const answer = union({
   /** The transaction has ended without a change. */
-  Unchanged: struct({ reply: bytes }),
+  Unchanged: struct({ reply: bytes }, { lacksRoom: flag }),
   /** Its statements only read, so the log needs no record of them. */
   Read: struct({ reply: bytes }),
   Open: struct({ reply: bytes, isHeld: flag }),
@@ -89,7 +91,7 @@ const [callMs, callBytes] = [10, 1 << 20]
 /** A transaction keeps its turn once it has taken so long, because a second run would too. */
 const slowMs = 100
 
-/** The WAL is replaced when it has grown by so much, or by an eighth of the free space. */
+/** The WAL is replaced when it has grown by so much, or earlier if room is short. */
 const wornBytes = 128 << 20
 
 const unreadable = Uint8Array.of(1)
@@ -230,7 +232,7 @@ export class Writer {
     const executed = this.#execute(transaction, work, skip, (resultBytes) => {
       if (!transaction.mayWrite && !hasStorePart) return
       if (resultBytes > resultBytesMax) throw tooMuch(`${resultBytesMax} bytes`)
-      const recorded = this.#parts.recorder?.end() ?? []
+      const recorded = this.#parts.room.fitting(this.#parts.recorder?.end() ?? [])
       transaction.commit(work)
       changes = recorded
     })
@@ -288,11 +290,13 @@ export class Writer {
   run(encoded: Uint8Array): Uint8Array {
     const [all, endMs] = [[] as Array<Answer>, performance.now() + callMs]
     let size = 0
-    const freeBytes = this.#parts.room.measure()
+    const { room } = this.#parts
+    room.measure()
     for (const one of tasks.decode(encoded)) {
       if (all.length > 0) writeSync(this.#progress, Uint32Array.of(all.length), 0, 4, 0)
+      room.begin(one.budget)
       const last = this.#perform(one)
-      all.push(last)
+      all.push(last._tag === "Unchanged" && room.hasRefused ? { ...last, lacksRoom: true } : last)
       size += last._tag === "Committed" ? last.part.length : last.reply.length
       if (last._tag === "Open" ? last.isHeld : this.#more !== undefined) break
       if (size > callBytes || (this.#options.isTimed && performance.now() > endMs)) break
@@ -301,7 +305,7 @@ export class Writer {
     const growth = this.#differences.walBytes - this.#firstBytes
     return answers.encode({
       answers: all,
-      isWorn: growth > Math.min(wornBytes + this.#firstBytes, freeBytes / 8)
+      isWorn: growth > Math.min(wornBytes + this.#firstBytes, room.walBytesMax)
     })
   }
 

@@ -7,7 +7,7 @@
  * ```
  */
 import { Buffer } from "node:buffer"
-import { closeSync, openSync, readSync, rmSync } from "node:fs"
+import { closeSync, ftruncateSync, openSync, readSync, rmSync } from "node:fs"
 import { crc32 } from "node:zlib"
 import { Input, Output } from "../../wire/MessageBytes.ts"
 import { type Chunk, chunks, keyOf, reachedBy, type Section } from "../model/Changes.ts"
@@ -46,6 +46,7 @@ export class ChangeHistory {
   #blocks: Array<Block> = []
   #bytes = 0
   #at = 0
+  #fileBytes = 0
   /** The key of the last chunk. */
   last = 0n
   /** The next block, and the key of the chunk before it. */
@@ -73,6 +74,7 @@ export class ChangeHistory {
       return this.#file
     })
     if (file === undefined) return inMemory(span, new Uint8Array(bytes))
+    this.#fileBytes = Math.max(this.#fileBytes, at + bytes.length)
     this.#at = at + bytes.length < ringBytes ? at + bytes.length : 0
     return this.#inFile(span, file, at, bytes.length, crc32(bytes))
   }
@@ -85,6 +87,28 @@ export class ChangeHistory {
       return count === length && crc32(stored) === checksum ? stored : undefined
     }
     return { ...span, length, read }
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** Returns the room that `shorten` frees. It is 0 unless that is more than it must copy. */
+  excessOver(bytesMax: number): number {
+    const bytes = Math.max(this.#fileBytes, this.#bytes)
+    return bytes > 2 * bytesMax ? bytes - bytesMax : 0
+  }
+
+  /** Keeps only the latest blocks, and moves them to the beginning of a shorter file. */
+  shorten(bytesMax: number): void {
+    if (this.excessOver(bytesMax) === 0) return
+    while (this.#bytes > bytesMax) this.#bytes -= this.#blocks.shift()?.length ?? 0
+    const contents = this.#blocks.map((block) => block.read())
+    orUndefined(() => this.#file === undefined || ftruncateSync(this.#file))
+    this.#at = this.#fileBytes = 0
+    this.#blocks = this.#blocks.map((block, i) =>
+      contents[i] === undefined ? block : this.#store({ key: block.key, previous: block.previous }, contents[i])
+    )
   }
 
   /** Adds a block of a snapshot. */

@@ -25,6 +25,7 @@ import { type HostError, inProcess, inThread, type MakeHost } from "./SqliteProc
 import { precheck } from "./StoreParts.ts"
 import { type Batch, hasOnlyNewStatements, type Request, WriteQueue } from "./WriteQueue.ts"
 import { WriterFiles } from "./WriterFiles.ts"
+import { WriterRoom } from "./WriterRoom.ts"
 
 export interface Parts {
   readonly path: string
@@ -71,6 +72,7 @@ export class DatabaseLeader {
   readonly #writer: WriterFiles
   readonly #turns: WriteQueue
   readonly #endings: RequestOutcomes
+  readonly room: WriterRoom
   #chain: CommandChain | undefined
   #resigning: Fiber.Fiber<unknown> | undefined
   #isSeeded: boolean
@@ -88,6 +90,7 @@ export class DatabaseLeader {
     this.#writer = new WriterFiles(this.#files, this.#makeHost, given.replica.additions)
     this.#turns = new WriteQueue(now)
     this.#endings = new RequestOutcomes(given, this.#turns)
+    this.room = new WriterRoom(given, this.#writer, this.#turns)
     this.#isSeeded = isInThread
   }
 
@@ -198,6 +201,7 @@ export class DatabaseLeader {
     const { gate, replica } = this.#parts
     const { old, run: { holdMs = 0, isLong, revision = Infinity }, store } = request
     if (answer._tag === "Committed") return this.#endings.append(chain, request, answer.part, store)
+    if (answer._tag === "Unchanged" && answer.lacksRoom === true && this.room.retries(request)) return
     const { reply } = answer
     // A deposed leader has old rows, unless the transaction has read a revision that it has too.
     const isCurrent = skip !== undefined || old === "Rehearsal" || revision <= replica.revision
@@ -232,7 +236,7 @@ export class DatabaseLeader {
     const limitMs = requests[0]?.run.isLong === true ? migrationMsMax : this.#parts.statementMsMax
     let ended = 0
     const running = Effect.gen({ self: this }, function*() {
-      const answers = yield* this.#writer.run(all, limitMs)
+      const answers = yield* this.#writer.run(this.room.withBudget(all), limitMs)
       for (const [i, answer] of answers.entries()) {
         const request = requests[i] as Request
         const isLarge = answer._tag === "Committed" && answer.hasMore
@@ -306,7 +310,7 @@ export class DatabaseLeader {
     if (this.#failures > 0) return this.#open
     // The WAL of a refused write can fill the disk, and then no further request would arrive.
     if (this.#writer.state === "Worn" && !this.#turns.hasOpenTransaction) {
-      return Effect.andThen(this.#newChain, this.#writer.close)
+      return this.room.closing(Effect.andThen(this.#newChain, this.#writer.close))
     }
     return Effect.flatMap(this.#turns.next, (first): Effect.Effect<void, unknown> => {
       if (first === undefined) return Effect.void

@@ -31,6 +31,7 @@ import {
 import { type DatabaseOptions } from "../model/Options.ts"
 import { DatabaseHealth } from "./DatabaseHealth.ts"
 import { lacksRoom } from "./DatabaseLeader.ts"
+import { diskUseOf } from "./DiskUse.ts"
 import { Exports } from "./Exports.ts"
 import * as LocalReads from "./LocalReads.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
@@ -152,6 +153,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
     query: answering(replica, writes, tickets, usage, health, options),
     subscribe: subscribing(replica, new Exports(replica, path), options),
     early: writes,
+    disk: diskUseOf(replica, writes),
     whileLeading: (leader) => writes.whileLeading(leader),
     attach: (node) => void Deferred.doneUnsafe(replica.node, Exit.succeed(node)),
     onStoreLevel: (level) => replica.onLevel(level),

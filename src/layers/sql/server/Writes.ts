@@ -63,6 +63,8 @@ export class Writes implements EarlyWork {
     return Effect.ignore(Effect.andThen(announced, checks.announcedCheck))
   }
 
+  readonly closeWriter: Effect.Effect<void> = Effect.suspend(() => this.#lead?.room.closeWriter ?? Effect.void)
+
   readonly levelFor = (): number => pagesLevel
 
   readonly voided = (): Uint8Array => voided

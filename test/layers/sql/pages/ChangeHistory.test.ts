@@ -34,6 +34,16 @@ const after = (history: ChangeHistory, revision: number): readonly [number, Arra
 
 const range = (from: number, to: number): Array<number> => Array.from({ length: to - from + 1 }, (_, i) => from + i)
 
+it.effect("a shortened history keeps its latest changes in a shorter file, and goes on", () =>
+  Effect.gen(function*() {
+    const { history, path } = yield* opened
+    add(history, 1, 100, 40_000)
+    history.shorten(410_000)
+    assert.closeTo(Fs.statSync(path).size, 400_000, 1000)
+    add(history, 101, 105, 40_000)
+    assert.deepStrictEqual(after(history, 0), [90, range(91, 105)])
+  }))
+
 describe("the memory of the history", () => {
   it.effect("has none of the blocks that are in the file", () =>
     Effect.gen(function*() {

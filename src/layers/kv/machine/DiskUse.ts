@@ -1,0 +1,44 @@
+/** Tells the node what the store takes on the disk, and shortens the history when room is short. */
+import * as Effect from "effect/Effect"
+import type { DiskUser, Footprint } from "../../../services/machine/DiskUse.ts"
+import type { Leader } from "../../../services/StateMachine.ts"
+import type { LocalStore } from "../store/LocalStore.ts"
+import { codecs } from "../v2/Messages.ts"
+
+/** The longest wait for a compaction, which can't commit while the log has no room. */
+const compactionMsMax = 1000
+
+export class StoreOnDisk implements DiskUser {
+  readonly #store: Pick<LocalStore, "state">
+  /** Only the leader shortens the history, because all servers have the same. */
+  #leader: Leader | undefined
+
+  constructor(store: Pick<LocalStore, "state">) {
+    this.#store = store
+  }
+
+  /** Runs the other work of the leader. */
+  whileLeading(leader: Leader, work: Effect.Effect<never>): Effect.Effect<never> {
+    return Effect.suspend(() => {
+      this.#leader = leader
+      return Effect.ensuring(work, Effect.sync(() => void (this.#leader = undefined)))
+    })
+  }
+
+  #excessBytes(historyBytes: number): number {
+    return this.#leader === undefined ? 0 : Math.max(0, this.#store.state.history.bytes - historyBytes)
+  }
+
+  footprint(historyBytes: number): Footprint {
+    // The node holds room for the history in two snapshots.
+    const looseBytes = 2 * this.#excessBytes(historyBytes)
+    return { snapshotBytes: this.#store.state.bytes, reserveBytes: 0, looseBytes, isChanging: false }
+  }
+
+  release(historyBytes: number): Effect.Effect<void> {
+    if (this.#leader === undefined || this.#excessBytes(historyBytes) === 0) return Effect.void
+    const revision = this.#store.state.history.revisionToKeep(historyBytes)
+    const compacted = this.#leader.propose(codecs.command.encode({ _tag: "Compact", revision }))
+    return Effect.ignore(Effect.timeoutOption(compacted, compactionMsMax))
+  }
+}

@@ -1,0 +1,36 @@
+/** Tells the node what a database takes on the disk, and frees its working files on request. */
+import * as Effect from "effect/Effect"
+import type { DiskUse, Footprint } from "../../../services/machine/DiskUse.ts"
+import { reserveOf } from "../engine/SpaceLimit.ts"
+import { pageBytes } from "../pages/ChangedPages.ts"
+import { distanceMax } from "../pages/RecentBytes.ts"
+import type { Replica } from "./Replica.ts"
+import type { Writes } from "./Writes.ts"
+
+const footprintOf = ({ pages: { copy, history, ledger }, statements }: Replica, historyBytes: number): Footprint => {
+  const { recent, size, staged, usedBytes } = ledger
+  const fileBytes = statements?.state.bytes ?? size * pageBytes
+  const stagedBytes = staged?.changes.reduce((sum, { length }) => sum + length, staged.pages.length * pageBytes) ?? 0
+  return {
+    snapshotBytes: fileBytes + history.bytes + Math.min(recent.end, distanceMax) + stagedBytes,
+    reserveBytes: reserveOf(usedBytes, fileBytes),
+    // The history is in its file, and the node holds room for it in two snapshots.
+    looseBytes: 3 * history.excessOver(historyBytes) + (copy?.file.walBytes ?? 0),
+    isChanging: staged !== undefined
+  }
+}
+
+/** The writer checks the room of each write, because only it knows the changed pages. */
+export const diskUseOf = (replica: Replica, writes: Writes): DiskUse => ({
+  demandOf: () => "None",
+  users: [{
+    footprint: (historyBytes) => footprintOf(replica, historyBytes),
+    release: Effect.fnUntraced(function*(historyBytes) {
+      const { pages } = replica
+      pages.history.shorten(historyBytes)
+      yield* writes.closeWriter
+      pages.copy?.file.flush()
+      if ((pages.copy?.file.walBytes ?? 0) > 0) yield* pages.checkpoint
+    })
+  }]
+})

@@ -1,0 +1,83 @@
+/** Connects the leader's writer with the node, which keeps and makes room on the disk. */
+import * as Effect from "effect/Effect"
+import type { NodeAccess } from "../../../services/machine/EarlyWork.ts"
+import type { Task } from "../engine/Writer.ts"
+import { pageBytes } from "../pages/ChangedPages.ts"
+import type { Replica } from "./Replica.ts"
+import { hasOnlyNewStatements, type Request, type WriteQueue } from "./WriteQueue.ts"
+import type { WriterFiles } from "./WriterFiles.ts"
+
+interface Parts {
+  readonly node: NodeAccess
+  readonly replica: Replica
+  readonly fork: (work: Effect.Effect<unknown>) => unknown
+}
+
+/** The wait for the writer to close. An open transaction can keep it for longer. */
+const pauseMs = 10
+const pausesMax = 50
+
+/** Other writes can take the room that was made for a request, so it gets a further attempt. */
+const retriesMax = 2
+
+/** The longest wait for room, because the deadlines of clients stand still meanwhile. */
+const reclaimMsMax = 30_000
+
+export class WriterRoom {
+  readonly #parts: Parts
+  readonly #writer: WriterFiles
+  readonly #turns: WriteQueue
+  readonly #retries = new WeakMap<Request, number>()
+  #isClosing = false
+
+  constructor(parts: Parts, writer: WriterFiles, turns: WriteQueue) {
+    this.#parts = parts
+    this.#writer = writer
+    this.#turns = turns
+  }
+
+  /** Adds the present budget to the first task. */
+  withBudget(tasks: ReadonlyArray<Task>): ReadonlyArray<Task> {
+    const given = this.#parts.node.disk?.budget()
+    if (given === undefined || tasks[0] === undefined) return tasks
+    const { size, usedBytes } = this.#parts.replica.pages.ledger
+    return tasks.with(0, { ...tasks[0], budget: { ...given, fileBytes: size * pageBytes, usedBytes } })
+  }
+
+  /** Returns true if a request that did not fit will run again, after the node has made room. */
+  retries(request: Request): boolean {
+    const { fork, node: { disk } } = this.#parts
+    if (disk?.budget() === undefined) return false
+    const count = this.#retries.get(request) ?? 0
+    const reclaimed = Effect.timeoutOption(disk.reclaim, reclaimMsMax)
+    if (count >= retriesMax) {
+      disk.onRefused()
+      return false
+    }
+    // The client would begin such a transaction anew, and never learn of the refusal.
+    if (hasOnlyNewStatements(request)) {
+      fork(reclaimed)
+      return false
+    }
+    this.#retries.set(request, count + 1)
+    fork(Effect.map(reclaimed, () => this.#turns.add(request)))
+    return true
+  }
+
+  /** Runs `close`, during which the writer counts as closed, but still has its WAL. */
+  closing<E>(close: Effect.Effect<void, E>): Effect.Effect<void, E> {
+    const mark = (isClosing: boolean): Effect.Effect<void> => Effect.sync(() => void (this.#isClosing = isClosing))
+    return Effect.ensuring(Effect.andThen(mark(true), close), mark(false))
+  }
+
+  #hasWornWal(): boolean {
+    return this.#writer.state === "Worn" || this.#isClosing
+  }
+
+  /** Frees the room of the writer's WAL. The next write opens a new one. */
+  readonly closeWriter: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
+    this.#writer.wear()
+    this.#turns.wake()
+    for (let i = 0; i < pausesMax && this.#hasWornWal(); i++) yield* Effect.sleep(pauseMs)
+  })
+}

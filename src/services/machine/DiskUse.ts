@@ -1,0 +1,52 @@
+/** The interfaces between a node that keeps room on its disk and the machines that use the room. */
+import type * as Effect from "effect/Effect"
+
+/**
+ * The room that a command needs. `Growth` adds data. `Reserve` adds a little on the way to less,
+ * as the result of a job does. `None` adds nothing, or its machine checks the room itself.
+ */
+export type Demand = "Growth" | "Reserve" | "None"
+
+export interface Footprint {
+  /** The size of the machine's part of a snapshot that is taken now. */
+  readonly snapshotBytes: number
+  /** The room that deleting its data takes. */
+  readonly reserveBytes: number
+  /** The room that `release` would make. */
+  readonly looseBytes: number
+  /** True during a large transaction, whose parts a snapshot would have to copy too. */
+  readonly isChanging: boolean
+}
+
+/** `historyBytes` is the history for watches that a machine may keep when room is short. */
+export interface DiskUser {
+  readonly footprint: (historyBytes: number) => Footprint
+  /** Shortens the history, and empties working files. */
+  readonly release: (historyBytes: number) => Effect.Effect<void>
+}
+
+export interface DiskUse {
+  readonly users: ReadonlyArray<DiskUser>
+  readonly demandOf: (command: Uint8Array) => Demand
+}
+
+export interface Budget {
+  /** The free space that every write must leave, for snapshots and the log. */
+  readonly heldBytes: number
+  /** The further space that growth must leave, for deletes. */
+  readonly reserveBytes: number
+  /** True if no growth is allowed. */
+  readonly isFull: boolean
+  /** True if the held space is gone for good, so that only deletes can bring it back. */
+  readonly isOverdrawn: boolean
+}
+
+/** The node's side, for a machine that checks the room of its own writes. */
+export interface DiskAccess {
+  /** Returns `undefined` if the storage doesn't know its free space. */
+  readonly budget: () => Budget | undefined
+  /** Returns when the node has made as much room as it can. */
+  readonly reclaim: Effect.Effect<void>
+  /** Reports a write that did not fit even after `reclaim`. */
+  readonly onRefused: () => void
+}
