@@ -186,8 +186,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full, and it takes no writes while it leads; otherwise it falls behind"
-          action: "Free space, for example by moving backups away, or make the volume larger. The server goes on by itself, without a restart. Never delete files of the data directory."
+          summary: "The disk of {{ $labels.instance }} is full, and it takes no more data while it leads; otherwise it falls behind"
+          action: "Delete keys, jobs or rows, move backups away, or make the volume larger. The server goes on by itself, without a restart. Never delete files of the data directory."
 
       - alert: TitanDiskFillsUp
         expr: titan_limit_used{limit="disk-bytes"} / titan_limit_max{limit="disk-bytes"} > 0.9
@@ -196,7 +196,7 @@ groups:
           severity: warning
         annotations:
           summary: "The disk, with room for two more snapshots, is {{ $value | humanizePercentage }} full on {{ $labels.instance }}"
-          action: "Free space, for example by moving backups away, or make the volume larger. A server with a full disk takes no writes while it leads. Never delete files of the data directory."
+          action: "Free space, for example by moving backups away, or make the volume larger. A server with a full disk takes no more data while it leads. Never delete files of the data directory."
 
       - alert: TitanStoreFillsUp
         expr: titan_limit_used{limit="store-bytes"} / titan_limit_max{limit="store-bytes"} > 0.8

@@ -94,7 +94,7 @@ export class DiskFull extends Schema.TaggedError<DiskFull>()("DiskFull", {
     }
     return this.isStoreFull === true
       ? "not applied: the command needs more room than the limit on stored data leaves; delete something first, or raise the limit on every server"
-      : "not applied: the disk of the server that leads is full, and it takes no writes; free space there"
+      : "not applied: the disk of the server that leads is full, and it takes no more data; delete data, or free space there"
   }
 
   [ErrorResponse.symbol]() {

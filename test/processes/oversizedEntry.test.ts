@@ -5,16 +5,13 @@
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { join } from "node:path"
 import * as Titan from "../cli/titan.ts"
 import { describeWith } from "../tools/describeWith.ts"
-import { build, current, latest, type Release } from "./releases.ts"
+import { build, current, releases } from "./releases.ts"
 import * as VersionedCluster from "./VersionedCluster.ts"
 
-const commit = "bccb7410af820c666f9e3256df46dcdd6080b527"
-
 /** This release puts all rows of an update that changes no page into one entry. */
-const faulty: Release = { name: "0.2.0 with pages", level: 4, commit, directory: join(latest.directory, "..", commit) }
+const faulty = releases.find(({ level }) => level === 4) ?? assert.fail()
 
 const fill = `create table users as with recursive n (i) as (select 1 union all select i + 1 from n where i < 10000)
   select 1 as active, hex(randomblob(512)) as profile from n`

@@ -26,7 +26,6 @@ describeWith(["the git history"], "a database of level 4", () => {
       const steps = [
         cluster.restart(0, current),
         cluster.lead(0),
-        cluster.assertSameState,
         cluster.restart(1, current),
         cluster.restart(2, current),
         VersionedCluster.reachLevel(cluster.urls, current.level),
@@ -36,13 +35,18 @@ describeWith(["the git history"], "a database of level 4", () => {
         cluster.restart(1, current, "SIGKILL")
       ]
       for (const step of steps) yield* Effect.andThen(step, count)
-      yield* cluster.assertSameState
-      yield* Effect.promise(async () => {
-        let expected = 0
-        for await (const { after } of shop.watch("t", { from: 1 })) {
-          assert.strictEqual(after?.["n"], expected)
-          if (expected++ === steps.length) break
-        }
-      })
+      // Each server cuts its history into other blocks, so the snapshots can't be compared.
+      for (const [i, url] of cluster.urls.entries()) {
+        yield* cluster.lead(i)
+        yield* Effect.promise(async () => {
+          const client = connect({ endpoints: [url] })
+          const counts = []
+          for await (const { after } of client.database("shop").watch("t", { from: 1 })) {
+            if (counts.push(after?.["n"]) > steps.length) break
+          }
+          await client.close()
+          assert.deepStrictEqual(counts, [...steps.keys(), steps.length])
+        })
+      }
     }), 300_000)
 })

@@ -147,7 +147,7 @@ const cluster = HttpApiGroup.make("cluster").add(
 ).middleware(NamesParameter)
 
 const disk = ServerStatus.fields.disk.annotate({
-  description: "full: the server answers reads, but accepts no writes from clients while it leads."
+  description: "full: the server answers reads, but accepts no more data while it leads."
 })
 
 const verbose = {

@@ -214,7 +214,7 @@ const disk: ReadonlyArray<Metric> = [
   histogram("titan_wal_write_bytes", "Size of the writes to the log", ({ measures }) => measures.writes?.bytes),
   gauge(
     "titan_disk_full",
-    "1 if the disk is full: this server accepts no writes while it leads",
+    "1 if the disk is full: this server accepts no more data while it leads",
     ({ status }) => Number(status.disk === "full")
   ),
   gauge(

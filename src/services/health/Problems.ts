@@ -120,14 +120,14 @@ export const problems = {
   },
   diskFull: {
     ...warn("servers", "disk-full"),
-    text: "the disk of {servers} is full, and it takes no writes while it leads",
-    advice: freeSpace,
+    text: "the disk of {servers} is full, and it takes no more data while it leads",
+    advice: `delete data, ${freeSpace}`,
     alerts: ["TitanDiskFull"]
   },
   disksStopWrites: {
     ...fail("servers", "disk-full"),
-    text: "the disk of {servers} is full, and nothing can be written until there is room",
-    advice: freeSpace
+    text: "the disk of {servers} is full, and no data can be added until there is room",
+    advice: `delete data, ${freeSpace}`
   },
   notAsked: {
     ...warn("servers", "server-down"),

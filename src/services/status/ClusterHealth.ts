@@ -76,7 +76,7 @@ export const describeOwnHealth = ({ answer }: Found): string => {
   if ("reason" in answer) return `does not answer: ${answer.reason}`
   const { disk, notReady, stalled } = answer.status
   if (typeof notReady === "string") return notReady
-  if (disk === "full") return "disk full: accepts no writes while it leads"
+  if (disk === "full") return "disk full: accepts no more data while it leads"
   return stalled === undefined || stalled === null ? "ok" : stalledText(stalled)
 }
 

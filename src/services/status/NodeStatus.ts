@@ -56,10 +56,12 @@ export interface Status {
   /** On a leader: the target of a leadership transfer. */
   readonly transferringTo: NodeId | undefined
   /**
-   * If "full", a leader accepts no writes from clients, and any server stops storing entries once
-   * its current log file is full.
+   * If "full", a leader refuses writes that add data. Without `hasDiskReserve` it refuses all
+   * writes, and any server stops storing entries once its current log file is full.
    */
   readonly disk: "ok" | "full"
+  /** Present while a full disk still has room for the log, so that deletes work. */
+  readonly hasDiskReserve?: true
   /**
    * The work at which the state machine has stalled, if it has. The server then applies no entries
    * and answers no queries.

@@ -142,9 +142,9 @@ const state = ({ id, isRecovering, lastApplied, leaderId, prevLogIndex, snapshot
     `applied up to index ${lastApplied}`
   )
 
-/** Fails only if the disk has room, because a full one explains the problem. See `disk`. */
+/** Fails only if the log has room, because a full disk explains the problem. See `disk`. */
 const unlessFull = (status: Status, name: string, problem: string | undefined, text: string): Check =>
-  check(name, status.disk === "full" ? undefined : problem, problem ?? text)
+  check(name, status.disk === "full" && status.hasDiskReserve !== true ? undefined : problem, problem ?? text)
 
 export const describeCommitStall = (ms: number): string =>
   `the leader has committed nothing for ${duration(ms)}, although entries wait`
@@ -183,7 +183,11 @@ const node = ({ id, isStopped }: Status): Check =>
 
 /** A full disk is reported but never fails the check, because the server still answers reads. */
 const disk = (status: Status): Check =>
-  check("disk", undefined, status.disk === "full" ? "full: this server accepts no writes while it leads" : "has room")
+  check(
+    "disk",
+    undefined,
+    status.disk === "full" ? "full: this server accepts no more data while it leads" : "has room"
+  )
 
 /** A full store is reported but never fails the check, because reads and deletes still work. */
 const store = ({ limits }: Status): ReadonlyArray<Check> =>

@@ -179,7 +179,7 @@ export const ServerStatus = Schema.Struct({
   /** On a leader: the target of a leadership transfer. */
   transferringTo: Schema.NullOr(Schema.String),
   /**
-   * If full, the server accepts no writes from clients while it leads, and stops storing entries
+   * If full, the server accepts no more data while it leads, and stops storing entries
    * once its current log file is full.
    */
   disk: Schema.Literals(["ok", "full"]),

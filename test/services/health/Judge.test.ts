@@ -196,9 +196,9 @@ describe("the help of the dashboard", () => {
     const cluster = view([up("n1"), up("n2", { disk: "full" }), up("n3", { disk: "full" })])
     assert.deepInclude(findProblems(cluster)[0], {
       level: "fail",
-      text: "The disk of n2 and n3 is full, and nothing can be written until there is room"
+      text: "The disk of n2 and n3 is full, and no data can be added until there is room"
     })
-    assert.include(Verdict.servers(surveyOf(cluster), true).advice, "nothing can be written until there is room")
+    assert.include(Verdict.servers(surveyOf(cluster), true).advice, "no data can be added until there is room")
   })
 
   it("points to the network if a silent server answers others", () => {

@@ -104,6 +104,12 @@ describe("the readiness of a server", () => {
     assert.isUndefined(problem(status))
     assert.include(Readiness.verbose("readyz", Readiness.ready(status)), "[+]disk ok: full")
   })
+
+  it("ends if commits stall although a full disk has room for the log", () => {
+    const full = { disk: "full", commitStalledMs: 6000 } as const
+    assert.isUndefined(problem(follower(["n1", "n2"], full)))
+    assert.include(problem(follower(["n1", "n2"], { ...full, hasDiskReserve: true })), "committed nothing for 6 s")
+  })
 })
 
 it("LeaderlessClock measures how long no leader has been known, including failed elections", () => {

@@ -82,11 +82,11 @@ describe("the most serious problem of a cluster", () => {
   it("is a full disk, which stops writes if it is the leader's", () => {
     assert.strictEqual(
       worst(view([up("n1", { disk: "full" }), up("n2"), down("n3", 5000)])),
-      "fail: The disk of n1 is full, and nothing can be written until there is room"
+      "fail: The disk of n1 is full, and no data can be added until there is room"
     )
     assert.strictEqual(
       worst(view([up("n1"), up("n2", { disk: "full" }), up("n3")])),
-      "warn: The disk of n2 is full, and it takes no writes while it leads"
+      "warn: The disk of n2 is full, and it takes no more data while it leads"
     )
   })
 

@@ -46,7 +46,7 @@ export const explanations: Readonly<Record<Topic, Explanation>> = {
   "disk-full": {
     title: "A disk is full",
     meaning:
-      "A server saves every write to its disk first. Without room, it refuses writes while it leads; reads still work. Nothing that was saved is lost.",
+      "A server saves every write to its disk first. Without room, it refuses more data while it leads. Reads still work, and usually deletes too. Nothing that was saved is lost.",
     steps: [],
     page: "docs/how-to/troubleshoot.md"
   },
