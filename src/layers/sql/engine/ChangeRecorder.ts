@@ -10,7 +10,7 @@
 import { Output } from "../../wire/MessageBytes.ts"
 import { kinds, noRows, type Recorded, type Shape } from "../model/Changes.ts"
 import { answerBytesMax, commandBytesMax } from "../model/Limits.ts"
-import { quoted } from "../model/SqlText.ts"
+import { nameLacksPrefix, quoted } from "../model/SqlText.ts"
 import { type Value, value } from "../model/Values.ts"
 import { ownPrefix, recorderName } from "./Authorizer.ts"
 import type { Connection, Prepared } from "./Connection.ts"
@@ -50,7 +50,8 @@ const triggerOf = (id: number, { columns, table }: Shape, kind: number): string 
     calls.push(`${recorderName}(${4 * id + (at === 0 ? kind : continued)}.0, ${values.slice(at, at + valuesMax)})`)
   }
   return `create temp trigger ${recorderName}_${id}_${kind} after ${kinds[kind]} on main.${quoted(table)}
-    when coalesce((select length & ${bitOf(id)} from ${recorderName} where id = 0 and length < 0), ${calls.join(" + ")})
+    when case (select length & ${bitOf(id)} <> 0 from ${recorderName} where id = 0 and length < 0)
+      when 0 then 0 when 1 then 1 else ${calls.join(" + ")} end
     begin update ${recorderName} set length = case when length < 0 then length & ${~bitOf(id)}
     else ${recorderName}(${4 * id}) end where id = 0; end`
 }
@@ -136,7 +137,8 @@ export class ChangeRecorder {
   #tables(): ReadonlyMap<string, number> {
     return this.#connection.perSchema("recorded tables", () => {
       const tables = this.#connection.own(
-        `select name, sql from sqlite_schema where type = 'table' and name not glob '${ownPrefix}*' and name not glob 'sqlite_*'
+        `select name, sql from sqlite_schema where type = 'table'
+         and ${nameLacksPrefix(ownPrefix)} and ${nameLacksPrefix("sqlite_")}
          and name in (select name from pragma_table_list where schema = 'main' and type = 'table')`
       )
       return new Map(tables.all().map(({ name, sql }) => [String(name), this.#idOf(String(name), String(sql))]))
@@ -182,8 +184,7 @@ export class ChangeRecorder {
 
   /** `fail` is the only way to end a statement with an error and keep its rows. */
   #mayFail({ compiled }: Prepared): boolean {
-    const definitions =
-      "select sql from sqlite_schema where sql like '%fail%' union all select sql from temp.sqlite_schema"
+    const definitions = "select sql from sqlite_schema union all select sql from temp.sqlite_schema"
     const inSchema = (): boolean => this.#connection.own(definitions).all().some(({ sql }) => failing.test(String(sql)))
     return this.#connection.perSchema("fail", inSchema) || failing.test(compiled.sourceSQL)
   }

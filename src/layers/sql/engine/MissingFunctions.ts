@@ -5,26 +5,35 @@
  */
 import { type DatabaseSync, ignoreSchemaErrors } from "../model/Sqlite.ts"
 import { Refusal } from "./Failures.ts"
+import { define } from "./UserFunctions.ts"
 
 /** `SQLITE_DETERMINISTIC` in the flags of a function. */
 const deterministic = 0x800
 
-/**
- * Returns a function in the definition of `object` that isn't deterministic; the program's first.
- */
-const findChanging = (database: DatabaseSync, object: string, known: ReadonlySet<string>): string | undefined => {
+/** Matches the names in calls, and the operators that call a function of their name. */
+const calls = /\w+(?=["`\]]?\s*(?:\(|\/\*|--))|\b(?:like|glob|regexp|match)\b/g
+
+const select = (database: DatabaseSync, sql: string, ...values: Array<string>): Array<string> => {
   ignoreSchemaErrors(database)
   try {
-    const definition = String(database.prepare("select sql from sqlite_schema where name = ?").get(object)?.["sql"])
-    const called = new Set(definition.toLowerCase().match(/\w+(?=["`\]]?\s*\()/g))
-    const changing = `select name from pragma_function_list where type = 's' and not flags & ${deterministic}`
-    const names = database.prepare(`${changing} order by builtin`).all().map(({ name }) => String(name))
-    return names.find((name) => called.has(name) && !known.has(name))
+    return database.prepare(sql).all(...values).map((row) => String(Object.values(row)[0]))
   } finally {
     database.exec("pragma writable_schema = reset")
     database.enableDefensive(true)
   }
 }
+
+/** Returns the functions of `object` that aren't deterministic; the program's first. */
+const findChanging = (database: DatabaseSync, object: string): ReadonlyArray<string> => {
+  const [definition] = select(database, "select sql from sqlite_schema where name = ? and type <> 'trigger'", object)
+  const called = new Set(definition?.toLowerCase().match(calls))
+  const changing = `select name from pragma_function_list where type = 's' and not flags & ${deterministic}`
+  return select(database, `${changing} order by builtin`).filter((name) => called.has(name))
+}
+
+/** Returns the numbers of arguments that the built-in function takes. */
+const builtInCounts = (database: DatabaseSync, name: string): ReadonlyArray<number> =>
+  select(database, "select narg from pragma_function_list where builtin and name = ? collate nocase", name).map(Number)
 
 const missing = (name: string, object: string) => (): never => {
   const advice = `add it to functions on every server, or drop ${object} and restart the servers`
@@ -34,20 +43,22 @@ const missing = (name: string, object: string) => (): never => {
 /**
  * Runs `load`, which reads the schema. Replaces each function that prevents this by one that fails.
  */
-export const withSchema = <A>(database: DatabaseSync, load: () => A, replaced?: ReadonlySet<string>): A => {
+export const withSchema = <A>(database: DatabaseSync, load: () => A, replaced: ReadonlyArray<string> = []): A => {
   try {
     return load()
   } catch (error) {
     // SQLite has one code for all kinds of damage, so only its message tells them apart.
     const [, object, problem = ""] = /^malformed database schema \(([^]*)\) - (.*)$/.exec(Object(error).message) ?? []
     if (object === undefined) throw error
-    const known = new Set(replaced)
-    const name = problem.startsWith("non-deterministic")
-      ? findChanging(database, object, known)
-      : /(\w+)["`\]]?\(\)/.exec(problem)?.[1]
-    if (name === undefined || known.has(name)) throw error
-    database.function(name, { deterministic: true, varargs: true, useBigIntArguments: true }, missing(name, object))
-    return withSchema(database, load, known.add(name))
+    const suspects = problem.startsWith("non-deterministic")
+      ? findChanging(database, object)
+      : problem.match(/\w+(?=["`\]]?\(\))/) ?? []
+    // The first replacement spares the built-in function for other tables. The second one doesn't.
+    const name = suspects.find((suspect) => replaced.filter((one) => one === suspect).length < 2)
+    if (name === undefined) throw error
+    const spared = replaced.includes(name) ? [] : builtInCounts(database, name)
+    define(database, { deterministic: true, name }, spared, missing(name, object))
+    return withSchema(database, load, [...replaced, name])
   }
 }
 

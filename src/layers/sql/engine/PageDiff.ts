@@ -13,7 +13,7 @@ import {
   zeros
 } from "../pages/ChangedPages.ts"
 import { Uint32List } from "../pages/Uint32List.ts"
-import { frameBytes, frameHeadBytes, readPage, walBytes } from "../pages/Wal.ts"
+import { frameBytes, frameHeadBytes, readPage, scanFrames, walBytes } from "../pages/Wal.ts"
 import type { ChangePacker } from "./ChangePacker.ts"
 
 /** Most transactions have at most so many frames, and need one read. */
@@ -40,6 +40,7 @@ export class PageDiff {
   readonly #known = new Map<number, Known>()
   readonly #spare: Array<Buffer> = []
   readonly #window = Buffer.allocUnsafeSlow(windowFrames * frameBytes)
+  readonly #reread = newPage()
   #windowFirst = 0
   #windowCount = 0
   #frames = 0
@@ -110,7 +111,11 @@ export class PageDiff {
 
   #before(number: number, frame: number): Known {
     const known = this.#known.get(number)
-    if (known !== undefined) return known
+    if (known !== undefined) {
+      // SQLite may have read the frame again. Its damage would then look like a part of the change.
+      if (readPage(this.#files, number, frame, this.#reread).equals(known.page)) return known
+      throw new Error(`frame ${frame} of the writer's WAL is damaged`)
+    }
     const page = frame === hole ? this.#blank() : readPage(this.#files, number, frame, this.#blank())
     return { page, checksum: checksumOf(page) }
   }
@@ -182,6 +187,13 @@ export class PageDiff {
     }
     for (const piece of changes.slice(sent, -1)) yield take([piece])
     return take(changes.slice(-1), hasPages ? { ...end, size: this.size, freePages: this.freePages } : end)
+  }
+
+  /** Throws if a committed frame is damaged. Later frames need no valid checksums. */
+  check(): void {
+    let intact = 0
+    scanFrames(this.#files.wal, (frame) => intact = frame)
+    if (intact < this.#frames) throw new Error(`frame ${intact + 1} of the writer's WAL is damaged`)
   }
 
   /** Empties the WAL, so that SQLite can't copy it into the main file when it closes. */

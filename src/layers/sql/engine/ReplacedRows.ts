@@ -4,7 +4,7 @@
  * is on only for statements whose other triggers run just as they do without it.
  */
 import { constants } from "../model/Sqlite.ts"
-import { codeOf } from "../model/SqlText.ts"
+import { codeOf, nameLacksPrefix } from "../model/SqlText.ts"
 import { ownPrefix } from "./Authorizer.ts"
 import type { Connection, Prepared } from "./Connection.ts"
 
@@ -86,12 +86,13 @@ export class ReplacedRows {
 
   /** Returns all triggers, and the tables that may have `on conflict replace`. */
   #definitions(): ReadonlyArray<Definition> {
-    return this.#connection.perSchema("replacements", () =>
-      this.#connection.own(
-        `select type, name, tbl_name as owner, sql
-         from (select * from sqlite_schema union all select * from temp.sqlite_schema where name not glob '${ownPrefix}*')
-         where type = 'trigger' or (type = 'table' and sql like '%replace%')`
-      ).all() as unknown as Array<Definition>)
+    return this.#connection.perSchema("replacements", () => {
+      const temporary = `select * from temp.sqlite_schema where ${nameLacksPrefix(ownPrefix)}`
+      const all = this.#connection.own(
+        `select type, name, tbl_name as owner, sql from (select * from sqlite_schema union all ${temporary})`
+      ).all() as unknown as Array<Definition>
+      return all.filter(({ sql, type }) => type === "trigger" || (type === "table" && /replace/i.test(sql)))
+    })
   }
 
   #plan(sql: string): Plan {

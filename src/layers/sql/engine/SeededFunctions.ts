@@ -119,8 +119,9 @@ const isInIndex = (connection: Connection, name: string): boolean =>
   connection.perSchema(
     `function ${name}`,
     () =>
-      connection.own("select type, sql from sqlite_schema where type in ('table', 'index') and instr(lower(sql), ?)")
-        .all(name).some(({ sql, type }) => type === "index" || /\bas\s*\(/i.test(codeOf(`${sql}`)))
+      connection.own("select type, sql from sqlite_schema where type in ('table', 'index')").all()
+        .filter(({ sql }) => `${sql}`.toLowerCase().includes(name))
+        .some(({ sql, type }) => type === "index" || /\bas\s*\(/i.test(codeOf(`${sql}`)))
   )
 
 const clockFaultsOf = (connection: Connection, prepared: Prepared): ReadonlySet<string | undefined> => {

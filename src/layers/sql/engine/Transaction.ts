@@ -1,6 +1,6 @@
 /** One transaction of the leader's writer, from its first statement to its commit. */
 import type { Failure, StatementResult, Work } from "../model/Messages.ts"
-import { codeOf, quoted } from "../model/SqlText.ts"
+import { codeOf, nameLacksPrefix, quoted } from "../model/SqlText.ts"
 import {
   counters,
   mentionsOwn,
@@ -166,7 +166,7 @@ export class Transaction extends Execution {
   #dropTemporary(): void {
     const { connection } = this
     // Triggers, views and virtual tables have no root page. The last take their own tables along.
-    const own = `select type, name from temp.sqlite_schema where type <> 'index' and name not glob '${ownPrefix}*'
+    const own = `select type, name from temp.sqlite_schema where type <> 'index' and ${nameLacksPrefix(ownPrefix)}
       order by rootpage > 0, rowid desc`
     connection.database.exec("pragma defer_foreign_keys = on")
     for (const { name, type } of connection.own(own).all()) {

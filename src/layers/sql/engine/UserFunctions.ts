@@ -18,6 +18,31 @@ export interface Additions {
 /** Node binds every number as a real one, which a text column would store as "7.0". */
 export const toBound = (value: Value): SQLInputValue => Number.isSafeInteger(value) ? BigInt(value as number) : value
 
+/** Titan's own statements call these built-in functions without arguments, and no others. */
+const usedByTitan = /^(?:changes|count|last_insert_rowid)$/i
+
+/** A function that shares its name with a built-in one takes at most so many arguments. */
+const argumentsMax = 32
+
+/**
+ * Defines a function. Calls with a number of arguments in `spared` still reach the built-in one.
+ */
+export const define = (
+  database: DatabaseSync,
+  { deterministic, name }: Additions["functions"][number],
+  spared: ReadonlyArray<number>,
+  call: (...values: Array<Value>) => SQLInputValue
+): void => {
+  const options = { deterministic, useBigIntArguments: true }
+  if (spared.length === 0) return database.function(name, { ...options, varargs: true }, call)
+  for (let count = 0; count <= argumentsMax; count++) {
+    // Node takes the number of arguments from `length`.
+    if (!spared.includes(count)) {
+      database.function(name, options, Object.defineProperty(call, "length", { value: count }))
+    }
+  }
+}
+
 /** Opens a file with the additions. Throws if an extension can't be loaded. */
 export const openWith = (path: string | URL, options: DatabaseSyncOptions, additions?: Additions): DatabaseSync => {
   if (additions === undefined) return new DatabaseSync(path, options)
@@ -31,7 +56,7 @@ export const openWith = (path: string | URL, options: DatabaseSyncOptions, addit
   }
   database.enableLoadExtension(false)
   for (const { deterministic, name } of functions) {
-    database.function(name, { deterministic, varargs: true, useBigIntArguments: true }, (...values) => {
+    define(database, { deterministic, name }, usedByTitan.test(name) ? [0] : [], (...values) => {
       const returned = call(name, values.map((one) => typeof one === "bigint" ? narrowed(one) : one))
       if ("problem" in returned) throw new Refusal("Statement", returned.problem)
       return toBound(returned.value)

@@ -316,6 +316,10 @@ export class Writer {
     return { part: next?.value ?? new Uint8Array(), hasMore: this.#more !== undefined }
   }
 
+  check(): void {
+    this.#differences.check()
+  }
+
   close(): void {
     this.#differences.close()
     closeSync(this.#progress)
@@ -359,6 +363,10 @@ export class Writers {
   next(): ReturnType<Writer["next"]> {
     const writer = this.#writer()
     return writer.next()
+  }
+
+  check(): void {
+    this.#writer().check()
   }
 
   close(): void {

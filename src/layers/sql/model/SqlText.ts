@@ -59,3 +59,6 @@ export const placeholdersOf = (sql: string): Placeholders => {
 
 /** Returns a name as SQL writes it. */
 export const quoted = (name: string): string => `"${name.replaceAll("\"", "\"\"")}"`
+
+/** Returns a condition for `name`. It avoids `glob`, which a program's function can replace. */
+export const nameLacksPrefix = (prefix: string): string => `name not between '${prefix}' and '${prefix}\u{10ffff}'`

@@ -87,7 +87,7 @@ export class DatabaseLeader {
     const { isInThread, now, path } = this.#parts = given
     this.#files = new Files(path, isInThread, Effect.orDie)
     this.#makeHost = isInThread ? inThread : inProcess
-    this.#writer = new WriterFiles(this.#files, this.#makeHost, given.replica.additions)
+    this.#writer = new WriterFiles(this.#files, this.#makeHost, given.replica.additions, now)
     this.#turns = new WriteQueue(now)
     this.#endings = new RequestOutcomes(given, this.#turns)
     this.room = new WriterRoom(given, this.#writer, this.#turns)

@@ -10,7 +10,7 @@ import type { ReplicaFile } from "./ReplicaFile.ts"
 
 /** The pages are checked after a start, and then after pauses, at 13 MB per second. */
 const firstCheckMs = 10_000
-const checkMs = 600_000
+export const checkMs = 600_000
 const slicePauseMs = 20
 
 /** The time for which a check stands in for another one of the same purpose. */

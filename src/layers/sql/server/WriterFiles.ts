@@ -4,9 +4,11 @@ import { readFileSync } from "node:fs"
 import { type FileHandle, open } from "node:fs/promises"
 import type { Additions } from "../engine/UserFunctions.ts"
 import { answers, type Options, type Task, tasks } from "../engine/Writer.ts"
+import { migrationMsMax } from "../model/Limits.ts"
 import { orUndefined } from "../model/Messages.ts"
 import type { Stamp } from "../pages/PageLedger.ts"
 import type { Files } from "./Files.ts"
+import { checkMs } from "./PageChecks.ts"
 import type { ReplicaFile } from "./ReplicaFile.ts"
 import type { Host, HostError, MakeHost } from "./SqliteProcess.ts"
 
@@ -25,12 +27,18 @@ export class WriterFiles {
   readonly #host: Host<"Writers">
   /** The name under which the writer opens the file. */
   readonly #name: string
+  readonly #now: () => number
+  /** The time of the latest check of the writer's WAL. */
+  #checkedAtMs = 0
+  /** Grows after a timeout, because a schema can take as long to load as its migration took. */
+  #openingMs = briefMs
   /** Absent in simulations. */
   #wal: FileHandle | undefined
   /** A writer that is `Worn` still ends its open transaction. */
   state: "Closed" | "Fresh" | "Worn" = "Closed"
 
-  constructor(files: Files, makeHost: MakeHost, additions: Additions | undefined) {
+  constructor(files: Files, makeHost: MakeHost, additions: Additions | undefined, now: () => number) {
+    this.#now = now
     this.#files = files
     this.#name = `${files.path}-writer`
     this.#host = makeHost(() => ({ role: "Writers", options: { path: files.path, additions } }))
@@ -46,12 +54,14 @@ export class WriterFiles {
       yield* this.close
       yield* files.unlink(path, ends)
       yield* shortenWal
-      let walBytes = 0
-      const copied = () =>
-        file.flush() ? files.fork(path, walBytes = file.walBytes) : Effect.die(new Error(file.problem))
+      const copied = () => file.flush() ? files.fork(path, file.walBytes) : Effect.die(new Error(file.problem))
       yield* Effect.acquireUseRelease(copy.hold, copied, Effect.sync)
-      const limitMs = briefMs + walBytes / 1000
-      const difference = yield* this.#host.call("open", [{ ...options, path }, stamp], { limitMs })
+      this.#checkedAtMs = this.#now()
+      const limitMs = Math.min(this.#openingMs, migrationMsMax) + file.walBytes / 1000
+      const difference = yield* Effect.tapError(
+        this.#host.call("open", [{ ...options, path }, stamp], { limitMs }),
+        ({ isTimeout }) => Effect.sync(() => this.#openingMs *= isTimeout === true ? 8 : 1)
+      )
       if (difference !== undefined) return yield* Effect.as(this.stop, difference)
       if (options.isTimed) this.#wal = yield* Effect.promise(() => open(`${path}-wal`, "r+"))
       // Another program that opened these names would copy uncommitted pages into the main file.
@@ -102,6 +112,10 @@ export class WriterFiles {
     all: ReadonlyArray<Task>,
     limitMs: number
   ): Effect.Effect<ReturnType<typeof answers.decode>["answers"], HostError> {
+    if (this.#now() - this.#checkedAtMs > checkMs) {
+      this.#checkedAtMs = this.#now()
+      return Effect.andThen(this.#host.call("check", [], { limitMs: briefMs }), () => this.run(all, limitMs))
+    }
     const call = this.#host.call("run", [tasks.encode(all)], { limitMs })
     const synced = Effect.acquireUseRelease(Effect.sync(() => this.#syncSteadily()), () => call, Effect.sync)
     return Effect.map(synced, (encoded) => {

@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { rmSync } from "node:fs"
+import { DatabaseSync } from "node:sqlite"
 import type * as Database from "../../../../src/layers/sql/Database.ts"
 import { Checkpointer } from "../../../../src/layers/sql/engine/Checkpointer.ts"
 import { Exporter } from "../../../../src/layers/sql/engine/Exporter.ts"
@@ -17,13 +18,17 @@ const uses = [
   ["rank", "create table lines (a); create index ranked on lines (a) where rank() > 0"],
   ["sqlite_version", "create table lines (a); create index mixed on lines (a + sqlite_version())"],
   ["lower", "create table lines (a, b as (\"LOWER\"(a, 'tr')))"],
+  ["like", "create table lines (a); create index liked on lines (a) where a like 'x%'"],
+  ["regexp", "create table lines (a); create index matched on lines (a) where a regexp 'x'"],
+  ["count", "create table lines (a, b as (count /* own */ (a, a)))"],
   ["slug", "create table lines (a, token default (random()), b as (slug(a)))"]
 ] as const
 
 describe.each(uses)("a schema with the program's function %s", (name, schema) => {
   const additionsWith = (deterministic: boolean) =>
     UserFunctions.make({ functions: { [name]: { deterministic, call } } })
-  const count = (shop: Database.Database) => Effect.map(shop.all("select 1 from customers"), ({ length }) => length)
+  const count = (shop: Database.Database) =>
+    Effect.map(shop.get("select count(*) as n from customers"), (row) => row?.["n"])
   const prepared = Effect.tap(memoryDirectory, (directory) =>
     Effect.scoped(Effect.gen(function*() {
       const { server, shop } = yield* startShop(directory, additionsWith(true))
@@ -48,7 +53,7 @@ describe.each(uses)("a schema with the program's function %s", (name, schema) =>
       assert.strictEqual(yield* count(shop), 1)
     }).pipe(quietly))
 
-  it.live.each(["gone", "not deterministic"])(
+  it.live.each(name === "like" ? ["not deterministic"] : ["gone", "not deterministic"])(
     "opens, and can be dropped, if that is %s",
     (change) =>
       Effect.gen(function*() {
@@ -61,3 +66,14 @@ describe.each(uses)("a schema with the program's function %s", (name, schema) =>
       }).pipe(quietly)
   )
 })
+
+it.live("Titan's own statements call no function of the program, whatever its name", () =>
+  Effect.gen(function*() {
+    const builtIn = new DatabaseSync(":memory:").prepare("select name from pragma_function_list where name >= 'a'")
+    const failing = builtIn.all().map(({ name }) => [name, () => assert.fail(`${name} was called`)])
+    const additions = UserFunctions.make({ functions: Object.fromEntries(failing) })
+    const { shop } = yield* startShop(yield* memoryDirectory, additions)
+    yield* shop.migrate("create table t (id integer primary key autoincrement, a); create temp table u (a)")
+    yield* shop.batch([{ sql: "insert into t (a) values (1)" }, { sql: "replace into t values (1, 2) returning a" }])
+    assert.deepEqual(yield* shop.all("select * from t"), [{ id: 1, a: 2 }])
+  }).pipe(quietly))

@@ -10,10 +10,11 @@ import { afterEach, vi } from "vitest"
 import type { Task } from "../../../../src/layers/sql/engine/Writer.ts"
 import { encodeWork, replies } from "../../../../src/layers/sql/model/Messages.ts"
 import { Files } from "../../../../src/layers/sql/server/Files.ts"
-import { inThread, type MakeHost } from "../../../../src/layers/sql/server/SqliteProcess.ts"
+import { HostError, inThread, type MakeHost } from "../../../../src/layers/sql/server/SqliteProcess.ts"
 import { WriterFiles } from "../../../../src/layers/sql/server/WriterFiles.ts"
 import { brief, workOf } from "../engine/work.ts"
 import { running } from "./follower.ts"
+import { flipBit, placeOf } from "./rig.ts"
 
 afterEach(() => {
   vi.useRealTimers()
@@ -30,11 +31,22 @@ const prepared = Effect.gen(function*() {
   yield* catchUp
   /** Statements take as long as it is closed. */
   const gate = Latch.makeUnsafe(true)
+  const time = { nowMs: 0, openingMs: 0 }
   const makeHost: MakeHost = (opening) => {
     const host = inThread(opening)
-    return { ...host, call: (...given) => Effect.andThen(gate.await, host.call(...given)) }
+    return {
+      ...host,
+      call: (method, values, timed) => {
+        if (method !== "open") return Effect.andThen(gate.await, host.call(method, values, timed))
+        if (time.openingMs > (timed?.limitMs ?? 0)) return Effect.fail(new HostError({ message: "", isTimeout: true }))
+        // The WAL loses its own name after the opening.
+        Fs.rmSync(`${path}.seen`, { force: true })
+        if (!vi.isMockFunction(Fs.linkSync)) Fs.linkSync(`${path}-writer-wal`, `${path}.seen`)
+        return host.call(method, values, timed)
+      }
+    }
   }
-  const writer = new WriterFiles(new Files(path, true, Effect.orDie), makeHost, undefined)
+  const writer = new WriterFiles(new Files(path, true, Effect.orDie), makeHost, undefined, () => time.nowMs)
   yield* Effect.addFinalizer(() => writer.stop)
   const { copy = assert.fail(), ledger: { freePages, size, stamp } } = replica.pages
   const options = {
@@ -56,6 +68,7 @@ const prepared = Effect.gen(function*() {
     path,
     replica,
     rows,
+    time,
     writer,
     open: (shortenWal = Effect.void) => writer.open(copy, options, shortenWal)
   }
@@ -72,6 +85,15 @@ describe("a new writer", () => {
       yield* open()
       assert.deepEqual([yield* rows, link.mock.calls.length], [[[5]], 1])
       assert.isFalse(Fs.existsSync(`${path}-writer`))
+    }))
+
+  it.effect("gets more time after its schema has taken too long", () =>
+    Effect.gen(function*() {
+      const { open, rows, time } = yield* prepared
+      time.openingMs = 50_000
+      assert.isTrue((yield* Effect.flip(open())).isTimeout)
+      yield* open()
+      assert.deepEqual(yield* rows, [[5]])
     }))
 
   it.effect("copies the WAL only after the checkpoint that shortens it", () =>
@@ -97,6 +119,21 @@ describe("the writer's WAL", () => {
   })
 
   const pass = (ms: number) => Effect.promise(() => vi.advanceTimersByTimeAsync(ms))
+
+  it.effect.each([["insert into t values (7)", 0], ["select * from t", 601_000]] as const)(
+    "is found damaged by %s",
+    ([sql, nowMs]) =>
+      Effect.gen(function*() {
+        const { open, path, time, writer } = yield* prepared
+        const run = (text: string) => writer.run([{ work: encodeWork(workOf([text])) }], 1000)
+        yield* open()
+        time.nowMs = nowMs
+        yield* run("insert into t values ('an account')")
+        flipBit(`${path}.seen`, placeOf(`${path}.seen`, "an account"))
+        time.nowMs += nowMs
+        assert.include((yield* Effect.flip(run(sql))).message, "of the writer's WAL is damaged")
+      })
+  )
 
   it.effect("is not synced for a brief call", () =>
     Effect.gen(function*() {
