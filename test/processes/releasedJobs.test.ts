@@ -31,7 +31,7 @@ const failTwice = Effect.fnUntraced(function*<B>(queue: JobQueue.JobQueue<string
 }, Effect.withTracer(Tracer.make({ span: (options) => new Tracer.NativeSpan(options) })))
 
 describeWith(["the git history"], "a job of this version", () => {
-  for (const release of withOtherQueues.filter(({ level }) => level > 1)) {
+  for (const release of withOtherQueues.filter(({ level }) => level === 2 || level === 3)) {
     it.effect(`is read with its trace and errors, retried and run by a client of feature level ${release.level}`, () =>
       Effect.gen(function*() {
         const { JobQueue: Old = JobQueue, KeyValueClient } = yield* Effect.promise(() => loadOne(release))

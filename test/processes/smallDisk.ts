@@ -14,10 +14,14 @@ const start = () => serve({ id: "n1", peers: { n1: url }, directory, databases: 
 const first = await start()
 const titan = connect({ endpoints: [url] })
 const shop = titan.database("shop")
-await shop.migrate("create table t (v)")
+await shop.migrate("create table t (v); create index by_value on t (v)")
+
+/** Deleting small rows with an index changes every page, and needs SQLite's statement journal. */
+const rows = `with recursive n (i) as (select 1 union all select i + 1 from n where i < 500)
+  insert into t select randomblob(100) from n`
 
 const add = (i: number): Promise<unknown> =>
-  kind === "rows" ? shop.run("insert into t values (randomblob(200000))") : titan.put(`k/${i}`, "x".repeat(200_000))
+  kind === "rows" ? shop.run(rows) : titan.put(`k/${i}`, "x".repeat(200_000))
 
 /** Returns the number of writes before the first refusal. */
 const fill = (count = 0): Promise<number> =>
@@ -38,7 +42,7 @@ assert.ok(count >= 20, `only ${count} writes fit`)
 await untilDiskIs("full")
 await first.close()
 const second = await start()
-await (kind === "rows" ? shop.run("delete from t") : titan.deleteRange({ prefix: "k/" }))
+await (kind === "rows" ? shop.run("delete from t where rowid % 50 > 0") : titan.deleteRange({ prefix: "k/" }))
 await untilDiskIs("ok")
 const again = await fill()
 assert.ok(again >= count / 2, `only ${again} of ${count} writes fit again`)

@@ -54,6 +54,7 @@ const refusalWhenFull = ({ disk, hasRoom, now, requests, turns: { offer, state }
   let nextMs = -Infinity
   let pauseMs = handOverPauseMsMin
   let turn = 0
+  let nextWithReserveMs = -Infinity
   return (fits = hasRoom()): DiskFull | undefined => {
     if (fits) {
       if (!disk.isFull) pauseMs = handOverPauseMsMin
@@ -61,12 +62,17 @@ const refusalWhenFull = ({ disk, hasRoom, now, requests, turns: { offer, state }
     }
     const node = state()
     if (!NodeState.isLeader(node)) return undefined
-    const others = node.configuration.latest.voters.filter((id) => id !== node.id)
+    const { voters } = node.configuration.latest
+    const place = voters.indexOf(node.id)
+    const others = [...voters.slice(place + 1), ...voters.slice(0, Math.max(place, 0))]
+    // Equal disks reach their reserves together, so the leadership then goes round only once.
+    if (hasRoom() && now() < nextWithReserveMs) return new DiskFull()
     // Uncommitted entries suggest that the others have no room either. If nobody has, an election
     // could not be stored, and reads would end.
     const isSettled = node.commitIndex === node.log.lastIndex
     if (others.length > 0 && isSettled && now() >= nextMs) {
       nextMs = now() + pauseMs
+      nextWithReserveMs = now() + handOverPauseMsMax
       pauseMs = Math.min(2 * pauseMs, handOverPauseMsMax)
       const to = others[turn++ % others.length]
       offer({ _tag: "TransferLeadership", requestId: requests.transfer(now(), to, () => {}), to })

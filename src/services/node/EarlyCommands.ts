@@ -63,13 +63,15 @@ const append = (parts: Appending, asked: Asked, onEnd: Caller, release?: () => v
 
 export class EarlyCommands {
   readonly #parts: Appending
+  readonly #isStalled: () => boolean
   readonly #inSessions = new Map<string, Running>()
   readonly #shares = new Shares()
   #bytes = 0
   readonly timer: Timer.Timer
 
-  constructor(parts: Appending) {
+  constructor(parts: Appending, isStalled: () => boolean) {
     this.#parts = parts
+    this.#isStalled = isStalled
     this.timer = Timer.make(parts.now, () => this.#answerPolls())
   }
 
@@ -77,7 +79,9 @@ export class EarlyCommands {
     const nowMs = this.#parts.now()
     for (const one of this.#inSessions.values()) {
       if (one.kept !== undefined && nowMs - one.sinceMs >= keptMs) one.kept.forget()
-      if (nowMs - one.sinceMs >= one.waitMs) { for (const caller of one.callers.splice(0)) caller(running) }
+      // Each answer renews the client's deadline, which must pass if the log commits nothing.
+      if (nowMs - one.sinceMs < one.waitMs || this.#isStalled()) continue
+      for (const caller of one.callers.splice(0)) caller(running)
     }
     if (this.#inSessions.size > 0) this.timer.arm(nowMs + pollMs)
   }

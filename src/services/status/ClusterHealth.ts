@@ -113,10 +113,14 @@ export const isUp = ({ leader, servers }: ClusterAnswers, found: Found): boolean
   return answeredStatus(found) !== undefined && !isCut
 }
 
-/** Returns how many voters are up. */
+/** A server whose full disk has left it behind helps no majority. */
+const takesPart = (answers: ClusterAnswers, one: Found): boolean =>
+  isUp(answers, one) && !(isFull(one) && answeredStatus(one)?.failedCheck === "log")
+
+/** Returns how many voters are up, and can store entries. */
 export const countUp = (answers: ClusterAnswers): number => {
   const { voters } = findConfiguration(answers).configuration
-  return answers.servers.filter((one) => voters.includes(one.id ?? "") && isUp(answers, one)).length
+  return answers.servers.filter((one) => voters.includes(one.id ?? "") && takesPart(answers, one)).length
 }
 
 /**
@@ -125,7 +129,7 @@ export const countUp = (answers: ClusterAnswers): number => {
  */
 export const failuresTolerated = (survey: ClusterAnswers): number => {
   const { configuration: { outgoing, voters } } = findConfiguration(survey)
-  const up = new Set(survey.servers.filter((one) => isUp(survey, one)).map(({ id }) => id))
+  const up = new Set(survey.servers.filter((one) => takesPart(survey, one)).map(({ id }) => id))
   const left = (ids: ReadonlyArray<string>) => ids.filter((id) => up.has(id)).length - majority(ids.length)
   return outgoing.length === 0 ? left(voters) : Math.min(left(voters), left(outgoing))
 }

@@ -44,13 +44,10 @@ interface Parts {
   readonly now: () => number
   /** `ApplyMonitor` judges the time that the state machine itself takes. */
   readonly machine: { readonly isWorking: boolean }
-  readonly hasRoom: () => boolean
 }
 
 export class LogProgress {
   readonly #parts: Parts
-  /** The end of the log at the start. */
-  readonly #storedIndex: LogIndex
   readonly #committing = new Standstill()
   readonly #applying = new Standstill()
   #leaderTerm: Term = 0
@@ -62,9 +59,8 @@ export class LogProgress {
   #isCatchingUp = true
   #round: Round | undefined
 
-  constructor(initial: NodeState, parts: Parts) {
+  constructor(parts: Parts) {
     this.#parts = parts
-    this.#storedIndex = initial.log.lastIndex
   }
 
   /** Heartbeats show the leader's indices also to a follower that gets no entries. */
@@ -121,19 +117,21 @@ export class LogProgress {
     if (this.#isCatchingUp && (isLeader(state) || state.term === this.#leaderTerm)) this.#catchUp(state, commit, nowMs)
   }
 
+  isStalled(state: NodeState): boolean {
+    return this.#committing.ms >= patienceMs(state)
+  }
+
   report(state: NodeState): Pick<Status, "catchingUp" | "commitStalledMs"> {
     if (knownLeader(state) === undefined) return {}
     const { lastApplied, log } = state
     const { ms } = this.#committing
-    // A server with a full disk can apply no more than it has stored.
-    const isExcused = !this.#parts.hasRoom() && lastApplied >= this.#storedIndex
     const commit = this.#clusterCommit(state)
     // Before its first snapshot, a server doesn't know at which index the cluster's log begins.
     const entries = entriesAfter(lastApplied, commit, commit) ||
       entriesAfter(lastApplied, log.prev.index, log.lastIndex)
     return {
-      ...(ms >= patienceMs(state) ? { commitStalledMs: Math.round(ms) } : {}),
-      ...(this.#isCatchingUp && !isExcused ? { catchingUp: { entries } } : {})
+      ...(this.isStalled(state) ? { commitStalledMs: Math.round(ms) } : {}),
+      ...(this.#isCatchingUp ? { catchingUp: { entries } } : {})
     }
   }
 }

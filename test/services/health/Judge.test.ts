@@ -4,7 +4,7 @@ import * as Overview from "../../../src/cli/cluster/StatusTable.ts"
 import * as Verdict from "../../../src/cli/doctor/Verdict.ts"
 import type { ClusterView, ServerView } from "../../../src/layers/ui/Protocol.ts"
 import type { ServerStatus } from "../../../src/services/status/ServerStatus.ts"
-import { findProblems, presentTopic } from "../../../src/ui/dashboard/overview/Problems.ts"
+import { findProblems, mayFail, presentTopic } from "../../../src/ui/dashboard/overview/Problems.ts"
 import { down, leaderless, peer, silent, surveyOf, timeMs, up, view } from "../../ui/overview/views.ts"
 
 /** Returns the lines of `titan status` below its table. */
@@ -199,6 +199,12 @@ describe("the help of the dashboard", () => {
       text: "The disk of n2 and n3 is full, and no data can be added until there is room"
     })
     assert.include(Verdict.servers(surveyOf(cluster), true).advice, "no data can be added until there is room")
+  })
+
+  it("counts on no server that its full disk has left behind", () => {
+    const beside = (third: ReturnType<typeof up>) => mayFail(view([up("n1"), up("n2"), third]))
+    assert.strictEqual(beside(up("n3", { disk: "full" })), 1)
+    assert.strictEqual(beside(up("n3", { disk: "full", failedCheck: "log" })), 0)
   })
 
   it("points to the network if a silent server answers others", () => {

@@ -16,7 +16,8 @@ const start = Effect.gen(function*() {
     now: () => clock.currentTimeMillisUnsafe(),
     requests: { counts: { refuse: (error: Error) => error } }
   }
-  const early = new EarlyCommands(parts as never)
+  const log = { isStalled: false }
+  const early = new EarlyCommands(parts as never, () => log.isStalled)
   yield* Effect.forkScoped(early.timer.run)
   const [running, endings, released] = [new Array<EarlyCommand>(), new Array<Ending>(), new Array<number>()]
   const work = { run: (command) => void running.push(command) } satisfies Partial<EarlyWork> as EarlyWork
@@ -26,7 +27,7 @@ const start = Effect.gen(function*() {
     const asked = { command: new Uint8Array(bytes), sequenced: sequenced(sequence) }
     early.run(work, asked, undefined, caller, () => released.push(sequence))
   }
-  return { ask, endings, released, running }
+  return { ask, endings, log, released, running }
 })
 
 describe("a command that runs before the log", () => {
@@ -50,6 +51,17 @@ describe("a command that runs before the log", () => {
       running[0]?.answer(done)
       ask(1)
       assert.deepEqual([running.length, endings], [1, [Exit.succeed(Reply.running), done]])
+    }))
+
+  it.effect("lets its client's deadline pass while the log commits nothing", () =>
+    Effect.gen(function*() {
+      const { ask, endings, log, running } = yield* start
+      log.isStalled = true
+      ask(1)
+      running[0]?.allowPolling()
+      yield* TestClock.adjust(6000)
+      running[0]?.answer(done)
+      assert.deepEqual(endings, [done])
     }))
 
   it.effect("is awaited only while its client asks", () =>

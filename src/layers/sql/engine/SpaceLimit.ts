@@ -24,14 +24,15 @@ export const budget = struct({
 type Budget = TypeOf<typeof budget>
 
 /** A larger database must be emptied in several steps. */
-const reserveBytesMax = 256 << 20
+const reserveBytesMax = 384 << 20
 
 /**
  * Returns the room to keep for deletes. One that changes every page needs three copies of them, and
- * borrows the snapshot's room for one. Free pages lower the reserve, so that deletes make room.
+ * a fourth in SQLite's statement journal. It borrows the snapshot's room for one. Free pages lower
+ * the reserve, so that deletes make room.
  */
 export const reserveOf = (usedBytes: number, fileBytes: number): number =>
-  Math.min(2 * usedBytes, Math.max(reserveBytesMax - (fileBytes - usedBytes), reserveBytesMax / 2))
+  Math.min(3 * usedBytes, Math.max(reserveBytesMax - (fileBytes - usedBytes), reserveBytesMax / 2))
 
 /** Statements may exceed the limit by this much, because any change can split a few pages. */
 const slackBytes = 64 << 10

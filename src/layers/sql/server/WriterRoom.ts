@@ -10,6 +10,7 @@ import type { WriterFiles } from "./WriterFiles.ts"
 interface Parts {
   readonly node: NodeAccess
   readonly replica: Replica
+  readonly now: () => number
   readonly fork: (work: Effect.Effect<unknown>) => unknown
 }
 
@@ -17,8 +18,12 @@ interface Parts {
 const pauseMs = 10
 const pausesMax = 50
 
-/** Other writes can take the room that was made for a request, so it gets a further attempt. */
+/**
+ * Other writes can take the room that was made for a request, so it gets further attempts. A quick
+ * one gets more of them, unless the disk is full.
+ */
 const retriesMax = 2
+const quickRetries = { max: 10, withinMs: 3000 } as const
 
 /** The longest wait for room, because the deadlines of clients stand still meanwhile. */
 const reclaimMsMax = 30_000
@@ -27,7 +32,7 @@ export class WriterRoom {
   readonly #parts: Parts
   readonly #writer: WriterFiles
   readonly #turns: WriteQueue
-  readonly #retries = new WeakMap<Request, number>()
+  readonly #retries = new WeakMap<Request, { readonly count: number; readonly sinceMs: number }>()
   #isClosing = false
 
   constructor(parts: Parts, writer: WriterFiles, turns: WriteQueue) {
@@ -46,11 +51,12 @@ export class WriterRoom {
 
   /** Returns true if a request that did not fit will run again, after the node has made room. */
   retries(request: Request): boolean {
-    const { fork, node: { disk } } = this.#parts
+    const { fork, node: { disk }, now } = this.#parts
     if (disk?.budget() === undefined) return false
-    const count = this.#retries.get(request) ?? 0
+    const { count, sinceMs } = this.#retries.get(request) ?? { count: 0, sinceMs: now() }
+    const isQuick = disk.budget()?.isFull === false && now() < sinceMs + quickRetries.withinMs
     const reclaimed = Effect.timeoutOption(disk.reclaim, reclaimMsMax)
-    if (count >= retriesMax) {
+    if (count >= (isQuick ? quickRetries.max : retriesMax)) {
       disk.onRefused()
       return false
     }
@@ -59,7 +65,7 @@ export class WriterRoom {
       fork(reclaimed)
       return false
     }
-    this.#retries.set(request, count + 1)
+    this.#retries.set(request, { count: count + 1, sinceMs })
     fork(Effect.map(reclaimed, () => this.#turns.add(request)))
     return true
   }

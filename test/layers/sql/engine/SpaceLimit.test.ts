@@ -63,5 +63,5 @@ describe("a writer that is short of room", () => {
 
 it("deletes lower the reserve of small and large databases", () => {
   const sizes = [[10, 10], [5, 10], [1000, 1000], [990, 1000], [500, 1000]] as const
-  expect(sizes.map(([used, file]) => reserveOf(used * mib, file * mib) / mib)).toEqual([20, 10, 256, 246, 128])
+  expect(sizes.map(([used, file]) => reserveOf(used * mib, file * mib) / mib)).toEqual([30, 15, 384, 374, 192])
 })

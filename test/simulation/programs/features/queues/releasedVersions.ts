@@ -13,8 +13,8 @@ export const loadOne = async (release: Release): Promise<Version> => {
   const version: Version = { ...await moduleAt("index.js"), level: release.level }
   if (release.level === 1) return version
   if (release.level > 2) {
-    const path = release.level === 3 ? "layers/effect/queue/QueueAccess.js" : "layers/queue/client/QueueClient.js"
-    countJobs((await moduleAt(path)).operationsOf)
+    if (release.level === 3) countJobs((await moduleAt("layers/effect/queue/QueueAccess.js")).operationsOf)
+    else countJobs((await moduleAt("services/TestHooks.js")).none.serial)
     return version
   }
   // This release counts the jobs of a process, and orders them by the last six digits.
