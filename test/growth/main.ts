@@ -3,13 +3,14 @@
  * heap, buffers, handles or disk keep growing. `GROWTH_MINUTES` sets the time of the load.
  */
 import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
 import { type ChildProcess, fork } from "node:child_process"
 import { once } from "node:events"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { freePorts } from "../processes/LocalCluster.ts"
-import { request, retried } from "./features.ts"
+import { request } from "./features.ts"
 import type { Orders, Place } from "./program.ts"
 import { growing, type Sample } from "./trend.ts"
 
@@ -51,7 +52,8 @@ const shown = ({ buffers, disk, handles, heap, rounds }: Sample): string =>
 await Promise.all(servers.map(({ child }) => once(child, "message")))
 for (let i = 0; i < sampleCount; i++) {
   // Each server leads in turn, so that the remains of a leadership show too.
-  await retried(() => request(`${peers["n1"]}/v1/leadership`, "POST", { to: ids[i % ids.length] }))
+  const transfer = () => request(`${peers["n1"]}/v1/leadership`, "POST", { to: ids[i % ids.length] })
+  await Effect.runPromise(Effect.retry(Effect.tryPromise(transfer), { schedule: Schedule.spaced(100), times: 300 }))
   await Promise.all(servers.map(({ child }) => order(child, "work")))
   await Promise.all(servers.map(async ({ child, id, samples }) => {
     const sample = await order(child, "measure")

@@ -20,8 +20,7 @@ await shop.migrate("create table t (v); create index by_value on t (v)")
 const rows = `with recursive n (i) as (select 1 union all select i + 1 from n where i < 500)
   insert into t select randomblob(100) from n`
 
-const add = (i: number): Promise<unknown> =>
-  kind === "rows" ? shop.run(rows) : titan.put(`k/${i}`, "x".repeat(200_000))
+const add = (i: number): Promise<unknown> => kind === "rows" ? shop.run(rows) : titan.put(`k/${i}`, "x".repeat(200_000))
 
 /** Returns the number of writes before the first refusal. */
 const fill = (count = 0): Promise<number> =>

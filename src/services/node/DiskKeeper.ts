@@ -51,7 +51,7 @@ export class DiskKeeper implements DiskAccess {
   /** The size of the latest snapshot when `#space` was measured. */
   #latestBytes = 0
   #plan: DiskPlan.Plan | undefined
-  /** The room of the plan, less that of the commands that were accepted since. */
+  /** The room of the plan that later commands have not taken. */
   #leftBytes = Infinity
   /** The part of a snapshot that no machine reports, such as the sessions. */
   #otherBytes = 0

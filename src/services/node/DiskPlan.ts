@@ -23,7 +23,7 @@ const marginBytesMax = 8 << 20
 const keptShare = 1 / 64
 const keptBytesMin = 512 << 10
 
-/** Returns the space that this server has or could get, without that of other programs. */
+/** Returns the space that this server has or could get by deleting its own files. */
 export const capacityOf = ({ freeBytes, oldLogBytes }: Space, snapshotBytes: number): number =>
   freeBytes + oldLogBytes + 2 * snapshotBytes
 

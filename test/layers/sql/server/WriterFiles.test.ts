@@ -38,7 +38,9 @@ const prepared = Effect.gen(function*() {
       ...host,
       call: (method, values, timed) => {
         if (method !== "open") return Effect.andThen(gate.await, host.call(method, values, timed))
-        if (time.openingMs > (timed?.limitMs ?? 0)) return Effect.fail(new HostError({ message: "", isTimeout: true }))
+        if (time.openingMs > (timed?.limitMs ?? 0)) {
+          return Effect.fail(new HostError({ message: "", isFatal: true, isTimeout: true }))
+        }
         // The WAL loses its own name after the opening.
         Fs.rmSync(`${path}.seen`, { force: true })
         if (!vi.isMockFunction(Fs.linkSync)) Fs.linkSync(`${path}-writer-wal`, `${path}.seen`)
@@ -91,7 +93,7 @@ describe("a new writer", () => {
     Effect.gen(function*() {
       const { open, rows, time } = yield* prepared
       time.openingMs = 50_000
-      assert.isTrue((yield* Effect.flip(open())).isTimeout)
+      assert.propertyVal(yield* Effect.flip(open()), "isTimeout", true)
       yield* open()
       assert.deepEqual(yield* rows, [[5]])
     }))
