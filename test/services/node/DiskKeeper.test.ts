@@ -101,7 +101,7 @@ describe("a disk", () => {
       assert.isFalse(keeper.isFull)
     }))
 
-  it.effect("that is full of unreported state gets a snapshot, which shows its present size", () =>
+  it.effect("gets a snapshot if unreported state fills it", () =>
     Effect.gen(function*() {
       const { disk, keeper } = yield* started(100 * mib)
       disk.snapshot = 48 * mib
@@ -110,7 +110,7 @@ describe("a disk", () => {
       assert.strictEqual(disk.taken, 1)
     }))
 
-  it.effect("that another program has filled gets few snapshots, and recovers", () =>
+  it.effect("gets few snapshots while another program fills it, and recovers", () =>
     Effect.gen(function*() {
       const { disk, keeper } = yield* started(100 * mib)
       Object.assign(disk, { state: 20 * mib, log: 40 * mib, others: 50 * mib })

@@ -13,7 +13,7 @@ const insert = (rows: number): string =>
   `with recursive n (i) as (select 1 union all select i + 1 from n where i < ${rows})
    insert into t select zeroblob(100000) from n`
 
-/** Opens 2 MB of rows on a disk with 100 MiB free, of which a budget leaves `spareMib`. */
+/** Opens 2 MB of rows on a disk with 100 MiB free. The budget leaves `spareMib`. */
 const limited = (spareMib: number, { isFull = false, isOverdrawn = false } = {}) => {
   const copy = opened(`create table t (v); ${insert(20)}`)
   const spy = vi.spyOn(Fs, "statfsSync").mockReturnValue({ bavail: 100, bsize: mib } as Fs.StatsFs)
