@@ -123,6 +123,7 @@ export class DatabaseHistory {
   last: { readonly contents: unknown; readonly ns: number } | undefined
   /** The index of the latest entry, and the version that the next pages must build on. */
   latest = { index: 0, version: { term: 0, serial: 0 } }
+  haveFaultsEnded = false
   readonly #writeOf = new Map<string, Sent>()
   readonly #applied = new Map<number, Applied>()
   readonly #nowNs: () => number

@@ -63,13 +63,13 @@ const disturb = (path: string, draws: Draws): void => {
 }
 
 /** Lets a leader hand over between two parts of a transaction, at most three times in a run. */
-const handingOver = (draws: Draws): (node: NodeAccess) => NodeAccess => {
+const handingOver = (history: DatabaseHistory, draws: Draws): (node: NodeAccess) => NodeAccess => {
   let left = 3
   return (node) => ({
     ...node,
     append: (entry) =>
       Effect.suspend(() =>
-        draws.happens(0.1) && left-- > 0
+        draws.happens(0.1) && !history.haveFaultsEnded && left-- > 0
           ? Effect.tap(node.append(entry), Effect.forkDetach(node.handOver, { startImmediately: true }))
           : node.append(entry)
       )
@@ -116,7 +116,7 @@ const recorded = (
 
 /** Returns the programs of the nodes: with the database, and before it was added. */
 export const programsOf = (history: DatabaseHistory, draws: Draws, directory: string, files: Scope.Scope) => {
-  const wrap = handingOver(draws.fork())
+  const wrap = handingOver(history, draws.fork())
   const recording = Layer.effect(StateMachine, StateMachine.useSync((machine) => recorded(history, machine, wrap)))
   // A run never closes its scopes, so `files` ends the connections that are left.
   const database = Layer.effectContext(Effect.gen(function*() {

@@ -259,10 +259,13 @@ const sessionOf = (requests: Requests): Omit<Session, "stateMachine"> => {
   let [open, quietMs] = [0, 0]
   return {
     needsNoEntry,
+    // The check of the recovery allows no time for transactions that keep the turn for a second.
+    settle: Effect.gen(function*() {
+      history.haveFaultsEnded = true
+      for (let i = 0; i < 100; i++) if (open > 0) yield* Effect.sleep(100)
+      yield* Effect.sleep(Math.max(0, quietMs - (yield* Clock.currentTimeMillis)))
+    }),
     request: Effect.fnUntraced(function*(client, isRead) {
-      // The check of the recovery allows no time for transactions that keep the turn for a second.
-      for (let i = 0; client.number === 0 && i < 100; i++) if (open > 0) yield* Effect.sleep(100)
-      if (client.number === 0) yield* Effect.sleep(Math.max(0, quietMs - (yield* Clock.currentTimeMillis)))
       open++
       const outcome = yield* requests.next(client, isRead)
       open--

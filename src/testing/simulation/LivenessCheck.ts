@@ -175,6 +175,7 @@ export const becomeWhole = Effect.fnUntraced(function*(running: Running) {
  */
 const mustAnswer = Effect.fnUntraced(function*(running: Running, draws: Draws, isRead: boolean) {
   const { cluster, plan, session, simulator } = running
+  if (session.settle !== undefined) yield* session.settle
   const untilMs = simulator.nowMs + patienceMs(plan)
   for (;;) {
     // For a moment, a deposed leader may have looked like the only one.
