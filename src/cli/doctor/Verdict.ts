@@ -93,7 +93,7 @@ export const space = (directory: string, freeBytes: number, snapshotBytes: numbe
       warn: -thresholds.freeBytesWarn,
       fail: -thresholds.freeBytesFail
     },
-    "a server with a full disk accepts no more data: free some space, or use a larger disk"
+    "a server with a full disk accepts no more data: delete data, free some space, or use a larger disk"
   )
 
 export interface Delay {

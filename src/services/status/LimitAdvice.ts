@@ -120,7 +120,7 @@ const kinds: Readonly<Record<string, Kind>> = {
   "disk-bytes": {
     of: "the disk, with room for two more snapshots,",
     warnFrom: usual,
-    advice: () => "a server with a full disk accepts no more data: free some space, or use a larger disk"
+    advice: () => "a server with a full disk accepts no more data: delete data, free some space, or use a larger disk"
   }
 }
 
