@@ -33,11 +33,16 @@ export const bench = Effect.fnUntraced(function*({ nodeOptions }: { readonly nod
   }
   const catching = Effect.gen(function*() {
     yield* away.start
-    let [firstMs, firstIndex] = [0, 0]
+    let firstMs = 0
+    let firstIndex = 0
     for (;;) {
-      const [index, goal] = [yield* lastIndexOf(away), yield* lastIndexOf(leader)]
+      const index = yield* lastIndexOf(away)
+      const goal = yield* lastIndexOf(leader)
       // The server answers once it has read its own log; the time counts from then.
-      if (index > 0 && firstMs === 0) [firstMs, firstIndex] = [performance.now(), index]
+      if (index > 0 && firstMs === 0) {
+        firstMs = performance.now()
+        firstIndex = index
+      }
       if (index > 0 && goal - index < 1000) {
         return { entries: index - firstIndex, seconds: (performance.now() - firstMs) / 1000 }
       }

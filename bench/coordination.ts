@@ -63,7 +63,8 @@ export const bench = Effect.fnUntraced(function*({ nodeOptions, seconds }: Optio
   yield* Table.progress("warming up")
   yield* Loaded.warmUp(loaded, load)
   const { url } = yield* loaded.cluster.leader
-  const [store, watching] = [yield* Leases.clientOf(loaded.cluster.urls), yield* Leases.clientOf([url])]
+  const store = yield* Leases.clientOf(loaded.cluster.urls)
+  const watching = yield* Leases.clientOf([url])
   yield* Console.log("puts, 1,000 in flight           per s   p50 ms      p99  leader us")
   const rows: Array<{ readonly name: string } & Loaded.Reading> = []
   const measure = Effect.fnUntraced(function*(name: string) {

@@ -63,12 +63,13 @@ const measured = Effect.fnUntraced(function*(cluster: LocalCluster.LocalCluster,
   const operation = (n: number) => store.propose(commandOf(n))
   yield* closedLoop({ inFlight, seconds: 3, operation })
   const [{ term: before } = { term: 0 }] = yield* statuses(cluster)
-  const [idle, [tookMs, busy]] = [
-    yield* closedLoop({ inFlight, seconds, operation }),
-    yield* Effect.all([takeSnapshots(cluster.urls), closedLoop({ inFlight, seconds, operation })], {
+  const idle = yield* closedLoop({ inFlight, seconds, operation })
+  const [tookMs, busy] = yield* Effect.all(
+    [takeSnapshots(cluster.urls), closedLoop({ inFlight, seconds, operation })],
+    {
       concurrency: "unbounded"
-    })
-  ]
+    }
+  )
   const [{ term: after } = { term: 0 }] = yield* statuses(cluster)
   for (const [phase, row] of [["before", idle], ["during", busy]] as const) {
     yield* Console.log(

@@ -49,7 +49,8 @@ const measure = Effect.fnUntraced(function*({ runners, storage }: Side, inFlight
   const senders = runners.slice(0, inFlight)
   const measureAtMs = Date.now() + 1000 * settleSeconds
   const pids = runners.map(({ pid }) => pid)
-  const [storageMs, runnersMs] = [familiesMs(storage), familiesMs(pids)]
+  const storageMs = familiesMs(storage)
+  const runnersMs = familiesMs(pids)
   const outcomes = yield* Effect.forEach(
     senders,
     (runner, i) => runner({ entities, seconds, measureAtMs, inFlight: Clients.share(inFlight, senders.length, i) }),

@@ -159,7 +159,9 @@ class Machine {
 
   /** Adds a flow with so many children, and runs it. */
   flow(children: number, result: Uint8Array): void {
-    const [queue, id, element] = [keys.name, "root", Buffer.from("1")]
+    const queue = keys.name
+    const id = "root"
+    const element = Buffer.from("1")
     const childAt = (index: number) => ({
       queue,
       id: idOf(index),
@@ -174,7 +176,8 @@ class Machine {
       ...numbers(children).map(childAt)
     ]
     for (let at = 0; at < jobs.length; at += flowPartMax) {
-      const [part, isLast] = [jobs.slice(at, at + flowPartMax), at + flowPartMax >= jobs.length]
+      const part = jobs.slice(at, at + flowPartMax)
+      const isLast = at + flowPartMax >= jobs.length
       this.run("Part", { _tag: "Flow", step: { _tag: "Part", id, token: "t", jobs: part, isLast } })
     }
     for (let round = 0; round < 3; round++) {
@@ -256,7 +259,8 @@ export const bench = Effect.gen(function*() {
   new Machine().flow(500, Buffer.from("1"))
   for (const [name, run] of Object.entries(cases)) {
     yield* Console.log(name)
-    const [machine, before] = [new Machine(), memoryBytes()]
+    const machine = new Machine()
+    const before = memoryBytes()
     run(machine, (state) => void (bytes[state] = machine.weigh(before)))
     for (const [kind, times] of machine.times) {
       const sorted = times.toSorted((a, b) => a - b)

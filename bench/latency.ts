@@ -44,7 +44,8 @@ const startCluster = Effect.fnUntraced(function*({ nodeOptions }: Options) {
     Effect.sync(() => connect({ endpoints: cluster.urls, deadlineMs: 30_000 })),
     (client) => Effect.promise(() => client.close())
   )
-  const [database, queue] = [titan.database("app"), titan.queue("jobs")]
+  const database = titan.database("app")
+  const queue = titan.queue("jobs")
   const requests: Record<Name, Request> = {
     put: () => titan.put("key", value),
     "add a job": () => queue.add(value),

@@ -134,7 +134,8 @@ const load = (port: number, operation: Operation, connections: number, inFlight:
     socket.on("connect", () => ask(inFlight / connections))
   }
   setTimeout(() => {
-    const [before, beganMs] = [answered, performance.now()]
+    const before = answered
+    const beganMs = performance.now()
     setTimeout(() => {
       process.stdout.write(`${1000 * (answered - before) / (performance.now() - beganMs)}\n`)
     }, 3000)

@@ -46,7 +46,8 @@ class Meter {
   #gcs: Array<number> = []
 
   tick(): number {
-    const [nowMs, cpuMs] = [performance.now(), threadCpuMs()]
+    const nowMs = performance.now()
+    const cpuMs = threadCpuMs()
     this.#gaps.push(nowMs - this.#lastMs)
     this.#busy.push(Math.min(cpuMs - this.#lastCpuMs, nowMs - this.#lastMs))
     this.#lastMs = nowMs

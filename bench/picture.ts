@@ -16,17 +16,20 @@ export interface Line {
   readonly points: ReadonlyArray<Point>
 }
 
-const [width, height] = [760, 460]
+const width = 760
+const height = 460
 const frame = { left: 70, right: 720, top: 50, bottom: 400 }
 
 const powers = (from: number, to: number): ReadonlyArray<number> => {
-  const [first, last] = [Math.floor(Math.log10(from)), Math.ceil(Math.log10(to))]
+  const first = Math.floor(Math.log10(from))
+  const last = Math.ceil(Math.log10(to))
   return Array.from({ length: last - first + 1 }, (_, i) => 10 ** (first + i))
 }
 
 /** Returns a logarithmic scale. */
 const scale = (ticks: ReadonlyArray<number>, from: number, to: number) => {
-  const [first, last] = [Math.log10(ticks[0] ?? 1), Math.log10(ticks.at(-1) ?? 10)]
+  const first = Math.log10(ticks[0] ?? 1)
+  const last = Math.log10(ticks.at(-1) ?? 10)
   return (value: number): number => Math.round(from + (to - from) * (Math.log10(value) - first) / (last - first))
 }
 

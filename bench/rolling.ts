@@ -25,7 +25,10 @@ const nowMs = (): number => performance.now()
 const makeLoad = Effect.fnUntraced(function*() {
   const store = Protocol.wire.on(yield* RaftClient)
   const state = { isOver: false }
-  let [acknowledged, failed, lastMs, gapMs] = [0, 0, nowMs(), 0]
+  let acknowledged = 0
+  let failed = 0
+  let lastMs = nowMs()
+  let gapMs = 0
   const writer = Effect.fnUntraced(function*(name: string) {
     for (let n = 0; !state.isOver; n++) {
       const put = store.propose({ _tag: "Put", key: name, value: new TextEncoder().encode(`${n}`) })

@@ -44,7 +44,8 @@ export const bench = Effect.fnUntraced(function*({ nodeOptions, rounds, seconds 
   yield* Table.progress("warming up")
   yield* Loaded.warmUp(loaded, load)
   const { url } = yield* loaded.cluster.leader
-  const [store, watching] = [yield* Leases.clientOf(loaded.cluster.urls), yield* Leases.clientOf([url])]
+  const store = yield* Leases.clientOf(loaded.cluster.urls)
+  const watching = yield* Leases.clientOf([url])
   const rows: Array<{ readonly name: string; readonly count: number } & Loaded.Reading> = []
   yield* Console.log("256 in flight                            per s   p50 ms      p99  leader us")
   const measure = Effect.fnUntraced(function*(name: string, count: number, changed: Partial<Loaded.Load> = {}) {

@@ -115,7 +115,8 @@ export const bench = Effect.fnUntraced(function*(name: "dqlite" | "postgres", op
   for (const [operation, inFlight] of all.flatMap(([one, counts]) => counts.map((count) => [one, count] as const))) {
     const round = Effect.all([theirs(operation, inFlight), ours(operation, inFlight)])
     const rounds = yield* Effect.replicateEffect(round, options.rounds)
-    const [a, b] = [Table.median(rounds.map((one) => one[0])), Table.median(rounds.map((one) => one[1]))]
+    const a = Table.median(rounds.map((one) => one[0]))
+    const b = Table.median(rounds.map((one) => one[1]))
     const row = `${operation}-${inFlight}`
     ratios[row] = Math.round(100 * b / a) / 100
     yield* Table.progress("")

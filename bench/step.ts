@@ -125,7 +125,9 @@ const measure = (outstanding: number, seconds: number) => {
     nowMs += 0.01
   }
   const until = (ms: number): { readonly perSecond: number; readonly steps: number } => {
-    const [startMs, applied, steps] = [performance.now(), servers.applied, servers.steps]
+    const startMs = performance.now()
+    const applied = servers.applied
+    const steps = servers.steps
     let lastMs = startMs
     while (lastMs - startMs < ms) {
       for (let i = 0; i < 16; i++) round()

@@ -73,7 +73,9 @@ const rate = Effect.fnUntraced(function*(
 
 /** Returns the longest time for which the event loop doesn't run while `work` does. */
 const longestStallMs = Effect.fnUntraced(function*(work: Effect.Effect<unknown>) {
-  let [longestMs, lastMs, isRunning] = [0, performance.now(), true]
+  let longestMs = 0
+  let lastMs = performance.now()
+  let isRunning = true
   const turn = (): void => {
     longestMs = Math.max(longestMs, performance.now() - lastMs)
     lastMs = performance.now()

@@ -194,7 +194,8 @@ export const bench = Effect.fnUntraced(function*(options: Options) {
       ours.push(yield* measureTitan(row, titan, etcd, options.seconds))
     }
     yield* Table.progress("")
-    const [a, b] = [medians(theirs), medians(ours)]
+    const a = medians(theirs)
+    const b = medians(ours)
     ratios[row.name] = Math.round(100 * b.perSecond / a.perSecond) / 100
     measured.push({ name: row.name, etcd: a, titan: b })
     yield* Console.log(rowText(row.name, a, b))

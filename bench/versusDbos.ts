@@ -28,7 +28,8 @@ const rows: ReadonlyArray<Row> = [
   { call: "run", inFlight: 64 }
 ]
 
-const [warmup, warmupSeconds] = [{ call: "run", inFlight: 64 }, 12] as const
+const warmup = { call: "run", inFlight: 64 } as const
+const warmupSeconds = 12
 
 /** Returns a function that measures jobs per second. */
 const startLoad = Effect.fnUntraced(function*({ nodeOptions }: Options, place: Place) {
@@ -52,14 +53,16 @@ export const bench = Effect.fnUntraced(function*(options: Options) {
     return yield* new Postgres.Missing({ message: "--vs dbos needs DBOS: npm ci --prefix bench/dbos" })
   }
   const postgres = yield* Postgres.make(yield* Directory.make)
-  const [titan, dbos] = [yield* startTitan(options), yield* startLoad(options, { postgres: postgres.url })]
+  const titan = yield* startTitan(options)
+  const dbos = yield* startLoad(options, { postgres: postgres.url })
   yield* Table.progress("warming up")
   yield* Effect.all([titan(warmup, warmupSeconds), dbos(warmup, warmupSeconds), postgres.analyze])
   yield* Table.progress("")
   yield* Console.log(`${postgres.version}, ${rounds} rounds of ${seconds} s\nrow      Titan/s    DBOS/s   ratio`)
   const measure = Effect.fnUntraced(function*(row: Row) {
     const all = yield* Effect.replicateEffect(Effect.all([titan(row, seconds), dbos(row, seconds)]), rounds)
-    const [ours, theirs] = [Table.median(all.map(([one]) => one)), Table.median(all.map(([, one]) => one))]
+    const ours = Table.median(all.map(([one]) => one))
+    const theirs = Table.median(all.map(([, one]) => one))
     const cells = [Table.cell(ours, 9), Table.cell(theirs, 9), Table.cell(ours / theirs, 7, 2)]
     yield* Console.log([`${row.call}-${row.inFlight}`.padEnd(6), ...cells].join(" "))
     return { ...row, titan: ours, dbos: theirs, ratio: ours / theirs }

@@ -33,7 +33,8 @@ const reading = (syncs: number, batch: number, ms: number): Reading => ({
   mebibytesPerSecond: 1000 * syncs * batch * valueBytes / ms / (1 << 20)
 })
 
-const [asyncWrite, asyncSync] = [promisify(write), promisify(fdatasync)]
+const asyncWrite = promisify(write)
+const asyncSync = promisify(fdatasync)
 
 /** Writes and syncs the bytes of `batch` values repeatedly. */
 const bare = (directory: string, batch: number, seconds: number): Effect.Effect<Reading> =>

@@ -28,7 +28,9 @@ const sum = (balances: ReadonlyMap<string, number>) => [...balances.values()].re
 it.effect("clusters under faults neither make nor lose money", () =>
   Simulation.check(Bank, {
     command: (draws) => {
-      const [from, to, amount] = [draws.pick(["ada", "ben"]), draws.pick(["cleo", "dan"]), draws.between(1, 50)]
+      const from = draws.pick(["ada", "ben"])
+      const to = draws.pick(["cleo", "dan"])
+      const amount = draws.between(1, 50)
       return draws.between(1, 3) === 1 ? { _tag: "Deposit", to: from, amount } : { _tag: "Transfer", from, to, amount }
     },
     query: (draws) => draws.pick(["ada", "ben", "cleo", "dan"]),

@@ -51,7 +51,8 @@ const filterMappings = (
   filter: Filter,
   removed: ReadonlySet<number>
 ): string => {
-  const [read, written] = [[0, 0, 0, 0], [0, 0, 0, 0]]
+  const read = [0, 0, 0, 0]
+  const written = [0, 0, 0, 0]
   const absolute = (text: string) => decode(text).slice(0, 4).map((step, i) => read[i] = (read[i] ?? 0) + step)
   const relative = (value: number, i: number): string => {
     const step = value - (written[i] ?? 0)

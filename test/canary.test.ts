@@ -37,7 +37,8 @@ describe("the list of canaries", () => {
 
   it("changes the program, and leaves it valid TypeScript", () => {
     for (const canary of canaries) {
-      const [before, after] = [sourceOf(canary), substituted(canary, sourceOf(canary))]
+      const before = sourceOf(canary)
+      const after = substituted(canary, sourceOf(canary))
       assert.notStrictEqual(stripTypeScriptTypes(before), stripTypeScriptTypes(after), canary.id)
     }
   })

@@ -89,7 +89,8 @@ describe("the tree is tidy", () => {
     assertNone(
       [...importsWithin(sources.filter((file) => file.startsWith("src/layers/")))].flatMap(([file, targets]) =>
         targets.filter((target) => {
-          const [from, to] = [layerOf(file), layerOf(target)]
+          const from = layerOf(file)
+          const to = layerOf(target)
           return to !== undefined && to !== from && (from === "wire" || !foundations.has(to))
             && !(builtOn[from ?? ""]?.includes(to) ?? false)
         }).map((target) => `${file} imports ${target}`)
@@ -102,7 +103,8 @@ describe("the tree is tidy", () => {
       /^test\/(?:support|domain|services|layers|promise|testing|cli)\/.*\.test\.ts$/.test(file)
     )
     assertNone(mirrored.filter((file) => {
-      const [folder, name] = [dirname(file).replace(/^test/, "src"), basename(file)]
+      const folder = dirname(file).replace(/^test/, "src")
+      const name = basename(file)
       return !sources.some((source) => dirname(source) === folder && name.startsWith(basename(source, ".ts")))
     }))
   })

@@ -201,7 +201,8 @@ export const findServers = (
         Effect.map((all) => all.every(isAbsent)),
         Effect.provide(makeClient(given, endpoints, security))
       )
-    const [ofDev, alone] = [onPorts(portsOfDev, given), onPorts(portsOfSingleServer, given)]
+    const ofDev = onPorts(portsOfDev, given)
+    const alone = onPorts(portsOfSingleServer, given)
     const found = yield* findRunning([ofDev, alone], isDown, patienceMs)
     if (found === undefined && patienceMs > 0) return yield* noServerRuns([...ofDev, ...alone])
     return { endpoints: found ?? ofDev, security }

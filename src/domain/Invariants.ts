@@ -106,7 +106,8 @@ export const checkState = (state: NodeState): ReadonlyArray<string> => {
   const isAwaiting = state.deadlineMs === Infinity && log.lastIndex === 0
   expect(found, Number.isFinite(state.deadlineMs) || isAwaiting, "there is always a deadline")
   for (let i = 1; i < log.terms.length; i++) {
-    const [a, b] = [log.terms[i - 1], log.terms[i]]
+    const a = log.terms[i - 1]
+    const b = log.terms[i]
     expect(found, a !== undefined && b !== undefined && a.term < b.term && a.index < b.index, "terms rise in the log")
   }
   expect(
@@ -116,7 +117,8 @@ export const checkState = (state: NodeState): ReadonlyArray<string> => {
   )
   checkConfigurations(state, found)
   for (let i = 1; i < state.levels.length; i++) {
-    const [a, b] = [state.levels[i - 1], state.levels[i]]
+    const a = state.levels[i - 1]
+    const b = state.levels[i]
     const isRising = a !== undefined && b !== undefined && a.level < b.level && a.index < b.index
     expect(found, isRising, "the feature level only rises along the log")
   }
@@ -190,7 +192,8 @@ const checkConfigurations = ({ configuration, log }: NodeState, found: Findings)
   expect(found, last?.configuration === latest && last.index === latestIndex, "the last configuration is in force (M2)")
   expect(found, along[0].index <= log.prev.index, "it is known which configuration a log begins with (M2)")
   for (let i = 1; i < along.length; i++) {
-    const [before, next] = [along[i - 1], along[i]]
+    const before = along[i - 1]
+    const next = along[i]
     if (before === undefined || next === undefined) continue
     const payload = Log.entryAt(log, next.index)?.payload
     const isHeld = payload?._tag === "Configuration" && payload.configuration === next.configuration

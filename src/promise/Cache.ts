@@ -120,7 +120,8 @@ export const make = ({ run }: Pick<Promises, "run">) => {
     const { inMemoryCapacity = defaults.inMemoryCapacity, inMemoryTTL = defaults.inMemoryTTL } = options
     const { lookup, shareLookupFor = defaults.shareLookupFor } = options
     const cache = EffectServices.keep(Effect.gen(function*() {
-      const [store, clock] = [yield* KeyValueClient, yield* Clock.Clock]
+      const store = yield* KeyValueClient
+      const clock = yield* Clock.Clock
       return new CacheLookups(new CacheEntries(store, yield* leases(store), clock, name), clock, {
         name,
         invalidations: yield* invalidations(store),

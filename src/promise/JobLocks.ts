@@ -115,7 +115,8 @@ const count = ({ held, isLasting, run, within }: Part, mayOutlastStep: boolean):
 
 /** Counts a lock from its request on, because the job must not leave meanwhile. */
 export const requesting = <A>(begin: () => Promise<A>): Promise<A> => {
-  const [part, ended] = [current.getStore(), begin()]
+  const part = current.getStore()
+  const ended = begin()
   if (part !== undefined) void Promise.allSettled([ended]).then(count(part, false).end)
   return ended
 }
@@ -144,7 +145,8 @@ export const counted = async <H extends { readonly signal: AbortSignal; readonly
   kind: "lock" | "lease",
   taking: Promise<H>
 ): Promise<H> => {
-  const [part, taken] = [current.getStore(), await taking]
+  const part = current.getStore()
+  const taken = await taking
   if (part === undefined) return taken
   const { end, release: latch } = count(part, kind === "lock")
   part.held.add(latch)

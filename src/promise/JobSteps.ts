@@ -70,7 +70,8 @@ export const lockWarning = (steps: () => JobSteps): Effect.Effect<void> =>
 
 /** Runs a step. No step begins after an abort, and none returns after the job has left to wait. */
 const run = <A>({ context, locks, signal, steps }: Attempt, step: Effect.Effect<A, unknown>): Promise<A> => {
-  const [caller, fork] = [currentPart(), Effect.runForkWith(context)]
+  const caller = currentPart()
+  const fork = Effect.runForkWith(context)
   const result = new Promise<A>((resolve, fail) => {
     const reject = (error: unknown, isOver: boolean = signal.aborted || error instanceof JobLost): void => {
       // The end of a run must not end a program that awaits this step later, or never.

@@ -56,7 +56,8 @@ const contextOf = (values: ReadonlyMap<symbol, unknown>): SdkContext => ({
 
 const kinds: Readonly<Record<Tracer.SpanKind, number>> = { internal: 0, server: 1, client: 2, producer: 3, consumer: 4 }
 
-const [sampledFlag, errorStatus] = [1, 2]
+const sampledFlag = 1
+const errorStatus = 2
 
 const timeOf = (nanos: bigint): Time => [Number(nanos / 1_000_000_000n), Number(nanos % 1_000_000_000n)]
 

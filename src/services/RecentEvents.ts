@@ -154,7 +154,8 @@ export const record = Effect.fnUntraced(
       before = now
     })
     const { counts } = yield* node.measures
-    let [seen, checks] = [0, 0]
+    let seen = 0
+    let checks = 0
     const check = Effect.suspend(() => {
       const changes = counts.elections + counts.leaderChanges
       if (changes === seen && ++checks < checksMax) return Effect.void

@@ -14,7 +14,8 @@ import * as Random from "../domain/Random.ts"
  * ```ts
  * import { Draws } from "titan-raft/testing"
  *
- * const [a, b] = [new Draws.Draws(7), new Draws.Draws(7)]
+ * const a = new Draws.Draws(7)
+ * const b = new Draws.Draws(7)
  *
  * a.between(1, 6) === b.between(1, 6) // => true
  * ```

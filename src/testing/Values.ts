@@ -3,8 +3,10 @@ import * as Formatter from "effect/Formatter"
 import type { Json } from "effect/Schema"
 import { Buffer } from "node:buffer"
 
-/** Limits on one text, and on the number of parts of a state. */
-const [textMax, partsMax] = [400, 200]
+/** The longest text. */
+const textMax = 400
+/** The most parts of a state. */
+const partsMax = 200
 
 /** Returns bytes as text such as `0x00ff`. */
 export const hexadecimal = (bytes: Uint8Array): string => `0x${Buffer.from(bytes).toString("hex")}`

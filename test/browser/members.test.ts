@@ -57,7 +57,8 @@ describeInBrowser("the page Members", () => {
         const { url } = yield* cluster.leader
         const { page, problems } = yield* openMembers(url)
         const port = yield* freePorts(2)
-        const [newUrl, otherUrl] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 1}`]
+        const newUrl = `http://127.0.0.1:${port}`
+        const otherUrl = `http://127.0.0.1:${port + 1}`
         yield* Effect.promise(async () => {
           await page.getByRole("button", { name: "Add a server…" }).click()
           await page.getByLabel("Id", { exact: true }).fill("n4")

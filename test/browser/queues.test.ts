@@ -201,7 +201,8 @@ describeInBrowser("the page Queues", () => {
           Titan.runHere(["token", "new", "--name", role, "--role", role, "--tokens", tokens]),
           ({ stdout }) => stdout.trim()
         )
-      const [reader, writer] = [yield* newToken("read"), yield* newToken("write")]
+      const reader = yield* newToken("read")
+      const writer = yield* newToken("write")
       const { url } = yield* serve(["--tokens", tokens])
       const env = { TITAN_TOKEN: writer }
       yield* startPrinter(url, env)

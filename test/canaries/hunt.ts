@@ -82,7 +82,8 @@ const simulation = async (count: string | undefined, clients: string | undefined
 }
 
 const model = async (bound: string | undefined): Promise<Found> => {
-  const [{ byName }, { explore }] = [await import("../model/bounds.ts"), await import("../model/Search.ts")]
+  const { byName } = await import("../model/bounds.ts")
+  const { explore } = await import("../model/Search.ts")
   const bounds = byName(bound ?? "")
   if (bounds === undefined) throw new Error(`unknown bound ${bound}`)
   const { states, violation } = explore(bounds)

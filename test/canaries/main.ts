@@ -78,7 +78,8 @@ const hunt = (names: ReadonlyArray<string>, canary?: Canary): Promise<Outcome> =
         killSignal: "SIGKILL"
       }
     )
-    let [output, errors] = ["", ""]
+    let output = ""
+    let errors = ""
     child.stdout.on("data", (bytes) => output += String(bytes))
     child.stderr.on("data", (bytes) => errors += String(bytes))
     child.on("close", (code, signal) => {
@@ -98,7 +99,8 @@ const inParallel = async <A, B>(
   onDone: (done: B) => void
 ): Promise<ReadonlyArray<B>> => {
   const results: Array<B | undefined> = items.map(() => undefined)
-  let [next, told] = [0, 0]
+  let next = 0
+  let told = 0
   const worker = async () => {
     for (let at = next++; at < items.length; at = next++) {
       const item = items[at]

@@ -76,7 +76,8 @@ class Writes {
 
   /** Returns the last acknowledged revision up to `index`. */
   lastUpTo(index: number): number | undefined {
-    let [low, high] = [0, this.#revisions.length]
+    let low = 0
+    let high = this.#revisions.length
     while (low < high) {
       const middle = (low + high) >> 1
       if ((this.#revisions[middle] ?? Infinity) <= index) low = middle + 1

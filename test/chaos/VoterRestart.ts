@@ -59,7 +59,8 @@ const play = async (cluster: Cluster, { first, second, voter }: Cast, lifts: Arr
   const { network } = cluster
   const isBetween = (one: Server, other: Server) => (from: string, to: string) =>
     (from === one.id && to === other.id) || (from === other.id && to === one.id)
-  const [ofFirstAndSecond, ofFirstAndVoter] = [isBetween(first, second), isBetween(first, voter)]
+  const ofFirstAndSecond = isBetween(first, second)
+  const ofFirstAndVoter = isBetween(first, voter)
   lifts.push(network.impose((from, to) => ofFirstAndSecond(from, to) ? { passage: "hold" } : undefined))
   const letFirstBeHeard = network.impose((from, to) => ofFirstAndVoter(from, to) ? { passage: "hold" } : undefined)
   lifts.push(letFirstBeHeard)

@@ -229,10 +229,12 @@ describe("Log Matching", () => {
 
 describe("votes on disk", () => {
   it("never change within a term", () => {
-    const [none, one, two] = [{ term: 3, votedFor: undefined }, { term: 3, votedFor: "n1" }, {
+    const none = { term: 3, votedFor: undefined }
+    const one = { term: 3, votedFor: "n1" }
+    const two = {
       term: 3,
       votedFor: "n2"
-    }]
+    }
     assert.deepStrictEqual(Votes.kept("n3", [none, one, one, { term: 4, votedFor: "n2" }]), [])
     assert.match(Votes.kept("n3", [none, one, two])[0] ?? "", /voted for n1 in term 3, and then for n2/)
     assert.match(Votes.kept("n3", [one, none])[0] ?? "", /then for nobody/)

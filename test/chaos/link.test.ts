@@ -181,11 +181,13 @@ describe("a link between two servers", () => {
 
 describe("the network", () => {
   it("stops a server's bytes in a one-way cut, both on its own connection and in its answers", async () => {
-    const [one, two] = [await listening(), await listening()]
+    const one = await listening()
+    const two = await listening()
     const network = await Network.open([{ id: "n1", port: one.port }, { id: "n2", port: two.port }])
     closing.push(() => network.close())
     const portOf = (from: string, to: string) => Number(new URL(network.urlOf(from, to)).port)
-    const [ofOne, ofTwo] = [await calling(portOf("n1", "n2")), await calling(portOf("n2", "n1"))]
+    const ofOne = await calling(portOf("n1", "n2"))
+    const ofTwo = await calling(portOf("n2", "n1"))
     ofOne.socket.write("a")
     ofTwo.socket.write("b")
     assert.isTrue(await until(() => one.accepted.length === 1 && two.accepted.length === 1, waitMsMax))
@@ -204,7 +206,8 @@ describe("the network", () => {
   })
 
   it("keeps a condition when another one ends", async () => {
-    const [one, two] = [await listening(), await listening()]
+    const one = await listening()
+    const two = await listening()
     const network = await Network.open([{ id: "n1", port: one.port }, { id: "n2", port: two.port }])
     closing.push(() => network.close())
     const caller = await calling(Number(new URL(network.urlOf("n1", "n2")).port))

@@ -80,7 +80,8 @@ describe("transactions", () => {
   })
 
   it("take effect between call and return", () => {
-    const [late, early] = [transaction(1, 3, 10), transaction(2, 7, 0)]
+    const late = transaction(1, 3, 10)
+    const early = transaction(2, 7, 0)
     assert.match(found([late, early], watched(first, second)), /request 1 .* was called after request 2/)
   })
 

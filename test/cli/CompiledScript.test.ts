@@ -67,7 +67,8 @@ describe("the directory of compiled code", () => {
     Effect.gen(function*() {
       const env = { XDG_CACHE_HOME: yield* Titan.directory }
       const folder = join(env.XDG_CACHE_HOME, "titan")
-      const [other, own] = [`v22.0.1-${process.arch}`, `${process.version}-${process.arch}`]
+      const other = `v22.0.1-${process.arch}`
+      const own = `${process.version}-${process.arch}`
       const outdated = [`serve-${other}-17`, `serve-${other}-17.4242`, `get-${other}`, `${other}-0a1b2c3d-1000`]
       const kept = [`get-${own}`, "notes-v22.0.1.txt"]
       for (const name of [...outdated, ...kept]) {

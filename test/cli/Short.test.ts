@@ -74,7 +74,8 @@ const casesFor = (url: string, nobody: string, folder: string): ReadonlyArray<Ca
 
 const server = Effect.gen(function*() {
   const port = yield* Titan.freePorts(2)
-  const [url, nobody] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 1}`]
+  const url = `http://127.0.0.1:${port}`
+  const nobody = `http://127.0.0.1:${port + 1}`
   const cwd = yield* Titan.directory
   const running = yield* Titan.start(["serve", "--id", "n1", "--peer", `n1=${url}`], { cwd })
   yield* running.printed(/leads the cluster/)
@@ -140,7 +141,8 @@ describe("the script for short commands", () => {
     "succeeds if the cache can't be used, and keeps no code where others can write",
     () =>
       Effect.gen(function*() {
-        const [blocked, shared] = [yield* Titan.directory, yield* Titan.directory]
+        const blocked = yield* Titan.directory
+        const shared = yield* Titan.directory
         writeFileSync(join(blocked, "titan"), "a file in place of the directory")
         mkdirSync(join(shared, "titan"))
         chmodSync(join(shared, "titan"), 0o777)

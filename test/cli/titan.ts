@@ -128,7 +128,8 @@ export const runHere = Effect.fnUntraced(function*(
   environment: Record<string, string> = {}
 ) {
   const code = yield* keepingSignals(program(args, environment))
-  const [stdout, stderr] = [yield* TestConsole.logLines, yield* TestConsole.errorLines]
+  const stdout = yield* TestConsole.logLines
+  const stderr = yield* TestConsole.errorLines
   return { code, stdout: stdout.join("\n"), stderr: stderr.join("\n") }
 }, Effect.provide(TestConsole.layer))
 

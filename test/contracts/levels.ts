@@ -18,7 +18,9 @@ export const levelContract = (test: Test, makeHarness: Effect.Effect<Harness, ne
   test("servers learn each other's feature levels, and a member that supports too little is left out", () =>
     Effect.gen(function*() {
       const { configuration, start } = yield* makeHarness
-      const [n1, n2, n3] = [yield* start("n1"), yield* start("n2"), yield* start("n3")]
+      const n1 = yield* start("n1")
+      const n2 = yield* start("n2")
+      const n3 = yield* start("n3")
       const events = [yield* listen(n1), yield* listen(n2), yield* listen(n3)] as const
       n1.useLevels?.({ supported: 2, inForce: 0 })
       n2.useLevels?.({ supported: 1, inForce: 0 })
@@ -41,7 +43,9 @@ export const levelContract = (test: Test, makeHarness: Effect.Effect<Harness, ne
   test("servers learn each other's named state machines", () =>
     Effect.gen(function*() {
       const { configuration, start } = yield* makeHarness
-      const [n1, n2, n3] = [yield* start("n1"), yield* start("n2"), yield* start("n3")]
+      const n1 = yield* start("n1")
+      const n2 = yield* start("n2")
+      const n3 = yield* start("n3")
       for (const transport of [n1, n2, n3]) yield* listen(transport)
       n2.useLevels?.({ supported: 2, inForce: 0, machines: { orders: 0, ledger: 3 } })
       for (const transport of [n1, n2, n3]) yield* transport.reconfigure(configuration("n1", "n2", "n3"))

@@ -190,7 +190,8 @@ export const storageContract = (
 
     it.live("the disk id is permanent and unique", () =>
       Effect.gen(function*() {
-        const [one, other] = [yield* makeHarness, yield* makeHarness]
+        const one = yield* makeHarness
+        const other = yield* makeHarness
         const diskIdOf = ({ layer }: Harness) => session(layer, (storage) => Effect.succeed(storage.identity.diskId))
         const diskId = yield* diskIdOf(one)
         assert.match(diskId, /^[0-9a-f]{32}$/)

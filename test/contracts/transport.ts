@@ -206,8 +206,12 @@ const deliveryClaims = (test: Test, makeHarness: Effect.Effect<Harness, never, S
   test("servers can send in both directions, and only the addressed server receives a message", () =>
     Effect.gen(function*() {
       const { start } = yield* makeHarness
-      const [n1, n2, n3] = [yield* start("n1"), yield* start("n2"), yield* start("n3")]
-      const [events1, events2, events3] = [yield* listen(n1), yield* listen(n2), yield* listen(n3)]
+      const n1 = yield* start("n1")
+      const n2 = yield* start("n2")
+      const n3 = yield* start("n3")
+      const events1 = yield* listen(n1)
+      const events2 = yield* listen(n2)
+      const events3 = yield* listen(n3)
       yield* n1.send("n2", heartbeat(1))
       yield* n2.send("n1", heartbeat(2))
       yield* n3.send("n1", heartbeat(3))
@@ -317,8 +321,10 @@ export const reconfigureContract = (test: Test, makeHarness: Effect.Effect<Harne
   test("a server receives messages from a server outside its configuration, and its answers arrive", () =>
     Effect.gen(function*() {
       const { configuration, start } = yield* makeHarness
-      const [n1, n2] = [yield* start("n1"), yield* start("n2")]
-      const [events1, events2] = [yield* listen(n1), yield* listen(n2)]
+      const n1 = yield* start("n1")
+      const n2 = yield* start("n2")
+      const events1 = yield* listen(n1)
+      const events2 = yield* listen(n2)
       yield* n1.reconfigure(configuration("n1", "n2"))
       yield* n2.reconfigure(configuration("n2"))
       yield* n1.send("n2", heartbeat(1))
@@ -330,8 +336,10 @@ export const reconfigureContract = (test: Test, makeHarness: Effect.Effect<Harne
   test("a server that waits to be added receives messages from the leader that adds it, and its answers arrive", () =>
     Effect.gen(function*() {
       const { configuration, start } = yield* makeHarness
-      const [n1, n2] = [yield* start("n1"), yield* start("n2")]
-      const [events1, events2] = [yield* listen(n1), yield* listen(n2)]
+      const n1 = yield* start("n1")
+      const n2 = yield* start("n2")
+      const events1 = yield* listen(n1)
+      const events2 = yield* listen(n2)
       yield* n2.reconfigure(Configuration.unknown)
       yield* n1.reconfigure(configuration("n1", "n2"))
       yield* n1.send("n2", heartbeat(1))
@@ -346,8 +354,10 @@ export const reconfigureContract = (test: Test, makeHarness: Effect.Effect<Harne
   test("a removed server still receives the news of its removal, and its answers arrive", () =>
     Effect.gen(function*() {
       const { configuration, start } = yield* makeHarness
-      const [n1, n2] = [yield* start("n1"), yield* start("n2")]
-      const [events1, events2] = [yield* listen(n1), yield* listen(n2)]
+      const n1 = yield* start("n1")
+      const n2 = yield* start("n2")
+      const events1 = yield* listen(n1)
+      const events2 = yield* listen(n2)
       for (const transport of [n1, n2]) yield* transport.reconfigure(configuration("n1", "n2"))
       yield* n1.send("n2", heartbeat(1))
       assert.strictEqual(roundOf(yield* Queue.take(events2)), 1)

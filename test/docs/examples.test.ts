@@ -19,7 +19,8 @@ describe("examples in pages and docstrings", () => {
   // their files.
   beforeAll(() => {
     const spy = vi.spyOn(console, "log").mockImplementation(() => {})
-    const [here, there] = [process.cwd(), mkdtempSync(join(tmpdir(), "titan-examples-"))]
+    const here = process.cwd()
+    const there = mkdtempSync(join(tmpdir(), "titan-examples-"))
     process.chdir(there)
     return () => {
       spy.mockRestore()

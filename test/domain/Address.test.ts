@@ -43,7 +43,8 @@ describe("a member that has moved", () => {
     const moved = AddressChange.moved(three, new Map([["n3", place(33)]]))
     const without = Configuration.ofVoters(["n1", "n2"])
     const before = Configuration.beginning(situated(0, three))
-    const [readded, gone] = [situated(5, moved), situated(4, without)]
+    const readded = situated(5, moved)
+    const gone = situated(4, without)
     assert.deepStrictEqual(AddressChange.membersThroughout(before, Configuration.appended(before, [readded])), [
       "n1",
       "n2",

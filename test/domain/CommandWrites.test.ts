@@ -37,7 +37,10 @@ const randomWrites = (
       const last = { term: held ?? i + 1, index }
       install = { snapshot: { last, configuration, sizeBytes: 1 }, keepsLog: held !== undefined }
       committed = index
-      if (held === undefined) [log, prev] = [[], index]
+      if (held === undefined) {
+        log = []
+        prev = index
+      }
     }
     const first = Math.max(prev, committed) + 1 + below(prev + log.length - Math.max(prev, committed) + 1)
     const terms = Array.from({ length: below(4) }, () => i + 1)
@@ -54,7 +57,8 @@ describe("mergeWrites", () => {
   it("merge, then write leaves the same disk as separate writes (5,000 seeds)", () => {
     for (let seed = 0; seed < 5000; seed++) {
       const writes = randomWrites(randomBelow(seed), seed % 2 === 0 ? "Nowhere" : "First")
-      const [one, all] = [emptyDisk(), emptyDisk()]
+      const one = emptyDisk()
+      const all = emptyDisk()
       for (const write of writes) applyWrite(one, write)
       applyWrite(all, mergeWrites(writes))
       assert.deepEqual(all, one, `seed ${seed}`)

@@ -26,7 +26,8 @@ const disturb = (cluster: PureCluster, below: Below): void => {
 }
 
 const network = (cluster: PureCluster, below: Below): void => {
-  const [from, to] = [pick(cluster.ids, below), pick(cluster.ids, below)]
+  const from = pick(cluster.ids, below)
+  const to = pick(cluster.ids, below)
   const what = below(5)
   if (from === undefined || to === undefined || from === to || what < 2) cluster.heal()
   else if (what === 2) cluster.cut(from, to)
@@ -72,7 +73,8 @@ const newcomers = ["n6", "n7"]
 const changesOf = (cluster: PureCluster, leader: string, below: Below): ReadonlyArray<Change> => {
   const { learners, voters } = cluster.state(leader).configuration.latest
   const any = pick(cluster.ids, below) ?? leader
-  const [learner, voter] = [pick(learners, below) ?? any, pick(voters, below) ?? any]
+  const learner = pick(learners, below) ?? any
+  const voter = pick(voters, below) ?? any
   switch (below(7)) {
     case 0:
     case 1:

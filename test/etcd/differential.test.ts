@@ -126,7 +126,8 @@ const pairOf = (etcd: Side, titan: Side) => {
   const endWatches = Effect.gen(function*() {
     for (const { readers, request } of watches.splice(0)) {
       const nth = yield* mark(request)
-      const [expected, actual] = [yield* readers[0](nth), yield* readers[1](nth)]
+      const expected = yield* readers[0](nth)
+      const actual = yield* readers[1](nth)
       assert.deepStrictEqual({ ...actual, events: comparable(actual.events, actual.events) }, {
         ...expected,
         events: comparable(expected.events, actual.events)

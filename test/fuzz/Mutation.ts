@@ -108,7 +108,8 @@ const overwritten = (bytes: Buffer, at: number, piece: Uint8Array): Buffer => {
 }
 
 const swapped = (bytes: Buffer, a: number, b: number, count: number): Buffer => {
-  const [first, second] = [Math.min(a, b), Math.max(a, b)]
+  const first = Math.min(a, b)
+  const second = Math.max(a, b)
   const length = Math.min(count, second - first, bytes.length - second)
   const piece = Buffer.from(bytes.subarray(first, first + length))
   bytes.copy(bytes, first, second, second + length)
@@ -141,7 +142,8 @@ const changed = (bytes: Buffer, mutation: Mutation, donor: Uint8Array): Uint8Arr
     case "Zero":
       return overwritten(bytes, place(mutation.at), Buffer.alloc(mutation.bytes))
     case "Repeat": {
-      const [from, to] = [place(mutation.at), place(mutation.to)]
+      const from = place(mutation.at)
+      const to = place(mutation.to)
       return Buffer.concat([bytes.subarray(0, to), bytes.subarray(from, from + mutation.bytes), bytes.subarray(to)])
     }
     case "Swap":

@@ -160,7 +160,8 @@ const Input = Schema.Struct({
 type Input = typeof Input.Type
 
 const wordsOf = ({ flag, style, value }: typeof Word.Type): ReadonlyArray<string> => {
-  const [name, text] = [flags[flag] ?? "--", values[value] ?? ""]
+  const name = flags[flag] ?? "--"
+  const text = values[value] ?? ""
   switch (style) {
     case "apart":
       return [name, text]
@@ -285,7 +286,8 @@ const here = (directory: string) =>
     yield* forgetSignals
     const run = Effect.gen(function*() {
       const exit = yield* Effect.exit(Titan.program(args))
-      const [stdout, stderr] = [yield* TestConsole.logLines, yield* TestConsole.errorLines]
+      const stdout = yield* TestConsole.logLines
+      const stderr = yield* TestConsole.errorLines
       return { exit, stdout: stdout.join("\n"), stderr: stderr.join("\n") }
     })
     const { exit, stderr, stdout } = yield* withEnvironment(environment, Effect.provide(run, TestConsole.layer)).pipe(

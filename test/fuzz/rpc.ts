@@ -171,7 +171,8 @@ const property = (live: LiveServer.LiveServer, serialization: Serialization) =>
     const messages = input.calls.map((call, i) => messageOf(serialization, call, i + 1))
     const payload = encodePayload(serialization, "Status", undefined)
     const last: FromClientEncoded = { _tag: "Request", id: lastId, tag: "Status", payload, headers: [] }
-    const [stream, frames] = [rarely(input.stream), rarely(input.frames)]
+    const stream = rarely(input.stream)
+    const frames = rarely(input.frames)
     const pieces = [...messages, last].map(encode)
     const bytes = stream.length === 0 ? pieces : [mutate(Buffer.concat(pieces), stream, pieces[0] ?? new Uint8Array())]
     const framed = Buffer.concat(bytes.map(RawSocket.webSocketFrame))

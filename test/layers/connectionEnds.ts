@@ -34,7 +34,8 @@ export interface End {
 
 export const endOf = (stream: Duplex): Effect.Effect<End, NotYet> =>
   Effect.sync(() => {
-    let [text, isClosed] = ["", false]
+    let text = ""
+    let isClosed = false
     stream.on("data", (data) => void (text += String(data))).on("error", () => {})
     stream.on("close", () => void (isClosed = true))
     return {

@@ -54,7 +54,10 @@ export const serving = Effect.fnUntraced(function*(
     HttpRouter.add(
       "GET",
       "/held",
-      Effect.suspend(() => (asked.held++, Effect.as(Deferred.await(gate), text("held"))))
+      Effect.suspend(() => {
+        asked.held++
+        return Effect.as(Deferred.await(gate), text("held"))
+      })
     ),
     ConnectionLimits.layer({ connections, node: "n1", drain: () => Effect.void })
   )

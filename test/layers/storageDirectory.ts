@@ -200,7 +200,8 @@ export const watchChanges = Effect.map(
         call.write(fd, bytes, offset, length, position, done)
       })
       replaceCall("rename", (from, to, done) => {
-        const [name, newName] = [Path.basename(String(from)), Path.basename(String(to))]
+        const name = Path.basename(String(from))
+        const newName = Path.basename(String(to))
         changes.push({ _tag: "Rename", name, to: newName })
         for (const [fd, known] of names) if (known === name) names.set(fd, newName)
         call.rename(from, to, done)

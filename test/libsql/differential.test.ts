@@ -125,7 +125,9 @@ const allShown = (statements: ReadonlyArray<Statement>) => (results: ReadonlyArr
   results.map((result, i) => shown(statements[i] as Statement, result))
 
 const simpleCall = (draw: () => Statement, wrap: (script: string) => string): Call<Statements> => {
-  const [one, several, script] = [draw(), [...some(draw), ...oneOf([], counted)], wrap(some(withoutValues).join(";\n"))]
+  const one = draw()
+  const several = [...some(draw), ...oneOf([], counted)]
+  const script = wrap(some(withoutValues).join(";\n"))
   const mode = oneOf("write", "deferred")
   return oneOf<Call<Statements>>(
     {
@@ -140,11 +142,13 @@ const simpleCall = (draw: () => Statement, wrap: (script: string) => string): Ca
 
 const transactionCall = (): Call<Client> => {
   const calls = some(() => simpleCall(statementOfTransaction, (script) => script))
-  const [mode, end] = [oneOf("write", "deferred"), oneOf<"commit" | "rollback">("commit", "commit", "rollback")]
+  const mode = oneOf("write", "deferred")
+  const end = oneOf<"commit" | "rollback">("commit", "commit", "rollback")
   return {
     name: ["transaction", calls.map(({ name }) => name), end],
     run: async (client) => {
-      const [open, results] = [await client.transaction(mode), [] as Array<unknown>]
+      const open = await client.transaction(mode)
+      const results = [] as Array<unknown>
       for (const call of calls) results.push(await attempt(call, open))
       return [results, await open[end]().catch((error) => error.code)]
     }
@@ -178,7 +182,8 @@ describeWith(["@libsql/client"], "@libsql/client", () => {
             Effect.sync((): Client => createClient({ url: address, intMode: "bigint" })),
             (client) => Effect.sync(() => client.close())
           )
-        const [titan, file] = [yield* open(`${url}/v1/sql/shop/`), yield* open(`file:${join(directory, "local.db")}`)]
+        const titan = yield* open(`${url}/v1/sql/shop/`)
+        const file = yield* open(`file:${join(directory, "local.db")}`)
         yield* Effect.promise(async () => {
           await Promise.all([titan.executeMultiple(schema), file.executeMultiple(schema)])
           for (let i = 0; i < 400; i++) {

@@ -53,21 +53,24 @@ for (const [title, program, needs] of libraries) {
 
       it.effect("reports violated constraints, and changes nothing", () =>
         Effect.gen(function*() {
-          const [{ follower, run }, before] = [yield* Application, yield* visits]
+          const { follower, run } = yield* Application
+          const before = yield* visits
           yield* run("constraints", yield* follower)
           assert.strictEqual(yield* visits, before)
         }))
 
       it.effect("loses no update of ten concurrent transactions at each server", () =>
         Effect.gen(function*() {
-          const [{ cluster, run }, before] = [yield* Application, yield* visits]
+          const { cluster, run } = yield* Application
+          const before = yield* visits
           yield* Effect.forEach(cluster.nodes, (node) => run("visits", node), { concurrency: "unbounded" })
           assert.strictEqual(yield* visits, before + 30)
         }))
 
       it.effect("continues a transaction at a follower when the leader is killed", () =>
         Effect.gen(function*() {
-          const [{ cluster, follower, restart, start }, before] = [yield* Application, yield* visits]
+          const { cluster, follower, restart, start } = yield* Application
+          const before = yield* visits
           const step = yield* start("failover", yield* follower)
           yield* step.paused
           const leader = yield* cluster.leader
@@ -81,7 +84,8 @@ for (const [title, program, needs] of libraries) {
       for (const isBack of [false, true]) {
         it.effect(`fails a whole transaction whose server is ${isBack ? "restarted" : "down"}, and works afterwards`, () =>
           Effect.gen(function*() {
-            const [{ cluster, restart, start }, before] = [yield* Application, yield* visits]
+            const { cluster, restart, start } = yield* Application
+            const before = yield* visits
             const leader = yield* cluster.leader
             const step = yield* start("failover", leader)
             yield* Effect.andThen(step.paused, leader.stop("SIGKILL"))

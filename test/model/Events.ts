@@ -87,7 +87,8 @@ export const renamed = (event: number, permutation: Permutation, renamePacket: (
   if (isDelivery(event)) return deliver(renamePacket(packetIn(event)), isLate(event))
   if (isChange(event)) {
     const pair = (event - changeFirst) % changesOfWish
-    const [node, other] = [Math.floor(pair / nodesMax), pair % nodesMax]
+    const node = Math.floor(pair / nodesMax)
+    const other = pair % nodesMax
     return event - pair + (permutation[node] ?? 0) * nodesMax + (permutation[other] ?? 0)
   }
   if (event < loseFirst || event >= readFirst) return event

@@ -100,7 +100,8 @@ export class History {
 
   /** Entries with the same index and term hold the same configuration. */
   private sawConfigurations(one: ServerFacts, other: ServerFacts): void {
-    const [log, otherLog] = [logAlong(one), logAlong(other)]
+    const log = logAlong(one)
+    const otherLog = logAlong(other)
     for (const { code, index } of one.along.slice(1)) {
       const isHeld = index > other.along[0].index && nibble(log, index - 1) === nibble(otherLog, index - 1)
       if (!isHeld) continue

@@ -32,7 +32,8 @@ export const seenInMembership = (
   commands: ReadonlyArray<Command>,
   see: See
 ): void => {
-  const [last, next] = [latestOf(alongLog(before)), latestOf(alongLog(after))]
+  const last = latestOf(alongLog(before))
+  const next = latestOf(alongLog(after))
   const node = numberOf(after.id)
   see(
     "a configuration is rolled back",

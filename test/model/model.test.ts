@@ -228,7 +228,8 @@ describe("the search", () => {
       disks: "waited for"
     })
     for (const bounds of [tiny, two, lost, { ...tiny, snapshots: 1, asks: 1, timeouts: 2 }]) {
-      const [folded, unfolded] = [explore(bounds), explore(bounds, { symmetry: false })]
+      const folded = explore(bounds)
+      const unfolded = explore(bounds, { symmetry: false })
       assert.deepStrictEqual([folded.violation, unfolded.violation], [undefined, undefined])
       assert.deepStrictEqual(reached(folded), reached(unfolded))
       assert.strictEqual(folded.depth, unfolded.depth)
@@ -242,7 +243,8 @@ describe("the search", () => {
   it("finds the same violation with and without symmetry", () => {
     const core = plantedBugs["a restart forgets the vote"]
     const bounds = custom({ crashes: 1, messages: 4 })
-    const [folded, unfolded] = [explore(bounds, core), explore(bounds, { ...core, symmetry: false })]
+    const folded = explore(bounds, core)
+    const unfolded = explore(bounds, { ...core, symmetry: false })
     assert.strictEqual(folded.violation?.property, unfolded.violation?.property)
     assert.strictEqual(folded.depth, unfolded.depth)
   })

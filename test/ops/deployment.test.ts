@@ -174,7 +174,8 @@ describe("ops/kubernetes/titan.yaml", () => {
 
   it.live("has pods that form one cluster under the names of their service", () =>
     Effect.gen(function*() {
-      const [set, service] = [find("StatefulSet"), find("Service")]
+      const set = find("StatefulSet")
+      const service = find("Service")
       const [container] = set?.spec.template.spec.containers ?? []
       assert.ok(set !== undefined && service !== undefined && container !== undefined)
       const servers = Array.from({ length: set.spec.replicas }, (_, i) => {

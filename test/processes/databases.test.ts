@@ -47,7 +47,8 @@ const makeShop = Effect.fnUntraced(function*(nodes: ReadonlyArray<LocalCluster.L
   const context = yield* Layer.build(Layer.provideMerge(KeyValueClient.KeyValueClient.layer, client))
   const shop = yield* Effect.provide(Database.named("shop"), context)
   const emails = yield* Effect.provide(JobQueue.make<number>({ name: "emails" }), context)
-  const [acknowledged, unknown] = [new Set<number>(), new Set<number>()]
+  const acknowledged = new Set<number>()
+  const unknown = new Set<number>()
   let sent = 0
   /** The table has no key, so that a repeated row would stay. */
   const create = shop.migrate("create table if not exists orders (id integer, filler default (randomblob(2000)))")

@@ -284,7 +284,8 @@ const install = (control: string, root: string): void => {
       setImmediate(lastOf<Done>(args), failure("EIO", "read"))
     },
     rename: (from: string, to: string, done: Done) => {
-      const [source, target] = [Path.resolve(from), Path.resolve(to)]
+      const source = Path.resolve(from)
+      const target = Path.resolve(to)
       if (!isWatched(target)) return real.rename(from, to, done)
       begin(() => changeNames("Rename", target, source, (made) => real.rename(from, to, made), done))
     },

@@ -42,7 +42,8 @@ const runAcross = async (stream: Stream, urls: ReadonlyArray<string>): Promise<v
 
 const startWithTls = Effect.gen(function*() {
   const root = yield* temporaryDirectory
-  const [{ line, token }, ca] = [Tokens.create("shop", "write"), authority().certificate]
+  const { line, token } = Tokens.create("shop", "write")
+  const ca = authority().certificate
   const file = (name: string, text: string): string => {
     writeFileSync(join(root, name), text, { mode: 0o600 })
     return join(root, name)
@@ -74,7 +75,8 @@ const outcomeOf = (code: string | undefined): Outcome =>
 /** Inserts `id` three times, in one request or in five. It goes on after errors. */
 const transact = async (id: number, urls: ReadonlyArray<string>): Promise<Outcome> => {
   const at = (i: number): string => shopAt(urls[(id + i) % urls.length] ?? "")
-  const [stream, statements] = [new Stream(at(0)), [insert(id), insert(id), insert(id)]]
+  const stream = new Stream(at(0))
+  const statements = [insert(id), insert(id), insert(id)]
   if (id % 2 === 0) {
     return outcomeOf(resultOf(await stream.send(transaction(statements))).step_errors.find(Boolean)?.code)
   }
@@ -109,7 +111,9 @@ const underLoad = async (urls: ReadonlyArray<string>, kill: () => Promise<unknow
 const killLeader = async (urls: ReadonlyArray<string>, leader: LocalCluster.LocalNode): Promise<void> => {
   const followers = urls.filter((url) => url !== leader.url)
   const open = (url = followers[0] ?? "") => new Stream(shopAt(url))
-  const [lost, unsure, surviving] = [open(leader.url), open(leader.url), open()]
+  const lost = open(leader.url)
+  const unsure = open(leader.url)
+  const surviving = open()
   await runAcross(open(), urls)
   await open().run("delete from t", "create table other (v)")
   await lost.run("begin")

@@ -46,7 +46,8 @@ const workshop = Effect.gen(function*() {
 const cuttable = Effect.gen(function*() {
   const port = yield* Titan.freePorts(1)
   const listen = `127.0.0.2:${port}`
-  const [proxied, direct] = [`http://127.0.0.1:${port}`, `http://${listen}`]
+  const proxied = `http://127.0.0.1:${port}`
+  const direct = `http://${listen}`
   const sockets = new Set<Socket>()
   const proxy = createServer((socket) => {
     const next = new Socket().connect(port, "127.0.0.2")

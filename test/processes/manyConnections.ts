@@ -118,7 +118,8 @@ export const run = Effect.fnUntraced(function*(cluster: LocalCluster.LocalCluste
   const idle = yield* connect((i) => i % 2 === 0 ? rpc : http, load.idle)
   const bytesPerIdle = (residentBytes(leader?.pid()) - bytesBefore) / load.idle
   const active = yield* connect(() => http, load.active)
-  const [counts, wrong] = [{ answered: 0 }, new Array<string>()]
+  const counts = { answered: 0 }
+  const wrong = new Array<string>()
   const stops = active.map((socket, name) => busy(socket, name, counts, wrong))
   yield* Effect.sleep(load.seconds * 1000)
   for (const stop of stops) stop()

@@ -58,7 +58,8 @@ export class MixedClients {
   /** Starts the clients. All their names begin with `prefix`. */
   static async start(release: Release, endpoints: ReadonlyArray<string>, prefix: string): Promise<MixedClients> {
     const options = { endpoints, deadlineMs: patienceMs }
-    const [old, current] = [await connectAs(release, options), Current.connect(options)]
+    const old = await connectAs(release, options)
+    const current = Current.connect(options)
     const clients = new MixedClients([old, current], release, prefix)
     const { revision } = await old.put(prefix, "")
     for (const [name, client] of Object.entries({ old, current })) {

@@ -54,11 +54,14 @@ export const make = Effect.fnUntraced(function*(endpoints: ReadonlyArray<string>
   const old = yield* connect(() => connectAs(withStatements, options))
   const current = yield* connect(async () => Current.connect(options))
   const shop = old.database("shop")
-  const [acknowledged, refusals] = [new Array<string>(), new Set<string>()]
+  const acknowledged = new Array<string>()
+  const refusals = new Set<string>()
   let sent = 0
   /** A write is applied once, or refused with the servers to upgrade. */
   const order = async (client: Current.TitanClient): Promise<void> => {
-    const [id, database, insert] = [`o${++sent}`, client.database("shop"), "insert into orders (id) values (?)"]
+    const id = `o${++sent}`
+    const database = client.database("shop")
+    const insert = "insert into orders (id) values (?)"
     const queue = client.queue<string>("emails")
     await database.transaction((tx) => Promise.all([tx.run(insert, [id]), tx.add(queue, id)])).then(
       () => acknowledged.push(id),

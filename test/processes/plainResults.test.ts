@@ -48,7 +48,8 @@ const actions: ReadonlyArray<(target: object, name: string, value: unknown) => u
 
 const drawCommand = (draws: Draws) => {
   const path = () => Array.from({ length: draws.below(3) }, () => draws.pick(names))
-  const [action, value] = [draws.below(actions.length), draws.below(values.length)]
+  const action = draws.below(actions.length)
+  const value = draws.below(values.length)
   return { action, value, target: path(), name: draws.pick(names), part: path() }
 }
 
@@ -62,7 +63,8 @@ const text = codec(Schema.String)
 
 /** Returns the reply to each command of a seed, and the snapshot after it. */
 const outputsOf = Effect.fnUntraced(function*({ make }: typeof PlainMachine, seed: number) {
-  const [draws, served] = [new Draws(seed), yield* Effect.provide(StateMachine, make(machine).layer)]
+  const draws = new Draws(seed)
+  const served = yield* Effect.provide(StateMachine, make(machine).layer)
   const outputs: Array<string> = []
   for (let index = 1; index <= 10; index++) {
     const replies = yield* served.apply([{ command: text.encode(JSON.stringify(drawCommand(draws))), index, term: 1 }])

@@ -53,7 +53,10 @@ const share = (clients: ReadonlyArray<QueueClient>) => {
       await Promise.all(clients.map((client, number) => add(client, `meet-${all}-${number}`)))
       await until("each worker has a job", () => arrived === all)
     },
-    close: () => (stopping.abort(), adding),
+    close: () => {
+      stopping.abort()
+      return adding
+    },
     verify: async () => {
       await until("all jobs have run", () => ran.length >= added.length)
       assert.sameMembers(ran, added)
@@ -94,7 +97,8 @@ const wakes = (worker: QueueClient, titan: TitanClient) => {
 
 /** Stores jobs of each state with a release. Returns a check that this version takes them over. */
 const storeJobs = async (old: TitanClient, titan: TitanClient) => {
-  const [before, after] = [old.queue<string, string>("stored"), titan.queue<string, string>("stored")]
+  const before = old.queue<string, string>("stored")
+  const after = titan.queue<string, string>("stored")
   const upgrade = new EventTarget()
   const ran: Array<string> = []
   void before.work(async (job) => {
@@ -131,7 +135,10 @@ const storeJobs = async (old: TitanClient, titan: TitanClient) => {
     upgrade.dispatchEvent(new Event("done"))
     await closing
     for (const id of ["delayed", "failed"]) await after.retry(id)
-    void after.work((job) => (ran.push(job), `new ${job}`))
+    void after.work((job) => {
+      ran.push(job)
+      return `new ${job}`
+    })
     const results = await Promise.all(ids.map((id) => after.result(id)))
     assert.deepStrictEqual(results, ids.map((id) => `${id === "completed" || id === "running" ? "old" : "new"} ${id}`))
     assert.deepStrictEqual(ran.slice(3, 5), ["urgent", "waiting"])
@@ -184,7 +191,8 @@ describeWith(["the git history"], "job queues in a rolling upgrade", () => {
     it.live(`from ${release.name} lose no job in programs that are the servers`, () =>
       Effect.gen(function*() {
         yield* build(release)
-        const [root, port] = [yield* Titan.directory, yield* Titan.freePorts(3)]
+        const root = yield* Titan.directory
+        const port = yield* Titan.freePorts(3)
         const urls = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
         const peers = Object.fromEntries(urls.map((url, i) => [`n${i}`, url]))
         const program = join(import.meta.dirname, "embeddedQueueProgram.ts")

@@ -62,7 +62,8 @@ describeWith(["the git history"], "a client of the release of level 3", () => {
 
   it.live("commits the random values, times and ids that its transactions have seen", () =>
     withClient(async (old) => {
-      const [shop, queue] = [old.database("shop"), old.queue<number>("emails")]
+      const shop = old.database("shop")
+      const queue = old.queue<number>("emails")
       const signUp = () =>
         shop.transaction(async (tx) => {
           const row = await tx.get("insert into t (v) values (random() % 1000000000) returning *")

@@ -21,7 +21,8 @@ describeWith(["the git history"], "a flow", () => {
       Effect.gen(function*() {
         const version = yield* Effect.promise(() => loadOne(release))
         const { cluster, queue, store } = yield* startQueues
-        const [parents, parts] = [yield* queue(), yield* queue({ name: queueName })]
+        const parents = yield* queue()
+        const parts = yield* queue({ name: queueName })
         const program = { client: cluster.client, draws: { pick: () => 0 } } as unknown as Program
         const making: (...given: Parameters<typeof jobQueue>) => Effect.Effect<Client, unknown, Scope.Scope> =
           version.JobQueue === undefined ? persistedQueue : jobQueue

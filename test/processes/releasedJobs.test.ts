@@ -51,7 +51,8 @@ describeWith(["the git history"], "a job of this version", () => {
       Effect.gen(function*() {
         const { JobQueue: Old = JobQueue, KeyValueClient } = yield* Effect.promise(() => loadOne(release))
         const { cluster, queue: open, store } = yield* startQueuesWith({ size: 1 })
-        const [queue, done] = [yield* open(), new Array<string>()]
+        const queue = yield* open()
+        const done = new Array<string>()
         const worker = yield* inBackground(queue.work((_, job) => job.waitFor("never")))
         yield* Effect.andThen(run(queue.add("waits", { id: "a" })), TestClock.adjust("1 second"))
         yield* run(Fiber.interrupt(worker))

@@ -114,7 +114,8 @@ describeWith(["the git history"], "three servers that are upgraded one by one", 
         yield* build(withoutLevels)
         const cluster = yield* VersionedCluster.make([withoutLevels, withoutLevels, withoutLevels])
         const { urls } = cluster
-        const [store, impatient] = [yield* storeOf(urls, 100_000), yield* storeOf(urls, 2000)]
+        const store = yield* storeOf(urls, 100_000)
+        const impatient = yield* storeOf(urls, 2000)
         yield* store.put("old", "1")
         const old = yield* store.put("old", "2")
         const writes = yield* load(urls)

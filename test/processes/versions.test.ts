@@ -42,11 +42,10 @@ describe("servers with two versions of the peer protocol", () => {
           ["serve", "--id", id, "--data-dir", join(root, id), ...peers],
           program === undefined ? {} : { program }
         )
-      const [n1, n2] = [yield* serve("n1"), yield* serve("n2", laterProgram(root))]
-      const [old, later] = [
-        `n1 speaks peer protocol ${current} and "n2" speaks ${current + 1}`,
-        `n2 speaks peer protocol ${current + 1} and "n1" speaks ${current}`
-      ]
+      const n1 = yield* serve("n1")
+      const n2 = yield* serve("n2", laterProgram(root))
+      const old = `n1 speaks peer protocol ${current} and "n2" speaks ${current + 1}`
+      const later = `n2 speaks peer protocol ${current + 1} and "n1" speaks ${current}`
       for (const server of [n1, n2]) {
         for (const words of [old, later]) yield* server.printed(new RegExp(words.replaceAll("\"", "\\\\?\"")))
       }

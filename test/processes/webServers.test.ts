@@ -18,7 +18,8 @@ const writerOf = (programs: ReadonlyArray<Effect.Success<ReturnType<typeof start
 
 it.live("three web servers are a cluster, and one finishes its work before it hands over and stops", () =>
   Effect.gen(function*() {
-    const [cwd, port] = [yield* directory, yield* freePorts(3)]
+    const cwd = yield* directory
+    const port = yield* freePorts(3)
     const all = yield* Effect.forEach([0, 1, 2], (i) => start([`w${i}`, String(port)], { cwd, program }))
     const writer = yield* writerOf(all)
     const visit = (i: number) =>

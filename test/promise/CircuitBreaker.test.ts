@@ -46,7 +46,14 @@ describe("titan.circuitBreaker", () => {
         settled(() =>
           new Promise<() => Promise<unknown>>((begun, refused) => {
             const call: Promise<unknown> = breaker
-              .execute(() => new Promise<void>((succeed) => begun(() => (succeed(), call))))
+              .execute(() =>
+                new Promise<void>((succeed) =>
+                  begun(() => {
+                    succeed()
+                    return call
+                  })
+                )
+              )
               .catch(refused)
           })
         )
@@ -137,7 +144,8 @@ describe("titan.circuitBreaker", () => {
     (moment) =>
       Effect.gen(function*() {
         const { store } = yield* start(1)
-        let [isSilent, runs] = [moment === "before", 0]
+        let isSilent = moment === "before"
+        let runs = 0
         const abort = makeController()
         const silence = Effect.andThen(Effect.sleep(100), Effect.callback<never>(() => abort.abort(timedOut)))
         const get = ((key: string) => isSilent ? silence : store.get(key)) as typeof store.get

@@ -83,7 +83,8 @@ describe("an error of a promise", () => {
 
   it("is copied for a second caller", () => {
     const shared = new NoLeader({ deadlineMs: 1, attempts: [] })
-    const [first, second] = [forCaller(shared), forCaller(shared)]
+    const first = forCaller(shared)
+    const second = forCaller(shared)
     assert.strictEqual(first, shared)
     assert.notStrictEqual(second, shared)
     assert.instanceOf(second, NoLeader)

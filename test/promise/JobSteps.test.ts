@@ -210,7 +210,10 @@ describe("a job that waits", () => {
 describe("the children of a running job", () => {
   it("are added once, in several steps, and leave nothing", async () => {
     const { jobs, leftKeys, seen, titan } = await start()
-    void titan.queue("parts").work((n) => (seen.push(n), 2 * n))
+    void titan.queue("parts").work((n) => {
+      seen.push(n)
+      return 2 * n
+    })
     void jobs.work(async (_, job) => {
       const first = await job.waitForChildren(
         "first",

@@ -94,7 +94,10 @@ describe("children that add children", () => {
     void jobs.work((
       level,
       job
-    ) => (seen.push(level), level < 40 && job.waitForChildren("all", [{ payload: level + 1 }])))
+    ) => {
+      seen.push(level)
+      return level < 40 && job.waitForChildren("all", [{ payload: level + 1 }])
+    })
     const text = await failure(jobs.run(1, { children: [{ payload: 2 }] }))
     assert.match(text, /after 1 attempt: .*a flow has at most 32 levels/)
     assert.strictEqual(Math.max(...seen as Array<number>), 32)

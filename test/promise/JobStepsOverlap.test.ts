@@ -30,7 +30,8 @@ describe("a race of steps", () => {
 
   it("keeps a winner that has ended in the same moment as its loser, while other jobs store steps", async () => {
     const { advance, jobs } = await start()
-    const [winners, together] = [new Map<string, Set<string>>(), new EventEmitter()]
+    const winners = new Map<string, Set<string>>()
+    const together = new EventEmitter()
     void jobs.work(async (_, job) => {
       const rivals = ["b", "a"].map((name) => job.step(name, () => once(together, "go").then(() => name)))
       winners.set(job.id, (winners.get(job.id) ?? new Set()).add(await Promise.race(rivals)))
@@ -118,7 +119,10 @@ describe("a step beside others", () => {
     const { advance, jobs, seen, titan } = await start()
     void jobs.work((ms, job) =>
       Promise.all([
-        job.step("slow", () => (seen.push(ms), titan.clock.sleep(job.attempt === 1 ? ms : 0))),
+        job.step("slow", () => {
+          seen.push(ms)
+          return titan.clock.sleep(job.attempt === 1 ? ms : 0)
+        }),
         job.step("flaky", () => job.attempt === 1 ? Promise.reject(new Error("no connection")) : 1)
       ]), { concurrency: 2 })
     await jobs.addMany([{ payload: 5000 }, { payload: 100_000 }])
@@ -142,7 +146,8 @@ describe("a step beside others", () => {
 
 describe("the work of a step", () => {
   it("has the asynchronous context of its caller", async () => {
-    const [{ advance, jobs, seen }, request] = [await start(), new AsyncLocalStorage<number>()]
+    const { advance, jobs, seen } = await start()
+    const request = new AsyncLocalStorage<number>()
     void jobs.work((n, job) => request.run(n, () => job.step("a", () => seen.push([n, request.getStore()]))), {
       concurrency: 2
     })

@@ -142,7 +142,8 @@ describe("a job queue with promises", () => {
     Effect.gen(function*() {
       const { cluster } = yield* start(1)
       const open = Effect.suspend(() => program(KeyValueClient.make(cluster.client)))
-      const [promises, other] = [yield* open, yield* open]
+      const promises = yield* open
+      const other = yield* open
       const jobs = JobPromises.make(promises)("jobs", { attempts: 1 })
       const ends: Array<() => void> = []
       void jobs.work(async (payload, job) => {
@@ -196,7 +197,8 @@ describe("a job queue with promises", () => {
   it.effect("refuses null as options", () =>
     Effect.gen(function*() {
       const { queue } = yield* startProgram
-      const [none, problem] = [null as never, "the options must be an object, but are null"]
+      const none = null as never
+      const problem = "the options must be an object, but are null"
       assert.throws(() => queue("a", none), problem)
       assert.include(String(yield* settled(() => queue("a").run(1, none))), `not applied: ${problem}`)
       assert.include(String(yield* settled(() => queue("a").work(() => 1, none))), `not applied: ${problem}`)

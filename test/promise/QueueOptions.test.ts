@@ -12,7 +12,10 @@ const collect = async <A>(items: AsyncIterable<A>): Promise<Array<A>> => {
 describe("debounce", () => {
   it("replaces a waiting job and restarts its delay, but keeps one that arrives during the run", async () => {
     const { advance, jobs, leftKeys, seen, titan } = await start()
-    void jobs.work((text) => (seen.push(text), titan.clock.sleep("5 seconds")))
+    void jobs.work((text) => {
+      seen.push(text)
+      return titan.clock.sleep("5 seconds")
+    })
     const add = (text: string, debounce = "a/b") => jobs.add(text, { debounce, delay: "10 seconds" })
     const first = await add("first")
     await advance("8 seconds")

@@ -141,7 +141,8 @@ describe("titan-raft/promise", () => {
       }
       assert.strictEqual(await endOf(AbortSignal.abort("enough")), "enough")
       const abort = new AbortController()
-      const [first, second] = [endOf(abort.signal), endOf()]
+      const first = endOf(abort.signal)
+      const second = endOf()
       await titan.get("a")
       abort.abort("later")
       assert.strictEqual(await first, "later")

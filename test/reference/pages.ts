@@ -71,7 +71,8 @@ const settingsTable = (settings: ReadonlyArray<Setting.Setting>): string =>
 
 /** Generates docs/reference/settings.md. */
 export const settingsPage = (): string => {
-  const [ofServers, ofDev] = [flagsOf("serve"), flagsOf("dev")]
+  const ofServers = flagsOf("serve")
+  const ofDev = flagsOf("dev")
   const everywhere = (setting: Setting.Setting) => setting.key === undefined
   // The order of the declarations depends on the order in which the process has loaded them.
   const all = Setting.all().toSorted((a, b) => a.name < b.name ? -1 : 1)
@@ -254,7 +255,9 @@ const section = (described: Described, serve: HelpDoc | undefined): string => {
 export const commandsPage = Effect.gen(function*() {
   const all = yield* describe([])
   const helpAt = (path: string) => all.find((one) => one.path.join(" ") === path)?.help
-  const [root, serve, get] = [helpAt(""), helpAt("serve"), helpAt("get")]
+  const root = helpAt("")
+  const serve = helpAt("serve")
+  const get = helpAt("get")
   const codes = [
     ...exitCodes,
     [

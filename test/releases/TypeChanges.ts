@@ -84,7 +84,8 @@ export class TypeChanges {
     if (old.flags & SymbolFlags.ValueModule) return this.modules(old, now, path)
     if (old.flags & SymbolFlags.Value) this.#symbols(old, now, { path, flow: "out" })
     if ((old.flags & SymbolFlags.Type) === 0) return
-    const [was, is] = [this.#checker.getDeclaredTypeOfSymbol(old), this.#checker.getDeclaredTypeOfSymbol(now)]
+    const was = this.#checker.getDeclaredTypeOfSymbol(old)
+    const is = this.#checker.getDeclaredTypeOfSymbol(now)
     for (const flow of ["in", "out"] as const) this.#types(was, is, { path, flow })
   }
 
@@ -178,7 +179,8 @@ export class TypeChanges {
       return checker.getTypeArguments(old).forEach((one, i) => this.#types(one, later[i], place))
     }
     if (this.#libraryOf(old) ?? this.#libraryOf(now)) return this.#leaves(old, now, place)
-    const [was, is] = [this.#fieldsOf(old), this.#fieldsOf(now)]
+    const was = this.#fieldsOf(old)
+    const is = this.#fieldsOf(now)
     for (const name of was.keys()) if (!is.has(name)) this.found.add(`${place.path}.${name} is gone`)
     for (const [name, field] of is) this.#field(was.get(name), field, inside(place, `.${name}`))
     const [oldIndex, newIndex] = [old, now].map((type) => checker.getIndexInfosOfType(type)[0]?.valueType)
@@ -208,7 +210,8 @@ export class TypeChanges {
     if (now === undefined) return
     const checker = this.#checker
     const flow = place.flow === "in" ? "out" : "in"
-    const [was, is] = [old.getParameters(), now.getParameters()]
+    const was = old.getParameters()
+    const is = now.getParameters()
     was.forEach((_, i) => {
       const at = { flow, path: `${place.path}(${is[i]?.name ?? i})` } as const
       if (i < is.length) this.#types(checker.getParameterType(old, i), checker.getParameterType(now, i), at)

@@ -35,7 +35,8 @@ export const compareTypes = (
   current: string,
   madeByTitan: ReadonlySet<string>
 ): ReadonlyArray<string> => {
-  const [old, now] = [modulesIn(released), modulesIn(current)]
+  const old = modulesIn(released)
+  const now = modulesIn(current)
   const cwd = mkdtempSync(join(tmpdir(), "titan-types-"))
   const config = join(cwd, "tsconfig.json")
   const compilerOptions = { rootDir: "/", typeRoots: [join(root, "node_modules/@types")], plugins: [] }

@@ -29,7 +29,8 @@ describe("scenarios", () => {
 
   it("the two scenarios of rule M1 differ only in that rule, and without it two entries are committed at one index", () => {
     const read = (name: string) => readFileSync(new URL(`m1-${name}.txt`, folder), "utf8")
-    const [barrier, removed] = [read("barrier"), read("barrier-removed")]
+    const barrier = read("barrier")
+    const removed = read("barrier-removed")
     const commandsOf = (text: string) =>
       text.split("\n").filter((line) => line.startsWith(">") && !line.startsWith("> break"))
     assert.deepEqual(commandsOf(barrier), commandsOf(removed))

@@ -4,7 +4,10 @@ import { bootTimeMs, make } from "../../src/services/BootTime.ts"
 
 /** A machine that started at 1,000 ms of its wall clock, and whose uptime has steps of `stepMs`. */
 const machine = (stepMs = 10) => {
-  let [monotonicMs, suspendedMs, wallAheadMs, reads] = [0, 0, 1000, 0]
+  let monotonicMs = 0
+  let suspendedMs = 0
+  let wallAheadMs = 1000
+  let reads = 0
   return {
     nowMs: make({
       monotonicMs: () => monotonicMs,
@@ -86,7 +89,9 @@ describe("the boot time", () => {
   })
 
   it.runIf(process.platform === "linux")("is the uptime of a Linux machine", () => {
-    const [beforeMs, nowMs, afterMs] = [os.uptime() * 1000, bootTimeMs(), os.uptime() * 1000]
+    const beforeMs = os.uptime() * 1000
+    const nowMs = bootTimeMs()
+    const afterMs = os.uptime() * 1000
     // Both are rounded down, by a second at most.
     assert.isAtLeast(nowMs, beforeMs - 1000)
     assert.isAtMost(nowMs, afterMs + 1000)

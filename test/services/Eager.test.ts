@@ -99,7 +99,8 @@ describe("a mailbox", () => {
 
   it.effect("handles nothing once it is closed or interrupted, not even waiting items", () =>
     Effect.gen(function*() {
-      const [closed, interrupted] = [yield* running(() => Effect.void), yield* running(() => Effect.void)]
+      const closed = yield* running(() => Effect.void)
+      const interrupted = yield* running(() => Effect.void)
       for (const { mailbox } of [closed, interrupted]) mailbox.offer(1)
       closed.mailbox.close()
       interrupted.fiber.interruptUnsafe()
@@ -111,7 +112,9 @@ describe("a mailbox", () => {
 describe("a loop", () => {
   it.effect("does not work in the AsyncLocalStorage of the caller that wakes it", () =>
     Effect.gen(function*() {
-      const [loop, storage, seen] = [new Eager.Loop(), new AsyncLocalStorage<string>(), [] as Array<unknown>]
+      const loop = new Eager.Loop()
+      const storage = new AsyncLocalStorage<string>()
+      const seen = [] as Array<unknown>
       yield* Effect.forkChild(loop.run(() => void seen.push(storage.getStore())), { startImmediately: true })
       storage.run("caller", () => loop.wake())
       assert.deepStrictEqual(seen, [undefined, undefined])

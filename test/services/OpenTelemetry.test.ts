@@ -13,7 +13,8 @@ import { freePorts } from "../processes/LocalCluster.ts"
 /** Registers an SDK until the scope closes. Returns the spans that have ended. */
 const register = Effect.fnUntraced(function*(config: Sdk.TracerConfig = {}, hasContexts = true) {
   const spans: Array<Sdk.ReadableSpan> = []
-  const [forceFlush, shutdown] = [async () => {}, async () => {}]
+  const forceFlush = async () => {}
+  const shutdown = async () => {}
   const keeping: Sdk.SpanProcessor = { onStart() {}, onEnd: (span) => void spans.push(span), forceFlush, shutdown }
   const spanProcessors = [keeping, ...config.spanProcessors ?? []]
   yield* Effect.addFinalizer(() => Effect.sync(() => [trace, context].forEach((api) => api.disable())))
@@ -69,7 +70,8 @@ describe("a program with an OpenTelemetry SDK", () => {
         "locked > titan.lock.wait",
         "locked > titan.lock.hold > work > titan.read"
       ])
-      const [command, write] = [find("counter/propose"), find("titan.write")]
+      const command = find("counter/propose")
+      const write = find("titan.write")
       assert.deepStrictEqual([command.kind, write.kind], [SpanKind.CLIENT, SpanKind.SERVER])
       assert.strictEqual(command.attributes["rpc.method"], "counter/propose")
       assert.strictEqual(command.instrumentationScope.name, "titan-raft")
@@ -130,7 +132,8 @@ describe("the tracer for OpenTelemetry", () => {
       assert.isUndefined(OpenTelemetry.registered())
       const { find } = yield* register({}, false)
       const ids = { traceId: "ab".repeat(16), spanId: "cd".repeat(8) }
-      const [parent, attributes] = [Tracer.externalSpan(ids), { a: 1 }]
+      const parent = Tracer.externalSpan(ids)
+      const attributes = { a: 1 }
       const options = { parent, kind: "consumer", links: [{ span: parent, attributes }] } as const
       const span = yield* Effect.withTracer(
         Effect.makeSpan("job", options),

@@ -14,7 +14,8 @@ import * as StateMachine from "../../src/services/StateMachine.ts"
 import { randomBelow } from "../domain/Given.ts"
 import { type Cluster, during, equalLogs, leaderOf, others, settled } from "./cluster.ts"
 
-const [encoder, decoder] = [new TextEncoder(), new TextDecoder()]
+const encoder = new TextEncoder()
+const decoder = new TextDecoder()
 
 /** The state: the commands that were executed, and the calls of `onLevel`. */
 interface State {

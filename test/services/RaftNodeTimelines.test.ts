@@ -184,7 +184,8 @@ describe("the timeline of a cluster", () => {
       const cluster = yield* TestCluster.make({ size: 3, stateMachine: KeyValueStore.layer, seed: 1, numbering })
       yield* succeeded(KeyValueClient.make(cluster.client).timeline)
       const node = cluster.node(yield* leaderOf(cluster))
-      const [old, present] = [7, yield* succeeded(node.openSession)]
+      const old = 7
+      const present = yield* succeeded(node.openSession)
       const { lastLogIndex } = yield* node.status
       const { Answer: answer, Command: command, Query: query, Result: result } = Protocol
       const codec = codecs({ command, result, query, answer }).command

@@ -79,7 +79,8 @@ describe("a snapshot of a machine from StateMachine.make", () => {
       Effect.gen(function*() {
         const machine = yield* started(tallies)
         yield* machine.addAll(before)
-        const [state, content] = [yield* machine.state, yield* machine.content]
+        const state = yield* machine.state
+        const content = yield* machine.content
         const snapshot = yield* machine.snapshot
         yield* machine.addAll(after)
         const written = yield* Stream.mkUint8Array(snapshot)
@@ -133,7 +134,8 @@ describe("restoring", () => {
 
   it.effect("works in both directions between versions that differ in an optional field", () =>
     Effect.gen(function*() {
-      const [old, recent] = [yield* started(tallies), yield* started(later)]
+      const old = yield* started(tallies)
+      const recent = yield* started(later)
       yield* old.addAll([{ name: "a", add: 1 }])
       yield* recent.addAll([{ name: "b", add: 2 }])
       const written = yield* recent.content

@@ -64,7 +64,9 @@ describe("a team", () => {
         const message = Effect.map(Effect.flip(Stream.runDrain(node.subscribe(empty))), (error) => error.message)
         return Effect.tap(start(message), () => TestClock.adjust(1))
       }
-      const [first, second, third] = [yield* watch("shop"), yield* watch("shop"), yield* watch("shop")]
+      const first = yield* watch("shop")
+      const second = yield* watch("shop")
+      const third = yield* watch("shop")
       const other = yield* watch("pay")
       assert.deepStrictEqual([first, second, third, other].map((one) => !one.pollUnsafe()), [true, true, false, true])
       assert.include(yield* Fiber.join(third), "this token already has 2 subscriptions")

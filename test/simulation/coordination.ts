@@ -116,7 +116,8 @@ class Run {
     const consistency = mode === "stale" ? "linearizable" : mode
     const id = this.witness.next()
     if (request._tag === "Command") this.witness.commands.set(id, request.command)
-    const [call, since] = [this.#nowNs(), this.witness.now]
+    const call = this.#nowNs()
+    const since = this.witness.now
     const ended = this.calls.begin(client.number, call, () => describe(request))
     const asked = client.ask((asked: RequestTarget): Effect.Effect<StoreAnswer | StoreResult, RequestFailure> => {
       const store = Protocol.store.on({ ...asked, propose: (command) => asked.propose(tagged(id, command)) })

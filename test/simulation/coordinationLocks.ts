@@ -61,8 +61,11 @@ export class Locks {
 
   /** Returns a program that waits for the lock, works for a while and ends. */
   program(asked: RequestTarget, draws: Draws): Effect.Effect<void> {
-    const [workMs, endMs, ttl] = [draws.between(1, 8000), draws.below(50), draws.pick([300, 600, 1000])]
-    const [rate, patienceMs] = [draws.pick(rates), draws.between(100, 20_000)]
+    const workMs = draws.between(1, 8000)
+    const endMs = draws.below(50)
+    const ttl = draws.pick([300, 600, 1000])
+    const rate = draws.pick(rates)
+    const patienceMs = draws.between(100, 20_000)
     const witness = this.#witness
     const tenures = this.#tenures
     return Effect.gen(function*() {
@@ -96,7 +99,8 @@ export class Locks {
   #isFair({ lease, since, to }: Tenure): boolean {
     const expiry = this.#witness.expiries.get(lease)
     if (expiry === undefined) return true
-    const [first, last] = [since.servers.get(expiry.clock), to?.servers.get(expiry.clock)]
+    const first = since.servers.get(expiry.clock)
+    const last = to?.servers.get(expiry.clock)
     if (first === undefined || last === undefined || to === undefined) return false
     return last - first <= (to.ms - since.ms) * serverRateMax + 1
   }

@@ -111,7 +111,8 @@ export class Witness {
 
   #onApplied(applied: Applied): void {
     this.#log.set(applied.index, applied)
-    const [command, expiry] = [this.commands.get(applied.id), this.#revocations.get(applied.id)]
+    const command = this.commands.get(applied.id)
+    const expiry = this.#revocations.get(applied.id)
     if (command?._tag !== "RevokeLease" || expiry === undefined || this.expiries.has(command.lease)) return
     this.expiries.set(command.lease, expiry)
   }

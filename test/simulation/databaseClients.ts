@@ -56,7 +56,8 @@ const runStep = Effect.fnUntraced(function*({ coverage }: Clients, tx: Transacti
 
 const runProgram = Effect.fnUntraced(function*(clients: Clients, { program }: Write, tx: Transaction) {
   const running = program()
-  let [next, hasWritten] = [running.next({}), false]
+  let next = running.next({})
+  let hasWritten = false
   while (next.done !== true) {
     const step = next.value
     const row: Row = yield* runStep(clients, tx, step)
@@ -102,7 +103,8 @@ export const perform = Effect.fnUntraced(function*(clients: Clients, write: Writ
 export const performAtLevel3 = Effect.fnUntraced(function*(clients: Clients, write: Write) {
   const access = Access.make(clients.client, "shop")
   const circumstances = yield* access.circumstances
-  const [steps, part] = [new Array<Messages.Statement>(), new StorePart()]
+  const steps = new Array<Messages.Statement>()
+  const part = new StorePart()
   const encoded = ({ sql, values }: Statement) => toStatement(sql, values) as Messages.Statement
   const failure = (outcome: Messages.Outcome | undefined) =>
     outcome?._tag === "StoreRefused"

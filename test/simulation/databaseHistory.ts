@@ -94,7 +94,8 @@ const countEntries = (coverage: Coverage, log: ReadonlyArray<Applied>): void => 
   let partTerm: number | undefined
   let isAfterRefusal = false
   for (const { committed: { command: named, term }, reply } of log) {
-    const [command, outcome] = [commandOf(named), outcomeOf(reply)]
+    const command = commandOf(named)
+    const outcome = outcomeOf(reply)
     if (command?._tag !== "Pages") continue
     const { end } = parts.decode(command.part)
     const hasStorePart = storeCommandOf(NamedRequests.decode(named).request) !== undefined
@@ -187,7 +188,8 @@ export class DatabaseHistory {
     const events: Array<Event> = []
     let opener: Write | undefined
     const all = log.flatMap(({ committed: { command, index }, ns, reply }) => {
-      const [writes = [], outcomes] = [this.writeOf(command), outcomesOf(reply)]
+      const writes = this.writeOf(command) ?? []
+      const outcomes = outcomesOf(reply)
       if (writes !== "forged") return writes.map((write, i) => ({ write, told: outcomes[i], index, ns }))
       if (outcomes[0] !== undefined) findings.push(`Forgery: entry ${index} has pages from a client`)
       return []
@@ -213,7 +215,8 @@ export class DatabaseHistory {
   }
 
   #endFindings(log: ReadonlyArray<Applied>): ReadonlyArray<string> {
-    const [plain, { contents, ns = 0 } = {}] = [new Plain(), this.last]
+    const plain = new Plain()
+    const { contents, ns = 0 } = this.last ?? {}
     const { states } = this.#replay(plain, log.filter((one) => one.ns < ns), [])
     const rows = [allEvents, reads[0]].map((sql) => states.size === 0 ? undefined : plain.get(sql))
     const real = [...rows, Object.fromEntries(plain.keys)]
@@ -230,13 +233,16 @@ export class DatabaseHistory {
   }
 
   findings(): ReadonlyArray<string> {
-    const [plain, findings, seen] = [new Plain(), [...this.problems], new Array<Seen>()]
+    const plain = new Plain()
+    const findings = [...this.problems]
+    const seen = new Array<Seen>()
     const log = [...this.#applied].toSorted(([a], [b]) => a - b).map(([, one]) => one)
     countEntries(this.coverage, log)
     const { events, results, states } = this.#replay(plain, log, findings)
     for (const { outcome, write, ...span } of this.writes) {
       if (outcome._tag === "Unknown" || write.kind === "store" || write === setUp) continue
-      const [told, real] = [outcome._tag === "Done" ? outcome.value : undefined, results.get(write)]
+      const told = outcome._tag === "Done" ? outcome.value : undefined
+      const real = results.get(write)
       if ((told === undefined) !== (real === undefined)) {
         findings.push(`Exactly once: the client of ${write.tag} got ${text(told)}, and the log has ${text(real)}`)
       } else if (write.kind !== "migration" && !isDeepStrictEqual(told, real?.row)) {

@@ -141,14 +141,18 @@ const drawBetween = (draws: Draws, tag: string, isBurst: boolean): ReadonlyArray
 /** Returns writes that one client sends in the same tick. */
 export const drawGroup = (draws: Draws, tag: string): ReadonlyArray<Write> =>
   Array.from({ length: draws.between(2, 4) }, (_, i) => {
-    const [own, amount, conflict] = [`${tag}.${i}`, draws.between(1, 25), draws.pick(["", "or rollback"])]
+    const own = `${tag}.${i}`
+    const amount = draws.between(1, 25)
+    const conflict = draws.pick(["", "or rollback"])
     const transfer = [add(amount, draws.between(1, 3), conflict), add(-amount, draws.between(1, 3), conflict)]
     const rest = draws.happens(0.3) ? noting(own, draws.below(4000)) : transfer
     return { tag: own, kind: "member", program: inOrder({ ...insert(own), takes: "rowid" }, ...rest) }
   })
 
 export const drawWrite = (draws: Draws, tag: string, isBurst: boolean): Write => {
-  const [from, to, amount] = [draws.between(1, 3), draws.between(1, 3), draws.between(1, 25)]
+  const from = draws.between(1, 3)
+  const to = draws.between(1, 3)
+  const amount = draws.between(1, 25)
   const between = drawBetween(draws, tag, isBurst)
   const transfer = { tag, from, to, amount, between }
   const conflict = draws.pick(["", "or rollback"])
@@ -196,7 +200,8 @@ export class Plain {
 
   /** Returns the result of a program, or `undefined` if it is refused. */
   run(program: Program, isKept: boolean): Row | undefined {
-    const [running, keys] = [program(), new Map(this.keys)]
+    const running = program()
+    const keys = new Map(this.keys)
     this.#database.exec("begin")
     try {
       let next = running.next({})

@@ -24,7 +24,8 @@ await Effect.runPromise(loadStatements)
 /** Ends parts after a few pages, so that small writes are large. Call the result to undo it. */
 export const shrinkParts = (pagesMax: number): () => void => {
   const { prototype } = PartWriter
-  const [original, { add, take }] = [Object.getOwnPropertyDescriptors(prototype), prototype]
+  const original = Object.getOwnPropertyDescriptors(prototype)
+  const { add, take } = prototype
   const pages = new WeakMap<PartWriter, number>()
   prototype.add = function(...given) {
     pages.set(this, (pages.get(this) ?? 0) + 1)

@@ -36,7 +36,8 @@ describe("simulated clusters with a database", { tags: "long/seeds", timeout: 60
   it("repeat exactly for the same seed", () => {
     const plan = Swarm.plan(20, deposing)
     const run = () => withDatabases((clients) => Run.run(plan, clients, { trace: true }))
-    const [one, other] = [run(), run()]
+    const one = run()
+    const other = run()
     assert.isNotEmpty(one.history)
     assert.deepEqual([one.history, one.trace], [other.history, other.trace])
   })

@@ -95,7 +95,9 @@ class Requests {
   }
 
   #clientsOf(target: Access.Client, write?: Sent): Clients {
-    const [noting, callNs, { coverage, reads: all }] = [this.#noting(write), this.#nowNs(), this.history]
+    const noting = this.#noting(write)
+    const callNs = this.#nowNs()
+    const { coverage, reads: all } = this.history
     const { lane } = target
     const client: Access.Client = {
       ...target,
@@ -104,7 +106,8 @@ class Requests {
       status: Effect.succeed([]),
       seeds: (length) => Uint8Array.from({ length }, () => this.#seeds.below(256))
     }
-    const [shop, store] = [Database.make(client, "shop"), KeyValueClient.make(client as RaftClient["Service"])]
+    const shop = Database.make(client, "shop")
+    const store = KeyValueClient.make(client as RaftClient["Service"])
     const onRead = (row: Row): void => void all.push({ row, isStale: false, callNs, returnNs: this.#nowNs() })
     return { client, shop, store, coverage, onRead }
   }
@@ -202,7 +205,8 @@ class Requests {
       return outcome
     }
     if (kind === "twice") {
-      const [way, pauseMs] = [draws.pick(["batch", "transaction", "begun"]), draws.pick([0, 0, 20])]
+      const way = draws.pick(["batch", "transaction", "begun"])
+      const pauseMs = draws.pick([0, 0, 20])
       const outcome = yield* this.#ask(client, (clients) => readTwice(clients, way, pauseMs))
       if (outcome._tag !== "Done") return outcome
       coverage.readOnly++
@@ -210,7 +214,9 @@ class Requests {
       if (!isDeepStrictEqual(first, second)) problems.push(`Serializability: one read ${JSON.stringify(outcome.value)}`)
       return outcome
     }
-    const [callNs, consistency, sql] = [this.#nowNs(), drawMode(draws), draws.pick(reads)]
+    const callNs = this.#nowNs()
+    const consistency = drawMode(draws)
+    const sql = draws.pick(reads)
     const outcome = yield* this.#ask(client, ({ shop }) => shop.get(sql, [], { consistency }))
     if (outcome._tag === "Done") {
       const isStale = consistency === "stale"
@@ -231,7 +237,8 @@ class Requests {
 
   /** Only a command that could commit needs an entry. The others are those of no write. */
   readonly needsNoEntry = (named: Uint8Array): boolean => {
-    const [command, write] = [commandOf(named), this.history.writeOf(named)]
+    const command = commandOf(named)
+    const write = this.history.writeOf(named)
     if (write === undefined || write === "forged") return true
     return command?._tag === "Run" && (command.holdMs !== undefined || command.work.length === 0)
   }
@@ -245,7 +252,8 @@ class Requests {
     })
     const get = (sql: string) => Effect.orElseSucceed(clients.shop.get(sql), () => undefined)
     const entries = yield* Stream.runCollect(clients.store.scan(""))
-    const [state, keys] = [yield* get(reads[0]), Object.fromEntries(entries.map((one) => [one.key, one.text()]))]
+    const state = yield* get(reads[0])
+    const keys = Object.fromEntries(entries.map((one) => [one.key, one.text()]))
     const last = [yield* get(allEvents), state, keys]
     this.history.last = { contents: last, ns: this.#nowNs() }
     if (Number(state?.["n"]) > 0) yield* this.#watch(clients, 1, Number(state?.["n"]), true)
@@ -256,7 +264,8 @@ class Requests {
 const sessionOf = (requests: Requests): Omit<Session, "stateMachine"> => {
   const { history, needsNoEntry } = requests
   const counts = { done: 0, notApplied: 0, unknown: 0 }
-  let [open, quietMs] = [0, 0]
+  let open = 0
+  let quietMs = 0
   return {
     needsNoEntry,
     // The check of the recovery allows no time for transactions that keep the turn for a second.
@@ -287,7 +296,8 @@ export const withDatabases = <A>(use: (workload: Workload, coverage: Coverage) =
   let end = (): void => {}
   const start: Workload["start"] = ({ draws, nowNs }) => {
     end()
-    const [directory, files] = [Fs.mkdtempSync(join(tmpdir(), "titan-simulation-")), Scope.makeUnsafe()]
+    const directory = Fs.mkdtempSync(join(tmpdir(), "titan-simulation-"))
+    const files = Scope.makeUnsafe()
     const restoreParts = shrinkParts(draws.pick([1, 3, 3, 256]))
     end = () => {
       restoreParts()

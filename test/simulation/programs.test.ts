@@ -33,7 +33,8 @@ describe("programs on a simulated cluster", () => {
   }
 
   it("do exactly the same for the same seed", () => {
-    const [one, other] = [Programs.runSeed(3, {}, true), Programs.runSeed(3, {}, true)]
+    const one = Programs.runSeed(3, {}, true)
+    const other = Programs.runSeed(3, {}, true)
     assert.isAbove(one.trace.length, 20)
     assert.deepStrictEqual(one, other)
   })

@@ -61,7 +61,8 @@ describe("a run", () => {
 
   for (const seed of [2, 3, 42]) {
     it(`is exactly the same for the same seed: ${seed}`, { tags: seed === 42 ? "slow" : "long/seeds" }, () => {
-      const [one, other] = [traced(seed), traced(seed)]
+      const one = traced(seed)
+      const other = traced(seed)
       assert.isAbove(one.trace.length, 500)
       assert.deepEqual(one.trace, other.trace)
       assert.strictEqual(one.history, other.history)
@@ -71,15 +72,14 @@ describe("a run", () => {
 
   it("differs for another seed, even with the same plan", () => {
     const plan = Swarm.plan(3)
-    const [one, other] = [
-      Run.run(plan, workload, { trace: true }),
-      Run.run({ ...plan, seed: 4 }, workload, { trace: true })
-    ]
+    const one = Run.run(plan, workload, { trace: true })
+    const other = Run.run({ ...plan, seed: 4 }, workload, { trace: true })
     assert.notDeepEqual(one.trace, other.trace)
   })
 
   it("is the same with and without a trace", () => {
-    const [plain, other] = [Run.run(Swarm.plan(3), workload), traced(3)]
+    const plain = Run.run(Swarm.plan(3), workload)
+    const other = traced(3)
     assert.deepEqual([plain.counts, plain.history], [other.counts, other.history])
   })
 })

@@ -13,7 +13,8 @@ import { type InMemoryOptions, type LogLine, serveInMemory, type TitanInMemory }
 import { drizzle } from "../../src/promise/sql/Drizzle.ts"
 import { TitanDialect } from "../../src/promise/sql/Kysely.ts"
 
-const [hourMs, dayMs] = [3_600_000, 86_400_000]
+const hourMs = 3_600_000
+const dayMs = 86_400_000
 
 const databases = { shop: { migrations: { "1": "create table orders (item text)" } } }
 
@@ -43,7 +44,8 @@ const untilStill = async ({ clock }: TitanInMemory): Promise<void> => {
 
 /** Starts a worker that collects its jobs. */
 const collecting = (titan: TitanInMemory) => {
-  const [queue, done] = [titan.queue<string>("mails"), [] as Array<string>]
+  const queue = titan.queue<string>("mails")
+  const done = [] as Array<string>
   void queue.work((to) => done.push(to))
   return { queue, done }
 }
@@ -80,7 +82,8 @@ describe("a cluster in memory", { concurrent: false }, () => {
 
   it("has databases, also for Kysely and Drizzle", { tags: "slow" }, async () => {
     await using titan = await serveInMemory({ databases })
-    const [shop, { done, queue }] = [titan.database("shop"), collecting(titan)]
+    const shop = titan.database("shop")
+    const { done, queue } = collecting(titan)
     const kysely = new Kysely<{ orders: { item: string } }>({ dialect: new TitanDialect({ database: shop }) })
     await kysely.transaction().execute((tx) => tx.insertInto("orders").values({ item: "tea" }).execute())
     await titan.servers.crash(await titan.servers.leader())
@@ -95,7 +98,8 @@ describe("a cluster in memory", { concurrent: false }, () => {
 
   it("runs a month with a worker, a held lock and a nightly job", { tags: "slow" }, async () => {
     await using titan = await serveInMemory()
-    const [{ done, queue }, nights] = [collecting(titan), [] as Array<number>]
+    const { done, queue } = collecting(titan)
+    const nights = [] as Array<number>
     const holder = vi.fn(untilAborted)
     void titan.lock("leader", holder)
     void titan.cron.run("report", "0 3 * * *", ({ at }) => nights.push(at.getTime()))
@@ -133,7 +137,8 @@ describe("a cluster in memory", { concurrent: false }, () => {
   it("waits for jobs that use files, threads, Titan and the program's own server", { tags: "slow" }, async () => {
     await using titan = await serveInMemory()
     await using server = await listening(async (_, response) => response.end(`${await titan.nextId("visits")}`))
-    const [queue, done] = [titan.queue("visits"), [] as Array<[string, number]>]
+    const queue = titan.queue("visits")
+    const done = [] as Array<[string, number]>
     void queue.work(async (_, job) => {
       const beganMs = titan.clock.now()
       await readFile(import.meta.filename)
@@ -179,9 +184,13 @@ describe("a cluster in memory", { concurrent: false }, () => {
 
   it("gives the job and the lock of a killed program to another one after their ttl", async () => {
     await using titan = await serveInMemory()
-    const [program, began] = [titan.connect(), new AbortController()]
+    const program = titan.connect()
+    const began = new AbortController()
     await program.acquire("report", { ttl: "20s" })
-    void program.queue("mails").work((_, job) => (began.abort(), untilAborted(job).then(() => null)))
+    void program.queue("mails").work((_, job) => {
+      began.abort()
+      return untilAborted(job).then(() => null)
+    })
     await Promise.all([untilAborted(began), titan.queue("mails").add("ada")])
     const { done } = collecting(titan)
     program.kill()
@@ -194,7 +203,8 @@ describe("a cluster in memory", { concurrent: false }, () => {
 
   it("lets a closing program finish its job, and closes the others at the end", async () => {
     const titan = await serveInMemory()
-    const [program, other] = [titan.connect(), titan.connect()]
+    const program = titan.connect()
+    const other = titan.connect()
     void program.queue("mails").work(() => titan.clock.sleep("5 minutes").then(() => "sent"))
     const { id } = await titan.queue("mails").add("ada", { keep: "1 day" })
     await titan.clock.advance("1s")
@@ -296,7 +306,8 @@ describe.each(fakes)(
     it("moves them with tick", async () => {
       enable()
       await using titan = await serveInMemory({ tick })
-      const [queue, hours] = [titan.queue("mails"), [] as Array<number>]
+      const queue = titan.queue("mails")
+      const hours = [] as Array<number>
       void queue.work(async () => {
         await new Promise((resolve) => setTimeout(resolve, 5000))
         hours.push(Math.floor((titan.clock.now() - dayMs) / 600_000) / 6)

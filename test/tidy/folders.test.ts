@@ -9,7 +9,8 @@ import { assertNone, importsWithin, reaches, sources } from "./tree.ts"
  * Returns the file or folder that holds `file`, in the deepest folder that also holds `other`.
  */
 const partOf = (file: string, other: string): string => {
-  const [names, otherNames] = [file.split("/"), other.split("/")]
+  const names = file.split("/")
+  const otherNames = other.split("/")
   return names.slice(0, names.findIndex((name, i) => name !== otherNames[i]) + 1).join("/")
 }
 

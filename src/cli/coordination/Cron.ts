@@ -227,7 +227,8 @@ export const command = Command.make("cron", {
   ...Client.flags
 }, (flags) =>
   Effect.gen(function*() {
-    const [name, schedule] = [Option.getOrUndefined(flags.name), Option.getOrUndefined(flags.schedule)]
+    const name = Option.getOrUndefined(flags.name)
+    const schedule = Option.getOrUndefined(flags.schedule)
     const [which, ...others] = (["delete", "start", "pause", "resume"] as const).filter((one) => flags[one])
     if (others.length > 0) return yield* usageError(`--${which} and --${others.join(" and --")}: give only one of them`)
     if (name === undefined) return yield* which ? usageError(`--${which}: name the job to ${which}`) : list(flags)

@@ -47,7 +47,8 @@ export const formatRecord = ({ atMs, periodMs }: Call): string => (atMs / period
 
 /** Returns whether the recorded run belongs to the same period as this call. */
 export const isSamePeriod = (record: string, { atMs, periodMs }: Call): boolean => {
-  const [ran, called] = [Number(record), atMs / periodMs]
+  const ran = Number(record)
+  const called = atMs / periodMs
   return record.includes(".") ? Math.abs(called - ran) < 0.5 : ran === Math.floor(called)
 }
 
@@ -64,7 +65,8 @@ const canPass = (error: RequestError | RevisionMismatch): boolean => isPassing(e
  */
 const record = Effect.fnUntraced(function*(held: Held, call: Call, found: Option.Option<Value>) {
   const store = yield* KeyValueClient
-  const [key, value] = [runKey(held), formatRecord(call)]
+  const key = runKey(held)
+  const value = formatRecord(call)
   const ifRevision = Option.match(found, { onNone: () => 0, onSome: ({ revision }) => revision })
   const patience = new Patience(held.name, Infinity, yield* Clock.Clock)
   yield* held.store.put(key, value).pipe(

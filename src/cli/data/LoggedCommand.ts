@@ -113,8 +113,11 @@ const partJson = (value: unknown): unknown => {
   return typeof value === "object" && value !== null ? toJson(value) : value
 }
 
-/** A line shows so many statements of a command, and so many values of each. */
-const [statementsMax, valuesMax, sqlLengthMax] = [5, 10, 200]
+/** A line shows so many statements of a command. */
+const statementsMax = 5
+/** A line shows so many values of a statement. */
+const valuesMax = 10
+const sqlLengthMax = 200
 
 const firstOf = <A>(all: ReadonlyArray<A>, max: number, textOf: (one: A, i: number) => string): Array<string> => [
   ...all.slice(0, max).map(textOf),
@@ -165,7 +168,8 @@ const describeSql = (
 ): Described => {
   const start = `database ${JSON.stringify(database)}:`
   const joint = store === undefined ? undefined : describeStore(store)
-  const [withJson, withText] = [joint && { store: joint.json }, joint === undefined ? "" : ` with ${joint.text}`]
+  const withJson = joint && { store: joint.json }
+  const withText = joint === undefined ? "" : ` with ${joint.text}`
   if (command._tag === "Pages") {
     const { json, text } = describePart(command.part)
     return { json: { _tag: command._tag, database, ...json, ...withJson }, text: `${start} ${text}${withText}` }
@@ -211,7 +215,8 @@ const describeNamed = (bytes: Uint8Array): Described => {
 const describeStore = (given: Uint8Array): Described => {
   const { bytes, scope } = unwrap(given)
   const command = isNew(bytes) ? codecs.command.decode(bytes) : Protocol.decodeCommand(bytes)
-  const [json, text] = [toJson(command), commandText(command)]
+  const json = toJson(command)
+  const text = commandText(command)
   return scope === undefined
     ? { json, text }
     : { json: { ...json, token: scope.owner }, text: `${text} for token ${JSON.stringify(scope.owner)}` }

@@ -71,7 +71,8 @@ export const shared = optional(keys.filter((key) => !ofOne.has(key)))
 /** Returns the command-line flags for these values. */
 export const toArguments = (values: Values): ReadonlyArray<string> =>
   keys.flatMap((key) => {
-    const [{ flag }, value] = [describe(key), values[key]]
+    const { flag } = describe(key)
+    const value = values[key]
     if (value === undefined) return []
     if (typeof value === "boolean") return [value ? `--${flag}` : `--no-${flag}`]
     return [value].flat().flatMap((one) => [`--${flag}`, String(one)])

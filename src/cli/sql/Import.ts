@@ -193,7 +193,9 @@ export class Import {
       yield* this.#checkSizes()
       yield* Effect.forkScoped(Effect.forever(Effect.delay(progress, progressMs)))
       yield* this.#change(drops)
-      const [tables, rows, { name }] = [this.#source.ofType("table").length, this.#rows, this.#database]
+      const tables = this.#source.ofType("table").length
+      const rows = this.#rows
+      const { name } = this.#database
       return {
         json: { database: name, file: this.#file, tables, rows },
         text: `imported ${counted(tables, "table")} with ${counted(rows, "row")} into database ${name}`

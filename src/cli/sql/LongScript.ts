@@ -7,7 +7,8 @@ import type { Result } from "../../layers/sql/Database.ts"
 import { encodeWork, type Statement, type StatementResult, type Version } from "../../layers/sql/model/Messages.ts"
 
 /** A request ends at this size or number of statements. */
-const [requestBytes, requestStatements] = [256 << 10, 5000]
+const requestBytes = 256 << 10
+const requestStatements = 5000
 
 /** Other writes wait so many milliseconds for the next request. */
 const holdMs = 5000
@@ -21,7 +22,8 @@ export const toRequests = (statements: ReadonlyArray<Statement>): Requests => {
   const requests: Array<Array<Statement>> = []
   let bytes = 0
   for (const statement of statements) {
-    const [last, size] = [requests.at(-1), Buffer.byteLength(statement.sql)]
+    const last = requests.at(-1)
+    const size = Buffer.byteLength(statement.sql)
     const hasRoom = last !== undefined && last.length < requestStatements && bytes + size <= requestBytes
     if (hasRoom) last.push(statement)
     else requests.push([statement])

@@ -48,7 +48,8 @@ class Session {
   }
 
   #statement(sql: string): Effect.Effect<void, Client.Refusal> {
-    const [control, { transaction }] = [StatementSplitter.controlOf(codeOf(sql)), this]
+    const control = StatementSplitter.controlOf(codeOf(sql))
+    const { transaction } = this
     if (control === undefined) {
       return Effect.flatMap(this.#execute(sql), (result) => ResultFormats.print(this.#options.format, [result]))
     }

@@ -43,7 +43,8 @@ const widthOf = (text: string): number =>
 const widthMax = 60
 
 const table = ({ columns, rows }: Result): string => {
-  const [heading, body] = [columns.map(visible), rows.map((row) => row.map(cell))]
+  const heading = columns.map(visible)
+  const body = rows.map((row) => row.map(cell))
   const widths = heading.map((name, i) =>
     Math.min(widthMax, body.reduce((width, row) => Math.max(width, widthOf(row[i] ?? "")), widthOf(name)))
   )

@@ -14,7 +14,8 @@ export interface Definition {
 export const plain = (sql: string, ...values: ReadonlyArray<Value>): Statement => ({ sql, values })
 
 /** An insert ends at this size or number of values. It delays other writes while it runs. */
-export const [insertBytes, insertValues] = [256 << 10, 8000]
+export const insertBytes = 256 << 10
+export const insertValues = 8000
 
 const moduleOf = ({ sql }: Definition): string | undefined =>
   /^create virtual table\s[^]*?\busing\s+["'`[]?(\w+)/i.exec(sql)?.[1]?.toLowerCase()
@@ -62,7 +63,8 @@ class Insert {
   #bind(value: SQLOutputValue, isSwapped: boolean): string {
     if (value === null) return "null"
     if (Object.is(value, -0)) return "-0.0"
-    let [bound, expression]: [Value, string] = [value, Number.isInteger(value) ? "cast(? as real)" : "?"]
+    let bound: Value = value
+    let expression: string = Number.isInteger(value) ? "cast(? as real)" : "?"
     if (isSwapped && typeof value === "string") bound = Buffer.from(value, "hex")
     else if (isSwapped && value instanceof Uint8Array) expression = "cast(? as text)"
     this.values.push(bound)

@@ -112,7 +112,8 @@ const parseValues = ({ texts, values }: Flags): Result.Result<Database.Values | 
     )
 
 const readFile = Effect.fnUntraced(function*(file: string) {
-  const [bytes, name] = [yield* InputFile.read(file, "statements"), InputFile.describeFile(file)]
+  const bytes = yield* InputFile.read(file, "statements")
+  const name = InputFile.describeFile(file)
   if (bytes.toString("latin1", 0, 16) === "SQLite format 3\0") {
     return yield* usageError(`${name} is a SQLite database, not a text; use --import`)
   }

@@ -48,7 +48,8 @@ const progressText = ({ skipped, unchanged, written }: ImportBatch.Counts, total
 
 /** Adds the lines of the batch that failed, and how to go on. */
 const explained = (failure: CommandFailed, batch: ReadonlyArray<ImportFile.Item>, progress: string): CommandFailed => {
-  const [first, last] = [batch[0]?.line, batch.at(-1)?.line]
+  const first = batch[0]?.line
+  const last = batch.at(-1)?.line
   const lines = first === last ? `line ${first}` : `lines ${first} to ${last}`
   const withToken = failure.part === undefined ? "" : " with such a token"
   const message =

@@ -105,7 +105,8 @@ const readValidValue = (stored: Uint8Array, nowMs: number): object | undefined =
 /** Splits writes into transactions. If a key occurs more than once, the last entry counts. */
 const inTransactions = (writes: ReadonlyArray<Write>): ReadonlyArray<ReadonlyArray<Write>> => {
   const parts: Array<Array<Write>> = []
-  let [room, operationsLeft] = [0, 0]
+  let room = 0
+  let operationsLeft = 0
   for (const write of new Map(writes.map((write) => [write.key, write])).values()) {
     const size = write.text?.length ?? 0
     const part = parts.at(-1)

@@ -47,7 +47,8 @@ const withClaims = Effect.fnUntraced(function*(entries: CacheEntries) {
     request: (claims: ReadonlyMap<string, Claim>, fiber: Fiber.Fiber<unknown, unknown>) => Effect.Effect<A, E>
   ) =>
     Effect.withFiber((fiber) => {
-      const [missed, claims] = [misses.get(fiber), new Map<string, Claim>()]
+      const missed = misses.get(fiber)
+      const claims = new Map<string, Claim>()
       for (const key of keys ?? missed?.keys() ?? []) {
         const claim = missed?.get(key)
         if (claim !== undefined) claims.set(key, claim)

@@ -9,7 +9,10 @@ import * as Tracer from "effect/Tracer"
 import { Buffer } from "node:buffer"
 import type { Parents } from "../../services/Spans.ts"
 
-const [flagsAt, traceAt, spanAt, entryBytes] = [2, 3, 19, 27]
+const flagsAt = 2
+const traceAt = 3
+const spanAt = 19
+const entryBytes = 27
 
 const sampledFlag = 1
 

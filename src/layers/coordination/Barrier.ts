@@ -95,7 +95,8 @@ export const wait = Effect.fnUntraced(function*(
   const store = yield* KeyValueClient
   const all = prefixOf("barriers", name)
   const made = yield* Request.make(store, "barriers", name, "write", options)
-  const [prefix, conditions] = [`${all}${parties}/`, sizeConditions(all, parties)]
+  const prefix = `${all}${parties}/`
+  const conditions = sizeConditions(all, parties)
   // A barrier has no queue, so arrivals have no rivals.
   const request: Request.Request = { ...made, prefix, rivals: `${all}none/`, conditions }
   const timeout = () => new BarrierTimeout({ name, parties, waitMs: made.waitMs })

@@ -162,7 +162,8 @@ export class Gate {
 
   /** Searches the history for the opening of an arrival, because the gate may have ended since. */
   readonly #endSince = Effect.fnUntraced({ self: this }, function*(this: Gate, revision: number, key: string) {
-    const [patience, store] = [this.#patience, this.#store]
+    const patience = this.#patience
+    const store = this.#store
     // A watch reports no end of the history, so this change marks it.
     const mark = `${this.#openings}${lastPart(key)}`
     const end = yield* patience.untilAnswered(store.put(mark, ""))
@@ -190,7 +191,10 @@ export class Gate {
    * before, and `"Lost"` if its key is gone, perhaps after the gate has opened.
    */
   readonly pass = Effect.fnUntraced({ self: this }, function*(this: Gate, { lease, place }: Taken, arrival: Confirmed) {
-    const [patience, store, { token }, clock] = [this.#patience, this.#store, arrival, yield* Clock.Clock]
+    const patience = this.#patience
+    const store = this.#store
+    const { token } = arrival
+    const clock = yield* Clock.Clock
     arrival.closed = { revision: token, atMs: bootMs(clock) }
     for (;;) {
       const atMs = bootMs(clock)
@@ -212,7 +216,8 @@ export class Gate {
 
   /** Counts the arrivals, and lets them pass if there are enough and none gives up meanwhile. */
   readonly #open = Effect.fnUntraced({ self: this }, function*(this: Gate, { id: lease, ttlMs }: Lease) {
-    const [patience, store] = [this.#patience, this.#store]
+    const patience = this.#patience
+    const store = this.#store
     const own = `${this.#openings}${lease}`
     const count = Txn.all(Txn.put(own, "", { lease }), Txn.get(own), Txn.get(this.#passed), ...this.#reads)
     const { results: [, claim, passed, gate, page], revision } = yield* patience.untilAnswered(store.txn(count))

@@ -33,7 +33,8 @@ const countDemand = Effect.fnUntraced(function*(
 ): Effect.fn.Return<Demand, RangeError> {
   let page = yield* store.range(prefix, { keysOnly: true })
   const { revision } = page
-  let [held, awaited] = [0, 0]
+  let held = 0
+  let awaited = 0
   for (;;) {
     for (const item of page.items) {
       if (isHolder(item)) held += takenBy(item.key)
@@ -82,7 +83,9 @@ export class Seats {
       yield* this.#checkSize
       return yield* new PlaceLost()
     }
-    const [store, take, holding] = [this.#store, this.#take, `${this.#prefix}holding/`]
+    const store = this.#store
+    const take = this.#take
+    const holding = `${this.#prefix}holding/`
     const isServed = (token: number) =>
       Effect.map(
         patience.untilAnswered(countDemand(store, this.#prefix, token)),

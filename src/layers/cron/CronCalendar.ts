@@ -62,7 +62,8 @@ export class CronCalendar {
   #hasDay(date: Date): boolean {
     const { days, weekdays } = this.#cron
     if (!this.#hasMonth(date)) return false
-    const [isDay, isWeekday] = [days.has(date.getUTCDate()), weekdays.has(date.getUTCDay())]
+    const isDay = days.has(date.getUTCDate())
+    const isWeekday = weekdays.has(date.getUTCDay())
     if (days.size === 0) return weekdays.size === 0 || isWeekday
     if (weekdays.size === 0) return isDay
     return this.#needsBoth ? isDay && isWeekday : isDay || isWeekday
@@ -70,9 +71,12 @@ export class CronCalendar {
 
   /** Returns the first matching time of a day at or after `ms` since midnight. */
   #timeFrom(ms: number): number | undefined {
-    const [firstMinute = 0, firstSecond = 0] = [this.#minutes[0], this.#seconds[0]]
+    const firstMinute = this.#minutes[0] ?? 0
+    const firstSecond = this.#seconds[0] ?? 0
     const seconds = Math.ceil(ms / secondMs)
-    const [hour, minute, second] = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60, seconds % 60]
+    const hour = Math.floor(seconds / 3600)
+    const minute = Math.floor(seconds / 60) % 60
+    const second = seconds % 60
     if (this.#hours.includes(hour)) {
       const sameMinute = this.#minutes.includes(minute) ? this.#seconds.find((one) => one >= second) : undefined
       if (sameMinute !== undefined) return hour * hourMs + minute * minuteMs + sameMinute * secondMs

@@ -132,7 +132,8 @@ const missedInBoth = (before: Occurrences, after: Occurrences, fromMs: number, t
 export const rescheduled = (job: Job | undefined, schedule: StoredSchedule, nowMs: number): Job => {
   if (job === undefined) return { ...schedule, doneUntil: nowMs, runs: 0, begun: [] }
   const { begun, doneUntil, runs } = job
-  const [before, after] = [new Occurrences(job), new Occurrences(schedule)]
+  const before = new Occurrences(job)
+  const after = new Occurrences(schedule)
   const both = [...(job.left ?? []).filter((at) => after.has(at)), ...missedInBoth(before, after, doneUntil, nowMs)]
   const left = [...new Set(both)].toSorted((a, b) => a - b).slice(-missedMax)
   return { ...schedule, doneUntil: Math.max(doneUntil, nowMs), runs, begun, left }

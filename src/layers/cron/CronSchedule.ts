@@ -158,7 +158,8 @@ export class Occurrences {
 
   /** Searches for the last occurrence after `fromMs`, up to and including `toMs`. */
   last(fromMs: number, toMs: number): number | undefined {
-    let [before, behind] = [toMs, toMs]
+    let before = toMs
+    let behind = toMs
     // The steps back double, so that the cost depends on the distance and not on the whole range.
     for (let stepMs = 1000; this.after(before) > toMs; stepMs *= 2) {
       if (before <= fromMs) return undefined

@@ -41,12 +41,14 @@ export class ZoneOffsets {
 
   #search(startMs: number): ReadonlyArray<Stretch> {
     const found: Array<Stretch> = []
-    let [fromMs, offsetMs] = [startMs, this.offsetMs(startMs)]
+    let fromMs = startMs
+    let offsetMs = this.offsetMs(startMs)
     for (let ms = startMs; ms < startMs + periodMs; ms += dayMs) {
       if (this.offsetMs(ms + dayMs) === offsetMs) continue
       const toMs = this.#changeWithin(ms, ms + dayMs)
       found.push({ fromMs, toMs, offsetMs })
-      ;[fromMs, offsetMs] = [toMs, this.offsetMs(ms + dayMs)]
+      fromMs = toMs
+      offsetMs = this.offsetMs(ms + dayMs)
     }
     return [...found, { fromMs, toMs: startMs + periodMs, offsetMs }]
   }
@@ -54,7 +56,8 @@ export class ZoneOffsets {
   /** Returns the first millisecond with another offset than `fromMs`. */
   #changeWithin(fromMs: number, toMs: number): number {
     const offsetMs = this.offsetMs(fromMs)
-    let [before, behind] = [fromMs, toMs]
+    let before = fromMs
+    let behind = toMs
     while (behind - before > 1) {
       const middle = Math.floor((before + behind) / 2)
       if (this.offsetMs(middle) === offsetMs) before = middle

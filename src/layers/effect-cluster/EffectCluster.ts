@@ -56,7 +56,8 @@ const optionNames: KnownOptions.Names<Options> = { name: true, retention: true }
 
 const makeRunners = Effect.fnUntraced(function*(options: Options) {
   KnownOptions.check(options, optionNames, "the storage of a cluster")
-  const [store, keys] = [yield* KeyValueClient, yield* makeClusterKeys(options)]
+  const store = yield* KeyValueClient
+  const keys = yield* makeClusterKeys(options)
   const locks = new ShardLocks(store, keys, yield* Effect.scope)
   return { locks, runners: RunnerStorage.makeEncoded(RunnerRegistry.make(store, keys, locks)) }
 })

@@ -51,7 +51,8 @@ class Looks {
    * replies from before the first one count by their own time, because runners may restart often.
    */
   get old(): Look | undefined {
-    const [first, last] = [this.#all[0], this.#all.at(-1)]
+    const first = this.#all[0]
+    const last = this.#all.at(-1)
     if (first === undefined || last === undefined || this.#spanMs < Math.min(this.#afterMs, retentionStartMs)) {
       return undefined
     }

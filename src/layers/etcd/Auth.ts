@@ -101,7 +101,8 @@ const listRoles = unary(
 )
 
 /** Values of `PermissionType`. */
-const [mayRead, mayReadAndWrite] = [0, 2]
+const mayRead = 0
+const mayReadAndWrite = 2
 
 /** In etcd, a zero byte stands for the beginning and for the end of all keys. */
 const toBound = (key: ByteKey): Uint8Array => ByteKeys.toBytes(key === "" || key === ByteKeys.end ? "\0" : key)

@@ -26,7 +26,8 @@ export const check = (operations: ReadonlyArray<Operation>): Changes => {
   }
   for (const one of operations) {
     if (one._tag !== "Txn") continue
-    const [chosen, other] = [check(one.then), check(one.else)]
+    const chosen = check(one.then)
+    const other = check(one.else)
     for (const key of chosen.puts) add(key)
     // Only one of the two branches runs.
     for (const key of other.puts) add(key, chosen.puts.has(key))

@@ -122,8 +122,10 @@ const drain = (stream: Http2Stream): Receiver => {
 
 export const overHttp2 = (serve: Serve): Accept => (head, stream) => {
   const chunks = Effect.runSync(Queue.unbounded<Uint8Array, Cause.Done>())
-  /** The bytes in the queue, and those that were taken since the last complete message. */
-  let [queued, taken] = [0, 0]
+  /** The bytes in the queue. */
+  let queued = 0
+  /** The bytes that were taken since the last complete message. */
+  let taken = 0
   const body = Stream.tap(Stream.fromQueue(chunks), ({ length }) =>
     Effect.sync(() => {
       queued -= length

@@ -171,7 +171,8 @@ const queuedBytes = 64
 const bidi = (method: Streaming, serving: Serving, request: Hpack.Headers, stream: Http2Stream): Receiver => {
   const reader = new Messages.Reader(request.get("grpc-encoding"))
   const queue = Effect.runSync(Queue.unbounded<Buffer, EtcdError | Cause.Done>())
-  let [queued, received] = [0, 0]
+  let queued = 0
+  let received = 0
   const permitMore = (): void => {
     stream.holds(queued + reader.length)
     if (queued > queuedBytesMax) return

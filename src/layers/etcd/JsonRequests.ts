@@ -69,7 +69,10 @@ export const readOne = (body: Body): Effect.Effect<JsonValue, EtcdError> =>
     )
   })
 
-const [quote, backslash, opening, closing] = [0x22, 0x5c, 0x7b, 0x7d]
+const quote = 0x22
+const backslash = 0x5c
+const opening = 0x7b
+const closing = 0x7d
 const spaces: ReadonlySet<number> = new Set([0x20, 0x09, 0x0a, 0x0d])
 
 /** Finds the JSON objects in a stream of bytes, in which they follow each other directly. */

@@ -26,7 +26,8 @@ export const compute = Effect.fnUntraced(function*(
   if (BigInt(revision) === emptyRevision) return { hash: emptyHash, revision }
   const store = StoreAccess.direct(node)
   let from: Uint8Array = noBytes
-  let [hash, at] = [emptyHash, revision]
+  let hash = emptyHash
+  let at = revision
   while (true) {
     const operation = {
       _tag: "Get",

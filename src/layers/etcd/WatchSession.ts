@@ -31,7 +31,8 @@ export type WatchResponse = Given<TypeOf<typeof Messages.WatchResponse>>
 const noWatch = -1n
 
 /** In the order of `FilterType`. */
-const [withoutPuts, withoutDeletes] = [0, 1]
+const withoutPuts = 0
+const withoutDeletes = 1
 
 const firstKey = Uint8Array.of(0)
 

@@ -20,7 +20,8 @@ export type Update =
   | { readonly _tag: "Progress"; readonly revision: number }
   | { readonly _tag: "Compacted"; readonly revision: number }
 
-const [put, deletion] = [0, 1]
+const put = 0
+const deletion = 1
 
 export const toEvent = (change: WatchFrames.Change, revision: number): EtcdEvent => {
   const previous = change.previous === undefined ? {} : { prevKv: toKeyValue(change.previous) }

@@ -369,7 +369,8 @@ export class Connections {
       const allowedMs = entry.upgraded === undefined ? this.limits.surplusMs : callerMs
       if (nowMs - entry.sinceMs >= allowedMs) this.#refuse(entry)
     }
-    let [unreadBytes, incompleteBytes] = [0, 0]
+    let unreadBytes = 0
+    let incompleteBytes = 0
     for (const entry of this.#entries.values()) {
       const { writableLength } = entry.stream
       unreadBytes += writableLength

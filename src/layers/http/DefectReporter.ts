@@ -19,7 +19,8 @@ const lineMs = 1000
 const isExpected = (defect: unknown): boolean => isBroken(defect) || HttpServerResponse.isHttpServerResponse(defect)
 
 const make = (): ErrorReporter.ErrorReporter => {
-  let [lastMs, others] = [-Infinity, 0]
+  let lastMs = -Infinity
+  let others = 0
   return {
     [ErrorReporter.TypeId]: ErrorReporter.TypeId,
     report: ({ cause, fiber, timestamp }) => {
@@ -31,7 +32,8 @@ const make = (): ErrorReporter.ErrorReporter => {
         problem: String(Cause.squash(cause)).slice(0, 1000),
         ...(others === 0 ? {} : { others })
       })
-      ;[lastMs, others] = [nowMs, 0]
+      lastMs = nowMs
+      others = 0
       Effect.runForkWith(fiber.context)(said)
     }
   }

@@ -78,7 +78,8 @@ export const makeParser = (): (text: string) => ReadonlyArray<Entry> | { readonl
   let before = new Map<string, Entry>()
   return (text) => {
     const entries = new Map<string, Entry>()
-    const [names, hashes] = [new Set<string>(), new Set<string>()]
+    const names = new Set<string>()
+    const hashes = new Set<string>()
     for (const [i, line] of text.split(/\r\n?|\n/).map((one) => one.trim()).entries()) {
       if (line === "" || line.startsWith("#")) continue
       const entry = before.get(line) ?? parseLine(line)

@@ -197,7 +197,8 @@ export class Connection {
           break
         }
         const payload = bytes.subarray(start, start + length)
-        const [type = 0, set = 0] = [bytes[at + 3], bytes[at + 4]]
+        const type = bytes[at + 3] ?? 0
+        const set = bytes[at + 4] ?? 0
         this.#take({ type, flags: set, stream: bytes.readUInt32BE(at + 5) & Frames.windowMax, payload })
         at = start + length
       }

@@ -109,7 +109,8 @@ export class Decoder {
     const known = this.#remembered.get(name)
     if (known !== undefined) return known
     const headers = new Map<string, string>()
-    let [bytes, isRepeatable] = [0, true]
+    let bytes = 0
+    let isRepeatable = true
     const reader = new Reader(block)
     while (!reader.isAtEnd) {
       if (reader.first >= 0x20 && reader.first < 0x40) {

@@ -26,7 +26,8 @@ const tree = new Int16Array(2 * lengths.length)
 
 /** Codes of the same length follow each other, in the order of their bytes. */
 const grow = (): void => {
-  let [code, nodes] = [0, 1]
+  let code = 0
+  let nodes = 1
   for (let length = 1; length <= longest; length++, code *= 2) {
     for (const [byte, its] of lengths.entries()) {
       if (its !== length) continue
@@ -47,8 +48,10 @@ grow()
 export const decode = (bytes: Uint8Array): string | undefined => {
   const text: Array<number> = []
   let node = 0
-  /** The bits since the last byte of the text. At the end, up to 7 bits of value 1 fill a byte. */
-  let [bits, onlyOnes] = [0, true]
+  /** The bits since the last byte of the text. */
+  let bits = 0
+  /** At the end, up to 7 bits of value 1 fill a byte. */
+  let onlyOnes = true
   for (const byte of bytes) {
     for (let bit = 7; bit >= 0; bit--) {
       const value = (byte >>> bit) & 1

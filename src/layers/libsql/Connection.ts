@@ -188,7 +188,8 @@ export class Connection {
 
   /** Runs the first statement, and those that can travel with it. */
   #runFirst(pending: ReadonlyArray<Bound>): Running {
-    const [{ control, statement }, open] = [pending[0] as Bound, this.#transaction]
+    const { control, statement } = pending[0] as Bound
+    const open = this.#transaction
     if (control?.kind === "rollback") {
       return open ? Effect.andThen(this.close, done) : refuse("cannot rollback - no transaction is active")
     }

@@ -80,20 +80,23 @@ const refusal = ({ code, message }: LibsqlError): Effect.Effect<Answer> =>
   }))
 
 export const make = Effect.fnUntraced(function*(options: Options): Effect.fn.Return<Libsql, never, Scope.Scope> {
-  const [members, batons] = [yield* MemberRequests.make(options.tls), new Batons(options.id)]
+  const members = yield* MemberRequests.make(options.tls)
+  const batons = new Batons(options.id)
   yield* Effect.forkScoped(batons.expire)
   const callers = yield* RcMap.make({
     // A client must outlive its streams.
     idleTimeToLive: 2 * idleMs,
     lookup: (token: string) =>
       Effect.map(Effect.orDie(Layer.build(Layer.fresh(options.clientOf(token || undefined)))), (services) => {
-        const [client, known] = [Context.get(services, RaftClient), new TextCache<Access.Access>()]
+        const client = Context.get(services, RaftClient)
+        const known = new TextCache<Access.Access>()
         return (database: string) => known.get(database) ?? known.set(database, Access.make(client, database))
       })
   })
   return Effect.fnUntraced(function*(request, database, isCursor) {
     const body = yield* readBody(request, bodyBytesMax(options), isCursor)
-    const [invalid, baton] = [nameProblem(database), parse(body.baton ?? undefined)]
+    const invalid = nameProblem(database)
+    const baton = parse(body.baton ?? undefined)
     if (invalid !== undefined) {
       return yield* problem("SQLITE_CANTOPEN", `the URL must end with /v1/sql/NAME/, including the slash: ${invalid}`)
     }

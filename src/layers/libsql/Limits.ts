@@ -6,8 +6,10 @@ export const idleMs = 30_000
 /** The most such streams of one token on one server. */
 export const streamsMax = 256
 
-/** The most stored texts of a stream, and their characters together. */
-export const [textsMax, textCharactersMax] = [1000, 1 << 20]
+/** The most stored texts of a stream. */
+export const textsMax = 1000
+/** The most characters of these texts together. */
+export const textCharactersMax = 1 << 20
 
 /** A transaction forgets its statements beyond this size, and then fails if the leader changes. */
 export const keptBytesMax = 4 << 20

@@ -23,7 +23,8 @@ const valueText = (value: Value, isReal: boolean): string => {
 
 /** The function must get the rows in their order. */
 const rowText = ({ wholeReals = [] }: StatementResult): (row: ReadonlyArray<Value>) => Text => {
-  let [position, reals] = [0, 0]
+  let position = 0
+  let reals = 0
   const next = (value: Value): string => {
     const isReal = wholeReals[reals] === position++
     if (isReal) reals++

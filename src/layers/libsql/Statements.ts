@@ -37,7 +37,8 @@ export const toControl = (sql: string): Control | undefined => {
 
 /** Returns the name of each parameter, in SQLite's order. SQLite refuses more than 32,766. */
 export const parametersOf = (sql: string): Array<string | null> => {
-  const [names, known] = [[] as Array<string | null>, new Set<string>()]
+  const names = [] as Array<string | null>
+  const known = new Set<string>()
   for (const [name] of codeOf(sql).matchAll(parameter)) {
     if (name === "?") names.push(null)
     else if (name.startsWith("?")) names[Math.min(Math.max(Number(name.slice(1)), 1), 32_767) - 1] ??= name
@@ -59,7 +60,9 @@ export const bind = (sql: string, { args, named_args, want_rows }: Requests.Stmt
     return problem("SQLITE_RANGE", `the statement needs ${parameters.length} values, and got ${args?.length}`)
   }
   const byName = new Map(named_args?.map(({ name, value }) => [name, value]))
-  const [names, named, others] = [[] as Array<string>, [] as Array<Value>, [] as Array<Value>]
+  const names = [] as Array<string>
+  const named = [] as Array<Value>
+  const others = [] as Array<Value>
   for (const [i, name] of parameters.entries()) {
     const given = (name === null ? undefined : byName.get(name) ?? byName.get(name.slice(1))) ?? args?.[i]
     if (given === undefined) return problem("SQLITE_RANGE", `the parameter ${name ?? i + 1} has no value`)

@@ -56,7 +56,7 @@ export class Stream {
   /** Steps that each need only the success of the one before go to the connection together. */
   readonly batch = Effect.fnUntraced(function*(this: Stream, steps: ReadonlyArray<Step>) {
     const endings: Array<Ending> = steps.map(() => undefined)
-    for (let [from, to] = [0, 1]; from < steps.length; from = to++) {
+    for (let from = 0, to = 1; from < steps.length; from = to++) {
       while (follows(steps[to], to - 1)) to++
       const condition = steps[from]?.condition
       if (condition && !this.#holds(condition, endings)) continue

@@ -104,8 +104,12 @@ const warning = ({ electionMs, node }: Options, seconds: number, isAlone: boolea
 /** Measures for as long as the scope lasts. */
 export const make = (options: Options): Effect.Effect<EventLoop, never, Scope.Scope> =>
   Effect.gen(function*() {
-    const [recent, window] = [yield* monitoring, yield* monitoring]
-    let [blocked, longPauses, saidMs, windowBeganMs] = [0, 0, -Infinity, yield* Clock.currentTimeMillis]
+    const recent = yield* monitoring
+    const window = yield* monitoring
+    let blocked = 0
+    let longPauses = 0
+    let saidMs = -Infinity
+    let windowBeganMs = yield* Clock.currentTimeMillis
     let last = summarizeDelays(window)
     const look = Effect.gen(function*() {
       const beginning = yield* sleepLateSeconds(2 * resolutionMs)

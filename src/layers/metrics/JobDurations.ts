@@ -63,7 +63,8 @@ export class JobDurations {
       const name = nameIn(allQueues, ByteKeys.toText(root) ?? "")
       const isListed = this.#queues.size < namesMax && root === ByteKeys.ofText(prefixOf("queues", name)) && name !== ""
       if (root !== "" && !isListed) return this.#queueOf("", nowMs)
-      const [waited, ran] = [Histogram.make(Histogram.longSecondsBounds), Histogram.make(Histogram.longSecondsBounds)]
+      const waited = Histogram.make(Histogram.longSecondsBounds)
+      const ran = Histogram.make(Histogram.longSecondsBounds)
       this.#queues.set(root, queue = { name: shortened(name), waited, ran, usedMs: nowMs })
     }
     queue.usedMs = nowMs

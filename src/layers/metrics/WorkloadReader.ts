@@ -29,7 +29,8 @@ const linesMax = 16
  * the key behind the line of a job.
  */
 const oldestFirst = Effect.fnUntraced(function*(store: Service, prefix: string, endOf: (rest: string) => string) {
-  let [oldest, after] = [Infinity, prefix]
+  let oldest = Infinity
+  let after = prefix
   for (let line = 0; line <= linesMax; line++) {
     // The last line has the lowest priority, whose jobs wait longest.
     const selection = line < linesMax ? { after } : { descending: true }
@@ -146,7 +147,8 @@ const makeLockReader = (store: Service, ageOf: AgeOf) => {
   let waitedUntil = new Map<string, number>()
   return Effect.gen(function*() {
     const { revision } = yield* store.range(prefixOf("locks"), { countOnly: true })
-    const [rows, waited] = [new Array<Row<LockField>>(), new Map<string, number>()]
+    const rows = new Array<Row<LockField>>()
+    const waited = new Map<string, number>()
     for (const [kind, area] of Object.entries(areas)) {
       for (const [name, found] of yield* readContenders(store, prefixOf(area))) {
         const all = found.toSorted((a, b) => a.token - b.token)

@@ -62,7 +62,9 @@ const measureJobs = (node: RaftNode["Service"], durations: JobDurations, now: ()
 export const make = Effect.fnUntraced(function*(
   node: RaftNode["Service"]
 ): Effect.fn.Return<{ readonly workload: Effect.Effect<Workload | undefined> }, never, Scope.Scope> {
-  const [clock, scope, ages] = [yield* Clock.Clock, yield* Effect.scope, new IndexAges()]
+  const clock = yield* Clock.Clock
+  const scope = yield* Effect.scope
+  const ages = new IndexAges()
   const mark = Effect.map(node.status, ({ lastApplied }) => ages.mark(lastApplied, monotonicMs(clock)))
   yield* Effect.forkScoped(Effect.forever(Effect.andThen(mark, Effect.sleep(markEveryMs))))
   const loaded = yield* Effect.cached(Scope.provide(load(node, (at) => ages.ageMs(at, monotonicMs(clock))), scope))

@@ -50,7 +50,8 @@ interface Side {
  * that were restored separately are in different clusters if their times, files or flags differ.
  */
 export const otherId = (one: Side, other: Side): string => {
-  const [time, otherTime] = [RestoredId.timeIn(one.clusterId), RestoredId.timeIn(other.clusterId)]
+  const time = RestoredId.timeIn(one.clusterId)
+  const otherTime = RestoredId.timeIn(other.clusterId)
   if (time === undefined || otherTime === undefined) {
     return `Check the addresses, and whose data directory each server uses. If both were restored from a backup, restore all servers again into empty ` +
       `directories, with the same file, --peer flags and --restored-at. If one of the two clusters was begun by mistake, keep the other: ${advice}`

@@ -92,7 +92,8 @@ const contactOf = ({ addresses, contacts, processes }: TransportState, peer: Nod
 const make = Effect.fnUntraced(function*(options: Options, connect: PeerConnection.Connect) {
   const { id, urls } = options
   yield* warnOfLocalAddresses(options)
-  const [scope, clock] = [yield* Effect.scope, yield* Clock.Clock]
+  const scope = yield* Effect.scope
+  const clock = yield* Clock.Clock
   const { begins, deliver, inbound } = Delivery.make()
   const onAdmitted = () => {
     for (const { sender } of outboxes.values()) sender.wake()

@@ -81,7 +81,9 @@ export const run = Effect.fnUntraced(function*(
   const clock = yield* Clock.Clock
   let latest: BackupDirectory.Verified | undefined
   let problem = ""
-  let [savedMs, dueMs, failures] = [bootMs(clock), -Infinity, 0]
+  let savedMs = bootMs(clock)
+  let dueMs = -Infinity
+  let failures = 0
   /** Continues the interval from before a restart, so that a crash loop replaces no backups. */
   const resume = Effect.gen(function*() {
     latest = yield* BackupDirectory.findLatest(place)

@@ -29,7 +29,8 @@ export const layer = (
   const { etcd: place } = cluster
   if (place === undefined) return Layer.empty
   return Layer.unwrap(Effect.gen(function*() {
-    const [name, node] = [yield* SettingNames, yield* RaftNode]
+    const name = yield* SettingNames
+    const node = yield* RaftNode
     const urlOf = yield* TransportSocket.urlOf
     const Etcd = yield* Effect.promise(() => import("../etcd/Etcd.ts"))
     const served = Etcd.layer({

@@ -51,7 +51,8 @@ const joinText = (
 export const report = Effect.fnUntraced(function*(cluster: Cluster, directory: string) {
   const { configuration } = yield* (yield* RaftNode).status
   if (Configuration.isUnknown(configuration)) return
-  const [{ begins, id, urls }, name] = [cluster, yield* SettingNames]
+  const { begins, id, urls } = cluster
+  const name = yield* SettingNames
   const members = Configuration.members(configuration).toSorted()
   const text = begins._tag === "Bootstrap"
     ? peersText(cluster, members, name)

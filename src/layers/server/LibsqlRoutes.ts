@@ -12,7 +12,8 @@ import * as EmbeddedClient from "./EmbeddedClient.ts"
 
 export const layer = ({ cluster, security, valueBytesMax }: Options, urlOf: UrlOf) =>
   valueBytesMax === undefined ? Layer.empty : HttpRouter.use(Effect.fnUntraced(function*(router) {
-    const [scope, node] = [yield* Effect.scope, Layer.succeed(RaftNode, yield* RaftNode)]
+    const scope = yield* Effect.scope
+    const node = Layer.succeed(RaftNode, yield* RaftNode)
     const load = Effect.flatMap(Effect.promise(() => import("../libsql/Libsql.ts")), ({ make }) =>
       make({
         id: cluster.id,
@@ -30,7 +31,8 @@ export const layer = ({ cluster, security, valueBytesMax }: Options, urlOf: UrlO
         "POST",
         `/v1/sql/${path}`,
         Effect.fnUntraced(function*(request) {
-          const [answer, { name = "" }] = [yield* Fiber.join(yield* loading), yield* HttpRouter.params]
+          const answer = yield* Fiber.join(yield* loading)
+          const { name = "" } = yield* HttpRouter.params
           return yield* answer(request, name, path.endsWith("cursor"))
         })
       )

@@ -80,7 +80,8 @@ export interface Found {
 
 /** Finds the settings in `options`. Those in `settings` are checked together later. */
 export const find = (options: object): Found | { readonly problem: string } => {
-  const [values, givenAs] = [new Map<Key, unknown>(), new Map<string, string>()]
+  const values = new Map<Key, unknown>()
+  const givenAs = new Map<string, string>()
   for (const key of keys) {
     const [name, other] = namesOf(key).filter((one) => (valueAt(options, one) ?? undefined) !== undefined)
     if (name === undefined || name.startsWith("settings.")) continue

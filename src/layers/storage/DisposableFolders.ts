@@ -72,7 +72,8 @@ interface Found {
 }
 
 const search = (given: string): Found | undefined => {
-  const [path, temporary] = [real(given), real(Path.resolve(tmpdir()))]
+  const path = real(given)
+  const temporary = real(Path.resolve(tmpdir()))
   const found = [...ancestry(path), ...ancestry(given)].flatMap((folder): ReadonlyArray<Found> => {
     const risk = riskOf(folder)
     // A link may lead out of the folder, and the folder may itself be a link.

@@ -330,7 +330,8 @@ const verify = (directory: string, from: Held, { alone, movesTo }: Beginning) =>
   Effect.scoped(Effect.gen(function*() {
     yield* lock(directory)
     const held = yield* read(directory)
-    const [last, expected] = [lastHeld(held), lastHeld(from)]
+    const last = lastHeld(held)
+    const expected = lastHeld(from)
     const isSame = last.index === expected.index && last.term === expected.term && held.movesTo === movesTo &&
       held.snapshot?.last.index === from.snapshot?.last.index && Configuration.isSame(held.configuration, alone)
     if (isSame) return held
@@ -366,7 +367,9 @@ export const recover = Effect.fnUntraced(function*(
   options: Options = {}
 ) {
   const { backup, directory } = found
-  const [above, unfinished, finished] = [Path.dirname(directory), unfinishedPath(directory), finishedPath(directory)]
+  const above = Path.dirname(directory)
+  const unfinished = unfinishedPath(directory)
+  const finished = finishedPath(directory)
   let { held } = found
   if (found._tag === "Member") {
     const beginning = planRecovered(held, yield* Clock.currentTimeMillis)

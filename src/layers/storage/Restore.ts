@@ -96,7 +96,8 @@ const isSegment = (name: string): boolean => name.endsWith(".wal")
 const clear = Effect.fnUntraced(function*(directory: string, staging: string, backup: Backup) {
   const names = (yield* File.list(directory)).filter((name) => !isOtherFile(name))
   const isInterrupted = names.includes(Segment.restoringName) && !names.some(isSegment)
-  const [place, source] = [yield* File.realPath(directory), yield* File.realPath(backup.path)]
+  const place = yield* File.realPath(directory)
+  const source = yield* File.realPath(backup.path)
   const isSource = (name: string): boolean => Path.join(place ?? directory, name) === source
   const leftovers = isInterrupted ? names.filter((name) => isSnapshot(name) && !isSource(name)) : []
   const others = names.filter((name) => !(isInterrupted && name === Segment.restoringName) && !leftovers.includes(name))

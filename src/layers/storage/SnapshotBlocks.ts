@@ -73,7 +73,8 @@ export const pathOf = (snapshot: string): string => snapshot.replace(/\.snapshot
 
 /** Reads the checksums of the snapshot at `snapshot`, if there are intact ones for its size. */
 export const load = (snapshot: string, sizeBytes: number): Effect.Effect<Checksums | undefined> => {
-  const [path, length] = [pathOf(snapshot), headBytes + 4 * Math.ceil(sizeBytes / blockBytes) + 4]
+  const path = pathOf(snapshot)
+  const length = headBytes + 4 * Math.ceil(sizeBytes / blockBytes) + 4
   return Effect.match(Effect.acquireUseRelease(File.open(path, "r"), (fd) => File.read(fd, path, length), File.close), {
     onSuccess: (bytes) => bytes.length === length ? decode(bytes, sizeBytes) : undefined,
     onFailure: () => undefined

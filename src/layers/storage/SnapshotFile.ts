@@ -184,7 +184,8 @@ const publish = Effect.fnUntraced(function*(
   whileFull: WhileFull = (attempt) => attempt
 ) {
   const { directory, scope } = state
-  const [{ layout, snapshot }, latest] = [complete, state.latest?.snapshot]
+  const { layout, snapshot } = complete
+  const latest = state.latest?.snapshot
   if (latest !== undefined && latest.last.index > snapshot.last.index) {
     yield* remove(from)
     return latest

@@ -330,15 +330,18 @@ const segmentBytesOf = (options: Options): number => {
   return Math.min(Math.max(wantedBytes, segmentBytesMin), segmentBytesMax)
 }
 
+const platformProblem = (): string | undefined =>
+  process.platform === "win32" ? withoutDirectorySync : File.permissionProblem()
+
 const make = Effect.fnUntraced(function*(options: Options) {
   KnownOptions.check(options, optionNames, "the storage")
   const directory = Path.resolve(options.directory)
   const wanted: Wanted = { clusterId: options.clusterId, nodeId: options.nodeId }
-  if (process.platform === "win32") return yield* failed(directory, withoutDirectorySync)
-  const problem = File.permissionProblem() ?? Segment.identityProblem(wanted)
+  const problem = platformProblem() ?? Segment.identityProblem(wanted)
   if (problem !== undefined) return yield* failed(directory, problem)
   const { identity, knownDisks, segmentBytes, ...files } = yield* openDirectory(directory, wanted, options)
-  const [scope, verifying] = [yield* Effect.scope, yield* Verifying]
+  const scope = yield* Effect.scope
+  const verifying = yield* Verifying
   const watch = new SlowWrites(directory, options.slowWriteMs ?? slowWriteMsDefault)
   const writing = Semaphore.makeUnsafe(1)
   const deleting = Semaphore.makeUnsafe(1)

@@ -34,7 +34,8 @@ const kinds = { leaf: 0x02, meta: 0x04, free: 0x10 } as const
 const headBytes = 16
 const elementBytes = 16
 const bucketBytes = 16
-const [freeAt, namesAt] = [2, 3]
+const freeAt = 2
+const namesAt = 3
 
 interface Page {
   readonly id: number
@@ -196,7 +197,8 @@ export const finder = (sizeBytes: number): Finder => {
     },
     place: () => {
       if (!hash.digest().equals(tail.subarray(placeBytes))) return { offset: 0, length: sizeBytes }
-      const [offset, length] = [tail.readUIntBE(0, 6), tail.readUIntBE(6, 6)]
+      const offset = tail.readUIntBE(0, 6)
+      const length = tail.readUIntBE(6, 6)
       return offset > namesAt * pageBytes && offset + length <= tailAt ? { offset, length } : undefined
     }
   }

@@ -163,7 +163,8 @@ const read = (reader: Reader): WireMessage => {
       return { _tag: "AppendEntries", term, prev, leaderCommit, round, entries: reader.bytes() }
     }
     case kinds.matched: {
-      const [term, round] = [reader.number(), reader.number()]
+      const term = reader.number()
+      const round = reader.number()
       return { _tag: "AppendEntriesResponse", term, round, result: { _tag: "Matched", matchIndex: reader.number() } }
     }
     default:

@@ -30,7 +30,8 @@ const refusal = (database: string, attempts: number): unknown =>
 
 /** Wraps the function of one transaction. It leaves the first attempt unobserved, for speed. */
 export const guard = <T, A>(database: string, body: (tx: T) => Promise<A> | A): (tx: T) => Promise<A> | A => {
-  let [attempts, repeats] = [0, 0]
+  let attempts = 0
+  let repeats = 0
   const again = async (tx: T): Promise<A> => {
     if (repeats >= repeatsMax) throw refusal(database, attempts - 1)
     const names = new Set<string>()

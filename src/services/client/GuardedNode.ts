@@ -161,6 +161,12 @@ const asTeamOf = (holder: () => Holder | undefined) => <A, E>(request: Effect.Ef
     return team === undefined ? request : Effect.provideService(request, CurrentTeam, team)
   })
 
+/** A token that may not write everything has only the sessions of its name. */
+const sessionsOf = (node: Service, holder: Holder | undefined): OwnedRequests => {
+  const isOwner = holder !== undefined && isLimited(holder) && !Rights.coverEverything(holder.rights, "write")
+  return (isOwner ? node.ownedBy?.(holder.name) : undefined) ?? node
+}
+
 /** `holder` returns the present permissions of the token, or `undefined` if it has none. */
 export const make = (node: Service, holder: () => Holder | undefined): GuardedNode => {
   const deciding = (kind: RequestKind): Decide => (request) => {
@@ -168,15 +174,12 @@ export const make = (node: Service, holder: () => Holder | undefined): GuardedNo
     if (decision instanceof Forbidden && decision.part !== undefined) node.countForbidden?.()
     return decision
   }
-  const [command, query, subscription] = [deciding("command"), deciding("query"), deciding("subscription")]
+  const command = deciding("command")
+  const query = deciding("query")
+  const subscription = deciding("subscription")
   const asAdmin = <A, E>(effect: Effect.Effect<A, E>): Effect.Effect<A, E | Forbidden> =>
     Effect.suspend((): Effect.Effect<A, E | Forbidden> => refusalOfAll(holder(), "admin") ?? effect)
-  /** A token that may not write everything has only the sessions of its name. */
-  const sessions = (): OwnedRequests => {
-    const now = holder()
-    const isOwner = now !== undefined && isLimited(now) && !Rights.coverEverything(now.rights, "write")
-    return (isOwner ? node.ownedBy?.(now.name) : undefined) ?? node
-  }
+  const sessions = (): OwnedRequests => sessionsOf(node, holder())
   const inTeam = asTeamOf(holder)
   return {
     propose: (bytes) => inTeam(one(() => command(bytes), bytes, "write", node.propose, same)),
@@ -216,7 +219,8 @@ export const make = (node: Service, holder: () => Holder | undefined): GuardedNo
       Stream.suspend((): ReturnType<GuardedNode["subscribe"]> => {
         const permitted = subscription(request)
         if (permitted instanceof Forbidden) return Stream.fail(permitted)
-        const [messages, team] = [node.subscribe(permitted), teamOf(holder())]
+        const messages = node.subscribe(permitted)
+        const team = teamOf(holder())
         return team === undefined ? messages : Stream.provideService(messages, CurrentTeam, team)
       }),
     reconfigure: (changes) => asAdmin(node.reconfigure(changes)),

@@ -16,7 +16,8 @@ export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status
   // The limits of a machine begin with its name, which can be the beginning of another name.
   const longestFirst = (machines ?? []).map(({ name }) => name).toSorted((a, b) => b.length - a.length)
   const isShown = (limit: Limit): boolean => {
-    const [{ name }, limited] = [limit, partLimitedBy(limit)]
+    const { name } = limit
+    const limited = partLimitedBy(limit)
     if (limited !== undefined) return touches(rights, Rights.parsePart(limited))
     const owner = longestFirst.find((machine) => name.startsWith(`${machine}-`))
     return owner === undefined || isVisible(owner)

@@ -144,7 +144,9 @@ export class CommandGuard {
         this.#check(commands)
         return machine.apply(commands)
       }
-      const [before, declaration, after] = [commands.slice(0, at), commands.slice(at, at + 1), commands.slice(at + 1)]
+      const before = commands.slice(0, at)
+      const declaration = commands.slice(at, at + 1)
+      const after = commands.slice(at + 1)
       return Effect.gen({ self: this }, function*() {
         const first = before.length === 0 ? [] : yield* this.#apply(before)
         for (const one of declaration) yield* this.#follow(one)
@@ -157,7 +159,8 @@ export class CommandGuard {
   #check(commands: ReadonlyArray<Committed>): void {
     const { reader } = this.#options
     const { writers } = this.#notes
-    const [first, last] = [commands[0]?.index ?? 0, commands.at(-1)?.index ?? 0]
+    const first = commands[0]?.index ?? 0
+    const last = commands.at(-1)?.index ?? 0
     const present = SchemaNotes.writersAt(writers, first)
     if (reader.isSafe(present) && writers.every(({ from }) => from <= first || from > last)) return
     for (const { command, index } of commands) {

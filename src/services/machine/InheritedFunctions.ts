@@ -24,7 +24,8 @@ export const lend = (name: string, inherited: object): void => {
 /** Returns true if anything had changed. Uses no function of `Object`, which may be overwritten. */
 const restore = (inherited: object, { before }: Lent): boolean => {
   const changed = [...new Set([...Reflect.ownKeys(inherited), ...before.keys()])].filter((key) => {
-    const [old, now] = [before.get(key), Reflect.getOwnPropertyDescriptor(inherited, key)]
+    const old = before.get(key)
+    const now = Reflect.getOwnPropertyDescriptor(inherited, key)
     // Unlike `===`, `includes` finds NaN.
     return old === undefined || now === undefined || ![old.value].includes(now.value)
   })

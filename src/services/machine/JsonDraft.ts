@@ -153,7 +153,8 @@ class Changes {
   }
 
   copy(): object {
-    const [own, base] = [this.own, this.#base]
+    const own = this.own
+    const base = this.#base
     if (this.finished !== undefined) throw new TypeError("the state can't change after its command has ended")
     if (this.#isCopied) return own
     this.#isCopied = true

@@ -13,7 +13,8 @@ import * as Schema from "effect/Schema"
 import { SchemaLayout } from "./SchemaLayout.ts"
 import { jsonBytes } from "./SchemaNotes.ts"
 
-const [requestKind, openingKind] = [5, 6]
+const requestKind = 5
+const openingKind = 6
 
 const Opening = Schema.Struct({
   name: Schema.String,
@@ -40,7 +41,8 @@ export const isNamed = (bytes: Uint8Array): boolean => bytes[0] === requestKind 
 
 export const isOpening = (bytes: Uint8Array): boolean => bytes[0] === openingKind
 
-const [encoder, decoder] = [new TextEncoder(), new TextDecoder()]
+const encoder = new TextEncoder()
+const decoder = new TextDecoder()
 
 /** Most requests are for the same machine as the last one, and converting its name is slow. */
 let latest = { name: "", encoded: new Uint8Array() }

@@ -114,7 +114,8 @@ const TooNew = Schema.fromJsonString(Schema.Struct({
   /** The members that don't support the command. */
   servers: Schema.Array(Schema.String)
 }))
-const [encodeTooNew, decodeTooNew] = [Schema.encodeSync(TooNew), Schema.decodeUnknownSync(TooNew)]
+const encodeTooNew = Schema.encodeSync(TooNew)
+const decodeTooNew = Schema.decodeUnknownSync(TooNew)
 
 /** Returns the leader's reply to a command that some members don't support yet. */
 export const tooNew = (problem: typeof TooNew.Type): Uint8Array => {

@@ -40,7 +40,8 @@ class Comparison {
    */
   compare(from: number, to: number, path: string, isField: boolean): void {
     const pair = `${from} ${to} ${isField}`
-    const [written, read] = [this.#from.nodes[from], this.#to.nodes[to]]
+    const written = this.#from.nodes[from]
+    const read = this.#to.nodes[to]
     if (this.#seen.has(pair) || written === undefined || read === undefined) return
     this.#seen.add(pair)
     if (isScalar(written) && isScalar(read)) return this.#scalars(written, read, path, isField)
@@ -54,7 +55,8 @@ class Comparison {
   }
 
   #scalars(written: Node, read: Node, path: string, isField: boolean): void {
-    const [before, after] = [describeType(written), describeType(read)]
+    const before = describeType(written)
+    const after = describeType(read)
     const areNumbers = [before, after].every((type) => type === "number" || type === "whole number")
     if (before !== after && !(areNumbers && isField)) {
       this.misread ??= `${path} was of type ${before} and is of type ${after}`

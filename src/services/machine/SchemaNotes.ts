@@ -40,7 +40,8 @@ export type Notes = typeof Notes.Type
 /** Encodes values as JSON in UTF-8. */
 export const jsonBytes = <T>(schema: Schema.Codec<T, unknown>) => {
   const json = Schema.fromJsonString(schema)
-  const [encode, decode] = [Schema.encodeSync(json), Schema.decodeUnknownSync(json)]
+  const encode = Schema.encodeSync(json)
+  const decode = Schema.decodeUnknownSync(json)
   return {
     encode: (value: T): Uint8Array => new TextEncoder().encode(encode(value)),
     decode: (bytes: Uint8Array): T => decode(new TextDecoder().decode(bytes))

@@ -41,7 +41,8 @@ export const encodingProblem = <T>(value: T, { decode, encode }: Codec<T>): stri
     const copy = decode(bytes)
     if (withinStack(() => Equal.equals(copy, value)) === true) return undefined
     // Some values, such as URLs, are equal only to themselves.
-    const [before, after] = [formatted(value), formatted(copy)]
+    const before = formatted(value)
+    const after = formatted(copy)
     const looksSame = before === undefined || after === undefined || before === after
     if (looksSame && areSame(encode(copy), bytes)) return undefined
     return `encoding and decoding changes it: ${shown(value)} becomes ${shown(copy)}`

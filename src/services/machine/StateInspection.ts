@@ -23,7 +23,8 @@ export const make = <S, R, C>(
   codecs: { readonly command: Codec<C>; readonly result: Codec<R> },
   held: Held<S, R>
 ): Inspection => {
-  const [ofCommand, ofResult] = [encoding(schemas.command), encoding(schemas.result)]
+  const ofCommand = encoding(schemas.command)
+  const ofResult = encoding(schemas.result)
   const ofState = encoding(schemas.state)
   return {
     command: (bytes) => ofCommand(codecs.command.decode(bytes)),

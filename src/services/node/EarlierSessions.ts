@@ -25,7 +25,8 @@ export const refuse = (requests: NodeRequests, { firstSession, state, timeline }
 
   /** Returns the refusal of a session that names a timeline other than the present one. */
   const refusalIn = (named: string | undefined): Effect.Effect<never, Overloaded | SessionExpired> | undefined => {
-    const [present, now] = [timeline(), state()]
+    const present = timeline()
+    const now = state()
     if (named === undefined || named === present || !isLeader(now)) return undefined
     // A new leader may not have applied the beginning of the timeline yet.
     return Effect.fail(present === undefined && !isSettled(now) ? new Overloaded() : new SessionExpired())

@@ -20,14 +20,17 @@ import type { Asked, NodeRequests, Parts } from "./NodeRequests.ts"
 import { noQuery } from "./NoQuery.ts"
 import * as SessionContent from "./SessionContent.ts"
 
-/** The memory for commands and their kept answers, and the cost of one besides its bytes. */
-const [bytesMax, overheadBytes] = [128 << 20, 1024]
+/** The memory for commands and their kept answers. */
+const bytesMax = 128 << 20
+/** The cost of a command besides its bytes. */
+const overheadBytes = 1024
 
 /** A client that polls hears within twice this time that its command is still running. */
 const pollMs = 60
 
 /** Each poll sends the command again, so larger ones wait 1 ms longer for so many bytes. */
-const [bytesPerMs, longerMsMax] = [2000, 500]
+const bytesPerMs = 2000
+const longerMsMax = 500
 
 /** The time for which an answer that is not in the log waits for the next poll. */
 const keptMs = 10_000

@@ -74,7 +74,8 @@ export const lacking = (
  * ones.
  */
 export const listToUpgrade = (servers: ReadonlyArray<NodeId>, announced: ReadonlyMap<NodeId, unknown>): string => {
-  const [absent, earlier] = [servers.filter((id) => !announced.has(id)), servers.filter((id) => announced.has(id))]
+  const absent = servers.filter((id) => !announced.has(id))
+  const earlier = servers.filter((id) => announced.has(id))
   return [
     ...(earlier.length === 0 ? [] : [`upgrade ${earlier.join(" ")}`]),
     ...(absent.length === 0 ? [] : [`connect ${absent.join(" ")}, which this leader can't reach`])

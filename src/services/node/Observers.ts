@@ -47,7 +47,8 @@ export const make = Effect.fnUntraced(function*(
 ) {
   const { clusterId } = served
   const run = Effect.runForkWith(yield* Effect.context<never>())
-  const [id, clock] = [yield* newId, yield* Clock.Clock]
+  const id = yield* newId
+  const clock = yield* Clock.Clock
   const timelines = new Timelines({ ...node, machine, clusterId, levels, id, clock, run })
   const leaderless = new LeaderlessClock(node.now)
   const outage = () => findOutage(node.state(), leaderless, transport)

@@ -157,7 +157,9 @@ const unknown = (name: string): Kind => ({ of: name, warnFrom: usual, advice: ()
 export const databaseLimitedBy = ({ name }: Limit): string | undefined => /^sql\.(.+)-bytes$/.exec(name)?.[1]
 
 export const findKind = (limit: Limit): Kind => {
-  const [{ name }, ofDatabase, part] = [limit, databaseLimitedBy(limit), partLimitedBy(limit)]
+  const { name } = limit
+  const ofDatabase = databaseLimitedBy(limit)
+  const part = partLimitedBy(limit)
   if (part !== undefined) return quota(part)
   if (ofDatabase !== undefined) return database(ofDatabase)
   return (Object.hasOwn(kinds, name) ? kinds[name] : undefined) ?? unknown(name)

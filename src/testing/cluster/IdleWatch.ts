@@ -136,8 +136,10 @@ export const skipsIdleTime = (options: Options, clock: Clock.Clock): boolean => 
   return asTestClock(clock) !== undefined && (options.skipIdleTime ?? !wouldNotice)
 }
 
-/** Shorter moves of Effect's `TestClock` skip nothing, and longer ones not their last part. */
-const [longMoveMs, lastPartMs] = [60_000, 100]
+/** Shorter moves of Effect's `TestClock` skip nothing. */
+const longMoveMs = 60_000
+/** Longer moves don't skip this last part. */
+const lastPartMs = 100
 
 /**
  * Runs `skipping` during the long moves of Effect's `TestClock`, until the scope closes. That clock

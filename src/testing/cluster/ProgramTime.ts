@@ -23,7 +23,8 @@ const requestsMs = 6000
 const socketMsMax = 200
 
 /** Fake timers move by a tenth of the time since the program's last action, within these limits. */
-const [stepMsMin, stepMsMax] = [10, 60_000]
+const stepMsMin = 10
+const stepMsMax = 60_000
 
 /** The names that `async_hooks` has for Node's operations. */
 const operations = /^(?!PROMISE$)(?:[A-Z\d_]+|Timeout|Immediate)$/

@@ -426,7 +426,8 @@ const explain = (records: ReadonlyArray<Recorded>): string | undefined => {
     const operations = operationsOf(knownAt(records, ns))
     return Linearizability.check(modelOf(evidenceOf(operations)), operations, options)._tag === "NotLinearizable"
   }
-  let [right, wrong] = [-1, returns.length - 1]
+  let right = -1
+  let wrong = returns.length - 1
   while (wrong - right > 1) {
     const middle = (right + wrong) >> 1
     if (isWrong(returns[middle] ?? 0)) wrong = middle

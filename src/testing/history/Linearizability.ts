@@ -230,7 +230,8 @@ class Unplaced {
 
   place(operation: number): void {
     for (const event of [2 * operation, 2 * operation + 1]) {
-      const [previous, next] = [this.previous[event] ?? 0, this.next[event] ?? 0]
+      const previous = this.previous[event] ?? 0
+      const next = this.next[event] ?? 0
       this.next[previous] = next
       this.previous[next] = previous
     }

@@ -161,7 +161,8 @@ class Judge<S, C, R, Q, A> {
     const state = this.#replayed.findLast(({ index }) => index <= appliedIndex)?.state ?? reducer.initial
     const expected = reducer.respond(state, query)
     if (isSame(answer, expected)) return
-    const [given, right] = [format(answer), format(expected)]
+    const given = format(answer)
+    const right = format(expected)
     this.found.push(
       `a stale answer matches the index that it names: ${format(query)} at ${appliedIndex}: ${given}, not ${right}`
     )
@@ -194,7 +195,8 @@ class Judge<S, C, R, Q, A> {
     }
     const { format, isSame } = this.#options
     if (!isSame(outcome.value, entry.result)) {
-      const [given, right] = [format(outcome.value), format(entry.result)]
+      const given = format(outcome.value)
+      const right = format(entry.result)
       this.#nonlinear(recorded, `was answered ${given}; as entry ${entry.index} it gives ${right}`)
     }
     if (position <= floor.position) {

@@ -11,7 +11,8 @@ export const hasVoted = ({ after, before }: Observed): boolean =>
 
 export const marksOf = (observed: Observed): ReadonlyArray<Mark> => {
   const { after, before, commands, event } = observed
-  const [from, to] = [before.role._tag, after.role._tag]
+  const from = before.role._tag
+  const to = after.role._tag
   const found: ReadonlyArray<readonly [Mark, boolean]> = [
     ["Election", isStanding(to) && (to !== from || after.term !== before.term)],
     ["Vote", hasVoted(observed)],

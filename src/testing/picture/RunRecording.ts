@@ -26,7 +26,8 @@ interface Draft extends Omit<RecordedEvent, "marks" | "changes" | "keys"> {
 const round = (ms: number): number => Math.round(ms * 1000) / 1000
 
 const writeText = ({ write: { entries, hardState, install } }: Persist): string => {
-  const [first, last] = [entries[0], entries.at(-1)]
+  const first = entries[0]
+  const last = entries.at(-1)
   const parts = [
     ...(hardState === undefined ? [] : [`term ${hardState.term}, vote for ${hardState.votedFor ?? "nobody"}`]),
     ...(install === undefined ? [] : [`the snapshot up to ${install.snapshot.last.index}`]),
@@ -112,7 +113,8 @@ class Assembly {
   }
 
   #commandsText(commands: ReadonlyArray<Committed>): string {
-    const [first, last] = [commands[0], commands.at(-1)]
+    const first = commands[0]
+    const last = commands.at(-1)
     if (first === undefined || last === undefined) return "nothing"
     const texts = commands.slice(0, 3).map(({ command }) => this.#texts.command(command).text)
     return `${rangeText(first.index, last.index)}: ${texts.join("; ")}${commands.length > 3 ? "; …" : ""}`

@@ -11,12 +11,14 @@ export const rangeText = (first: number, last: number): string =>
 
 const writtenText = ({ commands }: Observed): ReadonlyArray<string> => {
   const entries = commands.flatMap((command) => command._tag === "Persist" ? command.write.entries : [])
-  const [first, last] = [entries[0], entries.at(-1)]
+  const first = entries[0]
+  const last = entries.at(-1)
   return first === undefined || last === undefined ? [] : [`appends ${rangeText(first.index, last.index)}`]
 }
 
 const roleText = ({ after, before, event }: Observed): ReadonlyArray<string> => {
-  const [from, to] = [before.role._tag, after.role._tag]
+  const from = before.role._tag
+  const to = after.role._tag
   if (from === "Leader" && to !== "Leader") return ["stops leading"]
   if (from === to && after.term === before.term) {
     return to === "PreCandidate" && event._tag === "Ticked" ? ["asks again whether it could win an election"] : []

@@ -113,7 +113,8 @@ export class Injector {
 
   /** Stops all servers within a round trip after a cue. No other fault starts them meanwhile. */
   readonly #cutPower = Effect.fnUntraced({ self: this }, function*(this: Injector, cue: string) {
-    const [stage, servers] = [this.#stage, this.#servers]
+    const stage = this.#stage
+    const servers = this.#servers
     const cued = Effect.callback<void>((resume) => {
       stage.onCue = (given) => given === cue ? stage.simulator.scheduleTask(() => resume(Effect.void)) : undefined
     })
@@ -135,7 +136,8 @@ export class Injector {
   #atWrite(program: Program, { _tag, nth, place }: AtWrite): Effect.Effect<Ending> {
     const { onWrite } = program.link
     const disturb = this.#disturb(program, { _tag: _tag === "CutAfterWrite" ? "Cut" : "Kill", place })
-    let [left, ending] = [nth, atOnce]
+    let left = nth
+    let ending = atOnce
     const hit = Latch.makeUnsafe()
     const listener = (moment: "Before" | "After"): void => {
       if (!_tag.includes(moment) || program.isDead || --left !== 0) return

@@ -69,7 +69,8 @@ export class ServiceSession<W, S> implements Session {
     const clients = Context.make(RaftClient, program.client).pipe(Context.add(KeyValueClient, program.store))
     const layer = Layer.provideMerge(this.#service.layer(this.#world), Layer.succeedContext(clients))
     for (;;) {
-      const [scope, isLast] = [Scope.makeUnsafe(), this.#stage.isOver]
+      const scope = Scope.makeUnsafe()
+      const isLast = this.#stage.isOver
       this.#scopes.push(scope)
       const built = yield* Effect.exit(program.waitingFor("its layer", Layer.buildWithScope(layer, scope)))
       if (Exit.isSuccess(built)) return { scope, context: built.value }

@@ -128,7 +128,8 @@ const run = Effect.fnUntraced(
       size: plan.size,
       seed: plan.seed
     })
-    let [pid, ofDatabases] = [0, {}]
+    let pid = 0
+    let ofDatabases = {}
     const feature: Feature = {
       name: plan.feature,
       outlivesWork: true,
@@ -172,12 +173,14 @@ export const check = Effect.fnUntraced(function*<W, S>(service: Service<W, S>, o
     return run(service, planOf(seed, ["the service"], overrides), settleMs)
   }
   const fail = (report: Report, warning = "") => {
-    const [{ seed }, keep] = [report.plan, numbersOf(report)]
+    const { seed } = report.plan
+    const keep = numbersOf(report)
     const again = Formatter.format({ ...options, firstSeed: seed, seeds: 1, keep })
     const message = format(report, `Simulation.checkService(service, ${again})${warning}`)
     return Effect.fail({ seed, keep, property: report.violation?.property ?? "", message })
   }
-  let [succeeded, failed] = [0, 0]
+  let succeeded = 0
+  let failed = 0
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     let report = yield* runSeed(seed)
     const property = report.violation?.property

@@ -51,7 +51,8 @@ export class ProgressRules {
     const { from, message } = event
     const key = `${before.id} ${before.term} ${from}`
     if (message.result._tag === "Matched") return void this.#rejections.delete(key)
-    const [was, is] = [before.role.progress.get(from), after.role.progress.get(from)]
+    const was = before.role.progress.get(from)
+    const is = after.role.progress.get(from)
     if (was === undefined || is === undefined || is.nextIndex >= was.nextIndex) return
     const count = (this.#rejections.get(key) ?? 0) + 1
     this.#rejections.set(key, count)

@@ -96,7 +96,8 @@ const cut = (text: string): string => text.length <= shownMax ? text : `${text.s
 
 /** Describes two results that differ, as bytes if their values look the same. */
 const describeBoth = (one: Uint8Array, other: Uint8Array, inspection: Inspection | undefined) => {
-  const [a, b] = [decoded(one, inspection), decoded(other, inspection)]
+  const a = decoded(one, inspection)
+  const b = decoded(other, inspection)
   return a === undefined || b === undefined || cut(a) === cut(b)
     ? [cut(bytesText(one)), cut(bytesText(other))] as const
     : [cut(a), cut(b)] as const
@@ -260,7 +261,8 @@ export class SessionRules {
       if (!("timeMs" in payload)) continue
       const forMs = nowMs - known.sinceMs
       // Timestamps are whole milliseconds, but clocks have fractions.
-      const [from, to] = [Math.max(known.stampMs, known.beganMs + forMs - 1), beganMs() + forMs + 1e-6]
+      const from = Math.max(known.stampMs, known.beganMs + forMs - 1)
+      const to = beganMs() + forMs + 1e-6
       demand(
         Number.isSafeInteger(payload.timeMs) && payload.timeMs >= from && payload.timeMs <= to,
         "the log's time continues at the pace of its leader's clock (R5)",

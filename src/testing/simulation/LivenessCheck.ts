@@ -257,10 +257,9 @@ const takesLoad = (plan: Plan): boolean => {
   return window >= 10_000 && snapshotEntries >= 1000
 }
 
-/**
- * The number of clients that write while a server joins, and their longest pause in milliseconds.
- */
-const [writers, writerPauseMsMax] = [4, 5]
+/** The number of clients that write while a server joins. */
+const writers = 4
+const writerPauseMsMax = 5
 
 /** Runs `wait` while clients keep writing. */
 const loaded = Effect.fnUntraced(function*<A, E>(running: Running, draws: Draws, wait: Effect.Effect<A, E>) {

@@ -260,7 +260,8 @@ export const workloadOf = <S, C, R, Q, A>(
       message: `a workload needs the function ${name}, such as (draws) => draws.between(1, 9)`
     })
   }
-  const [machine, { invariant }] = [machineOf(tested), options]
+  const machine = machineOf(tested)
+  const { invariant } = options
   const checked = invariant === undefined ? machine : { ...machine, layer: withInvariant(machine, invariant) }
   return { start: (parts) => makeSession(checked, options, parts) }
 }

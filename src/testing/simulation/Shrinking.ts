@@ -8,7 +8,8 @@ const runsMax = 200
  * of the faults to try, and takes `true` if that run still fails in the same way.
  */
 export function* attempts(numbers: ReadonlyArray<number>): Generator<ReadonlyArray<number>, void, boolean> {
-  let [left, runs] = [numbers, 0]
+  let left = numbers
+  let runs = 0
   for (let size = Math.ceil(left.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
     for (let at = 0; at < left.length && runs < runsMax; runs++) {
       const fewer = left.toSpliced(at, size)

@@ -153,8 +153,10 @@ const drawSize = (draws: Draws): number => draws.pick([3, 3, 3, 3, 5, 5, 5, 1, 2
  */
 const drawSnapshots = (draws: Draws): Partial<Settings.Settings> => {
   const isRare = draws.happens(0.2)
-  const [snapshotEntries, logTailEntriesMax] = [draws.pick([1, 3, 10, 30]), draws.pick([0, 0, 1, 5, 20])]
-  const [snapshotChunkBytes, snapshotBytesPerSecondMax] = [draws.pick([32, 100, 1000]), draws.pick([10_000, 1 << 20])]
+  const snapshotEntries = draws.pick([1, 3, 10, 30])
+  const logTailEntriesMax = draws.pick([0, 0, 1, 5, 20])
+  const snapshotChunkBytes = draws.pick([32, 100, 1000])
+  const snapshotBytesPerSecondMax = draws.pick([10_000, 1 << 20])
   const snapshotGrowthPercent = draws.pick([0, 0, 50])
   return isRare
     ? {}
@@ -177,7 +179,9 @@ const drawSettings = (draws: Draws, given: Partial<Settings.Settings>): Partial<
   // Safety needs neither pre-vote nor check-quorum nor leader stickiness, and a healthy cluster
   // makes progress without them.
   const isBare = draws.happens(0.25)
-  const [preVote, checkQuorum, leaderStickiness] = [draws.happens(0.4), draws.happens(0.4), draws.happens(0.4)]
+  const preVote = draws.happens(0.4)
+  const checkQuorum = draws.happens(0.4)
+  const leaderStickiness = draws.happens(0.4)
   const isSticky = given.leaderStickiness ?? (!isBare || leaderStickiness)
   return {
     electionTimeoutMsMin,
@@ -332,7 +336,8 @@ const drawActs = (
   const acts: Array<PlannedAct> = []
   for (let atMs = draws.below(2 * everyMs); atMs < faultyMs; atMs += draws.between(1, 2 * everyMs)) {
     const through = draws.pick(["leader", "leader", "leader", "believer", "anybody"] as const)
-    const [kind, luck] = [draws.pick(present), draws.below(2 ** 32)]
+    const kind = draws.pick(present)
+    const luck = draws.below(2 ** 32)
     acts.push({ number: firstNumber + acts.length, atMs, kind, through, luck })
   }
   return acts

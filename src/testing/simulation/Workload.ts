@@ -27,7 +27,7 @@ export interface Session {
   readonly earlierStateMachine?: Layer.Layer<StateMachine>
   /** Returns true for a command that the leader may answer without an entry, as a database does. */
   readonly needsNoEntry?: (command: Uint8Array) => boolean
-  /** Waits until earlier requests can delay no other. The deadlines of liveness begin afterwards. */
+  /** Waits until earlier requests can delay no other. The check of liveness begins then. */
   readonly settle?: Effect.Effect<void>
   /** Makes one request for a client, a read or a write. */
   readonly request: (client: Client, isRead: boolean) => Effect.Effect<Outcome<unknown>>

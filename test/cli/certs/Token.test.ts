@@ -43,7 +43,8 @@ describe("titan token new --only", () => {
   it.live("explains mistakes, and creates nothing", () =>
     Effect.gen(function*() {
       const directory = yield* Titan.directory
-      const [path, file] = [join(directory, "tokens"), join(directory, "file")]
+      const path = join(directory, "tokens")
+      const file = join(directory, "file")
       writeFileSync(file, "")
       const mistakes: ReadonlyArray<readonly [args: ReadonlyArray<string>, says: string]> = [
         [only("shop/", ""), "--only: right 2: the name or prefix is empty"],

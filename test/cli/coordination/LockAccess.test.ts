@@ -24,7 +24,8 @@ describe("without a valid token", () => {
   it.live("workers end at once if their token has the right for another name", () =>
     Effect.gen(function*() {
       const directory = yield* Titan.directory
-      const [tokens, file] = [join(directory, "tokens"), join(directory, "token")]
+      const tokens = join(directory, "tokens")
+      const file = join(directory, "token")
       const only = ["--only", "queue:b", "--only", "cron:b"]
       const made = yield* Titan.run(["token", "new", "--name", "a", "--role", "write", "--tokens", tokens, ...only])
       writeFileSync(file, made.stdout, { mode: 0o600 })

@@ -27,7 +27,8 @@ describe("servers that were restored with different times", () => {
         const directory = yield* Titan.directory
         const peers = [1, 2].flatMap((n) => ["--peer", `n${n}=http://127.0.0.1:${port + n - 1}`])
         const time = (agoMs: number) => new Date(Date.now() - agoMs).toISOString().replace(/\.\d+Z/, "Z")
-        const [one, other] = [time(0), time(60_000)]
+        const one = time(0)
+        const other = time(60_000)
         const flagsOf = (id: string) => ["--id", id, "--data-dir", join(directory, id), ...peers]
         const restore = (id: string, time: string) =>
           Titan.runHere(["snapshot", "restore", backup, "--restored-at", time, ...flagsOf(id)])

@@ -26,7 +26,8 @@ describe("titan snapshot", () => {
         const bytes = readFileSync(backup)
         bytes[bytes.length - 20] = 1
         writeFileSync(damaged, bytes)
-        const [port, into] = [yield* Titan.freePorts(1), join(directory, "n1")]
+        const port = yield* Titan.freePorts(1)
+        const into = join(directory, "n1")
         const restore = ["snapshot", "restore", damaged, "--id", "n1", "--data-dir", into, "--json", "--peer"]
         const [text, json, refused, save, usage] = yield* Effect.all([
           Titan.runHere(["snapshot", "status", backup]),

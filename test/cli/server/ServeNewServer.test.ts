@@ -26,7 +26,8 @@ describe("titan serve", () => {
       const n1 = yield* serve(1, 1)
       yield* n1.printed(/leads the cluster/)
       assert.strictEqual((yield* titan("put", "k", "v")).code, 0)
-      const [n2, n3] = [yield* serve(2, 3), yield* serve(3, 3)]
+      const n2 = yield* serve(2, 3)
+      const n3 = yield* serve(3, 3)
       for (const one of [n2, n3]) {
         yield* one.printed(/n1 belongs to an existing cluster.* run titan member add n/)
       }
@@ -76,7 +77,8 @@ describe("titan serve", () => {
       const url = (n: number) => `http://127.0.0.1:${port + n - 1}`
       const serve = (n: number, ...how: ReadonlyArray<string>) =>
         Titan.start(["serve", "--id", `n${n}`, "--data-dir", `${path}/n${n}`, ...how])
-      const [n1, n2] = [yield* serve(1, "--peer", `n1=${url(1)}`), yield* serve(2, "--peer", `n2=${url(2)}`)]
+      const n1 = yield* serve(1, "--peer", `n1=${url(1)}`)
+      const n2 = yield* serve(2, "--peer", `n2=${url(2)}`)
       for (const one of [n1, n2]) yield* one.printed(/leads the cluster/)
       const titan = (...args: ReadonlyArray<string>) => Titan.runHere([...args, "--endpoint", url(1)])
 
@@ -107,7 +109,9 @@ describe("titan serve", () => {
         const peers = Array.from({ length: of }, (_, i) => ["--peer", `n${i + 1}=${url(i + 1)}`]).flat()
         return Titan.start(["serve", "--id", `n${n}`, "--data-dir", `${path}/n${n}`, ...peers, ...timing])
       }
-      const [lost] = [yield* serve(1, 3), yield* serve(2, 3), yield* serve(3, 3)]
+      const lost = yield* serve(1, 3)
+      yield* serve(2, 3)
+      yield* serve(3, 3)
       const titan = (...args: ReadonlyArray<string>) =>
         Titan.runHere([...args, "--endpoint", url(2), "--endpoint", url(3), "--timeout-ms", "30000"])
       assert.strictEqual((yield* titan("put", "k", "v")).code, 0)

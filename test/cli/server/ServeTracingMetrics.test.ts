@@ -71,7 +71,8 @@ it.live(
       const metrics = yield* until(roles, (all) => all.some((text) => leads.test(text)))
       const leader = metrics.findIndex((text) => leads.test(text))
 
-      const [traceId, parentId] = ["4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"]
+      const traceId = "4bf92f3577b34da6a3ce929d0e0e4736"
+      const parentId = "00f067aa0ba902b7"
       const put = (headers: Record<string, string>) => send(`${urls[leader]}/v1/kv/a`, "PUT", Buffer.from("1"), headers)
       yield* put({})
       assert.strictEqual((yield* put({ traceparent: `00-${traceId}-${parentId}-01` })).status, 200)

@@ -21,7 +21,9 @@ const inFile = (file: string) => (within: string, find: string, replace: string)
 const ofClient = (name: string) => inFile(`clientv3/integration/${name}_test.go`)
 const ofServer = (name: string) => inFile(`integration/v3_${name}_test.go`)
 
-const [leasing, shutdown, watch] = [ofClient("leasing"), ofClient("server_shutdown"), ofClient("watch")]
+const leasing = ofClient("leasing")
+const shutdown = ofClient("server_shutdown")
+const watch = ofClient("watch")
 
 /** A write whose caller has given up may still be applied, even between the test's next reads. */
 const writesInFlight = [

@@ -39,7 +39,8 @@ const start = Effect.fnUntraced(function*(databases: Record<string, object> = {}
       send(`${url}${path}`, method, body === undefined ? undefined : bytes(JSON.stringify(body)), bearer(holder)),
       (reply) => ({ status: reply.status, text: reply.body.toString(), body: json(reply) as Record<string, unknown> })
     )
-  const [asRoot, ask] = [as(root), as(shop)]
+  const asRoot = as(root)
+  const ask = as(shop)
   for (const key of ["config/a", "pay/a", "shop/a"]) yield* Effect.promise(() => titan.put(key, "1"))
   // Leases need a feature level at which a new cluster may not be yet.
   const granted = yield* Effect.repeat(asRoot("POST", "/v1/leases", { ttlMs: 600_000 }), {
@@ -89,7 +90,8 @@ describe("a limited token over HTTP", () => {
       const { ask, asRoot, foreignLease } = yield* start()
       const before = (yield* asRoot("GET", "/v1/kv")).body["items"]
       const all = "all data (without --only)"
-      const [readAll, writeAll] = ["all data (the right read:*)", "all data (the right write:*)"]
+      const readAll = "all data (the right read:*)"
+      const writeAll = "all data (the right write:*)"
       const lease = "a lease of another token"
       const refused: ReadonlyArray<readonly [role: string, part: string, ...Parameters<typeof ask>]> = [
         ["read", "the key \"pay/a\"", "GET", "/v1/kv/pay%2Fa"],

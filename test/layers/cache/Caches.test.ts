@@ -120,7 +120,8 @@ describe("Persistence.layer", () => {
           timeToLive: (exit) => Exit.isSuccess(exit) ? "1 hour" : "5 seconds"
         })
       })
-      const [one, other] = [yield* make, yield* make]
+      const one = yield* make
+      const other = yield* make
       yield* whileTimePasses(one.setMany([
         [new Square({ n: 2 }), Exit.succeed(4)],
         [new Square({ n: 3 }), Exit.fail("no")]
@@ -165,7 +166,8 @@ describe("Persistence.layer", () => {
         Layer.build(Layer.fresh(on(store, Persistence.layer))),
         (context) => Context.get(context, EffectPersistence.Persistence).make({ storeId: "squares" })
       )
-      const [squares, other] = [yield* program, yield* program]
+      const squares = yield* program
+      const other = yield* program
       const keys = Array.from({ length: 100 }, (_, n) => new Square({ n }))
       const lookup = yield* Effect.forkChild(Effect.gen(function*() {
         yield* squares.getMany(keys)
@@ -189,7 +191,9 @@ describe("Persistence.layer", () => {
       const { store } = yield* start(1)
       const context = yield* Layer.build(on(store, Persistence.layer))
       const squares = yield* Context.get(context, EffectPersistence.Persistence).make({ storeId: "squares" })
-      const [one, two, three] = [new Square({ n: 1 }), new Square({ n: 2 }), new Square({ n: 3 })]
+      const one = new Square({ n: 1 })
+      const two = new Square({ n: 2 })
+      const three = new Square({ n: 3 })
       yield* whileTimePasses(Effect.all([
         squares.get(one),
         squares.get(two),

@@ -66,7 +66,8 @@ describe("layerCircuitBreakerStore", () => {
         ...store,
         txn: (txn, reading) => isDead ? Effect.fail(noLeader) : store.txn(txn, reading)
       }
-      const [first, second] = [yield* breaker(mortal), yield* breaker(store)]
+      const first = yield* breaker(mortal)
+      const second = yield* breaker(store)
       for (let i = 0; i < 3; i++) yield* whileTimePasses(call(first, Effect.fail("no")))
       yield* TestClock.adjust("30 seconds")
       const probe = yield* Effect.forkChild(call(first, Effect.never))
@@ -84,7 +85,8 @@ describe("layerCircuitBreakerStore", () => {
   it.effect("runs calls although no server answers, unless they must fail then", () =>
     Effect.gen(function*() {
       const { cluster, store } = yield* start(1)
-      const [open, strict] = [yield* breaker(store), yield* breaker(store, { onStoreError: "fail" })]
+      const open = yield* breaker(store)
+      const strict = yield* breaker(store, { onStoreError: "fail" })
       for (const id of cluster.ids) yield* cluster.crash(id)
       assert.strictEqual(yield* whileTimePasses(call(open)), "ok")
       const exit = yield* whileTimePasses(Effect.exit(strict.execute(Effect.void, { key: "payments" })))

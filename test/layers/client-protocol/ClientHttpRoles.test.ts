@@ -20,7 +20,8 @@ const Node = RaftNode.layer({ configuration: Configuration.ofVoters(["n1"]) }).p
   KeyValueStore.layer
 ]))
 
-const [reader, writer] = [Tokens.create("reader", "read"), Tokens.create("writer", "write")]
+const reader = Tokens.create("reader", "read")
+const writer = Tokens.create("writer", "write")
 
 const tokens = () => {
   const entries = Tokens.parse(`${reader.line}\n${writer.line}`)

@@ -105,7 +105,8 @@ describe("a connection with frames", () => {
   it.live("tells the server when a caller no longer waits", () =>
     Effect.gen(function*() {
       const node = FakeNode.make()
-      const [arrived, ended] = [yield* Deferred.make<void>(), yield* Deferred.make<void>()]
+      const arrived = yield* Deferred.make<void>()
+      const ended = yield* Deferred.make<void>()
       node.onRead = Effect.onInterrupt(
         Effect.andThen(Deferred.succeed(arrived, undefined), Effect.never),
         () => Deferred.succeed(ended, undefined)

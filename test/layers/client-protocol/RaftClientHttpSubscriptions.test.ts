@@ -140,7 +140,8 @@ describe("a subscription over the network", () => {
       const connections = new ConnectionLimits.Connections(ConnectionLimits.defaults, () => time.nowMs)
       const guard = ConnectionLimits.layer({ connections, node: "n1", drain: () => Effect.void })
       const node = FakeNode.make()
-      const [began, late] = [yield* Deferred.make<void>(), yield* Deferred.make<Uint8Array>()]
+      const began = yield* Deferred.make<void>()
+      const late = yield* Deferred.make<Uint8Array>()
       node.onSubscribe = () =>
         Stream.fromEffect(Effect.andThen(Deferred.succeed(began, undefined), Deferred.await(late)))
       const server = yield* FakeNode.serve(node, Layer.merge(routes, guard), {

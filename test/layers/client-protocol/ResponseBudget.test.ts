@@ -128,7 +128,10 @@ describe("a client that reads no answers", () => {
         const answer = node.service.read(query)
         node.onRead = Effect.andThen(
           Deferred.await(isConfirmed),
-          Effect.suspend(() => (node.onRead = undefined, answer))
+          Effect.suspend(() => {
+            node.onRead = undefined
+            return answer
+          })
         )
         const { client, go, stop } = yield* connect(url)
         const calls = 48

@@ -12,7 +12,13 @@ describe("thousands of subscriptions at once", () => {
       let called = 0
       const subscribe = SubscriptionCalls.make(() => {
         const confirmed = Stream.as(Stream.fromEffect(Deferred.await(mayOpen)), new Uint8Array(0))
-        return Stream.concat(Stream.suspend(() => (called++, confirmed)), Stream.never)
+        return Stream.concat(
+          Stream.suspend(() => {
+            called++
+            return confirmed
+          }),
+          Stream.never
+        )
       }, () => Effect.never)
       yield* Effect.forEach(
         Array.from({ length: 1000 }),

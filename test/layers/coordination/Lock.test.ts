@@ -67,7 +67,11 @@ describe("a lock", () => {
     Effect.gen(function*() {
       const { cluster } = yield* started
       let requests = 0
-      const counted = <A, E>(request: Effect.Effect<A, E>) => Effect.suspend(() => (requests++, request))
+      const counted = <A, E>(request: Effect.Effect<A, E>) =>
+        Effect.suspend(() => {
+          requests++
+          return request
+        })
       const store = KeyValueClient.make({
         ...cluster.client,
         propose: (command) => counted(cluster.client.propose(command)),
@@ -200,7 +204,8 @@ describe("a queue for a lock", () => {
     () =>
       Effect.gen(function*() {
         const { cluster, program } = yield* started
-        let [holders, done] = [0, 0]
+        let holders = 0
+        let done = 0
         const work = Effect.gen(function*() {
           assert.strictEqual(++holders, 1)
           yield* Effect.sleep("700 millis")

@@ -55,7 +55,8 @@ describe("a lock that is lost", () => {
 
   it.effect("interrupts the work of a holder whose client is closed, before the next one begins", () =>
     Effect.gen(function*() {
-      const [{ cluster, program }, scope] = [yield* started, yield* Scope.make()]
+      const { cluster, program } = yield* started
+      const scope = yield* Scope.make()
       const events: Array<readonly [string, number]> = []
       const client = yield* Scope.provide(RaftClient.make({ endpoints: cluster.ids }, connect(cluster)), scope)
       const store = KeyValueClient.make(client)
@@ -239,7 +240,8 @@ describe("an abandoned attempt", () => {
   it.effect("leaves the queue when its time limit has passed", () =>
     Effect.gen(function*() {
       const { program } = yield* started
-      const [holding, waiting] = [program(), program()]
+      const holding = program()
+      const waiting = program()
       const first = yield* Effect.forkChild(as(holding)(Lock.withLock("report", () => Effect.never)))
       yield* TestClock.adjust("1 second")
       const late = as(waiting)(Lock.withLock("report", () => Effect.void, { wait: "3 seconds", label: "late" }))

@@ -29,7 +29,8 @@ describe("after a recovery of the cluster", () => {
       const directory = yield* temporaryDirectory
       let server: Server | undefined = yield* start(directory)
       const program = Effect.map(clientOf(() => server), KeyValueClient.make)
-      const [before, after] = [yield* program, yield* program]
+      const before = yield* program
+      const after = yield* program
       const tokens: Array<number> = []
       const hold: Work<never> = ({ token }) => Effect.andThen(Effect.sync(() => tokens.push(token)), Effect.never)
       const holding = yield* Effect.forEach(
@@ -67,7 +68,8 @@ describe("after a recovery of the cluster", () => {
         const directory = yield* temporaryDirectory
         let server: Server | undefined = yield* start(directory)
         const program = Effect.map(clientOf(() => server), KeyValueClient.make)
-        const [holder, waiter] = [yield* program, yield* program]
+        const holder = yield* program
+        const waiter = yield* program
         const held = yield* Deferred.make<void>()
         let isHeld = true
         const holding = Lock.withLock(

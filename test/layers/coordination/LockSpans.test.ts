@@ -30,7 +30,8 @@ describe("the spans of a lock", () => {
         const { below, find, inSpan } = recording()
         const { program } = yield* started
         const token = yield* whileTimePasses(as(program())(inSpan("caller")(locked)))
-        const [wait, hold] = [`titan.${noun}.wait`, `titan.${noun}.hold`]
+        const wait = `titan.${noun}.wait`
+        const hold = `titan.${noun}.hold`
         assert.deepStrictEqual(below("caller"), [wait, hold, `${hold} > work`])
         assert.deepStrictEqual(attributesOf(find(hold)), { "titan.name": "a", "titan.token": token })
       }))
@@ -40,7 +41,8 @@ describe("the spans of a lock", () => {
     Effect.gen(function*() {
       const { find, inSpan } = recording()
       const { program } = yield* started
-      const [first, second] = [yield* Scope.make(), yield* Scope.make()]
+      const first = yield* Scope.make()
+      const second = yield* Scope.make()
       const acquire = (scope: Scope.Scope) => as(program())(Scope.provide(Lock.acquire("a"), scope))
       const ended = () => ["titan.lock.wait", "titan.lock.hold"].map((name) => durationOf(find(name)) !== undefined)
       yield* whileTimePasses(acquire(first))

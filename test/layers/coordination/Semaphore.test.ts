@@ -16,7 +16,8 @@ describe("a semaphore", () => {
     Effect.gen(function*() {
       const { program } = yield* started
       const order: Array<number> = []
-      let [inUse, most] = [0, 0]
+      let inUse = 0
+      let most = 0
       const fibers: Array<Fiber.Fiber<unknown, unknown>> = []
       for (let i = 0; i < 20; i++) {
         const take = i % 5 === 4 ? 3 : 1
@@ -42,7 +43,8 @@ describe("a semaphore", () => {
     Effect.gen(function*() {
       const { program } = yield* started
       for (const [permits, take, wait] of [[10, 1, 0], [10, 3, 0], [10, 1, 1]] as const) {
-        let [held, most] = [0, 0]
+        let held = 0
+        let most = 0
         const work = Effect.acquireUseRelease(
           Effect.sync(() => most = Math.max(most, held += take)),
           () => Effect.sleep("5 seconds"),

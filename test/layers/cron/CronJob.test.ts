@@ -206,7 +206,8 @@ describe("a scheduled run", () => {
         const copy = (schedule: string) => start(CronJob.run("report", schedule, () => Effect.void))
         yield* copy("0 3 * * *")
         yield* TestClock.adjust("1 second")
-        const [first, second] = [yield* copy("0 4 * * *"), yield* copy("0 4 * * *")]
+        const first = yield* copy("0 4 * * *")
+        const second = yield* copy("0 4 * * *")
         yield* TestClock.adjust("1 second")
         yield* first.kill
         assert.strictEqual(yield* scheduleAfter(100), "0 4 * * *")

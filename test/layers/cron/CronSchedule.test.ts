@@ -21,7 +21,8 @@ describe("the occurrences of a schedule", () => {
     for (const text of ["0 0 */2 * 1", "0 0 1,15 * 1"]) {
       const cron = Cron.parseUnsafe(text, "Europe/Berlin")
       const stored = Result.getOrThrow(make(cron, undefined))
-      let [expected, found] = [0, 0]
+      let expected = 0
+      let found = 0
       for (let i = 0; i < 20; i++) {
         expected = Cron.next(cron, expected).getTime()
         found = new Occurrences(stored).after(found)
@@ -83,7 +84,8 @@ describe("the occurrences of a schedule", () => {
       ].join(" ")
       const made = make(text, "+05:30")
       if (Result.isFailure(made)) continue
-      const [cron, from] = [Cron.parseUnsafe(text, "+05:30"), 1e12 + below(1e9) * 1000]
+      const cron = Cron.parseUnsafe(text, "+05:30")
+      const from = 1e12 + below(1e9) * 1000
       let expected: number | undefined
       try {
         expected = Cron.next(cron, from).getTime()

@@ -91,7 +91,8 @@ describe("a job of a cluster that is restored from a backup", () => {
   it.effect("is read again, although the revisions are lower", () =>
     Effect.gen(function*() {
       const view = new CronView("tick", new Patience("tick", Infinity, yield* Clock.Clock))
-      const [key, value] = ["_titan/cron/jobs/tick/", new Uint8Array()]
+      const key = "_titan/cron/jobs/tick/"
+      const value = new Uint8Array()
       let revision = 100
       const store = {
         range: () => Effect.sync(() => ({ items: [{ key, value, revision }], revision })),

@@ -54,7 +54,8 @@ describe("a runner", () => {
           const storage = yield* MessageStorage.MessageStorage
           const read = poll(storage.unprocessedMessages([ShardId.make("default", 1)]))
           yield* read
-          const [unannounced, announced] = [request(), request()]
+          const unannounced = request()
+          const announced = request()
           yield* save(sender, unannounced)
           assert.deepStrictEqual(yield* read, inTwoRoundTrips)
           yield* save(sender, announced)
@@ -91,7 +92,8 @@ describe("a runner", () => {
         const read = poll(inboxes.read(["default:1", "default:2"], 0))
         yield* read
         let polls = 0
-        const [announced, other] = [request("a", 1), request("b", 2)]
+        const announced = request("a", 1)
+        const other = request("b", 2)
         yield* save(sender, announced)
         yield* save(sender, other)
         inboxes.announce(announced.requestId, "default:1", Effect.sync(() => void polls++))

@@ -21,7 +21,8 @@ it.effect("saves a reply as soon as a full store has room, so that the request d
     yield* TestClock.adjust("1 second")
     const store = KeyValueClient.make(cluster.client)
     const storage = MessageDriver.make(new Mail(store, new ClusterKeys("test"), undefined))
-    const [first, second] = [request(), request("b")]
+    const first = request()
+    const second = request("b")
     yield* whileTimePasses(
       Effect.forEach(
         [first, second],

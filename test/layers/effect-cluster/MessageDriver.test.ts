@@ -78,7 +78,8 @@ describe("the message storage", () => {
     Effect.gen(function*() {
       const { storage } = yield* started
       yield* whileTimePasses(Effect.gen(function*() {
-        const [first, second] = [request(), request()]
+        const first = request()
+        const second = request()
         assert.strictEqual((yield* save(storage, first, keyOf(first, "k")))._tag, "Success")
         const early = yield* save(storage, second, keyOf(second, "k"))
         assert.deepStrictEqual(early, {
@@ -256,7 +257,9 @@ describe("the message storage", () => {
     Effect.gen(function*() {
       const { storage, store } = yield* started
       yield* whileTimePasses(Effect.gen(function*() {
-        const [first, second, third] = [request(), request(), request()]
+        const first = request()
+        const second = request()
+        const third = request()
         const reply = exit(first)
         let isArmed = true
         const clearing = MessageDriver.make(
@@ -288,7 +291,9 @@ describe("the message storage", () => {
     Effect.gen(function*() {
       const { storage, store } = yield* started
       yield* whileTimePasses(Effect.gen(function*() {
-        const [first, second, third] = [request(), request(), request()]
+        const first = request()
+        const second = request()
+        const third = request()
         yield* save(storage, first, keyOf(first, "k"))
         yield* storage.saveReply(exit(first))
         const [done] = (yield* store.range("_titan/cluster/test/done/")).items
@@ -370,7 +375,8 @@ describe("the message storage", () => {
       yield* whileTimePasses(Effect.gen(function*() {
         const keys = new ClusterKeys("test")
         const scope = yield* Effect.scope
-        const [old, owner] = [new ShardLocks(store, keys, scope), new ShardLocks(store, keys, scope)]
+        const old = new ShardLocks(store, keys, scope)
+        const owner = new ShardLocks(store, keys, scope)
         const [late, current] = [old, owner].map((locks) => MessageDriver.make(new Mail(store, keys, locks)))
         assert.isDefined(late)
         assert.isDefined(current)

@@ -32,10 +32,12 @@ describe("the users of etcd clients", () => {
   it.live("are the tokens of the server, with their roles", () =>
     Effect.gen(function*() {
       const path = join(yield* directory, "tokens")
-      const [reader, writer] = [Tokens.create("reader", "read"), Tokens.create("writer", "write")]
+      const reader = Tokens.create("reader", "read")
+      const writer = Tokens.create("writer", "write")
       writeFileSync(path, `${reader.line}\n${writer.line}\n`, { mode: 0o600 })
       const { authenticate, members, put, range, remove, status } = callsOf(yield* start({ tokens: path }))
-      const [key, value] = [Uint8Array.of(1), Uint8Array.of(2)]
+      const key = Uint8Array.of(1)
+      const value = Uint8Array.of(2)
 
       assert.isTrue((yield* status({})).enabled)
       const mayRead = (yield* authenticate({ name: "reader", password: reader.token })).token
@@ -59,7 +61,8 @@ describe("the users of etcd clients", () => {
   it.live("are listed for admins only, and can't be switched off", () =>
     Effect.gen(function*() {
       const path = join(yield* directory, "tokens")
-      const [shop, ops] = [Tokens.create("shop", "write"), Tokens.create("ops", "admin")]
+      const shop = Tokens.create("shop", "write")
+      const ops = Tokens.create("ops", "admin")
       writeFileSync(path, `${shop.line}\n${ops.line}\n`, { mode: 0o600 })
       const { disable, role, roles, user, users } = callsOf(yield* start({ tokens: path }))
       assert.deepStrictEqual((yield* users({}, ops.token)).users, ["ops", "shop"])

@@ -34,7 +34,8 @@ describe("the members that etcd clients see", () => {
       const started = [n1, yield* serve("n2", first + 4), yield* serve("n3", first + 5)]
       // A server refuses calls between the first election and the rise of the feature level.
       yield* Effect.forEach(started, untilUpgraded)
-      const [one, servers] = [callsOf(n1), started.map(callsOf)]
+      const one = callsOf(n1)
+      const servers = started.map(callsOf)
       const members = ids.map((id, i) => ({
         ID: memberId(id),
         name: id,

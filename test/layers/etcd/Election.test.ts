@@ -14,7 +14,8 @@ describe("elections of etcd clients", () => {
       const noLeader = { status: 500, code: 2, message: "election: no leader" }
       assert.deepInclude(yield* Effect.flip(call("election/leader", { name })), noLeader)
 
-      const [first, second] = [yield* call("lease/grant", { TTL: "100" }), yield* call("lease/grant", { TTL: "100" })]
+      const first = yield* call("lease/grant", { TTL: "100" })
+      const second = yield* call("lease/grant", { TTL: "100" })
       const { header, leader } = yield* call("election/campaign", { name, value: text("one"), lease: first.ID })
       const key = text(`app/${BigInt(first.ID).toString(16)}`)
       assert.deepStrictEqual(leader, { name, key, rev: header.revision, lease: first.ID })

@@ -94,7 +94,11 @@ describe("the JSON gateway", () => {
   it.live("reads numbers exactly that are too large for JavaScript", () =>
     Effect.gen(function*() {
       const seen: Array<bigint> = []
-      const methods = [unary(described, ({ limit }) => Effect.sync(() => (seen.push(limit), {})))]
+      const methods = [unary(described, ({ limit }) =>
+        Effect.sync(() => {
+          seen.push(limit)
+          return {}
+        }))]
       const { url } = yield* start({ methods })
       for (const limit of ["7587869463482734001", "\"7587869463482734001\"", "-9007199254740993", "12"]) {
         yield* post(url + path, `{"limit":${limit}}`)
@@ -144,7 +148,13 @@ describe("the JSON gateway", () => {
   it.live("refuses requests of web pages, and changes nothing", () =>
     Effect.gen(function*() {
       let calls = 0
-      const { url } = yield* start({ methods: [unary(described, () => Effect.sync(() => (calls++, {})))] })
+      const { url } = yield* start({
+        methods: [unary(described, () =>
+          Effect.sync(() => {
+            calls++
+            return {}
+          }))]
+      })
       const statusOf = (headers: Record<string, string>) =>
         Effect.map(post(url + path, "{}", { "content-type": "text/plain", ...headers }), ({ status }) => status)
       assert.strictEqual(yield* statusOf({ origin: "http://page.example" }), 403)
@@ -228,7 +238,8 @@ describe("the JSON gateway", () => {
   it.live("interrupts the call of a client that disconnects", () =>
     Effect.gen(function*() {
       for (const kind of ["unary", "serverStream"] as const) {
-        const [begun, interrupted] = [yield* Deferred.make<void>(), yield* Deferred.make<void>()]
+        const begun = yield* Deferred.make<void>()
+        const interrupted = yield* Deferred.make<void>()
         const waiting = Effect.andThen(Deferred.succeed(begun, undefined), Effect.never).pipe(
           Effect.onInterrupt(() => Deferred.succeed(interrupted, undefined))
         )
@@ -282,15 +293,22 @@ describe("streams of the JSON gateway", () => {
 
   it.live("wait for a client that reads slowly", () =>
     Effect.gen(function*() {
-      const [lineBytes, lines] = [1 << 20, 60]
+      const lineBytes = 1 << 20
+      const lines = 60
       let made = 0
       const token = "x".repeat(lineBytes)
       const source = streaming(
         { ...described, response: Messages.AuthenticateResponse, kind: "serverStream" },
-        () => Stream.mapEffect(Stream.range(1, lines), () => Effect.sync(() => (made++, { token })))
+        () =>
+          Stream.mapEffect(Stream.range(1, lines), () =>
+            Effect.sync(() => {
+              made++
+              return { token }
+            }))
       )
       const { url } = yield* start({ methods: [source] })
-      let [read, mostAhead] = [0, 0]
+      let read = 0
+      let mostAhead = 0
       yield* Effect.callback<void>((resume) => {
         const request = Http.request(url + path, { method: "POST" }, (response) => {
           response.on("data", (chunk: Buffer) => {

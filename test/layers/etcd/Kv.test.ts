@@ -90,7 +90,8 @@ describe("KV", () => {
   it.live("refuses invalid requests with etcd's errors", () =>
     Effect.gen(function*() {
       const { compact, put, range } = callsOf(yield* start())
-      const [key, value] = [bytes("a"), bytes("b")]
+      const key = bytes("a")
+      const value = bytes("b")
       const { header } = yield* put({ key, value })
       const now = header?.revision ?? 0n
       assert.deepStrictEqual(yield* Effect.flip(put({ value })), invalid("key is not provided"))

@@ -15,7 +15,8 @@ describe("locks of etcd clients", () => {
   it.live("belong to the oldest key below their name", () =>
     Effect.gen(function*() {
       const { call, keys, waiting } = callsOf(yield* start())
-      const [first, second] = [yield* call("lease/grant", { TTL: "100" }), yield* call("lease/grant", { TTL: "100" })]
+      const first = yield* call("lease/grant", { TTL: "100" })
+      const second = yield* call("lease/grant", { TTL: "100" })
       const held = yield* call("lock/lock", { name: text("jobs"), lease: first.ID })
       assert.strictEqual(held.key, text(path("jobs", first.ID)))
       // Another name with the same beginning is another lock.
@@ -67,7 +68,8 @@ describe("locks of etcd clients", () => {
   it.live("are forgotten by a client that disconnects while it waits", () =>
     Effect.gen(function*() {
       const { call, keys, waiting } = callsOf(yield* start())
-      const [owner, other] = [yield* call("lease/grant", { TTL: "100" }), yield* call("lease/grant", { TTL: "100" })]
+      const owner = yield* call("lease/grant", { TTL: "100" })
+      const other = yield* call("lease/grant", { TTL: "100" })
       const held = yield* call("lock/lock", { name: text("a"), lease: owner.ID })
       for (const lease of [other.ID, undefined]) {
         const waiter = yield* Effect.forkChild(call("lock/lock", { name: text("a"), lease }))

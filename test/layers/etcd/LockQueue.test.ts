@@ -42,7 +42,8 @@ const queue = (call: Call) =>
 describe("a call for a lock that repeats another one", () => {
   it.live("keeps the place when the client gives up the first", () =>
     withCall(Effect.fnUntraced(function*(call) {
-      const [owner, lease] = [yield* grant(call), yield* grant(call)]
+      const owner = yield* grant(call)
+      const lease = yield* grant(call)
       const { place } = yield* LockQueue.acquire(call, { name, lease: owner })
       const acquired = LockQueue.acquire(call, { name, lease })
       const written = (times: number) =>
@@ -68,7 +69,8 @@ describe("a call for a lock that repeats another one", () => {
 
   it.live("leaves the lock to the first when the client gives it up after that has got the lock", () =>
     withCall(Effect.fnUntraced(function*(call) {
-      const [owner, lease] = [yield* grant(call), yield* grant(call)]
+      const owner = yield* grant(call)
+      const lease = yield* grant(call)
       const { place } = yield* LockQueue.acquire(call, { name, lease: owner })
       const acquired = LockQueue.acquire(call, { name, lease })
       const first = yield* Effect.forkChild(acquired)

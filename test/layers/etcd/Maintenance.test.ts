@@ -27,7 +27,9 @@ const callsOf = ({ call, open }: EtcdServer) => ({
 
 const bytes = (text: string) => new TextEncoder().encode(text)
 const refused = (code: number, details: string) => new Refused({ code, details: `etcdserver: ${details}` })
-const [get, deactivate, noSpace] = [0, 2, 1]
+const get = 0
+const deactivate = 2
+const noSpace = 1
 
 describe("the maintenance of etcd clients", () => {
   it.live("reports the status, and raises an alarm while the store is full", () =>
@@ -108,8 +110,10 @@ describe("the maintenance of etcd clients", () => {
       const peers = { n1: `http://127.0.0.1:${first}`, n2: `http://127.0.0.1:${first + 1}` }
       const serve = (id: string, port: number) =>
         Effect.map(start({ id, peers, settings, etcdListen: `127.0.0.1:${port}` }), callsOf)
-      const [one, two] = [yield* serve("n1", first + 2), yield* serve("n2", first + 3)]
-      const [n1, n2] = [memberId("n1"), memberId("n2")]
+      const one = yield* serve("n1", first + 2)
+      const two = yield* serve("n2", first + 3)
+      const n1 = memberId("n1")
+      const n2 = memberId("n2")
       yield* one.put({ key: bytes("a") })
       assert.strictEqual((yield* one.hashKv({})).hash, (yield* two.hashKv({})).hash)
       const { leader } = yield* one.status({})

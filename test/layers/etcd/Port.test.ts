@@ -40,7 +40,8 @@ const described = {
 
 it.live("over TLS, a client gets HTTP/2 whenever it offers it", () =>
   Effect.gen(function*() {
-    const [port, { options }] = [yield* freePorts(1), tlsOf("n1")]
+    const port = yield* freePorts(1)
+    const { options } = tlsOf("n1")
     yield* Port.listen({
       host: "127.0.0.1",
       port,
@@ -67,7 +68,8 @@ it.live("over TLS, a client gets HTTP/2 whenever it offers it", () =>
 it.live("when the server stops, calls in flight get their answer, and streams end as unavailable", () =>
   Effect.gen(function*() {
     const port = yield* freePorts(1)
-    const [called, answer] = [yield* Deferred.make<void>(), yield* Deferred.make<string>()]
+    const called = yield* Deferred.make<void>()
+    const answer = yield* Deferred.make<string>()
     const grpc = serverOf([
       unary(
         { ...described, path: "/test/Once" },

@@ -98,7 +98,8 @@ describe("a client that requires a leader", () => {
   it.effect("loses its streams when no leader follows, but not during an ordinary election", () =>
     Effect.gen(function*() {
       const { lead, open } = yield* start
-      const [stream, other] = [yield* open("true"), yield* open()]
+      const stream = yield* open("true")
+      const other = yield* open()
       lead(undefined, 899)
       yield* TestClock.adjust(300)
       assert.isUndefined(stream.pollUnsafe())

@@ -74,7 +74,8 @@ describe("watches of etcd clients", () => {
   it.live("belong to one stream, with ids of the client or of the server", () =>
     Effect.gen(function*() {
       const { cancel, create, put, take } = yield* open(yield* start())
-      const [a, b] = [{ key: bytes("a") }, { key: bytes("b") }]
+      const a = { key: bytes("a") }
+      const b = { key: bytes("b") }
       for (const request of [a, { ...b, watchId: 7n }, { ...b, watchId: 7n }, { ...b, rangeEnd: bytes("a") }, b]) {
         create(request)
       }
@@ -268,7 +269,8 @@ describe("a request for progress, on which Kubernetes relies from etcd 3.4.31 on
   it.live("gets no answer that would move a watch back before its start", () =>
     Effect.gen(function*() {
       const server = yield* start()
-      const [ahead, other] = [yield* open(server), yield* open(server)]
+      const ahead = yield* open(server)
+      const other = yield* open(server)
       const startRevision = (yield* ahead.put("a", "1")) + 5n
       ahead.create({ key: bytes("a"), startRevision })
       yield* ahead.take

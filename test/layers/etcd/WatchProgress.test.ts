@@ -17,7 +17,8 @@ const make = (watches: ReadonlyArray<{ reached: number }>, revision: () => numbe
 describe("the progress of a stream", () => {
   it.effect("waits for a watch of past changes that begins meanwhile", () =>
     Effect.gen(function*() {
-      const [first, second] = [{ reached: 5 }, { reached: 2 }]
+      const first = { reached: 5 }
+      const second = { reached: 2 }
       const watches = [first]
       const progress = make(watches, () => 9)
       const found = yield* Effect.forkChild(progress.find, { startImmediately: true })
@@ -33,7 +34,8 @@ describe("the progress of a stream", () => {
 
   it.effect("is never before an event that the client has, however long events overtake it", () =>
     Effect.gen(function*() {
-      const [busy, idle] = [{ reached: 0 }, { reached: 0 }]
+      const busy = { reached: 0 }
+      const idle = { reached: 0 }
       const progress: WatchProgress = make([busy, idle], () => {
         const revision = idle.reached = busy.reached
         if (revision < 30) progress.onEvent(++busy.reached)

@@ -15,7 +15,8 @@ describe("more connections of clients than a server takes", () => {
   it.live("are refused with a typed answer and closed, and are accepted again when others have ended", () =>
     Effect.gen(function*() {
       const { connections, url } = yield* serving({ clientsMax: 2 })
-      const [first, second] = [yield* connect(url), yield* connect(url)]
+      const first = yield* connect(url)
+      const second = yield* connect(url)
       yield* until("both are in", () => connections.counts.client === 2)
       const third = yield* connect(url)
       third.say(get("/quick"))
@@ -166,7 +167,8 @@ describe("a client that reads none of a large answer", () => {
   it.live("is disconnected when nothing has moved for long enough, and others are not", () =>
     Effect.gen(function*() {
       const { connections, url } = yield* serving({ stalledMs: 200 })
-      const [deaf, idle] = [yield* connect(url), yield* connect(url)]
+      const deaf = yield* connect(url)
+      const idle = yield* connect(url)
       deaf.stream.pause()
       deaf.say(get("/large"))
       yield* until("it is cut", () => {
@@ -182,7 +184,8 @@ describe("a client that reads none of a large answer", () => {
   it.live("is disconnected at once if too much waits for all clients, and those with less stay", () =>
     Effect.gen(function*() {
       const { connections, url } = yield* serving({ unreadBytesMax: largeBytes / 2 })
-      const [deaf, idle] = [yield* connect(url), yield* connect(url)]
+      const deaf = yield* connect(url)
+      const idle = yield* connect(url)
       deaf.stream.pause()
       deaf.say(get("/large"))
       yield* until("it is cut", () => {
@@ -199,7 +202,9 @@ describe("requests that never end", () => {
     Effect.gen(function*() {
       const { connections, url } = yield* serving({ incompleteBytesMax: 4 * oneMiB })
       const head = `PUT /body HTTP/1.1\r\nhost: x\r\ncontent-length: ${8 * oneMiB}\r\n\r\n`
-      const [large, small, whole] = [yield* connect(url), yield* connect(url), yield* connect(url)]
+      const large = yield* connect(url)
+      const small = yield* connect(url)
+      const whole = yield* connect(url)
       large.say(head + "x".repeat(5 * oneMiB))
       small.say(`${head}x`)
       whole.say(head + "x".repeat(8 * oneMiB))

@@ -43,7 +43,8 @@ describe("a connection with a request for another protocol", () => {
     it.live(`gives its place back when it is answered ${where}, whatever its client does then`, () =>
       Effect.gen(function*() {
         const { connections, time, url } = yield* serving()
-        const [leaving, staying] = [yield* connect(url), yield* connectForGood(url)]
+        const leaving = yield* connect(url)
+        const staying = yield* connectForGood(url)
         for (const end of [leaving, staying]) {
           end.say(request)
           yield* until("it is answered", () => answer.test(end.heard()))
@@ -87,7 +88,8 @@ describe("a caller at /raft", () => {
   it.live("counts as a server once it is identified, and is disconnected if it never is", () =>
     Effect.gen(function*() {
       const { connections, time, url } = yield* serving({ surplusMs: 0 })
-      const [known, unknown] = [yield* connectForGood(url), yield* connectForGood(url)]
+      const known = yield* connectForGood(url)
+      const unknown = yield* connectForGood(url)
       known.say(upgrade("/raft", "titan-raft"))
       yield* until("it is known", () => connections.counts.peer === 1)
       unknown.say(upgrade("/raft", "foo"))

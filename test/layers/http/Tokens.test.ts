@@ -31,11 +31,9 @@ const endsOf = (url: string, token: string) =>
     return { ended: Effect.timeoutOrElse(closed, { duration: 5000, orElse: () => Effect.succeed(false) }) }
   })
 
-const [alice, bob, carol] = [
-  Tokens.create("alice", "read"),
-  Tokens.create("bob", "write"),
-  Tokens.create("carol", "admin")
-]
+const alice = Tokens.create("alice", "read")
+const bob = Tokens.create("bob", "write")
+const carol = Tokens.create("carol", "admin")
 const holders: Readonly<Record<Role, string>> = { read: alice.token, write: bob.token, admin: carol.token }
 
 const entriesOf = (...lines: ReadonlyArray<string>): ReadonlyArray<Tokens.Entry> => {
@@ -62,8 +60,11 @@ describe("the file of tokens", () => {
 
   it("parses only the changed lines of its next version, and revokes only their tokens", () => {
     const limited = (name: string) => Tokens.create(name, "write", { only: [`${name}/`] }).line
-    const [shop, payments, parse] = [limited("shop"), limited("payments"), makeParser()]
-    const [first, second] = [parse(`${shop}\n${payments}`), parse(`${payments} read:config/\n${shop}`)]
+    const shop = limited("shop")
+    const payments = limited("payments")
+    const parse = makeParser()
+    const first = parse(`${shop}\n${payments}`)
+    const second = parse(`${payments} read:config/\n${shop}`)
     assert(!("problem" in first) && !("problem" in second))
     assert.strictEqual(second[1], first[0])
     const tokens = new Tokens.Tokens(first)

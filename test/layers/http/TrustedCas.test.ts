@@ -15,7 +15,8 @@ describe("the CAs that a client trusts", () => {
   it("are PEM text, its bytes, or a file", () => {
     const directory = mkdtempSync(join(tmpdir(), "titan-ca-"))
     try {
-      const [pem, path] = [authority().certificate, join(directory, "ca.crt")]
+      const pem = authority().certificate
+      const path = join(directory, "ca.crt")
       writeFileSync(path, pem)
       for (const given of [pem, Buffer.from(pem), path]) assert.deepStrictEqual(TrustedCas.read(given), { pem })
       writeFileSync(path, "nothing")

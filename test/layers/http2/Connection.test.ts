@@ -121,7 +121,8 @@ describe("a connection of HTTP/2", () => {
           const stream = session.request({ ":method": "POST", ":path": path }).on("error", () => {})
           stream.once("response", () => resume(Effect.succeed({ stream, reset })))
         })
-      const [first, second] = [yield* open("/a"), yield* open("/b")]
+      const first = yield* open("/a")
+      const second = yield* open("/b")
       first.stream.close(Http2.constants.NGHTTP2_CANCEL)
       yield* Effect.promise(() => first.reset)
       session.destroy()
@@ -156,7 +157,8 @@ describe("a connection of HTTP/2", () => {
   it.live("is closed if its client leaves more data unread than all clients may", () =>
     Effect.gen(function*() {
       const { port } = yield* listen(echo, new MemoryBudget(1_000_000))
-      const [greedy, modest] = [yield* connect(port), yield* connect(port)]
+      const greedy = yield* connect(port)
+      const modest = yield* connect(port)
       const closed = new Promise((resolve) => greedy.once("close", resolve))
       const ask = (session: Http2.ClientHttp2Session, length: number) =>
         void session.request({ ":method": "POST", ":path": "/" }).on("error", () => {}).end(Buffer.alloc(length))
@@ -325,7 +327,8 @@ describe("frames", () => {
   it.live("cancel many requests in several turns of the event loop when their client is gone", () =>
     Effect.gen(function*() {
       const { count, turns } = countTurns()
-      let [finish, left] = [() => {}, 200]
+      let finish = () => {}
+      let left = 200
       const allCancelled = new Promise<void>((resolve) => void (finish = resolve))
       const accept: Accept = () => ({
         onData: () => {},

@@ -193,7 +193,8 @@ describe("the promise façade", () => {
           return [_tag, outcome]
         }
         const abort = new AbortController()
-        const [first, second] = [ended(titan.put("k", "x", { signal: abort.signal })), ended(titan.put("k", "y"))]
+        const first = ended(titan.put("k", "x", { signal: abort.signal }))
+        const second = ended(titan.put("k", "y"))
         abort.abort("enough")
         assert.strictEqual(await first, "enough")
         await titan.close()

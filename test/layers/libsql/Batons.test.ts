@@ -34,7 +34,8 @@ describe("the batons of a server", () => {
 
   it.effect("work once, and only with their own token and database", () =>
     Effect.gen(function*() {
-      const [batons, stream] = [new Batons("n1"), yield* inTransaction]
+      const batons = new Batons("n1")
+      const stream = yield* inTransaction
       const baton = yield* batons.put(owner, stream)
       const takers = [{ ...owner, token: "b" }, { ...owner, database: "other" }, owner, owner]
       assert.deepStrictEqual(takers.map((taker) => batons.take(taker, baton) === stream), [false, false, true, false])
@@ -43,9 +44,12 @@ describe("the batons of a server", () => {
 
   it.effect("expire when they are idle, which rolls their transaction back", () =>
     Effect.gen(function*() {
-      const [batons, idle, busy] = [new Batons("n1"), yield* inTransaction, yield* inTransaction]
+      const batons = new Batons("n1")
+      const idle = yield* inTransaction
+      const busy = yield* inTransaction
       yield* Effect.forkScoped(batons.expire, { startImmediately: true })
-      const [ofIdle, first] = [yield* batons.put(owner, idle), yield* batons.put(owner, busy)]
+      const ofIdle = yield* batons.put(owner, idle)
+      const first = yield* batons.put(owner, busy)
       yield* TestClock.adjust(idleMs)
       assert.strictEqual(batons.take(owner, first), busy)
       const second = yield* batons.put(owner, busy)
@@ -58,8 +62,11 @@ describe("the batons of a server", () => {
     Effect.gen(function*() {
       const batons = new Batons("n1")
       for (let i = 0; i < streamsMax - 1; i++) yield* batons.put(owner, yield* inTransaction)
-      const [last, beyond, other] = [yield* inTransaction, yield* inTransaction, { ...owner, token: "b" }]
-      const [kept, expired] = [yield* batons.put(owner, last), yield* batons.put(owner, beyond)]
+      const last = yield* inTransaction
+      const beyond = yield* inTransaction
+      const other = { ...owner, token: "b" }
+      const kept = yield* batons.put(owner, last)
+      const expired = yield* batons.put(owner, beyond)
       assert.isDefined(batons.take(other, yield* batons.put(other, yield* inTransaction)))
       assert.strictEqual(batons.take(owner, kept), last)
       assert.deepStrictEqual([batons.take(owner, expired), beyond.connection.isAutocommit], [undefined, true])

@@ -106,7 +106,8 @@ describe("the transactions of a stream", { tags: "slow" }, () => {
   })
 
   it("a transaction that has lost its turn goes on only if its results are the same", async () => {
-    const [same, other] = [open(), open()]
+    const same = open()
+    const other = open()
     await other.run("begin", "select count(*) from t")
     // This statement ends the turn at once, where a pause would need a second.
     await other.codes("attach 'x' as x")
@@ -136,7 +137,8 @@ describe("the state of a stream", { tags: "slow" }, () => {
   const { open } = sharedServer()
 
   it("last_insert_rowid() and changes() belong to the stream, across its transactions", async () => {
-    const [stream, counters] = [open(), "select last_insert_rowid(), changes()"]
+    const stream = open()
+    const counters = "select last_insert_rowid(), changes()"
     assert.strictEqual(await stream.rows(counters), "0,0")
     await stream.run("insert into t values (1, 1), (2, 2), (9007199254740993, 3)")
     await open().run("insert into t values (4, 4)")
@@ -160,7 +162,8 @@ describe("the state of a stream", { tags: "slow" }, () => {
   })
 
   it("pragma foreign_keys = off counts for its own stream, until it is on again", async () => {
-    const [stream, orphan] = [open(), "insert into child values (2)"]
+    const stream = open()
+    const orphan = "insert into child values (2)"
     await stream.run(...family("on delete cascade"), "PRAGMA foreign_keys=OFF", "begin", ...rebuild, "commit", orphan)
     assert.deepStrictEqual(await open().codes(orphan), ["SQLITE_CONSTRAINT"])
     assert.strictEqual(await stream.rows("pragma foreign_keys"), "0")
@@ -177,7 +180,8 @@ describe("the state of a stream", { tags: "slow" }, () => {
   })
 
   it("a later pragma allows a rebuild too, unless a foreign key may have acted before it", async () => {
-    const [stream, off] = [open(), "pragma foreign_keys = off"]
+    const stream = open()
+    const off = "pragma foreign_keys = off"
     await stream.run(...family("on delete cascade"), "begin", "select * from child", "savepoint a", insert(1))
     await stream.run(off, ...rebuild, "pragma foreign_keys = on", off, "release a", "commit")
     assert.strictEqual(await stream.rows("select parent, v from child, t"), "1,1")

@@ -45,7 +45,8 @@ describe("the routes of libSQL", { tags: "slow" }, () => {
   })
 
   it("refuse a bad body, baton or address, and change nothing", async () => {
-    const [{ url }, requests] = [open(), [execute(insert(1))]]
+    const { url } = open()
+    const requests = [execute(insert(1))]
     const foreign = `${"0".repeat(36)} 0 0 1`
     const refusals: ReadonlyArray<readonly [url: string, body: unknown, RegExp]> = [
       [url, "{", /^400 .*must be JSON/],
@@ -91,13 +92,11 @@ describe("the routes of libSQL", { tags: "slow" }, () => {
   })
 
   it("let the event loop run between statements that never leave the server", async () => {
-    let [turns, immediate] = [
-      0,
-      setImmediate(function count() {
-        turns++
-        immediate = setImmediate(count)
-      })
-    ]
+    let turns = 0
+    let immediate = setImmediate(function count() {
+      turns++
+      immediate = setImmediate(count)
+    })
     const steps = Array.from({ length: 5000 }, () => ({ stmt: { sql: "select ?" } }))
     await open().send(batch(steps)).finally(() => clearImmediate(immediate))
     assert.isAtLeast(turns, steps.length)
@@ -105,7 +104,8 @@ describe("the routes of libSQL", { tags: "slow" }, () => {
 
   it("roll a transaction back if its client goes away during a request", async () => {
     const leaving = new AbortController()
-    const [stream, holder] = [open({ signal: leaving.signal }), open()]
+    const stream = open({ signal: leaving.signal })
+    const holder = open()
     await stream.run(insert(1))
     const sent = stream.send(
       sequence(`${insert(2)}; begin; ${"select 1; savepoint a;".repeat(20_000)} ${insert(3)}; end`)
@@ -131,7 +131,8 @@ const tokens = {
 }
 
 const startWithTokens = Effect.gen(function*() {
-  const [url, directory] = [`http://127.0.0.1:${yield* Titan.freePorts(1)}`, yield* Titan.directory]
+  const url = `http://127.0.0.1:${yield* Titan.freePorts(1)}`
+  const directory = yield* Titan.directory
   const file = join(directory, "tokens")
   const allow = (...entries: ReadonlyArray<{ readonly line: string }>) =>
     writeFileSync(file, entries.map(({ line }) => `${line}\n`).join(""), { mode: 0o600 })
@@ -150,7 +151,9 @@ describe("libSQL with tokens", { tags: "slow" }, () => {
   it.live("each token has only its rights, and only its own streams", () =>
     Effect.flatMap(startWithTokens, ({ open, stored }) =>
       Effect.promise(async () => {
-        const [reader, stranger, owner] = [open("reader"), open("stranger"), open("shop")]
+        const reader = open("reader")
+        const stranger = open("stranger")
+        const owner = open("shop")
         assert.deepStrictEqual(await new Stream(owner.url).codes("select 1"), ["401"])
         for (const stream of [reader, stranger]) {
           const writes = [insert(2), `with a as (select 1) ${insert(2)}`, "pragma user_version = 1"]
@@ -179,7 +182,8 @@ describe("libSQL with tokens", { tags: "slow" }, () => {
   it.live("a token that is revoked, or loses its right, cannot commit its open transaction", () =>
     Effect.gen(function*() {
       const { allow, open, stored } = yield* startWithTokens
-      const [revoked, reduced] = [open("stranger"), open("shop")]
+      const revoked = open("stranger")
+      const reduced = open("shop")
       yield* Effect.promise(() => Promise.all([revoked.run("begin"), reduced.run("begin", insert(2))]))
       allow(tokens.writer, { line: tokens.shop.line.replace("write:database", "read:database") })
       yield* Effect.repeat(Effect.promise(() => open("reader").codes("select 1")), {

@@ -146,7 +146,8 @@ describe("the requests of a stream", { tags: "slow" }, () => {
       { type: "text", value: "\ufeffa\0\"\u{1f600}" },
       ...["", "AP8", "AA", "AAAA"].map((base64) => ({ type: "blob", base64 }))
     ]
-    const [stream, marks] = [open(), args.map(() => "?").join()]
+    const stream = open()
+    const marks = args.map(() => "?").join()
     const rowsOf = async (sql: string) => resultOf(await stream.send(execute(sql, { args }))).rows
     assert.deepStrictEqual(await rowsOf(`values (${marks})`), [args])
     assert.deepStrictEqual(await rowsOf(`${insert(1)} returning ${marks}`), [args])
@@ -166,7 +167,8 @@ describe("the requests of a stream", { tags: "slow" }, () => {
   it("parameters get values by position and by name, and a name wins", async () => {
     const named = (values: Record<string, number>) =>
       Object.entries(values).map(([name, value]) => ({ name, value: integer(value) }))
-    const [stream, args] = [open(), [1, 2, 3].map(integer)]
+    const stream = open()
+    const args = [1, 2, 3].map(integer)
     assert.strictEqual(await stream.rows("select ?2, ?, ?1, ?2", { args }), "2,3,1,2")
     assert.strictEqual(await stream.rows("select ?3", { args }), "3")
     assert.strictEqual(await stream.rows("select :a, ?, @b, :a, ?1", { args }), "1,2,3,1,1")

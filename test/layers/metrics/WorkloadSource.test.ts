@@ -159,7 +159,8 @@ describe("a slow reading", () => {
       Effect.gen(function*() {
         const { cluster, run } = yield* start
         const node = cluster.node((yield* cluster.leader) ?? "")
-        const [isOpen, isAsked] = [Latch.makeUnsafe(), Latch.makeUnsafe()]
+        const isOpen = Latch.makeUnsafe()
+        const isAsked = Latch.makeUnsafe()
         let reads = 0
         const { workload } = yield* WorkloadSource.make({
           ...node,
@@ -197,8 +198,11 @@ describe("a slow reading", () => {
 describe("a whole server", () => {
   it.live("shows the names of locks only to callers with a token", () =>
     Effect.gen(function*() {
-      const [port, root, reader] = [yield* freePorts(1), yield* directory, Tokens.create("prometheus", "read")]
-      const [url, tokens] = [`http://127.0.0.1:${port}`, join(root, "tokens")]
+      const port = yield* freePorts(1)
+      const root = yield* directory
+      const reader = Tokens.create("prometheus", "read")
+      const url = `http://127.0.0.1:${port}`
+      const tokens = join(root, "tokens")
       writeFileSync(tokens, reader.line, { mode: 0o600 })
       const scrape = (headers: Record<string, string>) =>
         Effect.map(send(`${url}/metrics`, "GET", undefined, headers), ({ body }) => body.toString())
@@ -257,7 +261,8 @@ describe("metrics of locks", () => {
       yield* TestClock.adjust("10 seconds")
       yield* fork(Lock.withLock("a/b", () => Effect.never))
       yield* TestClock.adjust("10 seconds")
-      const [lock, seen] = ["{kind=\"lock\",name=\"a/b\"}", yield* scrape]
+      const lock = "{kind=\"lock\",name=\"a/b\"}"
+      const seen = yield* scrape
       assert.deepInclude(seen, {
         [`lock_holders${lock}`]: 1,
         [`lock_waiters${lock}`]: 1,

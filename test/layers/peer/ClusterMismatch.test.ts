@@ -4,7 +4,8 @@ import * as RestoredId from "../../../src/layers/wire/RestoredId.ts"
 
 describe("the advice for servers of two clusters", () => {
   const timeMs = Date.UTC(2026, 11, 21, 3)
-  const [hash, otherHash] = ["0123456789abcdef", "fedcba9876543210"]
+  const hash = "0123456789abcdef"
+  const otherHash = "fedcba9876543210"
   const between = (one: string, other: string) => otherId({ id: "n1", clusterId: one }, { id: "n2", clusterId: other })
 
   it("names what differs if both were restored with a time", () => {

@@ -31,7 +31,8 @@ for (const [kind, layer] of layers) {
           const disks = ids.map((id) => StorageMemory.makeDisk({ clusterId: "c1", nodeId: id }))
           const life = yield* Scope.make()
           const begin = (i: number, its: Map<NodeId, string>) => {
-            const [id, disk] = [ids[i], disks[i]]
+            const id = ids[i]
+            const disk = disks[i]
             return id === undefined || disk === undefined
               ? Effect.die("no server")
               : prepare({ id, disk, layer, urls: its })
@@ -94,7 +95,8 @@ for (const [kind, layer] of layers) {
           urls: new Map([["n1", n1.url]]),
           disk: yield* admittedDisk("n2")
         })
-        const [at1, at2] = [yield* listen(n1), yield* listen(n2)]
+        const at1 = yield* listen(n1)
+        const at2 = yield* listen(n2)
         yield* sendUntilReceived(n2, "n1", heartbeat(1), at1)
         yield* sendUntilReceived(n1, "n2", heartbeat(2), at2)
       }))

@@ -111,7 +111,11 @@ for (const [kind, layer] of layers) {
             })
             yield* Effect.acquireRelease(
               Effect.callback<void>((resume) => void proxy.listen(0, "127.0.0.1", () => resume(Effect.void))),
-              () => Effect.sync(() => void (proxy.close(), sockets.forEach((socket) => socket.destroy())))
+              () =>
+                Effect.sync(() => {
+                  proxy.close()
+                  for (const socket of sockets) socket.destroy()
+                })
             )
             const address = proxy.address()
             urls.set("n2", `http://127.0.0.1:${typeof address === "object" ? address?.port : 0}`)

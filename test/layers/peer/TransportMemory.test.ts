@@ -18,7 +18,9 @@ const roundOf = (message: PeerMessage): number => message._tag === "AppendEntrie
 /** Starts three servers. Each lists the messages that it receives as `sender:round`. */
 const cluster = Effect.fnUntraced(function*(options: TransportMemory.NetworkOptions) {
   const network = TransportMemory.makeNetwork(options)
-  const [a, b, c] = [yield* start(network, "a"), yield* start(network, "b"), yield* start(network, "c")]
+  const a = yield* start(network, "a")
+  const b = yield* start(network, "b")
+  const c = yield* start(network, "c")
   const heard: Record<NodeId, Array<string>> = { a: [], b: [], c: [] }
   for (const [id, transport] of Object.entries({ a, b, c })) {
     yield* transport.inbound((event) => {

@@ -310,7 +310,8 @@ describe("a bare connection", () => {
       const urls = new Map<NodeId, string>()
       const n1 = yield* startNode({ id: "n1", urls, layer: TransportHttp.layer })
       const n2 = yield* startNode({ id: "n2", urls, layer: TransportSocket.layer })
-      const [at1, at2] = [yield* listen(n1), yield* listen(n2)]
+      const at1 = yield* listen(n1)
+      const at2 = yield* listen(n2)
       yield* n1.reconfigure(yield* Effect.map(cluster(), ({ configuration }) => configuration("n1", "n2")))
       yield* n2.reconfigure(yield* Effect.map(cluster(), ({ configuration }) => configuration("n1", "n2")))
       yield* sendUntilReceived(n1, "n2", heartbeat(1), at2)

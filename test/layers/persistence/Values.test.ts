@@ -164,7 +164,8 @@ describe("layerKeyValueStore", () => {
   it.effect("separates programs with different prefixes, even if one begins like the other", () =>
     Effect.gen(function*() {
       const { store } = yield* start(3)
-      const [app, other] = [yield* program(store, "app"), yield* program(store, "app/2")]
+      const app = yield* program(store, "app")
+      const other = yield* program(store, "app/2")
       yield* whileTimePasses(Effect.andThen(app.set("a", "1"), other.set("a", "2")))
       yield* whileTimePasses(app.clear)
       assert.strictEqual(yield* whileTimePasses(other.get("a")), "2")

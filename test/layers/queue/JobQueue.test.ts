@@ -150,7 +150,8 @@ describe("a job queue", () => {
   it.effect("runs only so many jobs of a group at a time, and lets the others pass", () =>
     Effect.gen(function*() {
       const { queue } = yield* start
-      const [source, worker] = [yield* queue({ groupLimit: 2 }), yield* queue()]
+      const source = yield* queue({ groupLimit: 2 })
+      const worker = yield* queue()
       const running = new Set<string>()
       const most = new Map<string, number>()
       const done: Array<string> = []
@@ -176,7 +177,8 @@ describe("a job queue", () => {
   it.effect("begins no job while it is paused", () =>
     Effect.gen(function*() {
       const { queue } = yield* start
-      const [source, worker] = [yield* queue(), yield* queue()]
+      const source = yield* queue()
+      const worker = yield* queue()
       const done: Array<string> = []
       yield* inBackground(worker.work((payload) => Effect.sync(() => void done.push(payload))))
       yield* whileTimePasses(source.pause)
@@ -272,7 +274,8 @@ describe("a job queue", () => {
   it.effect("tells what happens to its jobs", () =>
     Effect.gen(function*() {
       const { queue } = yield* start
-      const [source, worker] = [yield* queue(), yield* queue({ backoff: "1 second", attempts: 2 })]
+      const source = yield* queue()
+      const worker = yield* queue({ backoff: "1 second", attempts: 2 })
       const events: Array<string> = []
       yield* inBackground(
         Stream.runForEach(source.events, ({ id, type }) => Effect.sync(() => events.push(`${id} ${type}`)))

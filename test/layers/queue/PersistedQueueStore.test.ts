@@ -25,7 +25,8 @@ describe("the store of PersistedQueue", () => {
   it.effect("delivers jobs in the order in which they were added, by any program", () =>
     Effect.gen(function*() {
       const { program } = yield* startCluster()
-      const [a, b] = [yield* (yield* program).texts(), yield* (yield* program).texts()]
+      const a = yield* (yield* program).texts()
+      const b = yield* (yield* program).texts()
       for (const [queue, text] of [[a, "1"], [b, "2"], [a, "3"], [b, "4"]] as const) {
         yield* whileTimePasses(queue.offer(text))
       }
@@ -63,8 +64,10 @@ describe("the store of PersistedQueue", () => {
   it.effect("leaves the next job to others if a program takes only one and then computes", () =>
     Effect.gen(function*() {
       const { program } = yield* startCluster()
-      const [a, b] = [yield* program, yield* program]
-      const [first, second] = [yield* a.texts(), yield* b.texts()]
+      const a = yield* program
+      const b = yield* program
+      const first = yield* a.texts()
+      const second = yield* b.texts()
       for (const text of ["1", "2"]) yield* whileTimePasses(first.offer(text))
       yield* whileTimePasses(Effect.map(first.take(received), () => a.link.cut()))
       const next = yield* whileTimePasses(second.take(received))

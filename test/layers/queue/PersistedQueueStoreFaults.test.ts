@@ -23,8 +23,10 @@ describe("a worker that is cut off", () => {
     it.effect(`loses its job to a waiting worker, and can't ${end} it afterwards`, () =>
       Effect.gen(function*() {
         const { program, run } = yield* startCluster()
-        const [lost, other] = [yield* program, yield* program]
-        const [first, second] = [yield* lost.texts({ maxAttempts: 2 }), yield* other.texts()]
+        const lost = yield* program
+        const other = yield* program
+        const first = yield* lost.texts({ maxAttempts: 2 })
+        const second = yield* other.texts()
         yield* whileTimePasses(first.offer("text", { id: "a" }))
         const isOver = yield* Deferred.make<void, string>()
         const late = yield* Effect.forkChild(Effect.exit(first.take(() => Deferred.await(isOver))))
@@ -52,7 +54,8 @@ describe("a worker that is cut off", () => {
   it.effect("leaves a dead letter if that was the last attempt", () =>
     Effect.gen(function*() {
       const { program, run } = yield* startCluster()
-      const [lost, other] = [yield* program, yield* program]
+      const lost = yield* program
+      const other = yield* program
       const queue = yield* lost.texts({ maxAttempts: 1 })
       yield* whileTimePasses(queue.offer("text", { id: "a" }))
       yield* inBackground(queue.take(() => Effect.never))
@@ -99,7 +102,8 @@ describe("a queue", () => {
       const { cluster } = yield* startCluster()
       const { client, network } = cuttable(cluster.client)
       const start = whileTimePasses(logged(startProgram(client)))
-      const [former, later] = [yield* start, yield* start]
+      const former = yield* start
+      const later = yield* start
       yield* inBackground((yield* former.texts()).take(() => Effect.void))
       yield* TestClock.adjust("1 second")
       network.isCut = true
@@ -128,7 +132,8 @@ describe("a queue", () => {
   it.effect("runs a job once, although the cluster is down for longer than the lease of its worker", () =>
     Effect.gen(function*() {
       const { cluster, program, run } = yield* startCluster()
-      const [first, second] = [yield* (yield* program).texts(), yield* (yield* program).texts()]
+      const first = yield* (yield* program).texts()
+      const second = yield* (yield* program).texts()
       const taken: Array<number> = []
       const work = (_: string, { attempts }: { readonly attempts: number }) =>
         Effect.andThen(Effect.sync(() => taken.push(attempts)), Effect.sleep("1 minute"))

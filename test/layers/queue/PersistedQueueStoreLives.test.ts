@@ -80,8 +80,15 @@ it.effect(
   () =>
     Effect.gen(function*() {
       const cluster = yield* startAt(() => 2)
-      let [writes, done] = [0, 0]
-      const queue = yield* queueOver({ ...cluster.client, propose: (one) => (writes++, cluster.client.propose(one)) })
+      let writes = 0
+      let done = 0
+      const queue = yield* queueOver({
+        ...cluster.client,
+        propose: (one) => {
+          writes++
+          return cluster.client.propose(one)
+        }
+      })
       yield* whileTimePasses(queue.addMany(Array.from({ length: 64 }, () => ({ payload: "", delay: 1 }))))
       writes = 0
       yield* inBackground(queue.work(() => Effect.sync(() => void done++)))

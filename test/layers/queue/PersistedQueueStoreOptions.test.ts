@@ -11,7 +11,8 @@ import { inBackground, queueOver, startCluster } from "./QueueProcesses.ts"
 it.effect("take obeys the attempts and the backoff of a job", () =>
   Effect.gen(function*() {
     const { cluster, program } = yield* startCluster(1, { size: 1 })
-    const [jobs, texts] = [yield* queueOver(cluster.client), yield* (yield* program).texts({ maxAttempts: 2 })]
+    const jobs = yield* queueOver(cluster.client)
+    const texts = yield* (yield* program).texts({ maxAttempts: 2 })
     yield* run(jobs.add("a", { id: "once", attempts: 1 }))
     yield* run(jobs.add("b", { id: "slowly", attempts: 3, backoff: "3 seconds" }))
     yield* inBackground(Effect.forever(Effect.ignore(texts.take(() => Effect.fail("broken")))))

@@ -52,9 +52,11 @@ it.effect("the job of a dead worker runs again while delays end without a pause"
     const queue = yield* queueOver(cluster.client)
     const { workers } = keysOf("jobs")
     const attempts: Array<number> = []
-    const work = queue.work((text, { attempt }) =>
-      text === "long" ? (attempts.push(attempt), Effect.never) : Effect.void
-    )
+    const work = queue.work((text, { attempt }) => {
+      if (text !== "long") return Effect.void
+      attempts.push(attempt)
+      return Effect.never
+    })
     yield* whileTimePasses(queue.add("long", { priority: 1 }))
     yield* inBackground(work)
     yield* TestClock.adjust("1 second")

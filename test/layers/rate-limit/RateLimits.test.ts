@@ -68,7 +68,8 @@ describe("layerRateLimiterStore", () => {
   it.effect("makes callers wait for their turn, in the order of their tokens", () =>
     Effect.gen(function*() {
       const { store } = yield* start(1)
-      const [one, other] = [yield* limiter(store), yield* limiter(store)]
+      const one = yield* limiter(store)
+      const other = yield* limiter(store)
       const options = {
         key: "api",
         limit: 2,
@@ -87,7 +88,8 @@ describe("layerRateLimiterStore", () => {
   it.effect("shortens or extends a window by no more than the difference between clocks", () =>
     Effect.gen(function*() {
       const { store } = yield* start(1)
-      const [right, ahead] = [yield* limiter(store), yield* limiter(store, {}, 45_000)]
+      const right = yield* limiter(store)
+      const ahead = yield* limiter(store, {}, 45_000)
       const isAllowed = allows({ key: "api", limit: 1, window: "1 minute" })
       assert.isTrue(yield* isAllowed(right))
       yield* TestClock.adjust("14 seconds")
@@ -104,7 +106,8 @@ describe("layerRateLimiterStore", () => {
   it.effect("makes nobody wait longer than a window because of a clock that is a day ahead", () =>
     Effect.gen(function*() {
       const { store } = yield* start(1)
-      const [right, ahead] = [yield* limiter(store), yield* limiter(store, {}, 86_400_000)]
+      const right = yield* limiter(store)
+      const ahead = yield* limiter(store, {}, 86_400_000)
       const isAllowed = allows({ key: "api", limit: 1, window: "1 minute" })
       assert.isTrue(yield* isAllowed(ahead))
       assert.isFalse(yield* isAllowed(right))
@@ -119,7 +122,8 @@ describe("layerRateLimiterStore", () => {
   it.effect("learns a limit from responses to all programs", () =>
     Effect.gen(function*() {
       const { store } = yield* start(1)
-      const [one, other] = [yield* limiter(store), yield* limiter(store)]
+      const one = yield* limiter(store)
+      const other = yield* limiter(store)
       const request = { key: "api", tokens: 1, fallbackLimit: 5, fallbackWindow: Duration.seconds(1) }
       const phase = (program: RateLimiter.RateLimiter) =>
         Effect.map(whileTimePasses(program.adaptiveConsume(request)), (result) => result.phase)
@@ -136,7 +140,8 @@ describe("layerRateLimiterStore", () => {
   it.effect("deletes the state of a limit that is no longer used, and none of another prefix", () =>
     Effect.gen(function*() {
       const { store } = yield* start(1)
-      const [app, other] = [yield* limiter(store, { prefix: "app" }), yield* limiter(store, { prefix: "app2" })]
+      const app = yield* limiter(store, { prefix: "app" })
+      const other = yield* limiter(store, { prefix: "app2" })
       const options = { key: "a/b", limit: 1, window: "10 seconds" } as const
       yield* whileTimePasses(app.consume(options))
       yield* whileTimePasses(other.consume({ ...options, window: "1 hour" }))

@@ -26,7 +26,8 @@ const until = Effect.fnUntraced(function*(isDone: () => boolean) {
 
 /** Returns a node with a fixed state, and a directory for its backups. */
 const prepare = Effect.gen(function*() {
-  const [root, bytes] = [yield* directory, yield* bytesOf(some)]
+  const root = yield* directory
+  const bytes = yield* bytesOf(some)
   const { snapshot } = yield* Effect.scoped(Effect.gen(function*() {
     writeFileSync(join(root, "state"), bytes)
     return yield* BackupFile.open(join(root, "state"))
@@ -137,8 +138,10 @@ describe("the timer of backups", () => {
 describe("a server with a directory for backups", () => {
   it.live("saves backups that can be restored, and keeps them after the restore", () =>
     Effect.gen(function*() {
-      const [port, root] = [yield* freePorts(1), yield* directory]
-      const [url, backupDir] = [`http://127.0.0.1:${port}`, join(root, "backups")]
+      const port = yield* freePorts(1)
+      const root = yield* directory
+      const url = `http://127.0.0.1:${port}`
+      const backupDir = join(root, "backups")
       const options = { id: "n1", peers: { n1: url }, backupDir, backupKeep: 1 }
       const data = join(root, "n1")
       const writing = Effect.flatMap(KeyValueClient, (store) => store.put("greeting", "hello"))
@@ -153,7 +156,8 @@ describe("a server with a directory for backups", () => {
       assert.include(metrics, "\ntitan_backup_interval_seconds 21600\n")
       assert.include(metrics, "\ntitan_backup_failed_attempts 0\n")
 
-      const [[name = ""], restored] = [saved(), join(root, "restored")]
+      const [name = ""] = saved()
+      const restored = join(root, "restored")
       const args = ["--id", "n1", "--data-dir", restored, "--peer", `n1=${url}`]
       const done = yield* runHere(["snapshot", "restore", join(backupDir, name), ...args])
       assert.strictEqual(done.code, 0, done.stderr)

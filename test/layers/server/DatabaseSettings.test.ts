@@ -20,7 +20,8 @@ import { quietly } from "../storageDirectory.ts"
 const Total = StateMachine.reducer({ command: Schema.Int, state: Schema.Int, initial: 0, apply: (sum, n) => sum + n })
 
 const oneServer = Effect.gen(function*() {
-  const [port, root] = [yield* freePorts(1), yield* directory]
+  const port = yield* freePorts(1)
+  const root = yield* directory
   return { id: "n1", peers: { n1: `http://127.0.0.1:${port}` }, directory: join(root, "n1") }
 })
 

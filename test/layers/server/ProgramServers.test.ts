@@ -17,7 +17,8 @@ const withOptions = (
   use: (...all: ReadonlyArray<ServeOptions & { readonly port: number }>) => Promise<void>
 ) =>
   Effect.gen(function*() {
-    const [first, path] = [yield* freePorts(count), yield* directory]
+    const first = yield* freePorts(count)
+    const path = yield* directory
     const all = Array.from({ length: count }, (_, i) => ({ id: `n${i + 1}`, port: first + i }))
     const peers = Object.fromEntries(all.map(({ id, port }) => [id, `${scheme}://127.0.0.1:${port}`]))
     const listen = false as const

@@ -26,7 +26,8 @@ const inEach = <A, E>(use: (database: Database.Database) => Effect.Effect<A, E>)
 
 /** Returns a stopped server with two databases of 2 MB. Its snapshot is damaged in the first. */
 const damaged = Effect.gen(function*() {
-  const [port, directory] = [yield* freePorts(1), yield* temporaryDirectory]
+  const port = yield* freePorts(1)
+  const directory = yield* temporaryDirectory
   const server = Server.layer({
     id: "n1",
     peers: { n1: `http://127.0.0.1:${port}` },

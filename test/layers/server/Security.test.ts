@@ -124,7 +124,8 @@ describe("a cluster", () => {
     ClusterSettings.parse({ id: "n1", listen: "127.0.0.1:7101", peers, join: joins, cluster: "titan", isTls })
 
   it("uses TLS on all servers or on none", () => {
-    const [plain, secure] = ["n1=http://127.0.0.1:7101", "n1=https://127.0.0.1:7101"]
+    const plain = "n1=http://127.0.0.1:7101"
+    const secure = "n1=https://127.0.0.1:7101"
     assert.property(parse(false, [plain]), "value")
     assert.property(parse(true, [secure]), "value")
     const says = (parsed: ClusterSettings.Parsed<ClusterSettings.Cluster>) => "problem" in parsed ? parsed.problem : ""
@@ -291,7 +292,8 @@ describe("TLS and token files that change while a server runs", () => {
     withLog((lines) =>
       Effect.gen(function*() {
         const { path, write } = yield* set
-        const [alice, bob] = [Tokens.create("alice", "read"), Tokens.create("bob", "write")]
+        const alice = Tokens.create("alice", "read")
+        const bob = Tokens.create("bob", "write")
         write("tokens", `${alice.line}\n`)
         const plain = clusterOf("127.0.0.1:7101")
         const { follow, tokens } = yield* Security.open(plain, {
@@ -315,7 +317,8 @@ describe("TLS and token files that change while a server runs", () => {
     withLog((lines) =>
       Effect.gen(function*() {
         const { path, write } = yield* set
-        const [root, shop] = [Tokens.create("root", "admin"), Tokens.create("shop", "write")]
+        const root = Tokens.create("root", "admin")
+        const shop = Tokens.create("shop", "write")
         write("tokens", `${root.line}\n${shop.line} write:shop/\n`)
         const { follow } = yield* Security.open(clusterOf("127.0.0.1:7101"), { tokens: path("tokens") })
         yield* Effect.forkScoped(follow, { startImmediately: true })

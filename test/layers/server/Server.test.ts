@@ -36,7 +36,8 @@ const get = (url: string) =>
 
 /** Returns the options of `count` servers of one new cluster. */
 const cluster = Effect.fnUntraced(function*(count: number) {
-  const [first, path] = [yield* freePorts(count), yield* directory]
+  const first = yield* freePorts(count)
+  const path = yield* directory
   const ids = Array.from({ length: count }, (_, i) => `n${i + 1}`)
   const peers = Object.fromEntries(ids.map((id, i) => [id, `http://127.0.0.1:${first + i}`]))
   return ids.map((id) => ({ id, peers, directory: join(path, id) }))

@@ -25,7 +25,8 @@ const Total = StateMachine.make({
 describe("a server with its own state machine", () => {
   it.live("can be backed up and restored", () =>
     Effect.gen(function*() {
-      const [port, root] = [yield* freePorts(1), yield* directory]
+      const port = yield* freePorts(1)
+      const root = yield* directory
       const url = `http://127.0.0.1:${port}`
       const backup = join(root, "backup")
       const options = { id: "n1", peers: { n1: url }, stateMachine: Total.layer }

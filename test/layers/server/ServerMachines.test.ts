@@ -28,7 +28,8 @@ const reading = Effect.gen(function*() {
 describe("a server with the store and other state machines", () => {
   it.live("keeps all of them over restarts, backups and restores", () =>
     Effect.gen(function*() {
-      const [port, root] = [yield* freePorts(1), yield* directory]
+      const port = yield* freePorts(1)
+      const root = yield* directory
       const url = `http://127.0.0.1:${port}`
       const options = { id: "n1", peers: { n1: url }, directory: join(root, "n1"), machines: { orders: Total } }
       const backup = join(root, "backup")

@@ -23,8 +23,10 @@ interface Machines {
 
 const play = (use: (machines: Machines) => Promise<void>) =>
   Effect.gen(function*() {
-    const [port, path] = [yield* freePorts(4), yield* directory]
-    const [lines, started]: [Array<LogLine>, Array<TitanServer>] = [[], []]
+    const port = yield* freePorts(4)
+    const path = yield* directory
+    const lines: Array<LogLine> = []
+    const started: Array<TitanServer> = []
     yield* Effect.addFinalizer(() => Effect.promise(() => Promise.allSettled(started.map((one) => one.close()))))
     const url = (n: number) => `http://127.0.0.1:${port + n - 1}`
     const peers = (of: number) => Object.fromEntries(Array.from({ length: of }, (_, i) => [`n${i + 1}`, url(i + 1)]))

@@ -53,18 +53,21 @@ const cluster = Effect.gen(function*() {
     tokenWith(`web${i}`, ["web/", ...nearMisses.filter(() => Math.random() < 0.5)].map((part) => `admin:${part}`))
   )
   const reader = tokenWith("reader", ["admin:web/", ...ownParts.map((part) => `read:${part}`)])
-  const [root, owner] = [tokenWith("operator", []), tokenWith(team, ownParts.map((part) => `write:${part}`))]
+  const root = tokenWith("operator", [])
+  const owner = tokenWith(team, ownParts.map((part) => `write:${part}`))
   const tokens = join(yield* directory, "tokens")
   writeFileSync(tokens, [root, owner, reader, ...strangers].map(({ line }) => line).join("\n"), { mode: 0o600 })
   const port = yield* freePorts(2)
-  const [url, etcdListen] = [`http://127.0.0.1:${port}`, `127.0.0.1:${port + 1}`]
+  const url = `http://127.0.0.1:${port}`
+  const etcdListen = `127.0.0.1:${port + 1}`
   yield* start({ tokens, peers: { n1: url }, etcdListen, databases: { [team]: {} } })
   const clientOf = (token: string) =>
     Effect.acquireRelease(
       Effect.sync(() => connect({ endpoints: [url], token, deadlineMs: 60_000 })),
       (one) => Effect.promise(() => one.close())
     )
-  const [own, operator] = [yield* clientOf(owner.token), yield* clientOf(root.token)]
+  const own = yield* clientOf(owner.token)
+  const operator = yield* clientOf(root.token)
   const lease = yield* Effect.promise(async () => {
     const { id } = await own.leases.grant({ ttl: "1 hour" })
     await own.put(key, team, { lease: id })

@@ -18,14 +18,16 @@ it.live(
   "the programs of a cluster with TLS and tokens can all write, with the token of the program",
   () =>
     Effect.gen(function*() {
-      const [first, path] = [yield* freePorts(3), yield* directory]
+      const first = yield* freePorts(3)
+      const path = yield* directory
       const peers = Object.fromEntries(["n1", "n2", "n3"].map((id, i) => [id, `https://127.0.0.1:${first + i}`]))
       const { line, token } = Tokens.create("program", "write")
       const write = (name: string, text: string) => {
         writeFileSync(join(path, name), text, { mode: 0o600 })
         return join(path, name)
       }
-      const [tokens, ca] = [write("tokens", `${line}\n`), write("ca", authority().certificate)]
+      const tokens = write("tokens", `${line}\n`)
+      const ca = write("ca", authority().certificate)
       const all = yield* Effect.forEach(Object.keys(peers), (id) => {
         const { certificate, key } = pairOf(id)
         mkdirSync(join(path, id))
@@ -46,7 +48,8 @@ it.live(
 
 it.live("the certificate, the key and the CAs can be text instead of files, and no message quotes them", () =>
   Effect.gen(function*() {
-    const [port, path] = [yield* freePorts(1), yield* directory]
+    const port = yield* freePorts(1)
+    const path = yield* directory
     const { certificate, key } = pairOf("n1")
     const tls = { certificate, key, ca: authority().certificate }
     const server = (given: typeof tls) =>
@@ -67,7 +70,8 @@ it.live("the certificate, the key and the CAs can be text instead of files, and 
 
 it.live("a program's own route can open a WebSocket", () =>
   Effect.gen(function*() {
-    const [port, path] = [yield* freePorts(1), yield* directory]
+    const port = yield* freePorts(1)
+    const path = yield* directory
     const echo = HttpRouter.add("GET", "/echo", (request) =>
       Effect.gen(function*() {
         const socket = yield* Effect.orDie(request.upgrade)

@@ -25,7 +25,8 @@ describe("a server", () => {
       const fake = FakeNode.make()
       const seconds = Histogram.make(Histogram.secondsBounds)
       fake.measures = { ...fake.measures, writes: { seconds, bytes: Histogram.make([]) } }
-      let [blocks, refused] = [0, 0]
+      let blocks = 0
+      let refused = 0
       const node = yield* SymptomReport.watched(fake.service, {
         // A busy machine has many short blocks, which are no symptom.
         eventLoop: { blocked: () => 50 * blocks, longPauses: () => blocks },

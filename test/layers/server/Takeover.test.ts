@@ -76,7 +76,8 @@ describe.skipIf(process.platform !== "linux")("a server whose directory is in us
           const options = { id: "n1", peers: { n1: "http://127.0.0.1" }, directory, listen: false } as const
           const first = await serve({ ...options, log: () => {} })
           assert.include(await serve(options).then(String, String), "in use by this process itself")
-          const [began, mayEnd] = [Latch.makeUnsafe(), Latch.makeUnsafe()]
+          const began = Latch.makeUnsafe()
+          const mayEnd = Latch.makeUnsafe()
           const work = first.lock("a", async () => {
             began.openUnsafe()
             await Effect.runPromise(mayEnd.await)

@@ -54,7 +54,8 @@ const toDatabase = <A>(encode: (one: A) => Uint8Array) => (one: A) => NamedReque
 /** Returns the requests to the state machines. */
 export const messages = (lease: number) => {
   const keys = { from: bytes(key) }
-  const [get, put] = [{ _tag: "Get", keys }, { _tag: "Put", key: keys.from, value: bytes("x") }] as const
+  const get = { _tag: "Get", keys } as const
+  const put = { _tag: "Put", key: keys.from, value: bytes("x") } as const
   const statement = { sql: "select 1", values: [], names: [] } as unknown as Sql.Statement
   const work = { timeMs: 1, seed: new Uint8Array(16), statements: [statement] }
   const jobs = (action: Action) => jobCommands.encode({ _tag: "Jobs", queue: team, timeMs: 1, action })
@@ -131,7 +132,9 @@ export type Route = readonly [needs: Needs, query?: string, body?: object]
 
 /** Returns the requests of the HTTP API and the dashboard, by method and path. */
 export const routes = (): Readonly<Record<string, Route>> => {
-  const [queue, job, name] = [{ queue: team }, { queue: team, id: "j" }, { name: team }]
+  const queue = { queue: team }
+  const job = { queue: team, id: "j" }
+  const name = { name: team }
   return {
     "PUT /v1/kv/{key}": ["write", "", {}],
     "GET /v1/kv/{key}": ["read"],
@@ -189,7 +192,9 @@ export const routes = (): Readonly<Record<string, Route>> => {
 
 /** Returns the requests of the etcd port, by the names of their methods. */
 export const etcdCalls = (lease: number): Readonly<Record<string, readonly [Needs, object?]>> => {
-  const [ID, one, name] = [String(lease), { key: base64(key) }, base64(`${team}/lock`)]
+  const ID = String(lease)
+  const one = { key: base64(key) }
+  const name = base64(`${team}/lock`)
   const leader = { name, ...one, rev: "1", lease: ID }
   const forCluster =
     "Compact MemberAdd MemberRemove MemberPromote MemberUpdate Defragment Hash HashKV Snapshot MoveLeader UserList"

@@ -27,7 +27,8 @@ export const shopTest = (
     Effect.gen(function*() {
       const databases = options.stateMachine === undefined && { databases: { shop: {} } }
       const cluster = yield* TestCluster.make({ size: 3, seed: 1, ...databases, ...options })
-      const [shop, store] = [Database.make(cluster.client, "shop"), Client.make(cluster.client)]
+      const shop = Database.make(cluster.client, "shop")
+      const store = Client.make(cluster.client)
       const items = Effect.map(shop.all("select item from orders order by id"), (rows) => rows.map(({ item }) => item))
       yield* TestCluster.whileTimePasses(Effect.gen(function*() {
         yield* shop.migrate("create table orders (id integer primary key, item)")

@@ -13,7 +13,8 @@ import { quietly } from "../storageDirectory.ts"
 import { warnings } from "../warnings.ts"
 
 const prepare = Effect.gen(function*() {
-  const [root, bytes] = [yield* directory, yield* bytesOf(some)]
+  const root = yield* directory
+  const bytes = yield* bytesOf(some)
   const identity = { nodeId: "n1", diskId: "ab".repeat(16) }
   const options = { directory: join(root, "backups"), dataDirectory: root, keep: 2, identity }
   const add = (as: Partial<typeof identity> = {}) =>
@@ -52,7 +53,8 @@ describe("a directory of backups", () => {
     Effect.gen(function*() {
       const { add, assertFiles, options } = yield* prepare
       const others = [yield* add({ nodeId: "n1-b" }), yield* add({ diskId: "cd".repeat(16) })]
-      const [old, latest] = [yield* add(), yield* add()]
+      const old = yield* add()
+      const latest = yield* add()
       const foreign = [`${old.path}.gpg`, `${others[0]?.path}.partial`, join(options.directory, "titan.snapshot")]
       for (const path of [...foreign, `${old.path}.partial`]) writeFileSync(path, "")
       yield* BackupDirectory.prune({ ...options, keep: 1 }, latest)
@@ -62,7 +64,9 @@ describe("a directory of backups", () => {
   it.effect("keeps the last good backup if later ones are damaged, and all if none is good", () =>
     Effect.gen(function*() {
       const { add, assertFiles, options } = yield* prepare
-      const [good, second, third] = [yield* add(), yield* add(), yield* add()]
+      const good = yield* add()
+      const second = yield* add()
+      const third = yield* add()
       for (const { path } of [second, third]) truncateSync(path, 50)
       yield* BackupDirectory.prune(options, yield* BackupDirectory.findLatest(options))
       assertFiles(good, third)

@@ -41,7 +41,8 @@ describe("a backup", () => {
 
   it.live("is read from a pipe without a temporary folder if there is a spare one", () =>
     Effect.gen(function*() {
-      const [path, spare] = [pipe(yield* temporaryDirectory), yield* temporaryDirectory]
+      const path = pipe(yield* temporaryDirectory)
+      const spare = yield* temporaryDirectory
       yield* Effect.acquireRelease(
         Effect.sync(() => vi.stubEnv("TMPDIR", Path.join(spare, "missing"))),
         () => Effect.sync(() => vi.unstubAllEnvs())

@@ -95,7 +95,8 @@ describe("existing data in a folder that tools delete", () => {
   it.live("opens with a warning, and can be recovered", () =>
     Effect.gen(function*() {
       const root = yield* project(".next/file")
-      const [first, directory] = [join(root, "first"), join(root, ".next/n1")]
+      const first = join(root, "first")
+      const directory = join(root, ".next/n1")
       yield* session(layerOf(first), (storage) => storage.persist(writeOf(entriesOf(1, 1, 2))))
       Fs.renameSync(first, directory)
       const { lines, logged } = warnings()

@@ -235,7 +235,8 @@ describe("the directory of one of three servers", () => {
   it.live("is found through a symbolic link, even after an interrupted recovery", () =>
     Effect.gen(function*() {
       const root = yield* temporaryDirectory
-      const [directory, link] = [Path.join(root, "n1"), Path.join(root, "link")]
+      const directory = Path.join(root, "n1")
+      const link = Path.join(root, "link")
       yield* directories["with all of its log"].fill(directory)
       Fs.symlinkSync("n1", link)
       const { directory: found } = yield* Effect.scoped(LostQuorum.examine(link))

@@ -56,7 +56,8 @@ describe("a client of the lost servers", () => {
       () =>
         Effect.gen(function*() {
           const root = yield* temporaryDirectory
-          const [directory, lost] = [Path.join(root, "n1"), Path.join(root, "lost")]
+          const directory = Path.join(root, "n1")
+          const lost = Path.join(root, "lost")
           const common = yield* start(directory, machine)
           const { revision: certain } = yield* Effect.flatMap(storeOf(common), (store) =>
             Effect.map(store.propose(write(put("common", "1"))), (done) =>

@@ -23,7 +23,8 @@ const layerOf = (directory: string, verifying: Verifying = "Blocks") =>
     Layer.succeed(Verifying, verifying)
   )
 
-const [six, sums] = ["000000000000006-1.snapshot", "000000000000006-1.checksums"]
+const six = "000000000000006-1.snapshot"
+const sums = "000000000000006-1.checksums"
 const state = "0123456789".repeat(100_000)
 const inThirdBlock = 2 * blockBytes + 5
 
@@ -134,7 +135,8 @@ describe("a storage that verifies blocks", () => {
   it.live("ignores the checksums of another snapshot with the same name and size", () =>
     Effect.gen(function*() {
       const other = `${state.slice(0, inThirdBlock)}x${state.slice(inThirdBlock + 1)}`
-      const [directory, second] = [yield* stopped(), yield* stopped("Blocks", other)]
+      const directory = yield* stopped()
+      const second = yield* stopped("Blocks", other)
       Fs.copyFileSync(join(second, six), join(directory, six))
       assert.isTrue((yield* session(layerOf(directory), readLatest))?.text === other)
     }))
@@ -169,7 +171,8 @@ describe("a storage that verifies blocks", () => {
 
   it.live("keeps the checksums of a received snapshot, and only those", () =>
     Effect.gen(function*() {
-      const [directory, incoming] = [yield* stopped(), sent(idOf(1, 8), state)]
+      const directory = yield* stopped()
+      const incoming = sent(idOf(1, 8), state)
       yield* session(layerOf(directory), (storage) =>
         Effect.gen(function*() {
           assert.isUndefined(yield* receive(storage, incoming, 100_001))

@@ -290,7 +290,8 @@ describe("StorageFile refuses, and does not change,", () => {
   ) {
     it.live(`a directory with a segment of ${whose} among its own`, () =>
       Effect.gen(function*() {
-        const [one, other] = [yield* temporaryDirectory, yield* temporaryDirectory]
+        const one = yield* temporaryDirectory
+        const other = yield* temporaryDirectory
         const fill = (directory: string, clusterId: string) =>
           session(layerOf(directory, { clusterId }), (storage) =>
             Effect.gen(function*() {

@@ -116,7 +116,8 @@ describe("a log that has raised the feature level", () => {
   it.live("keeps the level when it is recovered, and when it is restored from a backup", () =>
     Effect.gen(function*() {
       const root = yield* temporaryDirectory
-      const [directory, other] = [Path.join(root, "n1"), Path.join(root, "other")]
+      const directory = Path.join(root, "n1")
+      const other = Path.join(root, "other")
       Fs.mkdirSync(directory)
       restore(directory, imageOf(Path.join(fixtures, "server-4")))
       const urls = new Map([["n1", "http://127.0.0.1:7101"]])

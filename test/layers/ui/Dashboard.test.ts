@@ -24,11 +24,9 @@ const firstMessages = async (url: string, token: string) => {
     if (/event: timeline\n.*\n\n/.test(text)) break
   }
   const dataOf = (event: string) => JSON.parse(new RegExp(`event: ${event}\ndata: (.*)`).exec(text)?.[1] ?? "null")
-  const [access, view, timeline]: [TokenAccess, ClusterView, unknown] = [
-    dataOf("access"),
-    dataOf("view"),
-    dataOf("timeline")
-  ]
+  const access: TokenAccess = dataOf("access")
+  const view: ClusterView = dataOf("view")
+  const timeline: unknown = dataOf("timeline")
   return { text, access, view, timeline }
 }
 

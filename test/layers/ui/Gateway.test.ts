@@ -27,8 +27,10 @@ describe("the dashboard's requests to the API", () => {
   it.live("are answered by the leader, whichever server gets them", () =>
     Effect.gen(function*() {
       const urls: DashboardServer.Urls = new Map()
-      const [n1, n2] = [FakeNode.make("n1"), follower("n1")]
-      const [first, second] = [yield* DashboardServer.start(urls, n1), yield* DashboardServer.start(urls, n2)]
+      const n1 = FakeNode.make("n1")
+      const n2 = follower("n1")
+      const first = yield* DashboardServer.start(urls, n1)
+      const second = yield* DashboardServer.start(urls, n2)
       assert.strictEqual((yield* put(second, "from n2")).status, 200)
       assert.deepStrictEqual([n1.proposed, n2.proposed], [1, 0])
       for (const url of [first, second]) {
@@ -41,7 +43,8 @@ describe("the dashboard's requests to the API", () => {
   it.live("wait for the result of an election", () =>
     Effect.gen(function*() {
       const urls: DashboardServer.Urls = new Map()
-      const [n1, n2] = [FakeNode.make("n1"), follower(undefined)]
+      const n1 = FakeNode.make("n1")
+      const n2 = follower(undefined)
       yield* DashboardServer.start(urls, n1)
       const url = yield* DashboardServer.start(urls, n2)
       const writing = yield* Effect.forkChild(put(url))

@@ -18,7 +18,8 @@ describe("a CommonJS bundle without import.meta", () => {
     const root = mkdtempSync(join(tmpdir(), "titan-bundle-"))
     onTestFinished(() => rmSync(root, { recursive: true }))
     const folder = join(root, "a/b/c")
-    const [input, file] = [join(root, "main.mjs"), join(folder, "bundle.cjs")]
+    const input = join(root, "main.mjs")
+    const file = join(folder, "bundle.cjs")
     writeFileSync(input, program)
     await build({
       input,

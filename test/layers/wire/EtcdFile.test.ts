@@ -48,7 +48,8 @@ describe("a file for clients of etcd", () => {
         // The number of all pages, in the first meta page.
         const pagesInAll = readUInt64(file, 16 + 40)
         assert.strictEqual(file.length, 4096 * pagesInAll + 32)
-        let [id, rows] = [3 + readPage(file, 3).pages, 0]
+        let id = 3 + readPage(file, 3).pages
+        let rows = 0
         while (id < pagesInAll) {
           const page = readPage(file, id)
           assert.strictEqual(page.id, id)

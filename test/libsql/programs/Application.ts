@@ -65,7 +65,8 @@ const start = Effect.fnUntraced(function*(root: string, library: string, step: s
     ),
     (child) => LocalCluster.stopped(child, "SIGKILL")
   )
-  const [errors, lines] = [text(child.stderr), createInterface(child.stdout)[Symbol.asyncIterator]()]
+  const errors = text(child.stderr)
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
   return {
     /** Waits until the step pauses, and returns its line. */
     paused: Effect.promise(async (): Promise<string> => (await lines.next()).value ?? assert.fail(await errors)),

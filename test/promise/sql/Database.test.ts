@@ -17,7 +17,9 @@ describe("a transaction with promises", { tags: ["slow"] }, () => {
     const { id } = await server.shop.transaction(async (tx) => {
       await tx.run(insert, [1])
       const { rollback } = await tx.savepoint()
-      const [first, second, job] = [tx.run(insert, [1]), tx.run(insert, [2]), tx.add(slow, "dropped")]
+      const first = tx.run(insert, [1])
+      const second = tx.run(insert, [2])
+      const job = tx.add(slow, "dropped")
       await failure(Promise.all([first, second, job]))
       const rolledBack = rollback()
       await second
@@ -87,7 +89,8 @@ describe("a transaction with promises", { tags: ["slow"] }, () => {
 
   it("refuses a savepoint that a rollback has taken back", async () => {
     const tx = await server.shop.begin()
-    const [outer, inner] = [await tx.savepoint(), await tx.savepoint()]
+    const outer = await tx.savepoint()
+    const inner = await tx.savepoint()
     await outer.rollback()
     assert.include((await failure(inner.rollback())).message, "savepoint")
     await outer.rollback()

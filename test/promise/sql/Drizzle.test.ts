@@ -113,7 +113,8 @@ describe("the driver of Drizzle", { concurrent: false }, () => {
   it.each([[false, 1], [true, 2]])(
     "if it reads lastInsertRowid (%s), runs a transaction %i times",
     async (reads, runs) => {
-      const [db, ids] = [open(), [] as Array<string>]
+      const db = open()
+      const ids = [] as Array<string>
       await db.transaction(async (tx) => {
         const result = await tx.insert(users).values({ name: "inside" })
         ids.push((await tx.$titan.add(server.titan.queue("ids"), reads ? Number(result.lastInsertRowid) : 2)).id)

@@ -103,7 +103,8 @@ describe("the dialect of Kysely", { concurrent: false }, () => {
   })
 
   it("runs the function of transaction again after a conflict, and adds only the last job", async () => {
-    const [db, ids] = [open(), [] as Array<string>]
+    const db = open()
+    const ids = [] as Array<string>
     const seen = await transaction(db, async (trx, tx) => {
       const before = await left(trx)
       ids.push((await tx.add(server.titan.queue("again"), before)).id)

@@ -34,7 +34,8 @@ const serverOf = (timeline: string | undefined) => {
 
 /** Writes a and b to the first server, and c and d to the second one, which has replaced it. */
 const written = Effect.fnUntraced(function*(before: string | undefined, after: string | undefined) {
-  const [first, second] = [serverOf(before), serverOf(after)]
+  const first = serverOf(before)
+  const second = serverOf(after)
   let isReplaced = false
   const lost = Effect.fail(new Lost({ reason: "closed" }))
   const old: Connection = {

@@ -9,14 +9,16 @@ import * as RaftClient from "../../../src/services/RaftClient.ts"
 import { Overloaded } from "../../../src/services/RaftErrors.ts"
 import { type Answer, each, silent } from "../../layers/scriptedServers.ts"
 
-const [quick, slow] = [Uint8Array.of(0, 1), Uint8Array.of(0, 2)]
+const quick = Uint8Array.of(0, 1)
+const slow = Uint8Array.of(0, 2)
 
 const running = Effect.delay(Effect.succeed(Reply.running), 100)
 
 /** The server answers `quick` at once, and `slow` as the test says. */
 const start = Effect.fnUntraced(function*(answer: (attempt: number) => Answer) {
   const numbers = new Set<string>()
-  let [sessions, attempts] = [0, 0]
+  let sessions = 0
+  let attempts = 0
   const client = yield* RaftClient.make({ endpoints: ["a"], deadlineMs: 1000 }, () =>
     Effect.succeed({
       ...silent,

@@ -12,7 +12,8 @@ const isPart = (value: unknown): value is Part => typeof value === "object" && v
 
 /** Draws a change of a part, which is an object or an array. */
 const drawInner = (below: Below): (part: Part) => unknown => {
-  const [key, value] = [`k${below(3)}`, below(100)]
+  const key = `k${below(3)}`
+  const value = below(100)
   const changes: ReadonlyArray<(part: Part) => unknown> = [
     (part) => Array.isArray(part) ? part.push(value) : part[key] = value,
     (part) => Array.isArray(part) ? part.splice(value % 3, 1, { value }, [value]) : part[key] = { [key]: [value] },
@@ -28,7 +29,8 @@ const drawInner = (below: Below): (part: Part) => unknown => {
 
 /** Draws a change of an object whose parts are objects and arrays of any depth. */
 const drawChange = (below: Below): (state: Part) => unknown => {
-  const [key, other] = [`k${below(3)}`, `k${below(3)}`]
+  const key = `k${below(3)}`
+  const other = `k${below(3)}`
   if (below(5) === 0) return (state) => state[other] = state[key]
   const inner = drawInner(below)
   return (state) => {

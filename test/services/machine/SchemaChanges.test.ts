@@ -125,7 +125,8 @@ describe("a change of a schema", () => {
 
   it("is also found with a description that was stored as JSON", () => {
     for (const [, before, after] of changes) {
-      const [from, to] = [SchemaLayout.describe(before), SchemaLayout.describe(after)]
+      const from = SchemaLayout.describe(before)
+      const to = SchemaLayout.describe(after)
       const stored = Schema.decodeUnknownSync(SchemaLayout.SchemaLayout)(JSON.parse(JSON.stringify(from)))
       assert.deepStrictEqual(SchemaChanges.between(stored, to, "command"), SchemaChanges.between(from, to, "command"))
     }

@@ -20,7 +20,8 @@ describe("state machines beside the store", () => {
   it.effect("share its log and its snapshots, and keep their states apart", () =>
     Effect.gen(function*() {
       const { cluster, restart, store, totalAt } = yield* clusterOf(both)
-      const [orders, ledger] = [Counter.on(cluster.client, "orders"), Counter.on(cluster.client, "ledger")]
+      const orders = Counter.on(cluster.client, "orders")
+      const ledger = Counter.on(cluster.client, "ledger")
       assert.strictEqual(yield* whileTimePasses(orders.read()), 0)
       yield* whileTimePasses(Effect.all(
         [orders.propose({ add: 1 }), store.put("a", "first"), ledger.propose({ add: 10 }), orders.propose({ add: 2 })],
@@ -135,7 +136,8 @@ describe("state machines beside the store", () => {
     Effect.gen(function*() {
       const { cluster, restart } = yield* clusterOf(onlyOrders)
       const next = counter(named, 0, { levels: [({ by }) => by !== undefined] })
-      const [orders, newer] = [Counter.on(cluster.client, "orders"), next.on(cluster.client, "orders")]
+      const orders = Counter.on(cluster.client, "orders")
+      const newer = next.on(cluster.client, "orders")
       yield* whileTimePasses(orders.propose({ add: 1 }))
       const upgraded = KeyValueStore.layerWithMachines({ orders: next })
       yield* restart(["n1", "n2"], upgraded)

@@ -84,7 +84,8 @@ describe("queries that leave the state", () => {
       const stateMachine = Layer.succeed(StateMachine, { ...idle, query })
       const cluster = yield* TestCluster.make({ size: 1, seed: 1, stateMachine })
       yield* TestClock.adjust(1000)
-      const [node, texts] = [cluster.node("n1"), ["a", "b", "c", "d", "e"]]
+      const node = cluster.node("n1")
+      const texts = ["a", "b", "c", "d", "e"]
       const reads = yield* Effect.forkChild(Effect.forEach(texts, (text) => node.read(bytes(text)), { concurrency: 5 }))
       yield* TestClock.adjust(10)
       assert.strictEqual(textOf(yield* TestCluster.whileTimePasses(node.propose(bytes("command")))), "command")

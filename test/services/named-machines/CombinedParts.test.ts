@@ -11,7 +11,8 @@ import * as TestCluster from "../../../src/testing/TestCluster.ts"
 import { instanceOf } from "../instanceOf.ts"
 
 const { whileTimePasses } = TestCluster
-const [encoder, decoder] = [new TextEncoder(), new TextDecoder()]
+const encoder = new TextEncoder()
+const decoder = new TextDecoder()
 const bytes = (text: string): Uint8Array => encoder.encode(text)
 
 /** A machine over bytes with every optional member. Its state is a list of commands. */

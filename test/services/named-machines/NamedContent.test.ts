@@ -10,7 +10,9 @@ const machines: ReadonlyArray<NamedContent.Head> = [
   { name: "orders", level: 0, index: 7 },
   { name: "ledger", level: 2, index: 9 }
 ]
-const [store, orders, ledger] = [Buffer.alloc(300, "store"), Buffer.alloc(0), Buffer.alloc(5000, "ledger")]
+const store = Buffer.alloc(300, "store")
+const orders = Buffer.alloc(0)
+const ledger = Buffer.alloc(5000, "ledger")
 
 const joined = (content: Stream.Stream<Uint8Array>) =>
   Effect.map(Stream.runCollect(content), (pieces) => Buffer.concat([...pieces]))

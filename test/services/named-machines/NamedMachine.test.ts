@@ -11,7 +11,8 @@ import { bytes, journal, text } from "../journal.ts"
 
 const command = (name: string, content: string): Uint8Array => requestTo(name, bytes(content))
 const opening = (name: string, level = 0): Uint8Array => NamedRequests.encodeOpening({ name, level })
-const [opened, refused] = [text(Reply.success(new Uint8Array())), text(Reply.unreadable)]
+const opened = text(Reply.success(new Uint8Array()))
+const refused = text(Reply.unreadable)
 
 /** Creates a server's store with journals, whose commands need level 1 if they begin with "new". */
 const serverWith = Effect.fnUntraced(function*(...names: ReadonlyArray<string>) {
@@ -63,7 +64,8 @@ describe("a batch with a command, an opening and a command", () => {
 describe("a snapshot with machines", () => {
   it.effect("restores a machine at level 1, and tells it so", () =>
     Effect.gen(function*() {
-      const [first, second] = [yield* serverWith("a", "b"), yield* serverWith("a", "b")]
+      const first = yield* serverWith("a", "b")
+      const second = yield* serverWith("a", "b")
       yield* first.apply(opening("a"), opening("b"), opening("a", 1))
       yield* second.restore(yield* first.snapshot)
       assert.deepStrictEqual(second.calls, ["a has level 1 since 3"])
@@ -72,7 +74,8 @@ describe("a snapshot with machines", () => {
 
   it.effect("gives each machine its own content, whichever others a program has, and in whichever order", () =>
     Effect.gen(function*() {
-      const [first, second] = [yield* serverWith("closed", "orders", "ledger"), yield* serverWith("ledger", "orders")]
+      const first = yield* serverWith("closed", "orders", "ledger")
+      const second = yield* serverWith("ledger", "orders")
       for (const { apply } of [first, second]) {
         yield* apply(opening("orders"), opening("ledger"), command("orders", "tea"), command("ledger", "paid"))
       }
@@ -87,7 +90,8 @@ describe("a snapshot with machines", () => {
 describe("the renumbering after a recovery", () => {
   it.effect("reaches each open machine, and the entries that have raised their levels", () =>
     Effect.gen(function*() {
-      const [first, second] = [yield* serverWith("a", "b", "closed"), yield* serverWith("a", "b")]
+      const first = yield* serverWith("a", "b", "closed")
+      const second = yield* serverWith("a", "b")
       yield* first.apply(opening("a", 1), command("a", "x"), opening("b", 1))
       yield* first.machine.renumber?.({ after: 2, by: 500 }) ?? assert.fail("no renumber")
       assert.deepStrictEqual(first.calls.slice(2), ["a adds 500 after 2", "b adds 500 after 2"])

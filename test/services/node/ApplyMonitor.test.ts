@@ -147,7 +147,8 @@ describe("a state machine that is slow with every batch", () => {
       takes(cluster, 1000)
       yield* proposed(cluster, yield* leaderOf(cluster), "a")
       yield* TestClock.adjust("5 seconds")
-      const [leader, before] = [yield* leaderOf(cluster), yield* terms(cluster)]
+      const leader = yield* leaderOf(cluster)
+      const before = yield* terms(cluster)
       for (const text of ["b", "c", "d", "e"]) {
         const fiber = yield* proposed(cluster, leader, text)
         yield* TestClock.adjust("2 seconds")
@@ -173,7 +174,8 @@ describe("a disk that is slow to store the notes on a new schema", () => {
         })
       const before = withCommand(Schema.Struct({ add: Schema.Int }))
       const after = withCommand(Schema.Struct({ add: Schema.Int, by: Schema.optionalKey(Schema.String) }))
-      let [machine, writeMs] = [before.layer, 0]
+      let machine = before.layer
+      let writeMs = 0
       const storage = (_: NodeId, memory: Layer.Layer<Storage, StorageError>) =>
         Layer.effect(
           Storage,

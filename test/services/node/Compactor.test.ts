@@ -95,10 +95,8 @@ describe("the compact loop", () => {
       const first = yield* Effect.forkChild(compactor.take, { startImmediately: true })
       yield* TestClock.adjust(syncMs - 1)
       applied(8)
-      const [second, third] = [
-        yield* Effect.forkChild(compactor.take, { startImmediately: true }),
-        yield* Effect.forkChild(compactor.take, { startImmediately: true })
-      ]
+      const second = yield* Effect.forkChild(compactor.take, { startImmediately: true })
+      const third = yield* Effect.forkChild(compactor.take, { startImmediately: true })
       yield* TestClock.adjust(2 * syncMs)
       const indices = [first, second, third].map((fiber) => {
         const exit = fiber.pollUnsafe()

@@ -19,7 +19,9 @@ const start = Effect.gen(function*() {
   const log = { isStalled: false }
   const early = new EarlyCommands(parts as never, () => log.isStalled)
   yield* Effect.forkScoped(early.timer.run)
-  const [running, endings, released] = [new Array<EarlyCommand>(), new Array<Ending>(), new Array<number>()]
+  const running = new Array<EarlyCommand>()
+  const endings = new Array<Ending>()
+  const released = new Array<number>()
   const work = { run: (command) => void running.push(command) } satisfies Partial<EarlyWork> as EarlyWork
   const ask = (sequence: number, bytes = 1): void => {
     const caller = (ending: Ending): void => void endings.push(ending)

@@ -33,7 +33,8 @@ const version = (hasBug: boolean) =>
     respond: (total) => total
   })
 
-const [broken, fixed] = [version(true), version(false)]
+const broken = version(true)
+const fixed = version(false)
 
 const clusterOf = Effect.fnUntraced(function*(size: number) {
   let machine = broken.layer
@@ -91,7 +92,8 @@ describe("a command at which apply throws", () => {
 
   it.effect("is covered by a later snapshot if the first one fails, and large states are written less often", () =>
     Effect.gen(function*() {
-      let [covered, applied] = [0, 5]
+      let covered = 0
+      let applied = 5
       const begunMs: Array<number> = []
       const take = Effect.gen(function*() {
         const captured = applied
@@ -129,7 +131,8 @@ describe("a command at which apply throws", () => {
   it.effect("is covered a minute later, even if the wall clock is set forward during a snapshot", () =>
     Effect.gen(function*() {
       const clock = yield* Clock.Clock
-      let [aheadMs, taken] = [0, 0]
+      let aheadMs = 0
+      let taken = 0
       const wallClock = Effect.sync(() => clock.currentTimeMillisUnsafe() + aheadMs)
       const jumping: Clock.Clock = Object.create(clock, { currentTimeMillis: { value: wallClock } })
       const take = Effect.sync(() => {

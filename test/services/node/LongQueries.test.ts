@@ -137,7 +137,8 @@ it.effect("many short queries that arrive together are answered in portions", ()
     const count = 10_000
     const queries = Array.from({ length: count }, () => new Uint8Array())
     const reads = yield* Effect.forkChild(cluster.node("n1").readAll(queries), { startImmediately: true })
-    let [seen, most] = [0, 0]
+    let seen = 0
+    let most = 0
     for (let i = 0; i < 100_000 && seen < count; i++) {
       yield* Effect.yieldNow
       most = Math.max(most, answered - seen)

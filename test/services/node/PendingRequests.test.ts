@@ -188,7 +188,8 @@ describe("a command that was cut from this log", () => {
     const requests = new PendingRequests({ timeoutMs: 1000, waitingMax: 10, waitingBytesMax: 1000 })
     const resume = (answer: Effect.Effect<Uint8Array, ProposeError | SessionExpired>) =>
       void answers.push(Effect.runSync(Effect.flip(answer))._tag)
-    const [cut, next] = [requests.proposal(0, 1, resume), requests.proposal(0, 1, resume)]
+    const cut = requests.proposal(0, 1, resume)
+    const next = requests.proposal(0, 1, resume)
     requests.accept([cut], { term: 1, index: 5 })
     requests.accept([next], { term: 3, index: 5 })
     assert.deepEqual(answers, ["OutcomeUnknown"])

@@ -130,7 +130,8 @@ describe("a session of a limited token", () => {
   it.effect("keeps its owner in snapshots", () =>
     Effect.gen(function*() {
       const { cluster, open, send } = yield* started()
-      const [ownerless, session] = [yield* open("root"), yield* open("shop")]
+      const ownerless = yield* open("root")
+      const session = yield* open("shop")
       assert.strictEqual(yield* send("shop", session, 1), "1")
       yield* TestClock.adjust(200)
       for (const id of cluster.ids) yield* whileTimePasses(cluster.node(id).takeSnapshot)

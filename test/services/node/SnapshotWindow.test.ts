@@ -21,7 +21,9 @@ const transfer = (
   const window = new SnapshotWindow({ pieceBytes, queueMs: 25 })
   window.expects(0, 0)
   const answers: Array<{ readonly atMs: number; readonly offset: number }> = []
-  let [nowMs, freeAtMs, queued] = [0, 0, 0]
+  let nowMs = 0
+  let freeAtMs = 0
+  let queued = 0
   while (window.acknowledged < count * pieceBytes) {
     while (window.hasRoom && window.next < count * pieceBytes) {
       window.sent(pieceBytes, nowMs)

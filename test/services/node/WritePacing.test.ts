@@ -14,7 +14,8 @@ import { type Options, whileTimePasses } from "../../../src/testing/TestCluster.
 import { text } from "../journal.ts"
 import { openMachine, outcomeOf, start, tally, withTeams } from "../teams.ts"
 
-const [small, large] = [new Uint8Array(10), new Uint8Array(1e6)]
+const small = new Uint8Array(10)
+const large = new Uint8Array(1e6)
 
 /** A disk that writes 5 MB a second. */
 const slowDisk: NonNullable<Options["storage"]> = (_, memory) =>
@@ -37,9 +38,11 @@ describe("the writes of a team", () => {
         const { as, cluster, leader } = yield* withTeams({ size: 1, storage: slowDisk })
         const clientOf = (name: string) =>
           RaftClient.make({ endpoints: [leader] }, () => Effect.succeed(Connection.ofNode(as(name), () => undefined)))
-        const [shop, pay] = [yield* clientOf("shop"), yield* clientOf("pay")]
+        const shop = yield* clientOf("shop")
+        const pay = yield* clientOf("pay")
         const { term } = yield* cluster.node(leader).status
-        const [loud, quiet]: [Array<Fiber.Fiber<string>>, Array<Fiber.Fiber<string>>] = [[], []]
+        const loud: Array<Fiber.Fiber<string>> = []
+        const quiet: Array<Fiber.Fiber<string>> = []
         for (let ms = 0; ms < 8000; ms += 50) {
           loud.push(yield* start(outcomeOf(shop.propose(large))))
           if (ms % 500 === 0) quiet.push(yield* start(outcomeOf(pay.propose(small))))
@@ -155,7 +158,8 @@ describe("the writes of a team", () => {
         const session = yield* whileTimePasses(as(name).openSession)
         return outcomeOf(as(name).proposeInSession(command, { session, sequence: 1, firstUnanswered: 1 }))
       })
-      const [late, refused] = [yield* attempt("shop", large), yield* attempt("pay", small)]
+      const late = yield* attempt("shop", large)
+      const refused = yield* attempt("pay", small)
       yield* start(all(20, outcomeOf(as("shop").propose(new Uint8Array(1_500_000)))))
       yield* TestClock.adjust(10)
       assert.deepStrictEqual([yield* refused, yield* whileTimePasses(late)], ["DiskFull", "Overloaded"])

@@ -22,7 +22,8 @@ export const withReleasedQueues = async (): Promise<Options> => {
     byName.set(name, { ...feature, name, flag: "--queues" })
     return name
   }
-  const [short, long] = [add(queuesWith(released)), add(backlogsWith(released))]
+  const short = add(queuesWith(released))
+  const long = add(backlogsWith(released))
   return { features: [short, short, short, long, steps.name] }
 }
 
@@ -83,7 +84,8 @@ export const hunt = (
   options: Options & { readonly shrink?: boolean; readonly onRun?: (runs: number) => boolean } = {}
 ): Hunted => {
   const { onRun = () => true, shrink: isShrunk = true, ...others } = options
-  let [runs, simulatedMs] = [0, 0]
+  let runs = 0
+  let simulatedMs = 0
   for (const seed of seeds) {
     const report = runSeed(seed, others)
     runs++

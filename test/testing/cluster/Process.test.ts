@@ -117,7 +117,8 @@ describe("a paused process", () => {
 
   it.effect("does not hold up other processes, and its clocks go on", () =>
     Effect.gen(function*() {
-      const [paused, other] = [yield* makeProcess, yield* makeProcess]
+      const paused = yield* makeProcess
+      const other = yield* makeProcess
       paused.pause()
       const fiber = yield* startOn(other, Effect.as(Effect.sleep(10), "slept"))
       yield* TestClock.adjust(10)
@@ -201,7 +202,8 @@ describe("the clocks of a process", () => {
   it.effect("jump ahead together, and sleeps under way end when they would have", () =>
     Effect.gen(function*() {
       const process = yield* makeProcess
-      const [monotonic, wall] = [process.nowMs, process.wallMs]
+      const monotonic = process.nowMs
+      const wall = process.wallMs
       const slept = yield* startOn(process, Effect.sleep(100))
       yield* TestClock.adjust(10)
       process.jump(5000)
@@ -216,7 +218,8 @@ describe("the clocks of a process", () => {
   it.effect("can be set: the wall clock moves forwards and backwards, and the monotonic clock does not", () =>
     Effect.gen(function*() {
       const process = yield* makeProcess
-      const [monotonic, wall] = [process.nowMs, process.wallMs]
+      const monotonic = process.nowMs
+      const wall = process.wallMs
       for (const [byMs, ahead] of [[60_000, 60_000], [-90_000, -30_000]] as const) {
         process.setWallClock(byMs)
         assert.strictEqual(process.wallMs - wall, ahead)
@@ -231,7 +234,8 @@ describe("the clocks of a process", () => {
 
   it.effect("do not affect other processes", () =>
     Effect.gen(function*() {
-      const [moved, other] = [yield* makeProcess, yield* makeProcess]
+      const moved = yield* makeProcess
+      const other = yield* makeProcess
       moved.setClockRate(4)
       moved.jump(100)
       moved.setWallClock(-100)

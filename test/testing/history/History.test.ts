@@ -7,49 +7,20 @@ import { Draws } from "../../../src/testing/Draws.ts"
 import * as History from "../../../src/testing/history/History.ts"
 import * as KeyValueModel from "../../../src/testing/history/KeyValueModel.ts"
 import * as Linearizability from "../../../src/testing/history/Linearizability.ts"
-
-type Recorded = History.Recorded
-
-/**
- * Marks a record whose times follow from its position: the third is called at 4 and returns at 5.
- */
-const inTurn = -1
-
-const recorded = (fields: Partial<Recorded> & Pick<Recorded, "op">): Recorded => ({
-  client: 1,
-  key: "k",
-  value: null,
-  expected: null,
-  ok: true,
-  output: null,
-  call: inTurn,
-  return: inTurn,
-  ...fields
-})
-
-const put = (value: string, revision: number, fields: Partial<Recorded> = {}): Recorded =>
-  recorded({ op: "put", value, output: { _tag: "Written", revision }, ...fields })
-/** A put whose client never learned the outcome. */
-const open = (value: string, fields: Partial<Recorded> = {}): Recorded =>
-  recorded({ op: "put", value, ok: null, return: null, ...fields })
-const openRead = recorded({ op: "get", ok: null, return: null })
-const openDelete = recorded({ op: "delete", ok: null, return: null })
-const mismatch = (expected: number, revision: number): Recorded =>
-  put("never", 0, { expected, output: { _tag: "RevisionMismatch", revision } })
-const del = (revision: number, deleted: boolean): Recorded =>
-  recorded({ op: "delete", output: { _tag: "Deleted", revision, deleted } })
-const found = (value: string, revision: number, version: number, fields: Partial<Recorded> = {}): Recorded =>
-  recorded({ op: "get", output: { _tag: "Found", value, revision, version }, ...fields })
-const missing = (revision: number, fields: Partial<Recorded> = {}): Recorded =>
-  recorded({ op: "get", output: { _tag: "Missing", revision }, ...fields })
-const at = (call: number, end: number, record: Recorded): Recorded => ({
-  ...record,
-  call,
-  return: record.return === null ? null : end
-})
-
-const timed = (history: ReadonlyArray<Recorded>): ReadonlyArray<Recorded> =>
-  history.map((record, i) => record.call === inTurn ? at(2 * i, 2 * i + 1, record) : record)
+import {
+  at,
+  del,
+  found,
+  mismatch,
+  missing,
+  open,
+  openDelete,
+  openRead,
+  put,
+  type Recorded,
+  recorded,
+  timed
+} from "./records.ts"
 
 const check = (history: ReadonlyArray<Recorded>, options: Linearizability.Options = {}) =>
   KeyValueModel.check(timed(history), options)
@@ -267,10 +238,12 @@ const drawHistory = (draw: Draw, size: Size): ReadonlyArray<Recorded> => {
 /** Changes one answer or one interval of a history. */
 const damaged = (draw: Draw, history: ReadonlyArray<Recorded>): ReadonlyArray<Recorded> => {
   const at = draw(history.length)
-  const [one, other] = [history[at], history[draw(history.length)]]
+  const one = history[at]
+  const other = history[draw(history.length)]
   if (one === undefined || one.output === null || one.return === null) return history
   const { output } = one
-  const [late, by] = [one.return - one.call + 1 + draw(600), draw(2) === 0 ? 1 : -1]
+  const late = one.return - one.call + 1 + draw(600)
+  const by = draw(2) === 0 ? 1 : -1
   const damages: ReadonlyArray<Recorded> = [
     { ...one, output: { ...output, revision: Math.max(1, output.revision + by) } },
     output._tag === "Found" ? { ...one, output: { ...output, version: Math.max(1, output.version + by) } } : one,
@@ -345,7 +318,9 @@ describe("the model", () => {
   it("finds nothing in histories of the real store, whatever their size", () => {
     for (let seed = 0; seed < 150; seed++) {
       const draw = drawing(seed)
-      const [clients, keys, unknownPercent] = [1 + draw(10), 1 + draw(4), draw(25)]
+      const clients = 1 + draw(10)
+      const keys = 1 + draw(4)
+      const unknownPercent = draw(25)
       const size = { requests: 100 + draw(300), clients, keys, unknownPercent, values: 0 }
       assert.deepStrictEqual(KeyValueModel.check(drawHistory(draw, size)), [], `seed ${seed}`)
     }

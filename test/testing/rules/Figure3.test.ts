@@ -255,7 +255,9 @@ describe("Durability", () => {
   const found = (disks: Readonly<Record<string, Durable>>) => propertyOf(() => commit(onDisks(disks), committed, 2))
 
   it("is broken by a leader that commits an entry on the disks of a minority", () => {
-    const [full, short, other] = [durable([1, 1]), durable([1]), durable([1, 2])]
+    const full = durable([1, 1])
+    const short = durable([1])
+    const other = durable([1, 2])
     assert.strictEqual(found({ n1: full, n2: short, n3: short }), "Durability (rule L6)")
     assert.strictEqual(found({ n1: full, n2: other, n3: short }), "Durability (rule L6)")
     assert.strictEqual(found({ n1: full, n2: full, n3: short }), "nothing")

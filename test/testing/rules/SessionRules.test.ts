@@ -72,7 +72,8 @@ describe("a command of a session", () => {
 
   it("is shown as its schema encodes it, unless both results look the same then", () => {
     const { rules } = retried()
-    const [of, unread] = [(bytes: Uint8Array) => bytes[0], () => undefined]
+    const of = (bytes: Uint8Array) => bytes[0]
+    const unread = () => undefined
     rules.inspection = { command: unread, state: () => unread, result: of }
     rules.sawResult("n1", 2, Uint8Array.of(37, 1))
     assert.throws(() => rules.sawResult("n3", 2, Uint8Array.of(38, 1)), /the result 38 on n3, and 37 on n1/)
@@ -130,7 +131,8 @@ describe("the session table of a snapshot", () => {
   })
 
   it("equals the core's table for 5,000 random entries", () => {
-    const [rules, sessions] = [new SessionRules(), new Session.Sessions()]
+    const rules = new SessionRules()
+    const sessions = new Session.Sessions()
     const below = randomBelow(3)
     const drawn = (index: number): Payload => {
       const timeMs = index * 7 + below(300)

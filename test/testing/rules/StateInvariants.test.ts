@@ -21,7 +21,8 @@ const stockOf = (least: number) =>
     apply: ({ count }, taken) => ({ count: Math.max(least, count - taken) })
   })
 
-const [Right, Wrong] = [stockOf(0), stockOf(-1)]
+const Right = stockOf(0)
+const Wrong = stockOf(-1)
 const requests = { command: (draws: Draws) => draws.between(1, 1), query: () => undefined }
 const invariant = {
   "the stock never grows": (state: { count: number }, { before }: { before: { count: number } }) =>
@@ -106,7 +107,8 @@ describe("an invariant", () => {
     () =>
       Effect.gen(function*() {
         const options = { ...short, size: 1, picture: yield* pictureFile }
-        const [initial, broken] = [{}, (): number => assert.fail("a typo")]
+        const initial = {}
+        const broken = (): number => assert.fail("a typo")
         for (
           const machine of [{ initial, apply: broken, query: () => 1 }, {
             initial,
@@ -132,7 +134,8 @@ describe("an invariant", () => {
   it("is never ignored because of its name or its form", () => {
     const misspelt = { ...requests, invariants: invariant }
     assert.throws(() => workloadOf(Right, misspelt), "a workload has no option \"invariants\"")
-    const [renamed, titled] = [{ ...requests, rule: invariant }, { ...requests, title: "seats" }]
+    const renamed = { ...requests, rule: invariant }
+    const titled = { ...requests, title: "seats" }
     assert.throws(() => workloadOf(Right, renamed), "no option \"rule\"")
     assert.doesNotThrow(() => workloadOf(Right, titled))
     for (const given of [{}, null, true, { rule: true }]) {

@@ -199,7 +199,8 @@ describe("a node fault", () => {
     Effect.gen(function*() {
       const on = yield* stage()
       const process = processOf(on, "n2")
-      const [monotonic, wall] = [process.nowMs, process.wallMs]
+      const monotonic = process.nowMs
+      const wall = process.wallMs
       yield* inject(on, { _tag: "ClockJump", node: "n2", byMs: 70 }, 10)
       assert.deepStrictEqual([process.nowMs - monotonic, process.wallMs - wall], [70, 70])
       yield* inject(on, { _tag: "WallClock", node: "n2", byMs: -1000 }, 10)

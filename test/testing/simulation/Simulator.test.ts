@@ -186,7 +186,8 @@ describe("the end of a run", () => {
     const simulator = new Simulator({ seed: 1 })
     const calling = Effect.gen(function*() {
       yield* Effect.sleep(7)
-      const [there, back] = [yield* Queue.unbounded<number>(), yield* Queue.unbounded<number>()]
+      const there = yield* Queue.unbounded<number>()
+      const back = yield* Queue.unbounded<number>()
       const pass = (from: Queue.Queue<number>, to: Queue.Queue<number>) =>
         Effect.forever(Effect.flatMap(Queue.take(from), (ball) => Queue.offer(to, ball)))
       yield* Queue.offer(there, 1)

@@ -30,7 +30,8 @@ describe("Differences", () => {
       return row.at(-1) ?? 0
     }
     for (let i = 0; i < 500; i++) {
-      const [before, after] = [text(), text()]
+      const before = text()
+      const after = text()
       const lines = differences(before, after)
       assert.strictEqual(textOf(lines, "added"), before)
       assert.strictEqual(textOf(lines, "removed"), after)

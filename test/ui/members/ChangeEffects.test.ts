@@ -59,7 +59,8 @@ describe("Effects", () => {
   })
 
   it("counts servers that are down when it judges a change", () => {
-    const [three, four] = [voters("n1 n2 n3"), voters("n1 n2 n3 n4")]
+    const three = voters("n1 n2 n3")
+    const four = voters("n1 n2 n3 n4")
     const isSafe = (before: Voters, after: Voters, ...silent: ReadonlyArray<string>) =>
       judge({ before, after }, situation(...silent)).isSafe
     assert.isTrue(isSafe(three, four))

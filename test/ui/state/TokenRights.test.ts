@@ -34,7 +34,8 @@ it("tells reading from writing, and names from their beginnings", () => {
   const limits = limitsOf("läden/ read:config/ queue:a/ü read:queue:log* cron:report database:stock read:database:x*")
   const roles = (target: TokenRights.Target) =>
     (["read", "write"] as const).filter((role) => TokenRights.permits(limits, role, target)).join(" ")
-  const [writes, reads] = ["read write", "read"]
+  const writes = "read write"
+  const reads = "read"
   assert.deepStrictEqual(
     ["läden/1", "läden", "config/"].map((key) => roles({ prefix: ofText(key) })),
     [writes, "", reads]

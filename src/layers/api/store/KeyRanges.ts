@@ -94,10 +94,12 @@ export const check = Schema.makeFilter((given: Given) => {
 
 /** Returns the range, or `undefined` if no field is given. The fields must have passed `check`. */
 export const parseRange = (given: Given): KeyRange | undefined => {
-  const [key, prefix] = [keyIn(given, "key"), keyIn(given, "prefix")]
+  const key = keyIn(given, "key")
+  const prefix = keyIn(given, "prefix")
   if (key !== undefined) return { key }
   if (prefix !== undefined) return { prefix }
-  const [start, end] = [keyIn(given, "start"), keyIn(given, "end")]
+  const start = keyIn(given, "start")
+  const end = keyIn(given, "end")
   if (start === undefined && end === undefined) return undefined
   return { from: start ?? "", ...(end === undefined ? {} : { to: end }) }
 }

@@ -33,7 +33,8 @@ export const briefly = <E, R>(
   limitMs: number = totalMs
 ): Effect.Effect<void, E, R> =>
   Effect.clockWith((clock) => {
-    const [nowMs, row] = [monotonicMs(clock), rows.get(client)]
+    const nowMs = monotonicMs(clock)
+    const row = rows.get(client)
     const isInRow = row !== undefined && nowMs - row.expiredMs <= gapMs && nowMs - row.beganMs < rowMsMax
     const beganMs = isInRow ? row.beganMs : nowMs
     return Effect.timeoutOrElse(Effect.asVoid(wait), {

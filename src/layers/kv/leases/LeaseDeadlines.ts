@@ -81,7 +81,8 @@ export class LeaseDeadlines {
   }
 
   #earlierBelow(place: number): Entry | undefined {
-    const [left, right] = [this.#heap[2 * place + 1], this.#heap[2 * place + 2]]
+    const left = this.#heap[2 * place + 1]
+    const right = this.#heap[2 * place + 2]
     return right !== undefined && left !== undefined && right.deadlineMs < left.deadlineMs ? right : left
   }
 }

@@ -187,7 +187,8 @@ export class LeaseTerm {
   }
 
   readonly #revokeNext = Effect.suspend(() => {
-    const [first, nowMs] = [this.#deadlines.first, this.#leader.now()]
+    const first = this.#deadlines.first
+    const nowMs = this.#leader.now()
     // After a pause, a revocation that was under way can end before the timer fires.
     this.#notePause(nowMs)
     const dueMs = Math.max(first?.deadlineMs ?? Infinity, this.#graceUntilMs)

@@ -145,7 +145,8 @@ export class Quotas {
   /** A nearly full part counts as full from a refusal until it has become smaller. */
   limits(state: State): ReadonlyArray<Limit> {
     return this.#all.map((quota) => {
-      const [used, max] = [usedBy(state, quota.all), quota.all.bytesMax]
+      const used = usedBy(state, quota.all)
+      const max = quota.all.bytesMax
       if (used < quota.refusedAt || quota.refusedAt < quotaWarnFrom * max) quota.refusedAt = Infinity
       return {
         name: quotaLimitName(quota.name),

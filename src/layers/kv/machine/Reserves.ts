@@ -9,8 +9,10 @@ import { type Change, type Changes, flatten, growthOf, most } from "./Growth.ts"
 
 const inQueue = (rest: string): RegExp => new RegExp(`^${allQueues}[^/]*/(?:${rest})`)
 
-const [payloads, reports] = [inQueue("jobs/|schedules/"), inQueue("logs/|running/")]
-const [delayed, waiting] = [inQueue("delayed/"), inQueue("waiting/|groups/waiting/")]
+const payloads = inQueue("jobs/|schedules/")
+const reports = inQueue("logs/|running/")
+const delayed = inQueue("delayed/")
+const waiting = inQueue("waiting/|groups/waiting/")
 
 /**
  * Returns the share of a limit that a change may use beyond it. The shares grow with what a change

@@ -86,7 +86,8 @@ function* visit(keys: ReadableKeys, from: ByteKey, to: ByteKey, start: number): 
 function* visitAfter(keys: ReadableKeys, prefix: ByteKey, after: ByteKey): Generator<Found, void> {
   yield* visit(keys, `${after}\0`, after + ByteKeys.end, after.length)
   for (let i = after.length - 1; i >= prefix.length; i--) {
-    const [start, byte] = [after.slice(0, i), after.charCodeAt(i)]
+    const start = after.slice(0, i)
+    const byte = after.charCodeAt(i)
     const next = following(start, byte + 1)
     if (byte < lateFrom) yield* visit(keys, next, start + ByteKeys.end, i)
     else if (byte < longCharacterFrom) yield* visit(keys, next, following(start, longCharacterFrom), i + 1)

@@ -140,7 +140,9 @@ export class ChangeBlocks {
       size += frameBytes(change, form, hasValues(form, change))
     }
     const bytes = Buffer.allocUnsafe(size)
-    let [at, ahead, revision] = [0, 0, 0]
+    let at = 0
+    let ahead = 0
+    let revision = 0
     for (const [i, change] of changes.entries()) {
       const isComplete = isLast ?? !this.continues(change.revision, first + i + 1)
       at = writeChange(bytes, at, change, form, isComplete)

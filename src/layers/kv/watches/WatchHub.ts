@@ -189,7 +189,8 @@ class Hub {
     })
     const waiting = (): Messages => {
       // The fiber can yield before the callback runs, and a slice can wake it meanwhile.
-      let [isWoken, resume]: [boolean, ((next: Messages) => void) | undefined] = [false, undefined]
+      let isWoken: boolean = false
+      let resume: ((next: Messages) => void) | undefined = undefined
       watcher.wake = () => {
         watcher.wake = undefined
         isWoken = true
@@ -259,7 +260,8 @@ class Hub {
     const changes = this.#changes
     const { compactedRevision, revision } = changes
     const next = changes.positionAfter(watcher.revision)
-    const [before, after] = [changes.at(next - 1)?.revision, changes.at(next)?.revision]
+    const before = changes.at(next - 1)?.revision
+    const after = changes.at(next)?.revision
     const isUnknown = watcher.origin === "unknown"
       && isSkipped(watcher.revision, before ?? compactedRevision, after ?? revision)
     const isLost = watcher.origin === "elsewhere" || isUnknown || watcher.revision < lostRevision

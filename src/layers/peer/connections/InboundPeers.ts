@@ -126,9 +126,13 @@ interface Caller {
 const strangerLinesMax = 20
 
 const makeBudget = () => {
-  let [beganMs, lines] = [-Infinity, 0]
+  let beganMs = -Infinity
+  let lines = 0
   return (nowMs: number): boolean => {
-    if (nowMs - beganMs >= 60_000) [beganMs, lines] = [nowMs, 0]
+    if (nowMs - beganMs >= 60_000) {
+      beganMs = nowMs
+      lines = 0
+    }
     return ++lines <= strangerLinesMax
   }
 }

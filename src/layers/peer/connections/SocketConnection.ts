@@ -182,7 +182,8 @@ export const connect = Effect.fnUntraced(function*(options: ConnectOptions) {
   const hear = forEach((frame) => {
     const { askedMs } = hearing
     if (frame.kind !== kinds.heard || askedMs === undefined) return refusalOr(frame)
-    const [theirMs, answeredMs] = [PeerFrames.decodeTime(frame.body), clock.currentTimeMillisUnsafe()]
+    const theirMs = PeerFrames.decodeTime(frame.body)
+    const answeredMs = clock.currentTimeMillisUnsafe()
     if (theirMs !== undefined) options.onClock?.({ askedMs: answeredMs - (now() - askedMs), theirMs, answeredMs })
     hearing.heard(now())
     return undefined

@@ -140,7 +140,9 @@ export class Addresses {
    * does not change it.
    */
   #isMove(id: NodeId, url: string): boolean {
-    const [given, configured, before] = [this.#urls.get(id), this.configuration.addresses.get(id), this.reportedBy(id)]
+    const given = this.#urls.get(id)
+    const configured = this.configuration.addresses.get(id)
+    const before = this.reportedBy(id)
     if (isSame(url, before) || isSame(url, configured)) return false
     return before !== undefined || given === undefined || isSame(given, configured)
   }

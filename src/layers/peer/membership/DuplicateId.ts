@@ -27,7 +27,8 @@ export const copiedDisk = (
   addresses: Addresses
 ): { readonly refusal: Refused; readonly copy: Copy } => {
   const { from } = hello
-  const [caller, reported] = [reportedUrl(hello), addresses.reportedBy(from) ?? reachedAt]
+  const caller = reportedUrl(hello)
+  const reported = addresses.reportedBy(from) ?? reachedAt
   const isConfigured = (url: string | undefined) =>
     url !== undefined && isSame(url, addresses.configuration.addresses.get(from))
   const isCopy = !isConfigured(caller) || isConfigured(reachedAt) || isConfigured(reported)

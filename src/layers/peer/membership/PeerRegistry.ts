@@ -296,7 +296,8 @@ interface Changed {
  */
 const isSameServer = (one: NodeId, { before, committed, next, stayed }: Changed): boolean => {
   if (stayed.includes(one)) return true
-  const [address, latest] = [before.addresses.get(one), next.addresses.get(one)]
+  const address = before.addresses.get(one)
+  const latest = next.addresses.get(one)
   if (address !== undefined && latest !== undefined && address !== latest) return false
   const wasThere = Configuration.isUnknown(before) || Configuration.isMember(before, one)
   return Configuration.isMember(committed, one) || (wasThere && Configuration.isMember(next, one))

@@ -37,7 +37,8 @@ export const movedMembers = (
   const own = urls.get(id)
   if (own !== undefined && addresses.isMember(id) && addresses.hasMoved(id, own)) found.set(id, own)
   for (const peer of addresses.peers()) {
-    const [reported, url] = [addresses.reportedBy(peer), outboxes.get(peer)?.url]
+    const reported = addresses.reportedBy(peer)
+    const url = outboxes.get(peer)?.url
     if (reported === undefined || !isSame(reported, url) || !traffic.of(peer).isConnected) continue
     if (addresses.hasMoved(peer, reported)) found.set(peer, reported)
   }

@@ -63,7 +63,8 @@ const inBulk = Effect.fnUntraced(function*(
 ): Effect.fn.Return<number, RequestError> {
   const placedUpTo = yield* revisionNow(queue.store, queue.keys)
   const first = yield* queue.sendBulk({ ...chosen, placedUpTo })
-  let [changed, isTooNew] = [first?.count ?? 0, first === undefined]
+  let changed = first?.count ?? 0
+  let isTooNew = first === undefined
   // Each series finds the jobs that the other one has left behind its position.
   const series = Effect.gen(function*() {
     for (let after = first?.last; after !== undefined;) {

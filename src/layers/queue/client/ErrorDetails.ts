@@ -99,7 +99,8 @@ const toError = (thrown: unknown, walk: Walk, causes: number): JobError =>
       const text = property(error, key)
       return typeof text === "string" ? cut(text, walk) : undefined
     })
-    const [cause, inner] = [property(error, "cause"), { ...walk, path: [...walk.path, error] }]
+    const cause = property(error, "cause")
+    const inner = { ...walk, path: [...walk.path, error] }
     // Libraries attach whole requests and settings to their errors, with secrets under any name.
     const isKept = (key: string): boolean =>
       tag !== undefined || !(error instanceof Error) || !Predicate.isObjectKeyword(property(shown, key))
@@ -133,7 +134,8 @@ export const detailsOf = (cause: Cause.Cause<unknown>, step?: string): JobError 
 export const errorText = (cause: Cause.Cause<unknown>, details: JobError = detailsOf(cause)): string =>
   orElse(() => {
     const { step: _, ...error } = details
-    const [text, [line]] = [Cause.pretty(cause), errorLines(error)]
+    const text = Cause.pretty(cause)
+    const [line] = errorLines(error)
     const hasOnlyFields = details.message === "" && Object.keys(details.fields).length > 0
     return (hasOnlyFields ? text.replace(/^\S+: (?=\n|$)/, () => line ?? "") : text).slice(0, errorMax).toWellFormed()
   }, "the attempt has failed with an error that throws when it is read; check its message and its toString")

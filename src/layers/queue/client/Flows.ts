@@ -61,7 +61,8 @@ export const flatten = Effect.fnUntraced(function*(
     const queue = name ?? parent?.queue ?? keys.name
     const access = new QueueClient(store, clock, yield* makeKeys(queue))
     const checked = yield* toCheckedJob(queue === keys.name ? input : { ...input, ...ofOthers }, payload, options)
-    const [job, keepMs] = [{ queue, id: checked.id }, checked.options?.keepMs ?? 0]
+    const job = { queue, id: checked.id }
+    const keepMs = checked.options?.keepMs ?? 0
     const key = Records.childKey(Records.flowKeysOf(job).results, 0)
     yield* refuseIf(byteKey(key)?.replace(/^/, "the id of the job must fit into a key: "))
     yield* refuseIf(jobs.has(key) ? `the flow has ${named(job)} twice; give each job its own id` : undefined)
@@ -119,7 +120,9 @@ export const add = Effect.fnUntraced(
   function*(queue: QueueClient, input: Input, payload: unknown, options: AddOptions) {
     yield* refuseIf(addProblem(options) ?? shapeProblem(options.children, 1, { jobs: 1 }))
     const all = yield* flatten(queue, input, [{ ...options, payload }])
-    const [parts, id, token] = [toCommands(all, sizeOf, jobsOf), all[0]?.id ?? "", input.newId()]
+    const parts = toCommands(all, sizeOf, jobsOf)
+    const id = all[0]?.id ?? ""
+    const token = input.newId()
     const addPart = Effect.fnUntraced(function*(jobs: ReadonlyArray<FlowJob>) {
       const result = yield* sendPart(queue, { _tag: "Part", id, token, jobs, isLast: jobs === parts.at(-1) })
       if (result._tag === "PartAdded") return true

@@ -47,7 +47,8 @@ export class Writer {
   }
 
   #send(batch: Batch): Effect.Effect<unknown> {
-    const [{ id, revision, worker }, before] = [this.#job, this.stored]
+    const { id, revision, worker } = this.#job
+    const before = this.stored
     const send = Effect.suspend(() => {
       this.#next = undefined
       return Effect.asVoid(this.#queue.send({ _tag: "Log", worker, id, revision, lines: lastLines(batch.lines) }))

@@ -242,7 +242,8 @@ export const errorsOf = Effect.fnUntraced(function*(store: Store, keys: QueueKey
 /** A parent that has failed with a child gets the error of that one, too. */
 const failureOf = Effect.fnUntraced(
   function*(store: Store, keys: QueueKeys, job: StoredJob): Effect.fn.Return<JobFailed, KeyValueClient.RangeError> {
-    const [{ attempts, error: own = "", id }, queue] = [job, keys.name]
+    const { attempts, error: own = "", id } = job
+    const queue = keys.name
     const below = own.endsWith(failedBelow) ? yield* failureBelow(store, { queue, id }) : undefined
     const error = below === undefined ? own : `${own}: ${below.error}`
     return new JobFailed({ queue, id, attempts, error, ...yield* errorsOf(store, keys, id) })
@@ -296,7 +297,9 @@ const lookMs = 10_000
 
 /** Returns true when a job has ended, and false if the caller must look again. */
 const awaitEnd = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string, endAfter: EndAfter) {
-  const [queue, key, flow] = [keys.name, keys.endOf(id), flowKeysOf({ queue: keys.name, id })]
+  const queue = keys.name
+  const key = keys.endOf(id)
+  const flow = flowKeysOf({ queue: keys.name, id })
   const reads = [keys.job(id), key, fits(flow.member) ? flow.member : key].map(countKey)
   const { results: [present, ended, member], revision } = yield* readAll(store, ...reads)
   if (ended?.count !== 0) return true
@@ -315,7 +318,8 @@ const awaitEnd = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: 
 
 /** Waits for the end of a job, and returns its result as JSON. The payload stays on the servers. */
 export const result = Effect.fnUntraced(function*(store: Store, keys: QueueKeys, id: string, ends: SharedEndWatch) {
-  const [queue, key] = [keys.name, keys.endOf(id)]
+  const queue = keys.name
+  const key = keys.endOf(id)
   for (;;) {
     if (!(yield* ends.around(id, (endAfter) => awaitEnd(store, keys, id, endAfter)))) continue
     const found = yield* findKey(store, { _tag: "JobEnd", key: encodeKey(key) })

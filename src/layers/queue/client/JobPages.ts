@@ -51,7 +51,7 @@ const latestCompleted = Effect.fnUntraced(
     const places: Array<Lookup.Place> = []
     // With `id`, a range has the rest of its revision. Failed jobs have the same kind of key,
     // so the ranges grow with the number of those.
-    for (let [maxRevision, id, skipped] = [Number(digits ?? 0), afterId, 0]; places.length < limit;) {
+    for (let maxRevision = Number(digits ?? 0), id = afterId, skipped = 0; places.length < limit;) {
       const { items, more, revision: at } = yield* store.range({ prefix: keys.ended }, {
         ...(id === undefined
           ? { sortBy: "revision", descending: true }

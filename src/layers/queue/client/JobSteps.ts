@@ -150,7 +150,9 @@ export class JobSteps {
       if (problem !== undefined) return Effect.fail(new Unrecoverable(problem))
       this.#names.add(name)
       this.#failed.delete(name)
-      const [key, began, ended] = [`${kind}/${name}`, ++this.#events, Latch.makeUnsafe()]
+      const key = `${kind}/${name}`
+      const began = ++this.#events
+      const ended = Latch.makeUnsafe()
       this.hasOverlap ||= this.#pending.size > 0
       this.#pending.set(key, ended)
       const running = Effect.andThen(Effect.andThen(this.#journal.load, () => this.#turnOf(key)), () => run(began))
@@ -173,7 +175,8 @@ export class JobSteps {
 
   /** Finished steps return first, in the order of their ends, so a race keeps its winner. */
   #turnOf(key: string): Effect.Effect<void> {
-    const [{ positions }, own] = [this.#journal, this.#journal.positions.get(key)]
+    const { positions } = this.#journal
+    const own = this.#journal.positions.get(key)
     // Steps that begin together must know of each other. An earlier one may be about to begin.
     return Effect.flatMap((own ?? positions.size) > this.#replayed ? Effect.sleep(1) : Effect.yieldNow, () => {
       this.#replayed = Math.max(this.#replayed, (own ?? -1) + 1)
@@ -207,7 +210,8 @@ export class JobSteps {
    */
   readonly wentOn: Effect.Effect<void> = Effect.gen({ self: this }, function*() {
     if (this.#leftMs === undefined) return
-    const [queue, { id }] = [this.#queue, this.#job]
+    const queue = this.#queue
+    const { id } = this.#job
     const stayMs = 2 * Math.ceil(this.#stayMs + overlapMs + queue.clock.elapsedMs - this.#leftMs)
     this.#leftMs = undefined
     if (yield* this.#journal.isOutdated) return
@@ -341,7 +345,9 @@ export class JobSteps {
   })
 
   waitForChildren(name: string, children: ReadonlyArray<ChildJob>) {
-    const [queue, parent, journal] = [this.#queue, this.#job, this.#journal]
+    const queue = this.#queue
+    const parent = this.#job
+    const journal = this.#journal
     const ref = { queue: queue.keys.name, id: parent.id }
     return this.#call("children", name, (began) =>
       Effect.gen({ self: this }, function*() {

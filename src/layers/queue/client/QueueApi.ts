@@ -232,7 +232,8 @@ const send = Effect.fnUntraced(
 const get = Effect.fnUntraced(function*<A, B>(queue: QueueClient, formats: Work.Formats<A, B>, id: string) {
   const found = yield* Lookup.get(queue.store, queue.keys, id)
   if (found === undefined) return Option.none<Job<A, B>>()
-  const [job, errors] = [yield* toJob(formats, found), yield* Lookup.errorsOf(queue.store, queue.keys, id)]
+  const job = yield* toJob(formats, found)
+  const errors = yield* Lookup.errorsOf(queue.store, queue.keys, id)
   const steps = yield* stepsOf(queue, id)
   return Option.some<Job<A, B>>({
     ...job,
@@ -293,7 +294,8 @@ const awaiting = <A, B>(
 }
 
 const queueOf = <A, B>(queue: QueueClient, formats: Work.Formats<A, B>, defaults: Options<A, B>): JobQueue<A, B> => {
-  const [{ keys, store }, { name }] = [queue, defaults]
+  const { keys, store } = queue
+  const { name } = defaults
   const ofWorkers = Object.fromEntries(rowsOf("worker").map((row) => [row.name, (defaults as Values)[row.name]]))
   const newId = TestHooks.of(store).uuid
   const input: Adder.Input = { encode: (payload) => formats.payload.encode(payload as A), defaults, newId }

@@ -176,7 +176,8 @@ export class QueueClient {
 
   /** Ends attempts `without` the details of errors in a full store, and below feature level 4. */
   #executeExplained(action: Action, without: Effect.Effect<ReadonlyArray<boolean>, RequestError>) {
-    const [{ clock }, commands] = [this, this.#commands]
+    const { clock } = this
+    const commands = this.#commands
     if (commands === undefined || clock.elapsedMs < this.#unexplainedUntilMs) return without
     const sent = Effect.flatMap(clock.nowMs, (nowMs) => commands(this.#toCommand(action, nowMs), ["Jobs"]))
     return Effect.catch(Effect.map(sent, ({ flags }) => flags), (error) => {
@@ -197,7 +198,10 @@ export class QueueClient {
       const isTooSoon = clock.elapsedMs < (fallbackUntilMs.get(store) ?? -Infinity)
         && action._tag !== "Flow" && levelOf(action) < 4
       if (this.#commands === undefined || isTooSoon) return here()
-      const sent = Effect.map(this.#commands(command, ["Jobs"]), ({ flags }) => (fallbackUntilMs.delete(store), flags))
+      const sent = Effect.map(this.#commands(command, ["Jobs"]), ({ flags }) => {
+        fallbackUntilMs.delete(store)
+        return flags
+      })
       return Effect.catchIf(sent, isTooNew, () => {
         fallbackUntilMs.set(store, clock.elapsedMs + upgradeMs)
         return here()

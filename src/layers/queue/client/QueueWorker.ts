@@ -181,7 +181,10 @@ export class QueueWorker implements Holder {
       this.#prefetched.push(job)
     }
     // The last of these jobs can be a slow one, for which the ends of the others must not wait.
-    const settle = Effect.sync(() => (this.#returnUnstarted(), this.#change()))
+    const settle = Effect.sync(() => {
+      this.#returnUnstarted()
+      return this.#change()
+    })
     if (this.#prefetched.length > this.#takers.size) this.#later(Effect.delay(settle, unstartedMs + 1))
     for (const taker of this.#takers) {
       const job = this.#prefetched.shift()
@@ -350,7 +353,8 @@ export class QueueWorker implements Holder {
 }
 
 const toEnds = ({ job: { id, revision }, outcome }: Ended): ReadonlyArray<AttemptEnd> => {
-  const [end, { details }] = [{ id, revision, outcome }, outcome]
+  const end = { id, revision, outcome }
+  const { details } = outcome
   return details === undefined ? [end] : [{ id, revision, outcome: { _tag: "Explained", details } }, end]
 }
 

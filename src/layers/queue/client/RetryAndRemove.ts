@@ -113,7 +113,8 @@ export const changeEach = Effect.fnUntraced(function*(
   { batch, concurrency, limit = Infinity, upTo }: typeof pace & Omit<Options, "state">,
   changesOf: (entry: KeyValueClient.Entry, at: number, begun: number) => ReadonlyArray<Changing>
 ): Effect.fn.Return<Progress, RequestError> {
-  let [count, begun] = [0, Number(upTo ?? Infinity)]
+  let count = 0
+  let begun = Number(upTo ?? Infinity)
   for (let position = {}; count < limit;) {
     const { items, more, revision } = yield* store.range({ prefix }, { ...position, limit: concurrency * batch })
     begun = Math.min(begun, revision)

@@ -32,7 +32,8 @@ const find = <E extends Error>(cause: Cause.Cause<unknown>, kind: new(...args: n
 /** Returns the end of an attempt after which the job waits for some time. */
 export const delayed = ({ clock }: QueueClient, ms: number, error: string | undefined, isCounted: boolean = true) =>
   Effect.map(clock.after(ms), (dueMs) => {
-    const [dueAtMs, delayMs] = [Math.min(Math.ceil(dueMs), timeMax), Math.min(ms, timeMax / 1000)]
+    const dueAtMs = Math.min(Math.ceil(dueMs), timeMax)
+    const delayMs = Math.min(ms, timeMax / 1000)
     return { _tag: "Delayed", dueMs: dueAtMs, delayMs, isCounted, ...(error !== undefined && { error }) } as const
   })
 
@@ -55,7 +56,8 @@ export const afterFailure = (
       ? delayed(queue, when.delayMs, undefined, false)
       : Effect.succeed({ _tag: "Delayed", dueMs: when.atMs, isCounted: false })
   }
-  const [{ error, ...explained }, count] = [explain(cause, step), (options.declines ?? 0) + 1]
+  const { error, ...explained } = explain(cause, step)
+  const count = (options.declines ?? 0) + 1
   if (find(cause, Declined) && count <= declines.max) {
     return Effect.map(
       delayed(queue, pauseMs(declines.pauses, count), error, false),

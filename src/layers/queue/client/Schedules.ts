@@ -86,7 +86,8 @@ export const set = Effect.fnUntraced(function*(
   // A trace would join all later jobs to the span of this call.
   const job = yield* Effect.withTracerEnabled(toNewJob(queue, { ...checked, id: scheduledId(name, timeMax) }), false)
   yield* queue.requireLevel4("schedules")
-  const [times, nowMs] = [JSON.stringify(stored), yield* queue.clock.nowMs]
+  const times = JSON.stringify(stored)
+  const nowMs = yield* queue.clock.nowMs
   const roomBytes = contentBytesMax - Buffer.byteLength(times) - job.ticket.length
   const tooLong = `the payload of this schedule may have at most ${roomBytes} bytes; store it elsewhere`
   yield* refuseIf(Buffer.byteLength(checked.payload) > roomBytes ? tooLong : undefined)

@@ -54,7 +54,8 @@ export class SharedEndWatch {
   /** Runs `look`, which reads a job and may then wait. The watch notes ends during that read. */
   around<A, E>(id: string, look: (endAfter: EndAfter) => Effect.Effect<A, E>): Effect.Effect<A, E> {
     const { keys } = this.#queue
-    const [key, prefix] = [keys.endOf(id), this.#prefix ?? ""]
+    const key = keys.endOf(id)
+    const prefix = this.#prefix ?? ""
     const enter = Effect.sync(() => {
       if (prefix === "" || !id.startsWith(prefix) || this.#waiting.has(key)) return undefined
       const ended = Deferred.makeUnsafe<boolean>()

@@ -89,7 +89,8 @@ export class StepJournal {
   /** Reads the steps at the first one, so that other jobs pay nothing. Call it before the rest. */
   readonly load = this.#loading.withPermit(Effect.gen({ self: this }, function*() {
     if (this.#stored !== undefined) return
-    const [queue, { id }] = [this.#queue, this.#job]
+    const queue = this.#queue
+    const { id } = this.#job
     const read = Effect.andThen(queue.requireLevel4("steps"), StepLookup.read(queue, id, this.#isHeld))
     const stored = (yield* this.patiently(read)) ?? (yield* this.lost)
     if (this.#worker.isShortOfRoom && stored.records.size === 0) yield* this.patiently(this.#admit())
@@ -104,7 +105,8 @@ export class StepJournal {
 
   /** Returns true if the job has gone, or a later run has taken it further than this one. */
   readonly isOutdated = Effect.gen({ self: this }, function*() {
-    const [now, prefix] = [yield* StepLookup.read(this.#queue, this.#job.id), this.#queue.keys.stepsOf(this.#job.id)]
+    const now = yield* StepLookup.read(this.#queue, this.#job.id)
+    const prefix = this.#queue.keys.stepsOf(this.#job.id)
     const isNew = (key: string) => written.includes(splitKey(prefix, key).part) && !this.#stored?.records.has(key)
     return now?.since !== this.#since || [...now.records.keys()].some(isNew)
   })
@@ -142,7 +144,8 @@ export class StepJournal {
   }
 
   seal(kind: Kind, name: string, text: string): Effect.Effect<Seal> {
-    const [key, log] = [this.#keyOf(kind, name), this.#queue.keys.log(this.#job.id)]
+    const key = this.#keyOf(kind, name)
+    const log = this.#queue.keys.log(this.#job.id)
     return Effect.map(this.#queue.clock.nowMs, (nowMs) => ({
       condition: Txn.every(this.#isHeld, Txn.revision(key).isBelow(this.#since + 1)),
       // The steps go with the log.
@@ -162,7 +165,8 @@ export class StepJournal {
     function*(this: StepJournal, kind: Kind, name: string, text: string): Effect.fn.Return<StepRecord, StepError> {
       const known = this.known(kind, name)
       if (known !== undefined) return known
-      const [key, atMs] = [this.#keyOf(kind, name), yield* this.#queue.clock.nowMs]
+      const key = this.#keyOf(kind, name)
+      const atMs = yield* this.#queue.clock.nowMs
       const value = encodeStep(atMs, text)
       const tooLarge = (bytes: number) => unstorable(name, `it has over ${bytes} bytes; store it elsewhere`)
       if (value.length > valueBytesMax) return yield* Effect.fail(tooLarge(valueBytesMax))

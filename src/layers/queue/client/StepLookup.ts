@@ -19,7 +19,8 @@ export interface StoredSteps {
 
 /** Returns nothing unless `isHeld` lasts: the steps may be gone, or belong to another job. */
 export const read = Effect.fnUntraced(function*(queue: QueueClient, id: string, ...isHeld: Array<Txn.Condition>) {
-  const [{ keys, store }, prefix] = [queue, queue.keys.stepsOf(id)]
+  const { keys, store } = queue
+  const prefix = queue.keys.stepsOf(id)
   const look = store.txn(Txn.if(...isHeld).then(Txn.range({ key: keys.job(id) }, { keysOnly: true }), count(prefix)))
   const first = yield* look
   if (!first.succeeded) return undefined
@@ -54,10 +55,12 @@ const toStep = (
 
 /** Returns the steps for `get`. The end of a wait, or of its job, replaces its beginning. */
 export const stepsOf = Effect.fnUntraced(function*(queue: QueueClient, id: string) {
-  const [prefix, job] = [queue.keys.stepsOf(id), { queue: queue.keys.name, id }]
+  const prefix = queue.keys.stepsOf(id)
+  const job = { queue: queue.keys.name, id }
   const { records, since } = (fits(prefix) ? yield* read(queue, id) : undefined) ?? {}
   if (records === undefined || records.size === 0) return {}
-  const [steps, nowMs] = [new Map<string, JobStep>(), yield* queue.clock.nowMs]
+  const steps = new Map<string, JobStep>()
+  const nowMs = yield* queue.clock.nowMs
   for (const [key, record] of records) {
     const { id: name, part: kind } = splitKey(prefix, key)
     const range = kind === "children" && Result.getOrUndefined(Result.try(() => JSON.parse(record.text)))

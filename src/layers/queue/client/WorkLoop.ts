@@ -121,7 +121,8 @@ const unlessFull = <E extends RequestError>(worker: QueueWorker, report: Effect.
   Effect.asVoid(Effect.catchIf(report, isFull, (error) => worker.warnOfRoom("progress and logs are dropped", error)))
 
 const viewOf = (worker: QueueWorker, job: HeldJob) => {
-  const [{ keys, store }, { id, revision, header, timeMs }] = [worker.queue, job]
+  const { keys, store } = worker.queue
+  const { id, revision, header, timeMs } = job
   const key = keys.runningAt(job.worker, id)
   const isHeld = Txn.createRevision(key).is(revision)
   const progress = (value: unknown) =>
@@ -149,7 +150,8 @@ const attempt = <A, B, E, R>(
   ofWorker: StoredOptions | undefined,
   restore: <C, S>(work: Effect.Effect<C, never, S>) => Effect.Effect<C, never, S>
 ): Effect.Effect<Ending, never, R> => {
-  const [{ queue }, options] = [worker, { ...ofWorker, ...job.header.options }]
+  const { queue } = worker
+  const options = { ...ofWorker, ...job.header.options }
   const { children = 0, timeLimitMs } = options
   let finished: Exit.Exit<B> | undefined
   const finish = (result: unknown) => void (finished = Exit.succeed(result as B))

@@ -149,7 +149,8 @@ export class WorkerLease {
   /** Joins the queue, and receives jobs until the connection ends. */
   readonly #connect = Effect.fnUntraced({ self: this }, function*(this: WorkerLease, id: string) {
     const { keys, store } = this.#queue
-    const [label, options] = [this.#options.label ?? (yield* programLabel), { lease: this.#leaseId }]
+    const label = this.#options.label ?? (yield* programLabel)
+    const options = { lease: this.#leaseId }
     this.#isUnknown.closeUnsafe()
     this.canReceive = this.#isPolling = this.#hasBegun = false
     this.#fallbacks = this.#queue.fallbacks
@@ -167,7 +168,12 @@ export class WorkerLease {
     const receive = Stream.runForEachWhile(this.#queue.deliveries(id), ({ isLeading, isWoken, jobs }) => {
       this.canReceive = isLeading
       if (!this.#isAlive) return Effect.succeed(false)
-      if (!this.#hasBegun) return Effect.map(this.readJobs, () => (this.#holder.ask(), this.#hasBegun = this.#isAlive))
+      if (!this.#hasBegun) {
+        return Effect.map(this.readJobs, () => {
+          this.#holder.ask()
+          return this.#hasBegun = this.#isAlive
+        })
+      }
       const fresh = jobs.filter(({ revision }) => revision > this.#readAt)
       for (const job of fresh) this.#known?.add(nameOf(job))
       this.#holder.receive(id, fresh)
@@ -216,7 +222,8 @@ export class WorkerLease {
       const { id: worker } = this
       if (worker === undefined) return
       const { keys, store } = this.#queue
-      const [prefix, known] = [keys.runningAt(worker, ""), this.#known = new Set(this.#holder.held.keys())]
+      const prefix = keys.runningAt(worker, "")
+      const known = this.#known = new Set(this.#holder.held.keys())
       const revision = yield* revisionNow(store, keys)
       const running = (yield* Stream.runCollect(store.scan({ prefix }, { revision }))).map((entry) => (
         { id: entry.key.slice(prefix.length), revision: entry.createRevision, header: entry.value }

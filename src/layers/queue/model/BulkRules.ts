@@ -52,9 +52,11 @@ const change = (store: Keys, keys: QueueKeys, moves: Moves, bulk: Changing, plac
 }
 
 export const execute = (store: Keys, keys: QueueKeys, moves: Moves, bulk: Bulk): BulkResult => {
-  const [prefix, from] = [keys[bulk.state], bulk.after === undefined ? undefined : `${bulk.after}\0`]
+  const prefix = keys[bulk.state]
+  const from = bulk.after === undefined ? undefined : `${bulk.after}\0`
   const changing = { ...bulk, hasLogs: store.count(keys.logs) > 0, hasTurns: store.count(keys.turns) > 0 }
-  let [count, weight] = [0, 0]
+  let count = 0
+  let weight = 0
   for (const place of store.first(prefix, bulkJobsMax, from)) {
     if (changing.hasLogs) {
       weight += Math.min(sweptStepsMax, store.count(keys.stepsOf(idIn(keys, prefix, place.key)))) / 2

@@ -47,7 +47,8 @@ const notTree = (): Error => new Error("a flow must be a tree that begins with i
 const outerParents = (root: JobRef, jobs: ReadonlyArray<FlowJob>): ReadonlyArray<JobRef> => {
   if (jobs.length === 0) throw notTree()
   return jobs.flatMap((job, i) => {
-    const [{ parent }, earlier] = [job, jobs.slice(0, i)]
+    const { parent } = job
+    const earlier = jobs.slice(0, i)
     const isPlaced = parent === undefined ? i === 0 && isSame(job, root) : !isSame(job, root)
     if (!isPlaced || earlier.some((other) => isSame(job, other))) throw notTree()
     return parent === undefined || earlier.some((other) => isSame(parent, other)) ? [] : [parent]
@@ -104,7 +105,8 @@ export class FlowRules {
   }
 
   find({ id, queue }: JobRef): Found | undefined {
-    const [store, member] = [this.#store, this.#member({ id, queue })]
+    const store = this.#store
+    const member = this.#member({ id, queue })
     if (member === undefined) return undefined
     const { keys } = this.#queue(queue)
     if (member.blocked !== undefined) {
@@ -135,7 +137,9 @@ export class FlowRules {
 
   /** Leaves out children whose position is in use, so that a later attempt can send all again. */
   #addChildren(parent: JobRef, step: Extract<FlowStep, { readonly _tag: "Children" }>): PartResult {
-    const [store, own, { jobs, range, revision, worker }] = [this.#store, flowKeysOf(parent), step]
+    const store = this.#store
+    const own = flowKeysOf(parent)
+    const { jobs, range, revision, worker } = step
     if (outerParents(parent, jobs).length < jobs.length || !jobs.every((job) => isSame(parent, job.parent))) {
       throw notTree()
     }
@@ -172,7 +176,9 @@ export class FlowRules {
 
   #add(root: JobRef, job: FlowJob, next: number, isWhole: boolean, siblings?: Member["siblings"]): void {
     const { dueMs, element: payload, id, isBrief, parent, ticket: header } = job
-    const [store, { keys }, { options }] = [this.#store, this.#queue(job.queue), decodeHeader(header)]
+    const store = this.#store
+    const { keys } = this.#queue(job.queue)
+    const { options } = decodeHeader(header)
     if (!fits(longestKey(keys, id)) || !fits(childKey(flowKeysOf(job).results, 0))) throw new Error("an id is too long")
     const children = options?.children ?? 0
     const blocked = isWhole && children === 0
@@ -197,7 +203,8 @@ export class FlowRules {
   follow({ place, ...ref }: Followed): void {
     const job = this.find(ref)
     if (job === undefined) return
-    const [store, { open, parent }] = [this.#store, job.member]
+    const store = this.#store
+    const { open, parent } = job.member
     const link = parent && store.get(childKey(flowKeysOf(parent).pending, parent.index))
     // After a removal, a later flow can have a parent with the same id.
     const waiter = parent && link && textOf(link.value) === encodeChild(ref) ? this.find(parent) : undefined
@@ -218,7 +225,8 @@ export class FlowRules {
 
   /** Tells a parent which failed job holds up its child. A step decides itself what follows. */
   #reportFailure(job: Found, parent: Found, index: number): void {
-    const [store, key] = [this.#store, childKey(flowKeysOf(parent).failed, index)]
+    const store = this.#store
+    const key = childKey(flowKeysOf(parent).failed, index)
     const passesOn = store.level < 4 || (!this.#does(job, "fail") && this.#heldAt(job) !== undefined)
     const [below] = passesOn ? store.first(flowKeysOf(job).failed, 1) : []
     const failed = job.ended === undefined ? textOf(below?.value) : encodeChild({ queue: job.queue, id: job.id })
@@ -233,7 +241,8 @@ export class FlowRules {
 
   /** The parent's steps check the other failed children, which may only have lost a race. */
   #clearFailure({ member }: Found, parent: JobRef, index: number): void {
-    const [store, { failed }] = [this.#store, flowKeysOf(parent)]
+    const store = this.#store
+    const { failed } = flowKeysOf(parent)
     const isKnown = member.siblings !== undefined && store.get(childKey(failed, index)) !== undefined
     store.delete(childKey(failed, index))
     const found = isKnown && store.first(failed, 1).length > 0 ? this.find(parent) : undefined
@@ -275,7 +284,8 @@ export class FlowRules {
 
   /** Lets a job run if its flow is complete and its children have ended, or fails it with one. */
   #unblock(job: Found): void {
-    const [store, { blocked, id, keys, member }] = [this.#store, job]
+    const store = this.#store
+    const { blocked, id, keys, member } = job
     const held = this.#heldAt(job)
     const failed = held && this.#does(job, "fail") ? this.#failedBelow(job) : undefined
     if (held === undefined || (failed === undefined && this.#hasPending(job))) return
@@ -294,7 +304,8 @@ export class FlowRules {
 
   /** Removes a job by the key that the leader names. A job that runs leaves its flow instead. */
   #remove(job: Found, place: string | undefined): void {
-    const [store, { blocked, ended, id, keys }] = [this.#store, job]
+    const store = this.#store
+    const { blocked, ended, id, keys } = job
     const key = blocked?.key ?? (ended ? keys.failedAt(decodeOutcome(ended.value).at, id) : place)
     const isAbandoned = store.level >= 4 && store.count(keys.workers) === 0
     if (key === undefined || (key.startsWith(keys.running) && !isAbandoned)) return this.#unlink(job)
@@ -319,7 +330,9 @@ export class FlowRules {
    * Gives the parent a job's result. The results of its own children last as long as its record.
    */
   #end(job: Found, waiter: Found | undefined): void {
-    const [store, own, { ended, id, keys, member: { children, isBrief, parent } }] = [this.#store, flowKeysOf(job), job]
+    const store = this.#store
+    const own = flowKeysOf(job)
+    const { ended, id, keys, member: { children, isBrief, parent } } = job
     if (waiter !== undefined) this.#unlink(job)
     if (parent !== undefined && waiter?.state === "present") {
       const { done, results } = flowKeysOf(parent)

@@ -41,15 +41,17 @@ export const limitAfterWorkers = (store: Keys, keys: QueueKeys, id: string, head
 
 /** Returns a waiting job as a holder. A turn of an earlier level comes before all others. */
 export const toHolder = (store: Keys, keys: QueueKeys, { key, value }: Stored): Holder => {
-  const [{ id }, header] = [splitKey(keys.waiting, key), decodeHeader(value)]
+  const { id } = splitKey(keys.waiting, key)
+  const header = decodeHeader(value)
   const { place } = turnOf(store, keys, header.options?.group?.name ?? "", id)
   return { id, key, header, place: place ?? placeAfter(0, 0, priorityOf(header)) }
 }
 
 /** Returns about `count` holders of a group, the one that would begin last first. */
 export const holders = (store: Keys, keys: QueueKeys, group: string, count: number = turnsMax): Array<Holder> => {
-  const [turns, found] = [keys.turnsOf(group), new Array<Holder>()]
-  for (let [from, read] = [turns, 0]; read < turnsMax && found.length < count; read += holdersMax) {
+  const turns = keys.turnsOf(group)
+  const found = new Array<Holder>()
+  for (let from = turns, read = 0; read < turnsMax && found.length < count; read += holdersMax) {
     const page = store.first(turns, holdersMax, from)
     for (const { key } of page) {
       const job = store.placeOf?.(keys, key.slice(turns.length))

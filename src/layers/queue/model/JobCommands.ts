@@ -20,7 +20,9 @@ export const toCommands = <A>(
   jobsOf: (one: A) => number
 ): Array<Array<A>> => {
   const parts: Array<Array<A>> = []
-  let [part, bytes, jobs]: [Array<A>, number, number] = [[], Infinity, 0]
+  let part: Array<A> = []
+  let bytes: number = Infinity
+  let jobs: number = 0
   for (const one of all) {
     bytes += bytesOf(one)
     jobs += jobsOf(one)

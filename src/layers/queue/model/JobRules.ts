@@ -244,7 +244,8 @@ export class Rules {
     const ofWorkers = Groups.limitOfWorkers(store, keys)
     const rate = GroupRates.inForce(store, keys)
     for (const group of this.moves.groups) {
-      const [waiting, turns] = [keys.waitingIn(group), keys.turnsOf(group)]
+      const waiting = keys.waitingIn(group)
+      const turns = keys.turnsOf(group)
       const [next] = store.first(waiting, 1)
       if (next === undefined) continue
       const free = (ofWorkers ?? Records.decodeHeader(next.value).options?.group?.limit ?? 1) - store.count(turns)
@@ -280,7 +281,11 @@ export class Rules {
     const rest = Math.ceil(this.#left / 2)
     const isDue = ({ key }: Stored): boolean => timeIn(prefix, key) <= this.#timeMs
     const due = this.store.first(prefix, 1).some(isDue) ? this.store.first(prefix, rest).filter(isDue) : []
-    return due.filter(({ key, value }) => this.#left > rest && (this.#take(key, value), true))
+    return due.filter(({ key, value }) => {
+      if (this.#left <= rest) return false
+      this.#take(key, value)
+      return true
+    })
   }
 
   #maintain(toCheck: ReadonlyArray<string>): void {

@@ -127,7 +127,9 @@ const [backslash, quote, comma, openArray, closeArray, openObject, closeObject] 
 
 /** Returns the position of the comma behind the JSON at `from`. Parsing would lose digits. */
 const endOfJson = (value: Uint8Array, from: number): number => {
-  let [at, depth, isText] = [from, 0, false]
+  let at = from
+  let depth = 0
+  let isText = false
   for (; at < value.length; at++) {
     const byte = value[at]
     if (byte === backslash) at++

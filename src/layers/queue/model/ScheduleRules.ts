@@ -62,7 +62,8 @@ export const fire = (
   timeMs: number
 ): ReadonlyArray<NewJob> =>
   firings.flatMap(({ isEarly, key, nextMs, revision }) => {
-    const [dueMs, name] = [timeIn(keys.due, key), splitKey(keys.due, key).id]
+    const dueMs = timeIn(keys.due, key)
+    const name = splitKey(keys.due, key).id
     const stored = store.get(keys.schedules + name)
     // The schedule has changed since the leader has read it.
     if ((stored?.revision ?? 0) !== revision || !key.startsWith(keys.due)) return []

@@ -15,7 +15,8 @@ import { encodeStep, type Kind, overrun, stepKey, unreadKey } from "./StepRecord
 
 /** Returns false if the job has this step already, or if the attempt counts no more. */
 export const add = (store: Keys, keys: QueueKeys, { id, name, revision, value, worker }: NewStep): boolean => {
-  const [job, key] = [store.get(keys.job(id)), keys.stepsOf(id) + name]
+  const job = store.get(keys.job(id))
+  const key = keys.stepsOf(id) + name
   if (job === undefined || store.get(keys.runningAt(worker, id))?.createRevision !== revision) return false
   if ((store.get(key)?.revision ?? 0) > job.createRevision) return false
   Logs.begin(store, keys, id)
@@ -81,7 +82,8 @@ export const send = (
   { id, message, name }: Extract<Action, { readonly _tag: "Send" }>,
   timeMs: number
 ): BulkResult => {
-  const [job, key] = [store.get(keys.job(id)), stepKey(keys, id, "message", name)]
+  const job = store.get(keys.job(id))
+  const key = stepKey(keys, id, "message", name)
   if (job === undefined) return store.get(keys.endOf(id)) ? { count: 0, last: id } : { count: 0 }
   const has = (kind: Kind): boolean => (store.get(stepKey(keys, id, kind, name))?.revision ?? 0) > job.createRevision
   // A job that runs may be about to accept the message.

@@ -21,7 +21,8 @@ const moving = (store: Keys, keys: QueueKeys, timeMs: number, due: ReadonlyArray
   // A schedule changes five keys.
   const [part] = toCommands(found, ({ stored }) => stored?.value.length ?? 0, ({ key }) => 2 * weightOf(key))
   const toFiring = ({ key, stored }: typeof found[number]): Firing => {
-    const [nextMs, isEarly] = [nextAfter(stored, timeMs), timeIn(keys.due, key) > timeMs]
+    const nextMs = nextAfter(stored, timeMs)
+    const isEarly = timeIn(keys.due, key) > timeMs
     return { key, revision: stored?.revision ?? 0, isEarly, ...(nextMs !== undefined && { nextMs }) }
   }
   const schedules = part?.map(toFiring)

@@ -123,7 +123,8 @@ class Maintainer {
 }
 
 export const maintainFlows = (store: LocalStore, leader: Leader): Effect.Effect<never> => {
-  const [maintainer, isDue] = [new Maintainer(store), Latch.makeUnsafe(true)]
+  const maintainer = new Maintainer(store)
+  const isDue = Latch.makeUnsafe(true)
   const follow = Effect.fnUntraced(function*(jobs: ReadonlyArray<Followed>, timeMs: number) {
     yield* propose(leader, { queue: "", timeMs, action: { _tag: "Flow", step: { _tag: "Follow", jobs } } })
     // The command may have had no room for all of them.

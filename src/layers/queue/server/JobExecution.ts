@@ -75,7 +75,8 @@ export const keysIn = (state: State, revision: number = state.revision): Keys =>
   first: (prefix, count, from) => firstKeys(state, prefix, count, from),
   placeOf: ({ root }, id) => {
     const bytes = state.jobs.find(ByteKeys.ofText(root), ByteKeys.ofText(id)) ?? ""
-    const [key, stored] = [ByteKeys.toText(bytes), state.keys.get(bytes)]
+    const key = ByteKeys.toText(bytes)
+    const stored = state.keys.get(bytes)
     return key === undefined || stored === undefined ? undefined : toStored(key, stored)
   },
   count: (prefix) => state.keys.count(ByteKeys.ofText(prefix), ByteKeys.ofText(prefix) + ByteKeys.end),
@@ -154,11 +155,14 @@ const runRules = (state: State, given: Keys, keys: QueueKeys, command: JobComman
 
 /** Executes the command of entry `index`. After an exception, it has changed nothing. */
 export const execute = (state: State, command: JobCommand, index: number): StoreResult => {
-  const [{ action }, keys] = [command, keysOf(command.queue)]
+  const { action } = command
+  const keys = keysOf(command.queue)
   const problem = problemOf(keys, action)
   if (problem !== undefined) return invalid(problem)
   const { served } = state.jobs.news
-  const [position, revision, before] = [state.history.endPosition, state.revision, served.length]
+  const position = state.history.endPosition
+  const revision = state.revision
+  const before = served.length
   try {
     const damaged: Array<string> = []
     const store: Keys = {
@@ -193,7 +197,7 @@ export const findJob = (state: State, queue: string, id: string): ByteKey | unde
   const { root, running, runningAt } = keysOf(queue)
   const found = state.jobs.find(ByteKeys.ofText(root), ByteKeys.ofText(id))
   if (found !== undefined) return found
-  for (let [from, left]: [string, number] = [running, workersMax]; left > 0; left--) {
+  for (let from: string = running, left: number = workersMax; left > 0; left--) {
     const [next] = firstKeys(state, running, 1, from)
     if (next === undefined) break
     const { part: worker } = splitKey(running, next.key)

@@ -50,7 +50,8 @@ const isOldest = (state: State, queue: string, { root }: Member): boolean => {
 /** The queue of a parent holds the results of its children. A damaged record names no parent. */
 const copyForParent = (state: State, member: Member | undefined, bytes: number): ReadonlyArray<Change> => {
   if (member?.parent === undefined) return []
-  const [store, parent] = [keysIn(state), member.parent]
+  const store = keysIn(state)
+  const parent = member.parent
   const copy = (): ReadonlyArray<Change> => {
     const { pending, results } = flowKeysOf(parent)
     if (store.get(childKey(pending, parent.index)) === undefined) return []
@@ -62,7 +63,9 @@ const copyForParent = (state: State, member: Member | undefined, bytes: number):
 
 /** Returns the changes by an end with a long error or result. A late end changes nothing. */
 const changesOfEnd = (state: State, queue: string, worker: string, end: AttemptEnd): ReadonlyArray<Change> => {
-  const [{ id, outcome, revision }, keys, store] = [end, keysOf(queue), keysIn(state)]
+  const { id, outcome, revision } = end
+  const keys = keysOf(queue)
+  const store = keysIn(state)
   const running = store.get(keys.runningAt(worker, id))
   const bytes = textSize(outcome) + recordBytes
   if (running?.createRevision !== revision) {
@@ -73,7 +76,8 @@ const changesOfEnd = (state: State, queue: string, worker: string, end: AttemptE
       : [{ ...record, after: 0 }]
   }
   if (outcome._tag !== "Completed") return [removed(state, running.key), added(keys.endOf(id), bytes)]
-  const [member, element] = [memberOf(state, { queue, id }), removed(state, keys.job(id))]
+  const member = memberOf(state, { queue, id })
+  const element = removed(state, keys.job(id))
   const isBrief = member?.isBrief === true && state.level >= 4
   const record = isBrief ? [] : [added(keys.endOf(id), element.before + running.value.length + bytes)]
   return [removed(state, running.key), element, ...record, ...copyForParent(state, member, bytes)]

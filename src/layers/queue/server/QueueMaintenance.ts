@@ -113,7 +113,7 @@ const watchClock = Effect.fnUntraced(function*({ queues }: Maintainer) {
   // A queue whose time is near can choose a later one at any moment.
   const firstMs = (): number => Iterable.reduce(queues.values(), Infinity, (ms, { farMs = 0 }) => Math.min(ms, farMs))
   const pause = hooks.pause(watchMs, () => firstMs() - watchMs - clock.currentTimeMillisUnsafe())
-  for (let [latestMs, woken] = [0, 0];; yield* pause) {
+  for (let latestMs = 0, woken = 0;; yield* pause) {
     const nowMs = clock.currentTimeMillisUnsafe()
     const isSetBack = nowMs < latestMs - clockStepMs / 2
     for (const { farMs = Infinity, isDue, keys, toCheck } of queues.values()) {

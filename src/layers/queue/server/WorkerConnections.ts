@@ -101,7 +101,8 @@ export class WorkerConnections {
     let asked = 0
     for (const { room } of woken.values()) asked += room
     for (const [worker, room] of idle) {
-      const [subscriber, wake] = [all.get(worker), { room }]
+      const subscriber = all.get(worker)
+      const wake = { room }
       if (jobs <= asked || subscriber === undefined) return
       if (waiting - suspects <= asked && Suspects.allowed(store, keys, worker, 1).length === 0) continue
       asked += room

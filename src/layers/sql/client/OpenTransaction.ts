@@ -41,10 +41,12 @@ interface Piece {
 }
 
 /** A short transaction holds no turn, and sends all its statements each time. */
-const [shortSteps, shortBytes] = [4, 16 << 10]
+const shortSteps = 4
+const shortBytes = 16 << 10
 
 /** One request repeats at most so many statements, or bytes. */
-export const [repeatedSteps, repeatedBytes] = [1000, 256 << 10]
+export const repeatedSteps = 1000
+export const repeatedBytes = 256 << 10
 
 /** A second run would have other results, and tests give the writer their clock and seed. */
 const unrepeatable =
@@ -132,7 +134,8 @@ export class OpenTransaction {
   /** Returns the steps of the next request. Without a held turn, it begins with the first one. */
   #nextPiece(endBytes: number): Piece {
     const from = this.#isHeld ? this.#ran : 0
-    let [to, bytes] = [from, 0]
+    let to = from
+    let bytes = 0
     for (let step; (step = this.#steps[to]) !== undefined; to++) {
       const isFull = to - this.#ran >= repeatedSteps || bytes + step.bytes > repeatedBytes
       if (isFull && to > this.#ran) break

@@ -22,7 +22,7 @@ const lost = (): DatabaseError =>
 
 /** Returns `NoTicket` if the server with the ticket doesn't answer. */
 const fetch = Effect.fnUntraced(function*(read: Read, ticket: string) {
-  for (let [round, misses] = [1, 0];; round++) {
+  for (let round = 1, misses = 0;; round++) {
     if (misses === 0) yield* Effect.sleep(Math.min(5 * round, pauseMsMax))
     const outcome = yield* read({ _tag: "Fetch", ticket })
     misses = outcome._tag === "NoTicket" ? misses + 1 : 0

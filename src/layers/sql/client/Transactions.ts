@@ -163,8 +163,10 @@ const toTransaction = (attempt: Attempt): Service.OpenTransaction => ({
   rollback: attempt.rollback
 })
 
-/** Others wait so long for the next statement of `begin`, and of a function's second attempt. */
-const [beginHoldMs, secondHoldMs] = [1000, 500]
+/** Others wait so long for the next statement of `begin`. */
+const beginHoldMs = 1000
+/** Others wait so long for the next statement of a function's second attempt. */
+const secondHoldMs = 500
 
 export const make = (access: Access): Pick<Service.Database, "transaction" | "begin" | "attempts"> => {
   const begin = (holdMs: number): Effect.Effect<Attempt> =>

@@ -185,7 +185,9 @@ const decodeBytes = 64 << 10
 
 const decoded = (cursor: Cursor, pieces: ReadonlyArray<Piece | Compacted>): Stream.Stream<Change, Compacted> =>
   Stream.flattenIterable(Stream.unfold(0, (first) => {
-    let [at, bytes, piece] = [first, 0, pieces[first]]
+    let at = first
+    let bytes = 0
+    let piece = pieces[first]
     if (piece === undefined) return Effect.undefined
     if (piece instanceof Compacted) return Effect.fail(piece)
     const changes: Array<Array<Change>> = []

@@ -35,8 +35,10 @@ const spanCost = 128
 /** The most arguments of all calls in one command. Node keeps about 40 bytes for each one. */
 const argumentsMax = 2_000_000
 
-/** A function takes at most 1,000 arguments, so wide rows need further calls of this kind. */
-const [valuesMax, continued] = [900, kinds.length]
+/** A function takes at most 1,000 arguments, so wide rows need further calls. */
+const valuesMax = 900
+/** The kind of these further calls. */
+const continued = kinds.length
 
 /** Tables may share a bit, and then get a gap together. */
 const bitOf = (id: number): bigint => 1n << BigInt(id % 50)
@@ -107,7 +109,8 @@ export class ChangeRecorder {
 
   /** Returns 1 if the trigger must change the number in the table. */
   #record(code: number, values: ReadonlyArray<Value>): number {
-    const [shape, kind] = [this.#shapes[code >> 2] as Shape, code & 3]
+    const shape = this.#shapes[code >> 2] as Shape
+    const kind = code & 3
     const out = this.#out ??= new Output()
     const start = out.length
     let span = this.#spans.at(-1)

@@ -153,7 +153,8 @@ export class Connection {
     const text = fromStatement(sql)
     if (text === "") throw new Refusal("Statement", "the statement is empty")
     // SQLite and Node copy all the text that they get, which is much for a script.
-    const [first, keyword] = [firstOf(text), keywordOf(text)]
+    const first = firstOf(text)
+    const keyword = keywordOf(text)
     if (first.includes("\0")) throw new Refusal("Statement", "the statement contains the character U+0000")
     this.beforeCompile?.()
     this.authorizer.seen = new Sightings()

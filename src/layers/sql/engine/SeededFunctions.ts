@@ -127,7 +127,8 @@ const isInIndex = (connection: Connection, name: string): boolean =>
 const clockFaultsOf = (connection: Connection, prepared: Prepared): ReadonlySet<string | undefined> => {
   const program = connection.programOf(prepared)
   const calls = (opcode: string) => new Set(program.filter((one) => one.opcode === opcode).map(calledBy))
-  const [inSchema, elsewhere] = [calls("PureFunc"), calls("Function")]
+  const inSchema = calls("PureFunc")
+  const elsewhere = calls("Function")
   return new Set([...inSchema].filter((name) => !elsewhere.has(name) || isInIndex(connection, `${name}`)))
 }
 

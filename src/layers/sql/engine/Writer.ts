@@ -86,7 +86,8 @@ export interface Options {
 }
 
 /** A call begins no further task after so many milliseconds, or bytes of answers. */
-const [callMs, callBytes] = [10, 1 << 20]
+const callMs = 10
+const callBytes = 1 << 20
 
 /** A transaction keeps its turn once it has taken so long, because a second run would too. */
 const slowMs = 100
@@ -288,7 +289,8 @@ export class Writer {
 
   /** Runs the first tasks, at least one. It stops after a task that holds the turn. */
   run(encoded: Uint8Array): Uint8Array {
-    const [all, endMs] = [[] as Array<Answer>, performance.now() + callMs]
+    const all = [] as Array<Answer>
+    const endMs = performance.now() + callMs
     let size = 0
     const { room } = this.#parts
     room.measure()

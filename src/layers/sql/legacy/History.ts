@@ -15,7 +15,8 @@ const table = `${ownPrefix}_history`
 const chunkBytes = 128 << 10
 
 /** The estimated size of a row of the table, and of a run, without its content. */
-const [rowBytes, runBytes] = [32, 10]
+const rowBytes = 32
+const runBytes = 10
 
 /** The table is trimmed each time it has grown by so many bytes. */
 const trimBytes = 64 << 10

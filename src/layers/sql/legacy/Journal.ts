@@ -58,7 +58,8 @@ export class Journal {
   }
 
   append(previous: number, { revision, schema }: Head, all: ReadonlyArray<Entry>): void {
-    const [before, encoded] = [this.bytesAt(previous), entries.encode(all)]
+    const before = this.bytesAt(previous)
+    const encoded = entries.encode(all)
     const insert = this.#connection.own(`insert into ${table} values (?, ?, ?, ?)`)
     unlimited(this.#connection, () => insert.run(revision, previous, schema, encoded))
     this.#size = { revision, bytes: before + encoded.length + rowOverhead }

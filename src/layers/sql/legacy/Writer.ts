@@ -61,7 +61,8 @@ const unreadable = Uint8Array.of(1)
 const conflict = replies.encode({ _tag: "Conflict" })
 
 /** One transaction of SQLite ends after so many commands, or bytes of results. */
-const [groupCommandsMax, groupBytesMax] = [256, resultBytesMax]
+const groupCommandsMax = 256
+const groupBytesMax = resultBytesMax
 
 /** The write-ahead log is copied into the main file when it has so many pages. */
 const checkpointPages = 4000
@@ -291,7 +292,9 @@ export class Writer {
    */
   *#group(commands: ReadonlyArray<Committed>, failed: Map<number, Entry>, trimTo: number): Applying<Array<Entry>> {
     const entries: Array<Entry> = []
-    let [head, bytes, isMigration] = [this.#head, 0, false]
+    let head = this.#head
+    let bytes = 0
+    let isMigration = false
     this.#history.begin()
     try {
       for (const committed of commands) {

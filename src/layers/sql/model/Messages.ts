@@ -211,7 +211,8 @@ const outcome = union({
 })
 export type Outcome = TypeOf<typeof outcome>
 
-const [plainKind, jointKind] = [16, 17]
+const plainKind = 16
+const jointKind = 17
 
 /** The first byte of a reply to a request that was readable, as in `services/machine/Reply.ts`. */
 const understood = 0
@@ -308,11 +309,13 @@ export const storeCommandOf = (encoded: Uint8Array): Uint8Array | undefined =>
 
 /** Replaces the command of the store in a command that has one. The rest stays as it is. */
 export const withStoreCommand = (encoded: Uint8Array, store: Uint8Array): Uint8Array => {
-  const [input, out] = [new Input(encoded, 1), new Output()]
+  const input = new Input(encoded, 1)
+  const out = new Output()
   input.bytes()
   out.byte(jointKind)
   out.bytes(store)
-  const [head, rest] = [out.done(), encoded.subarray(encoded.length - input.left)]
+  const head = out.done()
+  const rest = encoded.subarray(encoded.length - input.left)
   const whole = new Uint8Array(head.length + rest.length)
   whole.set(head)
   whole.set(rest, head.length)

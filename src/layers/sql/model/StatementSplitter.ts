@@ -26,8 +26,13 @@ const headWords = 6
 
 /** Finds each statement when it is needed, because a long text would hold up the event loop. */
 export function* piecesOf(text: string): Generator<Piece> {
-  let [line, lineBreak] = [1, text.indexOf("\n")]
-  let [from, head, words, beforeLast, last] = [0, "", 0, "", ""]
+  let line = 1
+  let lineBreak = text.indexOf("\n")
+  let from = 0
+  let head = ""
+  let words = 0
+  let beforeLast = ""
+  let last = ""
   const end = (to: number, isEnded: boolean): Array<Piece> => {
     for (; lineBreak !== -1 && lineBreak < from; line++) lineBreak = text.indexOf("\n", lineBreak + 1)
     const ended = words > 0 ? [{ sql: text.slice(from, to), line, isEnded }] : []

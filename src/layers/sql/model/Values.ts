@@ -10,14 +10,21 @@ import { malformed } from "../../wire/MessageBytes.ts"
  */
 export type Value = null | number | bigint | string | Uint8Array
 
-const [nothing, positive, negative, real, large, text, blob] = [0, 1, 2, 3, 4, 5, 6]
+const nothing = 0
+const positive = 1
+const negative = 2
+const real = 3
+const large = 4
+const text = 5
+const blob = 6
 
 const eight = new DataView(new ArrayBuffer(8))
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true })
 const encoder = new TextEncoder()
 
 /** For texts of this length, encoding into `scratch` is several times faster than `Output.text`. */
-const [mediumMin, mediumMax] = [32, 2048]
+const mediumMin = 32
+const mediumMax = 2048
 const scratch = new Uint8Array(3 * mediumMax)
 
 /** Returns an integer of SQLite as a number, if that is exact. */

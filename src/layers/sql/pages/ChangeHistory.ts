@@ -120,7 +120,8 @@ export class ChangeHistory {
   }
 
   add(key: bigint, piece: Uint8Array): void {
-    const [out, revision] = [new Output(), reachedBy(key - 1n) + 1]
+    const out = new Output()
+    const revision = reachedBy(key - 1n) + 1
     out.number(revision)
     out.number(Number(keyOf(revision) - key))
     out.bytes(piece)
@@ -156,7 +157,8 @@ export class ChangeHistory {
       let { previous } = block
       for (const input = new Input(bytes, 0); input.left > 0;) {
         const revision = input.number()
-        const [key, piece] = [keyOf(revision) - BigInt(input.number()), input.bytes()]
+        const key = keyOf(revision) - BigInt(input.number())
+        const piece = input.bytes()
         if (key > after) {
           // Watches keep the chunk, and a view would keep its whole block.
           found.push({ key, previous, sections: numbered(chunks.decode(new Uint8Array(piece)), revision) })

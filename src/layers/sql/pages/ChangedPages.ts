@@ -31,7 +31,8 @@ export const parts = codecOf(1, part)
 export const emptyPart: Part = { pages: new Uint8Array(), before: 0, changes: [] }
 
 /** SQLite leaves these bytes of the first page unused. Each copy keeps its position in them. */
-export const [stampAt, stampBytes] = [72, 20]
+export const stampAt = 72
+export const stampBytes = 20
 
 export const newPage = (): Buffer => Buffer.from(new ArrayBuffer(pageBytes))
 
@@ -58,9 +59,11 @@ export const wordsOf = ({ buffer, byteOffset, length }: Uint8Array): Int32Array 
   new Int32Array(buffer, byteOffset, length >> 2)
 
 /** A part ends at so many bytes or pages, which take a server a few milliseconds to apply. */
-export const [partBytes, partPages] = [256 << 10, 256]
+export const partBytes = 256 << 10
+export const partPages = 256
 
-const [headBytes, pageWords] = [9, pageBytes / 4]
+const headBytes = 9
+const pageWords = pageBytes / 4
 
 /** A loop copies so many words faster than a call of Node. */
 const shortWords = 32
@@ -92,7 +95,8 @@ export class PartWriter {
 
   /** Returns the page's checksum. Without `previous`, the page is new. */
   add(number: number, page: Buffer, previous?: { readonly page: Buffer; readonly checksum: number }): number {
-    const [out, checksum] = [this.#out, checksumOf(page)]
+    const out = this.#out
+    const checksum = checksumOf(page)
     this.#at = out.writeUInt32LE(checksum, out.writeUInt32LE(number, this.#at))
     out[this.#at++] = Number(previous === undefined)
     this.#addRanges(wordsOf(previous?.page ?? zeros), wordsOf(page), page)

@@ -27,8 +27,10 @@ export const stamped = (first: Uint8Array, { index, sum, term }: Stamp): Buffer 
   return page
 }
 
-/** The most pages in memory that are not written, and that are. */
-const [dirtyMax, cleanMax] = [512, 1024]
+/** The most unwritten pages in memory. */
+const dirtyMax = 512
+/** The most written pages in memory. */
+const cleanMax = 1024
 
 const ends = ["", "-wal", "-shm"]
 
@@ -225,7 +227,9 @@ export class PageFile {
   }
 
   #write(): void {
-    const [dirty, wal, first] = [this.#dirty, this.#wal, this.#dirty.get(1)]
+    const dirty = this.#dirty
+    const wal = this.#wal
+    const first = this.#dirty.get(1)
     // A reader that finds the index half written would rebuild it, unless somebody has this lock.
     this.#anchor.exec("begin immediate")
     try {
@@ -247,7 +251,9 @@ export class PageFile {
   }
 
   view(): View {
-    const [frameOf, dirty, staged] = [this.#frameOf.copy(), copyOf(this.#dirty), copyOf(this.#staged)]
+    const frameOf = this.#frameOf.copy()
+    const dirty = copyOf(this.#dirty)
+    const staged = copyOf(this.#staged)
     const firstStaged = this.#wal.frames - this.#stagedFrames + 1
     // A read keeps a checkpoint that is on its way from copying later commits into the main file.
     const reader = orUndefined(() => openPlain(this.#path, { readOnly: true, timeout: busyMs }))

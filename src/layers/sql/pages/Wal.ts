@@ -8,7 +8,8 @@ import { endianness } from "node:os"
 import { newPage, pageBytes, unstamp, wordsOf } from "./ChangedPages.ts"
 import { Uint32List } from "./Uint32List.ts"
 
-export const [walHeadBytes, frameHeadBytes] = [32, 24]
+export const walHeadBytes = 32
+export const frameHeadBytes = 24
 export const frameBytes = frameHeadBytes + pageBytes
 
 /** Returns the size of a WAL with so many frames, which is also the position of the next one. */
@@ -39,7 +40,8 @@ export const writeAll = (file: number, bytes: Uint8Array, at: number): void => {
 type Sum = readonly [number, number]
 
 const sum = (words: Int32Array, [first, second]: Sum): Sum => {
-  let [a, b] = [first | 0, second | 0]
+  let a = first | 0
+  let b = second | 0
   for (let i = 0; i < words.length; i += 2) {
     a = (a + (words[i] as number) + b) | 0
     b = (b + (words[i + 1] as number) + a) | 0
@@ -77,7 +79,10 @@ export const scanFrames = (file: number, onFrame: (frame: number, page: number) 
 const isBigEndian = Number(endianness() === "BE")
 
 /** The index has a header, and blocks with 4,096 frames and a hash table of their pages. */
-const [indexHeadBytes, blockBytes, blockFrames, slots] = [48, 32 << 10, 4096, 8192]
+const indexHeadBytes = 48
+const blockBytes = 32 << 10
+const blockFrames = 4096
+const slots = 8192
 
 /** The first block has room for so many fewer frames, because it begins with the header. */
 const skippedFrames = 34
@@ -152,7 +157,8 @@ export class Wal {
     if (this.frames === 0) this.#begin()
     const frames = Buffer.allocUnsafeSlow(pages.size * frameBytes)
     const words = wordsOf(frames)
-    let [at, total] = [0, this.#sum]
+    let at = 0
+    let total = this.#sum
     for (const [number, page] of pages) {
       frames.writeUInt32BE(at + frameBytes === frames.length ? size : 0, frames.writeUInt32BE(number, at))
       frames.set(this.#salt, at + 8)
@@ -175,7 +181,8 @@ export class Wal {
   /** Readers use a block meanwhile. Their entries get the same bytes again. */
   #writeBlock(block: number, frames = this.frames): void {
     const bytes = aligned(blockBytes)
-    const [pages, table] = [wordsOf(bytes), new Uint16Array(bytes.buffer, 4 * blockFrames)]
+    const pages = wordsOf(bytes)
+    const table = new Uint16Array(bytes.buffer, 4 * blockFrames)
     const skipped = block === 0 ? skippedFrames : 0
     const first = block * blockFrames + skipped - skippedFrames
     for (let i = 0; skipped + i < blockFrames && first + i < frames; i++) {

@@ -10,7 +10,10 @@ import { type Additions, type Returned, withCall } from "../engine/UserFunctions
 import { Writer } from "../legacy/Writer.ts"
 import { addStatements, open, type Opened, type Opening, type Role } from "./ConnectionKinds.ts"
 
-const [input, output, lifeline, callbacks] = [3, 4, 5, 6]
+const input = 3
+const output = 4
+const lifeline = 5
+const callbacks = 6
 
 // A terminal and systemd send these to all processes, and the server still needs this one to stop.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {})

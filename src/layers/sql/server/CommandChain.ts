@@ -7,8 +7,9 @@ import * as Latch from "effect/Latch"
 import type { EarlyCommand, NodeAccess } from "../../../services/machine/EarlyWork.ts"
 import { encodeCommand, type Version } from "../model/Messages.ts"
 
-/** A part is offered again to a full log after this pause, and at most so often. */
-const [pauseMs, offersMax] = [20, 500]
+/** A part is offered again to a full log after this pause. */
+const pauseMs = 20
+const offersMax = 500
 
 /** A reply that has seen the commands up to `serial`. */
 interface Held {

@@ -49,8 +49,10 @@ const failuresMax = 3
 /** A leader whose file is not usable tries this often to hand over, in milliseconds. */
 const handOverMs = 2000
 
-/** The pause after a transaction of the leader has failed, and after repeated errors. */
-const [retryMs, troubleMs] = [100, 10_000]
+/** The pause after a transaction of the leader has failed. */
+const retryMs = 100
+/** The pause after repeated errors. */
+const troubleMs = 10_000
 
 export const lacksRoom = (problem: string): boolean => /disk is full|ENOSPC|EDQUOT/.test(problem)
 
@@ -314,7 +316,8 @@ export class DatabaseLeader {
     }
     return Effect.flatMap(this.#turns.next, (first): Effect.Effect<void, unknown> => {
       if (first === undefined) return Effect.void
-      const [chain, { state }] = [this.#chain, this.#writer]
+      const chain = this.#chain
+      const { state } = this.#writer
       const isUsable = state === "Fresh" || (state === "Worn" && this.#turns.continues(first))
       return chain?.isBroken === false && isUsable ? this.#runNext(chain, first) : this.#open
     })

@@ -18,8 +18,10 @@ const pieceBytes = 1 << 20
 /** A copy must leave so much of the disk to the log. */
 const spareBytes = 256 << 20
 
-/** The pause between two looks at a server that is behind, and the longest wait for it. */
-const [pauseMs, behindMsMax] = [20, 5000]
+/** The pause between two looks at a server that is behind. */
+const pauseMs = 20
+/** The longest wait for such a server. */
+const behindMsMax = 5000
 
 /** Clients try another server after this error. */
 const unavailable = (message: string): SubscriptionFailed => new SubscriptionFailed({ reason: "Unavailable", message })

@@ -159,11 +159,14 @@ export class Files {
 
   /** Returns functions that write new files, and that put them in place. */
   readonly incoming = Effect.fnUntraced(function*(this: Files, mainBytes: number) {
-    const [mainPath, logPath] = [`${this.path}.new`, `${this.path}.new-wal`]
-    const [main, log] = [yield* this.#open(mainPath, "w"), yield* this.#open(logPath, "w")]
+    const mainPath = `${this.path}.new`
+    const logPath = `${this.path}.new-wal`
+    const main = yield* this.#open(mainPath, "w")
+    const log = yield* this.#open(logPath, "w")
     let at = 0
     const write = (piece: Uint8Array): Effect.Effect<void> => {
-      const [from, inMain] = [at, Math.max(0, Math.min(piece.length, mainBytes - at))]
+      const from = at
+      const inMain = Math.max(0, Math.min(piece.length, mainBytes - at))
       at += piece.length
       const isDue = Math.floor(at / unsyncedBytesMax) > Math.floor(from / unsyncedBytesMax)
       return this.#write(main, piece.subarray(0, inMain), from).pipe(

@@ -73,8 +73,10 @@ const isFinal = (error: SqlFailure): boolean => {
 
 const reasonOf = ({ message }: SqlFailure): string => message.replace(/^not applied: (?:statement \d+: )?/, "")
 
-/** The longest pause between two attempts, and the times until a warning, in milliseconds. */
-const [pauseMsMax, firstWarningMs, nextWarningMs] = [1000, 20_000, 60_000]
+/** The longest pause between two attempts. */
+const pauseMsMax = 1000
+const firstWarningMs = 20_000
+const nextWarningMs = 60_000
 
 /** Repeats a request until it succeeds, or fails for good. `failure` describes the latter. */
 const persist = Effect.fnUntraced(function*<A>(

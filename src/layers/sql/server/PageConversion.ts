@@ -38,11 +38,9 @@ export const convert = Effect.fnUntraced(function*(files: Files, makeHost: MakeH
     Effect.sync(() => openSync(name, "r")),
     (it) => Effect.sync(() => closeSync(it))
   )
-  const [size, out, slice] = [
-    fstatSync(file).size / pageBytes,
-    new PartWriter(),
-    Buffer.allocUnsafeSlow(partPages * pageBytes)
-  ]
+  const size = fstatSync(file).size / pageBytes
+  const out = new PartWriter()
+  const slice = Buffer.allocUnsafeSlow(partPages * pageBytes)
   let freePages = 0
   for (let number = 1; number <= size && !chain.isBroken; number++) {
     const at = (number - 1) % partPages * pageBytes

@@ -59,8 +59,10 @@ const received = Reply.success(new Uint8Array())
 export const cannotWrite =
   "cannot write a database, and tries again until it can: check the free space, the disk, and the rights to the file"
 
-/** The pause after an error of the disk, and the attempts between two lines of the log. */
-export const [pauseMs, attemptsPerLine] = [1000, 60]
+/** The pause after an error of the disk. */
+export const pauseMs = 1000
+/** The attempts between two lines of the log. */
+export const attemptsPerLine = 60
 
 /** Other programs, such as `sqlite3`, see a commit after at most so many milliseconds. */
 const flushMs = 200
@@ -107,7 +109,8 @@ export class PageReplica {
 
   /** Stops using the file. */
   readonly drop: Effect.Effect<void> = Effect.suspend(() => {
-    const [copy, rebuilding] = [this.copy, this.#rebuilding]
+    const copy = this.copy
+    const rebuilding = this.#rebuilding
     this.copy = this.#rebuilding = undefined
     this.#parts.present.closeUnsafe()
     this.observer?.onLoss()
@@ -295,7 +298,8 @@ export class PageReplica {
   readonly snapshot: Effect.Effect<Stream.Stream<Uint8Array>> = Effect.gen({ self: this }, function*() {
     yield* this.endSnapshot
     const node = yield* Deferred.await(this.#parts.node)
-    const [{ copy }, { path }] = [this, this.#parts]
+    const { copy } = this
+    const { path } = this.#parts
     const unhold = yield* copy?.hold ?? Effect.succeed(() => {})
     const postponed = (problem: string) => Stream.die(new SnapshotPostponed({ message: `${path}: ${problem}` }))
     if (copy === undefined || copy !== this.copy) {
@@ -331,7 +335,8 @@ export class PageReplica {
 
   /** Goes on from `ledger`. The file is rebuilt unless it fits. */
   use(ledger: PageLedger, isInLog: boolean): void {
-    const [{ copy }, { fork, node, present }] = [this, this.#parts]
+    const { copy } = this
+    const { fork, node, present } = this.#parts
     this.ledger = ledger
     this.#applied = []
     if (copy === undefined || !this.fits(ledger, isInLog)) return this.rebuild()

@@ -59,7 +59,8 @@ export interface Parts {
 /** Writes the pages of the snapshot, or those of an empty database if it has none. */
 const fromSnapshot = Effect.fnUntraced(function*({ files, node, open }: Parts, ledger: PageLedger) {
   const target = yield* files.incoming(Infinity)
-  let [count, copy] = [0, undefined as ReplicaFile | undefined]
+  let count = 0
+  let copy = undefined as ReplicaFile | undefined
   const onPages = Effect.fnUntraced(function*(pages: Uint8Array) {
     if (count === 0 && ledger.isShared) pages.set(stamped(pages.subarray(0, pageBytes), ledger.stamp))
     if (copy === undefined) yield* target.write(pages)

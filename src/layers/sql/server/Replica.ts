@@ -31,7 +31,8 @@ import { Watches } from "./Watches.ts"
 
 /** Returns true for a SQLite file in WAL mode. Opening another one could change it. */
 const hasWal = (path: string): boolean => {
-  const [file, head] = [openSync(path, "r"), Buffer.alloc(19)]
+  const file = openSync(path, "r")
+  const head = Buffer.alloc(19)
   try {
     return readSync(file, head) === head.length && head[18] === 2
   } finally {
@@ -141,7 +142,8 @@ export class Replica {
   /** Waits for `show`. Returns the problem if the disk takes no more pages. */
   readonly shown: Effect.Effect<Head | string> = Effect.suspend(() => {
     if (!this.present.isOpen()) return Effect.andThen(Effect.andThen(this.open, this.present.await), this.shown)
-    const [head, { copy }] = [this.show(), this.pages]
+    const head = this.show()
+    const { copy } = this.pages
     if (head !== undefined) return Effect.succeed(head)
     return copy?.file.isPaused === true
       ? Effect.andThen(copy.unpaused.await, this.shown)

@@ -49,7 +49,8 @@ export class RequestOutcomes {
     onEnd?: () => void
   ): void {
     const { fork, node, usage } = this.#parts
-    let [missing, isOver] = [isCurrent ? 1 : 2, false]
+    let missing = isCurrent ? 1 : 2
+    let isOver = false
     const end = (how: () => void): void => {
       if (isOver) return
       isOver = true

@@ -115,14 +115,18 @@ export const write = (
 
 const piecesIn = <E>(content: Stream.Stream<Uint8Array, E>): Stream.Stream<Piece, E> =>
   Stream.suspend(() => {
-    let [rest, at] = [Buffer.alloc(0), 1]
+    let rest = Buffer.alloc(0)
+    let at = 1
     return Stream.flattenIterable(Stream.map(content, (next) => {
       const complete: Array<Piece> = []
       rest = Buffer.concat([rest, next])
       while (rest.length >= at + 4 && rest.length >= at + 4 + rest.readUInt32BE(at)) {
         complete.push(pieces.decode(rest.subarray(at + 4, at += 4 + rest.readUInt32BE(at))))
       }
-      if (complete.length > 0) [rest, at] = [rest.subarray(at), 0]
+      if (complete.length > 0) {
+        rest = rest.subarray(at)
+        at = 0
+      }
       return complete
     }))
   })
@@ -140,7 +144,8 @@ const take = (
       return history?.clear(0n)
     }
     case "Numbers": {
-      const [numbers, stored] = [listsOf(ledger)[one.list], Buffer.from(one.bytes)]
+      const numbers = listsOf(ledger)[one.list]
+      const stored = Buffer.from(one.bytes)
       for (let at = 0; at < stored.length; at += 4) numbers?.push(stored.readUInt32LE(at))
       return
     }

@@ -40,9 +40,11 @@ interface Holder {
 }
 
 /** The shortest and the longest wait for a holder, in milliseconds. */
-const [holdMsMin, holdMsMax] = [500, 5000]
+const holdMsMin = 500
+const holdMsMax = 5000
 
-const [batchMax, batchBytesMax] = [256, 1 << 20]
+const batchMax = 256
+const batchBytesMax = 1 << 20
 
 export class WriteQueue {
   readonly #now: () => number
@@ -122,7 +124,8 @@ export class WriteQueue {
     const isContinued = first !== undefined && this.continues(first)
     if (!isContinued) this.#sinceMs = this.#now()
     this.#holder = undefined
-    let [count, bytes] = [0, 0]
+    let count = 0
+    let bytes = 0
     for (const request of this.#waiting) {
       if (count > 0 && (isAlone(request) || hasOnlyNewStatements(request))) break
       bytes += request.run.work.length

@@ -17,8 +17,10 @@ const ends = ["", "-wal"]
 /** The limit of calls without statements. Opening gets a further second for each MB of WAL. */
 const briefMs = 10_000
 
-/** The WAL is synced once a call has taken so long, and then after each of these pauses. */
-const [longMs, syncPauseMs] = [100, 10]
+/** The WAL is synced once a call has taken so long. */
+const longMs = 100
+/** The pause between further syncs. */
+const syncPauseMs = 10
 
 type Opening = Omit<Options, "path"> & { readonly stamp: Stamp }
 
@@ -50,7 +52,9 @@ export class WriterFiles {
    */
   readonly open = Effect.fnUntraced(
     function*(this: WriterFiles, copy: ReplicaFile, { stamp, ...options }: Opening, shortenWal: Effect.Effect<void>) {
-      const [files, path, { file }] = [this.#files, this.#name, copy]
+      const files = this.#files
+      const path = this.#name
+      const { file } = copy
       yield* this.close
       yield* files.unlink(path, ends)
       yield* shortenWal

@@ -73,7 +73,9 @@ export class Writes implements EarlyWork {
     decodeCommand(command)?._tag === "Write" ? forOldClient(reply) : reply
 
   readonly run = ({ allowPolling, answer, append, command: bytes, isAwaited }: EarlyCommand): void => {
-    const [command, store, lead] = [decodeCommand(bytes), storeCommandOf(bytes), this.#lead]
+    const command = decodeCommand(bytes)
+    const store = storeCommandOf(bytes)
+    const lead = this.#lead
     if (command === undefined || command._tag === "Pages") return answer(Exit.succeed(Reply.unreadable))
     if (lead === undefined) return answer(Exit.fail(new Overloaded()))
     if (command._tag === "Run") {
@@ -110,7 +112,8 @@ export class Writes implements EarlyWork {
   whileLeading({ now }: Leader): Effect.Effect<never> {
     return Effect.scoped(Effect.gen({ self: this }, function*() {
       const node = yield* Deferred.await(this.#parts.replica.node)
-      const [term, fork] = [node.term(), yield* FiberSet.makeRuntime<never, unknown, never>()]
+      const term = node.term()
+      const fork = yield* FiberSet.makeRuntime<never, unknown, never>()
       // Servers with the same trouble would otherwise pass the leadership around without end.
       const handOver = Effect.suspend(() => {
         if (term !== this.#handedOver.term && now() < this.#handedOver.atMs + returnMs) return Effect.void

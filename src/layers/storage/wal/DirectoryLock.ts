@@ -334,7 +334,8 @@ export const awaitFree = Effect.fnUntraced(function*(given: string): Effect.fn.R
   const ask = address === undefined ? probeHolder(directory) : findHolder(directory, address)
   const clock = yield* Clock.Clock
   const beganMs = monotonicMs(clock)
-  let [isReported, isOverdue] = [false, false]
+  let isReported = false
+  let isOverdue = false
   for (let isFirst = true;; isFirst = false) {
     const holder = Option.getOrUndefined(yield* ask)
     const waitedMs = monotonicMs(clock) - beganMs

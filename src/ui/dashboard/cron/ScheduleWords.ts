@@ -74,7 +74,8 @@ const isRun = (values: ReadonlyArray<number>): boolean =>
   values.length > 2 && values.every((value, i) => value === (values[0] ?? 0) + i)
 
 const hoursText = (hours: ReadonlyArray<number>): string | undefined => {
-  const [first = 0, last = 0] = [hours[0], hours.at(-1)]
+  const first = hours[0] ?? 0
+  const last = hours.at(-1) ?? 0
   if (isRun(hours) || hours.length === 1) return ` from ${padded(first)}:00 to ${padded(last)}:59`
   return undefined
 }
@@ -128,7 +129,8 @@ export const inWords = (schedule: string): string | undefined => {
   const [seconds, minutes, givenHours, days, givenMonths, onWeekdays] = all.map((text, i) =>
     parse(text, fields[i] ?? { min: 0, max: 0 })
   )
-  const [hours, inMonths] = [unlessAll(givenHours, 24), unlessAll(givenMonths, 12)]
+  const hours = unlessAll(givenHours, 24)
+  const inMonths = unlessAll(givenMonths, 12)
   const isEverySecond = seconds === undefined || seconds.length > 1
   const step = seconds === undefined ? 1 : stepOf(seconds, 60)
   const dates = dayText(days, inMonths, onWeekdays)

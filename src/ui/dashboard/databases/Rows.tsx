@@ -5,7 +5,8 @@ import { count } from "../overview/Numbers.ts"
 import { type Result, shorten, type Value } from "./Statements.ts"
 
 /** More would make the page slow. */
-const [rowsMax, cellsMax] = [200, 10_000]
+const rowsMax = 200
+const cellsMax = 10_000
 
 const isNumber = (value: Value | undefined): boolean =>
   typeof value === "number" || (typeof value === "object" && value !== null && !("base64" in value))

@@ -97,7 +97,8 @@ export const measure = async (database: string, { hasRowid, name }: Table, pages
 
 export const firstRowsOf = (table: string): string => `select * from "${table.replaceAll(`"`, `""`)}" limit 100`
 
-const [charactersMax, blobBytesMax] = [300, 24]
+const charactersMax = 300
+const blobBytesMax = 24
 
 /** Returns the beginning of a value, and a note that is no part of it. */
 export const shorten = (value: Value): { readonly text: string; readonly note?: string } => {

@@ -20,11 +20,9 @@ const Changed = ({ line, other }: { readonly line: string; readonly other: strin
   while (start < max && line[start] === other[start]) start++
   let end = 0
   while (end < max - start && line[line.length - 1 - end] === other[other.length - 1 - end]) end++
-  const [before, middle, after] = [
-    line.slice(0, start),
-    line.slice(start, line.length - end),
-    line.slice(line.length - end)
-  ]
+  const before = line.slice(0, start)
+  const middle = line.slice(start, line.length - end)
+  const after = line.slice(line.length - end)
   return (
     <>
       {before.length > contextLength && "…"}

@@ -18,11 +18,13 @@ const trace = (
   reached: ReadonlyArray<ReadonlyMap<number, number>>
 ): ReadonlyArray<Line> => {
   const found: Array<Line> = []
-  let [x, y] = [before.length, after.length]
+  let x = before.length
+  let y = after.length
   for (let changes = reached.length - 1; changes >= 0; changes--) {
     const from = reached[changes - 1] ?? new Map([[1, 0]])
     const diagonal = x - y
-    const [left, right] = [from.get(diagonal - 1) ?? -1, from.get(diagonal + 1) ?? -1]
+    const left = from.get(diagonal - 1) ?? -1
+    const right = from.get(diagonal + 1) ?? -1
     const isAdded = diagonal === -changes || (diagonal !== changes && left < right)
     const previousX = isAdded ? right : left
     const previousY = previousX - (isAdded ? diagonal + 1 : diagonal - 1)
@@ -43,7 +45,8 @@ const search = (before: ReadonlyArray<string>, after: ReadonlyArray<string>): Re
     const positions = new Map<number, number>()
     reached.push(positions)
     for (let diagonal = -changes; diagonal <= changes; diagonal += 2) {
-      const [left, right] = [last.get(diagonal - 1) ?? -1, last.get(diagonal + 1) ?? -1]
+      const left = last.get(diagonal - 1) ?? -1
+      const right = last.get(diagonal + 1) ?? -1
       let x = diagonal === -changes || (diagonal !== changes && left < right) ? right : left + 1
       while (x < before.length && x - diagonal < after.length && before[x] === after[x - diagonal]) x++
       positions.set(diagonal, x)
@@ -56,7 +59,8 @@ const search = (before: ReadonlyArray<string>, after: ReadonlyArray<string>): Re
 
 /** Returns all lines of both texts. */
 export const differences = (before: string, after: string): ReadonlyArray<Line> => {
-  const [a, b] = [before.split("\n"), after.split("\n")]
+  const a = before.split("\n")
+  const b = after.split("\n")
   const max = Math.min(a.length, b.length)
   let start = 0
   while (start < max && a[start] === b[start]) start++

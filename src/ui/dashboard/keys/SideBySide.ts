@@ -4,7 +4,8 @@ import { decode, formatsOf, hexRows, indentJson } from "./Formats.ts"
 
 /** Returns both values as text, in the best format that suits both. */
 export const comparable = (before: Uint8Array, after: Uint8Array): readonly [string, string] => {
-  const [left, right] = [decode(before), decode(after)]
+  const left = decode(before)
+  const right = decode(after)
   const formats = [formatsOf(left)[0], formatsOf(right)[0]]
   if (left === undefined || right === undefined || formats.includes("hex")) return [hexRows(before), hexRows(after)]
   // Otherwise, values that differ only in their spaces would look equal.

@@ -101,7 +101,8 @@ export const tell = (events: ReadonlyArray<ClusterEvent>, view: ClusterView): Re
     const { kind, term } = event
     if (event === loss && last !== undefined) return explainNone(last.server)
     const at = reigns.findIndex((reign) => reign.term === term && reign.fromMs > -Infinity)
-    const [before, reign] = [reigns[at - 1], reigns[at]]
+    const before = reigns[at - 1]
+    const reign = reigns[at]
     if (kind !== "Leader" || reign === undefined) return undefined
     return before === undefined
       ? explainFirst(reign, view.servers.length < 2)

@@ -51,7 +51,8 @@ const findEarlier = (events: ReadonlyArray<ClusterEvent>, untilMs: number): Read
 export const findReigns = (events: ReadonlyArray<ClusterEvent>, view: ClusterView): ReadonlyArray<Reign> => {
   const elected = findElected(events)
   const reigns = elected.map((event, i): Reign => {
-    const [server, next] = [subjectOf(event), elected[i + 1]]
+    const server = subjectOf(event)
+    const next = elected[i + 1]
     const isOver = next !== undefined || view.leader !== server
     const toMs = isOver ? endOf(server, events, event.timeMs, next?.timeMs ?? view.timeMs) : view.timeMs
     return { server, term: event.term, fromMs: event.timeMs, toMs, isOver }

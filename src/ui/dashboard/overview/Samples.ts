@@ -52,7 +52,8 @@ const measuredMsMin = 60_000
  */
 export const timeUntilFull = (samples: ReadonlyArray<Sample>, bytesMax: number): number | undefined => {
   const known = samples.filter(({ storeBytes }) => storeBytes !== null)
-  const [first, last] = [known[0], known.at(-1)]
+  const first = known[0]
+  const last = known.at(-1)
   if (first === undefined || last === undefined || last.timeMs - first.timeMs < measuredMsMin) return undefined
   const grown = (last.storeBytes ?? 0) - (first.storeBytes ?? 0)
   return grown <= 0 ? undefined : (bytesMax - (last.storeBytes ?? 0)) * (last.timeMs - first.timeMs) / grown

@@ -126,7 +126,8 @@ const parseEvent = (block: string): ServerSentEvent | undefined => {
   for (const line of block.split("\n")) {
     const at = line.indexOf(":")
     if (at <= 0) continue
-    const [name, value] = [line.slice(0, at), line.slice(at + 1).replace(/^ /, "")]
+    const name = line.slice(0, at)
+    const value = line.slice(at + 1).replace(/^ /, "")
     fields.set(name, name === "data" && fields.has(name) ? `${fields.get(name)}\n${value}` : value)
   }
   const data = fields.get("data")

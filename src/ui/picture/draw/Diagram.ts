@@ -61,7 +61,8 @@ const drawLanes = (pen: Pen, { stretches }: Scene, { laneX }: Geometry, view: Vi
     const x = laneX(node)
     for (const { bottom, role, term, top } of parts) {
       if (bottom < view.top || top > view.bottom) continue
-      const [from, to] = [Math.max(top, view.top - 50), Math.min(bottom, view.bottom + 50)]
+      const from = Math.max(top, view.top - 50)
+      const to = Math.min(bottom, view.bottom + 50)
       const color = colorOf(term)
       if (role === "Down") pen.path(segment(x, from, x, to), { stroke: "muted", width: 1.5, dash: [1, 7] })
       else if (role === "Leader") pen.path(rectangle(x - 9, from, 18, to - from), { fill: color, opacity: .35 })
@@ -88,9 +89,11 @@ const drawMessages = (pen: Pen, { messages, run }: Scene, { laneX }: Geometry, v
     const isClear = isHighlighted(view, sentBy) &&
       (isLost ? view.highlighted === undefined : isHighlighted(view, receivedBy))
     const opacity = isClear ? (isHeartbeat ? .5 : .9) : dimmed
-    const [x0, x1] = [laneX(from), laneX(to)]
+    const x0 = laneX(from)
+    const x1 = laneX(to)
     const reach = isLost ? .6 : 1
-    const [x, y] = [x0 + (x1 - x0) * reach, top + (bottom - top) * reach]
+    const x = x0 + (x1 - x0) * reach
+    const y = top + (bottom - top) * reach
     const color: Color = isLost ? "fail" : colorOf(term)
     const width = isClear && view.highlighted !== undefined ? 2.2 : 1.3
     pen.path(segment(x0, top, x, y), { stroke: color, width, opacity, ...isLost ? { dash: [4, 4] } : {} })
@@ -106,9 +109,12 @@ const drawArrow = (
   { color, opacity }: { readonly color: Color; readonly opacity: number }
 ): void => {
   const length = Math.hypot(x1 - x0, bottom - top)
-  const [dx, dy] = [(x1 - x0) / length, (bottom - top) / length]
-  const [x, y] = [x1 - dx * 9, bottom - dy * 9]
-  const [bx, by] = [x - dx * 8, y - dy * 8]
+  const dx = (x1 - x0) / length
+  const dy = (bottom - top) / length
+  const x = x1 - dx * 9
+  const y = bottom - dy * 9
+  const bx = x - dx * 8
+  const by = y - dy * 8
   pen.path(`M${x} ${y}L${bx - dy * 3.5} ${by + dx * 3.5}L${bx + dy * 3.5} ${by - dx * 3.5}z`, { fill: color, opacity })
 }
 

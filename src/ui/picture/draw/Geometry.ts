@@ -47,7 +47,10 @@ const findEvent = (scene: Scene, geometry: Geometry, x: number, y: number, reach
     // An event with several marks has them side by side.
     const across = past > 0 ? Math.max(0, past - Math.max(0, marks.length - 1) * markWidth) : -past
     const distance = Math.hypot(across, top - y)
-    if (distance < least) [best, least] = [event, distance]
+    if (distance < least) {
+      best = event
+      least = distance
+    }
   }
   return best
 }
@@ -66,7 +69,8 @@ export const findAt = (scene: Scene, geometry: Geometry, x: number, y: number, r
   const message = scene.messages.within(y, y).find(({ bottom, index, top }) => {
     const found = scene.run.recording.messages[index]
     if (found === undefined) return false
-    const [from, to] = [geometry.laneX(found.from), geometry.laneX(found.to)]
+    const from = geometry.laneX(found.from)
+    const to = geometry.laneX(found.to)
     return Math.abs(from + (to - from) * (y - top) / Math.max(1, bottom - top) - x) < 12
   })
   return message === undefined ? undefined : { _tag: "Message", index: message.index }

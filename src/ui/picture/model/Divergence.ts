@@ -16,7 +16,8 @@ export interface Divergence {
 
 /** Returns a number for a value at a path. Sums of them identify a whole state. */
 const hash = (path: string, value: Json): number => {
-  let [a, b] = [0x9e3779b9, 0x85ebca6b]
+  let a = 0x9e3779b9
+  let b = 0x85ebca6b
   for (const char of `${path}=${JSON.stringify(value)}`) {
     const code = char.codePointAt(0) ?? 0
     a = Math.imul(a ^ code, 0x01000193)
@@ -93,8 +94,10 @@ const textOf = (value: Json | undefined): string => value === undefined ? "missi
 
 /** Describes a difference, such as "accounts.anna is 95 on n2, and 96 on n3". */
 export const describeDivergence = (run: Run, { event, other }: Divergence): string => {
-  const [one, two] = [eventAt(run, event).node, eventAt(run, other).node]
-  const [own, others] = [run.values.state(one, event), run.values.state(two, other)]
+  const one = eventAt(run, event).node
+  const two = eventAt(run, other).node
+  const own = run.values.state(one, event)
+  const others = run.values.state(two, other)
   const { nodes } = run.recording
   const path = [...own.keys(), ...others.keys()].find((path) =>
     isMachine(path) && textOf(own.get(path)) !== textOf(others.get(path))

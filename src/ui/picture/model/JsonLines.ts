@@ -55,7 +55,8 @@ export const differences = (
   if (after === undefined) return before === undefined ? [] : formatAll(before, name, depth, "Removed")
   if (before === undefined) return formatAll(after, name, depth, "Added")
   if (areEqual(before, after)) return formatAll(after, name, depth, "Same")
-  const [old, now] = [fieldsOf(before), fieldsOf(after)]
+  const old = fieldsOf(before)
+  const now = fieldsOf(after)
   if (old === undefined || now === undefined || Array.isArray(before) !== Array.isArray(after)) {
     return [...formatAll(before, name, depth, "Removed"), ...formatAll(after, name, depth, "Added")]
   }

@@ -54,8 +54,10 @@ const margin = 40
 /** Returns the value at `x` on the line through the points, whose `xs` and `ys` never decrease. */
 const interpolate = (xs: ReadonlyArray<number>, ys: ReadonlyArray<number>, x: number): number => {
   const at = countUpTo(xs, x)
-  const [x0, x1] = [xs[at - 1], xs[at]]
-  const [y0 = 0, y1 = y0] = [ys[at - 1], ys[at]]
+  const x0 = xs[at - 1]
+  const x1 = xs[at]
+  const y0 = ys[at - 1] ?? 0
+  const y1 = ys[at] ?? y0
   if (x0 === undefined) return ys[0] ?? 0
   return x1 === undefined || x1 === x0 ? y0 : y0 + (y1 - y0) * (x - x0) / (x1 - x0)
 }
@@ -67,15 +69,18 @@ export const layOut = (run: Run, filter: Filter): Layout => {
   /** The height of each shown event, and NaN for the others. */
   const placed = new Float64Array(events.length).fill(Number.NaN)
   const folds: Array<Fold> = []
-  const [times, heights] = [[0], [margin]]
+  const times = [0]
+  const heights = [margin]
   const lowest = nodes.map(() => 0)
-  let [ms, y] = [0, margin]
+  let ms = 0
+  let y = margin
   const advance = (toMs: number, least: number): void => {
     const past = toMs - ms
     const isFolded = past > foldedMs
     const next = Math.max(least, y + (isFolded ? foldHeight : Math.min(stepMax, past * pixelsPerMs)))
     if (isFolded) folds.push({ top: y, bottom: next, ms: past })
-    ;[ms, y] = [toMs, next]
+    ms = toMs
+    y = next
     times.push(toMs)
     heights.push(next)
   }
@@ -124,7 +129,9 @@ export const listStretches = (run: Run, layout: Layout, node: number): ReadonlyA
   // A server that joins a run on real processes doesn't exist before its start.
   const first = changes.find(({ path }) => path === "role")
   const isLate = first !== undefined && has(eventAt(run, first.event), "Start")
-  let [term, role, top] = [0, isLate ? "Down" : "Follower", 0]
+  let term = 0
+  let role = isLate ? "Down" : "Follower"
+  let top = 0
   const end = (bottom: number): void => {
     if (bottom > top) stretches.push({ top, bottom, term, role })
     top = bottom

@@ -31,7 +31,8 @@ const placeMessages = ({ recording }: Run, { heightAt, heightOf, shown }: Layout
   const { hasHeartbeats, hiddenKinds, hiddenNodes, only } = filter
   return new Spans(recording.messages.flatMap((message, index) => {
     const { endMs, from, isHeartbeat, receivedBy, sentBy, sentMs, to } = message
-    const [sends, receives] = [isShown.has(sentBy ?? -1), isShown.has(receivedBy ?? -1)]
+    const sends = isShown.has(sentBy ?? -1)
+    const receives = isShown.has(receivedBy ?? -1)
     if (hiddenNodes.has(from) || hiddenNodes.has(to) || hiddenKinds.has("Message")) return []
     if (only === undefined ? !sends && !receives : !(sends && receives)) return []
     if (isHeartbeat && !hasHeartbeats && !receives) return []

@@ -30,7 +30,8 @@ export const countUpTo = (ascending: ArrayLike<number>, limit: number): number =
 
 const lookUp = ({ events, values }: History, upTo: number): Written | undefined => {
   const at = countUpTo(events, upTo) - 1
-  const [event, value] = [events[at], values[at]]
+  const event = events[at]
+  const value = values[at]
   return event === undefined || value === undefined || value === null ? undefined : { event, value }
 }
 

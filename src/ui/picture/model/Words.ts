@@ -39,7 +39,8 @@ const appended = (changes: { readonly [path: string]: Json }): string => {
     const found = /^log\.(\d+)$/.exec(path)
     return found === null || changes[path] === null ? [] : [Number(found[1])]
   })
-  const [first, last] = [Math.min(...indices), Math.max(...indices)]
+  const first = Math.min(...indices)
+  const last = Math.max(...indices)
   return indices.length === 0 ? "" : first === last ? textOf(first) : `${textOf(first)} to${textOf(last)}`
 }
 

@@ -53,7 +53,8 @@ export const useCanvas = (
     if (current === null || context === null || context === undefined || width === 0) return
     if (palette.current?.[0] !== colors) palette.current = [colors, readPalette(document.body)]
     const ratio = devicePixelRatio
-    const [columns, rows] = [Math.round(width * ratio), Math.round(height * ratio)]
+    const columns = Math.round(width * ratio)
+    const rows = Math.round(height * ratio)
     if (current.width !== columns || current.height !== rows) {
       current.width = columns
       current.height = rows

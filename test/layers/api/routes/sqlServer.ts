@@ -12,7 +12,8 @@ export const start = Effect.fnUntraced(function*(
 ) {
   const url = `http://127.0.0.1:${yield* Titan.freePorts(1)}`
   const directory = yield* Titan.directory
-  const [read, write] = [Tokens.create("reader", "read"), Tokens.create("writer", "write")]
+  const read = Tokens.create("reader", "read")
+  const write = Tokens.create("writer", "write")
   const secured = { tokens: join(directory, "tokens"), token: write.token }
   if (hasTokens) writeFileSync(secured.tokens, `${read.line}\n${write.line}\n`, { mode: 0o600 })
   const options = { id: "n1", peers: { n1: url }, directory: join(directory, "n1"), log: () => {}, databases }

@@ -77,7 +77,8 @@ describe("a program that closes", () => {
 
   it.effect("waits in full for another client, and for the same one later", () =>
     Effect.gen(function*() {
-      const [one, other] = [{ lease: {} }, { lease: {} }]
+      const one = { lease: {} }
+      const other = { lease: {} }
       const answered: Array<string> = []
       const ask = (name: string) => Effect.delay(Effect.sync(() => answered.push(name)), "1 second")
       yield* TestCluster.whileTimePasses(Effect.gen(function*() {

@@ -74,7 +74,8 @@ export const listen = (
   Effect.gen(function*() {
     const events = yield* Queue.unbounded<Event | "end" | "broken">()
     let text = ""
-    let [unread, lastId] = ["", ""]
+    let unread = ""
+    let lastId = ""
     const onText = (chunk: string): void => {
       text += chunk
       unread += chunk

@@ -183,7 +183,8 @@ describe("a lease", () => {
 
 it.effect("leases that end together are revoked in small portions, so that other commands are not held up", () =>
   Effect.gen(function*() {
-    let [inFlight, most] = [0, 0]
+    let inFlight = 0
+    let most = 0
     const { lead, leases } = yield* start((lease, leases) =>
       Effect.suspend(() => {
         most = Math.max(most, ++inFlight)

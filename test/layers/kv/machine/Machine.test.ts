@@ -134,7 +134,8 @@ describe("a large command", () => {
           const { changes } = server.local
           const before = changes.endPosition
           const seen = new Set<number>()
-          let [turns, isRunning] = [0, true]
+          let turns = 0
+          let isRunning = true
           const turn = (): void => {
             turns++
             seen.add(changes.endPosition - before)

@@ -70,7 +70,8 @@ describe("a full part", () => {
   it.effect("takes no jobs or flows, and a new worker empties it", () =>
     Effect.gen(function*() {
       const { limitOf, queue } = yield* start("queue:emails=3000")
-      const [emails, others] = [yield* queue("emails"), yield* queue("emails2")]
+      const emails = yield* queue("emails")
+      const others = yield* queue("emails2")
       yield* assertFull("queue:emails", Effect.forever(emails.add("x".repeat(20))))
       yield* assertFull("queue:emails", others.add("a", { children: [{ payload: "b", queue: "emails" }] }))
       assert.isAbove((yield* limitOf())?.used ?? 0, 2600)
@@ -165,7 +166,8 @@ describe("a quota", () => {
 })
 
 it("a limited token has a limited number of leases", () => {
-  const [state, quotas] = [new State(), new Quotas([], queues)]
+  const state = new State()
+  const quotas = new Quotas([], queues)
   const request = codecs.command.encode({ _tag: "GrantLease", ttlMs: 1000 })
   const grant = (owner: string) =>
     quotas.reserve(state, scopedRequest.encode({ owner, prefixes: [], leases: [], request }))
@@ -181,7 +183,8 @@ it("a limited token has a limited number of leases", () => {
 })
 
 it("the marks of locks count as leases, because they belong to no part", () => {
-  const [state, quotas] = [new State(), new Quotas([], queues)]
+  const state = new State()
+  const quotas = new Quotas([], queues)
   const markOf = (n: number): string => `_titan/abandoned/1-a-${n}`
   const mark = (...numbers: ReadonlyArray<number>) => {
     const then = numbers.map((n) => ({ _tag: "Put", key: bytes(markOf(n)), value: bytes(""), lease: 1 } as const))

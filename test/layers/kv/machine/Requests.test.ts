@@ -178,7 +178,8 @@ const check = Effect.fnUntraced(function*(seed: number) {
   }
   const [first, ...others] = servers
   if (first === undefined) return
-  const [content, description] = [yield* contentOf(first), yield* first.ask({ _tag: "Describe" })]
+  const content = yield* contentOf(first)
+  const description = yield* first.ask({ _tag: "Describe" })
   for (const other of others) {
     assert.isTrue((yield* contentOf(other)).equals(content), `seed ${seed}`)
     assert.deepStrictEqual(yield* other.ask({ _tag: "Describe" }), description)

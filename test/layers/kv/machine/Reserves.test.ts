@@ -48,7 +48,10 @@ describe.each(["a full quota", "a full store"] as const)("in %s", (name) => {
       const flows = yield* fill("parent", { children: [{ payload: "a" }, { payload: "b" }] })
       const sums: Array<number> = []
       const perform = (_: string, { children }: JobQueue.RunningJob) =>
-        Effect.sync(() => (children.length > 0 && sums.push(children.join("").length), "r".repeat(3000)))
+        Effect.sync(() => {
+          if (children.length > 0) sums.push(children.join("").length)
+          return "r".repeat(3000)
+        })
       yield* work(jobs, perform, { concurrency: 4, groupLimit: 2, limit: { jobs: 1000, per: 100 } })
       yield* TestClock.adjust("20 seconds")
       assert.deepStrictEqual(sums, Array.from({ length: flows }, () => 6000))

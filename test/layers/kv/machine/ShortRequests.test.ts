@@ -112,12 +112,14 @@ describe("puts that are applied from their bytes", () => {
     it.effect(`have the results and the state of decoded ones, at level ${level}`, () =>
       Effect.gen(function*() {
         const below = randomBelow(level)
-        const [store, reference] = [new LocalStore(1 << 20), new LocalStore(1 << 20)]
+        const store = new LocalStore(1 << 20)
+        const reference = new LocalStore(1 << 20)
         for (const { state } of [store, reference]) state.raiseLevel(level)
         const machine = Machine.make(store, queues, Infinity)
         const referenceMachine = Machine.make(reference, queues, Infinity)
         const decoding = Protocol.wire.serve(Machine.textMachine(reference))
-        let [index, puts] = [0, 0]
+        let index = 0
+        let puts = 0
         for (let batch = 0; batch < 300; batch++) {
           const commands = Array.from({ length: 1 + below(8) }, (): Committed => ({
             index: ++index,

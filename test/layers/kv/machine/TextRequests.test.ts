@@ -14,7 +14,8 @@ describe("a list of text keys", () => {
       const texts = new Set(Array.from({ length: below(20) }, draw))
       for (const key of texts) store.apply({ _tag: "Put", key, value: bytes("") }, { index: 1, term: 1 })
       for (let i = 0; i < 10; i++) {
-        const [prefix, after] = [below(2) === 0 ? "" : draw(), draw()]
+        const prefix = below(2) === 0 ? "" : draw()
+        const after = draw()
         const listed = store.respond({ _tag: "List", prefix, after, limit: 100 })
         assert.deepStrictEqual(
           listed._tag === "Listed" ? listed.items.map(({ key }) => key) : listed._tag,

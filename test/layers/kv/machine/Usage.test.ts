@@ -39,7 +39,8 @@ describe("the usage of the store", () => {
     const { change, store, usage, usedOf } = setup()
     change("a", 400_000)
     change("b", 400_000)
-    const [command, grows] = [new Uint8Array(300_000), () => true]
+    const command = new Uint8Array(300_000)
+    const grows = () => true
     assert.isBelow(usedOf("store-bytes"), 0.9 * bytesMax)
     assert.isFalse(usage.isFullFor(command, () => false))
     assert.isBelow(usedOf("store-bytes"), 0.9 * bytesMax)

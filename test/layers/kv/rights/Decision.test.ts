@@ -131,7 +131,8 @@ describe("the decision for random rights", () => {
 
   it("limits lists and watches to the visible keys, and refuses those without any", () => {
     holds(["all", "some", "none"], (rights) => {
-      const [keys, prefix] = [randomKeys(), pick(["", ...prefixes])]
+      const keys = randomKeys()
+      const prefix = pick(["", ...prefixes])
       const [kind, bytes, asked] = pick(
         [
           ["query", codecs.query.encode({ _tag: "Run", operation: { _tag: "Get", keys } }), keysIn(keys)],

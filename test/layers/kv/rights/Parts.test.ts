@@ -271,7 +271,8 @@ describe("a right for one name", () => {
     Effect.gen(function*() {
       const { program } = yield* start({ machines: { orders: Sum, ledger: Sum } })
       const { client } = yield* program("one", "machine:orders", "read:machine:ledger", "database:*")
-      const [orders, ledger] = [Sum.on(client, "orders"), Sum.on(client, "ledger")]
+      const orders = Sum.on(client, "orders")
+      const ledger = Sum.on(client, "ledger")
       const asked = Effect.all([orders.propose(2), outcomeOf(ledger.propose(3)), ledger.read()])
       assert.deepStrictEqual(yield* whileTimePasses(asked), [2, "Unauthorized", 0])
     }))
@@ -315,7 +316,8 @@ describe("a list across names", () => {
       yield* whileTimePasses(
         as(all)(Effect.forEach([..."abcde"], (name) => Effect.flatMap(JobQueue.make({ name }), fill)))
       )
-      const [{ store }, other] = [yield* program("one", "queue:b", "read:queue:d"), yield* program("two", "shop/")]
+      const { store } = yield* program("one", "queue:b", "read:queue:d")
+      const other = yield* program("two", "shop/")
       assert.deepStrictEqual(yield* whileTimePasses(as(store)(Stream.runCollect(JobQueue.names))), ["b", "d"])
       assert.deepStrictEqual(yield* whileTimePasses(Stream.runCollect(namesBelow(store, allQueues, "d"))), [])
       const refused = Effect.flip(Stream.runCollect(namesBelow(other.store, allQueues, "d")))

@@ -27,7 +27,8 @@ const makeRandom = (seed: number) => {
 
 /** Returns a store with all keys, and one that gets only the visible ones at the same revisions. */
 const makeStores = ({ below, prefixes, word }: ReturnType<typeof makeRandom>) => {
-  const [full, model] = [make({ level: 3 }), make({ level: 3 })]
+  const full = make({ level: 3 })
+  const model = make({ level: 3 })
   const change = Effect.gen(function*() {
     const keys = [...new Set(Array.from({ length: 1 + below(9) }, () => word(3)))]
     const visible = keys.filter((key) => prefixes.some((prefix) => key.startsWith(prefix)))
@@ -64,7 +65,8 @@ it.effect("reads and lists have the results of a store without the hidden keys",
         assert.deepStrictEqual(resultOf(yield* token.ask(query)), resultOf(yield* model.ask(query)), `seed ${seed}`)
         const after = below(2) === 0 ? {} : { after: word(3) }
         const list = { _tag: "List", prefix: pick(["", word(1)]), limit: pick([1, 3, 100]), ...after } as const
-        const [listed, expected] = [yield* token.old.read(list), yield* model.old.read(list)]
+        const listed = yield* token.old.read(list)
+        const expected = yield* model.old.read(list)
         assert.deepStrictEqual(listed, { ...expected, revision: full.local.state.revision }, `seed ${seed}`)
         if (listed._tag === "Listed") items += listed.items.length
       }
@@ -94,7 +96,8 @@ it.effect("watches deliver the changes of a store without the hidden keys", () =
       const { change, full, model } = makeStores(random)
       const visible = new KeySet(prefixes.map((prefix) => ofBytes(bytes(prefix))))
       // Small slices end within revisions, and the watch of everything shares its encodings.
-      const [hub, modelHub] = [WatchHub.make(full.local.changes, small), WatchHub.make(model.local.changes)]
+      const hub = WatchHub.make(full.local.changes, small)
+      const modelHub = WatchHub.make(model.local.changes)
       const place = { clusterId: "here" }
       yield* collect(hub.watch({ keys: all }, place))
       const watches: Array<readonly [ReadonlyArray<Uint8Array>, ReadonlyArray<Uint8Array>]> = []

@@ -30,7 +30,8 @@ describe("a compaction up to the latest revision", () => {
 
   it.effect("does not end watches that have just gone on after a restore", () =>
     Effect.gen(function*() {
-      const [server, other] = [make({ historyBytesMax }), make({ historyBytesMax })]
+      const server = make({ historyBytesMax })
+      const other = make({ historyBytesMax })
       const hub = WatchHub.make(server.local.changes, small)
       const watches = yield* Effect.forEach(["a", "b", "c", "d"], (key) => follow(hub, { keys: single(key) }))
       yield* settle

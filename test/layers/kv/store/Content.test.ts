@@ -89,7 +89,8 @@ describe("a snapshot", () => {
       Effect.gen(function*() {
         const store = filled(keys.length)
         applyAll(store, before, 1)
-        const [state, content] = [told(store), yield* contentOf(store)]
+        const state = told(store)
+        const content = yield* contentOf(store)
         const snapshot = yield* store.snapshot
         applyAll(store, after, 1000)
         const written = yield* bytesOf(snapshot)
@@ -124,9 +125,11 @@ describe("a snapshot", () => {
   it.effect("holds its own state even if it is taken while another one is being written", () =>
     Effect.gen(function*() {
       const store = filled(500)
-      const [first, firstState] = [yield* store.snapshot, told(store)]
+      const first = yield* store.snapshot
+      const firstState = told(store)
       store.apply(put(keyOf(3), Uint8Array.of(1)), { index: 501, term: 1 })
-      const [second, secondState] = [yield* store.snapshot, told(store)]
+      const second = yield* store.snapshot
+      const secondState = told(store)
       store.apply({ _tag: "Delete", key: keyOf(4) }, { index: 502, term: 1 })
       const [firstBytes, secondBytes] = yield* Effect.all([bytesOf(first), bytesOf(second)], { concurrency: 2 })
       assert.deepStrictEqual(told(yield* restoredFrom(firstBytes)), firstState)

@@ -32,7 +32,8 @@ it.effect("a client finds, starts and removes one of many jobs without reading t
   }))
 
 it("the leader checks a log after a removal, but not after a completion", () => {
-  const [index, keys] = [new JobIndex(), keysOf("jobs")]
+  const index = new JobIndex()
+  const keys = keysOf("jobs")
   index.note(keys.log("failed"), 0, 1)
   index.takeNews()
   index.note(keys.job("removed"), 1, 0)

@@ -36,7 +36,8 @@ describe("the table of keys", () => {
       )
       if (i % 1000 > 0) continue
       views.push([table.view(), sorted(model)])
-      const [from, to] = [`key-${below(3000)}`, `key-${below(3000)}`]
+      const from = `key-${below(3000)}`
+      const to = `key-${below(3000)}`
       const following = sorted(model).filter(([one]) => one >= from)
       assert.deepStrictEqual(texts(table.entries(from)), following)
       assert.strictEqual(table.count(from, to), following.filter(([one]) => one < to).length)

@@ -19,7 +19,8 @@ describe("the memory of values", () => {
   it("returns every number that a value was stored with", () => {
     const below = randomBelow(7)
     const values = new ValueMemory()
-    const [large, lease] = [2 ** 48 - 1, 2 ** 53 - 1]
+    const large = 2 ** 48 - 1
+    const lease = 2 ** 53 - 1
     for (const length of [0, 1, 300, 8191, 8192, 70_000]) {
       for (let i = 0; i < 8; i++) {
         const meta = {

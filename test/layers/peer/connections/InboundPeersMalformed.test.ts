@@ -121,7 +121,8 @@ describe("a malformed message is dropped with a warning, and the other messages 
           const events = yield* listen(n2)
           const client = yield* rawClient(n2.url, PeerRpc.PeerRpcs)
           const { token } = yield* client.Hello(hello)
-          const [before, after] = [MessageCodec.toWire(heartbeat(1)), MessageCodec.toWire(chunk(2, 16))]
+          const before = MessageCodec.toWire(heartbeat(1))
+          const after = MessageCodec.toWire(chunk(2, 16))
           for (const [wire, problem] of malformed) {
             yield* client.Deliver({ token, messages: MessageFrame.encode([before, wire, after]) })
             const line = yield* takeLine(lines, "n2", "dropped a malformed message")

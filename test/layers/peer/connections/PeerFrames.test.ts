@@ -40,7 +40,8 @@ describe("frames", () => {
   })
 
   it("do not keep neighboring bytes in memory: a body is a view only if it is most of its buffer", () => {
-    const [small, large] = [new Uint8Array(10), new Uint8Array(1000)]
+    const small = new Uint8Array(10)
+    const large = new Uint8Array(1000)
     const bytes = Uint8Array.from(Buffer.concat([...PeerFrames.encode(3, small), ...PeerFrames.encode(3, large)]))
     const read = new PeerFrames.Reader(1000).read(bytes)
     assert(!("problem" in read))

@@ -115,7 +115,10 @@ describe("callers that arrive together", () => {
   it.live("are served one per turn of the event loop", () =>
     Effect.gen(function*() {
       let turn = 0
-      const count = (): void => void (turn++, counting = setImmediate(count))
+      const count = (): void => {
+        turn++
+        counting = setImmediate(count)
+      }
       let counting = setImmediate(count)
       yield* Effect.addFinalizer(() => Effect.sync(() => clearImmediate(counting)))
       const introductions = new UnidentifiedPeers()

@@ -120,11 +120,11 @@ for (const [kind, layer] of layers) {
       it.live("is disconnected at its old address and called at the new one", () =>
         Effect.gen(function*() {
           const n1 = yield* startNode({ id: "n1", urls: new Map(), disk: yield* admittedDisk("n1") })
-          const [before, after] = [
-            yield* startNode({ id: "n2", urls: new Map() }),
-            yield* startNode({ id: "n2", urls: new Map() })
-          ]
-          const [lost, old, events] = [yield* listen(n1), yield* listen(before), yield* listen(after)]
+          const before = yield* startNode({ id: "n2", urls: new Map() })
+          const after = yield* startNode({ id: "n2", urls: new Map() })
+          const lost = yield* listen(n1)
+          const old = yield* listen(before)
+          const events = yield* listen(after)
           yield* n1.reconfigure(at({ n1: n1.url, n2: before.url }))
           yield* n1.send("n2", heartbeat(1))
           yield* Queue.take(old)
@@ -177,7 +177,8 @@ for (const [kind, layer] of layers) {
       it.live("is not called any more after its removal from the configuration, and leaves no state behind", () =>
         Effect.gen(function*() {
           const n1 = yield* startNode({ id: "n1", urls: new Map(), disk: yield* admittedDisk("n1") })
-          const [removed, kept] = [yield* dead, yield* dead]
+          const removed = yield* dead
+          const kept = yield* dead
           for (let i = 0; i < 20; i++) {
             yield* n1.reconfigure(at({ n1: n1.url, kept: kept.url, [`gone-${i}`]: removed.url }))
             yield* Queue.take(removed.calls)

@@ -105,7 +105,10 @@ for (const [kind, layer] of layers) {
             sockets.push(socket.on("error", () => {}))
             Deferred.doneUnsafe(called, Exit.void)
           })
-          const close = () => void (silent.close(), sockets.forEach((socket) => socket.destroy()))
+          const close = () => {
+            silent.close()
+            for (const socket of sockets) socket.destroy()
+          }
           yield* Effect.acquireRelease(
             Effect.callback<void>((resume) => void silent.listen(0, "127.0.0.1", () => resume(Effect.void))),
             () => Effect.sync(close)

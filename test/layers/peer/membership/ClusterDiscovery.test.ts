@@ -139,7 +139,8 @@ describe("a list of voters that grows from one to three", () => {
     Effect.gen(function*() {
       const all = yield* machines(3)
       yield* withData(all)
-      const [n2, n3] = [yield* all.start("n2", three), yield* all.start("n3", three)]
+      const n2 = yield* all.start("n2", three)
+      const n3 = yield* all.start("n3", three)
       // The server with the data starts last.
       const n1 = yield* all.start("n1", three)
       yield* leads(n1)
@@ -161,7 +162,8 @@ describe("a list of voters that grows from one to three", () => {
       Effect.gen(function*() {
         const all = yield* machines(3)
         yield* withData(all)
-        const [n2, n3] = [yield* all.start("n2", three, 1), yield* all.start("n3", three, 1)]
+        const n2 = yield* all.start("n2", three, 1)
+        const n3 = yield* all.start("n3", three, 1)
         yield* Effect.raceFirst(leads(n2), leads(n3))
         const n1 = yield* all.start("n1", three)
         yield* leads(n1)
@@ -173,7 +175,8 @@ describe("a list of voters that grows from one to three", () => {
         assert.strictEqual(yield* Counter.on(n1.node).read(), 42)
         assert.strictEqual((yield* n1.node.status).isStopped, false)
         // Adding a server of the other cluster must not let that cluster's log replace this one's.
-        const [at1 = "", at2 = ""] = [all.urls.get("n1"), all.urls.get("n2")]
+        const at1 = all.urls.get("n1") ?? ""
+        const at2 = all.urls.get("n2") ?? ""
         const added = yield* runHere(["member", "add", "n2", at2, "--endpoint", at1, "--timeout-ms", "30000"])
         assert.strictEqual(added.code, 1)
         assert.match(
@@ -189,7 +192,8 @@ describe("a new cluster", () => {
   it.live("begins without one of three servers after the grace period, and accepts it later", () =>
     Effect.gen(function*() {
       const { start } = yield* machines(3)
-      const [n1, n2] = [yield* start("n1", three, 1), yield* start("n2", three, 1)]
+      const n1 = yield* start("n1", three, 1)
+      const n2 = yield* start("n2", three, 1)
       yield* Effect.raceFirst(leads(n1), leads(n2))
       const n3 = yield* start("n3", three)
       const { configuration } = yield* until(n3, ({ leaderId }) => leaderId !== undefined)
@@ -203,7 +207,8 @@ describe("a new cluster", () => {
         const wrong = [yield* start("n1", ["n1", "n2", "n3"]), yield* start("n2", ["n1", "n2"])]
         yield* haveSaid(lines, ["n1"], /have different lists of voters: n1 n2, and n1 n2 n3/)
         for (const { stop } of wrong) yield* stop
-        const [n1, n2] = [yield* start("n1", ["n1", "n2"]), yield* start("n2", ["n1", "n2"])]
+        const n1 = yield* start("n1", ["n1", "n2"])
+        const n2 = yield* start("n2", ["n1", "n2"])
         const { configuration } = yield* Effect.raceFirst(leads(n1), leads(n2))
         assert.deepStrictEqual(configuration.voters, ["n1", "n2"])
       })

@@ -37,7 +37,11 @@ const proxy = Effect.fnUntraced(function*(target: { url: string }) {
   })
   yield* Effect.acquireRelease(
     Effect.callback<void>((resume) => void server.listen(0, "127.0.0.1", () => resume(Effect.void))),
-    () => Effect.sync(() => void (server.close(), sockets.forEach((socket) => socket.destroy())))
+    () =>
+      Effect.sync(() => {
+        server.close()
+        for (const socket of sockets) socket.destroy()
+      })
   )
   const cut = Effect.sync(() => forwarded.forEach((socket) => socket.destroy()))
   return { url: `http://127.0.0.1:${(server.address() as Net.AddressInfo).port}`, cut }
@@ -56,7 +60,8 @@ for (const [kind, layer] of layers) {
   const pair = (n1: string, n2: string) => ofVoters(["n1", "n2"], new Map([["n1", n1], ["n2", n2]]))
 
   const connected = Effect.gen(function*() {
-    const [n1, n2] = [yield* start("n1", "1"), yield* start("n2", "2")]
+    const n1 = yield* start("n1", "1")
+    const n2 = yield* start("n2", "2")
     const configuration = pair(n1.url, n2.url)
     yield* Effect.forEach([n1, n2], (node) => node.reconfigure(configuration))
     yield* sendUntilReceived(n1, "n2", heartbeat(1), n2.events)
@@ -93,7 +98,8 @@ for (const [kind, layer] of layers) {
 
     it.live("the process at the configured address is not told to stop, even if the copy came first", () =>
       Effect.gen(function*() {
-        const [n1, copy] = [yield* start("n1", "1"), yield* start("n2", "2")]
+        const n1 = yield* start("n1", "1")
+        const copy = yield* start("n2", "2")
         const configured = "http://127.0.0.1:1"
         yield* Effect.forEach([n1, copy], (node) => node.reconfigure(pair(n1.url, configured)))
         yield* sendUntilReceived(n1, "n2", heartbeat(1), copy.events)
@@ -137,8 +143,10 @@ for (const [kind, layer] of layers) {
     it.live("a new server that calls first under a wrong id does not lock out the right one", () =>
       Effect.gen(function*() {
         const urls = new Map<string, string>()
-        const [n1, n2] = [yield* startNode({ id: "n1", urls }), yield* startNode({ id: "n2", urls })]
-        const [both, empty] = [ofVoters(["n1", "n2"]), { hasWaited: false }]
+        const n1 = yield* startNode({ id: "n1", urls })
+        const n2 = yield* startNode({ id: "n2", urls })
+        const both = ofVoters(["n1", "n2"])
+        const empty = { hasWaited: false }
         const at1 = yield* listen(n1)
         // n1 can't reach n2 yet.
         urls.set("n2", "http://127.0.0.1:1")

@@ -81,7 +81,9 @@ describe("addMany", () => {
 /** Starts a queue with a job in each state, and more of those that wait. */
 const busy = Effect.gen(function*() {
   const { queue: open, store } = yield* startQueues
-  const [queue, mayEnd, started] = [yield* open({ attempts: 1 }), Latch.makeUnsafe(), [] as Array<string>]
+  const queue = yield* open({ attempts: 1 })
+  const mayEnd = Latch.makeUnsafe()
+  const started = [] as Array<string>
   const worker = yield* inBackground(queue.work((text, { log }) => {
     started.push(text)
     return Effect.andThen(

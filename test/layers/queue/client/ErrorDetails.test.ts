@@ -75,7 +75,8 @@ describe("the details of an error", () => {
   })
 
   it("end at a cycle, but repeat a shared value", () => {
-    const [shared, error] = [{ a: 1 }, new Error("no")]
+    const shared = { a: 1 }
+    const error = new Error("no")
     Object.assign(error, { _tag: "Error", cause: error, one: shared, two: shared, request: { error } })
     const fields = { one: shared, two: shared, request: { error: "[circular]" } }
     assert.deepStrictEqual(details(error), { tag: "Error", message: "no", fields })

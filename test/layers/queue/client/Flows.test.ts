@@ -21,8 +21,10 @@ const run = TestCluster.whileTimePasses
 /** Workers return their payload with the results of its children, such as `root(a,b)`. */
 const start = Effect.gen(function*() {
   const { cluster, queue, store } = yield* startQueues
-  const [jobs, parts] = [yield* queue<string>(), yield* queue<string>({ name: "parts" })]
-  const [done, failing] = [[] as Array<string>, new Set<string>()]
+  const jobs = yield* queue<string>()
+  const parts = yield* queue<string>({ name: "parts" })
+  const done = [] as Array<string>
+  const failing = new Set<string>()
   const perform = (payload: string, { children }: JobQueue.RunningJob) => {
     if (failing.has(payload)) return Effect.fail(new JobQueue.Unrecoverable(`no ${payload}`))
     const result = children.length === 0 ? payload : `${payload}(${children.map(String).join()})`

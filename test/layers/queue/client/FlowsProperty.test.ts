@@ -59,7 +59,9 @@ const check = Effect.gen(function*() {
   const { cluster, queue, store } = yield* startQueues
   const queues = { jobs: yield* queue<string>(), parts: yield* queue<string>({ name: "parts" }) }
   const roots = yield* Effect.forEach(["a", "b", "c", "d", "e"], (id) => tree(id, 4))
-  const [model, nodes, results] = [new Model(), roots.flatMap(flat), new Map<string, string>()]
+  const model = new Model()
+  const nodes = roots.flatMap(flat)
+  const results = new Map<string, string>()
   for (const { id } of nodes) if ((yield* Random.next) < 0.3) model.failing.add(id)
   const perform = Effect.fnUntraced(function*(id: string, { children }: JobQueue.RunningJob) {
     if (model.failing.has(id)) return yield* Effect.fail(new JobQueue.Unrecoverable("no"))

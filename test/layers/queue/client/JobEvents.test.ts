@@ -84,7 +84,8 @@ describe("the events of a queue", () => {
     Effect.gen(function*() {
       const put = (key: string, version = 1) => ({ type: "put", key, version, value: Buffer.from("[]"), revision: 5 })
       const deletion = (key: string, revision = 5) => ({ type: "delete", key, revision })
-      const [a, b] = [keys.runningAt("w", "a"), keys.runningAt("w", "b")]
+      const a = keys.runningAt("w", "a")
+      const b = keys.runningAt("w", "b")
       const changes = [
         [put(keys.job("a")), put(a), deletion(a), put(keys.delayedUntil(7, "a")), put(a), put(a, 2)],
         [deletion(a), deletion(keys.job("a")), put(keys.job("a")), put(keys.delayedUntil(9, "a"))],

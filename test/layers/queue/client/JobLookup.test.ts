@@ -67,7 +67,8 @@ describe("a program that waits for a result", () => {
         read: (query, options) => Effect.tap(client.read(query, options), note),
         subscribe: (request, options) => Stream.tap(subscribe(client, request, options), note)
       }
-      const [caller, worker] = [yield* queueOn(KeyValueClient.make(observed)), yield* queueOn(store)]
+      const caller = yield* queueOn(KeyValueClient.make(observed))
+      const worker = yield* queueOn(store)
       yield* inBackground(
         worker.work((_, { id }) => Effect.delay(id === "bad" ? Effect.fail("no") : Effect.succeed("RESULT"), 500))
       )

@@ -47,7 +47,8 @@ alsoAtLevels(2, 3).effect(
   "each attempt continues the trace of the request that has added its job",
   () =>
     Effect.gen(function*() {
-      const [queue, { named, paths, traced }] = [yield* (yield* startQueues).queue({ backoff: 0 }), record()]
+      const queue = yield* (yield* startQueues).queue({ backoff: 0 })
+      const { named, paths, traced } = record()
       const ends = [Effect.die(new RangeError()), Effect.fail(new JobQueue.RetryLater({ delay: 0 })), Effect.void]
       const worker = queue.work((): Effect.Effect<void, JobQueue.RetryLater> =>
         Effect.withSpan(ends.shift() ?? Effect.void, "work")
@@ -55,7 +56,8 @@ alsoAtLevels(2, 3).effect(
       yield* inBackground(traced(Effect.withSpan(worker, "worker")))
       yield* run(traced(Effect.withSpan(queue.run("", { id: "a" }), "request")))
       assert.deepStrictEqual(paths("work"), Array(3).fill("request > send jobs > process jobs > work"))
-      const [[send], attempts] = [named("send jobs"), named("process jobs")]
+      const [send] = named("send jobs")
+      const attempts = named("process jobs")
       const attributes = (operation: string) => ({
         "messaging.system": "titan",
         "messaging.operation.name": operation,
@@ -80,8 +82,10 @@ alsoAtLevels(2, 3).effect(
 
 it.effect("a trace follows lists, flows, transactions and the jobs that a job adds", () =>
   Effect.gen(function*() {
-    const [{ queue: open, store }, { named, paths, traced }] = [yield* startQueues, record()]
-    const [queue, other] = [yield* open(), yield* open({ name: "other" })]
+    const { queue: open, store } = yield* startQueues
+    const { named, paths, traced } = record()
+    const queue = yield* open()
+    const other = yield* open({ name: "other" })
     yield* run(traced(Effect.all([
       Effect.withSpan(queue.addMany([{ payload: "" }, { payload: "adds" }]), "list"),
       Effect.withSpan(queue.add("", { children: [{ payload: "", queue: "other" }] }), "flow"),
@@ -103,10 +107,8 @@ it.effect("a trace follows lists, flows, transactions and the jobs that a job ad
 
 it.effect("a trace follows a job of PersistedQueue", () =>
   Effect.gen(function*() {
-    const [texts, { named, paths, traced }] = [
-      yield* (yield* (yield* startCluster(1, { size: 1 })).program).texts(),
-      record()
-    ]
+    const texts = yield* (yield* (yield* startCluster(1, { size: 1 })).program).texts()
+    const { named, paths, traced } = record()
     yield* run(traced(Effect.withSpan(texts.offer(""), "request")))
     yield* run(traced(Effect.exit(texts.take(() => Effect.die(new RangeError())))))
     assert.match(paths("process jobs").join(), /^request > (.* > )?send jobs > process jobs$/)
@@ -115,7 +117,8 @@ it.effect("a trace follows a job of PersistedQueue", () =>
 
 it.effect("a job has no trace without a tracer, or if tracing is off", () =>
   Effect.gen(function*() {
-    const [{ queue: open, store }, { traced }] = [yield* startQueues, record()]
+    const { queue: open, store } = yield* startQueues
+    const { traced } = record()
     const queue = yield* open()
     yield* run(Effect.withSpan(queue.add(""), "request"))
     yield* run(traced(Effect.withSpan(Effect.withTracerEnabled(queue.add(""), false), "request")))
@@ -129,7 +132,8 @@ it.effect("a job has no trace without a tracer, or if tracing is off", () =>
 
 it.effect("an attempt is not sampled if its request was not", () =>
   Effect.gen(function*() {
-    const [queue, { named, traced }] = [yield* (yield* startQueues).queue(), record()]
+    const queue = yield* (yield* startQueues).queue()
+    const { named, traced } = record()
     yield* inBackground(traced(queue.work(() => Effect.void)))
     yield* run(traced(Effect.withSpan(queue.run(""), "request", { sampled: false })))
     assert.deepStrictEqual(named("process jobs").map(({ sampled }) => sampled), [false])
@@ -137,7 +141,8 @@ it.effect("an attempt is not sampled if its request was not", () =>
 
 it.effect("spans end with a refusal, and with the stop of their worker", () =>
   Effect.gen(function*() {
-    const [queue, { named, traced }] = [yield* (yield* startQueues).queue(), record()]
+    const queue = yield* (yield* startQueues).queue()
+    const { named, traced } = record()
     yield* run(traced(Effect.flip(queue.add("", { attempts: 0 }))))
     assert.strictEqual(named("send jobs")[0]?.attributes.get("error.type"), "Malformed")
     const worker = yield* inBackground(traced(queue.work(() => Effect.never)))

@@ -37,7 +37,8 @@ const dyingAt = (client: Client, last: number, onDeath: () => void): Client => {
 }
 
 const work = Effect.fnUntraced(function*(client: Client, name: string, events: Array<string>) {
-  const [queue, shop] = [yield* queueOf(client, name), Database.make(client, "shop")]
+  const queue = yield* queueOf(client, name)
+  const shop = Database.make(client, "shop")
   const note = (event: string) => Effect.sync(() => events.push(event))
   const order = Effect.fnUntraced(function*(job: JobQueue.JobWithSteps) {
     const step = (step: string) => Effect.andThen(job.step(step, note(`${step} runs`)), note(`${step} returns`))
@@ -54,7 +55,8 @@ const work = Effect.fnUntraced(function*(client: Client, name: string, events: A
 
 /** Runs one job in a queue of its own. Returns false if it has ended before that moment. */
 const killAt = Effect.fnUntraced(function*(client: Client, moment: number) {
-  const [name, events] = [`moment-${moment}`, [] as Array<string>]
+  const name = `moment-${moment}`
+  const events = [] as Array<string>
   const until = (event: string) => Effect.repeat(Effect.sleep(50), { until: () => events.includes(event) })
   const queue = yield* queueOf(client, name)
   yield* queue.add("order", { id: "a" })

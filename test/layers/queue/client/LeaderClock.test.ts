@@ -38,8 +38,12 @@ describe("the leader's clock", () => {
 
   it.effect("is asked every ten seconds, and followed when it is set", () =>
     Effect.gen(function*() {
-      let [asked, aheadMs] = [0, 3_600_000]
-      const clock = yield* make(Effect.map(Clock.currentTimeMillis, (ms) => (asked++, ms + aheadMs)))
+      let asked = 0
+      let aheadMs = 3_600_000
+      const clock = yield* make(Effect.map(Clock.currentTimeMillis, (ms) => {
+        asked++
+        return ms + aheadMs
+      }))
       yield* clock.nowMs
       yield* TestClock.adjust("5 seconds")
       assert.deepStrictEqual([yield* clock.nowMs, asked], [3_605_000, 1])

@@ -26,8 +26,10 @@ it.effect.each([1, 2])("jobs in every state run once while the level rises from 
           Effect.succeed(executed += Number(command[0] === extensionKind && !Buffer.from(reply).equals(unreadable))))
     }
     const link = new Link()
-    const [queue, other] = [yield* queueOver(client, link), yield* queueOver(client, link)]
-    const [added, done]: [Array<string>, Array<string>] = [[], []]
+    const queue = yield* queueOver(client, link)
+    const other = yield* queueOver(client, link)
+    const added: Array<string> = []
+    const done: Array<string> = []
     let inGroup = 0
     const work = Effect.fnUntraced(function*(text: string) {
       const isGrouped = text.startsWith("grouped")

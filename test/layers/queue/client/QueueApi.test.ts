@@ -23,7 +23,8 @@ describe("the result of a job", () => {
   it.effect("returns the result of a job, and keeps it for a while", () =>
     Effect.gen(function*() {
       const { queue } = yield* start
-      const [source, worker] = [yield* queue({ result: Schema.Int }), yield* queue({ result: Schema.Int })]
+      const source = yield* queue({ result: Schema.Int })
+      const worker = yield* queue({ result: Schema.Int })
       yield* inBackground(
         worker.work((payload) => payload === "" ? Effect.fail("empty") : Effect.succeed(payload.length))
       )

@@ -50,7 +50,8 @@ it.effect("a worker with idle capacity needs no more commands for a job than one
   Effect.gen(function*() {
     const writesAt = Effect.fnUntraced(function*(concurrency: number) {
       const { program } = yield* start
-      const [worker, { queue }] = [yield* program(), yield* program()]
+      const worker = yield* program()
+      const { queue } = yield* program()
       yield* inBackground(worker.queue.work(() => Effect.sleep(20), { concurrency }))
       yield* TestClock.adjust("1 second")
       const before = worker.link.writes
@@ -77,7 +78,8 @@ it.effect("quick and slow jobs run in order", () =>
 it.effect("a slow job does not hold up the jobs that were claimed with it", () =>
   Effect.gen(function*() {
     const { program } = yield* start
-    const [slow, other] = [yield* program(), yield* program()]
+    const slow = yield* program()
+    const other = yield* program()
     const jobs = Array.from({ length: 40 }, (_, i) => i)
     yield* add(slow.queue, jobs)
     const done: Array<number> = []
@@ -107,7 +109,11 @@ it.effect("a worker that computes holds no other job while there is a second wor
     for (const { link, queue } of programs) {
       // A program that computes sends nothing, and its timers don't help the others.
       const work = (job: number) =>
-        Effect.suspend(() => job === 50 ? (link.cut(), Effect.never) : Effect.succeed(done.push(job)))
+        Effect.suspend(() => {
+          if (job !== 50) return Effect.succeed(done.push(job))
+          link.cut()
+          return Effect.never
+        })
       yield* inBackground(queue.work((job) => Effect.asVoid(work(job))))
     }
     yield* TestClock.adjust("1 second")
@@ -179,7 +185,8 @@ it.effect("a worker that stops while a job is on its way returns it, and uses up
         KeyValueClient.KeyValueClient,
         client
       )
-    const [queue, source] = [yield* queueOn(slow), yield* queueOn(store)]
+    const queue = yield* queueOn(slow)
+    const source = yield* queueOn(store)
     const working = yield* Effect.forkChild(queue.work(() => Effect.void))
     yield* TestClock.adjust("1 second")
     delayMs = 500

@@ -14,12 +14,17 @@ import { alsoAtLevels, inBackground, Link, queueOver, startQueuesWith } from "..
 /** Starts a worker whose jobs take a minute. */
 const start = Effect.gen(function*() {
   const { cluster, queue, store } = yield* startQueuesWith({ size: 1 })
-  const [jobs, link, log] = [yield* queue(), new Link(), [] as Array<string>]
+  const jobs = yield* queue()
+  const link = new Link()
+  const log = [] as Array<string>
   const work = (name: string, over: Link) =>
     Effect.flatMap(queueOver(cluster.client, over), (own) =>
       inBackground(own.work((payload) =>
         Effect.onInterrupt(
-          Effect.suspend(() => (log.push(`${name} begins ${payload}`), Effect.sleep("1 minute"))),
+          Effect.suspend(() => {
+            log.push(`${name} begins ${payload}`)
+            return Effect.sleep("1 minute")
+          }),
           () => Effect.sync(() => log.push(`${name} stops ${payload}`))
         ), { ttl: "3 seconds" })))
   yield* work("first", link)

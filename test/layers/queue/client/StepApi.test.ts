@@ -116,7 +116,8 @@ describe("a step", () => {
 
   it.effect("is part of the span of its run, which a wait ends without an error", () =>
     Effect.gen(function*() {
-      const [{ jobs }, spans] = [yield* start, [] as Array<Tracer.Span>]
+      const { jobs } = yield* start
+      const spans = [] as Array<Tracer.Span>
       const tracer = Tracer.make({
         span: (options) => spans[spans.push(new Tracer.NativeSpan(options)) - 1] as Tracer.Span
       })
@@ -177,7 +178,8 @@ describe("a step", () => {
   it.effect("shares its command with the steps of other jobs, and fails alone if it can never fit", () =>
     Effect.gen(function*() {
       const { queue, store } = yield* startQueuesWith({ size: 1, quotas: ["queue:jobs=50000"] })
-      const [jobs, together] = [yield* queue({ attempts: 1 }), Latch.makeUnsafe()]
+      const jobs = yield* queue({ attempts: 1 })
+      const together = Latch.makeUnsafe()
       const resultOf = (text: string) => Effect.as(together.await, text === "large" ? "x".repeat(100_000) : text)
       yield* inBackground(jobs.work((text, job) => job.step("a", resultOf(text)), { concurrency: 5 }))
       const round = Effect.fnUntraced(function*(ids: ReadonlyArray<string>) {

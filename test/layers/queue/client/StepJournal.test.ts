@@ -20,7 +20,10 @@ describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
     const jobs = yield* (yield* startQueuesWith({ size: 1, quotas: ["queue:jobs=50000"] })).queue({ attempts: 1 })
     yield* run(jobs.addMany(Array.from({ length }, () => ({ payload: "", ...options }))))
     const counts = { fetched: 0, done: 0 }
-    const fetch = Effect.sync(() => (counts.fetched++, "x".repeat(2000)))
+    const fetch = Effect.sync(() => {
+      counts.fetched++
+      return "x".repeat(2000)
+    })
     return { jobs, counts, fetch, finish: Effect.sync(() => counts.done++) }
   })
 
@@ -41,7 +44,8 @@ describe("a queue whose steps fill its quota", { tags: "slow" }, () => {
       const context = Context.add(yield* Effect.context<never>(), KeyValueClient, store)
       const promises = Runner.make(ManagedRuntime.make(Layer.succeedContext(context)))
       yield* Effect.addFinalizer(() => run(Effect.promise(() => promises.close())))
-      const [jobs, reasons] = [Queue.make(promises)("jobs"), [] as Array<string>]
+      const jobs = Queue.make(promises)("jobs")
+      const reasons = [] as Array<string>
       void jobs.work((isLarge, job) =>
         isLarge && Promise.all([
           job.step("slow", () => once(job.signal, "abort").then(() => reasons.push(job.signal.reason.message))),
@@ -130,12 +134,15 @@ describe("the child of a step", () => {
       const jobs = yield* queue({ attempts: 1 })
       let runs = 0
       yield* inBackground(
-        jobs.work((kind, job): Effect.Effect<unknown, unknown> =>
-          kind === "child" ? Effect.fail("no") : (runs++, job.waitForChildren("all", [{ payload: "child", id: "b" }]))
-        )
+        jobs.work((kind, job): Effect.Effect<unknown, unknown> => {
+          if (kind === "child") return Effect.fail("no")
+          runs++
+          return job.waitForChildren("all", [{ payload: "child", id: "b" }])
+        })
       )
       yield* Effect.andThen(run(jobs.add("parent")), TestClock.adjust("2 seconds"))
-      const [before, key] = [runs, keysOf("jobs").endOf("b")]
+      const before = runs
+      const key = keysOf("jobs").endOf("b")
       const { value } = Option.getOrThrow(yield* run(store.get(key)))
       yield* Effect.andThen(run(store.put(key, value)), TestClock.adjust("2 seconds"))
       assert.strictEqual(runs, before + 1)

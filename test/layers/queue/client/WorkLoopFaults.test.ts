@@ -73,7 +73,8 @@ describe("a job that the schema of a worker refuses", () => {
       () =>
         Effect.gen(function*() {
           const { queue } = yield* start
-          const [earlier, later] = [yield* queue({ payload }), yield* queue({ attempts })]
+          const earlier = yield* queue({ payload })
+          const later = yield* queue({ attempts })
           const working = yield* Effect.forkChild(earlier.work(() => Effect.void))
           yield* whileTimePasses(later.add("sms", { id: "sms" }))
           yield* TestClock.adjust("2 seconds")
@@ -139,7 +140,8 @@ atLevels.effect(
   () =>
     Effect.gen(function*() {
       const { cluster, queue } = yield* start
-      const [link, source] = [new Link(), yield* queue()]
+      const link = new Link()
+      const source = yield* queue()
       let starts = 0
       const worker = yield* queueOver(cluster.client, link)
       yield* inBackground(worker.work(() => Effect.sleep(2000 + starts++), { ttl: "3 seconds" }))

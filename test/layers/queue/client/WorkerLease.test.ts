@@ -91,7 +91,8 @@ describe("a worker of several queues", () => {
   it.effect("doesn't start a job that others have done before it arrived", () =>
     Effect.gen(function*() {
       const { program } = yield* startCluster()
-      const [cutOff, other] = [yield* program, yield* (yield* program).texts()]
+      const cutOff = yield* program
+      const other = yield* (yield* program).texts()
       const starts: Array<string> = []
       const start = (worker: string) => (text: string) => Effect.sync(() => void starts.push(`${worker} ${text}`))
       yield* inBackground((yield* cutOff.texts()).take(start("first")))
@@ -111,7 +112,8 @@ describe("a worker of several queues", () => {
 it.effect("a worker runs the jobs that were on their way when its connection failed", () =>
   Effect.gen(function*() {
     const { cluster, run } = yield* startCluster()
-    let [delayMs, broken] = [0, Deferred.makeUnsafe<never, SubscriptionFailed>()]
+    let delayMs = 0
+    let broken = Deferred.makeUnsafe<never, SubscriptionFailed>()
     const program = yield* whileTimePasses(startProgram({
       ...cluster.client,
       subscribe: (request, options) =>

@@ -139,7 +139,8 @@ describe("the errors of a job", () => {
       const texts = yield* (yield* program).texts({ maxAttempts: 2, retrySchedule: Schedule.spaced(0) })
       const queue = yield* withStore(JobQueue.make<string>({ name: "jobs" }))
       const added = yield* run(queue.addMany(Array.from({ length: 70 }, () => ({ payload: "" }))))
-      const [allRun, begun] = [yield* Latch.make(), new Set<string>()]
+      const allRun = yield* Latch.make()
+      const begun = new Set<string>()
       const take = Effect.ignore(texts.take((_, { id }) => {
         if (begun.add(id).size === added.length) allRun.openUnsafe()
         return Effect.andThen(allRun.await, Effect.fail(new MailError({ code: 1 })))
@@ -152,7 +153,8 @@ describe("the errors of a job", () => {
   it.effect("name an attempt whose worker has died", () =>
     Effect.gen(function*() {
       const { cluster, queue: open } = yield* startQueues
-      const [queue, link] = [yield* open(), new Link()]
+      const queue = yield* open()
+      const link = new Link()
       const dying = yield* queueOver(cluster.client, link)
       yield* inBackground(dying.work(() => Effect.andThen(Effect.sync(() => link.cut()), Effect.never), { ttl: 3000 }))
       yield* run(queue.add("", { id: "a" }))

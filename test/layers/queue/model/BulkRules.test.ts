@@ -41,7 +41,8 @@ describe("many jobs", () => {
   it.effect("are drained with smaller commands if they have many steps", () =>
     Effect.gen(function*() {
       const { link, queue, store } = yield* start
-      const [keys, ids] = [keysOf("jobs"), Array.from({ length: 200 }, (_, i) => `${i}`)]
+      const keys = keysOf("jobs")
+      const ids = Array.from({ length: 200 }, (_, i) => `${i}`)
       yield* run(queue.addMany(ids.map((id) => ({ id, payload: id }))))
       const stepsOf = (id: string) => Array.from({ length: 15 }, (_, i) => `${keys.stepsOf(id)}step/${i}`)
       const fill = (id: string) => store.txn(Txn.all(...[keys.log(id), ...stepsOf(id)].map((key) => Txn.put(key, ""))))
@@ -72,7 +73,8 @@ describe("many jobs", () => {
   it.effect("are retried and deleted beside damaged records", () =>
     Effect.gen(function*() {
       const { left, queue, store } = yield* start
-      const [keys, deep] = [keysOf("jobs"), `${"[".repeat(50_000)}${"]".repeat(50_000)}`]
+      const keys = keysOf("jobs")
+      const deep = `${"[".repeat(50_000)}${"]".repeat(50_000)}`
       const damaged = ["{", "null", `{"terms":{"a":${deep}}}`, `{"elementBytes":${deep}}`]
       for (const [i, text] of damaged.entries()) {
         yield* run(store.put(keys.failedAt(0, `${i}`), text))

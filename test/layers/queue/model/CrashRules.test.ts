@@ -58,7 +58,8 @@ describe("a job that crashes its process", () => {
   it.effect("spares the jobs of another queue in its process", () =>
     Effect.gen(function*() {
       const { failed, launch, queue, seen } = yield* start("jobs", "mails")
-      const [images, mails] = [yield* queue({ attempts: 5 }), yield* queue({ name: "mails", attempts: 3 })]
+      const images = yield* queue({ attempts: 5 })
+      const mails = yield* queue({ name: "mails", attempts: 3 })
       yield* run(Effect.all([images.add("bad"), mails.add("5000")]))
       yield* launch
       yield* TestClock.adjust("25 seconds")

@@ -12,7 +12,8 @@ const keys = keysOf("jobs")
 
 const start = Effect.gen(function*() {
   const { cluster, queue, store } = yield* startQueuesWith({ size: 1 })
-  const [jobs, begun] = [yield* queue({ groupLimit: 2 }), new Array<string>()]
+  const jobs = yield* queue({ groupLimit: 2 })
+  const begun = new Array<string>()
   return {
     cluster,
     store,

@@ -32,7 +32,8 @@ describe("a job of a group", () => {
   it.effect.each(cases)("%s", ([, groupLimit, later, expected]) =>
     Effect.gen(function*() {
       const { perform, queue, seen } = yield* start
-      const [jobs, worker] = [yield* queue({ groupLimit }), yield* queue()]
+      const jobs = yield* queue({ groupLimit })
+      const worker = yield* queue()
       yield* run(jobs.addMany([{ payload: "x" }, { payload: "y" }, ...inGroup("g", "abc")]))
       yield* run(jobs.addMany(later))
       yield* inBackground(worker.work(perform))
@@ -54,7 +55,8 @@ describe("a job of a group", () => {
 
   it.effect("finds a turn behind many running jobs", () =>
     Effect.gen(function*() {
-      const [{ perform, queue, seen }, length] = [yield* start, 80]
+      const { perform, queue, seen } = yield* start
+      const length = 80
       const jobs = yield* queue({ groupLimit: length + 1 })
       yield* run(jobs.addMany(Array.from({ length }, (_, i) => ({ payload: "", id: `${i}`, group: "g" }))))
       yield* inBackground(jobs.work(() => Effect.never, { concurrency: length }))
@@ -96,7 +98,8 @@ describe("the groupLimit of a worker", () => {
     (groupLimit) =>
       Effect.gen(function*() {
         const { queue, seen } = yield* start
-        const [jobs, names] = [yield* queue({ groupLimit }), Array.from({ length: groupLimit + 3 }, (_, i) => `${i}`)]
+        const jobs = yield* queue({ groupLimit })
+        const names = Array.from({ length: groupLimit + 3 }, (_, i) => `${i}`)
         yield* run(jobs.addMany(names.slice(0, -4).map((payload) => ({ payload, group: "g" }))))
         for (const name of names.slice(-4)) yield* run(jobs.add(name, { group: "g" }))
         yield* inBackground(

@@ -16,7 +16,8 @@ const hourMs = 3_600_000
 
 const setUp = Effect.fnUntraced(function*(size: number = 1) {
   const { cluster, store } = yield* startCluster(1, { size })
-  const [source, starts]: [JobQueue.JobQueue<string, void>, Array<number>] = [yield* queueOver(cluster.client), []]
+  const source: JobQueue.JobQueue<string, void> = yield* queueOver(cluster.client)
+  const starts: Array<number> = []
   const work = Effect.fnUntraced(function*(limit?: JobQueue.Limit, client = cluster.client) {
     const begin = () => Effect.map(Clock.currentTimeMillis, (nowMs) => void starts.push(nowMs))
     const fiber = yield* inBackground((yield* queueOver(client)).work(begin, { limit, concurrency: 2 }))
@@ -63,7 +64,8 @@ describe("the limit of a worker", () => {
   it.effect("holds for the only worker, which sends nothing while it waits, and after its restart", () =>
     Effect.gen(function*() {
       const { add, cluster, starts, store, work } = yield* setUp()
-      const [limit, link] = [{ jobs: 2, per: 8000 }, new Link()]
+      const limit = { jobs: 2, per: 8000 }
+      const link = new Link()
       const first = yield* work(limit, link.over(cluster.client))
       for (let i = 0; i < 4; i++) yield* Effect.andThen(add(1), TestClock.adjust("100 millis"))
       link.writes = 0
@@ -83,7 +85,8 @@ describe("the limit of a worker", () => {
     Effect.gen(function*() {
       const { add, most, starts, work } = yield* setUp()
       yield* work()
-      const [quick, slow] = [yield* work({ jobs: 2, per: "1 second" }), yield* work({ jobs: 5, per: "1 hour" })]
+      const quick = yield* work({ jobs: 2, per: "1 second" })
+      const slow = yield* work({ jobs: 5, per: "1 hour" })
       yield* add(40)
       yield* TestClock.adjust("5 seconds")
       assert.strictEqual(starts.length, 5)
@@ -141,7 +144,8 @@ describe("RetryLater", () => {
   alsoAtLevels(2).effect("delays a job without using up an attempt", () =>
     Effect.gen(function*() {
       const queue = yield* (yield* startQueues).queue({ attempts: 1 })
-      const [at, attempts] = [new Date((yield* Clock.currentTimeMillis) + 10_000), [] as Array<number>]
+      const at = new Date((yield* Clock.currentTimeMillis) + 10_000)
+      const attempts = [] as Array<number>
       yield* inBackground(queue.work((_, { attempt }) => {
         if (attempts.push(attempt) === 1) return Effect.fail(new JobQueue.RetryLater({ delay: "4 seconds" }))
         if (attempts.length === 2) throw new JobQueue.RetryLater({ at })
@@ -161,7 +165,8 @@ describe("RetryLater", () => {
     Effect.gen(function*() {
       const { cluster, queue: open } = yield* startQueues
       for (const server of cluster.processes.values()) server.setWallClock(hourMs)
-      const [queue, at] = [yield* open(), new Date(hourMs + 60_000)]
+      const queue = yield* open()
+      const at = new Date(hourMs + 60_000)
       yield* inBackground(queue.work(() => Effect.fail(new JobQueue.RetryLater({ at }))))
       yield* whileTimePasses(queue.add("", { id: "a" }))
       yield* TestClock.adjust("1 second")
@@ -190,7 +195,9 @@ it.effect("a job is not completed if its work returns RetryLater instead of thro
 it.effect("a place that totalConcurrency gets back from a silent worker goes to an idle one", () =>
   Effect.gen(function*() {
     const { cluster, store } = yield* startCluster(1, { size: 1 })
-    const [queue, keys, done] = [yield* queueOver(cluster.client), keysOf("jobs"), new Array<string>()]
+    const queue = yield* queueOver(cluster.client)
+    const keys = keysOf("jobs")
+    const done = new Array<string>()
     const held = [[keys.worker("silent"), ""], [keys.job("a"), "1"], [
       keys.runningAt("silent", "a"),
       "[1,1,1,3]"

@@ -22,7 +22,9 @@ describe("a parent", () => {
     () =>
       Effect.gen(function*() {
         const { queue, store } = yield* start
-        const [jobs, keys, ids] = [yield* queue(), keysOf("parts"), numbers(120)]
+        const jobs = yield* queue()
+        const keys = keysOf("parts")
+        const ids = numbers(120)
         yield* run(jobs.add("root", { children: ids.map((id) => ({ payload: id, id, keep: 0, queue: "parts" })) }))
         yield* TestClock.adjust("1 second")
         // The leader follows the children in the opposite order of their times.
@@ -81,7 +83,8 @@ describe("a parent", () => {
   it.effect("waits for a worker from the command on that completes its last child", () =>
     Effect.gen(function*() {
       const { queue, store } = yield* start
-      const [jobs, parts] = [yield* queue(), yield* queue({ name: "parts" })]
+      const jobs = yield* queue()
+      const parts = yield* queue({ name: "parts" })
       yield* run(jobs.add("root", { children: [{ payload: "a", id: "a", queue: "parts" }] }))
       yield* inBackground(parts.work(Effect.succeed))
       yield* TestClock.adjust("1 second")

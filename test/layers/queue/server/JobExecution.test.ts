@@ -156,7 +156,8 @@ const pick = <A>(all: ReadonlyArray<A>) => Effect.map(Random.nextIntBetween(0, a
 
 /** Returns a command that a client, a worker or the leader could send in this state. */
 const randomCommand = Effect.fnUntraced(function*(server: Server, timeMs: number) {
-  const [worker, id] = [yield* pick(["v", "w", "w"]), `${yield* Random.nextIntBetween(0, 40)}`]
+  const worker = yield* pick(["v", "w", "w"])
+  const id = `${yield* Random.nextIntBetween(0, 40)}`
   const options = yield* pick<StoredOptions>([{ keepMs: 300 }, { keepMs: 0, priority: 1 }, {
     group: { name: "g", limit: 2 }
   }])
@@ -223,12 +224,20 @@ describe("after random commands", () => {
 /** Executes a command, and returns the number of keys that it has read and changed. */
 const costOf = Effect.fnUntraced(function*(server: Server, action: Action) {
   const { history, keys: table } = server.local.state
-  const [get, entries, position] = [table.get.bind(table), table.entries.bind(table), history.endPosition]
+  const get = table.get.bind(table)
+  const entries = table.entries.bind(table)
+  const position = history.endPosition
   let reads = 0
   Object.assign(table, {
-    get: (key: string) => (reads++, get(key)),
+    get: (key: string) => {
+      reads++
+      return get(key)
+    },
     *entries(from: string) {
-      for (const entry of entries(from)) yield (reads++, entry)
+      for (const entry of entries(from)) {
+        reads++
+        yield entry
+      }
     }
   })
   assert.strictEqual((yield* server.execute(command(action)))._tag, "Jobs")
@@ -282,7 +291,8 @@ describe("no command reads or changes more than a fixed number of keys, with ver
 describe("at feature level 3", () => {
   it.effect("the commands for steps, debounced jobs and schedules are unreadable", () =>
     Effect.gen(function*() {
-      const [server, range] = [make({ level: 3 }), { from: 0, count: 0 }]
+      const server = make({ level: 3 })
+      const range = { from: 0, count: 0 }
       const actions: ReadonlyArray<Action> = [
         { _tag: "Send", id: "a", name: "b", message: bytes("1") },
         { _tag: "Debounce", job: job("a") },
@@ -298,7 +308,9 @@ describe("at feature level 3", () => {
 
   it.effect("the keys of later limits count for nothing, and even an infinite limit prevents prefetching", () =>
     Effect.gen(function*() {
-      const [server, limit, group] = [make({ level: 3 }), `${keys.limits}Infinity-1`, { name: "g", limit: 5 }]
+      const server = make({ level: 3 })
+      const limit = `${keys.limits}Infinity-1`
+      const group = { name: "g", limit: 5 }
       const forged = [limit, `${keys.limitedBy(limit)}w`, keys.runningLimitOf("w", 1), `${keys.groupRates}1-1000/w`]
       yield* Effect.andThen(server.execute(join("w")), server.run(txn([], forged.map((key) => put(key, "")))))
       yield* server.execute(command(add(job("a", { group }), job("b", { group }), job("c"))))

@@ -53,7 +53,8 @@ describe("a group", () => {
     Effect.gen(function*() {
       const { queue, store } = yield* startQueues
       const jobs = yield* queue()
-      const [id, name] = ["i".repeat(2100), "g".repeat(2100)]
+      const id = "i".repeat(2100)
+      const name = "g".repeat(2100)
       const { message } = yield* Effect.flip(whileTimePasses(jobs.add("refused", { id, group: name, delay: 500 })))
       assert.include(message, "not applied: the id and the group of the job must fit into a key")
       const value = encodeHeader({ ...header, options: { group: { name, limit: 1 } } }, 500)

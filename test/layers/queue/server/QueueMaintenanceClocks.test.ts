@@ -31,7 +31,8 @@ describe("a delayed job runs in time", () => {
     it.effect(`if the clocks of its program and its worker are wrong by ${adder} and ${worker} ms`, () =>
       Effect.gen(function*() {
         const { cluster } = yield* startCluster()
-        const [first, second] = [yield* machine(adder), yield* machine(worker)]
+        const first = yield* machine(adder)
+        const second = yield* machine(worker)
         const source = yield* (yield* whileTimePasses(first.on(startProgram(cluster.client)))).texts()
         const queue = yield* (yield* whileTimePasses(second.on(startProgram(cluster.client)))).texts()
         const taken: Array<string> = []

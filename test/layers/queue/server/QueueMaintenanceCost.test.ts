@@ -12,14 +12,20 @@ import { bytes, make } from "../../kv/store/coordinated.ts"
 it.effect("queues cost nothing before their time, and let other work go on when all are due", () =>
   Effect.gen(function*() {
     const { execute, local } = make({ level: 3 })
-    const [queues, jobs] = [300, [{ id: "a", element: bytes("1"), ticket: bytes("[0,1,0,0]"), dueMs: 60_000 }]]
+    const queues = 300
+    const jobs = [{ id: "a", element: bytes("1"), ticket: bytes("[0,1,0,0]"), dueMs: 60_000 }]
     for (let i = 0; i < queues; i++) {
       yield* execute({ _tag: "Jobs", queue: `${i}`, timeMs: 0, action: { _tag: "Add", jobs } })
     }
-    let [proposed, seen, most] = [0, 0, 0]
+    let proposed = 0
+    let seen = 0
+    let most = 0
     const propose: Leader["propose"] = () => Effect.andThen(Effect.sync(() => proposed++), Effect.never)
     yield* Effect.forkChild(maintainQueues(local, new WorkerConnections(local), { propose } as Leader))
-    const turn = Effect.map(Effect.yieldNow, () => [most, seen] = [Math.max(most, proposed - seen), proposed])
+    const turn = Effect.map(Effect.yieldNow, () => {
+      most = Math.max(most, proposed - seen)
+      seen = proposed
+    })
     const turns = Effect.replicateEffect(turn, 2 * queues)
     yield* turns
     const reads = vi.spyOn(local.state.keys, "entries")

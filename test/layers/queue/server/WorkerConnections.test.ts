@@ -20,8 +20,10 @@ describe("a job for an idle worker", () => {
   it.effect("starts with the write that adds it, and needs one more to end", () =>
     Effect.gen(function*() {
       const { cluster } = yield* startCluster()
-      const [adding, working] = [new Link(), new Link()]
-      const [source, queue] = [yield* queueOver(cluster.client, adding), yield* queueOver(cluster.client, working)]
+      const adding = new Link()
+      const working = new Link()
+      const source = yield* queueOver(cluster.client, adding)
+      const queue = yield* queueOver(cluster.client, working)
       const started: Array<string> = []
       yield* inBackground(queue.work((text) => Effect.sync(() => void started.push(text))))
       for (const text of ["first", "second"]) {
@@ -39,7 +41,8 @@ describe("a job for an idle worker", () => {
   it.effect("is not given to a worker that has another one", () =>
     Effect.gen(function*() {
       const { queue } = yield* startQueues
-      const [source, worker] = [yield* queue(), yield* queue()]
+      const source = yield* queue()
+      const worker = yield* queue()
       yield* inBackground(worker.work(() => Effect.sleep("10 seconds")))
       yield* TestClock.adjust("1 second")
       for (const text of ["a", "b"]) yield* whileTimePasses(source.add(text))
@@ -50,7 +53,8 @@ describe("a job for an idle worker", () => {
     Effect.gen(function*() {
       const { cluster } = yield* startCluster()
       const link = new Link()
-      const [source, cutOff] = [yield* queueOver(cluster.client), yield* queueOver(cluster.client, link)]
+      const source = yield* queueOver(cluster.client)
+      const cutOff = yield* queueOver(cluster.client, link)
       const starts: Array<string> = []
       const start = (worker: string) => (text: string, { attempt }: JobQueue.RunningJob) =>
         Effect.sync(() => void starts.push(`${worker} ${text} ${attempt}`))
@@ -70,7 +74,8 @@ describe("a job for an idle worker", () => {
   it.effect("runs although the worker did not watch when it got the job, and no attempt is lost", () =>
     Effect.gen(function*() {
       const { cluster } = yield* startCluster()
-      let [isWatching, broken] = [true, Deferred.makeUnsafe<never, SubscriptionFailed>()]
+      let isWatching = true
+      let broken = Deferred.makeUnsafe<never, SubscriptionFailed>()
       const queue = yield* queueOver({
         ...cluster.client,
         subscribe: (request, options) =>
@@ -124,7 +129,8 @@ describe("a job for an idle worker", () => {
       const { cluster } = yield* startCluster()
       const link = new Link()
       const program = yield* whileTimePasses(startProgram(cluster.client, link))
-      const [other, queue] = [yield* program.texts({ name: "other" }), yield* program.texts()]
+      const other = yield* program.texts({ name: "other" })
+      const queue = yield* program.texts()
       yield* whileTimePasses(other.offer("long"))
       yield* inBackground(other.take(() => Effect.sleep("1 hour")))
       yield* whileTimePasses(queue.offer("first"))
@@ -161,7 +167,8 @@ describe("a job for an idle worker", () => {
     Effect.gen(function*() {
       const { cluster } = yield* startCluster()
       const link = new Link()
-      const [source, dead] = [yield* queueOver(cluster.client), yield* queueOver(cluster.client, link)]
+      const source = yield* queueOver(cluster.client)
+      const dead = yield* queueOver(cluster.client, link)
       const starts: Array<string> = []
       yield* inBackground(dead.work(() => Effect.void, { ttl: "10 seconds" }))
       yield* TestClock.adjust("1 second")
@@ -175,7 +182,8 @@ describe("a job for an idle worker", () => {
   it.effect("starts although the same transaction adds another one", () =>
     Effect.gen(function*() {
       const { queue, store } = yield* startQueues
-      const [source, worker] = [yield* queue(), yield* queue()]
+      const source = yield* queue()
+      const worker = yield* queue()
       const starts: Array<string> = []
       yield* inBackground(worker.work((text) => Effect.sync(() => void starts.push(text))))
       yield* TestClock.adjust("1 second")
@@ -214,7 +222,8 @@ describe("a job for an idle worker", () => {
     Effect.gen(function*() {
       const { cluster } = yield* startCluster()
       const link = new Link()
-      const [dead, queue] = [yield* queueOver(cluster.client, link), yield* queueOver(cluster.client)]
+      const dead = yield* queueOver(cluster.client, link)
+      const queue = yield* queueOver(cluster.client)
       const done: Array<string> = []
       yield* inBackground(dead.work(() => Effect.void))
       yield* TestClock.adjust("1 second")
@@ -260,7 +269,8 @@ describe("a job for an idle worker", () => {
 it.effect("jobs run in the order in which programs have added them, whatever each knew of the others", () =>
   Effect.gen(function*() {
     const { cluster } = yield* startCluster()
-    const [a, b] = [yield* queueOver(cluster.client), yield* queueOver(cluster.client)]
+    const a = yield* queueOver(cluster.client)
+    const b = yield* queueOver(cluster.client)
     const added = [a, b, b, b, a, a, b, a, b, b, a]
     for (const [i, queue] of added.entries()) yield* whileTimePasses(queue.add(String(i)))
     const done: Array<string> = []

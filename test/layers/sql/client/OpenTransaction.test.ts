@@ -149,7 +149,8 @@ describe("transactions with a turn", { concurrent: false }, () => {
     "have 5,000 statements and 5 MB, and repeat them for a new leader",
     Effect.fn(function*(given) {
       const { cluster, leader, shop } = given
-      const [count, tx] = [yield* counting, yield* shop.begin]
+      const count = yield* counting
+      const tx = yield* shop.begin
       yield* Effect.forEach(upTo(5000), (i) => tx.run(order, [`${i}`.padEnd(1000)]), { discard: true })
       assert.strictEqual(count(), 5000)
       yield* Effect.andThen(cluster.crash(leader), tx.commit)
@@ -182,7 +183,10 @@ describe("a transaction without an answer", () => {
     "fails as not applied if only a statement is lost",
     Effect.fn(function*({ cluster }) {
       let requests = 0
-      const lost = Effect.suspend(() => (requests++, Effect.fail(new OutcomeUnknown())))
+      const lost = Effect.suspend(() => {
+        requests++
+        return Effect.fail(new OutcomeUnknown())
+      })
       const shop = Database.make({ ...cluster.client, lane: () => () => lost }, "shop")
       const error = yield* Effect.flip(shop.transaction((tx) => tx.run(order, ["tea"])))
       assert.include<object>(error, { reason: "TimeLimit", outcome: "not-applied" })
@@ -194,7 +198,9 @@ describe("a transaction without an answer", () => {
   shopTest(
     "lets the waiting ones go on asking one at a time",
     Effect.fn(function*({ cluster, items }) {
-      let [losses, asking, askingMax] = [2, 0, 0]
+      let losses = 2
+      let asking = 0
+      let askingMax = 0
       const lane: NonNullable<typeof cluster.client.lane> = (name, isEager) => (command) => {
         const sent = cluster.client.lane?.(name, isEager)(command) ?? assert.fail()
         if (!name.startsWith("waiter")) return sent

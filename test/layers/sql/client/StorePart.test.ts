@@ -9,7 +9,8 @@ import * as TestCluster from "../../../../src/testing/TestCluster.ts"
 
 it.effect("a rollback takes back the operations since its mark, and keeps the conditions", () =>
   Effect.gen(function*() {
-    const [part, expected] = [new StorePart(), new StorePart()]
+    const part = new StorePart()
+    const expected = new StorePart()
     assert.isUndefined(part.command())
     part.include(yield* toStorePart(Txn.all(Txn.put("kept", ""))))
     const mark = part.mark()

@@ -15,7 +15,8 @@ interface Parts {
 const withShop = (test: (parts: Parts) => Effect.Effect<void, unknown, Client.KeyValueClient>) => () =>
   Effect.gen(function*() {
     const { client } = yield* TestCluster.make({ size: 3, seed: 1, databases: { shop: {} } })
-    const [shop, store] = [Database.make(client, "shop"), Client.make(client)]
+    const shop = Database.make(client, "shop")
+    const store = Client.make(client)
     const orders = Effect.map(shop.all("select item from orders order by id"), (rows) => rows.map(({ item }) => item))
     const schema = `create table orders (id integer primary key, item text unique);
       create table stock (item text primary key, left integer); insert into stock values ('tea', 5), ('jam', 5)`
@@ -74,7 +75,8 @@ describe("a transaction", () => {
   it.effect(
     "depends on a rowid only if the program has read it",
     withShop(Effect.fnUntraced(function*({ shop }) {
-      const [blind, looking] = [yield* shop.begin, yield* shop.begin]
+      const blind = yield* shop.begin
+      const looking = yield* shop.begin
       const inserted = yield* blind.run(order, ["a"])
       assert.strictEqual((yield* looking.run(order, ["b"])).lastInsertRowid, 1)
       yield* shop.run(order, ["c"])
@@ -94,7 +96,8 @@ describe("a transaction", () => {
         yield* tx.run(order, [item])
         return tx
       })
-      const [first, second] = [yield* instead("jam"), yield* instead("milk")]
+      const first = yield* instead("jam")
+      const second = yield* instead("milk")
       yield* first.commit
       yield* shop.run("delete from orders where item = 'tea'")
       assert.strictEqual(yield* reasonOf(second.commit), "Conflict")

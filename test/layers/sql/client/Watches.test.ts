@@ -148,7 +148,8 @@ describe("a watch of a table", () => {
   it.effect("fails with Compacted instead of leaving out changes", () =>
     Effect.gen(function*() {
       const { order, shop } = yield* start({ size: 1 })
-      const [old, kept] = [yield* order("old"), yield* order("kept")]
+      const old = yield* order("old")
+      const kept = yield* order("kept")
       const foreign = shop.watch("orders", { after: `${old.revision}@another-cluster` })
       assert.equal((yield* errorOf(foreign))._tag, "Compacted")
 

@@ -18,7 +18,8 @@ const reasonOf = (write: Effect.Effect<unknown, Database.SqlFailure>) =>
 
 /** Notes the number of writes in each command, and answers when `answered` opens. */
 const batching = (onSend = (): void => {}) => {
-  const [sizes, answered] = [[] as Array<number>, Latch.makeUnsafe()]
+  const sizes = [] as Array<number>
+  const answered = Latch.makeUnsafe()
   const done = replies.encode({ _tag: "Done", revision: 0, results: [] })
   const writes = new WriteBatching(({ isGroup, work }: Run) => {
     const all = isGroup === true ? groups.decode(work) : [work]
@@ -72,7 +73,8 @@ describe("writes of one tick", () => {
   shopTest("leave out a write that is interrupted before it is sent", ({ items, shop }) =>
     Effect.gen(function*() {
       const start = (item: string) => Effect.forkChild(shop.run(order, [item]), { startImmediately: true })
-      const [first, second] = [yield* start("tea"), yield* start("milk")]
+      const first = yield* start("tea")
+      const second = yield* start("milk")
       yield* Fiber.interrupt(first)
       yield* Fiber.join(second)
       assert.deepEqual(yield* items, ["milk"])

@@ -58,10 +58,11 @@ describe("the statements of SqlClient", () => {
       assert.deepEqual(yield* add(sql, "it's"), [])
       assert.deepEqual(yield* add(sql, "bob").raw, { changes: 1, lastInsertRowid: 2 })
       assert.deepEqual(yield* sql.withTransaction(add(sql, "eve").raw), { changes: 1, lastInsertRowid: 3 })
-      const [query, rows] = [sql`select * from users where id < ${3}`, [{ id: 1, name: "it's" }, {
+      const query = sql`select * from users where id < ${3}`
+      const rows = [{ id: 1, name: "it's" }, {
         id: 2,
         name: "bob"
-      }]]
+      }]
       for (const read of [query, query.raw, query.unprepared, Stream.runCollect(query.stream)]) {
         assert.deepEqual(yield* read, rows)
       }
@@ -156,7 +157,9 @@ describe("withTransaction", () => {
     "runs again after a conflict, with one job and one afterCommit",
     Effect.fn(function*(sql, shop) {
       const emails = yield* JobQueue.make({ name: "emails", payload: Schema.Int })
-      const [ids, after, closed] = [[] as Array<string>, [] as Array<unknown>, [] as Array<number>]
+      const ids = [] as Array<string>
+      const after = [] as Array<unknown>
+      const closed = [] as Array<number>
       yield* sql.withTransaction(Effect.gen(function*() {
         const count = (yield* names(sql)).length
         yield* Effect.addFinalizer(() => Effect.sync(() => closed.push(count)))

@@ -76,7 +76,8 @@ export class Copy {
   }
 
   #openWriter(): Writer {
-    const [path, { freePages, size }] = [`${this.path}-writer`, this.ledger]
+    const path = `${this.path}-writer`
+    const { freePages, size } = this.ledger
     this.flush()
     Fs.linkSync(this.path, path)
     Fs.writeFileSync(`${path}-wal`, Fs.readFileSync(`${this.path}-wal`).subarray(0, this.file.walBytes))

@@ -16,7 +16,8 @@ const store = (index: number) => ({ isDone: index % 3 > 0, reply: Uint8Array.of(
 describe("replies and data", () => {
   it.each(seeds)("depend only on the commands, with seed %i", (seed) => {
     const below = randomBelow(seed)
-    const [calm, busy] = [opened(schema), opened(schema)]
+    const calm = opened(schema)
+    const busy = opened(schema)
     calm.store = busy.store = store
     const log: Array<Committed> = []
     const expected: Array<Outcome> = []

@@ -101,7 +101,8 @@ describe("the history", () => {
 
   it.effect("is in a snapshot as it was at that moment, without its damaged blocks", () =>
     Effect.gen(function*() {
-      const [{ history, path }, other] = [yield* opened, yield* opened]
+      const { history, path } = yield* opened
+      const other = yield* opened
       add(history, 1, 7, 20_000)
       const content = SnapshotContent.write(new PageLedger(), history, Stream.empty)
       add(history, 8, 9, 20_000)

@@ -12,7 +12,10 @@ it.live("a file finds its pages while a checkpoint empties the WAL", () =>
   Effect.gen(function*() {
     const path = join(yield* temporaryDirectory, "shop.db")
     writeFileSync(path, firstPage())
-    const [file, ledger, out, page] = [new PageFile(path), new PageLedger(), new PartWriter(), newPage().fill(7)]
+    const file = new PageFile(path)
+    const ledger = new PageLedger()
+    const out = new PartWriter()
+    const page = newPage().fill(7)
     yield* Effect.addFinalizer(() => Effect.sync(() => [file.disconnect(), file.closeDescriptors()]))
     out.add(2, page)
     const part = parts.decode(out.take([], { reply: new Uint8Array(), size: 2 }))

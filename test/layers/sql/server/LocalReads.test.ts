@@ -15,7 +15,8 @@ it("a local read that was put off ends even if its fiber runs much later", async
   const replica = { present: { isOpen: () => true }, revision: 0, readAtOnce: () => done }
   const read = LocalReads.make(replica as never, { counts: { reads: 0 } } as never, () => Effect.never)
   const now = vi.spyOn(performance, "now").mockReturnValueOnce(0).mockReturnValueOnce(100)
-  const [, late] = [read({ sql, values: [] }, 0), read({ sql, values: [] }, 0)]
+  read({ sql, values: [] }, 0)
+  const late = read({ sql, values: [] }, 0)
   now.mockRestore()
   await new Promise(setImmediate)
   assert.strictEqual<unknown>(await Effect.runPromise(late ?? Effect.void), done)
@@ -24,7 +25,8 @@ it("a local read that was put off ends even if its fiber runs much later", async
 describe("a stale read in a server's program", { tags: "slow" }, () => {
   it.live("sees its own file, and lets the event loop run", () =>
     Effect.gen(function*() {
-      const [port, root] = [yield* freePorts(1), yield* directory]
+      const port = yield* freePorts(1)
+      const root = yield* directory
       const options = { id: "n1", peers: { n1: `http://127.0.0.1:${port}` }, directory: join(root, "n1") }
       const titan = yield* Effect.acquireRelease(
         Effect.promise(() => serve({ ...options, databases: { shop: {} }, client: { deadlineMs: 50_000 } })),

@@ -27,7 +27,8 @@ it.effect("a transaction changes only the keys, jobs and leases of its token", (
     whileTimePasses(Effect.gen(function*() {
       const { client, store } = yield* program("shop", "database:shop", "shop/", "queue:emails")
       const shop = Database.make(client, "shop")
-      const [own, foreign] = [yield* store.leases.grant({ ttl: "1 hour" }), yield* all.leases.grant({ ttl: "1 hour" })]
+      const own = yield* store.leases.grant({ ttl: "1 hour" })
+      const foreign = yield* all.leases.grant({ ttl: "1 hour" })
       const [emails, debts] = yield* as(store)(
         Effect.all([JobQueue.make({ name: "emails" }), JobQueue.make({ name: "debts" })])
       )
@@ -49,11 +50,10 @@ it.effect("a transaction changes only the keys, jobs and leases of its token", (
 it.effect("a right covers one database, and the role read changes nothing", () =>
   Effect.flatMap(started, ({ cluster, program }) =>
     whileTimePasses(Effect.gen(function*() {
-      const [writer, reader] = [
-        yield* program("a", "database:shop", "machine:*"),
-        yield* program("b", "read:database:shop", "b/")
-      ]
-      const [shop, bank] = [Database.make(writer.client, "shop"), Database.make(writer.client, "bank")]
+      const writer = yield* program("a", "database:shop", "machine:*")
+      const reader = yield* program("b", "read:database:shop", "b/")
+      const shop = Database.make(writer.client, "shop")
+      const bank = Database.make(writer.client, "bank")
       const shown = Database.make(reader.client, "shop")
       const { revision } = yield* shop.run(order)
       const refused = [

@@ -51,7 +51,8 @@ describe("a writer that never opens", () => {
   shopTest(
     "makes each server hand over once, and shows in the status",
     Effect.fn(function*(given) {
-      const [open, before] = [yield* failing, yield* termOf(given)]
+      const open = yield* failing
+      const before = yield* termOf(given)
       yield* Effect.flip(given.shop.run(order, ["tea"]))
       assert.isAtMost((yield* termOf(given)) - before, 3)
       assert.include(JSON.stringify(yield* given.cluster.statuses), "no memory")

@@ -17,7 +17,8 @@ const deadlineMs = 60_000
 
 const withServers = (size: number, use: (servers: Servers) => Promise<void>) =>
   Effect.gen(function*() {
-    const [port, root] = [yield* freePorts(size), yield* directory]
+    const port = yield* freePorts(size)
+    const root = yield* directory
     const peers = Object.fromEntries(
       Array.from({ length: size }, (_, i) => [`n${i + 1}`, `http://127.0.0.1:${port + i}`])
     )

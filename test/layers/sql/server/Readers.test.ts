@@ -26,7 +26,8 @@ const schema = `
 const head = { revision: 1, schema: 1 }
 
 const start = Effect.fnUntraced(function*(makeHost: MakeHost, options: DatabaseOptions = {}) {
-  const [path, additions] = [join(yield* temporaryDirectory, "shop.db"), UserFunctions.make(options)]
+  const path = join(yield* temporaryDirectory, "shop.db")
+  const additions = UserFunctions.make(options)
   const file = openWith(path, {}, additions)
   file.exec(`pragma synchronous = off; pragma journal_mode = wal; ${schema}`)
   const present = Latch.makeUnsafe(true)

@@ -137,7 +137,8 @@ describe("a snapshot", () => {
   it.effect("has no later commit, even if a checkpoint was on its way", () =>
     Effect.gen(function*() {
       const { capture, catchUp, errors, leader, path, stored } = yield* running
-      const [expected, save] = [contentOfFile(path), yield* capture]
+      const expected = contentOfFile(path)
+      const save = yield* capture
       leader.write("update quiet set n = 1")
       yield* catchUp
       const checkpointer = new Checkpointer({ path, isInThread: true })
@@ -165,7 +166,8 @@ describe("a snapshot", () => {
   it.effect("stays intact while one of the leader, in pieces of any size, replaces the file", () =>
     Effect.gen(function*() {
       const { capture, isRight, leader, path, replica, stored } = yield* running
-      const [expected, own] = [contentOfFile(path), yield* replica.snapshot]
+      const expected = contentOfFile(path)
+      const own = yield* replica.snapshot
       leader.write("update quiet set n = 1")
       const ahead = yield* start({ log: leader.log, path: yield* newPath })
       const { content, index } = yield* Effect.andThen(ahead.catchUp, ahead.takeSnapshot)

@@ -50,8 +50,10 @@ interface Cut extends Omit<Stored, "path"> {
 
 const cutsOf = Effect.fnUntraced(function*(log: Stored["log"], below: (max: number) => number) {
   const stored: Stored = { log, path: yield* newPath }
-  const [disk, cuts] = [new Disk(stored.path), [] as Array<Cut>]
-  let [index, doing] = [1, "the start"]
+  const disk = new Disk(stored.path)
+  const cuts = [] as Array<Cut>
+  let index = 1
+  let doing = "the start"
   const onMoment = (name: string): void => {
     if (name === "writeSync" && below(3) > 0) return
     const moment = `${name} in ${doing}, at entry ${index}`

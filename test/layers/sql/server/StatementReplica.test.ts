@@ -93,7 +93,8 @@ const makeStore = Effect.provide(
 
 /** Returns a closed file with the entries up to 5, and a snapshot of entry 3. */
 const stopped = Effect.gen(function*() {
-  const [path, log] = [yield* newPath, logOf(5)]
+  const path = yield* newPath
+  const log = logOf(5)
   const replica = yield* start(path)
   yield* replica.apply(log.slice(0, 3))
   const snapshot = yield* Effect.flatMap(replica.snapshot, collected)
@@ -132,7 +133,8 @@ describe("after a restart", () => {
         command(5, "insert or rollback into t (rowid) values (1)")
       ]
       const run = Effect.scoped(Effect.gen(function*() {
-        const [replica, store] = [yield* start(path, log), yield* makeStore]
+        const replica = yield* start(path, log)
+        const store = yield* makeStore
         return { results: yield* replica.apply(log, store.apply), got: store.got, rows: rowsIn(path) }
       }))
       const first = yield* run
@@ -239,7 +241,8 @@ describe("a snapshot", () => {
 
   it.effect("stays intact while a later one replaces the files", () =>
     Effect.gen(function*() {
-      const [{ grows, path, replica }, leader] = [yield* running, yield* start(yield* newPath)]
+      const { grows, path, replica } = yield* running
+      const leader = yield* start(yield* newPath)
       yield* leader.apply(logOf(7))
       const content = yield* replica.snapshot
       yield* replica.apply([insert(4)])
@@ -252,7 +255,8 @@ describe("a snapshot", () => {
 
   it.effect("leaves nothing for the next start if it arrives only in part", () =>
     Effect.gen(function*() {
-      const [{ snapshot }, path] = [yield* stopped, yield* newPath]
+      const { snapshot } = yield* stopped
+      const path = yield* newPath
       const replica = yield* start(path)
       const cut = Stream.concat(Stream.map(snapshot, (all) => all.subarray(0, 5000)), Stream.fail("cut"))
       assert.strictEqual(yield* Effect.flip(replica.restore(cut)), "cut")
@@ -320,7 +324,8 @@ describe("a failed sync", () => {
 
   it.effect.each([1, 2, 3, 4, 5])("of a restore is not repeated: sync %i", (failed) =>
     Effect.gen(function*() {
-      const [{ snapshot }, path] = [yield* stopped, yield* newPath]
+      const { snapshot } = yield* stopped
+      const path = yield* newPath
       let calls = 0
       yield* failing("fsync", "EIO", () => ++calls !== failed)
       // An empty file makes the replica load the code for statements.
@@ -337,7 +342,8 @@ describe("the process of SQLite", { tags: "slow" }, () => {
   it.live("can be killed between a row and its key, and both are still applied once", () =>
     Effect.gen(function*() {
       const path = yield* newPath
-      const [replica, store] = [yield* start(path, [], false), yield* makeStore]
+      const replica = yield* start(path, [], false)
+      const store = yield* makeStore
       const killing: ApplyToStore = (one) =>
         Effect.tap(store.apply(one), one.index === 4 ? oldOf(replica).writer.stop : Effect.void)
       const log = [...logOf(2), insert(3, Txn.put("a", "1")), insert(4, Txn.put("b", "1")), insert(5)]

@@ -47,7 +47,8 @@ describe("applyPart", () => {
 
   it.effect("names the limit also for a part that is too long to be read", () =>
     Effect.gen(function*() {
-      const [part, some] = [new StorePart(), yield* toStorePart(puts(1000))]
+      const part = new StorePart()
+      const some = yield* toStorePart(puts(1000))
       for (let i = 0; i < 101; i++) part.include(some)
       const error = yield* errorOf(yield* storeAt(4).apply(part.command() ?? assert.fail("no command")))
       assert.include(error.message, "at most 10000 conditions and operations")
@@ -117,7 +118,8 @@ describe("precheck", () => {
           const permitted = permit(queues, "command", part, { name: "shop", rights }, "write")
           return permitted instanceof Uint8Array && permitted !== part ? permitted : assert.fail("it has no scope")
         })
-      const [own, foreign] = [71, 72]
+      const own = 71
+      const foreign = 72
       for (const lease of [own, foreign]) yield* execute({ _tag: "GrantLease", ttlMs: 1000, lease })
       yield* run(put("shop/held", "", { lease: own }))
       yield* run(put("bank/open", "", { lease: foreign }))

@@ -26,7 +26,8 @@ const ready = (turns: WriteQueue): Request | undefined => {
 
 /** A transaction holds the turn from the time 0, and another request waits. */
 const held = (holdMs: number) => {
-  const [clock, other] = [{ nowMs: 0 }, request()]
+  const clock = { nowMs: 0 }
+  const other = request()
   const turns = new WriteQueue(() => clock.nowMs)
   const beginWait = turns.open(turn, true, holdMs)
   turns.add(other)

@@ -99,7 +99,8 @@ class BacklogRun implements Session {
   readonly work = Effect.fnUntraced(
     { self: this },
     function*(this: BacklogRun, program: Program) {
-      const [stage, { isAddedFirst, isKeptFull, jobsMax }] = [this.#stage, this.#shape]
+      const stage = this.#stage
+      const { isAddedFirst, isKeptFull, jobsMax } = this.#shape
       const version = program.draws.pick(this.#versions)
       stage.note(`${program.name} has level ${version.level}`)
       const member = new Member(stage, this.#backlog, program, opener(version, program))
@@ -143,7 +144,9 @@ class BacklogRun implements Session {
   })
 
   readonly operate = Effect.fnUntraced({ self: this }, function*(this: BacklogRun, program: Program) {
-    const [stage, open, { room }] = [this.#stage, opener(current, program), this.#shape]
+    const stage = this.#stage
+    const open = opener(current, program)
+    const { room } = this.#shape
     yield* Effect.forkScoped(this.#upgrade())
     yield* Effect.forkScoped(Effect.forever(Effect.delay(Effect.sync(() => this.#backlog.checkWaiting()), 250)))
     if (room !== undefined) yield* Probe.prepare(yield* open(Probe.probeQueue))
@@ -164,7 +167,8 @@ class BacklogRun implements Session {
   })
 
   readonly end = Effect.fnUntraced({ self: this }, function*(this: BacklogRun, program: Program) {
-    const [stage, { room }] = [this.#stage, this.#shape]
+    const stage = this.#stage
+    const { room } = this.#shape
     this.#backlog.checkEnds()
     // A full store keeps only a part of its history.
     const history = room?.kind === "store" ? [] : yield* Operator.history(program, "_titan/")

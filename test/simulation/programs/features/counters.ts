@@ -16,7 +16,8 @@ const start = (stage: Stage) => {
   const taken: Array<Taken> = []
   const once = Effect.fnUntraced(function*(program: Program) {
     const count = program.draws.pick([1, 1, 3, 1000])
-    const [fromMs, cluster] = [stage.nowMs, stage.servers.clusters]
+    const fromMs = stage.nowMs
+    const cluster = stage.servers.clusters
     const block = yield* program.waitingFor(
       "numbers",
       count === 1

@@ -29,7 +29,8 @@ const start = (stage: Stage) => {
   const noted = new Set<string>()
 
   const append = Effect.fnUntraced(function*({ client, store }: Program, name: string) {
-    const [entry, cluster] = [`${name} ${++entries}`, stage.servers.clusters]
+    const entry = `${name} ${++entries}`
+    const cluster = stage.servers.clusters
     yield* List.on(client, name).propose(entry)
     if (cluster === stage.servers.clusters) appended.set(entry, cluster)
     yield* store.put(name, entry)

@@ -117,7 +117,8 @@ class QueueRun implements Session {
     { self: this },
     function*(this: QueueRun, program: Program) {
       const { draws, name, place } = program
-      const [stage, ledger] = [this.#stage, this.#ledger]
+      const stage = this.#stage
+      const ledger = this.#ledger
       // Below level 3, only workers give turns to groups, and those of level 1 can't.
       const needsTurns = place === 1 && this.#uses.has("groups") && this.#isBelowLevel3
       const version = draws.pick(this.#versions.filter(({ level }) => level > 1 || !needsTurns))
@@ -147,7 +148,8 @@ class QueueRun implements Session {
   )
 
   readonly operate = Effect.fnUntraced({ self: this }, function*(this: QueueRun, program: Program) {
-    const [stage, draws] = [this.#stage, this.#draws]
+    const stage = this.#stage
+    const draws = this.#draws
     const { earlier, ids } = stage.servers
     const look = (): void => {
       if (this.#isDrained) return
@@ -183,7 +185,9 @@ class QueueRun implements Session {
   }
 
   readonly end = Effect.fnUntraced({ self: this }, function*(this: QueueRun, program: Program) {
-    const [stage, ledger, conditions] = [this.#stage, this.#ledger, this.#conditions]
+    const stage = this.#stage
+    const ledger = this.#ledger
+    const conditions = this.#conditions
     const { queue } = yield* jobQueue(current, program, conditions)
     ledger.checkEnds(this.#failed)
     // Another cluster, a full store, or very many jobs leave only a part of the history.

@@ -35,7 +35,8 @@ const queueOf = (name: string) =>
 /** Returns a database whose transactions are those of the store. */
 const databaseOf = ({ store }: Program) => ({
   transaction: Effect.fnUntraced(function*(body: (tx: Sealable) => Effect.Effect<void>) {
-    const [conditions, operations]: [Array<Txn.Condition>, Array<Txn.Operation<unknown>>] = [[], []]
+    const conditions: Array<Txn.Condition> = []
+    const operations: Array<Txn.Operation<unknown>> = []
     yield* body({
       require: (condition) => Effect.sync(() => void conditions.push(condition)),
       store: (operation) => Effect.sync(() => void operations.push(operation))
@@ -76,7 +77,8 @@ class StepsRun implements Session {
 
   /** A run that has lost its job can't know of a step that has finished since the run began. */
   #step(program: Program, job: JobQueue.JobWithSteps, name: string, beganMs: number) {
-    const [stage, step] = [this.#stage, `${job.id} ${name}`]
+    const stage = this.#stage
+    const step = `${job.id} ${name}`
     const work = Effect.fnUntraced({ self: this }, function*(this: StepsRun, { key }: { readonly key: string }) {
       stage.note(`${program.name} runs ${step}`)
       if ((this.#finished.get(step)?.atMs ?? Infinity) < beganMs) stage.fail("a finished step never runs again", step)
@@ -91,7 +93,9 @@ class StepsRun implements Session {
   readonly #perform = Effect.fnUntraced(
     { self: this },
     function*(this: StepsRun, program: Program, job: JobQueue.JobWithSteps) {
-      const [stage, { id }, beganMs] = [this.#stage, job, this.#stage.nowMs]
+      const stage = this.#stage
+      const { id } = job
+      const beganMs = this.#stage.nowMs
       yield* this.#step(program, job, "charge", beganMs)
       const book = (tx: Sealable) => Effect.as(tx.store(Txn.put(`booked/${id}`, "")), `value ${++this.#runs}`)
       yield* this.#returns(`${id} book`, job.transaction("book", databaseOf(program), book))
@@ -111,7 +115,8 @@ class StepsRun implements Session {
   readonly work = Effect.fnUntraced(
     { self: this },
     function*(this: StepsRun, program: Program) {
-      const [orders, parts] = [yield* queueOf("orders"), yield* queueOf("parts")]
+      const orders = yield* queueOf("orders")
+      const parts = yield* queueOf("parts")
       const options = { ttl: 1500, concurrency: program.draws.pick([1, 2, 4]) }
       yield* Effect.forkScoped(orders.work((_, job) => this.#perform(program, job), options))
       yield* Effect.forkScoped(
@@ -124,7 +129,8 @@ class StepsRun implements Session {
   )
 
   readonly operate = Effect.fnUntraced({ self: this }, function*(this: StepsRun) {
-    const [draws, orders] = [this.#draws, yield* queueOf("orders")]
+    const draws = this.#draws
+    const orders = yield* queueOf("orders")
     const order = Effect.fnUntraced({ self: this }, function*(this: StepsRun, id: string) {
       yield* Effect.sleep(draws.between(1, this.#plan.faultyMs / 2))
       const asked = Effect.callback<void>((resume) => {

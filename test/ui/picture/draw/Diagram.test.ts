@@ -63,7 +63,8 @@ describe("a click", () => {
     const { heightOf } = scene.layout
     assert.deepStrictEqual(findAt(scene, geometry, laneX(1) + 3, heightOf(5) + 3), { _tag: "Event", index: 5 })
     assert.deepStrictEqual(findAt(scene, geometry, callX(0) + 2, heightOf(4) + 2), { _tag: "Call", index: 0 })
-    const [x, y] = [(laneX(0) + laneX(1)) / 2, (heightOf(4) + heightOf(5)) / 2]
+    const x = (laneX(0) + laneX(1)) / 2
+    const y = (heightOf(4) + heightOf(5)) / 2
     assert.deepStrictEqual(findAt(scene, geometry, x, y), { _tag: "Message", index: 2 })
     assert.strictEqual(findAt(scene, geometry, 2, 2), undefined)
   })

@@ -30,8 +30,10 @@ export class Member {
 
   /** Makes a job with so many children, and returns it as the queue takes it. */
   #newJob(flow: Flow, parent: Job | undefined, queue: string, size: number, bytes: number): JobQueue.ChildJob {
-    const [{ draws }, { jobs, shape }] = [this.#program, this.#backlog]
-    const [name, fails] = [`j${jobs.size + 1}`, size === 0 && draws.happens(shape.failing)]
+    const { draws } = this.#program
+    const { jobs, shape } = this.#backlog
+    const name = `j${jobs.size + 1}`
+    const fails = size === 0 && draws.happens(shape.failing)
     const job: Job = { name, queue, flow, children: [], fails, attempts: 0, doneMs: Infinity, isRemoved: false }
     jobs.set(name, job)
     flow.jobs.push(job)
@@ -51,7 +53,8 @@ export class Member {
 
   /** Adds a job with so many children. Returns false if there was no room, or no answer. */
   readonly #add = Effect.fnUntraced({ self: this }, function*(this: Member, name: string, size: number, bytes: number) {
-    const [stage, program] = [this.#stage, this.#program]
+    const stage = this.#stage
+    const program = this.#program
     const flow: Flow = { jobs: [], sentMs: stage.nowMs, addedMs: Infinity, isRefused: false }
     const { payload, queue: _, ...options } = this.#newJob(flow, undefined, name, size, bytes)
     const what = `adds ${nameIn(String(payload))} with ${flow.jobs.length - 1} jobs below it`
@@ -75,7 +78,8 @@ export class Member {
 
   /** Adds flows until there are `jobsMax` jobs, and then single jobs until there is no room. */
   readonly fill = Effect.fnUntraced({ self: this }, function*(this: Member, jobsMax: number) {
-    const [{ draws }, { jobs, shape }] = [this.#program, this.#backlog]
+    const { draws } = this.#program
+    const { jobs, shape } = this.#backlog
     while (jobs.size < jobsMax) {
       const size = draws.happens(0.3) ? shape.childrenMax : draws.between(1, Math.min(4, shape.childrenMax))
       if (!(yield* this.#add(shape.parents, size, shape.payloadBytes))) break
@@ -97,7 +101,8 @@ export class Member {
   readonly #perform = Effect.fnUntraced(
     { self: this },
     function*(this: Member, payload: string, running: JobQueue.RunningJob) {
-      const [backlog, { draws }] = [this.#backlog, this.#program]
+      const backlog = this.#backlog
+      const { draws } = this.#program
       const job = backlog.jobs.get(nameIn(payload))
       if (job === undefined) return yield* Effect.fail(this.#stage.fail("no job is invented", nameIn(payload)))
       backlog.begin(this.#program, job, running.children)

@@ -59,7 +59,8 @@ export const drawShape = (draws: Draws, mayBeFull: boolean): Shape => {
     { kind: "store", bytesMax: 192 << 10 }
   ])
   const room = draws.happens(0.5) && mayBeFull ? drawn : undefined
-  const [payloadBytes, resultBytes] = [draws.pick([0, 300, 1000]), draws.pick([100, 400, 400, 3000])]
+  const payloadBytes = draws.pick([0, 300, 1000])
+  const resultBytes = draws.pick([100, 400, 400, 3000])
   // A flow whose results don't fit into the reserve can never end.
   const fitting = Math.floor((room?.bytesMax ?? Infinity) / 8 / resultBytes)
   const share = () => draws.pick([0, 0, 0.05, 0.2])

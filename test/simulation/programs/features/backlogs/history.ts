@@ -33,7 +33,8 @@ export const checkQuota = (stage: Stage, bytesMax: number, revisions: Revisions)
   const bytes = { workers: 0, "short ends": 0, rest: 0 }
   for (const { changes, revision } of revisions) {
     for (const change of changes.filter(({ key }) => ofTeam.test(key))) {
-      const [{ key }, before] = [change, keys.get(change.key)]
+      const { key } = change
+      const before = keys.get(change.key)
       if (before !== undefined) bytes[before.account] -= before.size
       keys.delete(key)
       if (change.type !== "put") continue
@@ -60,7 +61,9 @@ const matches = ({ changes }: KeyValueClient.Changes, isPut: boolean, pattern: R
 
 const inState = (state: string): RegExp => new RegExp(`^_titan/queues/[^/]*/${state}/(?<place>[^/]*)/(?<id>.*)`)
 
-const [blocked, waiting, running] = [inState("blocked"), inState("waiting"), inState("running")]
+const blocked = inState("blocked")
+const waiting = inState("waiting")
+const running = inState("running")
 
 const element = /^_titan\/queues\/[^/]*\/jobs\/(?<id>.*)/
 
@@ -69,7 +72,8 @@ const pending = /^_titan\/flows\/[^/]*\/(?<id>[^/]*)\/pending\//
 /** Checks that the command which completes a last child releases the parent, at its own place. */
 export const checkReleases = (stage: Stage, revisions: Revisions): void => {
   /** The parent of each child that has not ended, and the place of each blocked job. */
-  const [parents, places] = [new Map<string, string>(), new Map<string, string>()]
+  const parents = new Map<string, string>()
+  const places = new Map<string, string>()
   for (const one of revisions) {
     const fail = (property: string, id: string) => stage.fail(property, `${id} at revision ${one.revision}`)
     for (const { id, value } of matches(one, true, pending)) parents.set(JSON.parse(value).id, id)
