@@ -21,6 +21,12 @@ export const batchStatementsMax = 10_000
 /** The time limit of a migration, which may rebuild large tables, in milliseconds. */
 export const migrationMsMax = 600_000
 
+/** The time limit of a call of the writer that has no statement of a user, in milliseconds. */
+export const briefCallMsMax = 10_000
+
+/** A request fails if the writer or the log has failed so often while it ran. */
+export const failuresMax = 3
+
 const namePattern = /^[a-z0-9][a-z0-9_-]{0,59}$/
 
 /** Returns the reason why `name` can't name a database. Files may not tell letter cases apart. */

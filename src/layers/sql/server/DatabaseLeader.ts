@@ -10,11 +10,12 @@ import * as Reply from "../../../services/machine/Reply.ts"
 import { NotLeader, Overloaded } from "../../../services/RaftErrors.ts"
 import { diskFull } from "../engine/SpaceLimit.ts"
 import type { Answer, Task } from "../engine/Writer.ts"
-import { migrationMsMax } from "../model/Limits.ts"
+import { briefCallMsMax, failuresMax, migrationMsMax } from "../model/Limits.ts"
 import { encodeWork, failed, replies, timeLimit, type Version } from "../model/Messages.ts"
 import { emptyPart, parts } from "../pages/ChangedPages.ts"
 import { CommandChain } from "./CommandChain.ts"
 import { Files } from "./Files.ts"
+import { type Facts, phaseOf } from "./LeaderPhase.ts"
 import type { MigrationGate } from "./MigrationGate.ts"
 import { convert } from "./PageConversion.ts"
 import { again } from "./PageReplica.ts"
@@ -43,9 +44,6 @@ export interface Parts {
   readonly fork: (work: Effect.Effect<unknown>) => Fiber.Fiber<unknown>
 }
 
-/** A request fails if the writer or the log has failed so often while it ran. */
-const failuresMax = 3
-
 /** A leader whose file is not usable tries this often to hand over, in milliseconds. */
 const handOverMs = 2000
 
@@ -65,7 +63,6 @@ const probe: Task = {
   work: encodeWork({ statements: [{ sql: "select 1", values: [] }], timeMs: 0, seed: new Uint8Array(16) }),
   isRehearsal: true
 }
-const probeLimitMs = 10_000
 
 export class DatabaseLeader {
   readonly #parts: Parts
@@ -119,7 +116,7 @@ export class DatabaseLeader {
     const { newVersion, node, replica } = this.#parts
     yield* this.#chain?.settled.await ?? Effect.void
     this.#chain?.break()
-    this.#writer.state = "Closed"
+    this.#writer.abandon()
     return this.#chain = new CommandChain(node, replica.pages.ledger.version, newVersion, () => this.#turns.release())
   })
 
@@ -147,7 +144,7 @@ export class DatabaseLeader {
       })
     )
     if (isSeeded !== this.#isSeeded || isPacked !== hasPacking.isOpen()) this.#writer.wear()
-    if (this.#failures > 0 && !chain.isBroken) yield* this.#writer.run([probe], probeLimitMs)
+    if (this.#failures > 0 && !chain.isBroken) yield* this.#writer.run([probe], briefCallMsMax)
     this.#failures = 0
     this.problem = undefined
   })
@@ -294,33 +291,53 @@ export class DatabaseLeader {
     )
   }
 
+  #facts(): Facts {
+    const { pages: { ledger }, present, statements } = this.#parts.replica
+    return {
+      hasFile: present.isOpen(),
+      needsConversion: statements !== undefined || !ledger.isShared,
+      hasStagedPages: ledger.staged !== undefined,
+      hasChain: this.#chain?.isBroken === false,
+      writer: this.#writer.state,
+      hasOpenTransaction: this.#turns.hasOpenTransaction,
+      hasFailed: this.#failures > 0
+    }
+  }
+
+  #awaitFile(): Effect.Effect<void> {
+    const { pages, present } = this.#parts.replica
+    const waited = Effect.timeoutOption(present.await, pages.problem === undefined ? handOverMs : 0)
+    return Effect.andThen(waited, () => present.isOpen() ? Effect.void : this.#giveWay(present.await))
+  }
+
+  /** Opens the writer only when a request needs it. */
+  #serve(first: Request | undefined): Effect.Effect<void, unknown> {
+    if (first === undefined) return Effect.void
+    const chain = this.#chain
+    const { state } = this.#writer
+    const isUsable = state === "Fresh" || (state === "Worn" && this.#turns.continues(first))
+    return chain?.isBroken === false && isUsable ? this.#runNext(chain, first) : this.#open
+  }
+
   #step(): Effect.Effect<void, unknown> {
-    const { pages: { ledger, problem }, present, statements } = this.#parts.replica
-    if (!present.isOpen()) {
-      // The writer would keep the room of the old file.
-      if (this.#writer.state !== "Closed") return this.#writer.stop
-      const waited = Effect.timeoutOption(present.await, problem === undefined ? handOverMs : 0)
-      return Effect.andThen(waited, () => present.isOpen() ? Effect.void : this.#giveWay(present.await))
+    const facts = this.#facts()
+    if (facts.hasFile && !facts.hasFailed) this.#isTroubled = false
+    switch (phaseOf(facts)) {
+      case "ReleasingFile":
+        return this.#writer.stop
+      case "AwaitingFile":
+        return this.#awaitFile()
+      case "Converting":
+        return this.#sendOwn((chain) => convert(this.#files, this.#makeHost, chain))
+      case "DiscardingStaged":
+        return this.#sendOwn((chain) => chain.send(withoutPages(again)))
+      case "Reopening":
+        return this.#open
+      case "ClosingWriter":
+        return this.room.closing(Effect.andThen(this.#newChain, this.#writer.close))
+      case "Serving":
+        return Effect.flatMap(this.#turns.next, (first) => this.#serve(first))
     }
-    if (this.#failures === 0) this.#isTroubled = false
-    if (statements !== undefined || !ledger.isShared) {
-      return this.#sendOwn((chain) => convert(this.#files, this.#makeHost, chain))
-    }
-    // Frees the room of a transaction that will never end.
-    const hasWriter = this.#chain?.isBroken === false && this.#writer.state !== "Closed"
-    if (ledger.staged !== undefined && !hasWriter) return this.#sendOwn((chain) => chain.send(withoutPages(again)))
-    if (this.#failures > 0) return this.#open
-    // The WAL of a refused write can fill the disk, and then no further request would arrive.
-    if (this.#writer.state === "Worn" && !this.#turns.hasOpenTransaction) {
-      return this.room.closing(Effect.andThen(this.#newChain, this.#writer.close))
-    }
-    return Effect.flatMap(this.#turns.next, (first): Effect.Effect<void, unknown> => {
-      if (first === undefined) return Effect.void
-      const chain = this.#chain
-      const { state } = this.#writer
-      const isUsable = state === "Fresh" || (state === "Worn" && this.#turns.continues(first))
-      return chain?.isBroken === false && isUsable ? this.#runNext(chain, first) : this.#open
-    })
   }
 
   /** Handles an error that no request has caused, such as a full disk. */

@@ -4,18 +4,16 @@ import { readFileSync } from "node:fs"
 import { type FileHandle, open } from "node:fs/promises"
 import type { Additions } from "../engine/UserFunctions.ts"
 import { answers, type Options, type Task, tasks } from "../engine/Writer.ts"
-import { migrationMsMax } from "../model/Limits.ts"
+import { briefCallMsMax, migrationMsMax } from "../model/Limits.ts"
 import { orUndefined } from "../model/Messages.ts"
 import type { Stamp } from "../pages/PageLedger.ts"
 import type { Files } from "./Files.ts"
+import type { WriterState } from "./LeaderPhase.ts"
 import { checkMs } from "./PageChecks.ts"
 import type { ReplicaFile } from "./ReplicaFile.ts"
 import type { Host, HostError, MakeHost } from "./SqliteProcess.ts"
 
 const ends = ["", "-wal"]
-
-/** The limit of calls without statements. Opening gets a further second for each MB of WAL. */
-const briefMs = 10_000
 
 /** The WAL is synced once a call has taken so long. */
 const longMs = 100
@@ -33,11 +31,10 @@ export class WriterFiles {
   /** The time of the latest check of the writer's WAL. */
   #checkedAtMs = 0
   /** Grows after a timeout, because a schema can take as long to load as its migration took. */
-  #openingMs = briefMs
+  #openingMs = briefCallMsMax
   /** Absent in simulations. */
   #wal: FileHandle | undefined
-  /** A writer that is `Worn` still ends its open transaction. */
-  state: "Closed" | "Fresh" | "Worn" = "Closed"
+  #state: WriterState = "Closed"
 
   constructor(files: Files, makeHost: MakeHost, additions: Additions | undefined, now: () => number) {
     this.#now = now
@@ -61,6 +58,7 @@ export class WriterFiles {
       const copied = () => file.flush() ? files.fork(path, file.walBytes) : Effect.die(new Error(file.problem))
       yield* Effect.acquireUseRelease(copy.hold, copied, Effect.sync)
       this.#checkedAtMs = this.#now()
+      // Each MB of WAL gets a further second.
       const limitMs = Math.min(this.#openingMs, migrationMsMax) + file.walBytes / 1000
       const difference = yield* Effect.tapError(
         this.#host.call("open", [{ ...options, path }, stamp], { limitMs }),
@@ -70,7 +68,7 @@ export class WriterFiles {
       if (options.isTimed) this.#wal = yield* Effect.promise(() => open(`${path}-wal`, "r+"))
       // Another program that opened these names would copy uncommitted pages into the main file.
       yield* Effect.ignoreCause(files.unlink(path, ends))
-      this.state = "Fresh"
+      this.#state = "Fresh"
       return undefined
     }
   )
@@ -78,11 +76,11 @@ export class WriterFiles {
   /** Frees the room of the writer's WAL, and keeps the process. */
   readonly close: Effect.Effect<void, HostError> = Effect.suspend(() => {
     this.#forget()
-    return this.#host.call("close", [], { limitMs: briefMs })
+    return this.#host.call("close", [], { limitMs: briefCallMsMax })
   })
 
   #forget(): void {
-    this.state = "Closed"
+    this.#state = "Closed"
     this.#wal?.close().catch(() => {})
     this.#wal = undefined
   }
@@ -107,8 +105,17 @@ export class WriterFiles {
     }
   }
 
+  get state(): WriterState {
+    return this.#state
+  }
+
+  /** Marks the writer's pages as void, because the log will never have them. */
+  abandon(): void {
+    this.#state = "Closed"
+  }
+
   wear(): void {
-    if (this.state === "Fresh") this.state = "Worn"
+    if (this.#state === "Fresh") this.#state = "Worn"
   }
 
   /** Returns the answers to the first tasks. */
@@ -118,7 +125,7 @@ export class WriterFiles {
   ): Effect.Effect<ReturnType<typeof answers.decode>["answers"], HostError> {
     if (this.#now() - this.#checkedAtMs > checkMs) {
       this.#checkedAtMs = this.#now()
-      return Effect.andThen(this.#host.call("check", [], { limitMs: briefMs }), () => this.run(all, limitMs))
+      return Effect.andThen(this.#host.call("check", [], { limitMs: briefCallMsMax }), () => this.run(all, limitMs))
     }
     const call = this.#host.call("run", [tasks.encode(all)], { limitMs })
     const synced = Effect.acquireUseRelease(Effect.sync(() => this.#syncSteadily()), () => call, Effect.sync)
@@ -130,7 +137,7 @@ export class WriterFiles {
   }
 
   readonly next: Effect.Effect<{ readonly part: Uint8Array; readonly hasMore: boolean }, HostError> = Effect.suspend(
-    () => this.#host.call("next", [], { limitMs: briefMs })
+    () => this.#host.call("next", [], { limitMs: briefCallMsMax })
   )
 
   /** The position of the task during which `run` has failed. */

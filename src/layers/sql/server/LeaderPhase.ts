@@ -1,0 +1,44 @@
+/** Decides what the leader of a database does next. `DatabaseLeader.ts` does it. */
+
+/** A writer that is `Worn` still ends its open transaction, but begins no other. */
+export type WriterState = "Closed" | "Fresh" | "Worn"
+
+export interface Facts {
+  /** False while this server's copy is missing, damaged or being rebuilt. */
+  readonly hasFile: boolean
+  /** True until the log has given all servers the same pages. */
+  readonly needsConversion: boolean
+  /** True if the log has the first parts of a transaction, but not its end. */
+  readonly hasStagedPages: boolean
+  /** True if the next command of this leader would continue the pages of the log. */
+  readonly hasChain: boolean
+  readonly writer: WriterState
+  readonly hasOpenTransaction: boolean
+  /** True from a failed step until the writer has opened again. */
+  readonly hasFailed: boolean
+}
+
+export type Phase =
+  /** Stops the writer, which would keep the room of the lost file. */
+  | "ReleasingFile"
+  /** Waits briefly for the file, and then hands over. */
+  | "AwaitingFile"
+  /** Sends the whole database as pages. */
+  | "Converting"
+  /** Frees the room of a transaction that will never end. */
+  | "DiscardingStaged"
+  /** Opens and probes the writer without waiting for a request. */
+  | "Reopening"
+  /** Frees the writer's WAL at once. It can fill the disk, and then no request would arrive. */
+  | "ClosingWriter"
+  /** Waits for requests and runs them. */
+  | "Serving"
+
+export const phaseOf = (facts: Facts): Phase => {
+  if (!facts.hasFile) return facts.writer === "Closed" ? "AwaitingFile" : "ReleasingFile"
+  if (facts.needsConversion) return "Converting"
+  const canEndStaged = facts.hasChain && facts.writer !== "Closed"
+  if (facts.hasStagedPages && !canEndStaged) return "DiscardingStaged"
+  if (facts.hasFailed) return "Reopening"
+  return facts.writer === "Worn" && !facts.hasOpenTransaction ? "ClosingWriter" : "Serving"
+}
