@@ -15,14 +15,8 @@ import type { LogIndex, Term } from "../domain/Entry.ts"
 import { bound } from "./BoundService.ts"
 import * as KnownOptions from "./KnownOptions.ts"
 import * as CommandLevels from "./machine/CommandLevels.ts"
-import {
-  type AddedCommands,
-  type Codecs,
-  type Format,
-  type Reducer,
-  StateMachine,
-  type Typed
-} from "./machine/Machine.ts"
+import type { Format } from "./machine/Extensions.ts"
+import { StateMachine } from "./machine/Machine.ts"
 import * as MachineSpans from "./machine/MachineSpans.ts"
 import * as NamedRequests from "./machine/NamedRequests.ts"
 import { Malformed } from "./machine/Reply.ts"
@@ -31,32 +25,39 @@ import { describe } from "./machine/SchemaLayout.ts"
 import { Audit } from "./machine/StateAudit.ts"
 import * as StateContent from "./machine/StateContent.ts"
 import * as StateInspection from "./machine/StateInspection.ts"
+import type { AddedCommands, Codecs, Reducer, Typed } from "./machine/TypedForms.ts"
 import * as TypedMachine from "./machine/TypedMachine.ts"
 import * as TypedRoles from "./machine/TypedRoles.ts"
 import { type Codec, codec, textProblem } from "./machine/ValueCodec.ts"
 import type { Consistency, StaleAnswer } from "./Reads.ts"
 
 export type { Renumbering } from "../domain/Numbering.ts"
+export type {
+  Admission,
+  BackgroundWork,
+  Change,
+  Diagnostics,
+  Extensions,
+  Format,
+  Inspection,
+  Leader,
+  Levels,
+  NamedMachines,
+  OwnFiles,
+  SharedLog,
+  SubscriptionContext,
+  Upgrades
+} from "./machine/Extensions.ts"
+export { type Service, StateMachine } from "./machine/Machine.ts"
+export { Malformed } from "./machine/Reply.ts"
 export {
-  type AddedCommands,
   type ApplyToStore,
-  type Change,
-  type Codecs,
   type Committed,
   CurrentRead,
-  type Format,
-  type Inspection,
-  type Leader,
-  type Levels,
-  type NamedMachines,
   type ReadContext,
-  type Reducer,
-  type RequestKind,
-  StateMachine,
-  type SubscriptionContext,
-  type Typed
-} from "./machine/Machine.ts"
-export { Malformed } from "./machine/Reply.ts"
+  type RequestKind
+} from "./machine/Requests.ts"
+export type { AddedCommands, Codecs, Reducer, Typed } from "./machine/TypedForms.ts"
 export type { NeededRoles } from "./machine/TypedRoles.ts"
 export { type Codec, codec } from "./machine/ValueCodec.ts"
 

@@ -14,7 +14,8 @@
  * continue with the byte 1.
  */
 import type { Raised } from "../../domain/Levels.ts"
-import type { AddedCommands, StateMachine } from "./Machine.ts"
+import type { StateMachine } from "./Machine.ts"
+import type { AddedCommands } from "./TypedForms.ts"
 import type { Codec } from "./ValueCodec.ts"
 
 const markBytes = 4

@@ -7,7 +7,8 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import { CurrentRead, type ReadContext, type StateMachine } from "./Machine.ts"
+import type { StateMachine } from "./Machine.ts"
+import { CurrentRead, type ReadContext } from "./Requests.ts"
 
 /** Returns an `Exit` if the answer is complete, and otherwise the rest of the work. */
 export type PromptQuery = (query: Uint8Array, read: ReadContext | undefined) => Effect.Effect<Uint8Array>

@@ -1,6 +1,7 @@
 /** Decides which role a client's token needs for a request to the state machine. */
 import { type Role, roles } from "../RaftErrors.ts"
-import type { RequestKind, StateMachine } from "./Machine.ts"
+import type { StateMachine } from "./Machine.ts"
+import type { RequestKind } from "./Requests.ts"
 
 /** The roles for requests about which the machine says nothing. */
 const usual: Readonly<Record<RequestKind, Role>> = { command: "write", query: "read", subscription: "read" }

@@ -3,7 +3,7 @@
  * schemas encode them.
  */
 import * as Schema from "effect/Schema"
-import type { Inspection } from "./Machine.ts"
+import type { Inspection } from "./Extensions.ts"
 import { understood } from "./Reply.ts"
 import type { Held } from "./TypedMachine.ts"
 import type { Codec } from "./ValueCodec.ts"

@@ -8,9 +8,12 @@
  */
 import * as Effect from "effect/Effect"
 import type { LogIndex } from "../../domain/Entry.ts"
-import type { Change, Codecs, Committed, Reducer, StateMachine, Typed } from "./Machine.ts"
+import type { Change } from "./Extensions.ts"
+import type { StateMachine } from "./Machine.ts"
 import * as Reply from "./Reply.ts"
+import type { Committed } from "./Requests.ts"
 import { type Audit, encodingProblem } from "./StateAudit.ts"
+import type { Codecs, Reducer, Typed } from "./TypedForms.ts"
 import { type Codec, textProblem } from "./ValueCodec.ts"
 
 /**

@@ -1,6 +1,7 @@
 /** Lets typed state machines require higher roles for some requests (`RequiredRoles.ts`). */
 import type { Role } from "../RaftErrors.ts"
-import type { Codecs, StateMachine } from "./Machine.ts"
+import type { StateMachine } from "./Machine.ts"
+import type { Codecs } from "./TypedForms.ts"
 import type { Codec } from "./ValueCodec.ts"
 
 /**

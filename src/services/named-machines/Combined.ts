@@ -11,20 +11,13 @@ import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import * as Eager from "../Eager.ts"
 import type { DiskUse } from "../machine/DiskUse.ts"
-import type {
-  ApplyToStore,
-  Committed,
-  Inspection,
-  Leader,
-  Levels,
-  NamedMachines,
-  RequestKind,
-  StateMachine
-} from "../machine/Machine.ts"
+import type { Inspection, Leader, Levels, NamedMachines } from "../machine/Extensions.ts"
+import type { StateMachine } from "../machine/Machine.ts"
 import { databaseOf, databaseSetting, wordsFor } from "../machine/MachineNames.ts"
 import * as NamedRequests from "../machine/NamedRequests.ts"
 import * as PromptQueries from "../machine/PromptQueries.ts"
 import * as Reply from "../machine/Reply.ts"
+import type { ApplyToStore, Committed, RequestKind } from "../machine/Requests.ts"
 import { restarting } from "../node/Leadership.ts"
 import { SubscriptionFailed } from "../RaftErrors.ts"
 import type { Limit } from "../status/LimitAdvice.ts"

@@ -8,7 +8,7 @@ import { logTimeMs } from "../../domain/Proposing.ts"
 import { sequenceMax } from "../../domain/Session.ts"
 import * as KnownOptions from "../KnownOptions.ts"
 import type { EarlyWork, Ending } from "../machine/EarlyWork.ts"
-import type { Reservation } from "../machine/Machine.ts"
+import type { Reservation } from "../machine/NodeHooks.ts"
 import { unreadable } from "../machine/Reply.ts"
 import {
   DiskFull,

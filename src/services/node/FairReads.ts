@@ -6,7 +6,7 @@
  */
 import type { RequestId } from "../../domain/Event.ts"
 import { LinkedSet } from "../../support/LinkedMap.ts"
-import type { ReadContext } from "../machine/Machine.ts"
+import type { ReadContext } from "../machine/Requests.ts"
 import type { Team } from "../Teams.ts"
 
 export interface ReadyRead {

@@ -5,7 +5,8 @@
 import * as Effect from "effect/Effect"
 import type { Term } from "../../domain/Entry.ts"
 import { isLeader, type NodeState } from "../../domain/NodeState.ts"
-import type { Leader, StateMachine } from "../machine/Machine.ts"
+import type { Leader } from "../machine/Extensions.ts"
+import type { StateMachine } from "../machine/Machine.ts"
 import { refusing } from "../machine/StartupCheck.ts"
 import type { StorageError } from "../Storage.ts"
 

@@ -7,7 +7,7 @@ import type { Entry, LogIndex, Payload, Sequenced, SessionId } from "../../domai
 import type { NodeId } from "../../domain/NodeId.ts"
 import { isLeader } from "../../domain/NodeState.ts"
 import { answersMax, type Saved, type SavedSession } from "../../domain/Session.ts"
-import type { Inspection } from "../../services/machine/Machine.ts"
+import type { Inspection } from "../../services/machine/Extensions.ts"
 import { isTooNew, unreadable } from "../../services/machine/Reply.ts"
 import { hexadecimal } from "../Values.ts"
 import type { Observed } from "./Observed.ts"

@@ -2,7 +2,7 @@
  * Keeps parts of the store within their quotas. The leader reserves room for each command that it
  * accepts until the command is applied, so that concurrent commands don't get the same room.
  */
-import type { Reservation } from "../../../services/machine/Machine.ts"
+import type { Reservation } from "../../../services/machine/NodeHooks.ts"
 import { formatPart } from "../../../services/machine/Rights.ts"
 import { DiskFull, Overloaded, TooLarge } from "../../../services/RaftErrors.ts"
 import { leasesQuota } from "../../../services/Refusal.ts"
