@@ -11,13 +11,11 @@ const flows = "src/layers/queue/model/FlowRules.ts"
 
 const reserves = "src/layers/kv/machine/Reserves.ts"
 
-const rules = "src/layers/queue/model/JobRules.ts"
-
 export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ1",
     bug: "a group gets turns although its jobs run",
-    file: rules,
+    file: "src/layers/queue/model/GroupRules.ts",
     find: " - store.count(turns)",
     replace: "",
     ...simulated,
@@ -26,7 +24,7 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ2",
     bug: "a paused queue gives out jobs",
-    file: rules,
+    file: "src/layers/queue/model/DispatchRules.ts",
     find: "store.get(keys.paused) === undefined",
     replace: "true",
     ...simulated,
@@ -35,18 +33,18 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "JQ3",
     bug: "a delayed job is due a second early",
-    file: rules,
-    find: "key) <= this.#timeMs",
-    replace: "key) <= this.#timeMs + 1000",
+    file: "src/layers/queue/model/MaintenanceRules.ts",
+    find: "key) <= timeMs",
+    replace: "key) <= timeMs + 1000",
     ...simulated,
     property: /^a delayed job does not begin early/
   },
   {
     id: "JQ4",
     bug: "the job of a dead worker is dropped",
-    file: rules,
-    find: "this.#offerAgain(id, next, createRevision)",
-    replace: "this.store.delete(this.keys.job(id))",
+    file: "src/layers/queue/model/AttemptRules.ts",
+    find: "offerAgain(context, id, next, running.createRevision)",
+    replace: "store.delete(keys.job(id))",
     ...simulated,
     property: /^no job is lost|^a job is completed only when it is done/
   },
@@ -72,7 +70,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JQ7",
     bug: "a parent goes to the end of its queue",
     file: flows,
-    find: "store.level < 4 ? undefined : splitKey(keys.blocked, blocked.key).part",
+    find: "splitKey(keys.blocked, blocked.key).part",
     replace: "undefined",
     ...inBacklogs,
     property: /^a parent begins soon after its children are done/
@@ -81,7 +79,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "JQ8",
     bug: "a parent waits for a later command of the leader",
     file: flows,
-    find: "if (store.level >= 4) this.#afterChild(waiter, job)",
+    find: "if (hasRule(store, \"followAtOnce\")) this.#afterChild(waiter, job)",
     replace: "",
     ...inBacklogs,
     property: /^the end of its last child releases a parent/

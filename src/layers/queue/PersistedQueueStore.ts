@@ -16,11 +16,12 @@ import { shown } from "../expiring-state/ErrorMessages.ts"
 import { briefly } from "../kv/client/ShutdownDeadline.ts"
 import * as KeyValueClient from "../kv/KeyValueClient.ts"
 import * as Adder from "./client/AddJob.ts"
+import type { Ending, HeldJob } from "./client/HeldJobs.ts"
 import * as Spans from "./client/JobSpans.ts"
 import { LeaderClock } from "./client/LeaderClock.ts"
 import { toMs } from "./client/OptionChecks.ts"
 import { makeKeys, QueueClient } from "./client/QueueClient.ts"
-import { type Ending, type HeldJob, QueueWorker } from "./client/QueueWorker.ts"
+import { QueueWorker } from "./client/QueueWorker.ts"
 import { cleanup } from "./client/RetryAndRemove.ts"
 import { delayed, explain, jittered, ownPauseMs, pauseMs } from "./client/RetryBackoff.ts"
 import { backoffDefault } from "./model/Limits.ts"
@@ -96,7 +97,7 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
       yield* Effect.mapError(makeKeys(options.name), toError("no job was taken"))
       const worker = yield* RcMap.get(workers, options.name)
       for (;;) {
-        const job = yield* worker.take(wholeAttempts(options.maxAttempts), restore)
+        const job = yield* worker.jobs.take(wholeAttempts(options.maxAttempts), restore)
         const element = Result.try(() => Adder.parsePayload(textOf(job.payload)))
         if (Result.isSuccess(element)) {
           // `PersistedQueue` runs the work itself, so the spans of the work are not below this one.
@@ -111,12 +112,15 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
               ),
               (outcome) =>
                 // After this wait, the worker goes on trying.
-                briefly(store, Effect.interruptible(Deferred.await(worker.end(job, outcome, options.maxAttempts > 1))))
+                briefly(
+                  store,
+                  Effect.interruptible(Deferred.await(worker.jobs.end(job, outcome, options.maxAttempts > 1)))
+                )
             )
           )
           return { id: job.id, attempts: job.header.attempts, element: element.success }
         }
-        worker.end(job, { _tag: "Failed", ...explain(Cause.die(element.failure)) })
+        worker.jobs.end(job, { _tag: "Failed", ...explain(Cause.die(element.failure)) })
       }
     }))
   return PersistedQueueStore.of({

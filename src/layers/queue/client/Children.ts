@@ -11,10 +11,10 @@ import type { ChildJob } from "../model/JobOptions.ts"
 import { decodeEnd } from "../model/QueueRecords.ts"
 import type { Input } from "./AddJob.ts"
 import * as Flows from "./Flows.ts"
+import type { HeldJob } from "./HeldJobs.ts"
 import { named } from "./JobErrors.ts"
 import { inheritedFromStored } from "./OptionChecks.ts"
 import { type QueueClient, readAll, type RequestError } from "./QueueClient.ts"
-import type { HeldJob } from "./QueueWorker.ts"
 
 /** Checks children, and returns them as commands have them. */
 export const check = Effect.fnUntraced(

@@ -7,8 +7,8 @@ import * as Txn from "../../kv/client/Txn.ts"
 import { logBytesMax, logLineMax } from "../model/Limits.ts"
 import { lastLines } from "../model/LogRules.ts"
 import { decodeLog, encodeLogLine } from "../model/QueueRecords.ts"
+import type { HeldJob } from "./HeldJobs.ts"
 import { countKey, type QueueClient, type RequestError, run } from "./QueueClient.ts"
-import type { HeldJob } from "./QueueWorker.ts"
 
 /** The lines that wait for the command before theirs. */
 interface Batch {

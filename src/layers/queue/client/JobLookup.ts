@@ -10,7 +10,7 @@ import { encodeKey } from "../../kv/client/KeyRange.ts"
 import * as Txn from "../../kv/client/Txn.ts"
 import type * as KeyValueClient from "../../kv/KeyValueClient.ts"
 import type { AttemptError } from "../model/AttemptErrors.ts"
-import { decodeChild, failedBelow, flowKeysOf, rangeIn } from "../model/FlowRecords.ts"
+import { decodeChild, flowKeysOf, rangeIn } from "../model/FlowRecords.ts"
 import { type Job, type JobHeader, type JobState, type Relatives, states } from "../model/Job.ts"
 import type { JobRef, Range } from "../model/JobCommands.ts"
 import { timeMax } from "../model/Limits.ts"
@@ -241,10 +241,11 @@ export const errorsOf = Effect.fnUntraced(function*(store: Store, keys: QueueKey
 
 /** A parent that has failed with a child gets the error of that one, too. */
 const failureOf = Effect.fnUntraced(
-  function*(store: Store, keys: QueueKeys, job: StoredJob): Effect.fn.Return<JobFailed, KeyValueClient.RangeError> {
-    const { attempts, error: own = "", id } = job
+  function*(store: Store, keys: QueueKeys, place: Place): Effect.fn.Return<JobFailed, KeyValueClient.RangeError> {
+    const { entry, id } = place
+    const { error: own = "", header: { attempts = 0 }, reason } = Records.decodeFailure(entry.value)
     const queue = keys.name
-    const below = own.endsWith(failedBelow) ? yield* failureBelow(store, { queue, id }) : undefined
+    const below = reason === "ChildFailed" ? yield* failureBelow(store, { queue, id }) : undefined
     const error = below === undefined ? own : `${own}: ${below.error}`
     return new JobFailed({ queue, id, attempts, error, ...yield* errorsOf(store, keys, id) })
   }
@@ -265,7 +266,7 @@ export const failureBelow = Effect.fnUntraced(function*(store: Store, parent: Jo
   if (first === undefined) return undefined
   const { id, queue } = decodeChild(first.value)
   // The leader follows a retry a moment later.
-  const found = get(store, keysOf(queue), id, -1)
+  const found = find(store, keysOf(queue), id)
   const job = yield* Effect.catchIf(found, isHidden, () => Effect.succeed("hidden" as const))
   if (job === "hidden") {
     return new JobFailed({ queue, id, attempts: 0, error: "this token may not read its attempts or its error" })
@@ -284,9 +285,11 @@ export const failureHolding = Effect.fnUntraced(function*(store: Store, keys: Qu
   const failure = yield* failureBelow(store, { queue: keys.name, id })
   const place = failure && (yield* find(store, keys, id))
   if (place === undefined) return undefined
-  const { error, header } = read(keys, place)
+  const { header } = read(keys, place)
   if (isHeldByChild(place, header)) return yield* failureBelow(store, { queue: keys.name, id }, "latest")
-  return place.entry.key.startsWith(keys.blocked) || error?.endsWith(failedBelow) ? failure : undefined
+  const hasFailedWithChild = place.state === "failed" &&
+    Records.decodeFailure(place.entry.value).reason === "ChildFailed"
+  return place.entry.key.startsWith(keys.blocked) || hasFailedWithChild ? failure : undefined
 })
 
 /** A job can add children later. Only a slow job gets a watch for them, so quick ones cost less. */
@@ -325,9 +328,9 @@ export const result = Effect.fnUntraced(function*(store: Store, keys: QueueKeys,
     const found = yield* findKey(store, { _tag: "JobEnd", key: encodeKey(key) })
     const { kept, type } = found === undefined ? {} : Records.decodeEnd(found.entry.value)
     if (type === "completed") return kept?.result ?? ""
-    const job = yield* get(store, keys, id, -1)
+    const job = yield* find(store, keys, id)
     if (job === undefined) return yield* new JobNotFound({ queue, id })
-    if (job.state === "completed") return job.result ?? ""
+    if (job.state === "completed") return read(keys, job).result ?? ""
     if (job.state === "failed") return yield* Effect.flatMap(failureOf(store, keys, job), Effect.fail)
   }
 })

@@ -22,11 +22,12 @@ import { fits } from "../model/QueueKeys.ts"
 import { type Kind, overrun, stepKey, type StepRecord, timedOut } from "../model/StepRecords.ts"
 import { type Input, parsePayload } from "./AddJob.ts"
 import * as Children from "./Children.ts"
+import type { HeldJob } from "./HeldJobs.ts"
 import { Declined, named, Unrecoverable } from "./JobErrors.ts"
 import { failureBelow } from "./JobLookup.ts"
 import { nameProblem, toMs } from "./OptionChecks.ts"
 import type { QueueClient } from "./QueueClient.ts"
-import type { HeldJob, QueueWorker } from "./QueueWorker.ts"
+import type { QueueWorker } from "./QueueWorker.ts"
 import { type Seal, type StepError, StepJournal, unstorable } from "./StepJournal.ts"
 
 /** The format of results without a schema. Later attempts must get the same value as the first. */

@@ -6,9 +6,9 @@ import * as TestHooks from "../../../services/TestHooks.ts"
 import type { Backoff, JobHeader, StoredOptions } from "../model/Job.ts"
 import { backoffDefault, declines, timeMax } from "../model/Limits.ts"
 import { detailsOf, errorText } from "./ErrorDetails.ts"
+import type { Ending } from "./HeldJobs.ts"
 import { Declined, RetryLater, Unrecoverable } from "./JobErrors.ts"
 import type { QueueClient } from "./QueueClient.ts"
-import type { Ending } from "./QueueWorker.ts"
 
 /** Returns the pause after so many attempts. */
 export const pauseMs = ({ factor, firstMs, longestMs }: Backoff, attempts: number): number =>

@@ -8,9 +8,10 @@ import { valueBytesMax } from "../../kv/model/Limits.ts"
 import { roomMs } from "../model/Limits.ts"
 import { splitKey } from "../model/QueueKeys.ts"
 import { decodeStep, encodeStep, type Kind, stepKey, type StepRecord } from "../model/StepRecords.ts"
+import type { HeldJob } from "./HeldJobs.ts"
 import { JobLost, Unrecoverable } from "./JobErrors.ts"
 import { isFull, type QueueClient, type RequestError } from "./QueueClient.ts"
-import type { HeldJob, QueueWorker } from "./QueueWorker.ts"
+import type { QueueWorker } from "./QueueWorker.ts"
 import * as StepLookup from "./StepLookup.ts"
 
 /**
@@ -67,7 +68,7 @@ export class StepJournal {
   /** After `roomMs`, a job gives its worker and turn to waiting ones, whose end makes room. */
   readonly #lackRoom = Effect.fnUntraced(function*(this: StepJournal, error: RequestError, sinceMs: number) {
     const { clock, keys, store } = this.#queue
-    this.#worker.isShortOfRoom = true
+    this.#worker.steps.isShortOfRoom = true
     yield* this.#worker.warnOfRoom("steps of jobs wait", error)
     if (clock.elapsedMs - sinceMs < roomMs) return
     const group = this.#job.header.options?.group?.name
@@ -82,7 +83,7 @@ export class StepJournal {
     const test = this.#queue.send({ _tag: "Log", worker, id, revision, lines: new Uint8Array() })
     return Effect.map(
       Effect.catchIf(test, isFull, () => this.#postpone),
-      () => void (this.#worker.isShortOfRoom = false)
+      () => void (this.#worker.steps.isShortOfRoom = false)
     )
   }
 
@@ -93,7 +94,7 @@ export class StepJournal {
     const { id } = this.#job
     const read = Effect.andThen(queue.requireLevel4("steps"), StepLookup.read(queue, id, this.#isHeld))
     const stored = (yield* this.patiently(read)) ?? (yield* this.lost)
-    if (this.#worker.isShortOfRoom && stored.records.size === 0) yield* this.patiently(this.#admit())
+    if (this.#worker.steps.isShortOfRoom && stored.records.size === 0) yield* this.patiently(this.#admit())
     this.#stored = stored
     for (const [key, { text }] of stored.records) {
       const { id: name, part: kind } = splitKey(queue.keys.stepsOf(id), key)
@@ -172,7 +173,7 @@ export class StepJournal {
       if (value.length > valueBytesMax) return yield* Effect.fail(tooLarge(valueBytesMax))
       const { id, revision, worker } = this.#job
       const isNew = yield* Effect.catchTag(
-        this.patiently(this.#worker.addStep({ worker, id, revision, name: `${kind}/${name}`, value })),
+        this.patiently(this.#worker.steps.add({ worker, id, revision, name: `${kind}/${name}`, value })),
         "TooLarge",
         ({ limitBytes }) => Effect.fail(tooLarge(limitBytes))
       )

@@ -21,13 +21,14 @@ import { attemptsDefault, concurrencyDefault, concurrencyMax, overlapMs, timeMax
 import { encodeHeader, textOf } from "../model/QueueRecords.ts"
 import type { Input } from "./AddJob.ts"
 import * as Children from "./Children.ts"
+import { type Ending, type HeldJob, released } from "./HeldJobs.ts"
 import { Declined, JobTimedOut, RetryLater, Unrecoverable, withoutStack } from "./JobErrors.ts"
 import * as Logs from "./JobLogs.ts"
 import * as Spans from "./JobSpans.ts"
 import { JobSteps } from "./JobSteps.ts"
 import * as OptionChecks from "./OptionChecks.ts"
 import { isFull, type QueueClient, type RequestError, run } from "./QueueClient.ts"
-import { type Ending, type HeldJob, QueueWorker, released } from "./QueueWorker.ts"
+import { QueueWorker } from "./QueueWorker.ts"
 import { afterFailure } from "./RetryBackoff.ts"
 import { effectOf, type Steps, stepsOf } from "./StepApi.ts"
 
@@ -242,11 +243,11 @@ export const work = <A, B, E, R>(
       yield* Effect.forkScoped(Effect.andThen(requested, Effect.sync(() => worker.refuseJobs())))
       const next = (onLost: () => void) =>
         Effect.uninterruptibleMask((restore) =>
-          Effect.flatMap(worker.take(attempts, restore, onLost), (job) => {
+          Effect.flatMap(worker.jobs.take(attempts, restore, onLost), (job) => {
             const traced = Spans.processing(queue.keys.name, job, attempt(worker, job, performer, ofWorker, restore))
             // The wait for the leader's time can be interrupted, too.
             return Effect.map(Effect.exit(traced), (exit) => {
-              worker.end(job, exit._tag === "Success" ? exit.value : released)
+              worker.jobs.end(job, exit._tag === "Success" ? exit.value : released)
             })
           })
         )

@@ -15,6 +15,7 @@ import type { Keys, Stored } from "./JobMoves.ts"
 import { markMs, marksMax } from "./Limits.ts"
 import { type QueueKeys, rankOf, splitKey } from "./QueueKeys.ts"
 import { decodeHeader, decodeMark, decodeTimed, encodeMark, textOf } from "./QueueRecords.ts"
+import { hasRule } from "./RuleLevels.ts"
 
 type Company = "apart" | "together"
 
@@ -72,7 +73,7 @@ export const unmark = (store: Keys, keys: QueueKeys, running: Stored): void => {
 
 /** Deletes the mark that a key below `expiring` names, if it belongs to this queue. */
 export const expire = (store: Keys, keys: QueueKeys, { value }: Stored): void => {
-  const key = store.level < 4 || value.length > keyBytesMax ? "" : textOf(value)
+  const key = !hasRule(store, "suspects") || value.length > keyBytesMax ? "" : textOf(value)
   const mark = key.startsWith(allSuspects) ? store.get(key) : undefined
   if (mark !== undefined && readMark(store, mark).running.startsWith(keys.root)) store.delete(key)
 }
@@ -90,7 +91,7 @@ export const allowed = (store: Keys, keys: QueueKeys, worker: string, count: num
 /** Returns the next waiting jobs for a worker, without the suspects that it may not begin now. */
 export const nextJobs = (store: Keys, keys: QueueKeys, worker: string, count: number): ReadonlyArray<Stored> => {
   const first = store.first(keys.waiting, count)
-  if (store.level < 4 || first[0]?.key.startsWith(keys.suspects) !== true) return first
+  if (!hasRule(store, "suspects") || first[0]?.key.startsWith(keys.suspects) !== true) return first
   return [...allowed(store, keys, worker, count), ...store.first(keys.waiting, count, keys.behindSuspects)]
     .map((job) => ({ job, rank: rankOf(keys, job.key) }))
     .toSorted((a, b) => Number(a.rank > b.rank) - Number(a.rank < b.rank))

@@ -40,9 +40,6 @@ export interface Child extends JobRef {
   readonly state?: "completed" | "removed" | "failed"
 }
 
-/** Ends the error of a parent that has failed with a child. Clients with the right add the rest. */
-export const failedBelow = "below it has failed"
-
 export const encodeMember = (member: Partial<Member>): string => JSON.stringify(member)
 
 export const decodeMember = (value: Uint8Array): Member => JSON.parse(textOf(value))

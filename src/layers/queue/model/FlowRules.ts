@@ -10,20 +10,17 @@ import {
   decodeMember,
   encodeChild,
   encodeMember,
-  failedBelow,
   flowKeysOf,
   type Member
 } from "./FlowRecords.ts"
 import { type FlowJob, type FlowPart, type FlowStep, type Followed, type JobRef, weightOf } from "./JobCommands.ts"
 import { type Keys, Moves, type Stored } from "./JobMoves.ts"
 import { type JobResult, noResult, type PartResult } from "./JobResults.ts"
-import { childKeepMs, flowChangesMax, flowOpenMs, flowPartMax, flowTokenMax } from "./Limits.ts"
+import { childKeepMs, flowChangeBytes, flowChangesMax, flowOpenMs, flowPartMax, flowTokenMax } from "./Limits.ts"
 import { fits, keysOf, longestKey, placeAfter, type QueueKeys, splitKey } from "./QueueKeys.ts"
-import { decodeHeader, decodeOutcome, textOf, withoutPayload } from "./QueueRecords.ts"
+import { decodeHeader, decodeOutcome, encodeChildError, textOf, withoutPayload } from "./QueueRecords.ts"
+import { hasRule } from "./RuleLevels.ts"
 import * as Steps from "./StepRules.ts"
-
-/** Copying so many bytes counts as one change. */
-const changeBytes = 2048
 
 /** A job of a flow, with the keys that say how far it is. */
 interface Found extends JobRef {
@@ -67,7 +64,7 @@ export class FlowRules {
     this.#store = {
       ...store,
       put: (key, value) => {
-        this.#left -= weightOf(key) + value.length / changeBytes
+        this.#left -= weightOf(key) + value.length / flowChangeBytes
         store.put(key, value)
       },
       delete: (key) => {
@@ -115,7 +112,7 @@ export class FlowRules {
       return { queue, id, member, keys, blocked, ended: undefined, state: blocked ? "present" : "removed" }
     }
     const job = store.get(keys.job(id))
-    if (store.level >= 4 && job !== undefined && job.createRevision !== (member.since ?? job.createRevision)) {
+    if (hasRule(store, "steps") && job !== undefined && job.createRevision !== (member.since ?? job.createRevision)) {
       return { queue, id, member, keys, blocked: undefined, ended: undefined, state: "removed" }
     }
     const ended = store.get(keys.endOf(id))
@@ -187,8 +184,10 @@ export class FlowRules {
     store.put(keys.job(id), payload)
     if (blocked === undefined) this.#release(job, dueMs, header)
     else store.put(blocked, header)
-    const onChildFailure = store.level < 4 ? undefined : options?.onChildFailure
-    const depth = store.level < 4 || parent === undefined ? undefined : (this.#member(parent)?.depth ?? 0) + 1
+    const onChildFailure = hasRule(store, "onChildFailure") ? options?.onChildFailure : undefined
+    const depth = !hasRule(store, "flowDepth") || parent === undefined
+      ? undefined
+      : (this.#member(parent)?.depth ?? 0) + 1
     const member: Member = { root, parent, children, blocked, dueMs, isBrief, onChildFailure, siblings, depth }
     store.put(flowKeysOf(job).member, encodeMember(member))
     if (parent !== undefined) store.put(childKey(flowKeysOf(parent).pending, parent.index), encodeChild(job))
@@ -210,7 +209,7 @@ export class FlowRules {
     const waiter = parent && link && textOf(link.value) === encodeChild(ref) ? this.find(parent) : undefined
     if (job.state !== "present") return this.#hasPending(job) ? undefined : this.#end(job, waiter)
     // A job can complete without the children that it has added.
-    const isOrphan = waiter?.state === "removed" || (waiter?.state === "completed" && store.level >= 4)
+    const isOrphan = waiter?.state === "removed" || (waiter?.state === "completed" && hasRule(store, "steps"))
     if (isOrphan || (open !== undefined && Math.abs(this.#timeMs - open.atMs) > flowOpenMs)) {
       return this.#remove(job, place)
     }
@@ -227,12 +226,13 @@ export class FlowRules {
   #reportFailure(job: Found, parent: Found, index: number): void {
     const store = this.#store
     const key = childKey(flowKeysOf(parent).failed, index)
-    const passesOn = store.level < 4 || (!this.#does(job, "fail") && this.#heldAt(job) !== undefined)
+    const passesOn = !hasRule(store, "onChildFailure") || (!this.#does(job, "fail") && this.#heldAt(job) !== undefined)
     const [below] = passesOn ? store.first(flowKeysOf(job).failed, 1) : []
     const failed = job.ended === undefined ? textOf(below?.value) : encodeChild({ queue: job.queue, id: job.id })
     const known = store.get(key)
     // A job can fail again before the leader has followed its retry.
-    const isRepeated = store.level >= 4 && ((job.ended ?? below)?.revision ?? 0) > (known?.revision ?? 0)
+    const isRepeated = hasRule(store, "repeatedFailures") &&
+      ((job.ended ?? below)?.revision ?? 0) > (known?.revision ?? 0)
     if (failed === textOf(known?.value) && !isRepeated) return
     if (failed === "") return this.#clearFailure(job, parent, index)
     store.put(key, failed)
@@ -263,7 +263,7 @@ export class FlowRules {
   }
 
   #does({ member }: Found, onChildFailure: Member["onChildFailure"]): boolean {
-    return this.#store.level >= 4 && member.onChildFailure === onChildFailure
+    return hasRule(this.#store, "onChildFailure") && member.onChildFailure === onChildFailure
   }
 
   /** The leader may not have followed a retry yet. It then comes back for the other failed jobs. */
@@ -293,12 +293,12 @@ export class FlowRules {
     store.delete(held.key)
     if (blocked !== undefined) store.put(flowKeysOf(job).member, encodeMember({ ...member, blocked: undefined }))
     if (failed !== undefined) {
-      const error = `job ${JSON.stringify(failed.id)} of queue ${JSON.stringify(failed.queue)} ${failedBelow}`
+      const error = encodeChildError(failed)
       return this.#queue(job.queue).moves.fail(id, decodeHeader(held.value), error, this.#timeMs)
     }
     if (blocked === undefined) return this.#release(job, undefined, held.value)
     // Behind the children of later flows, a parent would keep its results for the whole backlog.
-    const place = store.level < 4 ? undefined : splitKey(keys.blocked, blocked.key).part
+    const place = hasRule(store, "parentKeepsPlace") ? splitKey(keys.blocked, blocked.key).part : undefined
     this.#release(job, member.dueMs, blocked.value, place)
   }
 
@@ -307,7 +307,7 @@ export class FlowRules {
     const store = this.#store
     const { blocked, ended, id, keys } = job
     const key = blocked?.key ?? (ended ? keys.failedAt(decodeOutcome(ended.value).at, id) : place)
-    const isAbandoned = store.level >= 4 && store.count(keys.workers) === 0
+    const isAbandoned = hasRule(store, "removeAbandoned") && store.count(keys.workers) === 0
     if (key === undefined || (key.startsWith(keys.running) && !isAbandoned)) return this.#unlink(job)
     const stored = key.startsWith(keys.root) && key.endsWith(`/${id}`) ? store.get(key) : undefined
     if (stored === undefined) return
@@ -338,9 +338,10 @@ export class FlowRules {
       const { done, results } = flowKeysOf(parent)
       store.put(childKey(done, parent.index), encodeChild({ ...job, state: ended ? "completed" : "removed" }))
       if (ended !== undefined) {
-        store.put(childKey(results, parent.index), store.level < 4 ? ended.value : withoutPayload(ended.value))
+        const record = hasRule(store, "resultsWithoutPayload") ? withoutPayload(ended.value) : ended.value
+        store.put(childKey(results, parent.index), record)
       }
-      if (store.level >= 4) this.#afterChild(waiter, job)
+      if (hasRule(store, "followAtOnce")) this.#afterChild(waiter, job)
     }
     if (ended !== undefined && isBrief === true) {
       store.delete(ended.key)

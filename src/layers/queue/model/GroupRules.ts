@@ -1,13 +1,16 @@
 /**
- * Takes back the turns of jobs that have not begun, from feature level 4 on: for a more urgent job
- * of their group, or because a lower limit applies now.
+ * Gives the jobs of groups their turns. With `revocableTurns`, a job that has not begun can lose
+ * its turn: to a more urgent job of its group, or because a lower limit applies now.
  * Turns of earlier levels are empty.
  */
+import * as GroupRates from "./GroupRateRules.ts"
 import { type JobHeader, priorityOf } from "./Job.ts"
-import type { Keys, Moves, Stored } from "./JobMoves.ts"
+import type { Keys, Stored } from "./JobMoves.ts"
 import { holdersMax, turnsMax } from "./Limits.ts"
 import { placeAfter, type QueueKeys, splitKey, timeIn } from "./QueueKeys.ts"
-import { decodeHeader, decodeTurn, givesTurns } from "./QueueRecords.ts"
+import { decodeHeader, decodeTurn, encodeTurn } from "./QueueRecords.ts"
+import { hasCoordinator, type RuleContext } from "./RuleContext.ts"
+import { hasRule } from "./RuleLevels.ts"
 
 /** A job that has the turn of its group, and waits for a worker. */
 export interface Holder {
@@ -18,12 +21,9 @@ export interface Holder {
   readonly place: string
 }
 
-/** Returns true if a worker of an earlier version gives the turns. It relies on being alone. */
-export const hasCoordinator = (store: Keys, keys: QueueKeys): boolean => givesTurns(store.get(keys.coordinator)?.value)
-
 /** Returns the lowest limit for groups that a worker has. It replaces those of the jobs. */
 export const limitOfWorkers = (store: Keys, keys: QueueKeys): number | undefined => {
-  const [first] = store.level < 4 ? [] : store.first(keys.groupLimits, 1)
+  const [first] = hasRule(store, "workerGroupLimits") ? store.first(keys.groupLimits, 1) : []
   return first === undefined || hasCoordinator(store, keys)
     ? undefined
     : Math.max(1, timeIn(keys.groupLimits, first.key))
@@ -34,7 +34,7 @@ const turnOf = (store: Keys, keys: QueueKeys, group: string, id: string) =>
 
 /** Returns the job's own limit if the limit of a worker has given it its turn. */
 export const limitAfterWorkers = (store: Keys, keys: QueueKeys, id: string, header: JobHeader): number | undefined => {
-  const group = store.level < 4 ? undefined : header.options?.group
+  const group = hasRule(store, "workerGroupLimits") ? header.options?.group : undefined
   const isBorrowed = group !== undefined && turnOf(store, keys, group.name, id).isBorrowed
   return isBorrowed && !hasCoordinator(store, keys) ? group.limit : undefined
 }
@@ -48,7 +48,7 @@ export const toHolder = (store: Keys, keys: QueueKeys, { key, value }: Stored): 
 }
 
 /** Returns about `count` holders of a group, the one that would begin last first. */
-export const holders = (store: Keys, keys: QueueKeys, group: string, count: number = turnsMax): Array<Holder> => {
+const holders = (store: Keys, keys: QueueKeys, group: string, count: number = turnsMax): Array<Holder> => {
   const turns = keys.turnsOf(group)
   const found = new Array<Holder>()
   for (let from = turns, read = 0; read < turnsMax && found.length < count; read += holdersMax) {
@@ -71,8 +71,8 @@ const hasLessUrgent = (store: Keys, keys: QueueKeys, { value }: Stored): boolean
 }
 
 /** Pairs the most urgent jobs that wait for a turn with the holders that have a lower priority. */
-export const overtaking = (store: Keys, keys: QueueKeys, group: string): ReadonlyArray<readonly [Stored, Holder]> => {
-  const [next] = store.level < 4 ? [] : store.first(keys.waitingIn(group), 1)
+const overtaking = (store: Keys, keys: QueueKeys, group: string): ReadonlyArray<readonly [Stored, Holder]> => {
+  const [next] = hasRule(store, "revocableTurns") ? store.first(keys.waitingIn(group), 1) : []
   if (next === undefined || !hasLessUrgent(store, keys, next)) return []
   const last = holders(store, keys, group, holdersMax)
   return store.first(keys.waitingIn(group), last.length).flatMap((job, i) => {
@@ -82,7 +82,56 @@ export const overtaking = (store: Keys, keys: QueueKeys, group: string): Readonl
 }
 
 /** Lets a holder wait for its turn again. */
-export const withdraw = (moves: Moves, { id, place, header }: Holder): void => {
-  moves.endTurn(id, header)
-  moves.wait(id, header, place)
+export const withdraw = (context: RuleContext, { header, id, key, place }: Holder): void => {
+  context.take(key)
+  context.moves.endTurn(id, header)
+  context.moves.wait(id, header, place)
+}
+
+/** Takes back the turns that a group has beyond `limit`. Returns true if this job may begin. */
+export const keepsTurn = (context: RuleContext, job: Stored, group: string, limit: number): boolean => {
+  const { keys, store } = context
+  const excess = (): number => store.count(keys.turnsOf(group)) - limit
+  if (excess() > 0 && context.budget > 0 && store.get(job.key) !== undefined) {
+    const last = holders(store, keys, group)
+    const chosen = last.length > 0 ? last : [toHolder(store, keys, job)]
+    for (const holder of chosen.slice(0, Math.min(Math.ceil(excess()), context.budget))) withdraw(context, holder)
+  }
+  return excess() <= 0
+}
+
+const giveTurn = (context: RuleContext, group: string, { key, value }: Stored, isBorrowed: boolean): void => {
+  const { keys, moves, store } = context
+  const { id, part: place } = splitKey(keys.waitingIn(group), key)
+  const turn = hasRule(store, "revocableTurns") ? encodeTurn(place, isBorrowed) : ""
+  const header = decodeHeader(value)
+  context.take(key, value)
+  // The end of a job with a damaged header would not end its turn.
+  if (header.options?.group?.name === group) store.put(`${keys.turnsOf(group)}${id}`, turn)
+  moves.offer(id, header)
+}
+
+/** Gives out the free turns of the groups that the command has changed. */
+export const giveTurns = (context: RuleContext): void => {
+  const { keys, moves, store } = context
+  if (moves.groups.size === 0 || hasCoordinator(store, keys)) return
+  const ofWorkers = limitOfWorkers(store, keys)
+  const rate = GroupRates.inForce(store, keys)
+  for (const group of moves.groups) {
+    const waiting = keys.waitingIn(group)
+    const turns = keys.turnsOf(group)
+    const [next] = store.first(waiting, 1)
+    if (next === undefined) continue
+    const free = (ofWorkers ?? decodeHeader(next.value).options?.group?.limit ?? 1) - store.count(turns)
+    const count = Math.min(free, GroupRates.left(store, keys, group, rate), context.budget)
+    for (const job of store.first(waiting, count)) {
+      if (context.budget <= 0) return
+      giveTurn(context, group, job, ofWorkers !== undefined)
+    }
+    for (const [job, holder] of overtaking(store, keys, group)) {
+      if (context.budget <= 0) return
+      withdraw(context, holder)
+      giveTurn(context, group, job, ofWorkers !== undefined)
+    }
+  }
 }

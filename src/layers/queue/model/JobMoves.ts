@@ -7,6 +7,7 @@ import type { DispatchedJob } from "./JobCommands.ts"
 import { delayedErrorMax, errorMax } from "./Limits.ts"
 import { asSuspect, fits, longestKey, placeAfter, type QueueKeys } from "./QueueKeys.ts"
 import { encodeFailure, encodeHeader, encodeOutcome } from "./QueueRecords.ts"
+import { hasRule } from "./RuleLevels.ts"
 
 export interface Writer {
   /** The feature level whose rules apply. The transactions of clients have none. */
@@ -71,7 +72,7 @@ export class Moves {
   }
 
   #offerAt(id: string, header: JobHeader, place: string): void {
-    const isSuspect = header.options?.crashes !== undefined && (this.#writer.level ?? 0) >= 4
+    const isSuspect = header.options?.crashes !== undefined && hasRule(this.#writer, "suspects")
     this.#writer.put(this.#keys.waitingAt(isSuspect ? asSuspect(place) : place, id), encodeHeader(header))
     this.waiting++
   }

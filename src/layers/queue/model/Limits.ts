@@ -33,6 +33,14 @@ export const quickMs = 20
 export const unstartedMs = 50
 /** A worker goes on with other jobs while up to so many results wait for room in the store. */
 export const parkedMax = 64
+/** A worker repeats a failed report after this time. */
+export const reportRetryMs = 500
+/** The first pause of a result that waits for room. It doubles up to `reportRetryMs`. */
+export const parkedMsMin = 10
+/** A worker repeats a warning at most so often. */
+export const warningMs = 60_000
+/** A worker that closes tries for this time to store the results of completed jobs. */
+export const closingMs = 5000
 /** The most steps of one job. A worker reads all of them into its memory. */
 export const stepsMax = 1000
 /** The longest name of a step or a schedule, in characters. */
@@ -89,6 +97,8 @@ export const flowLevelsMax = 32
 export const flowTokenMax = 64
 /** A command follows no further job after so many changes. The leader proposes the rest again. */
 export const flowChangesMax = 192
+/** Copying so many bytes counts as one of those changes. */
+export const flowChangeBytes = 2048
 /** The leader removes a flow that has waited so long for its next part. */
 export const flowOpenMs = 15_000
 /** A child has a record for at least this time, which ends when its parent has the result. */

@@ -3,7 +3,7 @@ import * as Result from "effect/Result"
 import { Buffer } from "node:buffer"
 import { isLocal } from "../../../services/machine/Reply.ts"
 import { areValid, type JobHeader, type StoredOptions } from "./Job.ts"
-import type { Work } from "./JobCommands.ts"
+import type { JobRef, Work } from "./JobCommands.ts"
 import { headerBytesMax } from "./Limits.ts"
 import type { JobWorker } from "./WorkerName.ts"
 
@@ -86,10 +86,24 @@ const fromJson = ({ attempts, elementBytes, isCustomId, maxAttempts, terms }: He
 
 export const encodeFailure = (header: JobHeader, error: string): string => JSON.stringify({ ...toJson(header), error })
 
+/** This text is part of the stored format: nothing else marks a failure with a child. */
+const childErrorSuffix = "below it has failed"
+
+/** Returns the error of a parent that fails with a child. Clients with the right add the rest. */
+export const encodeChildError = ({ id, queue }: JobRef): string =>
+  `job ${JSON.stringify(id)} of queue ${JSON.stringify(queue)} ${childErrorSuffix}`
+
+interface Failure {
+  readonly header: JobHeader
+  readonly error: string
+  readonly reason: "AttemptFailed" | "ChildFailed"
+}
+
 /** Reads a dead letter. Its payload is still in the job's own key. */
-export const decodeFailure = (value: Uint8Array): { readonly header: JobHeader; readonly error: string } => {
+export const decodeFailure = (value: Uint8Array): Failure => {
   const json = JSON.parse(textOf(value))
-  return { header: fromJson(json), error: json.error }
+  const isFromChild = typeof json.error === "string" && json.error.endsWith(childErrorSuffix)
+  return { header: fromJson(json), error: json.error, reason: isFromChild ? "ChildFailed" : "AttemptFailed" }
 }
 
 /** The content of the record of a completed job. Earlier versions ignore it. */

@@ -11,6 +11,7 @@ import { stepKeysMax } from "./Limits.ts"
 import * as Logs from "./LogRules.ts"
 import { fits, type QueueKeys } from "./QueueKeys.ts"
 import { decodeHeader } from "./QueueRecords.ts"
+import { hasRule } from "./RuleLevels.ts"
 import { encodeStep, type Kind, overrun, stepKey, unreadKey } from "./StepRecords.ts"
 
 /** Returns false if the job has this step already, or if the attempt counts no more. */
@@ -46,7 +47,7 @@ export const suspend = (
 
 /** Returns the header with which a job runs. */
 export const resumed = (store: Keys, header: JobHeader): JobHeader =>
-  store.level < 4 || header.options?.suspended === undefined
+  !hasRule(store, "steps") || header.options?.suspended === undefined
     ? header
     : { ...header, options: { ...header.options, suspended: undefined } }
 
@@ -57,7 +58,7 @@ export const suspendedPlace = (
   id: string,
   only?: StoredOptions["suspended"]
 ): Stored | undefined => {
-  const place = store.level < 4 ? undefined : store.placeOf?.(keys, id)
+  const place = hasRule(store, "steps") ? store.placeOf?.(keys, id) : undefined
   const reason = place?.key.startsWith(keys.delayed) === true ? decodeHeader(place.value).options?.suspended : undefined
   return reason !== undefined && reason === (only ?? reason) ? place : undefined
 }

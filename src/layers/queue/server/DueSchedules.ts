@@ -5,6 +5,7 @@ import { type Firing, type JobCommand, toCommands, weightOf } from "../model/Job
 import type { Keys, Stored } from "../model/JobMoves.ts"
 import { clockJumpMs, jobsMax, timeMax } from "../model/Limits.ts"
 import { type QueueKeys, splitKey, timeIn } from "../model/QueueKeys.ts"
+import { hasRule } from "../model/RuleLevels.ts"
 import { decodeSchedule } from "../model/ScheduleRules.ts"
 
 const scheduleOf = (store: Keys, keys: QueueKeys, key: string): Stored | undefined =>
@@ -31,7 +32,7 @@ const moving = (store: Keys, keys: QueueKeys, timeMs: number, due: ReadonlyArray
 
 export const dueSchedules = (store: Keys, keys: QueueKeys, timeMs: number): JobCommand | undefined => {
   const isDue = ({ key }: Stored): boolean => timeIn(keys.due, key) <= timeMs
-  if (store.level < 4 || !store.first(keys.due, 1).some(isDue)) return undefined
+  if (!hasRule(store, "schedules") || !store.first(keys.due, 1).some(isDue)) return undefined
   return moving(store, keys, timeMs, store.first(keys.due, jobsMax).filter(isDue).map(({ key }) => key))
 }
 
@@ -43,5 +44,5 @@ export const correction = (store: Keys, keys: QueueKeys, timeMs: number, key: st
   const after = (ms: number): number => nextAfter(stored, ms) ?? timeMax
   // If only one time lies between, the schedule has added its job already.
   const isFar = after(after(timeMs + clockJumpMs)) < timeIn(keys.due, key)
-  return store.level >= 4 && isFar ? moving(store, keys, timeMs, [key]) : undefined
+  return hasRule(store, "schedules") && isFar ? moving(store, keys, timeMs, [key]) : undefined
 }

@@ -21,6 +21,7 @@ import { Rules } from "../model/JobRules.ts"
 import { jobsMax } from "../model/Limits.ts"
 import { fits, keysOf, longestKey, type QueueKeys, splitKey, workerPattern } from "../model/QueueKeys.ts"
 import { isAsleep } from "../model/QueueRecords.ts"
+import { hasRule } from "../model/RuleLevels.ts"
 import * as Steps from "../model/StepRules.ts"
 
 type Queues = FlowRules["queues"]
@@ -145,7 +146,7 @@ const runRules = (state: State, given: Keys, keys: QueueKeys, command: JobComman
     if (flows === undefined) (flows = newFlows()).queues.set(queue, { keys, moves: rules.moves })
     follow(flows, { queue, id })
   }
-  const store = state.level < 4 ? given : { ...given, follow: followEnd }
+  const store = hasRule(state, "followAtOnce") ? { ...given, follow: followEnd } : given
   const rules = new Rules(store, command)
   const changed = change(store, keys, rules.moves, command)
   const flags = encodeResult(action, rules.execute(action))

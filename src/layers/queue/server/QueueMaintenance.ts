@@ -24,6 +24,7 @@ import { clockStepMs, flowPartMax, jobsMax } from "../model/Limits.ts"
 import { keysOf, type QueueKeys, rootOf, splitKey, timeIn } from "../model/QueueKeys.ts"
 import { textOf, workerOfReceiver } from "../model/QueueRecords.ts"
 import * as RateLimits from "../model/RateLimitRules.ts"
+import { hasRule } from "../model/RuleLevels.ts"
 import { correction, dueSchedules } from "./DueSchedules.ts"
 import { firstKeys, keysIn } from "./JobExecution.ts"
 import type { WorkerConnections } from "./WorkerConnections.ts"
@@ -131,7 +132,7 @@ const watchClock = Effect.fnUntraced(function*({ queues }: Maintainer) {
 const savingResults = (store: LocalStore, { expiring, name }: QueueKeys, timeMs: number): JobCommand | undefined => {
   const isNeeded = (job: JobRef): boolean =>
     Result.getOrElse(Result.try(() => wouldChange(store, (all) => new FlowRules(all, timeMs).follow(job))), () => false)
-  const jobs = (store.level() < 4 ? firstKeys(store.state, expiring, jobsMax) : [])
+  const jobs = (hasRule({ level: store.level() }, "followAtOnce") ? [] : firstKeys(store.state, expiring, jobsMax))
     .filter(({ key }) => timeIn(expiring, key) <= timeMs)
     .map(({ key }) => ({ queue: name, id: splitKey(expiring, key).id }))
     .filter(isNeeded).slice(0, flowPartMax)
@@ -184,7 +185,7 @@ const serve = Effect.fnUntraced(function*(maintainer: Maintainer, chores: Chores
     if (firing !== undefined) yield* propose(maintainer.leader, firing)
     const store = keysIn(maintainer.store.state)
     const firstMs = (prefix: string) => store.first(prefix, 1).map(({ key }) => timeIn(prefix, key))
-    const timed = store.level < 4 ? [keys.delayed, keys.expiring] : [keys.delayed, keys.expiring, keys.due]
+    const timed = hasRule(store, "schedules") ? [keys.delayed, keys.expiring, keys.due] : [keys.delayed, keys.expiring]
     const dueMs = Math.min(...timed.flatMap(firstMs), ...RateLimits.endsMs(store, keys))
     const mayLoseTurns = store.count(keys.workers) > store.count(keys.hosts) && store.count(keys.turns) > 0
     if (dueMs === Infinity && !mayLoseTurns && !isDue.isOpen()) return void maintainer.queues.delete(keys.root)

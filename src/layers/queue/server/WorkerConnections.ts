@@ -1,6 +1,6 @@
 /**
  * Sends jobs to the workers that are connected to this server, and wakes idle ones for jobs that
- * wait. A worker that has missed a message reads its running keys. `JobRules.ts` picks the jobs.
+ * wait. A worker that has missed a message reads its running keys. `DispatchRules.ts` picks jobs.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -16,6 +16,7 @@ import { deliveries } from "../model/JobCodecs.ts"
 import { type Delivery, type DispatchedJob, toCommands } from "../model/JobCommands.ts"
 import { keysOf, type QueueKeys, rootOf, splitKey } from "../model/QueueKeys.ts"
 import * as RateLimits from "../model/RateLimitRules.ts"
+import { hasRule } from "../model/RuleLevels.ts"
 import { keysIn } from "./JobExecution.ts"
 
 /** The next worker is woken if one has not asked for jobs after this time. */
@@ -96,7 +97,7 @@ export class WorkerConnections {
     const waiting = store.get(keys.paused) === undefined ? store.count(keys.waiting) : 0
     if (waiting === 0) return
     const jobs = Math.min(waiting, RateLimits.allowance(store, keys))
-    const suspects = store.level < 4 ? 0 : store.count(keys.suspects)
+    const suspects = hasRule(store, "suspects") ? store.count(keys.suspects) : 0
     if (suspects > 0) this.#withSuspects.add(ByteKeys.ofText(keys.root))
     let asked = 0
     for (const { room } of woken.values()) asked += room

@@ -44,7 +44,14 @@ describe("the record of a completed job", () => {
     const value = Records.encodeKept(7, encode("1"), encode("2"), header)
     assert.strictEqual(Records.textOf(value), `completed 7 [1,2,{${fields}}]`)
     assert.strictEqual(Records.encodeFailure(header, "no"), `{${fields},"error":"no"}`)
-    assert.deepStrictEqual(Records.decodeFailure(encode(`{${fields},"error":"no"}`)), { header, error: "no" })
+    assert.deepStrictEqual(Records.decodeFailure(encode(`{${fields},"error":"no"}`)), {
+      header,
+      error: "no",
+      reason: "AttemptFailed"
+    })
+    const error = Records.encodeChildError({ queue: "q", id: "a" })
+    assert.strictEqual(error, `job "a" of queue "q" below it has failed`)
+    assert.strictEqual(Records.decodeFailure(encode(Records.encodeFailure(header, error))).reason, "ChildFailed")
   })
 
   it("has its result and its payload as they were written, also without the payload", () => {

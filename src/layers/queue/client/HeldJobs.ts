@@ -1,0 +1,211 @@
+/**
+ * The jobs that one worker holds. A job is prefetched until a fiber takes it, then running, and
+ * then ended until the servers have stored its end.
+ */
+import type * as Cause from "effect/Cause"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import type { DispatchedJob, Outcome } from "../model/JobCommands.ts"
+import { quickMs, unstartedMs } from "../model/Limits.ts"
+import { decodeTimed, type TimedHeader } from "../model/QueueRecords.ts"
+import type { QueueClient } from "./QueueClient.ts"
+import { nameOf } from "./WorkerLease.ts"
+
+/** A job that a worker has got. Its revision is the fencing token of the attempt. */
+export interface HeldJob extends Omit<DispatchedJob, "header">, TimedHeader {
+  readonly worker: string
+  /** When the job has arrived, and then when it has begun. */
+  sinceMs: number
+  isCompleted?: boolean
+  /** True once the worker knows that the attempt counts no more. It then calls `onLost`. */
+  isLost?: boolean
+  onLost?: (() => void) | undefined
+}
+
+/** The end of an attempt. A failed one has its cause, and a `JobError` as JSON if it counts. */
+export type Ending = Outcome & { readonly cause?: Cause.Cause<unknown>; readonly details?: Uint8Array }
+
+/** A fiber that waits for a job. */
+interface Taker {
+  readonly attempts: number
+  readonly resume: (job: Effect.Effect<HeldJob>) => void
+  readonly onLost: (() => void) | undefined
+  job?: HeldJob
+}
+
+export interface Ended {
+  readonly job: HeldJob
+  readonly outcome: Ending
+  readonly isStored: Deferred.Deferred<void>
+  readonly takesNext: boolean
+  /** True if the servers have refused a command with this end. */
+  readonly isAlone?: boolean
+}
+
+/** The end of an attempt that does not count. */
+export const released: Outcome = { _tag: "Released", isCounted: false }
+
+interface Owner {
+  readonly isStopping: () => boolean
+  /** Runs an effect in the background, until the worker closes. */
+  readonly later: (effect: Effect.Effect<void>) => void
+  readonly addEnd: (ended: Ended) => void
+  /** Sends the ends so far and the capacity to the servers. */
+  readonly report: () => void
+  /** Compares the held jobs with those that the servers know. */
+  readonly readJobs: () => void
+}
+
+export class HeldJobs {
+  readonly #clock: QueueClient["clock"]
+  readonly #owner: Owner
+  /** The jobs whose end is not stored, by revision and id. */
+  readonly held = new Map<string, HeldJob>()
+  #prefetched: Array<HeldJob> = []
+  readonly #running = new Set<HeldJob>()
+  readonly #takers = new Set<Taker>()
+  #quickEnds = 0
+  /** A program that has called `take` only once may never call it again. */
+  #takes = 0
+
+  constructor(clock: QueueClient["clock"], owner: Owner) {
+    this.#clock = clock
+    this.#owner = owner
+  }
+
+  /** The number of fibers that run a job or wait for one. */
+  get fibers(): number {
+    return this.#takers.size + this.#running.size
+  }
+
+  /** True if fibers wait for jobs, and none runs one. */
+  get isIdle(): boolean {
+    return this.#takers.size > 0 && this.#running.size === 0
+  }
+
+  get hasPrefetched(): boolean {
+    return this.#prefetched.length > 0
+  }
+
+  /** The attempts that the next waiting fiber allows. */
+  get nextAttempts(): number | undefined {
+    const [taker] = this.#takers
+    return taker?.attempts
+  }
+
+  /** Returns the number of jobs that have ended quickly since the last call. */
+  takeQuickEnds(): number {
+    const count = this.#quickEnds
+    this.#quickEnds = 0
+    return count
+  }
+
+  /** Waits for a job. Call it without interruption, and `end` afterwards. */
+  take(
+    attempts: number,
+    restore: (wait: Effect.Effect<HeldJob>) => Effect.Effect<HeldJob>,
+    onLost?: () => void
+  ): Effect.Effect<HeldJob> {
+    return Effect.suspend(() => {
+      if (this.#owner.isStopping()) return Effect.interrupt
+      this.#takes++
+      this.#returnUnstarted()
+      const job = this.#prefetched.shift()
+      if (job !== undefined) return Effect.succeed(this.#begin(job, onLost))
+      const got = Deferred.makeUnsafe<HeldJob>()
+      const taker: Taker = { attempts, onLost, resume: (given) => void Deferred.doneUnsafe(got, given) }
+      this.#takers.add(taker)
+      this.#owner.report()
+      return Effect.onError(restore(Deferred.await(got)), () =>
+        Effect.sync(() => {
+          this.#takers.delete(taker)
+          if (taker.job !== undefined) this.end(taker.job, { _tag: "Returned" })
+          this.#owner.report()
+        }))
+    })
+  }
+
+  /**
+   * Stores how an attempt has ended, and repeats that until the servers have confirmed it.
+   * `takesNext` says that the caller waits for that, and then probably takes another job.
+   */
+  end(job: HeldJob, outcome: Ending, takesNext: boolean = false): Deferred.Deferred<void> {
+    const isStored = Deferred.makeUnsafe<void>()
+    // A late step must not interrupt the next job of the same fiber.
+    job.onLost = undefined
+    job.isCompleted = outcome._tag === "Completed"
+    const isQuick = this.#running.delete(job) && this.#clock.elapsedMs - job.sinceMs < quickMs
+    if (isQuick && !takesNext) this.#quickEnds++
+    this.#owner.addEnd({ job, outcome, isStored, takesNext: takesNext && this.#takes > 1 })
+    // More ends follow in a moment, or the unstarted jobs are returned.
+    if (this.#prefetched.length === 0 || takesNext) this.#owner.report()
+    return isStored
+  }
+
+  /** Forgets a job whose end the servers have stored. */
+  confirm({ isStored, job }: Ended): void {
+    this.held.delete(nameOf(job))
+    Deferred.doneUnsafe(isStored, Effect.void)
+  }
+
+  /** Interrupts the waiting fibers of a worker that stops, and returns its prefetched jobs. */
+  dismiss(): void {
+    for (const { resume } of this.#takers) resume(Effect.interrupt)
+    this.#takers.clear()
+    this.#returnUnstarted()
+    this.#owner.report()
+  }
+
+  receive(worker: string, jobs: ReadonlyArray<DispatchedJob>): void {
+    const sinceMs = this.#clock.elapsedMs
+    for (const { payload, id, revision, header } of jobs) {
+      const job = { id, revision, payload, worker, sinceMs, ...decodeTimed(header) }
+      if (this.held.has(nameOf(job))) continue
+      this.held.set(nameOf(job), job)
+      this.#prefetched.push(job)
+    }
+    // The last of these jobs can be a slow one, for which the ends of the others must not wait.
+    const settle = Effect.sync(() => {
+      this.#returnUnstarted()
+      this.#owner.report()
+    })
+    if (this.#prefetched.length > this.#takers.size) this.#owner.later(Effect.delay(settle, unstartedMs + 1))
+    for (const taker of this.#takers) {
+      const job = this.#prefetched.shift()
+      if (job === undefined) break
+      this.#takers.delete(taker)
+      taker.job = this.#begin(job, taker.onLost)
+      taker.resume(Effect.succeed(job))
+    }
+  }
+
+  keepOnly(names: ReadonlySet<string>, revision: number): void {
+    const isLost = (job: HeldJob): boolean => job.revision <= revision && !names.has(nameOf(job))
+    for (const job of this.#prefetched.filter(isLost)) this.end(job, { _tag: "Returned" })
+    this.#prefetched = this.#prefetched.filter((job) => !isLost(job))
+    this.#owner.report()
+    for (const job of [...this.#running].filter(isLost)) {
+      this.#running.delete(job)
+      job.isLost = true
+      job.onLost?.()
+    }
+  }
+
+  #begin(job: HeldJob, onLost: (() => void) | undefined): HeldJob {
+    job.onLost = onLost
+    job.sinceMs = this.#clock.elapsedMs
+    this.#running.add(job)
+    return job
+  }
+
+  #returnUnstarted(): void {
+    const [first] = this.#prefetched
+    if (first === undefined || (!this.#owner.isStopping() && this.#clock.elapsedMs - first.sinceMs < unstartedMs)) {
+      return
+    }
+    for (const job of this.#prefetched.splice(0)) this.end(job, { _tag: "Returned" })
+    this.#quickEnds = 0
+    // If a running job was deleted, the servers see room for one more, and would fill it for ever.
+    if (!this.#owner.isStopping()) this.#owner.readJobs()
+  }
+}

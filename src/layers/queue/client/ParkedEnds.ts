@@ -1,0 +1,89 @@
+/** Handles the ends of attempts for which the store has no room: they shrink, or wait for it. */
+import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import { textSize } from "../model/JobCommands.ts"
+import { parkedMsMin, reportRetryMs, shortTextMax, warningMs } from "../model/Limits.ts"
+import { type Ended, type Ending, released } from "./HeldJobs.ts"
+import type { QueueClient, RequestError } from "./QueueClient.ts"
+
+/** Returns a smaller outcome in place of a refused one, or nothing if it must wait for room. */
+export const shrink = (outcome: Ending, error: RequestError, isClosing: boolean): Ending | undefined => {
+  if ("error" in outcome && textSize(outcome) > shortTextMax) {
+    const { read } = new TextEncoder().encodeInto(outcome.error, new Uint8Array(shortTextMax))
+    return { ...outcome, error: outcome.error.slice(0, read) }
+  }
+  if (error._tag === "TooLarge" && outcome._tag === "Completed") {
+    const reason = "the work is done, but its result is too large; store it elsewhere, and return where. "
+      + `--value-bytes-max or a quota allows about ${error.limitBytes} bytes`
+    return { _tag: "Failed", error: reason }
+  }
+  // The result would be lost with the program, and the attempt would count as a crash.
+  if (isClosing && textSize(outcome) > 0) return released
+  return undefined
+}
+
+export type WarnOfRoom = (consequence: string, error: RequestError) => Effect.Effect<void>
+
+/** Returns a function that logs each consequence of a full store or quota at most once a minute. */
+export const roomWarnings = (queue: QueueClient): WarnOfRoom => {
+  const warnedMs = new Map<string, number>()
+  return (consequence, error) => {
+    const { clock: { elapsedMs }, keys: { name } } = queue
+    if (elapsedMs < (warnedMs.get(consequence) ?? -Infinity) + warningMs) return Effect.void
+    warnedMs.set(consequence, elapsedMs)
+    const cause = "quota" in error
+      ? `the quota of ${error.quota} is full; remove jobs, also completed ones, or raise --quota`
+      : "the store is full; remove jobs or keys, or raise --store-bytes-max"
+    return Effect.logWarning(`in queue ${JSON.stringify(name)}, ${consequence}, because ${cause}`)
+  }
+}
+
+export class ParkedEnds {
+  readonly #resend: (ends: ReadonlyArray<Ended>) => void
+  readonly #ends: Array<Ended> = []
+  readonly #hasEnds = Latch.makeUnsafe()
+  #pauseMs = parkedMsMin
+
+  constructor(resend: (ends: ReadonlyArray<Ended>) => void) {
+    this.#resend = resend
+  }
+
+  get size(): number {
+    return this.#ends.length
+  }
+
+  park(ended: Ended): void {
+    this.#ends.push(ended)
+    this.#hasEnds.openUnsafe()
+  }
+
+  /** Waits for parked ends, and retries two of them after a growing pause. */
+  readonly retryLater = Effect.fnUntraced({ self: this }, function*(this: ParkedEnds) {
+    yield* this.#hasEnds.await
+    yield* Effect.sleep(this.#pauseMs)
+    this.#pauseMs = Math.min(reportRetryMs, 2 * this.#pauseMs)
+    this.#unpark(1)
+  })
+
+  /** Retries the oldest end at once, because another one has found room. */
+  retryOldest(): void {
+    this.#pauseMs = parkedMsMin
+    this.#unpark(0)
+  }
+
+  retryAll(): void {
+    this.#unpark(Infinity)
+  }
+
+  /**
+   * Sends ends again that have found no room: the oldest one, whose flow has the most room, and so
+   * many of the others. They take turns, because each is large.
+   */
+  #unpark(others: number): void {
+    const revisions = this.#ends.map(({ job }) => job.revision)
+    const oldest = this.#ends.splice(revisions.indexOf(Math.min(...revisions)), 1)
+    const next = this.#ends.splice(0, others)
+    if (this.#ends.length === 0) this.#hasEnds.closeUnsafe()
+    this.#resend([...oldest, ...next])
+  }
+}
