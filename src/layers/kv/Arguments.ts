@@ -53,14 +53,14 @@ const text = (name: string, value: unknown): string | undefined =>
 export const key = (value: unknown): string | undefined =>
   typeof value === "string" ? Limits.keyProblem(value) : text("key", value)
 
-export const value = (given: unknown): string | undefined => {
+export const value = (given: unknown, name: string = "value"): string | undefined => {
   if (given instanceof Uint8Array) return Limits.valueProblem(given)
   if (typeof given !== "string") {
-    return `value must be a string or a Uint8Array, but is ${shown(given)}; for other values use JSON.stringify`
+    return `${name} must be a string or a Uint8Array, but is ${shown(given)}; for other values use JSON.stringify`
   }
   return given.isWellFormed()
     ? undefined
-    : "value has half of a surrogate pair, which is not valid Unicode: use toWellFormed(), or cut text between whole characters"
+    : `${name} has half of a surrogate pair, which is not valid Unicode: use toWellFormed(), or cut text between whole characters`
 }
 
 export const wholeNumber = (name: string, given: unknown): string | undefined =>

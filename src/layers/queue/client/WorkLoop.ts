@@ -100,7 +100,7 @@ const workProblem = (options: WorkOptions): string | undefined => {
     ?? OptionChecks.wholeProblem("concurrency", concurrency, 1, concurrencyMax)
     ?? OptionChecks.limitProblem(limit) ?? finishWithinProblem(finishWithin) ??
     (ttl === undefined ? undefined : ttlProblem(ttl))
-    ?? (label === undefined ? undefined : Arguments.value(label)?.replace(/^value/, "label"))
+    ?? (label === undefined ? undefined : Arguments.value(label, "label"))
 }
 
 /** The formats in which a queue stores payloads and results. */
