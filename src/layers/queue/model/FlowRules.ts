@@ -184,7 +184,7 @@ export class FlowRules {
     store.put(keys.job(id), payload)
     if (blocked === undefined) this.#release(job, dueMs, header)
     else store.put(blocked, header)
-    const onChildFailure = hasRule(store, "onChildFailure") ? options?.onChildFailure : undefined
+    const onChildFailure = hasRule(store, "failurePolicy") ? options?.onChildFailure : undefined
     const depth = !hasRule(store, "flowDepth") || parent === undefined
       ? undefined
       : (this.#member(parent)?.depth ?? 0) + 1
@@ -226,7 +226,7 @@ export class FlowRules {
   #reportFailure(job: Found, parent: Found, index: number): void {
     const store = this.#store
     const key = childKey(flowKeysOf(parent).failed, index)
-    const passesOn = !hasRule(store, "onChildFailure") || (!this.#does(job, "fail") && this.#heldAt(job) !== undefined)
+    const passesOn = !hasRule(store, "failurePolicy") || (!this.#does(job, "fail") && this.#heldAt(job) !== undefined)
     const [below] = passesOn ? store.first(flowKeysOf(job).failed, 1) : []
     const failed = job.ended === undefined ? textOf(below?.value) : encodeChild({ queue: job.queue, id: job.id })
     const known = store.get(key)
@@ -263,7 +263,7 @@ export class FlowRules {
   }
 
   #does({ member }: Found, onChildFailure: Member["onChildFailure"]): boolean {
-    return hasRule(this.#store, "onChildFailure") && member.onChildFailure === onChildFailure
+    return hasRule(this.#store, "failurePolicy") && member.onChildFailure === onChildFailure
   }
 
   /** The leader may not have followed a retry yet. It then comes back for the other failed jobs. */

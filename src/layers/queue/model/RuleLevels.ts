@@ -23,7 +23,7 @@ const levels = {
   /** The command that ends a child also updates its flow, so the child needs no longer record. */
   followAtOnce: 4,
   /** A parent can fail with a child, or continue without it. */
-  onChildFailure: 4,
+  failurePolicy: 4,
   /** A parent learns of every failure of a child, not only of the first. */
   repeatedFailures: 4,
   flowDepth: 4,
