@@ -8,13 +8,9 @@
 import { globSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { build, type BuildOptions, type Plugin } from "rolldown"
-import { checks, lazyModules, licenses, withoutNativeMasks } from "./bundlePlugins.ts"
-import { shorten } from "./shorten.ts"
+import { checks, lazyModules, licenses, sourceMaps, withMap, withoutNativeMasks } from "./bundlePlugins.ts"
 
 const dist = join(import.meta.dirname, "../dist")
-
-/** `shorten` changes the names afterwards. */
-const minify = { mangle: false, compress: true, codegen: { removeWhitespace: true } }
 
 /**
  * Replaces `ProgramSource.js` by the text of the program that runs SQLite, before anything bundles
@@ -27,18 +23,18 @@ const embedSqlProgram = async (): Promise<void> => {
     logLevel: "warn",
     checks,
     write: false,
-    output: { format: "cjs", strict: true, codeSplitting: false, comments: false, minify }
+    output: { format: "cjs", strict: true, codeSplitting: false, comments: false }
   })
   const foreign = program.moduleIds.find((id) => !id.startsWith(dist) && !id.startsWith("\0"))
   if (foreign !== undefined) throw new Error(`the processes of SQLite must load no packages, but import ${foreign}`)
   const path = join(dist, "layers/sql/server/ProgramSource.js")
-  writeFileSync(path, `export const source = ${JSON.stringify(shorten(program.code))}\n`)
-  writeFileSync(`${path}.map`, JSON.stringify({ version: 3, sources: [], names: [], mappings: "" }))
+  writeFileSync(path, `export const source = ${JSON.stringify(program.code)}\n`)
+  rmSync(`${path}.map`)
 }
 
 await embedSqlProgram()
 
-rmSync(join(dist, "cli/chunks"), { recursive: true, force: true })
+for (const name of globSync("cli/{chunks,*.cjs.map}", { cwd: dist })) rmSync(join(dist, name), { recursive: true })
 
 await build({
   input: join(dist, "main.js"),
@@ -47,7 +43,8 @@ await build({
   checks,
   // Only a build without the scripts loads this module.
   external: [/[\\/]Titan\.js$/],
-  output: { dir: dist, chunkFileNames: "cli/chunks/[name].js", comments: false }
+  plugins: [sourceMaps],
+  output: { ...withMap, dir: dist, chunkFileNames: "cli/chunks/[name].js", comments: false }
 })
 
 /** Fills the list of `OtherVariables.ts` with the settings of all subcommands. */
@@ -59,49 +56,54 @@ const otherVariables: Plugin = {
       ["Commands", "settings/Setting"].map((name) => import(join(dist, `cli/${name}.js`)))
     )
     await loadAll()
-    return `export const variables = ${
-      JSON.stringify(all().map(({ variable }: { readonly variable: string }) => variable))
-    }`
+    const variables = all().map(({ variable }: { readonly variable: string }) => variable)
+    return { code: `export const variables = ${JSON.stringify(variables)}`, map: { mappings: "" } }
   }
 }
 
-/** Also writes other characters as escapes, because Node reads and keeps ASCII text faster. */
-const shortAscii: Plugin = {
-  name: "shortAscii",
+/** `CompiledScript.ts` reads scripts as ASCII, because Node reads and keeps such text faster. */
+const onlyAscii: Plugin = {
+  name: "onlyAscii",
   generateBundle(_, bundle) {
     for (const part of Object.values(bundle)) {
-      if (part.type !== "chunk") continue
-      part.code = shorten(part.code).replaceAll(
-        /[^\0-\x7f]/g,
-        (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`
-      )
+      const found = part.type === "chunk" ? /[^\0-\x7f].{0,80}/.exec(part.code) : null
+      if (found !== null) this.error(`${part.fileName} must be in ASCII; write this with an escape: ${found[0]}`)
     }
   }
 }
 
 /** Returns the options for a script that `CompiledScript.ts` runs. */
-const script = (input: string, file: string, plugins: ReadonlyArray<Plugin> = []): BuildOptions => ({
+const script = (input: string, name: string, plugins: ReadonlyArray<Plugin> = []): BuildOptions => ({
   input: join(dist, input),
   platform: "node",
   logLevel: "warn",
   // Effect reads `import.meta.env`, which Node doesn't have.
   checks: { ...checks, emptyImportMeta: false },
-  plugins: [lazyModules, ...plugins, shortAscii],
+  plugins: [lazyModules, ...plugins, sourceMaps, onlyAscii],
   transform: withoutNativeMasks,
   output: {
-    file: join(dist, file),
+    ...withMap,
+    dir: join(dist, "cli"),
+    entryFileNames: `${name}.cjs`,
+    // The hash keeps a running server from reading the map of a version that was installed later.
+    sourcemapFileNames: `${name}-[hash].cjs.map`,
     format: "cjs",
     strict: true,
     codeSplitting: false,
     comments: false,
-    minify
+    // Each start reads and hashes the whole script. Functions keep their names for stack traces.
+    minify: {
+      mangle: { toplevel: true, keepNames: true },
+      compress: true,
+      codegen: { removeWhitespace: true, asciiOnly: true }
+    }
   }
 })
 
 // Settings files need all subcommands, so this script never reads one.
-await build({ ...script("cli/Short.js", "cli/short.cjs", [otherVariables]), external: [/SettingsFile/] })
+await build({ ...script("cli/Short.js", "short", [otherVariables]), external: [/SettingsFile/] })
 
-await build(script("cli/Titan.js", "cli/titan.cjs", [licenses("licenses.txt")]))
+await build(script("cli/Titan.js", "titan", [licenses("licenses.txt")]))
 
 const platform = join(dist, "layers/http/platform")
 
@@ -127,3 +129,6 @@ await build({
   plugins: [platformHttp, licenses("licenses.txt")],
   output: { dir: platform, chunkFileNames: "chunks/[name].js", comments: { annotation: true, jsdoc: false } }
 })
+
+// These maps describe the modules that the bundles have replaced.
+for (const name of globSync("*.js.map", { cwd: platform })) rmSync(join(platform, name))

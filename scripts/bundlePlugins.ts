@@ -1,5 +1,7 @@
 /** Options and plugins of Rolldown that several bundles share. */
+import { existsSync, readFileSync } from "node:fs"
 import { isBuiltin } from "node:module"
+import { join } from "node:path"
 import process from "node:process"
 import type { Plugin } from "rolldown"
 import { licensesOf } from "./bundleLicenses.ts"
@@ -15,6 +17,21 @@ export const licenses = (fileName: string): Plugin => ({
     this.emitFile({ type: "asset", fileName, source: licensesOf(ids) })
   }
 })
+
+const dist = join(import.meta.dirname, "../dist")
+
+/** Maps Titan's code to `src`. Other code has no map, because the package lacks its sources. */
+export const sourceMaps: Plugin = {
+  name: "sourceMaps",
+  load(id) {
+    if (!existsSync(id)) return undefined
+    const isMapped = id.startsWith(dist) && existsSync(`${id}.map`)
+    return { code: readFileSync(id, "utf8"), map: isMapped ? readFileSync(`${id}.map`, "utf8") : { mappings: "" } }
+  }
+}
+
+/** The options for the output of a bundle with `sourceMaps`. The package has `src` itself. */
+export const withMap = { sourcemap: true, sourcemapExcludeSources: true }
 
 const builtinPrefix = "\0builtin:"
 

@@ -3,27 +3,17 @@
  * package. The code stays readable and has source maps, because it appears in the stack traces of
  * programs. It is made of plain modules, because programs may bundle it again.
  */
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { dirname, join, relative } from "node:path"
 import { fileURLToPath } from "node:url"
-import { build, type Plugin } from "rolldown"
+import { build } from "rolldown"
 import { noticesOf } from "./bundleLicenses.ts"
-import { checks, lazyModules, licenses, withoutNativeMasks } from "./bundlePlugins.ts"
+import { checks, lazyModules, licenses, sourceMaps, withMap, withoutNativeMasks } from "./bundlePlugins.ts"
 
 const dist = join(import.meta.dirname, "../dist")
 const folder = join(dist, "promise")
 
 const read = (path: string): string => readFileSync(path, "utf8")
-
-/** Maps Titan's code to `src`. Other code has no map, because the package lacks its sources. */
-const sourceMaps: Plugin = {
-  name: "sourceMaps",
-  load(id) {
-    if (!existsSync(id)) return undefined
-    const isMapped = id.startsWith(dist) && !id.startsWith(join(dist, "layers/http/platform"))
-    return { code: read(id), map: isMapped ? read(`${id}.map`) : { mappings: "" } }
-  }
-}
 
 /**
  * The server, with the parts that it imports at the first request for the dashboard, metrics or
@@ -41,9 +31,9 @@ await build({
   checks: { ...checks, ineffectiveDynamicImport: false },
   plugins: [lazyModules, sourceMaps, licenses("promise/licenses.txt")],
   transform: withoutNativeMasks,
-  // Leaves out the comments that name each module, to keep the package small.
   experimental: { attachDebugInfo: "none" },
   output: {
+    ...withMap,
     dir: dist,
     // The hash keeps a running program from loading a part of a version that was installed later.
     chunkFileNames: "promise/chunks/[name]-[hash].js",
@@ -52,14 +42,12 @@ await build({
     // V8 keeps and reads other text with two bytes for each character.
     charset: "ascii",
     comments: false,
-    // Shorter statements keep the package small. Names and lines stay, for stack traces.
+    // Shorter statements load faster. Names and lines stay, for stack traces without the map.
     minify: {
       mangle: false,
       compress: { joinVars: false, sequences: false, keepNames: { function: true, class: true } },
       codegen: { removeWhitespace: false }
-    },
-    sourcemap: true,
-    sourcemapExcludeSources: true
+    }
   }
 })
 

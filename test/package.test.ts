@@ -47,11 +47,12 @@ describe("the package", () => {
     }
   )
 
-  it("has at most 18 MB in 3,000 files, and the command line only as its two scripts", { tags: "long/package" }, () => {
-    assert.isAtMost(packed.unpackedBytes, 18_000_000)
-    assert.isAtMost(packed.files.length, 3000)
+  it("has nothing large by accident, and none of the modules that only the command line needs", () => {
+    // About twice its size. Raise these limits when the package outgrows them.
+    assert.isAtMost(packed.unpackedBytes, 60_000_000)
+    assert.isAtMost(packed.files.length, 8000)
     assert.sameMembers(
-      packed.files.filter((file) => /^(?:src|dist)\/cli\//.test(file)),
+      packed.files.filter((file) => file.startsWith("dist/cli/") && !file.endsWith(".map")),
       ["short.cjs", "titan.cjs", "chunks/Watchdog.js", "licenses.txt"].map((name) => `dist/cli/${name}`)
     )
   })
@@ -71,17 +72,9 @@ describe("the package", () => {
       sourceAt("dist/layers/kv/KeyValueClient.d.ts", "export declare class ", "KeyValueClient"),
       /^KeyValueClient /
     )
-    assert.match(sourceAt("dist/promise/JobSteps.d.ts", "\treadonly ", "sleep"), /^sleep: /)
+    assert.match(sourceAt("dist/promise/JobSteps.d.ts", "  readonly ", "sleep"), /^sleep: /)
     const client = packed.files.find((file) => /chunks\/client-.*\.js$/.test(file)) ?? ""
     assert.include(sourceAt(client, "\"titan/kv/", "Client\""), "\"titan/kv/Client\"")
-  })
-
-  it("has scripts with short lines and the names of private methods, for stack traces", () => {
-    for (const name of ["short", "titan"]) {
-      const script = packed.read(`dist/cli/${name}.cjs`)
-      assert.isBelow(script.length / script.split("\n").length, 400, name)
-      assert.match(script, /#[a-z]+[A-Z]\w+\(/, name)
-    }
   })
 
   it("contains all sources that its source maps name", () => {

@@ -7,6 +7,7 @@
  * loads everything that Node loads only when needed.
  */
 import type { Script } from "node:vm"
+import * as StackTraces from "./StackTraces.ts"
 
 /** The length of a SHA-256 digest in bytes. */
 const digestBytes = 32
@@ -88,8 +89,11 @@ export const run = (path: string, cache: string | undefined): CompiledScript => 
   const source = process.getBuiltinModule("node:fs").readFileSync(path)
   const cachedData = cache === undefined ? undefined : read(cache, source)
   const { Script } = process.getBuiltinModule("node:vm")
-  const script = new Script(`(function(exports,require,__filename,__dirname){${source.toString("latin1")}\n})`, {
+  // The last line is `//# sourceMappingURL=NAME`.
+  StackTraces.install(path, source.toString("latin1", source.lastIndexOf("=") + 1).trim())
+  const script = new Script(`(function(exports,require,__filename,__dirname){\n${source.toString("latin1")}\n})`, {
     filename: path,
+    lineOffset: -1,
     cachedData
   })
   const exports = {}

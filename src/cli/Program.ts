@@ -22,6 +22,7 @@ import { inFewTurns } from "./server/FiberScheduler.ts"
 import { OnServing } from "./server/OnServing.ts"
 import * as Sources from "./settings/Sources.ts"
 import { Stopping } from "./Signals.ts"
+import * as StackTraces from "./StackTraces.ts"
 import * as OutputErrors from "./text/OutputErrors.ts"
 import * as StandardError from "./text/StandardError.ts"
 
@@ -179,7 +180,7 @@ const describeDefect = (cause: Cause.Cause<unknown>): string => {
   const { code, message, name } = Object(Cause.squash(cause))
   if (name === "NotCapable") return `Deno denies a permission: ${message}`
   if (code === "ERR_ACCESS_DENIED") return `node --permission denies an access: ${message}`
-  return `a defect, which is a mistake in Titan itself: ${Cause.pretty(cause)}`
+  return `a defect, which is a mistake in Titan itself: ${StackTraces.toSources(Cause.pretty(cause))}`
 }
 
 /** Runs the command and ends the process. */

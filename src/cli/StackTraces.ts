@@ -1,0 +1,60 @@
+/**
+ * Translates the stack traces of a bundled script to lines in `src`. Node applies source maps only
+ * to the modules that it loads itself.
+ *
+ * Reading a map blocks for longer than a leader may be silent. So only a crash reads it, unless
+ * Node runs with `--enable-source-maps`.
+ */
+import type { SourceMap } from "node:module"
+
+type Translate = (text: string) => string
+
+/** The translation is global, because `main.js` and each script have their own copy of this module. */
+const key = Symbol.for("titan/cli/StackTraces")
+const shared = globalThis as { [key]?: Translate }
+
+/** Returns `undefined` if the map can't be read, such as after the installation of another version. */
+const readMap = (path: string): SourceMap | undefined => {
+  try {
+    const text = process.getBuiltinModule("node:fs").readFileSync(path, "utf8")
+    return new (process.getBuiltinModule("node:module").SourceMap)(JSON.parse(text))
+  } catch {
+    return undefined
+  }
+}
+
+const translator = (script: string, mapName: string): Translate => {
+  const { join } = process.getBuiltinModule("node:path")
+  let map: SourceMap | undefined
+  const locate = (position: string, line: string, column: string): string => {
+    map = map ?? readMap(join(script, "..", mapName))
+    const entry = map?.findEntry(Number(line) - 1, Number(column) - 1)
+    // The code of other packages has no source.
+    if (entry === undefined || !("originalSource" in entry) || !entry.originalSource) return position
+    return `${join(script, "..", entry.originalSource)}:${entry.originalLine + 1}:${entry.originalColumn + 1}`
+  }
+  return (text) => text.replace(new RegExp(`${script.replace(/\W/g, "\\$&")}:(\\d+):(\\d+)`, "g"), locate)
+}
+
+/** Replaces the script's positions in a text by those in `src`. */
+export const toSources: Translate = (text) => shared[key]?.(text) ?? text
+
+/** Ends the process as Node would, but without printing the minified line that has thrown. */
+const reportUncaught = (error: unknown): void => {
+  if (process.listenerCount("uncaughtException") > 0) return
+  const trace = toSources(process.getBuiltinModule("node:util").inspect(error))
+  process.stderr.write(`${trace}\n\nNode.js ${process.version}\n`)
+  process.exit(1)
+}
+
+/** Uses the map beside the script from now on, instead of the map of an earlier script. */
+export const install = (script: string, mapName: string): void => {
+  const isInstalled = key in shared
+  shared[key] = translator(script, mapName)
+  if (isInstalled) return
+  process.on("uncaughtExceptionMonitor", reportUncaught)
+  const format = Error.prepareStackTrace
+  if (process.sourceMapsEnabled && format !== undefined) {
+    Error.prepareStackTrace = (error, frames) => toSources(format(error, frames))
+  }
+}
