@@ -199,7 +199,7 @@ export interface SnapshotWriter {
  * The free space of a storage's disk, and the space of its log.
  *
  * @category models
- * @since 0.2.0
+ * @since 0.3.0
  */
 export interface Space {
   readonly freeBytes: number

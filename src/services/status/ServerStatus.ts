@@ -11,7 +11,7 @@ import type { Status } from "./NodeStatus.ts"
 import * as Readiness from "./Readiness.ts"
 
 /** The version of this package. A test compares it with package.json. */
-export const version = "0.2.0"
+export const version = "0.3.0"
 
 /**
  * Returns the base URL of a server, such as `http://127.0.0.1:7101`, or `undefined` if it isn't

@@ -20,7 +20,7 @@ export const status = (id: string, fields: Partial<ServerStatus> = {}): ServerSt
   leaderlessMs: null,
   electionTimeoutMsMax: 300,
   timeMs,
-  version: "0.2.0",
+  version: "0.3.0",
   ...fields
 })
 
