@@ -9,11 +9,11 @@ import type { SourceMap } from "node:module"
 
 type Translate = (text: string) => string
 
-/** The translation is global, because `main.js` and each script have their own copy of this module. */
+/** The translation is global, because `main.js` and each script have a copy of this module. */
 const key = Symbol.for("titan/cli/StackTraces")
 const shared = globalThis as { [key]?: Translate }
 
-/** Returns `undefined` if the map can't be read, such as after the installation of another version. */
+/** Returns `undefined` if the map is unreadable, or an upgrade has removed it. */
 const readMap = (path: string): SourceMap | undefined => {
   try {
     const text = process.getBuiltinModule("node:fs").readFileSync(path, "utf8")
