@@ -20,6 +20,8 @@ export interface Prepared extends Readonly<Sightings> {
   readonly columns: ReadonlyArray<string>
   readonly mentionsOwn: boolean
   cost?: Cost
+  /** The size of its largest values so far. SQLite keeps a copy of them until the next run. */
+  boundBytes?: number
   /** The functions that must not read the clock. See `checkClock`. */
   clockFaults?: ReadonlySet<string | undefined>
 }
@@ -34,7 +36,7 @@ export interface Budget {
 const valuesMax = 32_766
 
 /** Returns the arguments with which Node runs a statement. */
-export const argumentsOf = ({ isTyped, names, values, wholeReals = [] }: Statement): Array<SQLInputValue> => {
+const argumentsOf = ({ isTyped, names, values, wholeReals = [] }: Statement): Array<SQLInputValue> => {
   if (values.length > valuesMax) throw new Refusal("Statement", `a statement has at most ${valuesMax} values`)
   const bound = values.map(toBound)
   for (const i of wholeReals) if (typeof bound[i] === "bigint") bound[i] = Number(bound[i])
@@ -75,8 +77,14 @@ const reserved = new RegExp(recorderName, "i")
  * Only a full garbage collection frees a statement, and V8 doesn't see SQLite's memory. An unused
  * buffer of about the same size makes it collect in time if a program has ever new texts.
  */
-const weigh = (compiled: StatementSync, sql: string): void =>
-  void Object.assign(compiled, { weight: Buffer.allocUnsafeSlow(4096 + 16 * sql.length) })
+const weigh = (compiled: StatementSync, sql: string, boundBytes = 0): void =>
+  void Object.assign(compiled, { weight: Buffer.allocUnsafeSlow(4096 + 16 * sql.length + boundBytes) })
+
+/** Values below this size don't count, because the number of cached statements limits them. */
+const smallValuesBytes = 4096
+
+/** The most bytes of values that the cached statements hold together. */
+const boundBytesMax = 16 << 20
 
 export class Connection {
   readonly database: DatabaseSync
@@ -84,6 +92,7 @@ export class Connection {
   readonly #own = new Map<string, StatementSync>()
   readonly #prepared = new TextCache<Prepared>()
   readonly #facts = new Map<string, unknown>()
+  #boundBytes = 0
   /** Called before a statement of a program is compiled. */
   beforeCompile: (() => void) | undefined
 
@@ -185,6 +194,25 @@ export class Connection {
     return prepared.keyword === "pragma" || this.authorizer.isMigration ? prepared : this.#prepared.set(sql, prepared)
   }
 
+  /** Returns the arguments for a run of `prepared`, and counts the memory that they will keep. */
+  argumentsFor(prepared: Prepared, statement: Statement): Array<SQLInputValue> {
+    let bytes = 0
+    for (const value of statement.values) {
+      if (typeof value === "string" || value instanceof Uint8Array) bytes += value.length
+    }
+    const growth = bytes - (prepared.boundBytes ?? smallValuesBytes)
+    if (growth > 0) {
+      prepared.boundBytes = bytes
+      weigh(prepared.compiled, prepared.compiled.sourceSQL, bytes)
+      this.#boundBytes += growth
+    }
+    if (this.#boundBytes > boundBytesMax) {
+      this.#boundBytes = 0
+      this.#prepared.clear()
+    }
+    return argumentsOf(statement)
+  }
+
   /** Returns the values of `changes()` and `last_insert_rowid()`. */
   counters(): { readonly changes: bigint; readonly lastInsertRowid: bigint } {
     const counts = this.own("select changes() as changes, last_insert_rowid() as lastInsertRowid")
@@ -237,7 +265,8 @@ export class Connection {
   }
 
   /** Runs a statement that has columns. */
-  rows({ columns, compiled, cost }: Prepared, statement: Statement, budget: Budget): Array<Array<Value>> {
+  rows(prepared: Prepared, statement: Statement, budget: Budget): Array<Array<Value>> {
+    const { columns, compiled, cost } = prepared
     const { bytes: bytesMax, rows: rowsLimit = rowsMax } = budget
     for (const name of columns) budget.bytes -= sizeOf(name)
     if (budget.bytes < 0) throw tooMuch(`${bytesMax} bytes`)
@@ -248,7 +277,7 @@ export class Connection {
         if (budget.bytes < 0) throw tooMuch(`${bytesMax} bytes`)
         if (rows.push(row) > rowsLimit) throw tooMuch(`${rowsLimit} rows`)
       }
-      const values = argumentsOf(statement)
+      const values = this.argumentsFor(prepared, statement)
       if (statement.isFirst === true) {
         const row = compiled.get(...values)
         if (row !== undefined) take(row as never)

@@ -7,7 +7,7 @@ import { wholeRealsOf } from "../model/Rows.ts"
 import { fromStatement } from "../model/SqlText.ts"
 import { narrowed } from "../model/Values.ts"
 import type { ChangeRecorder } from "./ChangeRecorder.ts"
-import { argumentsOf, type Budget, type Connection, describe, type Prepared, typesOf } from "./Connection.ts"
+import { type Budget, type Connection, describe, type Prepared, typesOf } from "./Connection.ts"
 import { Refusal } from "./Failures.ts"
 
 /** After a failure, `results` has those of the statements before. */
@@ -57,7 +57,7 @@ export abstract class Execution {
     const rows = columns.length === 0 ? [] : connection.rows(prepared, statement, budget)
     if (keyword === "select") return { ...noResult, columns, rows }
     const counted = columns.length === 0
-      ? connection.authorized(() => compiled.run(...argumentsOf(statement)), keyword === "pragma")
+      ? connection.authorized(() => compiled.run(...connection.argumentsFor(prepared, statement)), keyword === "pragma")
       : connection.counters()
     const isChange = changingRows.has(keyword) && (keyword !== "with" || this.isWrite(prepared))
     const lastInsertRowid = narrowed(BigInt(counted.lastInsertRowid))
