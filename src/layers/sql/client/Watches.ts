@@ -205,11 +205,11 @@ interface Start {
 
 const lookUp = "select name, type from pragma_table_list where schema = 'main' and name = ? collate nocase"
 
-const noTable = (table: string, type: Value | undefined): DatabaseError =>
+const noTable = (table: string, type: Value | undefined, problem = "no such table"): DatabaseError =>
   new DatabaseError({
     reason: "Statement",
     message: type === undefined
-      ? `cannot watch ${table}: no such table. Check the name, or create the table first`
+      ? `cannot watch ${table}: ${problem}. Check the name, or create the table first`
       : `cannot watch ${table}: views, virtual tables and internal tables have no changes. Watch an ordinary table`
   })
 
@@ -232,10 +232,13 @@ const untilMigrated = (access: Access, table: string): Effect.Effect<void, SqlFa
   const statement = { sql: `select 1 from "${table.replaceAll("\"", "\"\"")}" limit 0`, values: [] }
   return Effect.flatMap(
     untilAnswered(access.ask({ _tag: "Read", statement })),
-    (outcome) =>
-      outcome._tag === "Failed" && outcome.reason === "Migration"
-        ? Effect.andThen(logWait(outcome), () => untilMigrated(access, table))
-        : Effect.void
+    (outcome) => {
+      if (outcome._tag !== "Failed") return Effect.void
+      // The server's message names a migration that has failed.
+      if (outcome.reason === "Statement") return Effect.fail(noTable(table, undefined, outcome.message))
+      if (outcome.reason !== "Migration") return Effect.void
+      return Effect.andThen(logWait(outcome), () => untilMigrated(access, table))
+    }
   )
 }
 

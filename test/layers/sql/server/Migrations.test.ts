@@ -103,6 +103,8 @@ describe("migrations", { tags: "slow", timeout: 180_000 }, () => {
         assert.strictEqual(await stepsOf(other), "one")
         const missing = await failure(other.database("shop").all("select * from late"))
         assert.match(missing.message, /no such table: late; the migration 2\.sql has failed/)
+        const unwatched = await failure(other.database("shop").watch("late")[Symbol.asyncIterator]().next())
+        assert.match(unwatched.message, /cannot watch late: no such table: late; the migration 2\.sql has failed/)
       }
       await using titan = await start("n1", { ...first, "2.sql": step("two") })
       assert.strictEqual(await stepsOf(titan), "one two")
