@@ -20,8 +20,6 @@ export interface Prepared extends Readonly<Sightings> {
   readonly columns: ReadonlyArray<string>
   readonly mentionsOwn: boolean
   cost?: Cost
-  /** The size of its largest values so far. SQLite keeps a copy of them until the next run. */
-  boundBytes?: number
   /** The functions that must not read the clock. See `checkClock`. */
   clockFaults?: ReadonlySet<string | undefined>
 }
@@ -77,14 +75,17 @@ const reserved = new RegExp(recorderName, "i")
  * Only a full garbage collection frees a statement, and V8 doesn't see SQLite's memory. An unused
  * buffer of about the same size makes it collect in time if a program has ever new texts.
  */
-const weigh = (compiled: StatementSync, sql: string, boundBytes = 0): void =>
-  void Object.assign(compiled, { weight: Buffer.allocUnsafeSlow(4096 + 16 * sql.length + boundBytes) })
+const weigh = (compiled: StatementSync, sql: string): void =>
+  void Object.assign(compiled, { weight: Buffer.allocUnsafeSlow(4096 + 16 * sql.length) })
 
-/** Values below this size don't count, because the number of cached statements limits them. */
-const smallValuesBytes = 4096
+/** A cached statement may keep values up to this total length. */
+const keptLengthMax = 4096
 
-/** The most bytes of values that the cached statements hold together. */
-const boundBytesMax = 16 << 20
+const lengthOf = (values: ReadonlyArray<Value>): number => {
+  let length = 0
+  for (const value of values) if (typeof value === "string" || value instanceof Uint8Array) length += value.length
+  return length
+}
 
 export class Connection {
   readonly database: DatabaseSync
@@ -92,7 +93,6 @@ export class Connection {
   readonly #own = new Map<string, StatementSync>()
   readonly #prepared = new TextCache<Prepared>()
   readonly #facts = new Map<string, unknown>()
-  #boundBytes = 0
   /** Called before a statement of a program is compiled. */
   beforeCompile: (() => void) | undefined
 
@@ -157,6 +157,21 @@ export class Connection {
     }
   }
 
+  /** Calls SQLite with the values of a statement, and then frees its copy of large ones. */
+  withValues<A>(
+    compiled: StatementSync,
+    statement: Statement,
+    call: (values: Array<SQLInputValue>) => A,
+    isPragma = false
+  ): A {
+    try {
+      return this.authorized(() => call(argumentsOf(statement)), isPragma)
+    } finally {
+      // An iterator clears the values at once, and runs nothing before its first step.
+      if (lengthOf(statement.values) > keptLengthMax) compiled.iterate().return?.()
+    }
+  }
+
   /** Compiles the first statement of a text. Returns it, and the text after it. */
   prepareFirst(sql: string): readonly [Prepared, string] {
     const text = fromStatement(sql)
@@ -192,25 +207,6 @@ export class Connection {
     // SQLite decides a pragma while it compiles it, and the authorizer does so by the kind of
     // command.
     return prepared.keyword === "pragma" || this.authorizer.isMigration ? prepared : this.#prepared.set(sql, prepared)
-  }
-
-  /** Returns the arguments for a run of `prepared`, and counts the memory that they will keep. */
-  argumentsFor(prepared: Prepared, statement: Statement): Array<SQLInputValue> {
-    let bytes = 0
-    for (const value of statement.values) {
-      if (typeof value === "string" || value instanceof Uint8Array) bytes += value.length
-    }
-    const growth = bytes - (prepared.boundBytes ?? smallValuesBytes)
-    if (growth > 0) {
-      prepared.boundBytes = bytes
-      weigh(prepared.compiled, prepared.compiled.sourceSQL, bytes)
-      this.#boundBytes += growth
-    }
-    if (this.#boundBytes > boundBytesMax) {
-      this.#boundBytes = 0
-      this.#prepared.clear()
-    }
-    return argumentsOf(statement)
   }
 
   /** Returns the values of `changes()` and `last_insert_rowid()`. */
@@ -265,19 +261,17 @@ export class Connection {
   }
 
   /** Runs a statement that has columns. */
-  rows(prepared: Prepared, statement: Statement, budget: Budget): Array<Array<Value>> {
-    const { columns, compiled, cost } = prepared
+  rows({ columns, compiled, cost }: Prepared, statement: Statement, budget: Budget): Array<Array<Value>> {
     const { bytes: bytesMax, rows: rowsLimit = rowsMax } = budget
     for (const name of columns) budget.bytes -= sizeOf(name)
     if (budget.bytes < 0) throw tooMuch(`${bytesMax} bytes`)
-    return this.authorized(() => {
+    return this.withValues(compiled, statement, (values) => {
       const rows: Array<Array<Value>> = []
       const take = (row: Array<Value>): void => {
         for (const value of row) budget.bytes -= sizeOf(value)
         if (budget.bytes < 0) throw tooMuch(`${bytesMax} bytes`)
         if (rows.push(row) > rowsLimit) throw tooMuch(`${rowsLimit} rows`)
       }
-      const values = this.argumentsFor(prepared, statement)
       if (statement.isFirst === true) {
         const row = compiled.get(...values)
         if (row !== undefined) take(row as never)

@@ -57,7 +57,7 @@ export abstract class Execution {
     const rows = columns.length === 0 ? [] : connection.rows(prepared, statement, budget)
     if (keyword === "select") return { ...noResult, columns, rows }
     const counted = columns.length === 0
-      ? connection.authorized(() => compiled.run(...connection.argumentsFor(prepared, statement)), keyword === "pragma")
+      ? connection.withValues(compiled, statement, (values) => compiled.run(...values), keyword === "pragma")
       : connection.counters()
     const isChange = changingRows.has(keyword) && (keyword !== "with" || this.isWrite(prepared))
     const lastInsertRowid = narrowed(BigInt(counted.lastInsertRowid))
