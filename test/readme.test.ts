@@ -59,7 +59,10 @@ describe("the README", () => {
     const scripts: Record<string, string> = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).scripts
     const named = [...readme.matchAll(/npm run (\w+)/g)].map((match) => match[1] ?? "")
     assert.deepStrictEqual(named.filter((name) => scripts[name] === undefined), [])
-    assert.includeMembers(blocks("sh").map((block) => block.trim()), ["npm ci && npm run dev", "npm ci && npm test"])
+    assert.includeMembers(blocks("sh").map((block) => block.trim()), [
+      "npm ci && node dist/main.js dev",
+      "npm ci && npm test"
+    ])
   })
 
   it.live(
