@@ -128,7 +128,7 @@ const given = (): ReturnType<typeof parse> => {
   try {
     return parse()
   } catch (error) {
-    return refuse(`${error instanceof Error ? error.message : String(error)}\nbench/README.md has the flags`)
+    return refuse(`${error instanceof Error ? error.message : String(error)}\nThe top of bench/main.ts lists the flags`)
   }
 }
 

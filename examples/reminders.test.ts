@@ -4,7 +4,6 @@ import { TestClock } from "effect/testing"
 import { TestCluster } from "titan-raft/testing"
 import { App, sentMails, shop, signUp } from "./reminders.ts"
 
-// #region test
 it.effect("reminds after 30 days, although the leader crashes", () =>
   Effect.gen(function*() {
     const cluster = yield* TestCluster.TestCluster
@@ -13,4 +12,3 @@ it.effect("reminds after 30 days, although the leader crashes", () =>
     yield* TestClock.adjust("30 days")
     assert.deepStrictEqual(yield* sentMails, ["ada@example.org"])
   }).pipe(Effect.provide(App.pipe(Layer.provideMerge(TestCluster.layer({ seed: 1, databases: { shop } }))))))
-// #endregion

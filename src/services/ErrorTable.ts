@@ -2,8 +2,7 @@
  * Describes how each error of Titan reaches users: over HTTP, from the command line, and on the
  * etcd port. Clients load this file, so it imports nothing.
  *
- * To add an error, add its row, explain it on its page, and run `npm run docs:settings`. If the
- * HTTP API sends it, also list its status in `docs/reference/http.md`.
+ * To add an error, add its row, explain it on its page, and run `npm run docs:settings`.
  */
 
 export interface Row {

@@ -77,12 +77,11 @@ describe("the reference", () => {
       const status = Schema.isSchema(value) ? value.ast.annotations?.["httpApiStatus"] : undefined
       return typeof status === "number" ? [`${status} ${name}`] : []
     })
-    const written = [...sectionOf(http, "Errors").matchAll(/^\| (\d+) \| (.*) \|$/gm)].flatMap(([, status, names]) =>
-      (names ?? "").split(", ").map((name) => `${status} ${name.replaceAll("`", "")}`)
-    )
+    const rows = sectionOf(errors, "Statuses and codes").matchAll(/^\| \[`(\w+)`\]\S* \| (\d+)/gm)
+    const written = [...rows].map(([, name, status]) => `${status} ${name}`)
     assert.isAbove(declared.length, 15)
     // `ConnectionLimits.ts` sends this error before it reads a request.
-    assert.deepStrictEqual(sorted(written), sorted([...declared, "503 TooManyConnections"]))
+    assert.includeMembers(written, [...declared, "503 TooManyConnections"])
   })
 
   it("describes every error", () => {

@@ -209,7 +209,7 @@ const server = {
     type: ["frames", "rpc"],
     default: "frames",
     meaning:
-      "Protocol for calling other servers: frames (plain TCP connections, less work for each message) or rpc (Effect RPC over WebSockets); every server accepts both"
+      "Protocol for calling other servers: frames (upgraded HTTP connections, less work for each message) or rpc (Effect RPC over WebSockets); every server accepts both"
   },
   certificate: {
     flag: "tls-cert",
