@@ -5,7 +5,7 @@
  * `Server.layer` composes the same Layers for you, and adds TLS, tokens, metrics and backups.
  */
 import { NodeHttpServer, NodeRuntime } from "@effect/platform-node"
-import { Console, Effect, Layer } from "effect"
+import { Console, Effect, Layer, Logger } from "effect"
 import { HttpRouter } from "effect/http"
 import { createServer } from "node:http"
 import {
@@ -22,7 +22,7 @@ import {
 import { Counter } from "./counter.ts"
 
 const usage = `Commands:
-  serve ID    runs the server n1, n2 or n3; start at least two
+  serve ID    runs the server n1, n2 or n3; a new cluster waits for all three
   add NUMBER  adds to the counter, and prints the total
   read        prints the total
 The servers use three ports from FIRST_PORT on (default 7201).`
@@ -60,15 +60,21 @@ const routes = Layer.unwrap(Effect.map(TransportHttp.urlOf, (urlOf) =>
 
 const server = (id: string) =>
   HttpRouter.serve(routes, { disableLogger: true }).pipe(
-    Layer.provide(NodeHttpServer.layer(createServer, { host, port: portOf(id), websocket: RaftHttp.websocket })),
-    Layer.provideMerge(onDisk(id))
+    Layer.provide(NodeHttpServer.layer(createServer, {
+      host,
+      port: portOf(id),
+      websocket: RaftHttp.websocket,
+      gracefulShutdownTimeout: "1 second" // because the other servers never close their connections
+    })),
+    Layer.provideMerge(onDisk(id)),
+    Layer.provide(Logger.layer([Logger.consoleLogFmt]))
   )
 
 /** Runs until a signal arrives, or until the node halts, as it does when its disk fails. */
 const serve = (id: string) => Effect.flatMap(RaftNode.RaftNode, (node) => node.halted).pipe(Effect.provide(server(id)))
 
 /** The client finds the leader. Its retries never add a number twice. */
-const client = RaftClientHttp.layer({ endpoints: [...urls.values()] })
+const client = RaftClientHttp.layer({ endpoints: [...urls.values()], deadlineMs: 30_000 })
 
 const add = (amount: number) =>
   Effect.gen(function*() {
