@@ -4,7 +4,8 @@
  *
  * `Server.layer` composes the same Layers for you, and adds TLS, tokens, metrics and backups.
  */
-import { NodeHttpServer, NodeRuntime } from "@effect/platform-node"
+import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
+import * as NodeRuntime from "@effect/platform-node/NodeRuntime"
 import { Console, Effect, Layer, Logger } from "effect"
 import { HttpRouter } from "effect/http"
 import { createServer } from "node:http"
