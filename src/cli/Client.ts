@@ -16,7 +16,8 @@ import { type KeyValueClient, make as makeStore } from "../layers/kv/KeyValueCli
 import { keyProblem } from "../layers/kv/model/Limits.ts"
 import { describeRefusals } from "../services/CertificateProblems.ts"
 import * as ErrorTable from "../services/ErrorTable.ts"
-import { isRefusal } from "../services/health/Availability.ts"
+import { type Explanation, isRefusal } from "../services/Obstacle.ts"
+import { replaceOutcome } from "../services/OutcomePrefix.ts"
 import { type EndpointStatus, RaftClient, type ReadError } from "../services/RaftClient.ts"
 import type { Malformed } from "../services/StateMachine.ts"
 import { CommandFailed, failed, notMet, unavailable, usage, usageError } from "./ExitCodes.ts"
@@ -136,10 +137,10 @@ export const validKey = (key: string): Effect.Effect<string, CommandFailed> => {
  * Returns true if nothing listens at the URL. A slow server doesn't count as absent: it may be the
  * intended one, and a command must not go to another cluster instead.
  */
-export const isAbsent = (one: EndpointStatus): boolean => one._tag === "Down" && one.reason.includes("ECONNREFUSED")
+export const isAbsent = (one: EndpointStatus): boolean => one._tag === "Down" && one.obstacle === "NotListening"
 
 /** Returns the error of a command that got no answer from any server, for these reasons. */
-export const noneAnswered = (reasons: ReadonlyArray<string>): CommandFailed =>
+export const noneAnswered = (reasons: ReadonlyArray<Explanation>): CommandFailed =>
   new CommandFailed({
     exitCode: unavailable,
     message: reasons.some(isRefusal)
@@ -259,7 +260,7 @@ export const toReadFailure = (error: Refusal): CommandFailed => {
   const isAnswer = exitCode === notMet || exitCode === usage
   return new CommandFailed({
     exitCode,
-    message: message.replace(/^not applied: /, isAnswer ? "" : "not answered: "),
+    message: replaceOutcome(message, isAnswer ? "" : "not answered: "),
     part,
     ...(tag ? { tag } : {})
   })

@@ -7,6 +7,7 @@ import * as Schema from "effect/Schema"
 import * as EntryLimit from "../domain/EntryLimit.ts"
 import * as ErrorIdentity from "./ErrorIdentity.ts"
 import * as ErrorResponse from "./ErrorResponse.ts"
+import { withoutOutcome } from "./OutcomePrefix.ts"
 import * as Refusal from "./Refusal.ts"
 
 /**
@@ -172,7 +173,7 @@ export class OutcomeUnknown extends Schema.TaggedError<OutcomeUnknown>()("Outcom
     const { cause } = this
     return cause instanceof Error
       ? `unknown: an earlier attempt may have been applied, or may still be; this one was refused (${
-        cause.message.replace(/^not applied: /, "")
+        withoutOutcome(cause.message)
       }); send it again with the same number`
       : "unknown: it was not confirmed in time that the command was applied; it may or may not take effect: read before you try again"
   }

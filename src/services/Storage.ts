@@ -58,7 +58,9 @@ export type { Snapshot } from "../domain/Snapshot.ts"
 export class StorageError extends Schema.TaggedError<StorageError>()("StorageError", {
   reason: Schema.Literals(["Locked", "Foreign", "Corrupt", "Unsupported", "DiskFull", "Failed"]),
   path: Schema.String,
-  message: Schema.String
+  message: Schema.String,
+  /** The problem without the advice, if a file of the log is unreadable. */
+  problem: Schema.optionalKey(Schema.String)
 }) {}
 
 ErrorIdentity.share({ StorageError })

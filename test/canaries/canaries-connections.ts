@@ -21,7 +21,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "connection",
     bug: "a caller waits forever for an answer that does not come",
     file: "src/layers/peer/connections/KeepAlive.ts",
-    find: "if (hearing.isAwaited) return yield* Effect.fail(\"ping timeout\")",
+    find: "if (hearing.isAwaited) return yield* new Cause.TimeoutError(\"ping timeout\")",
     replace: "if (hearing.isAwaited) { yield* Effect.sleep(1000); continue }",
     caughtBy: "tests",
     tests: ["test/layers/peer/TransportSocket.test.ts"],

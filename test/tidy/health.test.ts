@@ -11,7 +11,7 @@ import * as Limits from "../../src/services/status/LimitAdvice.ts"
 import type { ServerStatus } from "../../src/services/status/ServerStatus.ts"
 import { explanations } from "../../src/ui/dashboard/overview/Help.ts"
 import { findProblems } from "../../src/ui/dashboard/overview/Problems.ts"
-import { down, leaderless, peer, silent, surveyOf, timeMs, up, view } from "../ui/overview/views.ts"
+import { blocked, down, leaderless, peer, silent, surveyOf, timeMs, up, view } from "../ui/overview/views.ts"
 import { assertNone, files, read } from "./tree.ts"
 
 const table: Readonly<Record<Name, Problem>> = problems
@@ -37,17 +37,17 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   catchingUp: withThird(up("n3", { notReady: "n3 is catching up with the log", failedCheck: "log" })),
   diskFull: withThird(up("n3", { disk: "full" })),
   disksStopWrites: withLeader({ disk: "full" }),
-  notAsked: withThird(silent("n3", "its URL is unknown")),
-  otherServer: withThird(silent("n3", "another server, n2, answers at its URL")),
+  notAsked: withThird(blocked("n3", "NotAsked")),
+  otherServer: withThird(blocked("n3", "OtherServer")),
   expired: withThird(silent("n3", "its certificate is not trusted: it has expired")),
   early: withThird(silent("n3", "its certificate is not trusted: it is not valid yet")),
   otherHost: withThird(silent("n3", "its certificate is for another host: 10.0.0.1")),
   otherCa: withThird(silent("n3", "its certificate is not trusted: it is not from a CA that is trusted here")),
   withoutTls: withThird(silent("n3", "it does not speak TLS: use http:// for it")),
-  refused: withThird(silent("n3", "it requires a valid token")),
+  refused: withThird(blocked("n3", "Refused")),
   unknownEndpoint: withThird({ ...down("n3", 9000), member: null }),
   outOfReach: withThird(down("n3", 0)),
-  hangs: withThird(silent("n3", "no answer within 1000 ms")),
+  hangs: withThird(blocked("n3", "Timeout")),
   down: withThird(down("n3", 9000)),
   cutOff: withThird({ ...up("n3"), silentMs: 9000 }),
   oldLeader: withThird(up("n3", { role: "Leader" })),

@@ -2,8 +2,8 @@
  * Checks that a server and the cluster that adds it can accept each other. A server that has data
  * of another cluster can't join, because the two logs contradict each other.
  */
-import { isSameId } from "../../layers/peer/ClusterMismatch.ts"
 import { lostDataAdvice } from "../../layers/peer/LostData.ts"
+import { peerReason } from "../../services/ReleasedTexts.ts"
 import * as ClusterHealth from "../../services/status/ClusterHealth.ts"
 import type { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { CommandFailed, failed } from "../ExitCodes.ts"
@@ -48,7 +48,8 @@ const refusalReason = ({ peers = [] }: ServerStatus, id: string): string | undef
  * Returns true if `id` belongs to a different cluster that has the same cluster id. Unlike other
  * refusals, this one never passes.
  */
-export const isInOtherCluster = (leader: ServerStatus, id: string): boolean => isSameId(refusalReason(leader, id) ?? "")
+export const isInOtherCluster = (leader: ServerStatus, id: string): boolean =>
+  peerReason(refusalReason(leader, id) ?? "") === "SameClusterId"
 
 /**
  * Returns an error for the operator if `id` was added but it and the cluster refuse each other.

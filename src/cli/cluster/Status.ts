@@ -41,7 +41,7 @@ export const transfers = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArr
 const frame = (flags: Client.Flags) =>
   Effect.map(Survey.take(flags), (survey) => ({
     isAnswered: survey.endpoints.some((endpoint) => endpoint._tag === "Up"),
-    reasons: survey.endpoints.flatMap((endpoint) => endpoint._tag === "Down" ? [endpoint.reason] : []),
+    reasons: survey.endpoints.flatMap((endpoint) => endpoint._tag === "Down" ? [endpoint] : []),
     json: Overview.json(survey),
     text: [Overview.text(survey), ...transfers(survey.endpoints)].join("\n")
   }))

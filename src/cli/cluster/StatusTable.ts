@@ -107,6 +107,6 @@ export const json = (survey: Survey) => {
     health: describeHealth(found),
     warnings: findings.filter(({ ids }) => ids.includes(found.id ?? "")).map(({ text }) => text),
     reachable: "status" in found.answer,
-    ...found.answer
+    ...("status" in found.answer ? found.answer : { reason: found.answer.reason })
   }))
 }

@@ -3,7 +3,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { reasons } from "../../services/health/Availability.ts"
+import { type Explanation, explanation } from "../../services/Obstacle.ts"
 import { type EndpointStatus, RaftClient } from "../../services/RaftClient.ts"
 import { type ClusterAnswers, decidingStatus, type Found } from "../../services/status/ClusterHealth.ts"
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
@@ -48,11 +48,13 @@ const notYetAsked = (endpoints: ReadonlyArray<EndpointStatus>): ReadonlyArray<st
   )
 }
 
-const explainSilence = (endpoints: ReadonlyArray<EndpointStatus>, url: string | null): string => {
-  if (url === null) return reasons.noUrl
+const explainSilence = (endpoints: ReadonlyArray<EndpointStatus>, url: string | null): Explanation => {
+  if (url === null) return { reason: "its URL is unknown", obstacle: "NotAsked" }
   const asked = endpoints.find((endpoint) => urlOrigin(endpoint.url) === urlOrigin(url))
-  if (asked === undefined) return reasons.noTls
-  return asked._tag === "Down" ? asked.reason : `${reasons.otherServer} ${asked.status.id}, answers at its URL`
+  if (asked === undefined) return { reason: "not asked, because its URL has no TLS", obstacle: "NotAsked" }
+  return asked._tag === "Down"
+    ? explanation(asked.reason, asked.obstacle)
+    : { reason: `another server, ${asked.status.id}, answers at its URL`, obstacle: "OtherServer" }
 }
 
 /**
@@ -65,7 +67,7 @@ export const makeSurvey = (endpoints: ReadonlyArray<EndpointStatus>, areNamed: b
   const ofMembers = members.map(({ id, role, url }): Found => {
     const found = up.find(({ status }) => status.id === id)
     return found === undefined
-      ? { id, url: url ?? undefined, member: role, answer: { reason: explainSilence(endpoints, url) } }
+      ? { id, url: url ?? undefined, member: role, answer: explainSilence(endpoints, url) }
       : { id, url: found.url, member: role, answer: { status: found.status } }
   })
   const seen = new Set(members.map(({ id }) => id))
@@ -78,7 +80,12 @@ export const makeSurvey = (endpoints: ReadonlyArray<EndpointStatus>, areNamed: b
   const unanswered = endpoints.flatMap((endpoint): ReadonlyArray<Found> =>
     endpoint._tag === "Up" || places.has(urlOrigin(endpoint.url)) || (!areNamed && up.length > 0)
       ? []
-      : [{ id: undefined, url: endpoint.url, member: undefined, answer: { reason: endpoint.reason } }]
+      : [{
+        id: undefined,
+        url: endpoint.url,
+        member: undefined,
+        answer: explanation(endpoint.reason, endpoint.obstacle)
+      }]
   )
   return { servers: [...ofMembers, ...others, ...unanswered], leader: leaderAmong(endpoints), endpoints }
 }

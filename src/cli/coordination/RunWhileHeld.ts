@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import { type Held, LockTimeout } from "../../layers/coordination/Lock.ts"
 import { KeyValueClient, make } from "../../layers/kv/KeyValueClient.ts"
 import { bootTimeMs } from "../../services/BootTime.ts"
+import { explanation } from "../../services/Obstacle.ts"
 import { NoLeader, RaftClient } from "../../services/RaftClient.ts"
 import * as Client from "../Client.ts"
 import * as Executable from "../Executable.ts"
@@ -186,7 +187,9 @@ const withReasons = <E>(error: E): Effect.Effect<never, E | NoLeader, RaftClient
   Effect.gen(function*() {
     if (!(error instanceof NoLeader) || error.attempts.length > 0) return yield* Effect.fail(error)
     const servers = yield* (yield* RaftClient).status
-    const attempts = servers.flatMap((one) => one._tag === "Down" ? [{ url: one.url, reason: one.reason }] : [])
+    const attempts = servers.flatMap((one) =>
+      one._tag === "Down" ? [{ url: one.url, ...explanation(one.reason, one.obstacle) }] : []
+    )
     return yield* new NoLeader({ deadlineMs: error.deadlineMs, attempts })
   })
 

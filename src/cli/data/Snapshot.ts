@@ -24,7 +24,8 @@ const row = (endpoint: EndpointSnapshot): Table.Row => {
 }
 
 const toJson = (endpoint: EndpointSnapshot) => {
-  const { _tag, url, ...what } = endpoint
+  const { _tag, url } = endpoint
+  const what = endpoint._tag === "Taken" ? { snapshot: endpoint.snapshot } : { reason: endpoint.reason }
   return { url, reachable: _tag !== "Down", taken: _tag === "Taken", ...what }
 }
 
@@ -33,7 +34,7 @@ const toJson = (endpoint: EndpointSnapshot) => {
  * may still have taken one.
  */
 const problem = (endpoints: ReadonlyArray<EndpointSnapshot>): CommandFailed | undefined => {
-  const reasons = endpoints.flatMap((endpoint) => endpoint._tag === "Down" ? [endpoint.reason] : [])
+  const reasons = endpoints.flatMap((endpoint) => endpoint._tag === "Down" ? [endpoint] : [])
   if (reasons.length === endpoints.length) return Client.noneAnswered(reasons)
   const missing = endpoints.filter(({ _tag }) => _tag !== "Taken").map(({ url }) => url)
   return missing.length === 0

@@ -7,6 +7,7 @@ import { KeyValueClient } from "../../layers/kv/KeyValueClient.ts"
 import * as Jobs from "../../layers/queue/client/QueueApi.ts"
 import type * as JobQueue from "../../layers/queue/JobQueue.ts"
 import { type Row, table } from "../../layers/queue/model/JobOptions.ts"
+import { withoutOutcome } from "../../services/OutcomePrefix.ts"
 import { Malformed } from "../../services/StateMachine.ts"
 import * as Client from "../Client.ts"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"
@@ -62,7 +63,7 @@ export const parseJobFlags = Effect.fnUntraced(function*(flags: JobFlags) {
 
 /** The problem with a number begins with the name of its option in programs. */
 const withFlag = (message: string): string =>
-  message.replace(/^not applied: /, "").replace(
+  withoutOutcome(message).replace(
     /^\w+(?= must be (?:a whole number|one of))/,
     (option) => `--${flagName(option)}`
   )

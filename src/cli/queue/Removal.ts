@@ -1,6 +1,7 @@
 /** `titan queue drain` and `titan queue delete`. */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
+import type { QueueBusy } from "../../layers/queue/client/JobErrors.ts"
 import { counted } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed } from "../ExitCodes.ts"
@@ -16,6 +17,12 @@ export const drain = Command.make(
   (flags) => Effect.flatMap(Options.write(flags, flags.name, (queue) => queue.drain), report(flags))
 ).pipe(Command.withDescription("Remove all jobs of a queue that wait, sleep or are delayed"))
 
+const busy = (error: QueueBusy): CommandFailed => {
+  const problem = `queue ${JSON.stringify(error.queue)} has ${counted(error.running, "running job")}`
+  const message = `not applied: ${problem}; pause it and wait, or delete it with --force`
+  return new CommandFailed({ ...Client.toFailed(error), message })
+}
+
 export const deleteQueue = Command.make(
   "delete",
   {
@@ -27,9 +34,7 @@ export const deleteQueue = Command.make(
     Options.write(
       flags,
       flags.name,
-      (queue) =>
-        Effect.catchTag(queue.delete({ force: flags.force }), "QueueBusy", (error) =>
-          new CommandFailed({ ...Client.toFailed(error), message: error.message.replace(/force$/, "--force") }))
+      (queue) => Effect.catchTag(queue.delete({ force: flags.force }), "QueueBusy", busy)
     ).pipe(
       Effect.flatMap(report(flags))
     )

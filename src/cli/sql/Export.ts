@@ -9,6 +9,7 @@ import * as Access from "../../layers/sql/client/Access.ts"
 import * as Database from "../../layers/sql/Database.ts"
 import { exportHeads } from "../../layers/sql/model/Messages.ts"
 import * as BackupTarget from "../../layers/storage/BackupTarget.ts"
+import { interruptionIn } from "../../services/ReleasedTexts.ts"
 import { byteSize } from "../../services/text/Wording.ts"
 import * as Client from "../Client.ts"
 import { CommandFailed, failed, notMet, unavailable, usageError } from "../ExitCodes.ts"
@@ -55,7 +56,8 @@ const install = async (from: string, to: string, mayOverwrite: boolean): Promise
 const notWritten = (file: string) => (error: Client.Refusal): CommandFailed => {
   const { message, ...others } = Client.toReadFailure(error)
   // The advice of a subscription is for programs.
-  const cause = message.replace(/; subscribe .*/, "; run the command again")
+  const problem = interruptionIn(message)
+  const cause = problem === undefined ? message : `${problem}; run the command again`
   return new CommandFailed({ ...others, message: `${file} was not written: ${cause}` })
 }
 

@@ -10,6 +10,7 @@ import * as Writes from "../../layers/sql/client/Writes.ts"
 import * as Database from "../../layers/sql/Database.ts"
 import { encodeWork, type Statement } from "../../layers/sql/model/Messages.ts"
 import { quoted } from "../../layers/sql/model/SqlText.ts"
+import { withoutOutcome } from "../../services/OutcomePrefix.ts"
 import { counted } from "../../services/text/Wording.ts"
 import type * as Client from "../Client.ts"
 import { CommandFailed, notMet, usageError } from "../ExitCodes.ts"
@@ -178,7 +179,7 @@ export class Import {
     const { exitCode, message, tag = "Failed" } = ResultFormats.toFailed(error)
     return this.#step === undefined
       ? ResultFormats.toFailed(error)
-      : new CommandFailed({ exitCode, tag, message: `${message.replace(/^not applied: /, "")}. ${this.#state()}` })
+      : new CommandFailed({ exitCode, tag, message: `${withoutOutcome(message)}. ${this.#state()}` })
   }
 
   run(mayOverwrite: boolean) {

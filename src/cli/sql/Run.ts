@@ -3,10 +3,12 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import type { Reading } from "../../layers/kv/KeyValueClient.ts"
 import * as Access from "../../layers/sql/client/Access.ts"
+import { detailOf, positionOf } from "../../layers/sql/client/DatabaseError.ts"
 import { toStatement } from "../../layers/sql/client/Statements.ts"
 import * as Database from "../../layers/sql/Database.ts"
 import { codeOf, keywordOf } from "../../layers/sql/model/SqlText.ts"
 import * as StatementSplitter from "../../layers/sql/model/StatementSplitter.ts"
+import { replaceOutcome } from "../../services/OutcomePrefix.ts"
 import { counted } from "../../services/text/Wording.ts"
 import { type CommandFailed, usageError } from "../ExitCodes.ts"
 import * as LongScript from "./LongScript.ts"
@@ -52,12 +54,11 @@ export const parse = (
 const located = (pieces: ReadonlyArray<StatementSplitter.Piece>) => (error: Database.SqlFailure): CommandFailed =>
   ResultFormats.toFailed(error, (message) => {
     if (error._tag === "TooLarge") {
-      return `${message.split(";")[0]}; split the longest statement, or raise --value-bytes-max on every server`
+      const problem = `the whole command has ${error.sizeBytes} bytes, and ${error.limitBytes} are allowed`
+      return `not applied: ${problem}; split the longest statement, or raise --value-bytes-max on every server`
     }
-    return message.replace(
-      /^(not applied: )statement (\d+)/,
-      (_, outcome, position) => `${outcome}line ${pieces[Number(position) - 1]?.line}`
-    )
+    const position = positionOf(error)
+    return position === undefined ? message : `not applied: line ${pieces[position]?.line}: ${detailOf(error)}`
   })
 
 const problemOf = ({ line, sql }: StatementSplitter.Piece): string | undefined => {
@@ -79,10 +80,9 @@ export const run = Effect.fnUntraced(function*(
   if (pieces.length === 1 || pieces.every(isRead)) {
     for (const piece of pieces) {
       const place = pieces.length === 1 ? "" : `line ${piece.line}: `
-      const outcome = isRead(piece) ? place : "$&"
       const result = yield* Effect.mapError(
         database.execute(piece.sql, values, reading),
-        (error) => ResultFormats.toFailed(error, (message) => message.replace(/^not applied: /, outcome))
+        (error) => ResultFormats.toFailed(error, (message) => isRead(piece) ? replaceOutcome(message, place) : message)
       )
       yield* ResultFormats.print(format, [result])
     }

@@ -9,6 +9,7 @@
  * Values that are text have the field `text`, and all others are in base64. `lease` says that the
  * key was attached to a lease.
  */
+import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { describeSchemaError } from "../../layers/api/SchemaProblem.ts"
@@ -68,15 +69,19 @@ export interface Item {
   readonly isLeased: boolean
 }
 
+const formAdvice = ". Each line needs one complete JSON object, as titan export and jq -c write them"
+
 /** Returns the key of a line, or the problem with the line. */
 export const parse = (line: string): Result.Result<Item, string> => {
-  const json = JsonText.parse(line)
+  const json = JsonText.parse(line, formAdvice)
   if (Result.isFailure(json)) return Result.fail(json.failure)
   const { incomplete: reason }: { readonly incomplete?: unknown } = Object(json.success)
   if (reason !== undefined) return Result.fail(`the export has failed: ${String(reason)}`)
   // Refuses unknown fields, because a misspelled one may have been meant as the value.
   const decoded = decode(json.success, { onExcessProperty: "error" })
-  if (Result.isFailure(decoded)) return Result.fail(describeSchemaError(decoded.failure))
+  if (Result.isFailure(decoded)) {
+    return Result.fail(describeSchemaError(decoded.failure) + (Predicate.isObject(json.success) ? "" : formAdvice))
+  }
   const { key, keyBase64 = "", lease, text, value = "" } = decoded.success
   const keyBytes = decodeBase64(keyBase64)
   const item: Item = {

@@ -12,15 +12,9 @@ export interface Item extends ExportLine.Item {
   readonly line: number
 }
 
-const formAdvice = "Each line needs one complete JSON object, as titan export and jq -c write them"
-
 const parseItem = (text: string | undefined, line: number): Result.Result<Item, string> => {
   if (text === undefined) return Result.fail("some characters are not UTF-8; save the file as UTF-8")
-  const parsed = Result.map(ExportLine.parse(text), (item) => ({ ...item, line }))
-  return Result.mapError(
-    parsed,
-    (problem) => /^(not valid JSON|Expected object)/.test(problem) ? `${problem}. ${formAdvice}` : problem
-  )
+  return Result.map(ExportLine.parse(text), (item) => ({ ...item, line }))
 }
 
 /** Returns the key for error messages. */

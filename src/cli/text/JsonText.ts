@@ -29,12 +29,13 @@ const duplicateIn = (json: string): string | undefined => {
   return undefined
 }
 
-export const parse = (text: string): Result.Result<unknown, string> => {
+/** Appends `syntaxAdvice` to the problem of a text that is no JSON at all. */
+export const parse = (text: string, syntaxAdvice = ""): Result.Result<unknown, string> => {
   let parsed: unknown
   try {
     parsed = JSON.parse(text)
   } catch (error) {
-    return Result.fail(`not valid JSON: ${error instanceof Error ? error.message : String(error)}`)
+    return Result.fail(`not valid JSON: ${error instanceof Error ? error.message : String(error)}${syntaxAdvice}`)
   }
   const duplicate = duplicateIn(text)
   return duplicate === undefined

@@ -8,11 +8,13 @@ import type * as Scope from "effect/Scope"
 import { Agent, type IncomingMessage, request as requestHttp, type RequestOptions } from "node:http"
 import { Agent as TlsAgent, request as requestHttps } from "node:https"
 import { urlToHttpOptions } from "node:url"
+import { type Explanation, fromSystem, type Obstacle } from "../../services/Obstacle.ts"
 import { tlsProblem } from "./Tls.ts"
 
 /** The member has not answered. `isSent` is true if it may have got the request. */
 export class NoAnswer extends Data.TaggedError("NoAnswer")<{
   readonly reason: string
+  readonly obstacle?: Obstacle
   readonly isSent: boolean
 }> {}
 
@@ -39,19 +41,27 @@ export interface MemberRequests {
  */
 export type Tls = { readonly ca: string } | undefined
 
-const problems: Readonly<Record<string, string>> = {
-  ECONNREFUSED: "refuses connections",
-  ECONNRESET: "has closed the connection",
-  ENOTFOUND: "its host name is unknown",
-  EHOSTUNREACH: "its machine cannot be reached",
-  ENETUNREACH: "its network cannot be reached",
-  ETIMEDOUT: "does not answer"
+const problems: Readonly<Record<string, Explanation>> = {
+  ECONNREFUSED: { reason: "refuses connections", obstacle: "NotListening" },
+  ECONNRESET: { reason: "has closed the connection" },
+  ENOTFOUND: { reason: "its host name is unknown" },
+  EHOSTUNREACH: { reason: "its machine cannot be reached" },
+  ENETUNREACH: { reason: "its network cannot be reached" },
+  ETIMEDOUT: { reason: "does not answer", obstacle: "Timeout" }
 }
 
-const describeProblem = (error: NodeJS.ErrnoException): string =>
-  problems[error.code ?? ""] ?? tlsProblem(error)?.text ?? error.message
+const explain = (error: NodeJS.ErrnoException): Explanation => {
+  const known = problems[error.code ?? ""]
+  if (known !== undefined) return known
+  const ofTls = tlsProblem(error)
+  return ofTls === undefined ? fromSystem(error.message) : { reason: ofTls.text, obstacle: ofTls.obstacle }
+}
 
-const withoutTls = new NoAnswer({ reason: "not asked, because its URL has no TLS", isSent: false })
+const withoutTls = new NoAnswer({
+  reason: "not asked, because its URL has no TLS",
+  obstacle: "NotAsked",
+  isSent: false
+})
 
 /** Without an agent, the request gets a connection of its own. */
 const sendWith =
@@ -71,7 +81,7 @@ const sendWith =
         else isSent = true
       })
       sent.on("response", (response) => resume(Effect.succeed(response)))
-      sent.on("error", (error) => resume(Effect.fail(new NoAnswer({ reason: describeProblem(error), isSent }))))
+      sent.on("error", (error) => resume(Effect.fail(new NoAnswer({ ...explain(error), isSent }))))
       sent.end(body)
       return Effect.sync(() => sent.destroy())
     })
@@ -83,7 +93,7 @@ const readText = (response: IncomingMessage): Effect.Effect<string, NoAnswer> =>
     response.setEncoding("utf8")
     response.on("data", (part: string) => text += part)
     response.on("end", () => resume(Effect.succeed(text)))
-    response.on("error", (error) => resume(Effect.fail(new NoAnswer({ reason: describeProblem(error), isSent: true }))))
+    response.on("error", (error) => resume(Effect.fail(new NoAnswer({ ...explain(error), isSent: true }))))
     return Effect.sync(() => response.destroy())
   })
 

@@ -16,6 +16,7 @@ import { constants, X509Certificate } from "node:crypto"
 import type { Socket } from "node:net"
 import * as Tls from "node:tls"
 import type { NodeId } from "../../domain/NodeId.ts"
+import type { Obstacle } from "../../services/Obstacle.ts"
 
 /** PEM texts: a certificate with its chain to a CA, its key, and the trusted CAs. */
 export interface Credentials {
@@ -81,12 +82,16 @@ export const readPeerCertificate = (socket: Socket): X509Certificate | { readonl
   const { authorizationError }: { readonly authorizationError: Error | string | null } = socket
   if (socket.authorized && authorizationError === null) return certificate
   const why = String(authorizationError)
-  return { problem: `its certificate, which names ${named(certificate)}, is not trusted: ${words.get(why) ?? why}` }
+  return {
+    problem: `its certificate, which names ${named(certificate)}, is not trusted: ${distrusts.get(why)?.text ?? why}`
+  }
 }
 
-const foreign = "it is not from a CA that is trusted here"
+type Distrust = Pick<Problem, "obstacle" | "text">
 
-const words: ReadonlyMap<string, string> = new Map([
+const foreign: Distrust = { obstacle: "OtherCa", text: "it is not from a CA that is trusted here" }
+
+const distrusts: ReadonlyMap<string, Distrust> = new Map<string, Distrust>([
   ...[
     "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
     "UNABLE_TO_GET_ISSUER_CERT",
@@ -97,8 +102,8 @@ const words: ReadonlyMap<string, string> = new Map([
     "CERT_UNTRUSTED",
     "INVALID_CA"
   ].map((code) => [code, foreign] as const),
-  ["CERT_HAS_EXPIRED", "it has expired"],
-  ["CERT_NOT_YET_VALID", "it is not valid yet"]
+  ["CERT_HAS_EXPIRED", { obstacle: "Expired", text: "it has expired" }],
+  ["CERT_NOT_YET_VALID", { obstacle: "NotYetValid", text: "it is not valid yet" }]
 ])
 
 /**
@@ -111,6 +116,7 @@ const isNoTls = (code: string, error: object): boolean =>
 
 /** A TLS problem with a server that was called. */
 export interface Problem {
+  readonly obstacle: Obstacle
   readonly text: string
   /** The server is not trusted, so calling it again is useless. */
   readonly isDistrust: boolean
@@ -118,17 +124,17 @@ export interface Problem {
 
 const problemWith = (error: object): Problem | undefined => {
   const code = "code" in error && typeof error.code === "string" ? error.code : ""
-  const why = words.get(code)
+  const why = distrusts.get(code)
   if (why !== undefined) {
-    const text = `its certificate is not trusted: ${why}`
-    return { text: why === foreign ? `${text} (${code})` : text, isDistrust: true }
+    const text = `its certificate is not trusted: ${why.text}`
+    return { obstacle: why.obstacle, text: why === foreign ? `${text} (${code})` : text, isDistrust: true }
   }
   if (code === "ERR_TLS_CERT_ALTNAME_INVALID") {
     const reason = "reason" in error ? String(error.reason) : code
-    return { text: `its certificate is for another host: ${reason}`, isDistrust: true }
+    return { obstacle: "OtherHost", text: `its certificate is for another host: ${reason}`, isDistrust: true }
   }
   return isNoTls(code, error)
-    ? { text: "it does not speak TLS: use http:// for it", isDistrust: false }
+    ? { obstacle: "WithoutTls", text: "it does not speak TLS: use http:// for it", isDistrust: false }
     : undefined
 }
 

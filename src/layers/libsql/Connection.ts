@@ -1,5 +1,6 @@
 /** Makes the transactions of a database behave like one connection to SQLite. */
 import * as Effect from "effect/Effect"
+import { databaseReason } from "../../services/ReleasedTexts.ts"
 import { type Access, unexpected } from "../sql/client/Access.ts"
 import { conflict, fromFailure, type SqlFailure } from "../sql/client/DatabaseError.ts"
 import { OpenTransaction, repeatedBytes, repeatedSteps, sizeOf } from "../sql/client/OpenTransaction.ts"
@@ -87,7 +88,7 @@ export class Connection {
     return Effect.flatMap(this.#access.ask({ _tag: "Read", statement }), (outcome): Running => {
       if (outcome._tag === "Done") return Effect.succeed(outcome)
       // Only the writer has `last_insert_rowid()` and `changes()`.
-      const isForWriter = outcome._tag !== "Failed" || /\bchanges\(\) belongs/.test(outcome.message)
+      const isForWriter = outcome._tag !== "Failed" || databaseReason(outcome) === "NeedsWriter"
       return isForWriter ? write : Effect.fail(fromFailure(outcome))
     })
   }

@@ -1,5 +1,6 @@
 /** The errors of the protocol. Libraries map SQLite's codes to their own errors. */
 import * as Data from "effect/Data"
+import { withoutOutcome } from "../../services/OutcomePrefix.ts"
 import type { DatabaseError, SqlFailure } from "../sql/client/DatabaseError.ts"
 
 export class LibsqlError extends Data.TaggedError("LibsqlError")<{ readonly code: string; readonly message: string }> {}
@@ -39,7 +40,7 @@ export const fromError = (error: SqlFailure | LibsqlError): LibsqlError => {
   if (error._tag === "LibsqlError") return error
   if (error._tag === "DatabaseError") {
     // Libraries read the names of constraints and columns from SQLite's own words.
-    const message = error.code === undefined ? error.message : error.message.replace(/^not applied: /, "")
+    const message = error.code === undefined ? error.message : withoutOutcome(error.message)
     return problem(`SQLITE_${ofSqlite[(error.code ?? 0) & 0xff] ?? ofReason[error.reason]}`, message)
   }
   const isUnknown = "outcome" in error && error.outcome === "unknown"

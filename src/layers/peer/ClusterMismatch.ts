@@ -4,6 +4,7 @@
  * continues by itself, and an operator has to decide which one to keep.
  */
 import type { NodeId } from "../../domain/NodeId.ts"
+import { phrases } from "../../services/ReleasedTexts.ts"
 import * as RestoredId from "../wire/RestoredId.ts"
 
 /** `URL` is the address of a server of the cluster to keep. */
@@ -24,13 +25,8 @@ export const sameId = (
   return `${peer} is not part of the cluster of ${id}, although both have the id ${
     JSON.stringify(clusterId)
   }, so neither takes ` +
-    `anything from the other. Two clusters were begun${whose}. Decide which one to keep: ${advice}`
+    `anything from the other${phrases.sameClusterId}${whose}. Decide which one to keep: ${advice}`
 }
-
-/**
- * Returns true if a refusal says that two clusters have the same id. Waiting does not resolve it.
- */
-export const isSameId = (reason: string): boolean => reason.includes(". Two clusters were begun")
 
 /** Advice for a new server that a cluster counts as a member, although their ids differ. */
 export const wrongListAdvice = (id: NodeId): string =>

@@ -2,10 +2,11 @@
  * Records how calls to the other servers ended, so that an operator can see why a server has no
  * leader.
  */
+import * as Cause from "effect/Cause"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { Contact, ContactProblem } from "../../services/Transport.ts"
 import type { ClockReading } from "./connections/PeerConnection.ts"
-import type * as PeerRpc from "./connections/PeerRpc.ts"
+import * as PeerRpc from "./connections/PeerRpc.ts"
 
 interface Known {
   /** `undefined` while a connection is open: a silent connection ends within moments. */
@@ -35,8 +36,11 @@ const urlLengthMax = 2048
 
 const unknown = "it has not been called yet"
 
-const contactProblem = (refusal: PeerRpc.Refused | undefined, reason: string): ContactProblem => {
-  if (refusal !== undefined || /\b403\b/.test(reason)) return "Unwanted"
+const contactProblem = (error: unknown, reason: string): ContactProblem => {
+  if (error instanceof PeerRpc.Refused) return "Unwanted"
+  if (Cause.isTimeoutError(error)) return "Silent"
+  // The other errors come from Node or Effect.
+  if (/\b403\b/.test(reason)) return "Unwanted"
   if (reason.includes("ECONNREFUSED")) return "ConnectionRefused"
   return /ETIMEDOUT|time(?:d )?-?out/i.test(reason) ? "Silent" : "Unreachable"
 }
@@ -96,11 +100,11 @@ export class ContactStatus {
   }
 
   /** Records that a call to `peer` failed, or that the connection to it has ended. */
-  lost(peer: NodeId, refusal: PeerRpc.Refused | undefined, reason: string): void {
+  lost(peer: NodeId, error: unknown, reason: string): void {
     const before = this.#known.get(peer)
     const lastMs = before !== undefined && before.problem === undefined ? this.#now() : before?.lastMs
     this.#known.set(peer, {
-      problem: contactProblem(refusal, reason),
+      problem: contactProblem(error, reason),
       reason,
       lastMs,
       latestMs: before?.latestMs ?? [],

@@ -11,7 +11,7 @@ import { SettingsError } from "../../services/RaftErrors.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { malformed } from "../kv/client/StoreAccess.ts"
 import * as Access from "./client/Access.ts"
-import { DatabaseError, fromFailure, type SqlFailure } from "./client/DatabaseError.ts"
+import { DatabaseError, fromFailure, invalidAt, type SqlFailure } from "./client/DatabaseError.ts"
 import type { Database, Result, Statement } from "./client/Service.ts"
 import * as Statements from "./client/Statements.ts"
 import * as Transactions from "./client/Transactions.ts"
@@ -62,7 +62,7 @@ const checkAll = (given: ReadonlyArray<Statement>): Effect.Effect<Array<Messages
         : KnownOptions.problem<Statement>(one, { sql: true, values: true }, "a statement")
           ?? Statements.toStatement(one.sql, one.values)
       if (typeof statement === "string") {
-        return Effect.fail(malformed(`statement ${statements.length + 1}: ${statement}`))
+        return Effect.fail(invalidAt(statements.length, statement))
       }
       statements.push(statement)
     }

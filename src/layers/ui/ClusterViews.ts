@@ -46,7 +46,7 @@ const roleIn = (members: ReadonlyArray<Member>, id: string): Member["role"] | nu
 
 /** Returns the view of another server. */
 const viewOf = (
-  { id, problem, seen, url }: Polled,
+  { id, obstacle, problem, seen, url }: Polled,
   own: ServerStatus,
   members: ReadonlyArray<Member>,
   nowMs: number
@@ -60,6 +60,7 @@ const viewOf = (
     member: roleIn(members, id),
     status: seen?.status ?? null,
     problem: problem ?? null,
+    ...(obstacle === undefined ? {} : { obstacle }),
     silentMs: problem === undefined ? 0 : silentMs === Infinity ? null : Math.round(silentMs)
   }
 }

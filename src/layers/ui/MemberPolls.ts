@@ -5,6 +5,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
+import type { Obstacle } from "../../services/Obstacle.ts"
 import { ServerEvent } from "../../services/status/ServerEvent.ts"
 import { ServerStatus } from "../../services/status/ServerStatus.ts"
 import { type MemberRequests, NoAnswer } from "../http/MemberRequests.ts"
@@ -16,6 +17,7 @@ export interface Polled {
   /** The last status that it reported, and the monotonic time of its arrival. */
   readonly seen: { readonly status: ServerStatus; readonly atMs: number } | undefined
   readonly problem: string | undefined
+  readonly obstacle?: Obstacle | undefined
 }
 
 const everyMs = 500
@@ -44,7 +46,7 @@ const ask = ({ headers, members }: Options, url: string, limitMs: number): Effec
     ),
     Effect.timeoutOrElse({
       duration: limitMs,
-      orElse: () => Effect.fail(new NoAnswer({ reason: "does not answer", isSent: true }))
+      orElse: () => Effect.fail(new NoAnswer({ reason: "does not answer", obstacle: "Timeout", isSent: true }))
     })
   )
 
@@ -103,7 +105,8 @@ export class MemberPolls {
       const before = this.#polled.get(id)
       const seen = Result.isSuccess(answer) ? { status: answer.success, atMs } : before?.seen
       const problem = Result.isSuccess(answer) ? undefined : answer.failure.reason
-      this.#polled.set(id, { id, url, seen, problem })
+      const obstacle = Result.isSuccess(answer) ? undefined : answer.failure.obstacle
+      this.#polled.set(id, { id, url, seen, problem, obstacle })
       const isSame = before?.problem === problem && before?.seen?.status.leader?.id === seen?.status.leader?.id &&
         before?.seen?.status.term === seen?.status.term
       const hasNews = seen?.status.lastEvent !== before?.seen?.status.lastEvent

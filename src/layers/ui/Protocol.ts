@@ -4,6 +4,7 @@
  * several times a second, `timeline` with all recent events at the beginning, and `events` whenever
  * there are new ones.
  */
+import type { Obstacle } from "../../services/Obstacle.ts"
 import type { Role } from "../../services/RaftErrors.ts"
 import type { ServerEvent } from "../../services/status/ServerEvent.ts"
 import type { Member, ServerStatus } from "../../services/status/ServerStatus.ts"
@@ -41,6 +42,8 @@ export interface ServerView {
   readonly status: ServerStatus | null
   /** Why it doesn't answer, or null while it does. */
   readonly problem: string | null
+  /** The kind of the problem, if it is known. */
+  readonly obstacle?: Obstacle
   /** Milliseconds since its last answer: 0 while it answers, null if it never has. */
   readonly silentMs: number | null
 }

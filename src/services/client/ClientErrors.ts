@@ -6,9 +6,16 @@ import * as Schema from "effect/Schema"
 import { describeRefusals } from "../CertificateProblems.ts"
 import * as ErrorIdentity from "../ErrorIdentity.ts"
 import * as ErrorResponse from "../ErrorResponse.ts"
+import { obstacles } from "../Obstacle.ts"
 import type { ChangeRefused, DiskFull, OutcomeUnknown, Overloaded, SessionExpired, TooLarge } from "../RaftErrors.ts"
 
-const attempts = Schema.Array(Schema.Struct({ url: Schema.String, reason: Schema.String }))
+const explanation = {
+  reason: Schema.String,
+  /** The kind of the failure, if it is known. Later versions may add kinds. */
+  obstacle: Schema.optionalKey(Schema.Literals(obstacles))
+}
+
+const attempts = Schema.Array(Schema.Struct({ url: Schema.String, ...explanation }))
 
 /**
  * The last failure at each server that was asked.
@@ -38,7 +45,7 @@ export class NoLeader extends Schema.TaggedError<NoLeader>()("NoLeader", {
 }) {
   override get message(): string {
     // Behind such a proxy, the servers can be running.
-    const isAtProxy = this.attempts.some(({ reason }) => reason.includes("a proxy in front of the server"))
+    const isAtProxy = this.attempts.some(({ obstacle }) => obstacle === "Proxy")
     const advice = isAtProxy ? "" : "; check that a majority of the servers is running"
     return `not applied: no server that leads was found within ${this.deadlineMs} ms${inWords(this.attempts)}${advice}`
   }
@@ -91,7 +98,7 @@ export class Unauthorized extends Schema.TaggedError<Unauthorized>()("Unauthoriz
 }) {
   override get message(): string {
     if (this.part !== undefined) return `not applied: ${this.attempts.at(-1)?.reason ?? `no right to ${this.part}`}`
-    return `not applied: ${describeRefusals(this.attempts.map(({ reason }) => reason))}${inWords(this.attempts)}`
+    return `not applied: ${describeRefusals(this.attempts)}${inWords(this.attempts)}`
   }
 }
 
@@ -125,7 +132,7 @@ export class Redirected extends Schema.TaggedError<Redirected>()("NotLeader", {
  * @since 0.1.0
  */
 export class Unreachable extends Schema.TaggedError<Unreachable>()("Unreachable", {
-  reason: Schema.String,
+  ...explanation,
   /**
    * The server answers but refuses this client (401 or 403), or its certificate cannot be trusted.
    */
@@ -143,7 +150,7 @@ export class Unreachable extends Schema.TaggedError<Unreachable>()("Unreachable"
  * @category errors
  * @since 0.1.0
  */
-export class Lost extends Schema.TaggedError<Lost>()("Lost", { reason: Schema.String }) {}
+export class Lost extends Schema.TaggedError<Lost>()("Lost", explanation) {}
 
 ErrorIdentity.share({ DeadlineExceeded, Lost, NoLeader, Redirected, Unauthorized, Unreachable })
 

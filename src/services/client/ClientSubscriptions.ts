@@ -10,7 +10,9 @@ import * as Result from "effect/Result"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { describeRefusals } from "../CertificateProblems.ts"
+import type { Explanation } from "../Obstacle.ts"
 import { SubscriptionFailed } from "../RaftErrors.ts"
+import { phrases } from "../ReleasedTexts.ts"
 import { type Connect, type Limits, nowMs, opened, pauseMs } from "./ClientCall.ts"
 import type { Lost, Unreachable } from "./ClientErrors.ts"
 import { beyondRights, describeFailure, type Failure, Failures, isAccessRefused, type Route } from "./ClientRoute.ts"
@@ -74,7 +76,7 @@ const begin = Effect.fnUntraced(function*(
 /** Failures that last. Another attempt helps only if a server of another kind is down. */
 const lasting: ReadonlyArray<{
   readonly reason: SubscriptionFailed["reason"]
-  readonly text: (reasons: ReadonlyArray<string>) => string
+  readonly text: (failures: ReadonlyArray<Explanation>) => string
   readonly is: (failure: Failure) => boolean
 }> = [
   {
@@ -102,7 +104,7 @@ const toError = (failures: Failures, deadlineMs: number): SubscriptionFailed => 
   const { reason, text } = found
     ?? { reason: "Unavailable", text: () => `no server could serve the subscription within ${deadlineMs} ms` }
   const message = [
-    text(attempts.map((attempt) => attempt.reason)),
+    text(attempts),
     ...attempts.map((attempt) => `${attempt.url}: ${attempt.reason}`)
   ].join("; ")
   return new SubscriptionFailed({ reason, message })
@@ -160,7 +162,7 @@ const interrupted = (failure: SubscribeFailure): SubscriptionFailed =>
     reason: "Interrupted",
     message: `the connection has ended (${
       describeFailure(failure)
-    }); subscribe again, from the last position that you received`
+    })${phrases.subscribe}again, from the last position that you received`
   })
 
 /** See `RaftClient.subscribe`. */

@@ -4,12 +4,13 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import type { Obstacle } from "../Obstacle.ts"
 import { isReportedDown } from "../status/ClusterHealth.ts"
 import type { ServerStatus } from "../status/ServerStatus.ts"
 import type { SnapshotReport } from "../status/SnapshotReport.ts"
 import { type Connect, type Limits, nowMs, opened, within } from "./ClientCall.ts"
 import { Lost, type Unreachable } from "./ClientErrors.ts"
-import { describeFailure } from "./ClientRoute.ts"
+import { describeFailure, explainFailure } from "./ClientRoute.ts"
 import type { Connection } from "./Connection.ts"
 
 /**
@@ -20,7 +21,7 @@ import type { Connection } from "./Connection.ts"
  */
 export type EndpointStatus =
   | { readonly _tag: "Up"; readonly url: string; readonly status: ServerStatus }
-  | { readonly _tag: "Down"; readonly url: string; readonly reason: string }
+  | { readonly _tag: "Down"; readonly url: string; readonly reason: string; readonly obstacle?: Obstacle }
 
 /**
  * The snapshot that one configured server took, or the reason why it took none. `Failed` can also
@@ -32,7 +33,7 @@ export type EndpointStatus =
 export type EndpointSnapshot =
   | { readonly _tag: "Taken"; readonly url: string; readonly snapshot: SnapshotReport }
   | { readonly _tag: "Failed"; readonly url: string; readonly reason: string }
-  | { readonly _tag: "Down"; readonly url: string; readonly reason: string }
+  | { readonly _tag: "Down"; readonly url: string; readonly reason: string; readonly obstacle?: Obstacle }
 
 const all = { concurrency: "unbounded" } as const
 
@@ -46,7 +47,7 @@ const ask = Effect.fnUntraced(function*<A, E>(
   const untilMs = nowMs(clock) + deadlineMs
   const connection = yield* opened(connect, url, deadlineMs)
   const leftMs = Math.max(1, untilMs - nowMs(clock))
-  return yield* within(send(connection), leftMs, (reason) => new Lost({ reason }), "no answer")
+  return yield* within(send(connection), leftMs, (reason) => new Lost({ reason, obstacle: "Timeout" }), "no answer")
 })
 
 export const takeSnapshots = (
@@ -58,14 +59,14 @@ export const takeSnapshots = (
     Effect.match(ask(connect, url, deadlineMs, ({ takeSnapshot }) => takeSnapshot), {
       onFailure: (error): EndpointSnapshot =>
         error._tag === "Unreachable"
-          ? { _tag: "Down", url, reason: error.reason }
+          ? { _tag: "Down", url, ...explainFailure(error) }
           : { _tag: "Failed", url, reason: describeFailure(error) },
       onSuccess: (snapshot): EndpointSnapshot => ({ _tag: "Taken", url, snapshot })
     }), all)
 
 const askStatus = (connect: Connect, url: string, deadlineMs: number): Effect.Effect<EndpointStatus> =>
   Effect.match(ask(connect, url, deadlineMs, ({ status }) => status), {
-    onFailure: (failure): EndpointStatus => ({ _tag: "Down", url, reason: describeFailure(failure) }),
+    onFailure: (failure): EndpointStatus => ({ _tag: "Down", url, ...explainFailure(failure) }),
     onSuccess: (status): EndpointStatus => ({ _tag: "Up", url, status })
   })
 
@@ -109,5 +110,5 @@ export const statuses = Effect.fnUntraced(function*(
   })
   yield* Effect.raceFirst(Effect.forEach(urls, askFirst, all), givenUp)
   const reason = `no answer within ${nowMs(clock) - beganMs} ms`
-  return urls.map((url) => answers.get(url) ?? { _tag: "Down", url, reason })
+  return urls.map((url) => answers.get(url) ?? { _tag: "Down", url, reason, obstacle: "Timeout" })
 })

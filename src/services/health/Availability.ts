@@ -3,7 +3,7 @@
  * causes, and each has its own remedy.
  */
 import { majority } from "../../domain/Quorum.ts"
-import { faults } from "../CertificateProblems.ts"
+import { type Explanation, isRefusal, type Obstacle } from "../Obstacle.ts"
 import {
   answeredStatus,
   answeredStatuses,
@@ -19,19 +19,7 @@ import type { ServerStatus } from "../status/ServerStatus.ts"
 import { listed, wholeDuration } from "../text/Wording.ts"
 import { type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
 
-/** Reasons for a missing answer that the asker itself gives. */
-export const reasons = {
-  noUrl: "its URL is unknown",
-  noTls: "not asked, because its URL has no TLS",
-  otherServer: "another server,",
-  pending: "has not answered yet"
-} as const
-
-/** Returns true if a server runs but refuses this client, or if this client doesn't trust it. */
-export const isRefusal = (reason: string): boolean =>
-  /valid token|token with the role|refuses clients|TLS|certificate/.test(reason)
-
-const reasonOf = ({ answer }: Found): string | undefined => "reason" in answer ? answer.reason : undefined
+const failureOf = ({ answer }: Found): Explanation | undefined => "reason" in answer ? answer : undefined
 
 const forTime = (ms: number): string => ms >= 1000 ? ` for ${wholeDuration(ms)}` : ""
 
@@ -44,7 +32,7 @@ const findBroken = (statuses: ReadonlyArray<ServerStatus>): ReadonlyArray<string
 
 export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   const statuses = answeredStatuses(answers)
-  if (statuses.length === 0 || answers.servers.some((one) => reasonOf(one) === reasons.pending)) return []
+  if (statuses.length === 0 || answers.servers.some((one) => failureOf(one)?.obstacle === "Pending")) return []
   const all = findConfiguration(answers).configuration.voters.length
   if (all === 0) return [finding("notAdded", [])]
   // A majority of the members counts, because one that is cut off lost its leader much earlier.
@@ -65,32 +53,35 @@ export const leadership = (answers: ClusterAnswers): ReadonlyArray<Finding> => {
   return [finding("noLeader", [], { ...values, detail })]
 }
 
+const is = (wanted: Obstacle) => ({ obstacle }: Explanation): boolean => obstacle === wanted
+
 /** The first cause that fits counts. */
-const causes: ReadonlyArray<readonly [Name, (reason: string, found: Found, answers: ClusterAnswers) => boolean]> = [
-  ["notAsked", (reason) => reason === reasons.noTls || reason === reasons.noUrl],
-  ["otherServer", (reason) => reason.startsWith(reasons.otherServer)],
-  ["expired", (reason) => faults.expired.pattern.test(reason)],
-  ["early", (reason) => faults.early.pattern.test(reason)],
-  ["otherHost", (reason) => faults.otherHost.pattern.test(reason)],
-  ["otherCa", (reason) => reason.includes("not from a CA that is trusted")],
-  ["withoutTls", (reason) => reason.includes("does not speak TLS")],
-  ["refused", isRefusal],
-  // These may be servers that `titan recover` has replaced, which must not start again.
-  ["unknownEndpoint", (_, { member }, { leader }) => leader !== undefined && member === undefined],
-  ["outOfReach", (_, found, answers) => isUp(answers, found)],
-  ["hangs", (reason) => /within \d+ ms|timeout|ETIMEDOUT|^does not answer$/i.test(reason)],
-  ["down", () => true]
-]
+const causes: ReadonlyArray<readonly [Name, (failure: Explanation, found: Found, answers: ClusterAnswers) => boolean]> =
+  [
+    ["notAsked", is("NotAsked")],
+    ["otherServer", is("OtherServer")],
+    ["expired", is("Expired")],
+    ["early", is("NotYetValid")],
+    ["otherHost", is("OtherHost")],
+    ["otherCa", is("OtherCa")],
+    ["withoutTls", is("WithoutTls")],
+    ["refused", isRefusal],
+    // These may be servers that `titan recover` has replaced, which must not start again.
+    ["unknownEndpoint", (_, { member }, { leader }) => leader !== undefined && member === undefined],
+    ["outOfReach", (_, found, answers) => isUp(answers, found)],
+    ["hangs", is("Timeout")],
+    ["down", () => true]
+  ]
 
 const causeOf = (answers: ClusterAnswers, found: Found): Name | undefined => {
-  const reason = reasonOf(found)
-  if (reason === undefined) return found.member !== undefined && !isUp(answers, found) ? "cutOff" : undefined
+  const failure = failureOf(found)
+  if (failure === undefined) return found.member !== undefined && !isUp(answers, found) ? "cutOff" : undefined
   const isCommand = answers.viewedFrom === undefined
   // The dashboard goes on listing a server that was removed.
-  if (reason === reasons.pending || (!isCommand && found.member === undefined)) return undefined
+  if (failure.obstacle === "Pending" || (!isCommand && found.member === undefined)) return undefined
   return causes.find(([name, fits]) => {
     const problem: Problem = problems[name]
-    return (isCommand || !problem.isOfCommand) && fits(reason, found, answers)
+    return (isCommand || !problem.isOfCommand) && fits(failure, found, answers)
   })?.[0]
 }
 

@@ -14,6 +14,7 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as ErrorIdentity from "../ErrorIdentity.ts"
 import * as ErrorResponse from "../ErrorResponse.ts"
+import { withoutOutcome } from "../OutcomePrefix.ts"
 import type { Codec } from "./ValueCodec.ts"
 
 /**
@@ -47,13 +48,15 @@ export class Malformed extends Schema.TaggedError<Malformed>()("Malformed", {
   message: Schema.String,
   outcome: Schema.tag("not-applied"),
   reason: Schema.optionalKey(Schema.Literals(["Unencodable", "Unreadable", "TooNew", "Failed"])),
-  servers: Schema.optionalKey(Schema.Array(Schema.String))
+  servers: Schema.optionalKey(Schema.Array(Schema.String)),
+  /** The position of the invalid item in its batch, from 0. */
+  position: Schema.optionalKey(Schema.Int)
 }) {
   [ErrorResponse.symbol]() {
     const { _tag, message, outcome, reason } = this
     if (reason === "Failed") return Effect.fail(this)
     return reason === "Unencodable"
-      ? ErrorResponse.respond({ _tag: "BadRequest", message: message.replace(/^not applied: /, ""), outcome })
+      ? ErrorResponse.respond({ _tag: "BadRequest", message: withoutOutcome(message), outcome })
       : ErrorResponse.respond({ _tag, message, outcome })
   }
 }

@@ -20,6 +20,7 @@ import * as Reply from "../machine/Reply.ts"
 import type { ApplyToStore, Committed, RequestKind } from "../machine/Requests.ts"
 import { restarting } from "../node/Leadership.ts"
 import { SubscriptionFailed } from "../RaftErrors.ts"
+import { phrases } from "../ReleasedTexts.ts"
 import type { Limit } from "../status/LimitAdvice.ts"
 import { StorageError } from "../Storage.ts"
 import * as NamedContent from "./NamedContent.ts"
@@ -187,8 +188,9 @@ const describe = (parts: Parts): NamedMachines => {
 
 const noMachine = (machine: string): string => {
   const { kind, name } = wordsFor(machine)
-  const advice = name === machine ? "" : `. Check the name, or start every server with ${databaseSetting(name)}`
-  return `this server has no ${kind} ${JSON.stringify(name)}${advice}`
+  if (name === machine) return `this server has no ${kind} ${JSON.stringify(name)}`
+  const advice = `Check the name, or start every server with ${databaseSetting(name)}`
+  return `this server ${phrases.noDatabase} ${JSON.stringify(name)}. ${advice}`
 }
 
 /** Runs the work of a machine as leader, once the machine is open. */

@@ -11,6 +11,7 @@ import * as Levels from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import type { NodeState } from "../../domain/NodeState.ts"
 import * as Reply from "../machine/Reply.ts"
+import { phrases } from "../ReleasedTexts.ts"
 import type { StateMachine } from "../StateMachine.ts"
 import { StorageError } from "../Storage.ts"
 import type { Transport } from "../Transport.ts"
@@ -140,7 +141,7 @@ export class FeatureLevels {
     const servers = lacking(state.role.progress.keys(), announced, needed)
     if (servers.length === 0) return "Soon"
     const message =
-      `this command needs feature level ${needed}, and the cluster uses level ${inForce} until all members ` +
+      `this command ${phrases.levelTooLow} ${needed}, and the cluster uses level ${inForce} until all members ` +
       `support a higher one: ${listToUpgrade(servers, announced)}`
     return Reply.tooNew({ message, servers })
   }

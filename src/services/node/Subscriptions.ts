@@ -16,6 +16,7 @@ import type { SubscriptionContext } from "../machine/Extensions.ts"
 import type { StateMachine } from "../machine/Machine.ts"
 import { describe } from "../machine/Reply.ts"
 import { SubscriptionFailed } from "../RaftErrors.ts"
+import { phrases } from "../ReleasedTexts.ts"
 import { inSlices } from "../Slices.ts"
 import { CurrentTeam, Shares, type Team } from "../Teams.ts"
 
@@ -76,7 +77,7 @@ export class Subscriptions {
   })
 
   #end(problem: string): Effect.Effect<void> {
-    const message = `${problem}; subscribe at another server, from the last position that you received`
+    const message = `${problem}${phrases.subscribe}at another server, from the last position that you received`
     const failure = new SubscriptionFailed({ reason: "Interrupted", message })
     const open = [...this.#open]
     return inSlices(() => {

@@ -2,6 +2,7 @@
  * Reads the answers of a cluster's servers: which are up, how far they lag, and how many may fail.
  */
 import { majority } from "../../domain/Quorum.ts"
+import type { Explanation } from "../Obstacle.ts"
 import { measureLag } from "./FollowerLag.ts"
 import { isStoreFull, whenStoreFull } from "./LimitAdvice.ts"
 import { stalledText } from "./Readiness.ts"
@@ -15,7 +16,7 @@ export interface Found {
   readonly url: string | undefined
   /** `undefined` if the server isn't a known member of the cluster. */
   readonly member: Member["role"] | undefined
-  readonly answer: { readonly status: ServerStatus } | { readonly reason: string }
+  readonly answer: { readonly status: ServerStatus } | Explanation
 }
 
 export interface ClusterAnswers {

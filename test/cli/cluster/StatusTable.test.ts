@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Overview from "../../../src/cli/cluster/StatusTable.ts"
 import { makeSurvey } from "../../../src/cli/cluster/Survey.ts"
+import { explanation, type Obstacle } from "../../../src/services/Obstacle.ts"
 import type { EndpointStatus } from "../../../src/services/RaftClient.ts"
 import * as ClusterHealth from "../../../src/services/status/ClusterHealth.ts"
 import { type Member, report, type ServerStatus } from "../../../src/services/status/ServerStatus.ts"
@@ -23,7 +24,11 @@ const up = (id: string, fields: Partial<ServerStatus> = {}): EndpointStatus => (
   }
 })
 
-const down = (id: string, reason = "gone"): EndpointStatus => ({ _tag: "Down", url: `http://${id}`, reason })
+const down = (id: string, reason = "gone", obstacle?: Obstacle): EndpointStatus => ({
+  _tag: "Down",
+  url: `http://${id}`,
+  ...explanation(reason, obstacle)
+})
 
 const followers = (n2AgeMs: number, n3AgeMs: number): ServerStatus["followers"] => [
   { id: "n2", progress: "Replicate", matchIndex: 90, contactAgeMs: n2AgeMs },
@@ -102,13 +107,13 @@ describe("the overview of titan status", () => {
   })
 
   it("advises to renew a certificate that has expired, and not to check the token", () => {
-    const expired = text(leads(), up("n2"), down("n3", "its certificate is not trusted: it has expired"))
+    const expired = text(leads(), up("n2"), down("n3", "its certificate is not trusted: it has expired", "Expired"))
     assert.include(expired, "the certificate of n3 or its CA has expired: renew it")
     assert.notInclude(expired, "--token-file")
   })
 
   it("distinguishes servers that refuse this client from servers that are down", () => {
-    const shut = text(leads(), up("n2"), down("n3", "it requires a valid token"))
+    const shut = text(leads(), up("n2"), down("n3", "it requires a valid token", "Refused"))
     assert.include(shut, "n3 refused this client: check --token-file, --ca and the URL")
     assert.notInclude(shut, "start the servers")
   })
@@ -161,6 +166,9 @@ describe("the overview of titan status", () => {
   it("does not ask members without TLS if all endpoints use TLS", () => {
     const secured = { ...leads(), url: "https://n1" }
     const [, n2] = makeSurvey([secured], true).servers
-    assert.deepInclude(n2, { id: "n2", answer: { reason: "not asked, because its URL has no TLS" } })
+    assert.deepInclude(n2, {
+      id: "n2",
+      answer: { reason: "not asked, because its URL has no TLS", obstacle: "NotAsked" }
+    })
   })
 })

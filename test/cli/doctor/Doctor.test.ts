@@ -2,6 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { makeSurvey } from "../../../src/cli/cluster/Survey.ts"
 import { metricIn } from "../../../src/cli/doctor/ServerProbes.ts"
 import * as Verdict from "../../../src/cli/doctor/Verdict.ts"
+import type { Obstacle } from "../../../src/services/Obstacle.ts"
 import { report, type ServerStatus } from "../../../src/services/status/ServerStatus.ts"
 import * as FakeNode from "../../layers/fakeNode.ts"
 
@@ -25,10 +26,15 @@ const verdict = (finding: Verdict.Finding | undefined) => finding?.verdict
 
 describe("titan doctor", () => {
   it("warns if no server runs on this machine, and fails if a server refuses the client", () => {
-    const found = (reason: string) =>
-      verdict(Verdict.servers(makeSurvey([{ _tag: "Down", url: "http://127.0.0.1:7101", reason }], false), false))
-    assert.strictEqual(found("connect ECONNREFUSED 127.0.0.1:7101"), "warn")
-    assert.strictEqual(found("it requires a valid token"), "fail")
+    const found = (obstacle: Obstacle) =>
+      verdict(
+        Verdict.servers(
+          makeSurvey([{ _tag: "Down", url: "http://127.0.0.1:7101", reason: "", obstacle }], false),
+          false
+        )
+      )
+    assert.strictEqual(found("NotListening"), "warn")
+    assert.strictEqual(found("Refused"), "fail")
   })
 
   it("warns of a disk from 10 ms on, fails at the election timeout, and ignores one slow write in 200", () => {

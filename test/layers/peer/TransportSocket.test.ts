@@ -180,9 +180,9 @@ describe("a bare connection", () => {
       const conversation = yield* connect(url, {}, quickly)
       const delivered = yield* Effect.forkChild(Effect.exit(conversation.deliver(batch(1))))
       const exit = yield* endOf(conversation)
-      assert.strictEqual(Exit.isFailure(exit) && Cause.squash(exit.cause), "ping timeout")
+      assert.strictEqual(Exit.isFailure(exit) && String(Cause.squash(exit.cause)), "TimeoutError: ping timeout")
       const told = yield* Fiber.join(delivered)
-      assert.strictEqual(Exit.isFailure(told) && Cause.squash(told.cause), "ping timeout")
+      assert.strictEqual(Exit.isFailure(told) && String(Cause.squash(told.cause)), "TimeoutError: ping timeout")
     }))
 
   it.live("closes with its caller's scope if the server stops reading, and discards unsent bytes", () =>

@@ -1,13 +1,14 @@
 import { assert, describe, it } from "@effect/vitest"
 import { NoLeader } from "../../../src/services/client/ClientErrors.ts"
+import type { Obstacle } from "../../../src/services/Obstacle.ts"
 
-const messageFor = (reason: string): string =>
-  new NoLeader({ deadlineMs: 500, attempts: [{ url: "http://n1", reason }] }).message
+const messageFor = (reason: string, obstacle: Obstacle): string =>
+  new NoLeader({ deadlineMs: 500, attempts: [{ url: "http://n1", reason, obstacle }] }).message
 
 describe("the message of NoLeader", () => {
   it("gives the failure of each server before the advice", () => {
     assert.strictEqual(
-      messageFor("connect ECONNREFUSED"),
+      messageFor("connect ECONNREFUSED", "NotListening"),
       "not applied: no server that leads was found within 500 ms; http://n1: connect ECONNREFUSED; " +
         "check that a majority of the servers is running"
     )
@@ -16,7 +17,7 @@ describe("the message of NoLeader", () => {
   it("does not blame the servers if a proxy is the cause", () => {
     const reason = "a proxy in front of the server removes the header Upgrade: let it pass on"
     assert.strictEqual(
-      messageFor(reason),
+      messageFor(reason, "Proxy"),
       `not applied: no server that leads was found within 500 ms; http://n1: ${reason}`
     )
   })

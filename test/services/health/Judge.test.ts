@@ -5,7 +5,7 @@ import * as Verdict from "../../../src/cli/doctor/Verdict.ts"
 import type { ClusterView, ServerView } from "../../../src/layers/ui/Protocol.ts"
 import type { ServerStatus } from "../../../src/services/status/ServerStatus.ts"
 import { findProblems, mayFail, presentTopic } from "../../../src/ui/dashboard/overview/Problems.ts"
-import { down, leaderless, peer, silent, surveyOf, timeMs, up, view } from "../../ui/overview/views.ts"
+import { blocked, down, leaderless, peer, silent, surveyOf, timeMs, up, view } from "../../ui/overview/views.ts"
 
 /** Returns the lines of `titan status` below its table. */
 const status = (cluster: ClusterView): string =>
@@ -79,9 +79,9 @@ describe("the advice of status and doctor", () => {
       withThird(silent("n3", "ECONNREFUSED", 0)),
       "check the network to n3"
     ],
-    ["a server that hangs", withThird(silent("n3", "no answer within 1000 ms")), "a process that hangs"],
+    ["a server that hangs", withThird(blocked("n3", "Timeout")), "a process that hangs"],
     ["a member without TLS", withThird(silent("n3", "not asked, because its URL has no TLS")), "with --endpoint"],
-    ["a shared URL", withThird(silent("n3", "another server, n2, answers at its URL")), "a URL of its own"],
+    ["a shared URL", withThird(blocked("n3", "OtherServer")), "a URL of its own"],
     [
       "a server that the leader can't reach",
       withThird({ ...up("n3"), silentMs: 9000 }),

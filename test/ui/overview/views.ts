@@ -1,6 +1,7 @@
 /** Views of clusters for tests of the dashboard. */
 import type { Survey } from "../../../src/cli/cluster/Survey.ts"
 import type { ClusterView, ServerView } from "../../../src/layers/ui/Protocol.ts"
+import type { Obstacle } from "../../../src/services/Obstacle.ts"
 import { type Member, report, type ServerStatus } from "../../../src/services/status/ServerStatus.ts"
 import { toAnswers } from "../../../src/ui/dashboard/overview/Answers.ts"
 import * as FakeNode from "../../layers/fakeNode.ts"
@@ -103,6 +104,8 @@ export const silent = (id: string, problem: string, silentMs = 60_000): ServerVi
   ...down(id, silentMs),
   problem
 })
+
+export const blocked = (id: string, obstacle: Obstacle): ServerView => ({ ...silent(id, "any wording"), obstacle })
 
 export const leaderless = (id: string, ...peers: ReadonlyArray<Peer>): ServerView =>
   up(id, { leader: null, leaderlessMs: 9000, peers })

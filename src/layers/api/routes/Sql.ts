@@ -1,7 +1,9 @@
 /** `POST /v1/sql/NAME`: runs statements. A server loads this module at the first such request. */
 import * as Effect from "effect/Effect"
 import * as ErrorResponse from "../../../services/ErrorResponse.ts"
+import { withoutOutcome } from "../../../services/OutcomePrefix.ts"
 import type * as RaftNode from "../../../services/RaftNode.ts"
+import { phrases } from "../../../services/ReleasedTexts.ts"
 import * as SqlAccess from "../../sql/client/Access.ts"
 import { conflict } from "../../sql/client/DatabaseError.ts"
 import * as Database from "../../sql/Database.ts"
@@ -53,7 +55,7 @@ const readOnlyHeader = "titan-read-only"
 
 const refusals = {
   role: "this needs a token with the role write; the role read allows one statement that only reads",
-  header: `the header ${readOnlyHeader} allows one statement that only reads`
+  header: `the header ${phrases.readOnly} allows one statement that only reads`
 }
 
 /** A node has other errors than a client. `Database` passes them on to the response. */
@@ -132,7 +134,7 @@ const run = Effect.fnUntraced(function*(node: Node, options: Options, asked: Ask
 export const answer = (node: Node, options: Options, asked: Asked) =>
   Effect.catchTags(run(node, options, asked), {
     DatabaseError: ({ _tag, code, message, outcome, position, reason }) =>
-      ErrorResponse.respond({ _tag, reason, message: message.replace(/^not applied: /, ""), code, position, outcome }),
+      ErrorResponse.respond({ _tag, reason, message: withoutOutcome(message), code, position, outcome }),
     Malformed: (error) => {
       const { _tag, message, outcome, reason } = error
       return reason === "Failed" ? ErrorResponse.respond({ _tag, reason, message, outcome }) : Effect.fail(error)

@@ -3,6 +3,7 @@
  * answer arrives in time. Both protocols use this. The clock starts when the peer has answered
  * `Hello`, so the time it takes to connect does not count.
  */
+import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -89,7 +90,7 @@ export const watch = (hearing: KeepAlive, now: () => number, ask: () => Effect.E
       if (leftMs > 0) yield* Effect.sleep(Math.ceil(leftMs))
       if (now() - dueMs > heldUpMs) yield* Effect.sleep(1)
       if (now() < hearing.dueMs) continue
-      if (hearing.isAwaited) return yield* Effect.fail("ping timeout")
+      if (hearing.isAwaited) return yield* new Cause.TimeoutError("ping timeout")
       yield* Effect.forkScoped(Effect.ignore(ask()), { startImmediately: true })
     }
   })

@@ -104,7 +104,7 @@ export const attempt = Effect.fnUntraced(function*(state: TransportState, outbox
   const cause = Exit.isFailure(exit) ? exit.cause : Cause.empty
   const refusal = PeerConnection.findRefusal(cause)
   const reason = refusal?.message ?? PeerConnection.describe(cause)
-  state.contacts.lost(outbox.peer, refusal, reason)
+  state.contacts.lost(outbox.peer, Cause.squash(cause), reason)
   if (refusal !== undefined && isElsewhere(refusal)) state.refusedBy.add(outbox.peer)
   if (refusal !== undefined) yield* logNews(state, outbox, Effect.logWarning, refusedText(refusal), reason)
   else if (!wasConnected) yield* logNews(state, outbox, Effect.logInfo, "cannot reach a peer", `${url}: ${reason}`)

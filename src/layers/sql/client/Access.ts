@@ -8,6 +8,7 @@ import * as NamedRequests from "../../../services/machine/NamedRequests.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { type DeadlineExceeded, type RaftClient, subscribe } from "../../../services/RaftClient.ts"
 import type { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import { databaseReason } from "../../../services/ReleasedTexts.ts"
 import type { Malformed } from "../../../services/StateMachine.ts"
 import type { Reading } from "../../kv/Arguments.ts"
 import { readWith } from "../../kv/client/StoreAccess.ts"
@@ -22,7 +23,6 @@ import {
   type Statement,
   type Subscription,
   subscriptions,
-  unusableFile,
   type Version,
   type Work
 } from "../model/Messages.ts"
@@ -104,7 +104,7 @@ const releasingIfInterrupted = (access: Pick<Access, "run">, sent: ReturnType<Ac
   })
 
 const accept = (name: string, outcome: Outcome): Effect.Effect<Outcome, SqlFailure> =>
-  outcome._tag === "Failed" && outcome.reason === "Full" && outcome.message === ""
+  outcome._tag === "Failed" && databaseReason(outcome) === "OverLimit"
     ? Effect.fail(full(name))
     : Effect.succeed(outcome)
 
@@ -116,7 +116,7 @@ const direct = (client: Client, name: string): Access => {
     reply[0] === Reply.understood ? accept(name, replies.decode(reply)) : Effect.mapError(
       Reply.read(reply, replies),
       (error) =>
-        error.reason === "TooNew" && !error.message.includes("needs feature level")
+        databaseReason(error) === "NoDatabase"
           ? new DatabaseError({ reason: "NoDatabase", message: error.message })
           : error
     )
@@ -161,7 +161,7 @@ const direct = (client: Client, name: string): Access => {
       return Effect.catchEager(
         asked,
         (error) =>
-          error.message.includes(unusableFile) ? SlowQueries.ask((one) => read(one, {}), query) : Effect.fail(error)
+          databaseReason(error) === "UnusableFile" ? SlowQueries.ask((one) => read(one, {}), query) : Effect.fail(error)
       )
     },
     run,
@@ -169,7 +169,7 @@ const direct = (client: Client, name: string): Access => {
       Stream.mapError(
         subscribe(client, NamedRequests.encode(machine, subscriptions.encode(subscription)), options),
         (error) =>
-          error.message.includes("has no database")
+          databaseReason(error) === "NoDatabase"
             ? new DatabaseError({ reason: "NoDatabase", message: error.message })
             : error
       )

@@ -2,8 +2,9 @@
 import * as Schema from "effect/Schema"
 import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as ErrorResponse from "../../../services/ErrorResponse.ts"
+import { Malformed } from "../../../services/machine/Reply.ts"
+import { withoutOutcome } from "../../../services/OutcomePrefix.ts"
 import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
-import type { Malformed } from "../../../services/StateMachine.ts"
 import type { StoreError } from "../../kv/client/StoreErrors.ts"
 import { type Failure, reasons } from "../model/Messages.ts"
 
@@ -70,12 +71,27 @@ const withHint = ({ message, reason }: Failure): string => {
   return `${message}; replace the character U+${code} with a plain space or quote`
 }
 
+const placeOf = (position: number): string => `statement ${position + 1}: `
+
+/** Returns the position of the statement that has failed, if it was part of a batch. */
+export const positionOf = (error: SqlFailure): number | undefined => "position" in error ? error.position : undefined
+
+/** Returns the message without the outcome and the position. */
+export const detailOf = (error: SqlFailure): string => {
+  const position = positionOf(error)
+  return withoutOutcome(error.message).slice(position === undefined ? 0 : placeOf(position).length)
+}
+
+/** Returns the error for a statement of a batch that the client can't send. */
+export const invalidAt = (position: number, problem: string): Malformed =>
+  new Malformed({ reason: "Unencodable", message: `not applied: ${placeOf(position)}${problem.trimEnd()}`, position })
+
 /** Returns the error for the failure of a statement. `isInBatch` adds its position. */
 export const fromFailure = (failure: Failure, isInBatch = false): DatabaseError => {
   const { code, position, reason } = failure
   return new DatabaseError({
     reason,
-    message: `not applied: ${isInBatch ? `statement ${position + 1}: ` : ""}${withHint(failure)}`,
+    message: `not applied: ${isInBatch ? placeOf(position) : ""}${withHint(failure)}`,
     ...(code === 0 ? {} : { code }),
     ...(isInBatch ? { position } : {})
   })

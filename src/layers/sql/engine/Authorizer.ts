@@ -1,4 +1,5 @@
 /** Decides what the statements of programs may do. SQLite asks while it compiles them. */
+import { phrases } from "../../../services/ReleasedTexts.ts"
 import { constants } from "../model/Sqlite.ts"
 
 /** The names of Titan's own temporary tables and functions begin with this. */
@@ -90,7 +91,7 @@ export class Sightings {
 }
 
 export const onlyInTransaction = (what: string): string =>
-  `${what} belongs to one connection, and all programs share those of Titan; use it within one transaction or batch`
+  `${what} ${phrases.ofConnection} to one connection, and all programs share those of Titan; use it within one transaction or batch`
 
 /** These functions tell what the connection has done before. */
 export const counters = setOf("changes last_insert_rowid total_changes")

@@ -1,5 +1,6 @@
 /** Keeps the transactions of the writer within the limit of the database, and the free space. */
 import { statfsSync } from "node:fs"
+import { phrases } from "../../../services/ReleasedTexts.ts"
 import { count, flag, struct, type TypeOf } from "../../wire/Encoding.ts"
 import { noRows, type Recorded } from "../model/Changes.ts"
 import type { Work } from "../model/Messages.ts"
@@ -60,7 +61,7 @@ const isAdding = ({ isMigration, statements }: Work): boolean =>
   isMigration !== true && statements.some(({ sql }) => growing.test(codeOf(sql)))
 
 /** The client has the words for this failure, because it knows the name of the database. */
-const overLimit = (): Refusal => new Refusal("Full", "")
+const overLimit = (): Refusal => new Refusal("Full", phrases.overLimit)
 
 export class SpaceLimit {
   readonly #folder: string

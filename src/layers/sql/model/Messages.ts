@@ -321,6 +321,3 @@ export const withStoreCommand = (encoded: Uint8Array, store: Uint8Array): Uint8A
   whole.set(rest, head.length)
   return whole
 }
-
-/** Begins the failure of a read that another server may be able to answer. */
-export const unusableFile = "this server cannot use its database"

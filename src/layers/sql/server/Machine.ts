@@ -11,6 +11,7 @@ import { dirname } from "node:path"
 import * as PromptQueries from "../../../services/machine/PromptQueries.ts"
 import * as Reply from "../../../services/machine/Reply.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import { phrases } from "../../../services/ReleasedTexts.ts"
 import { type ReadContext, StateMachine } from "../../../services/StateMachine.ts"
 import * as ByteSize from "../../../support/ByteSize.ts"
 import type { Additions } from "../engine/UserFunctions.ts"
@@ -25,7 +26,6 @@ import {
   storeCommandOf,
   subscriptions,
   timeLimit,
-  unusableFile,
   withStoreCommand
 } from "../model/Messages.ts"
 import { type DatabaseOptions } from "../model/Options.ts"
@@ -53,7 +53,7 @@ export interface Options extends Pick<DatabaseOptions, "bytesMax" | "statementMs
   readonly onLocalReads?: ((read: LocalReads.Read) => void) | undefined
 }
 
-const unusable = (problem: string): Uint8Array => Reply.failure(`${unusableFile}: ${problem}`)
+const unusable = (problem: string): Uint8Array => Reply.failure(`${phrases.unusableFile}: ${problem}`)
 
 /** Answers a read, however long it takes. It waits while the file is rebuilt. */
 const reading = (replica: Replica, { resign }: Writes, health: DatabaseHealth, limitMs: number) => {

@@ -5,7 +5,7 @@
 import * as Clock from "effect/Clock"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import type { SqlFailure } from "../client/DatabaseError.ts"
+import { detailOf, type SqlFailure } from "../client/DatabaseError.ts"
 import type { Database } from "../client/Service.ts"
 import { fromStatement } from "../model/SqlText.ts"
 import { isBefore, type Migration } from "./MigrationFiles.ts"
@@ -71,8 +71,6 @@ const isFinal = (error: SqlFailure): boolean => {
   return !["NoDatabase", "Conflict", "Migration"].includes(error.reason)
 }
 
-const reasonOf = ({ message }: SqlFailure): string => message.replace(/^not applied: (?:statement \d+: )?/, "")
-
 /** The longest pause between two attempts. */
 const pauseMsMax = 1000
 const firstWarningMs = 20_000
@@ -88,7 +86,7 @@ const persist = Effect.fnUntraced(function*<A>(
   for (let pauseMs = 25;; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
     const result = yield* Effect.result(request)
     if (result._tag === "Success") return result.success
-    const problem = reasonOf(result.failure)
+    const problem = detailOf(result.failure)
     if (isFinal(result.failure)) return yield* new MigrationFailed({ message: failure(problem) })
     onDelay?.(problem)
     const nowMs = yield* Clock.currentTimeMillis

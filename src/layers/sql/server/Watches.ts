@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
+import { phrases } from "../../../services/ReleasedTexts.ts"
 import { type Chunk, events, keyOf, reachedBy, type Section } from "../model/Changes.ts"
 import { orUndefined, type Subscription } from "../model/Messages.ts"
 
@@ -72,7 +73,7 @@ const stepOf = (page: Page, table: string, key: bigint): Effect.Effect<Step> => 
 }
 
 const interrupted = (problem: string): Effect.Effect<never, SubscriptionFailed> =>
-  Effect.fail(new SubscriptionFailed({ reason: "Interrupted", message: `${problem}; subscribe again` }))
+  Effect.fail(new SubscriptionFailed({ reason: "Interrupted", message: `${problem}${phrases.subscribe}again` }))
 
 export class Watches {
   readonly #source: () => Source

@@ -122,9 +122,8 @@ const readRecords = (state: State, path: string, bytes: Buffer, isLast: boolean)
   }
 }
 
-/** Returns the problem in an error message, without the advice on starting a server. */
-const describeDamage = ({ message }: StorageError): string =>
-  message.replace(/\. Nothing was changed\..*$/s, "").replace(/^\S+ is damaged at byte 0: /, "")
+/** Returns the problem of an error, without the advice on starting a server. */
+const describeDamage = ({ message, problem }: StorageError): string => problem ?? message
 
 const sequenceIn = (path: string): number => Number(Path.basename(path, ".wal"))
 

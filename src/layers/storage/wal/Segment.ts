@@ -147,6 +147,7 @@ export const corrupt = (path: string, at: number, problem: string): StorageError
   new StorageError({
     reason: "Corrupt",
     path,
+    problem,
     message: `${path} is damaged at byte ${at}: ${problem}. ${advice}`
   })
 
@@ -220,12 +221,14 @@ export const decodeHeader = Effect.fnUntraced(function*(path: string, bytes: Buf
     return yield* damaged(path, "the header does not match its CRC")
   }
   if (!isClosable && found !== versionWithoutClosing) {
+    const problem =
+      `${path} has format version ${found}; this program reads versions ${versionWithoutClosing} to ${versionWithOwners}`
     return yield* new StorageError({
       reason: "Unsupported",
       path,
+      problem,
       message:
-        `${path} has format version ${found}; this program reads versions ${versionWithoutClosing} to ${versionWithOwners}. Nothing was `
-        + `changed. Start this server with a program that reads that version, such as the one that wrote it`
+        `${problem}. Nothing was changed. Start this server with a program that reads that version, such as the one that wrote it`
     })
   }
   const stated = bytes.readUIntBE(16, 6)

@@ -25,8 +25,8 @@ const useAnswer = (database: string) => {
     const turn = ++latest.current
     show({ isWaiting: true })
     const next = await run(database, sql).then((result): Answer => ({ result }), (error): Answer => {
-      const { reason, tag } = toFailure(error)
-      return tag === "Forbidden" && reason.includes("titan-read-only") ? { change: sql } : { problem: reason }
+      const { reason, wouldWrite } = toFailure(error)
+      return wouldWrite ? { change: sql } : { problem: reason }
     })
     if (turn === latest.current) show(next)
   }

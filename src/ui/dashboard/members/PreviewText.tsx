@@ -1,6 +1,7 @@
 /** Asks the leader for the effect of a change, and shows it in plain sentences. */
 import type { VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
+import { withoutOutcome } from "../../../services/OutcomePrefix.ts"
 import type { Member } from "../../../services/status/ServerStatus.ts"
 import { type RequestFailed, toFailure } from "../state/Requests.ts"
 import { describeVoters, judge, notesOn, type Situation } from "./ChangeEffects.ts"
@@ -53,7 +54,7 @@ export const usePreview = (
 /** Removes the outcome from a message, because the sentence around it says that. */
 const reasonOf = ({ message, status, tag }: RequestFailed): string => {
   if (status === 403) return "the role of your token doesn't allow changes of the members"
-  return tag === "NoLeader" ? "the cluster has no leader" : message.replace(/^not applied: /, "").replace(/\.$/, "")
+  return tag === "NoLeader" ? "the cluster has no leader" : withoutOutcome(message).replace(/\.$/, "")
 }
 
 export const PreviewText = ({ asked, change, situation }: {
@@ -85,6 +86,6 @@ export const PreviewText = ({ asked, change, situation }: {
 export const failureText = (error: RequestFailed): string =>
   error.outcome === "unknown"
     ? `It is unknown whether the change was made: ${
-      error.message.replace(/^unknown: /, "")
+      withoutOutcome(error.message, "unknown")
     }. Look at the list of members in a moment. You can also repeat the change; that does no harm.`
     : `The change was not made: ${reasonOf(error)}.`

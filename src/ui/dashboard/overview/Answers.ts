@@ -1,14 +1,20 @@
 /** Converts the view that a server sends into the form that `titan status` judges. */
 import type { ClusterView, ServerView } from "../../../layers/ui/Protocol.ts"
-import { reasons } from "../../../services/health/Availability.ts"
+import { explanation } from "../../../services/Obstacle.ts"
+import { pollObstacle } from "../../../services/ReleasedTexts.ts"
 import type { ClusterAnswers, Found } from "../../../services/status/ClusterHealth.ts"
 import type { ServerStatus } from "../../../services/status/ServerStatus.ts"
 
-export const toFound = ({ id, member, problem, status, url }: ServerView): Found => ({
-  id,
-  url: url ?? undefined,
-  member: member ?? undefined,
-  answer: problem === null && status !== null ? { status } : { reason: problem ?? reasons.pending }
+const answerOf = ({ obstacle, problem, status }: ServerView): Found["answer"] => {
+  if (problem !== null) return explanation(problem, obstacle ?? pollObstacle(problem))
+  return status === null ? { reason: "has not answered yet", obstacle: "Pending" } : { status }
+}
+
+export const toFound = (server: ServerView): Found => ({
+  id: server.id,
+  url: server.url ?? undefined,
+  member: server.member ?? undefined,
+  answer: answerOf(server)
 })
 
 /** Returns the status of every server that answers now. */

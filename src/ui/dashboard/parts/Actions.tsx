@@ -1,6 +1,7 @@
 /** Buttons that change the cluster, their confirmation, and the result. */
 import type { ComponentChildren, VNode } from "preact"
 import { useEffect, useRef, useState } from "preact/hooks"
+import { withoutOutcome } from "../../../services/OutcomePrefix.ts"
 import { useChanges, whyDisabled } from "../state/AllowChanges.ts"
 import { toFailure } from "../state/Requests.ts"
 import type { RequestFailed } from "../state/Requests.ts"
@@ -24,7 +25,7 @@ const outcomes = {
 }
 
 const describe = ({ message, outcome }: RequestFailed): string => {
-  const text = message.replace(/^not applied: /, "")
+  const text = withoutOutcome(message)
   const sentence = `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?]$/.test(text) ? "" : "."}`
   return outcome === undefined ? sentence : `${sentence} ${outcomes[outcome]}`
 }

@@ -2,6 +2,7 @@
 import type { VNode } from "preact"
 import type { JobState } from "../../../layers/queue/JobQueue.ts"
 import type { JobsChanged, QueueView } from "../../../layers/ui/jobs/Messages.ts"
+import { withoutOutcome } from "../../../services/OutcomePrefix.ts"
 import { counted } from "../../../services/text/Wording.ts"
 import { count } from "../overview/Numbers.ts"
 import { ActionButton, type Actions, ConfirmedButton } from "../parts/Actions.tsx"
@@ -12,7 +13,7 @@ const afterSteps = (error: unknown, changed: string): RequestFailed => {
   const { message, outcome, status, tag } = toFailure(error)
   return new RequestFailed(status, {
     _tag: tag,
-    message: `${changed}, but not the others: ${message.replace(/^not applied: /, "")}`,
+    message: `${changed}, but not the others: ${withoutOutcome(message)}`,
     ...(outcome === "unknown" ? { outcome } : {})
   })
 }

@@ -2,6 +2,8 @@
  * Requests to the server that has sent this page. `/ui/v1` has the same routes as `/v1`, but the
  * server passes requests on to the leader if necessary.
  */
+import { withoutOutcome } from "../../../services/OutcomePrefix.ts"
+import { databaseReason } from "../../../services/ReleasedTexts.ts"
 import * as Connection from "./Connection.ts"
 
 /** An answer that is an error. `outcome` says whether a change may have been made. */
@@ -10,6 +12,8 @@ export class RequestFailed extends Error {
   readonly status: number
   readonly tag: string
   readonly outcome: "not-applied" | "unknown" | undefined
+  /** The request was sent as read-only, but would write. */
+  readonly wouldWrite: boolean
 
   constructor(
     status: number,
@@ -23,11 +27,12 @@ export class RequestFailed extends Error {
     this.status = status
     this.tag = _tag
     this.outcome = outcome
+    this.wouldWrite = databaseReason({ _tag, message }) === "ReadOnly"
   }
 
   /** The message without its outcome, for a sentence that says it already. */
   get reason(): string {
-    return this.message.replace(/^(?:not applied|unknown): /, "")
+    return withoutOutcome(withoutOutcome(this.message, "unknown"))
   }
 }
 

@@ -1,0 +1,47 @@
+/** Names the causes of a failed call to a server, so that diagnoses don't depend on wording. */
+
+export const obstacles = [
+  // The server refuses the client's token, role or address.
+  "Refused",
+  // The client doesn't trust the server's certificate.
+  "Expired",
+  "NotYetValid",
+  "OtherHost",
+  "OtherCa",
+  // The server doesn't speak TLS, or the handshake fails for another reason.
+  "WithoutTls",
+  "Handshake",
+  // A proxy removes the header Upgrade.
+  "Proxy",
+  "NotListening",
+  "Timeout",
+  // The server's URL is unknown, or would expose the token.
+  "NotAsked",
+  "OtherServer",
+  "Pending"
+] as const
+
+export type Obstacle = (typeof obstacles)[number]
+
+/** Explains a failed call: `reason` for people, and `obstacle`, if it is known, for code. */
+export interface Explanation {
+  readonly reason: string
+  readonly obstacle?: Obstacle
+}
+
+export const explanation = (reason: string, obstacle: Obstacle | undefined): Explanation =>
+  obstacle === undefined ? { reason } : { reason, obstacle }
+
+/** Explains an error of Node, Effect or the system by its message. */
+export const fromSystem = (reason: string): Explanation => {
+  if (reason.includes("ECONNREFUSED")) return { reason, obstacle: "NotListening" }
+  if (/TLS|certificate/.test(reason)) return { reason, obstacle: "Handshake" }
+  return /timeout|ETIMEDOUT/i.test(reason) ? { reason, obstacle: "Timeout" } : { reason }
+}
+
+const refusals: ReadonlySet<Obstacle | undefined> = new Set<Obstacle>(
+  ["Refused", "Expired", "NotYetValid", "OtherHost", "OtherCa", "WithoutTls", "Handshake"]
+)
+
+/** Returns true if a server runs but refuses this client, or if this client doesn't trust it. */
+export const isRefusal = ({ obstacle }: Explanation): boolean => refusals.has(obstacle)

@@ -1,0 +1,11 @@
+/** The message of an error begins with its outcome. Only this module takes the two apart. */
+
+export const prefixes = { "not-applied": "not applied: ", unknown: "unknown: " } as const
+
+/** Removes the outcome from a message, for a sentence that states the outcome itself. */
+export const withoutOutcome = (message: string, outcome: keyof typeof prefixes = "not-applied"): string =>
+  message.startsWith(prefixes[outcome]) ? message.slice(prefixes[outcome].length) : message
+
+/** Replaces "not applied: " with `prefix`. Returns other messages unchanged. */
+export const replaceOutcome = (message: string, prefix: string): string =>
+  message.startsWith(prefixes["not-applied"]) ? prefix + withoutOutcome(message) : message

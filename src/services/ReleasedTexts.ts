@@ -1,0 +1,67 @@
+/** Decodes the reasons that released servers send only as text. */
+import { fromSystem, type Obstacle } from "./Obstacle.ts"
+
+/**
+ * These phrases are part of the protocols, because released clients search for them. Servers build
+ * their messages from them. Never change one, and give a new reason a field instead.
+ */
+export const phrases = {
+  levelTooLow: "needs feature level",
+  noDatabase: "has no database",
+  unusableFile: "this server cannot use its database",
+  overLimit: "",
+  ofConnection: "belongs",
+  sameClusterId: ". Two clusters were begun",
+  readOnly: "titan-read-only",
+  subscribe: "; subscribe "
+} as const
+
+interface Received {
+  readonly _tag: string
+  readonly reason?: string
+  readonly message?: string
+}
+
+export type Reason = "NoDatabase" | "UnusableFile" | "OverLimit" | "NeedsWriter" | "ReadOnly"
+
+/** Decodes the reason of an error or outcome with which a server has answered for a database. */
+export const databaseReason = ({ _tag, message = "", reason }: Received): Reason | undefined => {
+  switch (_tag) {
+    case "Malformed":
+      if (reason === "TooNew") return message.includes(phrases.levelTooLow) ? undefined : "NoDatabase"
+      return message.includes(phrases.unusableFile) ? "UnusableFile" : undefined
+    case "SubscriptionFailed":
+      return message.includes(phrases.noDatabase) ? "NoDatabase" : undefined
+    case "Failed":
+      if (reason === "Full") return message === phrases.overLimit ? "OverLimit" : undefined
+      return ` ${message}`.includes(` changes() ${phrases.ofConnection}`) ? "NeedsWriter" : undefined
+    case "Forbidden":
+      return message.includes(phrases.readOnly) ? "ReadOnly" : undefined
+    default:
+      return undefined
+  }
+}
+
+/** Decodes the refusal of a peer, as a server's status reports it. */
+export const peerReason = (message: string): "SameClusterId" | undefined =>
+  message.includes(phrases.sameClusterId) ? "SameClusterId" : undefined
+
+/** Returns the problem that has interrupted a subscription, if the message advises a new one. */
+export const interruptionIn = (message: string): string | undefined => {
+  const end = message.indexOf(phrases.subscribe)
+  return end === -1 ? undefined : message.slice(0, end)
+}
+
+const pollTexts: ReadonlyArray<readonly [string, Obstacle]> = [
+  ["not asked, because its URL has no TLS", "NotAsked"],
+  ["its certificate is not trusted: it has expired", "Expired"],
+  ["its certificate is not trusted: it is not valid yet", "NotYetValid"],
+  ["its certificate is not trusted: it is not from a CA", "OtherCa"],
+  ["its certificate is for another host", "OtherHost"],
+  ["it does not speak TLS", "WithoutTls"],
+  ["does not answer", "Timeout"]
+]
+
+/** Decodes the `problem` of a member, which released servers give the dashboard without a field. */
+export const pollObstacle = (problem: string): Obstacle | undefined =>
+  pollTexts.find(([text]) => problem.startsWith(text))?.[1] ?? fromSystem(problem).obstacle
