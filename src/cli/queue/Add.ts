@@ -6,6 +6,7 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
+import { jobAt } from "../../layers/queue/client/AddMany.ts"
 import type * as JobQueue from "../../layers/queue/JobQueue.ts"
 import { addRows } from "../../layers/queue/model/JobOptions.ts"
 import * as TextFile from "../../layers/wire/TextFile.ts"
@@ -135,12 +136,11 @@ const addLines = Effect.fnUntraced(function*(flags: Flags, options: JobQueue.Add
       new CommandFailed({ ...failure, message: `${where}: ${failure.message}. ${again}` })
     )
   }
-  const inLine = (_: string, index: string) => `line ${lines[Number(index)]?.number}`
-  const refused = (error: Client.Refusal) => {
-    return new CommandFailed({
-      ...Client.toFailed(error),
-      message: error.message.replace(/job at index (\d+)/, inLine)
-    })
+  const refused = (error: Client.Refusal & { readonly position?: number }): CommandFailed => {
+    const { position } = error
+    if (position === undefined) return Client.toFailed(error)
+    const message = error.message.replace(jobAt(position), `line ${lines[position]?.number}`)
+    return new CommandFailed({ ...Client.toFailed(error), message })
   }
   const addAll = (queue: JobQueue.JobQueue<string, string>) =>
     Effect.matchEffect(queue.addMany(jobs), {

@@ -1,6 +1,8 @@
 /** Adds a list of jobs, with one command after the other, so that they keep their order. */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import { Malformed } from "../../../services/machine/Reply.ts"
+import { withoutOutcome } from "../../../services/OutcomePrefix.ts"
 import * as Arguments from "../../kv/Arguments.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Txn from "../../kv/client/Txn.ts"
@@ -23,10 +25,16 @@ export interface JobToAdd<A> extends AddOptions {
 
 const shape = "such as [{ payload: { to: \"ada@example.org\" }, delay: 5000 }]"
 
+export const jobAt = (index: number): string => `job at index ${index}`
+
 /** Names the job in an error about it. */
 const at = (index: number) => (error: RequestError): RequestError =>
   error._tag === "Malformed"
-    ? malformed(`job at index ${index}: ${error.message.replace(/^not applied: /, "")}`)
+    ? new Malformed({
+      reason: "Unencodable",
+      message: `not applied: ${jobAt(index)}: ${withoutOutcome(error.message).trimEnd()}`,
+      position: index
+    })
     : error
 
 /** Only the servers know their largest value, so this sends them one that is never put. */

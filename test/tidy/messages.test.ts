@@ -1,0 +1,49 @@
+/** Checks that code decides by the fields of errors, so that rewording a message is safe. */
+import { assert, describe, it } from "@effect/vitest"
+import { assertNone, linesWhere, sources } from "./tree.ts"
+
+const text = String.raw`\b(?:message|reason|problem)\b`
+
+const search = new RegExp([
+  String.raw`${text}\)?\??\.(?:includes|startsWith|endsWith|indexOf|match|search)\(`,
+  String.raw`${text}\)?\??\.replace\(/.*[a-z]{4}.*/,`,
+  String.raw`\.(?:test|exec)\([\w.?]*${text}`,
+  String.raw`/\^[(?:]*not applied`
+].join("|"))
+
+const decoders = ["services/OutcomePrefix.ts", "services/ReleasedTexts.ts"]
+
+/** These files read the messages of Node, Effect, SQLite or the system. */
+const readersOfOthers = [
+  "cli/doctor/Verdict.ts",
+  "cli/sql/Import.ts",
+  "layers/client-protocol/ServerConnection.ts",
+  "layers/http/MissingUpgrade.ts",
+  "layers/peer/ContactStatus.ts",
+  "layers/sql/client/DatabaseError.ts",
+  "layers/sql/drivers/SqlErrors.ts",
+  "layers/sql/engine/Failures.ts",
+  "layers/sql/engine/MissingFunctions.ts",
+  "layers/sql/server/MigrationGate.ts",
+  "services/Obstacle.ts",
+  "services/machine/Reply.ts"
+]
+
+const systemCode = /\bE[A-Z]{4,}\b/
+
+const allowed = new Set([...decoders, ...readersOfOthers].map((file) => `src/${file}`))
+
+describe("a search in the message of an error", () => {
+  it.each([
+    ["error.message.includes(\"has no database\")", true],
+    ["/valid token/.test(failure.reason)", true],
+    ["message.replace(/force$/, \"--force\")", true],
+    ["line.replace(/^not applied: /, \"\")", true],
+    ["error.reason === \"Full\"", false]
+  ])("%s is one: %s", (line, expected) => assert.strictEqual(search.test(line), expected))
+
+  it("occurs only in decoders, and for the messages of other software", () => {
+    const checked = sources.filter((file) => !allowed.has(file))
+    assertNone(linesWhere(checked, (line) => search.test(line) && !systemCode.test(line)))
+  })
+})
