@@ -243,6 +243,7 @@ const guard = (options: Options, hasStore: boolean) =>
  *
  * const Server = HttpRouter.serve(routes, { routerConfig: KeyValueHttp.routerConfig }).pipe(
  *   Layer.provide(NodeHttpServer.layer(() => createServer({ maxHeaderSize: KeyValueHttp.maxHeaderSize }), {
+ *     gracefulShutdownTimeout: "1 second",
  *     port: 7101,
  *     websocket: RaftHttp.websocket
  *   })),

@@ -151,7 +151,11 @@ const routes = (inbox: PeerInbox["Service"]) => {
  *
  * const served = <E, R>(node: Layer.Layer<RaftNode.RaftNode | TransportHttp.PeerInbox, E, R>) =>
  *   HttpRouter.serve(RaftHttp.layer).pipe(
- *     Layer.provide(NodeHttpServer.layer(createServer, { port: 7101, websocket: RaftHttp.websocket })),
+ *     Layer.provide(NodeHttpServer.layer(createServer, {
+ *       port: 7101,
+ *       websocket: RaftHttp.websocket,
+ *       gracefulShutdownTimeout: "1 second"
+ *     })),
  *     Layer.provideMerge(node)
  *   )
  * ```
