@@ -45,6 +45,8 @@ const madeByTitan = new Set([
   "Command.Command",
   "Measures.Measures",
   "PeerInbox.PeerInbox",
+  "EarlyWork.EarlyWork",
+  "EarlyWork.NodeAccess",
   "TestCluster.TestCluster"
 ])
 
@@ -53,6 +55,8 @@ const intended: ReadonlyArray<RegExp> = [
   // Programs write these fields, and may now leave them out. `defaults` and `make` have all.
   /^Settings\.Settings\.(?:electionGraceMsMax|logBytesMax|logEntriesMax) can now be undefined$/,
   /^ClusterOptions\.Options\.stateMachine can now be undefined$/,
+  // Programs write these sizes, and may now add a unit.
+  /^\w+\.\w*(?:Options|Overrides|Limits|WithUnits)\.\w*[bB]ytes\w* can now be string$/,
   // The function needs less of a client.
   /^index\.RaftClient\.subscribe\(client\)\.\w+ is gone$/,
   // Iterators are iterables too, which the compiler can't confirm for generic items.
