@@ -30,6 +30,7 @@ const built = "dist/.built"
 const changedMs = (path: string): number => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
 
 const begin = (): void => {
+  process.stderr.write("Building Titan…\n")
   mkdirSync("dist", { recursive: true })
   rmSync(built, { force: true })
   writeFileSync(building, "")

@@ -94,6 +94,17 @@ it("a crash of `titan` names no line of `src` for the code of Effect", () => {
   assert.match(crash([...signals, "dist/main.js", "--help"]), /process\.addListener .*\n.*titan\.cjs:\d+:\d+/)
 })
 
+it("a crash of `titan` writes the report that Node was asked for", () => {
+  crash([
+    "--report-uncaught-exception",
+    "--report-filename=report.json",
+    ...preload(uncaught),
+    "dist/main.js",
+    "--help"
+  ])
+  assert.include(readFileSync(join(folder, "report.json"), "utf8"), "Error: planted")
+})
+
 it("a crash of `titan` names the script if its map is gone", () => {
   cpSync(join(folder, "dist/main.js"), join(folder, "bare/main.js"))
   cpSync(join(folder, "dist/cli/titan.cjs"), join(folder, "bare/cli/titan.cjs"))

@@ -41,7 +41,9 @@ export const toSources: Translate = (text) => shared[key]?.(text) ?? text
 
 /** Ends the process as Node would, but without printing the minified line that has thrown. */
 const reportUncaught = (error: unknown): void => {
-  if (process.listenerCount("uncaughtException") > 0) return
+  const isHandled = process.listenerCount("uncaughtException") > 0 || process.hasUncaughtExceptionCaptureCallback()
+  // Node writes its report only if it ends the process itself.
+  if (isHandled || process.report?.reportOnUncaughtException) return
   const trace = toSources(process.getBuiltinModule("node:util").inspect(error))
   process.stderr.write(`${trace}\n\nNode.js ${process.version}\n`)
   process.exit(1)

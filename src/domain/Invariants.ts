@@ -249,8 +249,9 @@ export const checkStep = (
   expect(found, after.snapshot.last.index >= before.snapshot.last.index, "snapshots never go back")
   const start = Math.max(after.snapshot.last.index, before.log.prev.index)
   expect(found, after.log.prev.index <= start, "a snapshot stands for all that is compacted")
-  const [levelBefore, level] = [before, after].map((state) => Levels.at(state.levels, state.commitIndex)?.level ?? 0)
-  expect(found, (level ?? 0) >= (levelBefore ?? 0), "the committed feature level never falls")
+  const levelBefore = Levels.at(before.levels, before.commitIndex)?.level ?? 0
+  const level = Levels.at(after.levels, after.commitIndex)?.level ?? 0
+  expect(found, level >= levelBefore, "the committed feature level never falls")
   checkLeadership(before, after, found)
   checkMembership(before, after, commands, found)
   checkDurability(before, after, commands, found)

@@ -158,9 +158,10 @@ const tooLarge = (configuration: Configuration.Configuration): Refusal | undefin
  * the limit may still be changed, and become smaller.
  */
 const tooMany = (state: LeaderState, next: Configuration.Configuration): Refusal | undefined => {
-  const [before, after] = [state.configuration.latest, next].map((one) => Configuration.members(one).length)
+  const before = Configuration.members(state.configuration.latest).length
+  const after = Configuration.members(next).length
   const { membersMax } = state.settings
-  if (before === undefined || after === undefined || after <= Math.max(before, membersMax)) return undefined
+  if (after <= Math.max(before, membersMax)) return undefined
   return impossible(
     "Invalid",
     `the cluster would have ${after} members, and it may have ${membersMax}: remove some first`

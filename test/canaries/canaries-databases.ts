@@ -50,11 +50,9 @@ export const canaries: ReadonlyArray<Canary> = [
     ...simulated,
     id: "DB10",
     bug: "the writer keeps its WAL after a command of its chain has taken no effect",
-    file: lead,
-    find: "    const options = { size, freePages,",
-    replace:
-      "    if (this.#chain !== undefined && Reflect.get(this, \"hasWal\")) return void (this.#writer.state = \"Fresh\")\n"
-      + "    Reflect.set(this, \"hasWal\", true)\n    const options = { size, freePages,",
+    file: "src/layers/sql/server/WriterFiles.ts",
+    find: "      yield* this.close\n",
+    replace: "      if (this.#checkedAtMs > 0) return void (this.#state = \"Fresh\")\n      yield* this.close\n",
     property: /One SQLite|Reply before commit|Serializability/
   },
   {

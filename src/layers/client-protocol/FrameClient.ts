@@ -59,8 +59,8 @@ const timerMsMax = 2 ** 31 - 1
  */
 export type Refused = "Refused" | "Silent"
 
-const failed = (cause: unknown): Socket.SocketError =>
-  new Socket.SocketError({ reason: new Socket.SocketOpenError({ kind: "Unknown", cause }) })
+const failed = (cause: unknown, kind: "Unknown" | "Timeout" = "Unknown"): Socket.SocketError =>
+  new Socket.SocketError({ reason: new Socket.SocketOpenError({ kind, cause }) })
 
 /** Returns whether the server closed the connection without an answer. */
 const isHungUp = (error: NodeJS.ErrnoException): boolean => error.code === "ECONNRESET"
@@ -80,7 +80,7 @@ const upgrade = (options: Options): Effect.Effect<Duplex | Refused, Socket.Socke
         agent: false
       })
       opened = request
-      const timedOut = () => end(Effect.fail(failed(new Error(`no connection within ${timeoutMs} ms`))))
+      const timedOut = () => end(Effect.fail(failed(new Error(`no connection within ${timeoutMs} ms`), "Timeout")))
       let timer = setTimeout(timedOut, Math.min(timeoutMs, timerMsMax))
       const end = (result: Effect.Effect<Duplex | Refused, Socket.SocketError>): void => {
         clearTimeout(timer)

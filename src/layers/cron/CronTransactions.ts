@@ -80,7 +80,8 @@ export class CronTransactions {
     const next = Decision.continued(job, timeline.timeMs)
     const isDone = yield* this.#change([this.#putJob(next.job)])
     if (!isDone || next.skipped === undefined) return
-    const [since, skipped] = [timeline.timeMs, next.skipped].map((ms) => new Date(ms).toISOString())
+    const since = new Date(timeline.timeMs).toISOString()
+    const skipped = new Date(next.skipped).toISOString()
     yield* Effect.logWarning(
       `the cluster was restored or recovered at ${since}, so the run of the job ${this.#name} for ${skipped}, and any before it, may have run already and are not made up for`
     )
@@ -91,7 +92,8 @@ export class CronTransactions {
     { self: this },
     function*(this: CronTransactions, job: Records.Job, nowMs: number) {
       if (!(yield* this.#change([this.#putJob(Decision.setBack(job, nowMs))]))) return
-      const [doneUntil, now] = [job.doneUntil, nowMs].map((ms) => new Date(ms).toISOString())
+      const doneUntil = new Date(job.doneUntil).toISOString()
+      const now = new Date(nowMs).toISOString()
       yield* Effect.logWarning(
         `the job ${this.#name} has already run for ${doneUntil}, but the clocks now show ${now}, so they were wrong; it goes on from now, and times that come again are run again`
       )

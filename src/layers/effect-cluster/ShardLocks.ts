@@ -91,9 +91,8 @@ export class ShardLocks {
           yield* Effect.serviceOption(ShardingConfig.ShardingConfig),
           () => ShardingConfig.defaults
         )
-        const [expirationMs, refreshMs] = [config.shardLockExpiration, config.shardLockRefreshInterval].map((input) =>
-          Duration.toMillis(Duration.fromInputUnsafe(input))
-        ) as [number, number]
+        const expirationMs = Duration.toMillis(Duration.fromInputUnsafe(config.shardLockExpiration))
+        const refreshMs = Duration.toMillis(Duration.fromInputUnsafe(config.shardLockRefreshInterval))
         const ttl = Math.ceil(expirationMs * leaseShare)
         const scope = yield* Scope.fork(this.#scope)
         const lease = yield* restore(Scope.provide(this.#store.lease({ ttl }), scope)).pipe(

@@ -200,6 +200,14 @@ describe("a connection with frames", () => {
       yield* Fiber.interrupt(opening)
     }))
 
+  it.live("reports a connection that never opens as a timeout", () =>
+    Effect.gen(function*() {
+      const silent = yield* listening(createServer().on("clientError", () => {}))
+      const url = silent.replace("http:", "https:")
+      const error = yield* Effect.flip(FrameClient.open({ url, ca: undefined, headers: {}, timeoutMs: 0 }))
+      assert.deepInclude(error.reason, { kind: "Timeout" })
+    }))
+
   it.live("reports why a server refuses for now, and does not try a WebSocket", () =>
     Effect.gen(function*() {
       const protocols: Array<string | undefined> = []
