@@ -28,7 +28,7 @@ export const next = (state: NodeState, announced: ReadonlyMap<NodeId, number>): 
   let level = Infinity
   // These are the members, and removed servers that have not heard of their removal yet.
   for (const id of state.role.progress.keys()) level = Math.min(level, announced.get(id) ?? 0)
-  return level > Levels.latest(state.levels) ? level : undefined
+  return level > Levels.logged(state.levels) ? level : undefined
 }
 
 /** Raises the level as far as possible. */

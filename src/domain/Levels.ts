@@ -19,8 +19,33 @@ export interface Raised {
 /** In ascending order. The level before the first one is 0. */
 export type Levels = ReadonlyArray<Raised>
 
-/** Returns the level at the end of the log. */
-export const latest = (levels: Levels): number => levels[levels.length - 1]?.level ?? 0
+/** The feature level from which users' machines have ordered snapshots, time and subscriptions. */
+export const ownMachinesLevel = 5
+
+/**
+ * A user's machine that runs alone counts its own levels. The log then has Titan's level in the
+ * same number, as a multiple of this one. So every earlier version of Titan refuses such a log.
+ */
+const titanUnit = 2 ** 40
+
+/** Returns the number that the log has for both levels. */
+export const combined = (machine: number, titan: number): number => machine + titan * titanUnit
+
+/** Returns the level of the node's state machine. For the store, that is also Titan's. */
+export const ofMachine = (logged = 0): number => logged % titanUnit
+
+/** Returns Titan's level for a user's machine that runs alone. */
+export const ofTitan = (logged = 0): number => Math.floor(logged / titanUnit)
+
+/** Example: "2", or "2 (Titan's: 5)". */
+export const describe = (logged: number): string =>
+  ofTitan(logged) === 0 ? `${logged}` : `${ofMachine(logged)} (Titan's: ${ofTitan(logged)})`
+
+/** Returns the combined level at the end of the log. */
+export const logged = (levels: Levels): number => levels[levels.length - 1]?.level ?? 0
+
+/** Returns the state machine's level at the end of the log. */
+export const latest = (levels: Levels): number => ofMachine(logged(levels))
 
 /** Returns the level in force at `index`, or `undefined` if it is 0. */
 export const at = (levels: Levels, index: LogIndex): Raised | undefined =>
@@ -32,7 +57,7 @@ export const appended = (levels: Levels, entries: ReadonlyArray<Entry>): Levels 
   const kept = (levels[levels.length - 1]?.index ?? 0) < first ? levels : levels.filter(({ index }) => index < first)
   let raised: Array<Raised> | undefined
   for (const { index, payload } of entries) {
-    if (payload._tag !== "Level" || payload.level <= latest(raised ?? kept)) continue
+    if (payload._tag !== "Level" || payload.level <= logged(raised ?? kept)) continue
     raised ??= [...kept]
     raised.push({ level: payload.level, index })
   }

@@ -14,18 +14,16 @@ import * as Schema from "effect/Schema"
 import type { LogIndex, Term } from "../domain/Entry.ts"
 import { bound } from "./BoundService.ts"
 import * as KnownOptions from "./KnownOptions.ts"
+import { makeFormat } from "./machine/CommandFormat.ts"
 import * as CommandLevels from "./machine/CommandLevels.ts"
-import type { Format } from "./machine/Extensions.ts"
 import { StateMachine } from "./machine/Machine.ts"
 import * as MachineSpans from "./machine/MachineSpans.ts"
 import * as NamedRequests from "./machine/NamedRequests.ts"
+import * as ReducerMachine from "./machine/ReducerMachine.ts"
 import { Malformed } from "./machine/Reply.ts"
 import * as Reply from "./machine/Reply.ts"
-import { describe } from "./machine/SchemaLayout.ts"
-import { Audit } from "./machine/StateAudit.ts"
 import * as StateContent from "./machine/StateContent.ts"
-import * as StateInspection from "./machine/StateInspection.ts"
-import type { AddedCommands, Codecs, Reducer, Typed } from "./machine/TypedForms.ts"
+import type { AddedCommands, Applied, Codecs, Reducer, Typed } from "./machine/TypedForms.ts"
 import * as TypedMachine from "./machine/TypedMachine.ts"
 import * as TypedRoles from "./machine/TypedRoles.ts"
 import { type Codec, codec, textProblem } from "./machine/ValueCodec.ts"
@@ -57,7 +55,7 @@ export {
   type ReadContext,
   type RequestKind
 } from "./machine/Requests.ts"
-export type { AddedCommands, Codecs, Reducer, Typed } from "./machine/TypedForms.ts"
+export type { AddedCommands, Applied, Codecs, Reducer, TimerChanges, Typed } from "./machine/TypedForms.ts"
 export type { NeededRoles } from "./machine/TypedRoles.ts"
 export { type Codec, codec } from "./machine/ValueCodec.ts"
 
@@ -291,33 +289,10 @@ const optionNames = {
   initial: true,
   apply: true,
   respond: true,
+  usesTime: true,
   levels: true,
   roles: true
 } as const
-
-const makeFormat = <C>(
-  apply: Format["apply"],
-  schemas: { readonly command: Schema.Codec<C, unknown> },
-  { command }: { readonly command: Codec<C> }
-): Format => ({
-  apply,
-  command: describe(schemas.command),
-  isReadable: (bytes) => {
-    try {
-      command.decode(bytes)
-      return true
-    } catch {
-      return false
-    }
-  },
-  reread: (bytes) => {
-    try {
-      return command.encode(command.decode(bytes))
-    } catch {
-      return undefined
-    }
-  }
-})
 
 /** Returns the codecs of a state machine, after a check of the names of its options. */
 const makeCodecs = <C, R, Q, A>(schemas: Schemas<C, R, Q, A> & AddedCommands<C>): Codecs<C, R, Q, A> => {
@@ -498,8 +473,11 @@ export const make = <
   const R extends Value,
   Q,
   const A extends Value,
-  const Next extends { readonly state: S; readonly result: R } = { readonly state: S; readonly result: R },
-  const Answer extends A = A
+  const Next extends
+    & { readonly state: S; readonly result: R }
+    & (UsesTime extends true ? Pick<Applied<S, C, R>, "timers"> : unknown) = Applied<S, C, R, never>,
+  const Answer extends A = A,
+  const UsesTime extends boolean = false
 >(
   options: Schemas<C, R, Q, A> & {
     readonly state: Schema.Codec<S, unknown>
@@ -507,20 +485,26 @@ export const make = <
     readonly apply: (
       state: NoInfer<S>,
       command: NoInfer<C>,
-      at: { readonly index: LogIndex; readonly term: Term }
+      at:
+        & { readonly index: LogIndex; readonly term: Term }
+        & (UsesTime extends true ? { readonly timeMs: number } : unknown)
     ) => Next
+    /** Gives `apply` the leader's time, and lets it set timers. */
+    readonly usesTime?: UsesTime
     readonly respond: (state: NoInfer<S>, query: NoInfer<Q>) => Answer
   } & Declarations<NoInfer<C>, NoInfer<Q>>
 ): Machine<S, C, R, Q, A> => {
   const codecs = makeCodecs(options)
   const content = StateContent.make(options.state)
-  const { apply, initial, respond }: Reducer<S, C, R, Q, A> = options
+  const usesTime = options.usesTime === true
+  // `apply` gets the time whenever its type asks for it.
+  const { apply, initial, respond } = options as unknown as Reducer<S, C, R, Q, A>
   const reducer: Reducer<S, C, R, Q, A> = {
     initial,
     respond,
     // Throws for the same commands that fail on a server.
     apply: (state, command, at) => {
-      const next = apply(state, command, at)
+      const next = apply(state, command, usesTime ? { timeMs: 0, ...at } : at)
       codecs.result.encode(next.result)
       return next
     }
@@ -528,37 +512,10 @@ export const make = <
   return {
     ...tracedProtocol(codecs),
     reducer,
-    layer: Layer.fresh(Layer.sync(StateMachine, () => {
-      const held: TypedMachine.Held<S, R> = { state: initial, audit: undefined }
-      const served = TypedMachine.reducer(codecs, { apply, respond }, held)
-      return StateMachine.of({
-        ...served,
-        ...declaredIn(options, codecs),
-        snapshot: Effect.sync(() => content.write(held.state)),
-        restore: (bytes) => Effect.map(content.read(bytes), (restored) => void (held.state = restored)),
-        audit: (report, observe) => {
-          held.audit = new Audit({ state: content, result: codecs.result }, report)
-          held.observe = observe
-        },
-        inspect: StateInspection.make(options, codecs, held),
-        format: {
-          ...makeFormat(served.apply, options, codecs),
-          state: describe(options.state),
-          initial: {
-            encoded: () => {
-              try {
-                return content.encode(held.state)
-              } catch {
-                return undefined
-              }
-            },
-            replace: (bytes) => {
-              held.state = content.decode(bytes)
-            }
-          }
-        }
-      })
-    }))
+    layer: Layer.fresh(Layer.sync(StateMachine, () => ({
+      ...ReducerMachine.make({ schemas: options, codecs, content, reducer: { apply, initial, respond }, usesTime }),
+      ...declaredIn(options, codecs)
+    })))
   }
 }
 

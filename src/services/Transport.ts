@@ -66,6 +66,11 @@ export interface InstallSnapshotResponse {
   readonly term: Term
   readonly last: EntryId
   readonly result: InstallSnapshotResult
+  /**
+   * Text from one node to another, outside of Raft. The other fields then match no transfer, so
+   * earlier versions ignore the message. A transport must deliver it unchanged.
+   */
+  readonly note?: string
 }
 
 /**

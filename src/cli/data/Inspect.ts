@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import { statSync } from "node:fs"
 import * as Path from "node:path"
 import { type Entry, sizeBytes } from "../../domain/Entry.ts"
+import * as Levels from "../../domain/Levels.ts"
 import { summarize } from "../../layers/kv/store/Summary.ts"
 import * as BackupFile from "../../layers/storage/BackupFile.ts"
 import * as DisksFile from "../../layers/storage/DisksFile.ts"
@@ -99,7 +100,10 @@ const describePayload = ({ payload }: Entry): Described => {
         : { json: { timeoutMs, owner }, text: `belongs to the token ${owner}, ${text}` }
     }
     case "Level":
-      return { json: { level: payload.level }, text: `raises the feature level to ${payload.level}` }
+      return {
+        json: { level: Levels.ofMachine(payload.level) },
+        text: `raises the feature level to ${Levels.describe(payload.level)}`
+      }
     default:
       return payload satisfies never
   }
@@ -230,7 +234,15 @@ const snapshotAt = (path: string) =>
     const { content, head: { clusterId, level, takenBy }, snapshot: { last, sizeBytes } } = yield* BackupFile.open(path)
     const summary = yield* summarize(content)
     const held = "problem" in summary ? { keys: null, revision: null, sessions: null } : summary
-    return { file: Path.basename(path), ...last, sizeBytes, clusterId, takenBy, level: level?.level ?? 0, ...held }
+    return {
+      file: Path.basename(path),
+      ...last,
+      sizeBytes,
+      clusterId,
+      takenBy,
+      level: Levels.ofMachine(level?.level),
+      ...held
+    }
   }))
 
 const snapshot = Command.make(

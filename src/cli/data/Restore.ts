@@ -10,6 +10,7 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { resolve } from "node:path"
+import * as Levels from "../../domain/Levels.ts"
 import { termAt } from "../../domain/Numbering.ts"
 import { summarize, type Summary } from "../../layers/kv/store/Summary.ts"
 import { timelineLevel } from "../../layers/kv/v2/Messages.ts"
@@ -88,7 +89,16 @@ export const status = Command.make("status", { file, json: PlainFlag.json }, (fl
     const { head, snapshot: { configuration, last, sizeBytes } } = backup
     const { learners, voters } = configuration
     const { level, takenBy } = head
-    const what = { ...last, voters, learners, ...summary, sizeBytes, takenBy, level: level?.level ?? 0, checksum: "ok" }
+    const what = {
+      ...last,
+      voters,
+      learners,
+      ...summary,
+      sizeBytes,
+      takenBy,
+      level: Levels.ofMachine(level?.level),
+      checksum: "ok"
+    }
     yield* print(
       flags,
       { file: flags.file, clusterId: head.clusterId, ...what },

@@ -72,7 +72,8 @@ const WireInstallSnapshotResponse = Schema.TaggedStruct("InstallSnapshotResponse
     Schema.TaggedStruct("Expects", { offset: Counter }),
     Schema.TaggedStruct("Received", {}),
     Schema.TaggedStruct("Damaged", {})
-  ])
+  ]),
+  note: Schema.optionalKey(Schema.String)
 })
 
 /** A message in its wire format. */
@@ -133,6 +134,8 @@ export const sizeBytes = (message: PeerMessage): number => {
     case "InstallSnapshot": {
       return headerBytes + configurationBytes(message.snapshot.configuration) + message.bytes.length
     }
+    case "InstallSnapshotResponse":
+      return headerBytes + 3 * (message.note?.length ?? 0)
     default:
       return headerBytes
   }

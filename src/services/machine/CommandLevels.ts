@@ -13,7 +13,7 @@
  * No value in SchemaBinary begins with the byte 0, and declarations (`SchemaNotes.ts`) don't
  * continue with the byte 1.
  */
-import type { Raised } from "../../domain/Levels.ts"
+import { ofMachine, type Raised } from "../../domain/Levels.ts"
 import type { StateMachine } from "./Machine.ts"
 import type { AddedCommands } from "./TypedForms.ts"
 import type { Codec } from "./ValueCodec.ts"
@@ -63,7 +63,7 @@ export const isTooNew = (
   { levels }: StateMachine["Service"],
   level: Raised | undefined
 ): (command: Uint8Array) => boolean => {
-  const inForce = level?.level ?? 0
+  const inForce = ofMachine(level?.level)
   // No command that this program knows needs more than it supports.
   return levels === undefined || levels.supported <= inForce
     ? never

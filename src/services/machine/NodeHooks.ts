@@ -1,10 +1,12 @@
 /** The members of a state machine that only Titan's own machines have. They may change. */
 import type * as Effect from "effect/Effect"
+import type { LogIndex } from "../../domain/Entry.ts"
 import type { DiskFull, Forbidden, Overloaded, Role, TooLarge } from "../RaftErrors.ts"
 import type { DiskUse } from "./DiskUse.ts"
 import type { EarlyWork, NodeAccess } from "./EarlyWork.ts"
 import type { RequestKind } from "./Requests.ts"
 import type { Caller } from "./Rights.ts"
+import type { MachineClock } from "./TimeEntries.ts"
 
 /**
  * The refusal of a command, or a function that releases its room, or `undefined` if it needs none.
@@ -15,6 +17,19 @@ export type Reservation = DiskFull | Overloaded | TooLarge | (() => void) | unde
 
 /** The published type has none of these members. */
 export interface NodeHooks {
+  /**
+   * Tells a machine of `make` Titan's feature level, alone and beside the store. Called like
+   * `Levels.onLevel`.
+   *
+   * @internal
+   */
+  readonly onTitanLevel?: (level: number, index: LogIndex) => void
+  /**
+   * One clock for each machine that uses time.
+   *
+   * @internal
+   */
+  readonly clocks?: ReadonlyArray<MachineClock>
   /**
    * Reserves room within the quotas for a command that the leader is about to accept.
    *

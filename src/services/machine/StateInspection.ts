@@ -5,7 +5,7 @@
 import * as Schema from "effect/Schema"
 import type { Inspection } from "./Extensions.ts"
 import { understood } from "./Reply.ts"
-import type { Held } from "./TypedMachine.ts"
+import * as TimeEntries from "./TimeEntries.ts"
 import type { Codec } from "./ValueCodec.ts"
 
 /** Returns a function that encodes values. It makes the encoder at the first call. */
@@ -21,13 +21,16 @@ export const make = <S, R, C>(
     readonly state: Schema.Codec<S, unknown>
   },
   codecs: { readonly command: Codec<C>; readonly result: Codec<R> },
-  held: Held<S, R>
+  held: { readonly state: S }
 ): Inspection => {
   const ofCommand = encoding(schemas.command)
   const ofResult = encoding(schemas.result)
   const ofState = encoding(schemas.state)
   return {
-    command: (bytes) => ofCommand(codecs.command.decode(bytes)),
+    command: (bytes) => {
+      const timeMs = TimeEntries.decode(bytes)
+      return timeMs === undefined ? ofCommand(codecs.command.decode(bytes)) : { timeMs }
+    },
     result: (reply) => reply[0] === understood ? ofResult(codecs.result.decode(reply.subarray(1))) : undefined,
     state: () => {
       const { state } = held

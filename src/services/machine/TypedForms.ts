@@ -129,6 +129,32 @@ export interface Codecs<C, R, Q, A> {
 }
 
 /**
+ * Changes of timers, by their names. A timer applies its command once, when the time of the machine
+ * has reached `atMs`. It replaces a timer of the same name, and `null` cancels that one.
+ *
+ * @category models
+ * @since 0.3.0
+ */
+export type TimerChanges<C> = Readonly<
+  Record<string, { readonly atMs: number; readonly command: C } | null | undefined>
+>
+
+/**
+ * The value that `apply` returns.
+ *
+ * @category models
+ * @since 0.3.0
+ */
+export interface Applied<S, C, R, E = unknown> {
+  readonly state: S
+  readonly result: R
+  /** Needs the option `usesTime`. */
+  readonly timers?: TimerChanges<C> | undefined
+  /** Needs the option `event`. */
+  readonly events?: ReadonlyArray<E> | undefined
+}
+
+/**
  * A state machine as a pure function of its state.
  *
  * @category models
@@ -140,7 +166,7 @@ export interface Reducer<S, C, R, Q, A> {
   readonly apply: (
     state: S,
     command: C,
-    at: { readonly index: LogIndex; readonly term: Term }
-  ) => { readonly state: S; readonly result: R }
+    at: { readonly index: LogIndex; readonly term: Term; readonly timeMs?: number }
+  ) => Applied<S, C, R>
   readonly respond: (state: S, query: Q) => A
 }

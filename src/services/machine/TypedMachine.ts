@@ -2,24 +2,21 @@
  * Runs typed state machines over bytes. Handles requests that can't be decoded and functions that
  * throw.
  *
- * If a reducer throws, it has changed nothing and throws the same on every server, so only its
- * command fails. A machine that manages its own state may have changed part of it, or met an error
+ * A machine that manages its own state may have changed part of it when it throws, or met an error
  * that other servers don't, so the node must stop.
  */
 import * as Effect from "effect/Effect"
-import type { LogIndex } from "../../domain/Entry.ts"
-import type { Change } from "./Extensions.ts"
 import type { StateMachine } from "./Machine.ts"
 import * as Reply from "./Reply.ts"
 import type { Committed } from "./Requests.ts"
-import { type Audit, encodingProblem } from "./StateAudit.ts"
-import type { Codecs, Reducer, Typed } from "./TypedForms.ts"
+import { encodingProblem } from "./StateAudit.ts"
+import type { Codecs, Typed } from "./TypedForms.ts"
 import { type Codec, textProblem } from "./ValueCodec.ts"
 
 /**
  * Returns the defect that stops the node, because other servers may be able to apply this command.
  */
-const shortOfResources = (what: string, cause: unknown): Error =>
+export const shortOfResources = (what: string, cause: unknown): Error =>
   new Error(
     `${what} ran out of stack or memory (${
       Reply.describe(cause)
@@ -29,7 +26,11 @@ const shortOfResources = (what: string, cause: unknown): Error =>
   )
 
 /** Decodes a request. Returns `undefined` if its schema refuses the bytes. */
-const decoded = <T>({ decode }: Codec<T>, bytes: Uint8Array, what: string): { readonly value: T } | undefined => {
+export const decoded = <T>(
+  { decode }: Codec<T>,
+  bytes: Uint8Array,
+  what: string
+): { readonly value: T } | undefined => {
   try {
     return { value: decode(bytes) }
   } catch (cause) {
@@ -60,7 +61,10 @@ export const responding =
     }
   }
 
-const answering = <Q, A>(codecs: QueryCodecs<Q, A>, respond: (query: Q) => A): StateMachine["Service"]["query"] => {
+export const answering = <Q, A>(
+  codecs: QueryCodecs<Q, A>,
+  respond: (query: Q) => A
+): StateMachine["Service"]["query"] => {
   const answer = responding(codecs, respond)
   return (bytes) => Effect.sync(() => answer(bytes))
 }
@@ -96,84 +100,5 @@ export const typed = <C, R, Q, A>(codecs: Codecs<C, R, Q, A>, machine: Typed<C, 
     audit: (reporting) => {
       report = reporting
     }
-  }
-}
-
-interface Failure {
-  readonly index: LogIndex
-  readonly message: string
-  readonly cause: unknown
-}
-
-/**
- * Returns the place where an error was thrown. Only the log gets it, because the reply to a command
- * must be the same on all servers.
- */
-const placeOf = (cause: unknown): { readonly at?: string } => {
-  try {
-    const at = cause instanceof Error ? /^ +at (.+)$/m.exec(cause.stack ?? "")?.[1] : undefined
-    return at === undefined ? {} : { at }
-  } catch {
-    return {}
-  }
-}
-
-/** Logs one line per batch, because a client may repeat a failing command many times. */
-const report = ([first, ...others]: ReadonlyArray<Failure>): Effect.Effect<void> =>
-  first === undefined ? Effect.void : Effect.annotateLogs(
-    Effect.logWarning(
-      "A command failed in the state machine and changed nothing; this server continues"
-    ),
-    {
-      index: first.index,
-      problem: first.message,
-      ...placeOf(first.cause),
-      ...(others.length === 0 ? {} : { more: others.length, lastIndex: others.at(-1)?.index })
-    }
-  )
-
-/** The current state of a reducer, and the checks that a test has turned on. */
-export interface Held<S, R> {
-  state: S
-  audit: Audit<S, R> | undefined
-  observe?: ((state: S, change: Change) => void) | undefined
-}
-
-/** Serves a reducer, whose state is in `held`. */
-export const reducer = <S, C, R, Q, A>(
-  codecs: Codecs<C, R, Q, A>,
-  { apply, respond }: Pick<Reducer<S, C, R, Q, A>, "apply" | "respond">,
-  held: Held<S, R>
-): Pick<StateMachine["Service"], "apply" | "query"> => {
-  const applyOne = (committed: Committed, failures: Array<Failure>): Uint8Array => {
-    const { index } = committed
-    const command = decoded(codecs.command, committed.command, `the command of entry ${index}`)
-    if (command === undefined) return Reply.unreadable
-    const before = held.state
-    held.audit?.applying(before)
-    let next: ReturnType<typeof apply> | undefined
-    try {
-      next = apply(before, command.value, committed)
-      const reply = Reply.success(codecs.result.encode(next.result))
-      held.state = next.state
-      held.observe?.(next.state, { before, command: command.value, result: next.result, index })
-      return reply
-    } catch (cause) {
-      if (Reply.isLocal(cause)) throw shortOfResources(`apply at entry ${index}`, cause)
-      const message = Reply.describe(cause)
-      failures.push({ index, message, cause })
-      return Reply.failure(`the state machine failed at this command, and its state is unchanged: ${message}`)
-    } finally {
-      held.audit?.applied(index, before, next)
-    }
-  }
-  return {
-    apply: (commands) =>
-      Effect.suspend(() => {
-        const failures: Array<Failure> = []
-        const results = commands.map((committed) => applyOne(committed, failures))
-        return failures.length === 0 ? Effect.succeed(results) : Effect.as(report(failures), results)
-      }),
-    query: answering(codecs, (query: Q) => respond(held.state, query))
   }
 }

@@ -26,7 +26,7 @@ import { StorageError } from "../Storage.ts"
 import * as NamedContent from "./NamedContent.ts"
 import { NamedMachine, type Opened, openedBy } from "./NamedMachine.ts"
 import { permitting } from "./NamedRights.ts"
-import { earlyWorkOf } from "./NamedWork.ts"
+import { clocksOf, earlyWorkOf } from "./NamedWork.ts"
 
 type Machine = StateMachine["Service"]
 type Parts = ReadonlyMap<string, NamedMachine>
@@ -224,7 +224,10 @@ const tellingAll = (levels: Levels, parts: Parts): Levels => ({
   },
   onLevel: (level, index) => {
     levels.onLevel?.(level, index)
-    for (const { machine } of parts.values()) machine.onStoreLevel?.(level)
+    for (const { machine } of parts.values()) {
+      machine.onStoreLevel?.(level)
+      machine.onTitanLevel?.(level, index)
+    }
   }
 })
 
@@ -325,6 +328,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     ...filesOf(all),
     disk: diskUseOf(store, parts, all),
     ...earlyWorkOf(parts),
+    clocks: clocksOf(parts),
     limits: () => limitsOf(store, parts),
     roleFor: (kind: RequestKind, bytes) =>
       route(bytes, (machine, request) => machine.roleFor?.(kind, request), () => undefined),

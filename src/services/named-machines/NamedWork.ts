@@ -1,8 +1,9 @@
-/** Connects the machines that run commands before the log (`EarlyWork.ts`) to their node. */
+/** Connects the machines that use time, or run commands before the log, to their node. */
 import * as Effect from "effect/Effect"
 import type { EarlyWork, NodeAccess } from "../machine/EarlyWork.ts"
 import type { StateMachine } from "../machine/Machine.ts"
 import * as NamedRequests from "../machine/NamedRequests.ts"
+import type { MachineClock } from "../machine/TimeEntries.ts"
 import * as NamedContent from "./NamedContent.ts"
 
 type Machine = StateMachine["Service"]
@@ -25,6 +26,19 @@ const accessFor = (name: string, node: NodeAccess): NodeAccess => ({
     return named.name === name ? { term: entry.term, command: named.request } : undefined
   }
 })
+
+const clockFor = (name: string, clock: MachineClock): MachineClock => ({
+  ...clock,
+  addressed: (command) => NamedRequests.encode(name, command),
+  commandIn: (bytes) => {
+    if (!NamedRequests.isNamed(bytes) || NamedRequests.isOpening(bytes)) return undefined
+    const named = NamedRequests.decode(bytes)
+    return named.name === name ? named.request : undefined
+  }
+})
+
+export const clocksOf = (machines: ReadonlyMap<string, { readonly machine: Machine }>): ReadonlyArray<MachineClock> =>
+  [...machines].flatMap(([name, { machine }]) => (machine.clocks ?? []).map((clock) => clockFor(name, clock)))
 
 export const earlyWorkOf = (
   machines: ReadonlyMap<string, { readonly machine: Machine }>

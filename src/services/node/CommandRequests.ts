@@ -161,7 +161,7 @@ const refuse = (error: Refusal): Reception => ({ _tag: "Refuse", error })
 const accepted: Reception = { _tag: "Accept", ifUnreadable: undefined }
 
 const receptions = (parts: Parts, full: (fits?: boolean) => DiskFull | undefined) => {
-  const { bytesMax, isStopped, levels, refusalOf, requests, turns: { state } } = parts
+  const { bytesMax, clocks, isStopped, levels, refusalOf, requests, turns: { state } } = parts
   const storeFull = refusalWhenStoreFull(parts)
   const commandRefusal = (command: Uint8Array, team: Team): Refusal | undefined => {
     if (isStopped()) return new Stopped()
@@ -174,7 +174,7 @@ const receptions = (parts: Parts, full: (fits?: boolean) => DiskFull | undefined
     if (problem !== undefined) return refuse(problem)
     const answer = NodeState.isLeader(state()) ? refusalOf(command) : undefined
     if (answer !== undefined) return { _tag: "Answer", answer }
-    const tooNew = levels.refusalOf(state(), command)
+    const tooNew = levels.refusalOf(state(), command) ?? clocks.tooNew(state(), command)
     // The level is about to rise, so the client tries again.
     if (tooNew === "Soon") return refuse(new Overloaded())
     if (tooNew !== undefined && sequenced === undefined) return { _tag: "Answer", answer: tooNew }
@@ -310,7 +310,8 @@ const registering = (parts: Parts, full: (fits?: boolean) => DiskFull | undefine
         team
       )
       traces?.began(requestId, nowMs, asked.span)
-      return { requestId, bytes: isEarly ? work.voided(command) : command, sequenced }
+      if (isEarly) return { requestId, bytes: work.voided(command), sequenced }
+      return { requestId, bytes: ifUnreadable === undefined ? command : parts.clocks.voided(command), sequenced }
     }
     // A command that must wait for room in a quota doesn't mean that the server is overloaded.
     if (reception._tag === "Refuse") {

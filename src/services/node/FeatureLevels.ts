@@ -20,23 +20,34 @@ type Machine = StateMachine["Service"]
 
 const supportedBy = ({ levels }: Machine): number => levels?.supported ?? 0
 
+/** Servers announce Titan's level among their machines, under a name that no machine can have. */
+const titanName = "titan/level"
+
+const tell = ({ levels, onTitanLevel }: Machine, { index, level }: Levels.Raised): void => {
+  if (Levels.ofMachine(level) > 0) levels?.onLevel?.(Levels.ofMachine(level), index)
+  if (Levels.ofTitan(level) > 0) onTitanLevel?.(Levels.ofTitan(level), index)
+}
+
 /**
  * Returns the level after `entry` was applied. If the entry raises the level, tells the machine.
  */
 export const raisedBy = (
-  { levels }: Machine,
+  machine: Machine,
   before: Levels.Raised | undefined,
   { index, payload }: Entry
 ): Levels.Raised | undefined => {
   if (payload._tag !== "Level" || payload.level <= (before?.level ?? 0)) return before
-  levels?.onLevel?.(payload.level, index)
-  return { level: payload.level, index }
+  const raised = { level: payload.level, index }
+  tell(machine, raised)
+  return raised
 }
 
 const levelProblem = (machine: Machine, { index, level }: Levels.Raised): string | undefined =>
-  level <= supportedBy(machine)
+  Levels.ofMachine(level) <= supportedBy(machine) && Levels.ofTitan(level) <= Levels.ownMachinesLevel
     ? undefined
-    : `the cluster has used feature level ${level} since entry ${index}, and this program supports only level ${
+    : `the cluster has used feature level ${
+      Levels.describe(level)
+    } since entry ${index}, and this program supports only level ${
       supportedBy(machine)
     }. Start this server with the version of the program that the other servers run`
 
@@ -52,7 +63,7 @@ export const restore = <E>(
   if (level === undefined) return machine.restore(content)
   const problem = levelProblem(machine, level)
   return problem === undefined
-    ? Effect.tap(machine.restore(content), () => Effect.sync(() => machine.levels?.onLevel?.(level.level, level.index)))
+    ? Effect.tap(machine.restore(content), () => Effect.sync(() => tell(machine, level)))
     : Effect.fail(unsupported(problem))
 }
 
@@ -113,10 +124,40 @@ export class FeatureLevels {
   observe(state: NodeState): void {
     const { levels } = state
     if (levels !== this.#known) this.#use(levels)
+    if (state.role._tag !== "Leader") return
+    const titanInForce = Levels.ofTitan(Levels.logged(levels))
     // This costs nothing unless the program is newer than what the cluster uses.
-    if (supportedBy(this.#machine) <= Levels.latest(levels) || state.role._tag !== "Leader") return
-    const { announced } = this
+    if (supportedBy(this.#machine) <= Levels.latest(levels) && this.#titanSupported <= titanInForce) return
+    const ofTitan = this.#announcedOfTitan
+    const titan = Math.max(
+      titanInForce,
+      Math.min(...Array.from(state.role.progress.keys(), (id) => ofTitan.get(id) ?? 0))
+    )
+    // A rise of one level must not lower the other.
+    const both = (level: number): number => Levels.combined(Math.max(level, Levels.latest(levels)), titan)
+    const announced = new Map(Array.from(this.announced, ([id, level]) => [id, both(level)]))
     if (LevelChange.next(state, announced) !== undefined) this.#offer({ _tag: "RaiseLevel", announced })
+  }
+
+  /** Is 0 unless a user's machine runs alone and needs Titan's level. */
+  get #titanSupported(): number {
+    return this.#machine.onTitanLevel === undefined ? 0 : Levels.ownMachinesLevel
+  }
+
+  get #announcedOfTitan(): ReadonlyMap<NodeId, number> {
+    const peers = Array.from(this.#transport.supportedMachines?.() ?? [])
+    return new Map(peers.map(([id, machines]) => [id, machines[titanName] ?? 0])).set(this.#id, this.#titanSupported)
+  }
+
+  /** Returns Titan's level at the end of the log. */
+  titanLevel({ levels }: NodeState): number {
+    return this.#titanSupported === 0 ? Levels.latest(levels) : Levels.ofTitan(Levels.logged(levels))
+  }
+
+  /** Does what `refusalOfLevel` does, for Titan's level. */
+  refusalOfTitanLevel(state: NodeState, needed: number): Uint8Array | "Soon" | undefined {
+    if (this.#titanSupported === 0) return this.refusalOfLevel(state, needed)
+    return this.#refusal(state, needed, this.titanLevel(state), () => this.#announcedOfTitan)
   }
 
   /**
@@ -135,9 +176,17 @@ export class FeatureLevels {
 
   /** Does the same for anything that needs this level. */
   refusalOfLevel(state: NodeState, needed: number): Uint8Array | "Soon" | undefined {
-    const inForce = Levels.latest(state.levels)
+    return this.#refusal(state, needed, Levels.latest(state.levels), () => this.announced)
+  }
+
+  #refusal(
+    state: NodeState,
+    needed: number,
+    inForce: number,
+    supported: () => ReadonlyMap<NodeId, number>
+  ): Uint8Array | "Soon" | undefined {
     if (needed <= inForce || state.role._tag !== "Leader") return undefined
-    const { announced } = this
+    const announced = supported()
     const servers = lacking(state.role.progress.keys(), announced, needed)
     if (servers.length === 0) return "Soon"
     const message =
@@ -154,7 +203,9 @@ export class FeatureLevels {
     this.#transport.useLevels?.({
       supported: supportedBy(this.#machine),
       inForce: Levels.latest(levels),
-      machines: this.#machine.machines?.supported ?? {}
+      machines: this.#titanSupported === 0
+        ? this.#machine.machines?.supported ?? {}
+        : { [titanName]: this.#titanSupported }
     })
   }
 }

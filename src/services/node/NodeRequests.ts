@@ -22,6 +22,7 @@ import type { CommandTraces } from "./CommandTraces.ts"
 import type { Compactor } from "./Compactor.ts"
 import type { DiskKeeper } from "./DiskKeeper.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
+import type { MachineClocks } from "./MachineClocks.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 import type * as TurnLoop from "./TurnLoop.ts"
 import type { WritePacing } from "./WritePacing.ts"
@@ -178,6 +179,7 @@ export type Entrance = NodeRequests
 
 /** Requests wait in `requests` until the apply loop, the core or their deadline answers them. */
 export interface Parts {
+  readonly clocks: Pick<MachineClocks, "tooNew" | "voided">
   readonly requests: PendingRequests
   readonly turns: TurnLoop.TurnLoop
   readonly windows: WritePacing

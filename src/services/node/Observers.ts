@@ -13,6 +13,7 @@ import { electionsMax } from "../status/Readiness.ts"
 import type { Transport } from "../Transport.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
 import { Leadership } from "./Leadership.ts"
+import { MachineClocks } from "./MachineClocks.ts"
 import { MachineOpenings } from "./MachineOpenings.ts"
 import type { PendingRequests } from "./PendingRequests.ts"
 import { Subscriptions } from "./Subscriptions.ts"
@@ -55,6 +56,7 @@ export const make = Effect.fnUntraced(function*(
   const subscriptions = new Subscriptions({ ...served, timeline: timelines.awaited, outage, run })
   const leadership = new Leadership()
   const openings = new MachineOpenings({ ...node, machine, levels, transport })
+  const clocks = new MachineClocks({ ...node, machine, levels, clock })
   const windows = new WritePacing({ ...node, requests, run })
   const onTurn = (latest: NodeState.NodeState): void => {
     transport.useGrace?.(latest.graceMs)
@@ -65,7 +67,8 @@ export const make = Effect.fnUntraced(function*(
     levels.observe(latest)
     timelines.observe(latest)
     openings.observe(latest)
+    clocks.observe(latest)
     windows.observe(latest)
   }
-  return { leadership, leaderless, levels, openings, progress, subscriptions, timelines, windows, onTurn }
+  return { clocks, leadership, leaderless, levels, openings, progress, subscriptions, timelines, windows, onTurn }
 })

@@ -1,5 +1,6 @@
 /** Describes the entries of a log, with their commands as the state machine reads them. */
 import type { Entry, Payload } from "../../domain/Entry.ts"
+import * as Levels from "../../domain/Levels.ts"
 import type { Inspection } from "../../services/StateMachine.ts"
 import { cut, hexadecimal, lineOf } from "../Values.ts"
 import { configurationText } from "./ConfigurationText.ts"
@@ -55,7 +56,7 @@ export class EntryTexts {
       case "OpenSession":
         return { text: "opens a session", keys: [] }
       case "Level":
-        return { text: `feature level ${payload.level}`, keys: [] }
+        return { text: `feature level ${Levels.describe(payload.level)}`, keys: [] }
       default:
         return payload satisfies never
     }

@@ -22,7 +22,7 @@ export class LevelRules {
   committed(entry: Entry): void {
     const { index, payload } = entry
     if (payload._tag !== "Level") return
-    const before = Levels.latest(this.#raised)
+    const before = Levels.logged(this.#raised)
     demand(payload.level > before, "the feature level only rises", () => `${before} to ${payload.level} at ${index}`)
     this.#raised = Levels.appended(this.#raised, [entry])
   }
@@ -30,6 +30,6 @@ export class LevelRules {
   /** Returns true if a server that knows feature levels must not execute the command at `index`. */
   isTooNew(index: LogIndex, payload: Entry["payload"] | undefined): boolean {
     if (this.#newest === undefined || payload === undefined || !("bytes" in payload)) return false
-    return this.#newest.neededFor(payload.bytes) > (Levels.at(this.#raised, index)?.level ?? 0)
+    return this.#newest.neededFor(payload.bytes) > Levels.ofMachine(Levels.at(this.#raised, index)?.level)
   }
 }

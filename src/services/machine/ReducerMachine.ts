@@ -1,0 +1,80 @@
+/** Assembles the service of a machine of `make`. */
+import * as Effect from "effect/Effect"
+import { identity } from "effect/Function"
+import type * as Schema from "effect/Schema"
+import { ownMachinesLevel } from "../../domain/Levels.ts"
+import { makeFormat } from "./CommandFormat.ts"
+import type { Format } from "./Extensions.ts"
+import type { Service } from "./Machine.ts"
+import * as ReducerContent from "./ReducerContent.ts"
+import { ReducerState } from "./ReducerState.ts"
+import { describe } from "./SchemaLayout.ts"
+import { Audit } from "./StateAudit.ts"
+import type { StateContent } from "./StateContent.ts"
+import * as StateInspection from "./StateInspection.ts"
+import type { MachineClock } from "./TimeEntries.ts"
+import { Timers } from "./Timers.ts"
+import type { Codecs, Reducer } from "./TypedForms.ts"
+import { answering } from "./TypedMachine.ts"
+
+export interface Definition<S, C, R, Q, A> {
+  readonly schemas: {
+    readonly command: Schema.Codec<C, unknown>
+    readonly result: Schema.Codec<R, unknown>
+    readonly state: Schema.Codec<S, unknown>
+  }
+  readonly codecs: Codecs<C, R, Q, A>
+  readonly content: StateContent<S>
+  readonly reducer: Reducer<S, C, R, Q, A>
+  readonly usesTime: boolean
+}
+
+const clockOf = <C>(timers: Timers<C>): MachineClock => ({
+  timeMs: () => timers.timeMs ?? 0,
+  dueMs: () => timers.dueMs,
+  addressed: identity,
+  commandIn: identity
+})
+
+const initialOf = <S, C, R>(held: ReducerState<S, C, R>, content: StateContent<S>): NonNullable<Format["initial"]> => ({
+  encoded: () => {
+    try {
+      return content.encode(held.state)
+    } catch {
+      return undefined
+    }
+  },
+  replace: (bytes) => {
+    held.state = content.decode(bytes)
+  }
+})
+
+export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Service => {
+  const { codecs, content, reducer, schemas, usesTime } = definition
+  const timers = new Timers(codecs.command, describe(schemas.command))
+  const held = new ReducerState({ ...reducer, codecs, usesTime, timers })
+  const parts = [timers]
+  return {
+    apply: held.apply,
+    query: answering(codecs, (query: Q) => reducer.respond(held.state, query)),
+    snapshot: Effect.sync(() => {
+      const state = content.write(held.state)
+      return held.hasLevel ? ReducerContent.write(parts, state) : state
+    }),
+    restore: (bytes) => ReducerContent.read(bytes, content.read, parts, (state) => held.state = state),
+    onTitanLevel: (level) => {
+      held.hasLevel = level >= ownMachinesLevel
+    },
+    clocks: usesTime ? [clockOf(timers)] : [],
+    audit: (report, observe) => {
+      held.audit = new Audit({ state: content, result: codecs.result }, report)
+      held.observe = observe
+    },
+    inspect: StateInspection.make(schemas, codecs, held),
+    format: {
+      ...makeFormat(held.apply, schemas, codecs),
+      state: describe(schemas.state),
+      initial: initialOf(held, content)
+    }
+  }
+}

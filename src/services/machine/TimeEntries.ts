@@ -1,0 +1,43 @@
+/**
+ * The entries with which a leader tells a machine the time. One precedes each batch of commands,
+ * and one follows when a timer is due. So commands keep their bytes, and a timer fires on every
+ * server at the same entry.
+ *
+ * ```
+ * entry = "\0titan time " · milliseconds since 1970 f64 (big-endian)
+ * ```
+ */
+
+const mark = new TextEncoder().encode("\0titan time ")
+
+/** A command that no machine can read. */
+export const voided: Uint8Array = mark
+
+export const encode = (timeMs: number): Uint8Array => {
+  const bytes = new Uint8Array(mark.length + 8)
+  bytes.set(mark)
+  new DataView(bytes.buffer).setFloat64(mark.length, timeMs)
+  return bytes
+}
+
+export const isMarked = (command: Uint8Array): boolean =>
+  command[0] === 0 && mark.every((byte, i) => command[i] === byte)
+
+/** Returns the time, or `undefined` for any other command. */
+export const decode = (command: Uint8Array): number | undefined => {
+  if (command.length !== mark.length + 8 || !isMarked(command)) return undefined
+  const timeMs = new DataView(command.buffer, command.byteOffset).getFloat64(mark.length)
+  return Number.isSafeInteger(timeMs) ? timeMs : undefined
+}
+
+/** Shows the node a machine that uses time. */
+export interface MachineClock {
+  /** Returns the time of the applied state. */
+  readonly timeMs: () => number
+  /** Returns the time of the earliest timer, or `Infinity`. */
+  readonly dueMs: () => number
+  /** Returns a command of the machine as the log has it. */
+  readonly addressed: (command: Uint8Array) => Uint8Array
+  /** Does the reverse. Returns `undefined` for a command of another machine. */
+  readonly commandIn: (bytes: Uint8Array) => Uint8Array | undefined
+}

@@ -1,0 +1,54 @@
+/** A binary heap in which each entry knows its place, so that it can be moved or deleted. */
+export class Heap<Entry extends { place: number }> {
+  /** The entry at place n is not after those at 2n + 1 and 2n + 2. */
+  readonly #entries: Array<Entry> = []
+  readonly #isBefore: (a: Entry, b: Entry) => boolean
+
+  constructor(isBefore: (a: Entry, b: Entry) => boolean) {
+    this.#isBefore = isBefore
+  }
+
+  get size(): number {
+    return this.#entries.length
+  }
+
+  get first(): Entry | undefined {
+    return this.#entries[0]
+  }
+
+  /** Moves an entry that has changed to its place. A new entry has `size` as its place. */
+  settle(entry: Entry): void {
+    let { place } = entry
+    while (place > 0) {
+      const above = this.#entries[(place - 1) >> 1]
+      if (above === undefined || !this.#isBefore(entry, above)) break
+      this.#put(above, place)
+      place = (place - 1) >> 1
+    }
+    for (let next = this.#firstBelow(place); next !== undefined; next = this.#firstBelow(place)) {
+      if (!this.#isBefore(next, entry)) break
+      const { place: below } = next
+      this.#put(next, place)
+      place = below
+    }
+    this.#put(entry, place)
+  }
+
+  delete(entry: Entry): void {
+    const last = this.#entries.pop()
+    if (last === undefined || last === entry) return
+    last.place = entry.place
+    this.settle(last)
+  }
+
+  #put(entry: Entry, place: number): void {
+    entry.place = place
+    this.#entries[place] = entry
+  }
+
+  #firstBelow(place: number): Entry | undefined {
+    const left = this.#entries[2 * place + 1]
+    const right = this.#entries[2 * place + 2]
+    return right !== undefined && left !== undefined && this.#isBefore(right, left) ? right : left
+  }
+}
