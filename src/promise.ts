@@ -68,6 +68,7 @@ export type { Database, OpenTransaction, Transaction } from "./promise/sql/Datab
 export type { MachineClient } from "./promise/StateMachines.ts"
 export type { PromiseStore } from "./promise/Store.ts"
 export type { PromiseTypedStore, StandardSchema } from "./promise/TypedValues.ts"
+export type { CommandContext } from "./services/named-machines/PlainContext.ts"
 export type { PlainMachine } from "./services/named-machines/PlainMachine.ts"
 
 /**

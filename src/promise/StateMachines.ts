@@ -2,13 +2,15 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as ManagedRuntime from "effect/ManagedRuntime"
+import * as Stream from "effect/Stream"
 import { isNodeId, nodeIdRule } from "../domain/NodeId.ts"
 import * as Arguments from "../layers/kv/Arguments.ts"
 import { refuseIf } from "../layers/kv/client/StoreAccess.ts"
+import { untilAnswered } from "../services/machine/TypedSubscriptions.ts"
 import * as PlainMachine from "../services/named-machines/PlainMachine.ts"
 import { type ProposeError, RaftClient, type ReadError } from "../services/RaftClient.ts"
 import { SettingsError } from "../services/RaftErrors.ts"
-import type { ReadOptions } from "../services/StateMachine.ts"
+import type { Emitted, EventOptions, ReadOptions } from "../services/StateMachine.ts"
 import { forCaller } from "./Errors.ts"
 import { type Abortable, onlySignal, type Promises } from "./Runner.ts"
 
@@ -26,28 +28,80 @@ export interface MachineClient<M extends PlainMachine.PlainMachine = PlainMachin
     question?: PlainMachine.Question<M>,
     options?: ReadOptions & Abortable
   ) => Promise<PlainMachine.Answer<M>>
+  /** Delivers the present answer of `query`, and then changed ones. It never goes back. */
+  readonly watch: (
+    question?: PlainMachine.Question<M>,
+    options?: Abortable
+  ) => AsyncIterableIterator<PlainMachine.Answer<M>>
+  /** Delivers the events from this call on, or after `after`. Rejects rather than skip any. */
+  readonly events: (options?: EventOptions & Abortable) => AsyncIterableIterator<Emitted<PlainMachine.Event<M>>>
+}
+
+/** The position after which a subscription begins, once the cluster has told it. */
+interface Start {
+  after?: number
+}
+
+/** Lets commands wait until earlier subscriptions have a position, so that these miss no event. */
+const withStarts = <M extends PlainMachine.PlainMachine>(
+  machine: ReturnType<typeof PlainMachine.on<M, ProposeError, ReadError>>,
+  unfixed: Set<Start>
+) => {
+  const fix = Effect.suspend(() => {
+    const earlier = [...unfixed]
+    const fixAt = (after: number): void => {
+      for (const start of earlier) if (unfixed.delete(start)) start.after = after
+    }
+    // A subscription that the servers can't serve must not keep commands from working.
+    const giveUp = Effect.sync(() => earlier.forEach((start) => unfixed.delete(start)))
+    return earlier.length === 0
+      ? Effect.void
+      : Effect.catchTag(Effect.map(machine.position, fixAt), "Malformed", () => giveUp)
+  })
+  return {
+    ...machine,
+    propose: (command: PlainMachine.Command<M>) =>
+      unfixed.size === 0 ? machine.propose(command) : Effect.andThen(fix, machine.propose(command)),
+    startEvents: (options: EventOptions = {}) => {
+      if (typeof options !== "object" || options === null || options.after !== undefined) {
+        return Effect.succeed(machine.events(options))
+      }
+      const start: Start = {}
+      unfixed.add(start)
+      const events = Stream.unwrap(Effect.map(untilAnswered(fix), () => machine.events({ ...options, ...start })))
+      return Effect.as(Effect.ignore(fix), events)
+    }
+  }
 }
 
 /** Returns a function that makes clients of machines. `run` must use the same `runtime`. */
 export const make = (
-  { run }: Pick<Promises, "run">,
+  { followStarted, run }: Pick<Promises, "followStarted" | "run">,
   runtime: ManagedRuntime.ManagedRuntime<RaftClient, unknown>
-) =>
-<M extends PlainMachine.PlainMachine = PlainMachine.PlainMachine>(name: string): MachineClient<M> => {
-  if (!isNodeId(name)) {
-    throw forCaller(new SettingsError({ message: `machine ${JSON.stringify(name)}: a name has ${nodeIdRule}` }))
-  }
-  const machine = Effect.map(
-    Effect.promise(() => runtime.context()),
-    (context) => PlainMachine.on<M, ProposeError, ReadError>(Context.get(context, RaftClient), name)
-  )
-  return {
-    propose: (command, options) =>
-      run(onlySignal(() => Effect.flatMap(machine, ({ propose }) => propose(command)), "propose"), options),
-    read: (question, options) =>
-      run((_, others) => {
-        const answer = Effect.flatMap(machine, ({ read }) => read(question, others))
-        return Effect.andThen(refuseIf(Arguments.optionsNotNull(others)), answer)
-      }, options)
+) => {
+  const starts = new Map<string, Set<Start>>()
+  return <M extends PlainMachine.PlainMachine = PlainMachine.PlainMachine>(name: string): MachineClient<M> => {
+    if (!isNodeId(name)) {
+      throw forCaller(new SettingsError({ message: `machine ${JSON.stringify(name)}: a name has ${nodeIdRule}` }))
+    }
+    const unfixed = starts.get(name) ?? new Set()
+    starts.set(name, unfixed)
+    const machine = Effect.map(
+      Effect.promise(() => runtime.context()),
+      (context) =>
+        withStarts<M>(PlainMachine.on<M, ProposeError, ReadError>(Context.get(context, RaftClient), name), unfixed)
+    )
+    return {
+      propose: (command, options) =>
+        run(onlySignal(() => Effect.flatMap(machine, ({ propose }) => propose(command)), "propose"), options),
+      read: (question, options) =>
+        run((_, others) => {
+          const answer = Effect.flatMap(machine, ({ read }) => read(question, others))
+          return Effect.andThen(refuseIf(Arguments.optionsNotNull(others)), answer)
+        }, options),
+      watch: (question, options) => followStarted(() => Effect.map(machine, ({ watch }) => watch(question)), options),
+      events: (options) =>
+        followStarted((others) => Effect.flatMap(machine, ({ startEvents }) => startEvents(others)), options)
+    }
   }
 }

@@ -3,7 +3,9 @@
  * functions that may visit many keys are generators, which yield after each slice.
  */
 import * as Effect from "effect/Effect"
-import type { ReadContext } from "./StateMachine.ts"
+
+/** See `ReadContext.detach`. */
+type Detach = (copy: () => void, isBrief?: boolean) => Effect.Effect<void>
 
 /** A slice can end with the request to copy what the rest of the work needs from the state. */
 export interface Copying {
@@ -59,7 +61,7 @@ const copyAtOnce = (copy: () => void): Effect.Effect<void> => Effect.sync(copy)
  * Runs the first step, and returns an effect for the others, if there are any. They let the event
  * loop run before each. Queries pass the `detach` function of `CurrentRead`.
  */
-export const begin = <T>(steps: Steps<T>, detach: ReadContext["detach"] = copyAtOnce): Effect.Effect<T> => {
+export const begin = <T>(steps: Steps<T>, detach: Detach = copyAtOnce): Effect.Effect<T> => {
   const step = steps.next()
   if (step.done === true) return Effect.succeed(step.value)
   const copying: Copying | void = step.value
@@ -67,8 +69,7 @@ export const begin = <T>(steps: Steps<T>, detach: ReadContext["detach"] = copyAt
 }
 
 /** Does the same when the effect runs. */
-export const run = <T>(steps: Steps<T>, detach?: ReadContext["detach"]): Effect.Effect<T> =>
-  Effect.suspend(() => begin(steps, detach))
+export const run = <T>(steps: Steps<T>, detach?: Detach): Effect.Effect<T> => Effect.suspend(() => begin(steps, detach))
 
 const chunkItems = 512
 

@@ -11,6 +11,7 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
+import type * as Stream from "effect/Stream"
 import type { LogIndex, Term } from "../domain/Entry.ts"
 import { bound } from "./BoundService.ts"
 import * as KnownOptions from "./KnownOptions.ts"
@@ -26,10 +27,13 @@ import * as StateContent from "./machine/StateContent.ts"
 import type { AddedCommands, Applied, Codecs, Reducer, Typed } from "./machine/TypedForms.ts"
 import * as TypedMachine from "./machine/TypedMachine.ts"
 import * as TypedRoles from "./machine/TypedRoles.ts"
+import * as TypedSubscriptions from "./machine/TypedSubscriptions.ts"
 import { type Codec, codec, textProblem } from "./machine/ValueCodec.ts"
+import type { SubscriptionFailed } from "./RaftErrors.ts"
 import type { Consistency, StaleAnswer } from "./Reads.ts"
 
 export type { Renumbering } from "../domain/Numbering.ts"
+export { Compacted } from "./Compacted.ts"
 export type {
   Admission,
   BackgroundWork,
@@ -57,6 +61,7 @@ export {
 } from "./machine/Requests.ts"
 export type { AddedCommands, Applied, Codecs, Reducer, TimerChanges, Typed } from "./machine/TypedForms.ts"
 export type { NeededRoles } from "./machine/TypedRoles.ts"
+export type { Emitted, EventOptions, Subscriptions } from "./machine/TypedSubscriptions.ts"
 export { type Codec, codec } from "./machine/ValueCodec.ts"
 
 /**
@@ -68,6 +73,9 @@ export { type Codec, codec } from "./machine/ValueCodec.ts"
 export interface Target<ProposeError, ReadError> {
   readonly propose: (command: Uint8Array) => Effect.Effect<Uint8Array, ProposeError>
   readonly read: (query: Uint8Array, options?: ReadOptions) => Effect.Effect<Uint8Array, ReadError>
+  readonly subscribe?:
+    | ((request: Uint8Array) => Stream.Stream<Uint8Array, SubscriptionFailed | NoInfer<ReadError>>)
+    | undefined
 }
 
 /**
@@ -168,6 +176,30 @@ export interface Protocol<C, R, Q, A> {
   readonly serve: (machine: Typed<C, R, Q, A>) => StateMachine["Service"]
 }
 
+/**
+ * A protocol whose callers can also subscribe, if the servers have a machine of `make`.
+ *
+ * @category models
+ * @since 0.3.0
+ */
+export interface LiveProtocol<C, R, Q, A, E = unknown> extends Protocol<C, R, Q, A> {
+  readonly on: {
+    <E1, E2, E3>(
+      target: Target<E1, E2> & StaleTarget<E3>,
+      machine?: string
+    ): Access<C, R, Q, A, E1, E2> & StaleAccess<Q, A, E3> & TypedSubscriptions.Subscriptions<Q, A, E, E2>
+    <E1, E2>(
+      target: Target<E1, E2>,
+      machine?: string
+    ): Access<C, R, Q, A, E1, E2> & TypedSubscriptions.Subscriptions<Q, A, E, E2>
+  }
+}
+
+interface WithEvents<E> {
+  /** The schema of the `events` that `apply` returns. */
+  readonly event?: Schema.Codec<E, unknown> | undefined
+}
+
 /** Encodes a command or a query. Returns the error of a value that can't be sent. */
 const encodeRequest = <T>({ encode, encodeRequest }: Codec<T>, value: T): Uint8Array | Malformed => {
   try {
@@ -260,12 +292,12 @@ const unencodable = (problem: string): Malformed =>
  * @category constructors
  * @since 0.1.0
  */
-export const protocol = <C, R, Q, A>(
-  schemas: Schemas<C, R, Q, A> & Declarations<NoInfer<C>, NoInfer<Q>>
-): Protocol<C, R, Q, A> => {
+export const protocol = <C, R, Q, A, E = never>(
+  schemas: Schemas<C, R, Q, A> & WithEvents<E> & Declarations<NoInfer<C>, NoInfer<Q>>
+): LiveProtocol<C, R, Q, A, E> => {
   const codecs = makeCodecs(schemas)
   return {
-    ...tracedProtocol(codecs),
+    ...liveProtocol(codecs, schemas),
     serve: (machine) => {
       const served = TypedMachine.typed(codecs, machine)
       return {
@@ -290,6 +322,7 @@ const optionNames = {
   apply: true,
   respond: true,
   usesTime: true,
+  event: true,
   levels: true,
   roles: true
 } as const
@@ -370,12 +403,27 @@ export const protocolOf = <C, R, Q, A>(codecs: Codecs<C, R, Q, A>): Protocol<C, 
   }
 }
 
-/** Adds spans. The store and the queues use `protocolOf`, so their requests have none of these. */
-const tracedProtocol = <C, R, Q, A>(codecs: Codecs<C, R, Q, A>): Protocol<C, R, Q, A> => {
+/** Adds spans and subscriptions. The store and the queues use `protocolOf`, which has neither. */
+const liveProtocol = <C, R, Q, A, E>(
+  codecs: Codecs<C, R, Q, A>,
+  schemas: WithEvents<E>
+): LiveProtocol<C, R, Q, A, E> => {
   const { on, serve } = protocolOf(codecs)
+  const event = schemas.event && codec(schemas.event)
   return {
-    on: <E1, E2, E3>(target: Target<E1, E2> & Partial<StaleTarget<E3>>, machine?: string) =>
-      MachineSpans.traced(on(target as Target<E1, E2> & StaleTarget<E3>, machine), machine),
+    on: <E1, E2, E3>(target: Target<E1, E2> & Partial<StaleTarget<E3>>, machine?: string) => {
+      const addressed = (bytes: Uint8Array): Uint8Array => machine === undefined ? bytes : requestTo(machine, bytes)
+      return {
+        ...MachineSpans.traced(on(target as Target<E1, E2> & StaleTarget<E3>, machine), machine),
+        ...TypedSubscriptions.make<Q, A, E, E2>({
+          read: (query) => target.read(addressed(query), { consistency: "follower" }),
+          subscribe: (request) => target.subscribe?.(addressed(request)),
+          encodeQuery: (query) => encodeRequest(codecs.query, query),
+          answer: codecs.answer,
+          event
+        })
+      }
+    },
     serve
   }
 }
@@ -387,7 +435,7 @@ const tracedProtocol = <C, R, Q, A>(codecs: Codecs<C, R, Q, A>): Protocol<C, R, 
  * @category models
  * @since 0.1.0
  */
-export interface Machine<S, C, R, Q, A> extends Protocol<C, R, Q, A> {
+export interface Machine<S, C, R, Q, A, E = unknown> extends LiveProtocol<C, R, Q, A, E> {
   /** Makes a new machine each time it is built, because two nodes must never share one. */
   readonly layer: Layer.Layer<StateMachine>
   readonly reducer: Reducer<S, C, R, Q, A>
@@ -404,15 +452,15 @@ type Value = string | number | bigint | boolean | symbol | {} | null | undefined
  *
  * **When to use**
  *
- * Use for any state that fits into memory and can be encoded within a few dozen milliseconds. For
- * other states, see `Typed`.
+ * Use for any state that fits into memory. For a state that lives elsewhere, see `Typed`.
  *
  * **Details**
  *
  * `apply` returns the next state and the result of a command; `respond` returns the answer to a
- * query. Snapshots need only the schema `state`. For each MiB of small values, encoding the state
- * takes about 20 to 40 ms and decoding it 50 to 170 ms. The server does nothing else during that
- * time.
+ * query, which clients can also `watch`. Snapshots need only the schema `state`.
+ *
+ * With `usesTime: true`, `apply` gets the leader's `timeMs`, and can return `timers`. With the
+ * schema `event`, it can return `events` for subscribers. See {@link Applied}.
  *
  * **Gotchas**
  *
@@ -475,11 +523,13 @@ export const make = <
   const A extends Value,
   const Next extends
     & { readonly state: S; readonly result: R }
-    & (UsesTime extends true ? Pick<Applied<S, C, R>, "timers"> : unknown) = Applied<S, C, R, never>,
+    & (UsesTime extends true ? Pick<Applied<S, C, R>, "timers"> : unknown)
+    & (unknown extends E ? unknown : Pick<Applied<S, C, R, E>, "events">) = Applied<S, C, R, never>,
   const Answer extends A = A,
-  const UsesTime extends boolean = false
+  const UsesTime extends boolean = false,
+  E = unknown
 >(
-  options: Schemas<C, R, Q, A> & {
+  options: Schemas<C, R, Q, A> & WithEvents<E> & {
     readonly state: Schema.Codec<S, unknown>
     readonly initial: NoInfer<S>
     readonly apply: (
@@ -493,7 +543,7 @@ export const make = <
     readonly usesTime?: UsesTime
     readonly respond: (state: NoInfer<S>, query: NoInfer<Q>) => Answer
   } & Declarations<NoInfer<C>, NoInfer<Q>>
-): Machine<S, C, R, Q, A> => {
+): Machine<S, C, R, Q, A, E> => {
   const codecs = makeCodecs(options)
   const content = StateContent.make(options.state)
   const usesTime = options.usesTime === true
@@ -510,7 +560,7 @@ export const make = <
     }
   }
   return {
-    ...tracedProtocol(codecs),
+    ...liveProtocol(codecs, options),
     reducer,
     layer: Layer.fresh(Layer.sync(StateMachine, () => ({
       ...ReducerMachine.make({ schemas: options, codecs, content, reducer: { apply, initial, respond }, usesTime }),
@@ -561,7 +611,8 @@ export const reducer = <const S extends Value, C>(
     readonly apply: (state: NoInfer<S>, command: NoInfer<C>) => NoInfer<S>
   } & Declarations<NoInfer<C>, void>
 ): Machine<S, C, S, void, S> => {
-  KnownOptions.check<object>(options, optionNames, "a state machine")
+  const { event: _, usesTime: __, ...names } = optionNames
+  KnownOptions.check<object>(options, names, "a state machine")
   return make<S, C, S, void, S>({
     ...(options.levels === undefined ? {} : { levels: options.levels }),
     roles: options.roles,

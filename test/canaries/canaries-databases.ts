@@ -107,7 +107,7 @@ export const canaries: ReadonlyArray<Canary> = [
     id: "DB16",
     bug: "the log gets a client's pages if their session seems to have expired",
     file: "src/services/node/CommandRequests.ts",
-    find: "isEarly ? work.voided(command) : command",
+    find: "work.voided(command)",
     replace: "command",
     property: /never reach the log/
   },

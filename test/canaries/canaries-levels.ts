@@ -75,7 +75,7 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "levels",
     bug: "a server starts although it does not support the level in force",
     file: "src/services/node/FeatureLevels.ts",
-    find: "level <= supportedBy(machine)",
+    find: "Levels.ofMachine(level) <= supportedBy(machine)",
     replace: "level >= 0",
     caughtBy: "tests",
     tests: upgrades,

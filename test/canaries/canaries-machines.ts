@@ -3,6 +3,39 @@ import type { Canary } from "./canaries.ts"
 
 export const canaries: ReadonlyArray<Canary> = [
   {
+    id: "OM1",
+    rule: "machines",
+    bug: "a snapshot leaves out the timers",
+    file: "src/services/machine/Timers.ts",
+    find: "[...this.#byName.values()]",
+    replace: "[]",
+    caughtBy: "simulation",
+    clients: "holds",
+    property: /same result|Linearizability|Liveness|stale answer|events have|state/
+  },
+  {
+    id: "OM2",
+    rule: "machines",
+    bug: "a subscriber resumes where it has begun",
+    file: "src/services/machine/TypedSubscriptions.ts",
+    find: "after = message.all.at(-1)?.index ?? after",
+    replace: "after = position",
+    caughtBy: "simulation",
+    clients: "holds",
+    property: /events have no gaps/
+  },
+  {
+    id: "OM3",
+    rule: "machines",
+    bug: "a snapshot leaves out the events",
+    file: "src/services/machine/EventHistory.ts",
+    find: "[...this.#all])",
+    replace: "[])",
+    caughtBy: "simulation",
+    clients: "holds",
+    property: /events have no gaps|subscribers catch up/
+  },
+  {
     id: "NM1",
     rule: "machines",
     bug: "an opening overtakes the commands before it in its batch",

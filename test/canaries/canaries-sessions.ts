@@ -171,8 +171,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "R4",
     bug: "commands of a session are proposed without their session",
     file: "src/services/node/CommandRequests.ts",
-    find: "(command) : command, sequenced }",
-    replace: "(command) : command, sequenced: undefined }",
+    find: "clocks.voided(command), sequenced }",
+    replace: "clocks.voided(command), sequenced: undefined }",
     caughtBy: "simulation",
     property: /^a retry gets the first answer \(R4\)/
   },

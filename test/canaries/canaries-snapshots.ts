@@ -73,10 +73,10 @@ export const canaries: ReadonlyArray<Canary> = [
   {
     id: "B2d",
     rule: "snapshot",
-    bug: "a snapshot of a reducer contains the state at the time of reading, not of taking it",
-    file: "src/services/StateMachine.ts",
-    find: "snapshot: Effect.sync(() => content.write(held.state)),",
-    replace: "snapshot: Effect.sync(() => Stream.suspend(() => content.write(held.state))),",
+    bug: "a snapshot of a reducer contains another state than that at the time of taking it",
+    file: "src/services/machine/ReducerMachine.ts",
+    find: "const state = content.write(held.state)",
+    replace: "const state = content.write(reducer.initial)",
     caughtBy: "tests",
     tests: ["test/services/StateMachine.test.ts"],
     property: /snapshot/

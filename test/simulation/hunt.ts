@@ -5,6 +5,7 @@
 import * as Simulation from "../../src/testing/Simulation.ts"
 import { coordination } from "./coordination.ts"
 import { deposing, overrides, withDatabases } from "./databases.ts"
+import { holds } from "./holds.ts"
 import { machines, singleKeys } from "./workload.ts"
 
 export interface Found {
@@ -27,6 +28,8 @@ export const hunt = (
     ? coordination()
     : options.clients === "machines"
     ? machines
+    : options.clients === "holds"
+    ? holds
     : singleKeys
   const changed = options.clients === "databases/deposing" ? deposing : overrides
   const { failure, runs } = options.clients?.startsWith("databases") === true

@@ -11,6 +11,7 @@ import * as MachinesWorkload from "../../src/testing/simulation/MachinesWorkload
 import { workloadOf } from "../../src/testing/simulation/ReducerWorkload.ts"
 import type { Workload } from "../../src/testing/simulation/Workload.ts"
 import { coordination, type Coverage, noCoverage } from "./coordination.ts"
+import { holds } from "./holds.ts"
 
 const Counter = StateMachine.make({
   command: Schema.Struct({ add: Schema.Int }),
@@ -40,6 +41,7 @@ export const machines: Workload = {
 export const workloadWith = (coverage: Coverage): Workload => ({
   start: (options) => {
     const luck = options.draws.unit()
+    if (luck >= 0.9) return holds.start(options)
     const fifths = [counter, coordination(coverage), machines]
     return (fifths[Math.floor(5 * luck)] ?? KeyValueWorkload.workload).start(options)
   }

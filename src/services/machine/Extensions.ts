@@ -131,7 +131,7 @@ export interface Upgrades {
   /**
    * Gives entries other numbers in the state. A machine needs this if it stores the indices of
    * commands, and clients use them later, as they use the revisions of the key-value store.
-   * Machines of `make` and `protocol` don't have it, but you can add it to their service.
+   * Machines of `make` renumber only their events, but you can decorate their service.
    *
    * The node of a server that `titan recover` has made the only member of a new cluster calls it
    * once: after its old log is applied, and before the first request. The lost servers may have had
@@ -175,6 +175,8 @@ export interface Diagnostics {
  * @since 0.2.0
  */
 export interface SubscriptionContext {
+  /** The `query` of this machine with all its decorators. Nodes always provide it. */
+  readonly query?: ((query: Uint8Array) => Effect.Effect<Uint8Array>) | undefined
   /** The id of this server's cluster, in which alone a position in the stream has a meaning. */
   readonly clusterId: string
   /**

@@ -1,4 +1,4 @@
-/** The limits of users' machines. Those of timers also decide what servers compute from the log. */
+/** The limits of users' machines. They decide what servers compute from the log. */
 
 /** The most timers of a machine. */
 export const timersMax = 500_000
@@ -8,3 +8,12 @@ export const timerBytesMax = 128 << 20
 
 /** The most timers that one entry fires, so that other work goes on after an outage. */
 export const firedTimersMax = 200
+
+/** The most bytes of the events of one command. */
+export const commandEventBytesMax = 1 << 20
+
+/** A machine keeps so many bytes of events for subscribers that resume. */
+export const historyBytesMax = 8 << 20
+
+/** Each event counts for so many further bytes, because it takes memory besides its own. */
+export const eventOverheadBytes = 100

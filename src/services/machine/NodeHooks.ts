@@ -25,7 +25,7 @@ export interface NodeHooks {
    */
   readonly onTitanLevel?: (level: number, index: LogIndex) => void
   /**
-   * One clock for each machine that uses time.
+   * One clock for each machine that uses time or has events.
    *
    * @internal
    */

@@ -4,14 +4,18 @@ import { identity } from "effect/Function"
 import type * as Schema from "effect/Schema"
 import { ownMachinesLevel } from "../../domain/Levels.ts"
 import { makeFormat } from "./CommandFormat.ts"
+import { EventHistory } from "./EventHistory.ts"
 import type { Format } from "./Extensions.ts"
 import type { Service } from "./Machine.ts"
 import * as ReducerContent from "./ReducerContent.ts"
 import { ReducerState } from "./ReducerState.ts"
+import * as Reply from "./Reply.ts"
 import { describe } from "./SchemaLayout.ts"
+import * as ServedSubscriptions from "./ServedSubscriptions.ts"
 import { Audit } from "./StateAudit.ts"
 import type { StateContent } from "./StateContent.ts"
 import * as StateInspection from "./StateInspection.ts"
+import { isPositionQuery, positions } from "./SubscriptionMessages.ts"
 import type { MachineClock } from "./TimeEntries.ts"
 import { Timers } from "./Timers.ts"
 import type { Codecs, Reducer } from "./TypedForms.ts"
@@ -22,6 +26,7 @@ export interface Definition<S, C, R, Q, A> {
     readonly command: Schema.Codec<C, unknown>
     readonly result: Schema.Codec<R, unknown>
     readonly state: Schema.Codec<S, unknown>
+    readonly event?: Schema.Codec<unknown, unknown> | undefined
   }
   readonly codecs: Codecs<C, R, Q, A>
   readonly content: StateContent<S>
@@ -29,7 +34,8 @@ export interface Definition<S, C, R, Q, A> {
   readonly usesTime: boolean
 }
 
-const clockOf = <C>(timers: Timers<C>): MachineClock => ({
+const clockOf = <C>(timers: Timers<C>, usesTime: boolean): MachineClock => ({
+  usesTime,
   timeMs: () => timers.timeMs ?? 0,
   dueMs: () => timers.dueMs,
   addressed: identity,
@@ -52,20 +58,28 @@ const initialOf = <S, C, R>(held: ReducerState<S, C, R>, content: StateContent<S
 export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Service => {
   const { codecs, content, reducer, schemas, usesTime } = definition
   const timers = new Timers(codecs.command, describe(schemas.command))
-  const held = new ReducerState({ ...reducer, codecs, usesTime, timers })
-  const parts = [timers]
+  const history = new EventHistory(schemas.event)
+  const held = new ReducerState({ ...reducer, codecs, usesTime, timers, history })
+  // The history comes last, so that subscribers see it change together with the state.
+  const parts = [timers, history]
+  const answer = answering(codecs, (query: Q) => reducer.respond(held.state, query))
+  const position = Effect.sync(() => Reply.success(positions.encode(history.index)))
   return {
     apply: held.apply,
-    query: answering(codecs, (query: Q) => reducer.respond(held.state, query)),
+    query: (query) => isPositionQuery(query) ? position : answer(query),
+    subscribe: ServedSubscriptions.make(history, answer),
+    renumber: (renumbering) => Effect.sync(() => history.renumber(renumbering)),
     snapshot: Effect.sync(() => {
       const state = content.write(held.state)
       return held.hasLevel ? ReducerContent.write(parts, state) : state
     }),
     restore: (bytes) => ReducerContent.read(bytes, content.read, parts, (state) => held.state = state),
-    onTitanLevel: (level) => {
+    onTitanLevel: (level, index) => {
       held.hasLevel = level >= ownMachinesLevel
+      if (held.hasLevel) history.advance(index)
+      history.publish()
     },
-    clocks: usesTime ? [clockOf(timers)] : [],
+    clocks: usesTime || history.hasEvents ? [clockOf(timers, usesTime)] : [],
     audit: (report, observe) => {
       held.audit = new Audit({ state: content, result: codecs.result }, report)
       held.observe = observe

@@ -1,9 +1,10 @@
 /**
- * Applies commands to a machine of `make`, and holds its state and timers. A reducer that throws
+ * Applies commands to a machine of `make`, and holds its state. A reducer that throws
  * has changed nothing, and throws the same on every server. So only its command fails.
  */
 import * as Effect from "effect/Effect"
 import type { EntryId, LogIndex } from "../../domain/Entry.ts"
+import type { EventHistory } from "./EventHistory.ts"
 import type { Change } from "./Extensions.ts"
 import * as Reply from "./Reply.ts"
 import type { Committed } from "./Requests.ts"
@@ -54,6 +55,7 @@ interface Parts<S, C, R> extends Pick<Reducer<S, C, R, never, never>, "initial" 
   readonly codecs: Pick<Codecs<C, R, never, never>, "command" | "result">
   readonly usesTime: boolean
   readonly timers: Timers<C>
+  readonly history: EventHistory
 }
 
 export class ReducerState<S, C, R> {
@@ -72,7 +74,7 @@ export class ReducerState<S, C, R> {
   }
 
   #execute(bytes: Uint8Array, at: EntryId, failures: Array<Failure>): Uint8Array {
-    const { apply, codecs, timers, usesTime } = this.#parts
+    const { apply, codecs, history, timers, usesTime } = this.#parts
     const { index, term } = at
     const command = decoded(codecs.command, bytes, `the command of entry ${index}`)
     if (command === undefined) return Reply.unreadable
@@ -82,8 +84,10 @@ export class ReducerState<S, C, R> {
     try {
       next = apply(before, command.value, usesTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at)
       const reply = Reply.success(codecs.result.encode(next.result))
+      const events = next.events === undefined || !this.hasLevel ? undefined : history.encode(next.events)
       // This is the last step that may throw, and it then changes nothing.
       if (next.timers !== undefined) this.#setTimers(next.timers)
+      if (events !== undefined) history.add(events)
       this.state = next.state
       this.observe?.(next.state, { before, command: command.value, result: next.result, index })
       return reply
@@ -104,7 +108,9 @@ export class ReducerState<S, C, R> {
   }
 
   #applyOne(committed: Committed, failures: Array<Failure>): Uint8Array {
-    const timeMs = this.hasLevel ? TimeEntries.decode(committed.command) : undefined
+    if (!this.hasLevel) return this.#execute(committed.command, committed, failures)
+    this.#parts.history.advance(committed.index)
+    const timeMs = TimeEntries.decode(committed.command)
     if (timeMs === undefined) return this.#execute(committed.command, committed, failures)
     let reply = done
     for (const command of this.#parts.timers.advance(timeMs)) {
@@ -119,6 +125,7 @@ export class ReducerState<S, C, R> {
     Effect.suspend(() => {
       const failures: Array<Failure> = []
       const results = commands.map((committed) => this.#applyOne(committed, failures))
+      this.#parts.history.publish()
       const applied = failures.length === 0 ? Effect.succeed(results) : Effect.as(report(failures), results)
       if (this.#ignoredTimers !== "Seen") return applied
       this.#ignoredTimers = "Logged"

@@ -2,6 +2,7 @@
 import { type Role, roles } from "../RaftErrors.ts"
 import type { StateMachine } from "./Machine.ts"
 import type { RequestKind } from "./Requests.ts"
+import { requestIn } from "./SubscriptionMessages.ts"
 
 /** The roles for requests about which the machine says nothing. */
 const usual: Readonly<Record<RequestKind, Role>> = { command: "write", query: "read", subscription: "read" }
@@ -9,11 +10,20 @@ const usual: Readonly<Record<RequestKind, Role>> = { command: "write", query: "r
 /** Returns the role that a request needs. */
 export type RoleFor = (kind: RequestKind, request: Uint8Array) => Role
 
-/** A machine can require a higher role than usual, but no lower one. */
-export const roleFor = (machine: Pick<StateMachine["Service"], "roleFor">): RoleFor => (kind, request) => {
+type Machine = Pick<StateMachine["Service"], "roleFor">
+
+const higher = (a: Role | undefined, b: Role): Role => a !== undefined && roles.indexOf(a) > roles.indexOf(b) ? a : b
+
+/** Returns the role that the machine names. A watch also needs the role of its query. */
+export const namedRole = (machine: Machine, kind: RequestKind, request: Uint8Array): Role | undefined => {
   const named = machine.roleFor?.(kind, request)
-  return named !== undefined && roles.indexOf(named) > roles.indexOf(usual[kind]) ? named : usual[kind]
+  const watch = kind === "subscription" ? requestIn(request) : undefined
+  return watch?._tag === "Watch" ? higher(named, machine.roleFor?.("query", watch.query) ?? usual.query) : named
 }
+
+/** A machine can require a higher role than usual, but no lower one. */
+export const roleFor = (machine: Machine): RoleFor => (kind, request) =>
+  higher(namedRole(machine, kind, request), usual[kind])
 
 /** Returns the members of a node with which front ends decide about a token's requests. */
 export const accessRules = (

@@ -7,6 +7,7 @@
  * entry = "\0titan time " · milliseconds since 1970 f64 (big-endian)
  * ```
  */
+import type * as Clock from "effect/Clock"
 
 const mark = new TextEncoder().encode("\0titan time ")
 
@@ -30,8 +31,12 @@ export const decode = (command: Uint8Array): number | undefined => {
   return Number.isSafeInteger(timeMs) ? timeMs : undefined
 }
 
-/** Shows the node a machine that uses time. */
+/** Shows the node a machine whose commands need `ownMachinesLevel`. */
 export interface MachineClock {
+  /** Is false for a machine that only has events. */
+  readonly usesTime: boolean
+  /** Replaces the node's clock, which stands still while a test cluster skips idle time. */
+  readonly source?: Clock.Clock
   /** Returns the time of the applied state. */
   readonly timeMs: () => number
   /** Returns the time of the earliest timer, or `Infinity`. */

@@ -18,6 +18,7 @@ import * as NamedRequests from "../machine/NamedRequests.ts"
 import * as PromptQueries from "../machine/PromptQueries.ts"
 import * as Reply from "../machine/Reply.ts"
 import type { ApplyToStore, Committed, RequestKind } from "../machine/Requests.ts"
+import { namedRole } from "../machine/RequiredRoles.ts"
 import { restarting } from "../node/Leadership.ts"
 import { SubscriptionFailed } from "../RaftErrors.ts"
 import { phrases } from "../ReleasedTexts.ts"
@@ -311,7 +312,8 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
       route(
         request,
         (machine, request) =>
-          machine.subscribe?.(request, context) ?? refuse("this state machine has no subscriptions"),
+          machine.subscribe?.(request, { ...context, query: machine.query }) ??
+            refuse("this state machine has no subscriptions"),
         (name) => refuse(noMachine(name))
       ),
     whileLeading: (leader) =>
@@ -331,7 +333,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     clocks: clocksOf(parts),
     limits: () => limitsOf(store, parts),
     roleFor: (kind: RequestKind, bytes) =>
-      route(bytes, (machine, request) => machine.roleFor?.(kind, request), () => undefined),
+      route(bytes, (machine, request) => namedRole(machine, kind, request), () => undefined),
     permit: permitting(store, parts),
     audit: (report) => {
       for (const machine of all) machine.audit?.(report)

@@ -3,10 +3,12 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as SchemaTransformation from "effect/SchemaTransformation"
+import * as Stream from "effect/Stream"
 import * as DeepJson from "../machine/DeepJson.ts"
 import { guard } from "../machine/InheritedFunctions.ts"
 import * as JsonDraft from "../machine/JsonDraft.ts"
 import * as StateMachine from "../StateMachine.ts"
+import * as PlainContext from "./PlainContext.ts"
 
 /**
  * A state machine as a plain object.
@@ -15,8 +17,8 @@ import * as StateMachine from "../StateMachine.ts"
  *
  * `apply` changes `state` and returns the result for the caller. It runs on every server and must
  * do the same everywhere. So it uses only its arguments: no clock, no random numbers and no
- * `await`. If the time matters, the caller puts it into the command. If `apply` throws, the command
- * fails and changes nothing.
+ * `await`. Its third argument, a {@link CommandContext}, has the time, timers and events. If
+ * `apply` throws, the command fails and changes nothing.
  *
  * `query` answers a question, and changes nothing.
  *
@@ -58,17 +60,28 @@ import * as StateMachine from "../StateMachine.ts"
  * @category models
  * @since 0.2.0
  */
-export interface PlainMachine<S extends object = object, C = unknown, R = unknown, Q = unknown, A = unknown> {
+export interface PlainMachine<
+  S extends object = object,
+  C = unknown,
+  R = unknown,
+  Q = unknown,
+  A = unknown,
+  At extends { readonly index: number } = { readonly index: number }
+> {
   /** The state before the first command: an object or an array. */
   readonly initial: S
+  /** Gives `apply` the leader's time, and lets it set timers. */
+  readonly usesTime?: boolean
   /** Changes the state and returns the result. `at.index` is the command's place in the log. */
-  apply(state: S, command: C, at: { readonly index: number }): R
+  apply(state: S, command: C, at: At): R
   query?(state: Readonly<S>, question: Q): A
 }
 
 /** The types of the values of a machine `M`. */
 export type Command<M extends PlainMachine> = Parameters<M["apply"]>[1]
 export type Result<M extends PlainMachine> = ReturnType<M["apply"]>
+export type Event<M extends PlainMachine> = Parameters<M["apply"]>[2] extends { emit(event: infer E): void } ? E
+  : unknown
 export type Question<M extends PlainMachine> = Parameters<NonNullable<M["query"]>>[1]
 export type Answer<M extends PlainMachine> = ReturnType<NonNullable<M["query"]>>
 
@@ -84,15 +97,18 @@ const jsonBy = (stringify: (value: unknown) => string): Schema.Codec<unknown, st
 
 const Json = jsonBy(DeepJson.stringify)
 
-const schemas = { command: Json, result: Json, query: Json, answer: Json }
+const schemas = { command: Json, result: Json, query: Json, answer: Json, event: Json }
 
 const protocol = StateMachine.protocol(schemas)
 
 /** Returns the reason why an object is no machine, if there is one. */
 export const problem = (given: object): string | undefined => {
-  const { apply, initial, query, ...others }: { readonly [name: string]: unknown } = { ...given }
+  const { apply, initial, query, usesTime = false, ...others }: { readonly [name: string]: unknown } = { ...given }
   const [other] = Object.keys(others)
-  if (other !== undefined) return `has no option ${JSON.stringify(other)}; a machine has initial, apply and query`
+  if (other !== undefined) {
+    return `has no option ${JSON.stringify(other)}; a machine has initial, apply and query, and may have usesTime`
+  }
+  if (typeof usesTime !== "boolean") return "usesTime must be true or false"
   if (typeof apply !== "function") return "apply must be a function that changes the state and returns the result"
   if (query !== undefined && typeof query !== "function") return "query must be a function that returns the answer"
   if (typeof initial !== "object" || initial === null) return "initial must be an object or an array, such as {}"
@@ -120,11 +136,13 @@ export const reducerOf = (
     // A server that started from one would answer later commands differently than the others.
     state: jsonBy((state) => DeepJson.stringify(state, !mode.isLegacy)) as Schema.Codec<object, string>,
     initial: finished(given.initial, "initial"),
-    apply: (before, command, { index }) => {
+    usesTime: given.usesTime === true,
+    apply: (before, command, { index, timeMs }: { readonly index: number; readonly timeMs?: number }) => {
+      const { at, collected } = PlainContext.make(index, timeMs)
       mode.hasApplied = true
       const draft = JsonDraft.make(before, mode.isLegacy)
-      const result = JsonDraft.finish(guard(() => given.apply(draft, command, { index })), "result")
-      return { state: finished(draft, "state"), result }
+      const result = JsonDraft.finish(guard(() => given.apply(draft, command, at)), "result")
+      return { state: finished(draft, "state"), result, ...collected() }
     },
     respond: (state, question) => {
       if (given.query === undefined) throw new TypeError("this state machine has no query")
@@ -176,15 +194,12 @@ const checked = <A, E>(value: unknown, name: string, ask: Effect.Effect<A, E>) =
 /** Returns access to the machine `name` of the servers. Refuses values that JSON would change. */
 export const on = <M extends PlainMachine, E1, E2>(target: StateMachine.Target<E1, E2>, name: string) => {
   // The servers return what the functions of `M` do.
-  const { propose, read } = protocol.on(target, name) as StateMachine.Access<
-    unknown,
-    Result<M>,
-    unknown,
-    Answer<M>,
-    E1,
-    E2
-  >
+  const typed = protocol as StateMachine.LiveProtocol<unknown, Result<M>, unknown, Answer<M>, Event<M>>
+  const { events, position, propose, read, watch } = typed.on(target, name)
   return {
+    events,
+    position,
+    watch: (question: Question<M>) => Stream.unwrap(checked(question, "question", Effect.succeed(watch(question)))),
     propose: (command: Command<M>) => checked(command, "command", propose(command)),
     read: (question: Question<M>, options?: StateMachine.ReadOptions) =>
       checked(question, "question", read(question, options))

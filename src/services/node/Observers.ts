@@ -38,7 +38,7 @@ const findOutage = (
 }
 
 export const make = Effect.fnUntraced(function*(
-  served: Omit<ConstructorParameters<typeof Subscriptions>[0], "outage" | "timeline" | "run">,
+  served: Omit<ConstructorParameters<typeof Subscriptions>[0], "outage" | "query" | "timeline" | "run">,
   machine: StateMachine["Service"],
   levels: FeatureLevels,
   transport: Transport["Service"],
@@ -53,7 +53,7 @@ export const make = Effect.fnUntraced(function*(
   const timelines = new Timelines({ ...node, machine, clusterId, levels, id, clock, run })
   const leaderless = new LeaderlessClock(node.now)
   const outage = () => findOutage(node.state(), leaderless, transport)
-  const subscriptions = new Subscriptions({ ...served, timeline: timelines.awaited, outage, run })
+  const subscriptions = new Subscriptions({ ...served, query: machine.query, timeline: timelines.awaited, outage, run })
   const leadership = new Leadership()
   const openings = new MachineOpenings({ ...node, machine, levels, transport })
   const clocks = new MachineClocks({ ...node, machine, levels, clock })

@@ -20,7 +20,8 @@ import { phrases } from "../ReleasedTexts.ts"
 import { inSlices } from "../Slices.ts"
 import { CurrentTeam, Shares, type Team } from "../Teams.ts"
 
-export interface Parts extends Required<SubscriptionContext> {
+export interface Parts extends SubscriptionContext {
+  readonly timeline: NonNullable<SubscriptionContext["timeline"]>
   readonly subscribe: StateMachine["Service"]["subscribe"]
   /** The most subscriptions that are open at a time. */
   readonly max: number
@@ -100,14 +101,14 @@ export class Subscriptions {
     scope: Scope.Scope,
     context: Context.Context<never>
   ): Effect.Effect<Pull.Pull<Messages, SubscriptionFailed>, SubscriptionFailed> {
-    const { clusterId, subscribe, timeline } = this.#parts
+    const { clusterId, query, subscribe, timeline } = this.#parts
     if (subscribe === undefined) {
       const message = "the state machine of this server has no subscriptions"
       return Effect.fail(new SubscriptionFailed({ reason: "Unsupported", message }))
     }
     const refusal = this.#refusal(Context.get(context, CurrentTeam))
     if (refusal !== undefined) return Effect.fail(refusal)
-    const answer = Channel.suspend(() => Stream.toChannel(subscribe(request, { clusterId, timeline })))
+    const answer = Channel.suspend(() => Stream.toChannel(subscribe(request, { clusterId, query, timeline })))
     return Effect.flatMap(Channel.toPullScoped(answer, scope), (pull) => this.#opened(pull, scope, context))
   }
 

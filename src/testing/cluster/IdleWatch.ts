@@ -64,9 +64,11 @@ export const withUnskippedTime = (
       const begun = ask(bytes, read)
       return PromptQueries.isComplete(begun) ? begun : Effect.provideService(begun, CurrentRead, read)
     })
-    if (whileLeading === undefined) return { ...machine, query }
+    const clocks = Array.from(machine.clocks ?? [], (one) => ({ ...one, source: clock }))
+    if (whileLeading === undefined) return { ...machine, clocks, query }
     return {
       ...machine,
+      clocks,
       query,
       whileLeading: (leader) =>
         whileLeading({ ...leader, now }).pipe(

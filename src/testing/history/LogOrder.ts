@@ -7,17 +7,13 @@
  * Each finding begins with the name of a property. "Linearizability" means that the log's order
  * does not give an answer, or that it contradicts real time.
  */
-import type { LogIndex, Term } from "../../domain/Entry.ts"
+import type { LogIndex } from "../../domain/Entry.ts"
 import { describe } from "../../services/machine/Reply.ts"
 import type { Reducer } from "../../services/StateMachine.ts"
 import type { Outcome } from "./Outcome.ts"
+import { type Applied, attempted, replay, type Replayed } from "./Replay.ts"
 
-/** A command in the order of the log. `id` is the request that proposed it. */
-export interface Applied {
-  readonly index: LogIndex
-  readonly term: Term
-  readonly id: number
-}
+export type { Applied }
 
 export type Request<C, Q> =
   | { readonly _tag: "Command"; readonly command: C }
@@ -39,45 +35,6 @@ export interface StaleRead<Q, A> {
   readonly query: Q
   readonly answer: A
   readonly appliedIndex: LogIndex
-}
-
-/** A command's result, and the state after it. */
-interface Replayed<S, R> {
-  readonly index: LogIndex
-  readonly state: S
-  readonly id: number
-  readonly result: R
-}
-
-const replay = <S, C, R, Q, A>(
-  reducer: Reducer<S, C, R, Q, A>,
-  log: ReadonlyArray<Applied>,
-  commands: ReadonlyMap<number, C>
-): ReadonlyArray<Replayed<S, R>> => {
-  let { initial: state } = reducer
-  const replayed: Array<Replayed<S, R>> = []
-  for (const { id, index, term } of log) {
-    if (!commands.has(id)) continue
-    // The value can be `undefined`, if the commands of the machine have the schema `Void`.
-    const command = commands.get(id) as C
-    const next = attempted(() => reducer.apply(state, command, { index, term }))
-    if (next === undefined) continue
-    state = next.state
-    replayed.push({ index, state, id, result: next.result })
-  }
-  return replayed
-}
-
-/**
- * Returns `undefined` if the reducer throws. Such a command changes nothing, and its caller hears
- * that it was not applied.
- */
-const attempted = <A>(apply: () => A): A | undefined => {
-  try {
-    return apply()
-  } catch {
-    return undefined
-  }
 }
 
 /**
@@ -116,14 +73,15 @@ class Judge<S, C, R, Q, A> {
   constructor(options: Options<S, C, R, Q, A>) {
     this.#options = options
     this.#replayed = replay(options.reducer, options.log, options.commands)
-    for (const { id, index } of options.log) {
-      if (!options.commands.has(id)) {
+    for (const { id, index, timeMs } of options.log) {
+      if (timeMs === undefined && !options.commands.has(id)) {
         this.found.push(`every command in the log comes from a client: entry ${index} does not`)
       }
     }
     const first = options.log.find(({ id }) => options.commands.has(id))
     if (first !== undefined && this.#replayed.length === 0) this.#explainFailure(first)
     for (const [i, { id, index }] of this.#replayed.entries()) {
+      if (id === undefined) continue
       if (this.#positions.has(id)) {
         this.found.push(`a command is applied at most once: request ${id} again, as entry ${index}`)
       } else this.#positions.set(id, i + 1)

@@ -6,6 +6,7 @@ import type { Machine } from "../../services/StateMachine.ts"
 /** A machine from `StateMachine.make`, or a plain object as `titan-raft/promise` takes it. */
 export type TestedMachine<S, C, R, Q, A> = Machine<S, C, R, Q, A> | {
   readonly initial: S
+  readonly usesTime?: boolean
   apply(state: S, command: C, at: { readonly index: number }): R
   query?(state: Readonly<S>, question: Q): A
 }

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Store from "../../layers/KeyValueStore.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
 import { SettingsError } from "../../services/RaftErrors.ts"
-import { requestTo, type StateMachine } from "../../services/StateMachine.ts"
+import { requestTo, type StateMachine, type Target } from "../../services/StateMachine.ts"
 import type { Outcome } from "../history/Outcome.ts"
 import type { Client, RequestTarget } from "./Clients.ts"
 import * as KeyValueWorkload from "./KeyValueWorkload.ts"
@@ -30,6 +30,15 @@ const addressed = (client: Client, name: string): Client => ({
 const machineIn = (whole: StateMachine["Service"], name: string): StateMachine["Service"] => ({
   ...whole,
   query: (query) => whole.query(requestTo(name, query))
+})
+
+const subscriberOf = (
+  { propose, read, subscribe }: Target<unknown, unknown>,
+  name: string
+): Target<unknown, unknown> => ({
+  propose,
+  read: (query, options) => read(requestTo(name, query), options),
+  subscribe: subscribe && ((request) => subscribe(requestTo(name, request)))
 })
 
 const sum = (sessions: ReadonlyArray<Session>): ReturnType<Session["counts"]> =>
@@ -73,6 +82,12 @@ const start = (
       // Client 0 asks after the faults. Then every machine must be open, and answer.
       return client.number === 0 ? untilUnanswered(requests) : client.draws.pick(requests)()
     },
+    // A machine that is added later would refuse its subscribers.
+    subscribe: (client) =>
+      Effect.map(
+        Effect.all(earlier.flatMap(({ name, session }) => session.subscribe?.(subscriberOf(client, name)) ?? [])),
+        (waits) => Effect.all(waits, { discard: true })
+      ),
     contents: (machine) =>
       Effect.map(
         Effect.all([

@@ -10,18 +10,21 @@ import * as Formatter from "effect/Formatter"
 import * as Layer from "effect/Layer"
 import type { LogIndex } from "../../domain/Entry.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
+import * as TimeEntries from "../../services/machine/TimeEntries.ts"
 import { SettingsError } from "../../services/RaftErrors.ts"
 import * as StateMachine from "../../services/StateMachine.ts"
 import { nearest } from "../../support/KnownOptions.ts"
 import type { Draws } from "../Draws.ts"
 import * as LogOrder from "../history/LogOrder.ts"
 import type { Outcome } from "../history/Outcome.ts"
+import { replay } from "../history/Replay.ts"
 import { Calls } from "../picture/Calls.ts"
 import { type Invariant, withInvariant } from "../rules/StateInvariants.ts"
 import { machineOf, type TestedMachine } from "../rules/TestedMachine.ts"
 import { lineOf } from "../Values.ts"
 import { type Client, drawMode, type RequestTarget } from "./Clients.ts"
 import type { RequestFailure } from "./SessionClient.ts"
+import { Subscribers } from "./Subscribers.ts"
 import type { Session, Workload } from "./Workload.ts"
 
 /**
@@ -42,6 +45,8 @@ export interface WorkloadOptions<C, R, Q, A, S = unknown> {
    * simulation can't find a wrong `apply`, because the expected answers come from the same `apply`.
    */
   readonly invariant?: Invariant<NoInfer<S>, NoInfer<C>, NoInfer<R>> | undefined
+  /** Also follows the `events` and watches a query, and compares both with the log. Default false. */
+  readonly subscribes?: boolean | undefined
 }
 
 /**
@@ -55,6 +60,11 @@ const tagged = (id: number, bytes: Uint8Array): Uint8Array => {
   all.set(bytes, tagBytes)
   return all
 }
+
+/** The leader's own entries begin with the byte 0, which no request number does. */
+const isTagged = (bytes: Uint8Array): boolean => bytes[0] !== 0
+
+const untagged = (bytes: Uint8Array): Uint8Array => isTagged(bytes) ? bytes.subarray(tagBytes) : bytes
 
 const decodeId = (bytes: Uint8Array): number => new DataView(bytes.buffer, bytes.byteOffset).getFloat64(0)
 
@@ -75,11 +85,15 @@ const untagging = (
         ...inner,
         ...(inspect === undefined
           ? {}
-          : { inspect: { ...inspect, command: (command) => inspect.command(command.subarray(tagBytes)) } }),
+          : { inspect: { ...inspect, command: (command) => inspect.command(untagged(command)) } }),
         apply: (commands) =>
           Effect.suspend(() => {
-            for (const { command, index, term } of commands) saw({ index, term, id: decodeId(command) })
-            return inner.apply(commands.map((one) => ({ ...one, command: one.command.subarray(tagBytes) })))
+            for (const { command, index, term } of commands) {
+              const timeMs = TimeEntries.decode(command)
+              if (timeMs !== undefined) saw({ index, term, id: 0, timeMs })
+              else if (isTagged(command)) saw({ index, term, id: decodeId(command) })
+            }
+            return inner.apply(commands.map((one) => ({ ...one, command: untagged(one.command) })))
           })
       })
     })
@@ -114,7 +128,7 @@ const answersOf = <S, C, R, Q, A>(
   return Effect.map(Effect.forEach(probes, answerTo), (all) => Formatter.format(all))
 }
 
-const workloadNames = { command: true, query: true, isSame: true, invariant: true } as const
+const workloadNames = { command: true, query: true, isSame: true, invariant: true, subscribes: true } as const
 
 const textOf = <C, Q>(request: LogOrder.Request<C, Q>): string =>
   request._tag === "Query" ? `read ${lineOf(request.query)}` : lineOf(request.command)
@@ -130,10 +144,12 @@ const makeSession = <S, C, R, Q, A>(
   const probes = new Map<string, Q>()
   const log = new Map<LogIndex, LogOrder.Applied>()
   const commands = new Map<number, C>()
-  let requests = 0
-
   const stale: Array<LogOrder.StaleRead<Q, A>> = []
-
+  let requests = 0
+  const { reducer } = machine
+  const ordered = () => [...log.values()].toSorted((a, b) => a.index - b.index)
+  const replayed = () => replay(reducer, ordered(), commands)
+  const subscribers = options.subscribes ? new Subscribers(machine, options.query(draws), replayed, isSame) : undefined
   const accessTo = accessing(machine)
 
   /** A read that may be stale is not part of the history. Its answer is checked separately. */
@@ -174,16 +190,11 @@ const makeSession = <S, C, R, Q, A>(
       while (probes.size < probesMin) probes.set(`drawn ${probes.size}`, options.query(draws))
       return answersOf(machine, query, probes.values())
     },
-    findings: () =>
-      LogOrder.check({
-        reducer: machine.reducer,
-        commands,
-        log: [...log.values()].toSorted((a, b) => a.index - b.index),
-        history,
-        stale,
-        isSame,
-        format: (value) => Formatter.format(value)
-      }),
+    subscribe: subscribers?.start,
+    findings: () => [
+      ...LogOrder.check({ reducer, commands, log: ordered(), history, stale, isSame, format: Formatter.format }),
+      ...subscribers?.findings() ?? []
+    ],
     counts: () => countOutcomes(history.map(({ outcome }) => outcome._tag)),
     history: () => history.map((recorded) => JSON.stringify(traceLine(recorded)) + "\n").join(""),
     calls: calls.recorded

@@ -111,6 +111,7 @@ const scenario = Effect.fnUntraced(function*(
   const { cluster, deployment, injector, operator, plan, session, sessions, simulator } = running
   const { clients, faults, faultyMs } = plan
   yield* Effect.forEach(cluster.ids, injector.watch, { discard: true })
+  const caughtUp = session.subscribe && (yield* session.subscribe(cluster.client))
   // The last requests may still be waiting for answers when the recovery begins.
   const asking = yield* Effect.forkChild(Clients.run(
     cluster,
@@ -137,6 +138,7 @@ const scenario = Effect.fnUntraced(function*(
   note("the faults have ended")
   const recovered = yield* recover(running, Fiber.join(operating), draws.fork())
   yield* answered(running, Fiber.join(asking))
+  if (caughtUp !== undefined) yield* caughtUp
   const { leader } = yield* becomeWhole(running)
   for (const id of members(leader.configuration)) {
     const { lastApplied } = yield* cluster.node(id).status
@@ -145,7 +147,7 @@ const scenario = Effect.fnUntraced(function*(
     yield* Effect.ignore(cluster.node(id).takeSnapshot)
   }
   return recovered
-})
+}, Effect.scoped)
 
 interface Options {
   /** Keeps one line per event. Default false. */

@@ -5,7 +5,8 @@
  */
 import type * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
-import type { StateMachine } from "../../services/StateMachine.ts"
+import type * as Scope from "effect/Scope"
+import type { StateMachine, Target } from "../../services/StateMachine.ts"
 import type { Draws } from "../Draws.ts"
 import type { Outcome } from "../history/Outcome.ts"
 import type { RecordedCall } from "../picture/Recording.ts"
@@ -29,6 +30,10 @@ export interface Session {
   readonly needsNoEntry?: (command: Uint8Array) => boolean
   /** Waits until earlier requests can delay no other. The check of liveness begins then. */
   readonly settle?: Effect.Effect<void>
+  /** Subscribes during the whole run. The result waits until the subscribers have caught up. */
+  readonly subscribe?:
+    | ((client: Target<unknown, unknown>) => Effect.Effect<Effect.Effect<void>, never, Scope.Scope>)
+    | undefined
   /** Makes one request for a client, a read or a write. */
   readonly request: (client: Client, isRead: boolean) => Effect.Effect<Outcome<unknown>>
   /**

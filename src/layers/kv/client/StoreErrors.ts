@@ -1,6 +1,7 @@
 /** The errors with which operations of the store fail. */
 import * as Base64 from "effect/encoding/Base64"
 import * as Schema from "effect/Schema"
+import { Compacted } from "../../../services/Compacted.ts"
 import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as ErrorResponse from "../../../services/ErrorResponse.ts"
 import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
@@ -8,6 +9,8 @@ import type { Malformed } from "../../../services/StateMachine.ts"
 import { Revision } from "../model/Limits.ts"
 import { decodeKey } from "./KeyRange.ts"
 import { LeaseId } from "./LeaseId.ts"
+
+export { Compacted }
 
 const outcome = Schema.tag("not-applied")
 
@@ -44,27 +47,6 @@ export class RevisionMismatch extends Schema.TaggedError<RevisionMismatch>()("Re
 
   [ErrorResponse.symbol]() {
     return ErrorResponse.respondWith(this, "revision")
-  }
-}
-
-/**
- * The history up to and including `revision` no longer exists, so the store can't answer from it.
- *
- * **Details**
- *
- * A read at an earlier revision fails with it. A watch ends with it, because changes would be
- * missing: read the keys again, and watch from the revision of that answer.
- *
- * @category errors
- * @since 0.2.0
- */
-export class Compacted extends Schema.TaggedError<Compacted>()("Compacted", { revision: Revision, outcome }) {
-  override get message(): string {
-    return `the history up to revision ${this.revision} no longer exists; read the present keys or rows, and go on from there`
-  }
-
-  [ErrorResponse.symbol]() {
-    return ErrorResponse.respondWith(this, "message", "revision")
   }
 }
 
@@ -238,7 +220,6 @@ export class InvalidValue extends Schema.TaggedError<InvalidValue>()("InvalidVal
 }) {}
 
 ErrorIdentity.share({
-  Compacted,
   FutureRevision,
   InvalidValue,
   KeyNotFound,

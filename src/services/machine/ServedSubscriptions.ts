@@ -1,0 +1,84 @@
+/**
+ * Serves the subscriptions to a machine of `make`. Each reads the state when its client has taken
+ * the last message, so a slow client costs no memory and delays nobody.
+ */
+import * as Effect from "effect/Effect"
+import * as Semaphore from "effect/Semaphore"
+import * as Stream from "effect/Stream"
+import type { LogIndex } from "../../domain/Entry.ts"
+import { SubscriptionFailed } from "../RaftErrors.ts"
+import type { EventHistory } from "./EventHistory.ts"
+import type { SubscriptionContext } from "./Extensions.ts"
+import type { Service } from "./Machine.ts"
+import { areSame } from "./SchemaNotes.ts"
+import { type Message, messages, type Request, requestIn } from "./SubscriptionMessages.ts"
+
+/** The most subscriptions that work in one turn of the event loop. */
+const workingMax = 8
+
+interface Parts {
+  readonly history: EventHistory
+  readonly query: Service["query"]
+  readonly inTurn: <A>(work: () => Effect.Effect<A>) => Effect.Effect<A>
+}
+
+const events = ({ history, inTurn }: Parts, after: LogIndex): Stream.Stream<Message> => {
+  let position = after
+  const look = (): Message | undefined => {
+    const lost = history.lostUpTo(position)
+    if (lost !== undefined) return { _tag: "Compacted", index: lost }
+    const all = history.after(position)
+    position = all.at(-1)?.index ?? Math.max(position, history.index)
+    return all.length === 0 ? undefined : { _tag: "Events", all }
+  }
+  const next = Effect.gen(function*() {
+    for (;;) {
+      const message = yield* inTurn(() => Effect.sync(look))
+      if (message !== undefined) return message
+      yield* history.passed(position)
+    }
+  })
+  return Stream.takeUntil(Stream.fromEffectRepeat(next), ({ _tag }) => _tag === "Compacted")
+}
+
+const answers = (
+  { history, inTurn, query: own }: Parts,
+  request: Extract<Request, { readonly _tag: "Watch" }>,
+  { clusterId, query = own }: SubscriptionContext
+): Stream.Stream<Message> => {
+  const asked = new Uint8Array(request.query)
+  let position = (request.clusterId ?? clusterId) === clusterId ? request.from - 1 : 0
+  let sent: Uint8Array | undefined
+  const look = (): Effect.Effect<Uint8Array> => {
+    position = history.index
+    return query(asked)
+  }
+  return Stream.fromEffectRepeat(Effect.gen(function*() {
+    for (;;) {
+      yield* history.passed(position)
+      const reply = yield* inTurn(look)
+      if (sent !== undefined && areSame(sent, reply)) continue
+      sent = reply
+      // A decorated query may have seen a later state than that at `position`.
+      return { _tag: "Answer", reply, index: history.index, clusterId } satisfies Message
+    }
+  }))
+}
+
+const refuse = (message: string): Stream.Stream<never, SubscriptionFailed> =>
+  Stream.fail(new SubscriptionFailed({ reason: "Unsupported", message }))
+
+export const make = (history: EventHistory, query: Service["query"]): NonNullable<Service["subscribe"]> => {
+  const turns = Semaphore.makeUnsafe(workingMax)
+  const parts: Parts = { history, query, inTurn: (work) => turns.withPermit(Effect.andThen(Effect.yieldNow, work)) }
+  return (bytes, context) =>
+    Stream.suspend(() => {
+      const request = requestIn(bytes)
+      if (request === undefined) return refuse("this state machine has no subscriptions but watch and events")
+      if (request._tag === "Events" && !history.hasEvents) {
+        return refuse("this server's state machine has no events; give it the schema event on all servers")
+      }
+      const later = request._tag === "Events" ? events(parts, request.after) : answers(parts, request, context)
+      return Stream.map(Stream.concat(Stream.succeed<Message>({ _tag: "Opened" }), later), messages.encode)
+    })
+}

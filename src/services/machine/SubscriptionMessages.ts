@@ -1,0 +1,60 @@
+/** The requests and messages of the subscriptions to a machine of `make`. */
+import * as Schema from "effect/Schema"
+import { areSame } from "./SchemaNotes.ts"
+import { type Codec, codec, isFramed } from "./ValueCodec.ts"
+
+/** Makes a codec at its first use, because most programs need none. */
+const lazy = <T>(schema: Schema.Codec<T, unknown>): Codec<T> => {
+  let made: Codec<T> | undefined
+  return {
+    encode: (value) => (made ??= codec(schema)).encode(value),
+    decode: (bytes) => (made ??= codec(schema)).decode(bytes)
+  }
+}
+
+const Emitted = Schema.Struct({ index: Schema.Int, events: Schema.Array(Schema.Uint8Array) })
+
+/** The encoded events of one entry. */
+export type Emitted = typeof Emitted.Type
+
+export const emitted: Codec<ReadonlyArray<Emitted>> = lazy(Schema.Array(Emitted))
+
+const Request = Schema.Union([
+  Schema.TaggedStruct("Events", { after: Schema.Int }),
+  /** `from` is the least index of an answer. It counts only in the cluster `clusterId`. */
+  Schema.TaggedStruct("Watch", {
+    query: Schema.Uint8Array,
+    from: Schema.Int,
+    clusterId: Schema.optionalKey(Schema.String)
+  })
+])
+export type Request = typeof Request.Type
+
+export const requests: Codec<Request> = lazy(Request)
+
+/** Returns `undefined` for other bytes. */
+export const requestIn = (bytes: Uint8Array): Request | undefined => {
+  if (!isFramed(bytes)) return undefined
+  try {
+    return requests.decode(bytes)
+  } catch {
+    return undefined
+  }
+}
+
+const Message = Schema.Union([
+  Schema.TaggedStruct("Opened", {}),
+  Schema.TaggedStruct("Events", { all: Schema.Array(Emitted) }),
+  Schema.TaggedStruct("Compacted", { index: Schema.Int }),
+  Schema.TaggedStruct("Answer", { reply: Schema.Uint8Array, index: Schema.Int, clusterId: Schema.String })
+])
+export type Message = typeof Message.Type
+
+export const messages: Codec<Message> = lazy(Message)
+
+/** Asks for the index of the machine's last entry. The answer is 0 below `ownMachinesLevel`. */
+export const positionQuery: Uint8Array = new TextEncoder().encode("\0titan position")
+
+export const isPositionQuery = (query: Uint8Array): boolean => query[0] === 0 && areSame(query, positionQuery)
+
+export const positions: Codec<number> = lazy(Schema.Int)

@@ -1,0 +1,62 @@
+/** The third argument of a plain machine's `apply`, which collects its timers and events. */
+import * as JsonDraft from "../machine/JsonDraft.ts"
+import type { Applied, TimerChanges } from "../machine/TypedForms.ts"
+
+/**
+ * Describes a command, and lets it set timers and emit events. They count only if `apply` returns.
+ *
+ * @category models
+ * @since 0.3.0
+ */
+export interface CommandContext<C = unknown, E = unknown> {
+  /** The command's place in the log. */
+  readonly index: number
+  /** The leader's time in milliseconds since 1970, which never falls. Needs `usesTime`. */
+  readonly timeMs: number
+  /** Applies `command` once at `atMs`. Replaces a timer of the same name. Needs `usesTime`. */
+  setTimer(name: string, atMs: number, command: C): void
+  cancelTimer(name: string): void
+  /** Sends an event to the subscribers of `events`. */
+  emit(event: E): void
+}
+
+/** Keeps a value that contains itself from overflowing the stack, which would stop the server. */
+const depthMax = 200
+
+/** Copies a value that may contain parts of the state, because `apply` may still change these. */
+const copied = (value: unknown, depth = 0): unknown => {
+  if (typeof value !== "object" || value === null) return value
+  if (depth === depthMax) throw new TypeError(`an event or a timer's command has at most ${depthMax} levels`)
+  if (Array.isArray(value)) return Array.from(value, (item) => copied(item, depth + 1))
+  if (![Object.prototype, null].includes(Object.getPrototypeOf(value))) return value
+  return Object.fromEntries(Object.entries(value).map(([key, part]) => [key, copied(part, depth + 1)]))
+}
+
+type Collected = Pick<Applied<never, unknown, never>, "events" | "timers">
+
+/** `timeMs` is `undefined` without `usesTime`. */
+export const make = (
+  index: number,
+  timeMs: number | undefined
+): { readonly at: { readonly index: number }; readonly collected: () => Collected } => {
+  let timers: Map<string, TimerChanges<unknown>[string]> | undefined
+  let events: Array<unknown> | undefined
+  const change = (name: string, timer: TimerChanges<unknown>[string]): void => {
+    if (timeMs === undefined) throw new TypeError("timers need usesTime: true in the state machine")
+    if (typeof name !== "string") throw new TypeError("the name of a timer must be text")
+    timers ??= new Map()
+    timers.set(name, timer)
+  }
+  const setTimer = (name: string, atMs: number, command: unknown): void =>
+    change(name, { atMs, command: JsonDraft.finish(copied(command), "command") })
+  const emit = (event: unknown): void => {
+    events ??= []
+    events.push(JsonDraft.finish(copied(event), "event"))
+  }
+  // The functions are not enumerable, because released programs may store or return this object.
+  const at = timeMs === undefined ? { index } : { index, timeMs }
+  Object.defineProperty(at, "setTimer", { value: setTimer })
+  Object.defineProperty(at, "cancelTimer", { value: (name: string) => change(name, null) })
+  Object.defineProperty(at, "emit", { value: emit })
+  return { at, collected: () => ({ events, timers: timers && Object.fromEntries(timers) }) }
+}

@@ -1,0 +1,70 @@
+/** Applies a log to a reducer, with a plain list of timers, to find the right answers. */
+import type { LogIndex, Term } from "../../domain/Entry.ts"
+import { firedTimersMax } from "../../services/machine/Limits.ts"
+import type { Reducer } from "../../services/StateMachine.ts"
+
+/** A command in the order of the log. `id` is the request that proposed it. */
+export interface Applied {
+  readonly index: LogIndex
+  readonly term: Term
+  readonly id: number
+  /** Present if the entry has the leader's time instead of a command. */
+  readonly timeMs?: number
+}
+
+/** A command's result and events, and the state after it. A timer's command has no `id`. */
+export interface Replayed<S, R> {
+  readonly index: LogIndex
+  readonly state: S
+  readonly id: number | undefined
+  readonly result: R
+  readonly events: ReadonlyArray<unknown>
+}
+
+/**
+ * Returns `undefined` if the reducer throws. Such a command changes nothing, and its caller hears
+ * that it was not applied.
+ */
+export const attempted = <A>(apply: () => A): A | undefined => {
+  try {
+    return apply()
+  } catch {
+    return undefined
+  }
+}
+
+export const replay = <S, C, R, Q, A>(
+  reducer: Reducer<S, C, R, Q, A>,
+  log: ReadonlyArray<Applied>,
+  commands: ReadonlyMap<number, C>
+): ReadonlyArray<Replayed<S, R>> => {
+  let { initial: state } = reducer
+  let timeMs: number | undefined
+  const timers = new Map<string, { readonly atMs: number; readonly command: C }>()
+  const replayed: Array<Replayed<S, R>> = []
+  const apply = (command: C, { index, term }: Applied, id?: number): void => {
+    const next = attempted(() =>
+      reducer.apply(state, command, timeMs === undefined ? { index, term } : { index, term, timeMs })
+    )
+    if (next === undefined) return
+    state = next.state
+    replayed.push({ index, state, id, result: next.result, events: next.events ?? [] })
+    for (const [name, timer] of Object.entries(next.timers ?? {})) {
+      if (timer !== undefined) timers.delete(name)
+      if (timer) timers.set(name, { ...timer, atMs: Math.max(0, Math.ceil(timer.atMs)) })
+    }
+  }
+  for (const entry of log) {
+    // The value can be `undefined`, if the commands of the machine have the schema `Void`.
+    if (commands.has(entry.id)) apply(commands.get(entry.id) as C, entry, entry.id)
+    if (entry.timeMs === undefined) continue
+    timeMs = Math.max(timeMs ?? 0, entry.timeMs)
+    for (let fired = 0; fired < firedTimersMax; fired++) {
+      const [first] = [...timers].toSorted(([, a], [, b]) => a.atMs - b.atMs)
+      if (first === undefined || first[1].atMs > timeMs) break
+      timers.delete(first[0])
+      apply(first[1].command, entry)
+    }
+  }
+  return replayed
+}

@@ -1,0 +1,47 @@
+import { assert, expect, it } from "@effect/vitest"
+import { type CommandContext, serveInMemory } from "../../src/promise.ts"
+
+type Command = "start" | "ring" | "stop" | "fail" | "loop" | "date"
+
+const alarm = {
+  initial: { rings: { count: 0 } },
+  usesTime: true,
+  apply({ rings }: { rings: { count: number } }, command: Command, at: CommandContext<Command, { count: number }>) {
+    at.emit(rings)
+    if (command === "ring") rings.count++
+    if (command === "stop") at.cancelTimer("__proto__")
+    else at.setTimer("__proto__", at.timeMs + 60_000, "ring")
+    if (command === "fail") throw new Error("refused")
+    if (command === "loop") at.emit(Object.assign(rings, { rings }))
+    if (command === "date") at.emit(new Date(0) as never)
+  },
+  query: ({ rings }: { rings: { count: number } }) => rings.count
+}
+
+it("a plain machine has timers, events and watches, except in commands that fail", async () => {
+  await using titan = await serveInMemory({ machines: { alarm } })
+  const machine = titan.machine<typeof alarm>("alarm")
+  const emitted = titan.machine<typeof alarm>("alarm").events()
+  await machine.propose("start")
+  const answers = machine.watch()
+  assert.strictEqual((await answers.next()).value, 0)
+  await titan.clock.advance(150_000)
+  await machine.propose("stop")
+  await expect(machine.propose("fail")).rejects.toThrow("refused")
+  await expect(machine.propose("loop")).rejects.toThrow("at most 200 levels")
+  await expect(machine.propose("date")).rejects.toThrow("Date")
+  await titan.clock.advance(600_000)
+  await machine.propose("ring")
+  await machine.propose("stop")
+  const counts: Array<number> = []
+  for await (const { events } of emitted) if (counts.push(...events.map(({ count }) => count)) >= 6) break
+  assert.deepStrictEqual(counts, [0, 0, 1, 2, 2, 3])
+  for await (const count of answers) if (count === 3) break
+})
+
+it("a plain machine without usesTime can return its third argument, but can't set timers", async () => {
+  const apply = (_: object, isTimer: boolean, at: CommandContext) => isTimer ? at.setTimer("a", 1, false) : at
+  await using titan = await serveInMemory({ machines: { plain: { initial: {}, apply } } })
+  assert.hasAllKeys(await titan.machine("plain").propose(false), ["index"])
+  await expect(titan.machine("plain").propose(true)).rejects.toThrow("timers need usesTime")
+})
