@@ -14,7 +14,8 @@ const isLast = ({ path }: Pages.Page) => path === "docs/how-to/members.md"
 
 /** These tutorials take longest, so CI leaves them to the long checks. */
 const isLong = ({ path }: Pages.Page) =>
-  /^docs\/tutorials\/(?:effect-cluster|run-once|state-machine|testing|testing-faults|three-nodes)\.md$/.test(path)
+  /^docs\/tutorials\/(?:effect-cluster|reservations|run-once|state-machine|testing|testing-faults|three-nodes)\.md$/
+    .test(path)
 
 const pages = Pages.all.filter((page) => page.fences.some(Shell.isRun))
 

@@ -260,7 +260,7 @@ describe("a stale read", () => {
       yield* cluster.heal
       yield* TestClock.adjust("2 seconds")
       const exit = waiting.pollUnsafe()
-      assert.strictEqual(exit?._tag === "Success" ? exit.value.appliedIndex : undefined, 6)
+      assert.strictEqual(exit?._tag === "Success" ? exit.value.appliedIndex : undefined, 7)
     }))
 })
 

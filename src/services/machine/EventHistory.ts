@@ -1,4 +1,6 @@
-/** The position of a machine in the log, and its latest events. Both begin at `ownMachinesLevel`. */
+/**
+ * The position of a machine in the log, and its latest events. Both begin at `ownMachinesLevel`.
+ */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import type { LogIndex } from "../../domain/Entry.ts"
@@ -35,7 +37,10 @@ export class EventHistory implements Part {
   #bytes = 0
   /** The history is complete after this index. */
   #floor = 0
-  /** The indices that a new, restored or recovered cluster has skipped. Another one may have used them. */
+  /**
+   * The indices that a new, restored or recovered cluster has skipped. Another one may have used
+   * them.
+   */
   #gaps: Head["gaps"] = []
   /** The machine's last entry. */
   index: LogIndex = 0
@@ -48,7 +53,9 @@ export class EventHistory implements Part {
     return this.#event !== undefined
   }
 
-  /** Encodes the events of a command, or throws. Returns none if the machine has no schema for them. */
+  /**
+   * Encodes the events of a command, or throws. Returns none if the machine has no schema for them.
+   */
   encode(given: ReadonlyArray<unknown>): ReadonlyArray<Uint8Array> {
     const event = this.#event
     if (event === undefined) return []

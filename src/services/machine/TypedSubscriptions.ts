@@ -31,7 +31,9 @@ export interface Emitted<E> {
  * @since 0.3.0
  */
 export interface EventOptions {
-  /** The `index` of the last events that were handled, or 0 for all. Default: the present position. */
+  /**
+   * The `index` of the last events that were handled, or 0 for all. Default: the present position.
+   */
   readonly after?: LogIndex | undefined
 }
 

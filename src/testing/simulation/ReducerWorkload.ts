@@ -45,7 +45,9 @@ export interface WorkloadOptions<C, R, Q, A, S = unknown> {
    * simulation can't find a wrong `apply`, because the expected answers come from the same `apply`.
    */
   readonly invariant?: Invariant<NoInfer<S>, NoInfer<C>, NoInfer<R>> | undefined
-  /** Also follows the `events` and watches a query, and compares both with the log. Default false. */
+  /**
+   * Also follows the `events` and watches a query, and compares both with the log. Default false.
+   */
   readonly subscribes?: boolean | undefined
 }
 

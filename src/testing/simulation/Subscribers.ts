@@ -1,4 +1,6 @@
-/** Follows a machine's events and one of its answers during a run, and compares them with the log. */
+/**
+ * Follows a machine's events and one of its answers during a run, and compares them with the log.
+ */
 import * as Effect from "effect/Effect"
 import * as Equal from "effect/Equal"
 import * as Formatter from "effect/Formatter"
