@@ -19,7 +19,7 @@ export interface Proposal {
   readonly bytes: Uint8Array
   /** `undefined` means that there is no session, so a retry may be applied a second time. */
   readonly sequenced: Sequenced | undefined
-  /** Marks a small entry of the leader, which must not take the room of the command after it. */
+  /** Marks a small entry of the leader. An idle log still admits any command after it. */
   readonly isPrefix?: true
 }
 

@@ -101,7 +101,7 @@ export const onPropose = (state: NodeState, proposals: ReadonlyArray<Proposal>, 
     }
     const size = memoryBytes(entry)
     if (bytes > 0 && bytes + size > state.settings.uncommittedBytesMax) break
-    if (proposal.isPrefix !== true) bytes += size
+    if (bytes > 0 || proposal.isPrefix !== true) bytes += size
     entries.push(entry)
   }
   const requestIds = proposals.map((proposal) => proposal.requestId)

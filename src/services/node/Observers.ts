@@ -4,6 +4,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
+import { isUnknown } from "../../domain/Configuration.ts"
 import { isEmpty } from "../../domain/NewServer.ts"
 import * as NodeState from "../../domain/NodeState.ts"
 import type { StateMachine } from "../StateMachine.ts"
@@ -33,7 +34,7 @@ const findOutage = (
   { isWaiting }: Pick<Transport["Service"], "isWaiting">
 ): string | undefined => {
   if (NodeState.needsSnapshot(state)) return "this server has lost its state and waits for a snapshot"
-  if (isEmpty(state) && isWaiting?.() !== true) return undefined
+  if (isEmpty(state) && !(isWaiting?.() ?? isUnknown(state.configuration.latest))) return undefined
   return isCutOff(state, leaderless) ? "this server hears no leader" : undefined
 }
 
