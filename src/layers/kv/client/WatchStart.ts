@@ -16,8 +16,18 @@ type Client = RaftClient["Service"]
 /** The first revision of a watch, or `undefined` if the cluster refuses to tell it. */
 type Start = Deferred.Deferred<number | undefined>
 
-/** The starts that are not fixed yet, for each store. */
-const unfixed = new WeakMap<Service, Set<Start>>()
+/** A member of the store, so that a decorator's spread copies it. */
+const unfixed = Symbol("titan/kv/unfixedStarts")
+
+/** The starts of stores that lack this member. Their writes don't wait. */
+const ofOtherStores = new WeakMap<Service, Set<Start>>()
+
+/** Returns the starts that are not fixed yet. */
+const unfixedOf = (store: Service): Set<Start> => {
+  const open: Set<Start> = Reflect.get(store, unfixed) ?? ofOtherStores.get(store) ?? new Set()
+  if (!(unfixed in store)) ofOtherStores.set(store, open)
+  return open
+}
 
 /** The time after which a caller that waits for a start sends a request of its own. */
 const patienceMs = 250
@@ -25,14 +35,14 @@ const patienceMs = 250
 /** Fixes the starts of all earlier watches. They stay open if no leader answers. */
 const fix = (store: Service): Effect.Effect<void, NoLeader> =>
   Effect.suspend(() => {
-    const open = unfixed.get(store)
-    const earlier = [...open ?? []]
+    const open = unfixedOf(store)
+    const earlier = [...open]
     const next = Effect.matchEffect(store.describe, {
       onSuccess: ({ revision }) => Effect.succeed(revision + 1),
       onFailure: (error) => error._tag === "NoLeader" ? Effect.fail(error) : Effect.undefined
     })
     return Effect.map(next, (revision) => {
-      for (const start of earlier) open?.delete(start)
+      for (const start of earlier) open.delete(start)
       for (const start of earlier) Deferred.doneUnsafe(start, Exit.succeed(revision))
     })
   })
@@ -53,8 +63,7 @@ export const orderingWrites = (client: Client, make: (client: Client) => Service
         : Effect.andThen(untilFixed(store, [...open]), () => client.propose(command))
     )
   const store = make({ ...bound(client), propose })
-  unfixed.set(store, open)
-  return store
+  return Object.assign(store, { [unfixed]: open })
 }
 
 /**
@@ -64,7 +73,7 @@ export const orderingWrites = (client: Client, make: (client: Client) => Service
 export const begin = (store: Service): Effect.Effect<Effect.Effect<number | undefined>> =>
   Effect.suspend(() => {
     const start: Start = Deferred.makeUnsafe()
-    unfixed.get(store)?.add(start)
+    unfixedOf(store).add(start)
     const fixed = Effect.andThen(Effect.eventually(untilFixed(store, [start])), Deferred.await(start))
     return Effect.as(Effect.ignore(fix(store)), fixed)
   })
