@@ -6,6 +6,7 @@ import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as EffectPersistence from "effect/persistence/Persistence"
 import type * as Scope from "effect/Scope"
+import { layerPer } from "../../services/LayerPerService.ts"
 import { ExpiryLeases } from "../expiring-state/ExpiryLeases.ts"
 import { KeyValueClient } from "../kv/KeyValueClient.ts"
 import { CacheEntries, type Claim } from "./CacheEntries.ts"
@@ -111,8 +112,9 @@ const withClaims = Effect.fnUntraced(function*(entries: CacheEntries) {
  * @category layers
  * @since 0.2.0
  */
-export const layerBacking: Layer.Layer<EffectPersistence.BackingPersistence, never, KeyValueClient> = backingOf(
-  Effect.succeed
+export const layerBacking: Layer.Layer<EffectPersistence.BackingPersistence, never, KeyValueClient> = layerPer(
+  KeyValueClient,
+  () => backingOf(Effect.succeed)
 )
 
 /**
@@ -155,6 +157,7 @@ export const layerBacking: Layer.Layer<EffectPersistence.BackingPersistence, nev
  * @category layers
  * @since 0.2.0
  */
-export const layer: Layer.Layer<EffectPersistence.Persistence, never, KeyValueClient> = EffectPersistence.layer.pipe(
-  Layer.provide(backingOf(withClaims))
+export const layer: Layer.Layer<EffectPersistence.Persistence, never, KeyValueClient> = layerPer(
+  KeyValueClient,
+  () => Layer.provide(Layer.fresh(EffectPersistence.layer), backingOf(withClaims))
 )

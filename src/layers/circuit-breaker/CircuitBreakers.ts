@@ -5,6 +5,7 @@ import * as Layer from "effect/Layer"
 import * as CircuitBreaker from "effect/persistence/CircuitBreaker"
 import type * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
+import { layerPer } from "../../services/LayerPerService.ts"
 import { TimedStates } from "../expiring-state/TimedStates.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { refuseIf } from "../kv/client/StoreAccess.ts"
@@ -84,14 +85,15 @@ export interface CircuitBreakerStoreOptions {
 export const layerCircuitBreakerStore = (
   options: CircuitBreakerStoreOptions = {}
 ): Layer.Layer<CircuitBreaker.CircuitBreakerStore, never, KeyValueClient> =>
-  Layer.effect(
-    CircuitBreaker.CircuitBreakerStore,
-    Effect.gen(function*() {
-      const names = { prefix: true, probeLease: true, idleTimeToLive: true } as const
-      KnownOptions.check(options, names, "the store of circuit breakers")
-      const problem = Arguments.duration("probeLease", options.probeLease, "10 seconds")
-        ?? Arguments.duration("idleTimeToLive", options.idleTimeToLive, "1 hour")
-      yield* Effect.orDie(refuseIf(problem))
-      return CircuitStore.make(new TimedStates<Circuit>(yield* KeyValueClient, yield* Clock.Clock), options)
-    })
-  )
+  layerPer(KeyValueClient, () =>
+    Layer.effect(
+      CircuitBreaker.CircuitBreakerStore,
+      Effect.gen(function*() {
+        const names = { prefix: true, probeLease: true, idleTimeToLive: true } as const
+        KnownOptions.check(options, names, "the store of circuit breakers")
+        const problem = Arguments.duration("probeLease", options.probeLease, "10 seconds")
+          ?? Arguments.duration("idleTimeToLive", options.idleTimeToLive, "1 hour")
+        yield* Effect.orDie(refuseIf(problem))
+        return CircuitStore.make(new TimedStates<Circuit>(yield* KeyValueClient, yield* Clock.Clock), options)
+      })
+    ))

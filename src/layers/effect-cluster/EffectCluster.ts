@@ -16,6 +16,7 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
+import { layerPer } from "../../services/LayerPerService.ts"
 import { nameProblem } from "../coordination/LockOptions.ts"
 import * as Arguments from "../kv/Arguments.ts"
 import { refuseIf } from "../kv/client/StoreAccess.ts"
@@ -140,12 +141,13 @@ const makeMessages = Effect.fnUntraced(function*(options: Options, locks?: Shard
 export const layerStorage = (
   options: Options = {}
 ): Layer.Layer<RunnerStorage.RunnerStorage | MessageStorage.MessageStorage, never, KeyValueClient> =>
-  Layer.effectContext(Effect.gen(function*() {
-    const { locks, runners } = yield* makeRunners(options)
-    return Context.make(RunnerStorage.RunnerStorage, runners).pipe(
-      Context.add(MessageStorage.MessageStorage, yield* makeMessages(options, locks))
-    )
-  })).pipe(Layer.provide(Snowflake.layerGenerator))
+  layerPer(KeyValueClient, () =>
+    Layer.effectContext(Effect.gen(function*() {
+      const { locks, runners } = yield* makeRunners(options)
+      return Context.make(RunnerStorage.RunnerStorage, runners).pipe(
+        Context.add(MessageStorage.MessageStorage, yield* makeMessages(options, locks))
+      )
+    })).pipe(Layer.provide(Snowflake.layerGenerator)))
 
 /**
  * Provides only `RunnerStorage`, for programs that keep their messages elsewhere.
@@ -166,7 +168,10 @@ export const layerStorage = (
 export const layerRunnerStorage = (
   options: Options = {}
 ): Layer.Layer<RunnerStorage.RunnerStorage, never, KeyValueClient> =>
-  Layer.effect(RunnerStorage.RunnerStorage, Effect.map(makeRunners(options), ({ runners }) => runners))
+  layerPer(
+    KeyValueClient,
+    () => Layer.effect(RunnerStorage.RunnerStorage, Effect.map(makeRunners(options), ({ runners }) => runners))
+  )
 
 /**
  * Provides only `MessageStorage`, for programs that keep their runners elsewhere. It doesn't know
@@ -188,7 +193,8 @@ export const layerRunnerStorage = (
 export const layerMessageStorage = (
   options: Options = {}
 ): Layer.Layer<MessageStorage.MessageStorage, never, KeyValueClient> =>
-  Layer.effect(MessageStorage.MessageStorage, makeMessages(options))
-    .pipe(
-      Layer.provide(Snowflake.layerGenerator)
-    )
+  layerPer(KeyValueClient, () =>
+    Layer.effect(MessageStorage.MessageStorage, makeMessages(options))
+      .pipe(
+        Layer.provide(Snowflake.layerGenerator)
+      ))

@@ -7,6 +7,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { layerPer } from "../../services/LayerPerService.ts"
 import { RaftClient } from "../../services/RaftClient.ts"
 import * as TestHooks from "../../services/TestHooks.ts"
 import * as KeyOperations from "./client/KeyOperations.ts"
@@ -91,10 +92,10 @@ export type { Change, Changes, Delete, Put, WatchError, WatchOptions } from "./c
  * @since 0.1.0
  */
 export class KeyValueClient extends Context.Service<KeyValueClient, Service>()("titan/kv/Client") {
-  /** The key-value store over the provided `RaftClient`. */
-  static readonly layer: Layer.Layer<KeyValueClient, never, RaftClient> = Layer.effect(
-    KeyValueClient,
-    Effect.map(RaftClient, (client) => make(client))
+  /** The key-value store over the provided `RaftClient`. It is built once for each such client. */
+  static readonly layer: Layer.Layer<KeyValueClient, never, RaftClient> = layerPer(
+    RaftClient,
+    () => Layer.effect(KeyValueClient, Effect.map(RaftClient, (client) => make(client)))
   )
 }
 

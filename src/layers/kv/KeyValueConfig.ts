@@ -22,6 +22,7 @@ import * as ConfigProvider from "effect/ConfigProvider"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
+import { layerPer } from "../../services/LayerPerService.ts"
 import * as LiveKeys from "./client/LiveKeys.ts"
 import { KeyValueClient, type RangeError } from "./KeyValueClient.ts"
 
@@ -121,4 +122,4 @@ export const make = Effect.fnUntraced(function*(
  * @since 0.2.0
  */
 export const layer = (prefix: string): Layer.Layer<never, RangeError, KeyValueClient> =>
-  ConfigProvider.layerAdd(make(prefix), { asPrimary: true })
+  layerPer(KeyValueClient, () => ConfigProvider.layerAdd(make(prefix), { asPrimary: true }))

@@ -17,6 +17,7 @@ import * as Layer from "effect/Layer"
 import * as RpcServer from "effect/rpc/RpcServer"
 import * as Schema from "effect/Schema"
 import { X509Certificate } from "node:crypto"
+import { layerPer } from "../../services/LayerPerService.ts"
 import * as NodeHttpServerRequest from "../http/platform/NodeHttpServerRequest.ts"
 import * as RpcPaths from "../http/RpcPaths.ts"
 import * as Tls from "../http/Tls.ts"
@@ -164,6 +165,7 @@ const routes = (inbox: PeerInbox["Service"]) => {
  * @category layers
  * @since 0.1.0
  */
-export const layer: Layer.Layer<never, never, HttpRouter.HttpRouter | PeerInbox> = Layer.unwrap(
-  Effect.map(PeerInbox, routes)
+export const layer: Layer.Layer<never, never, HttpRouter.HttpRouter | PeerInbox> = layerPer(
+  PeerInbox,
+  () => Layer.unwrap(Effect.map(PeerInbox, routes))
 )

@@ -5,6 +5,7 @@ import * as Option from "effect/Option"
 import * as EffectStore from "effect/persistence/KeyValueStore"
 import * as Stream from "effect/Stream"
 import * as KnownOptions from "../../services/KnownOptions.ts"
+import { layerPer } from "../../services/LayerPerService.ts"
 import { AtomicUpdates } from "../expiring-state/AtomicUpdates.ts"
 import { describe } from "../expiring-state/ErrorMessages.ts"
 import { ExpiryLeases } from "../expiring-state/ExpiryLeases.ts"
@@ -119,8 +120,9 @@ const make = (store: KeyValueClient["Service"], prefix: string): EffectStore.Key
 export const layerKeyValueStore = (
   options: KeyValueStoreOptions = {}
 ): Layer.Layer<EffectStore.KeyValueStore, never, KeyValueClient> =>
-  Layer.effect(
-    EffectStore.KeyValueStore,
-    KnownOptions.refused(options, { prefix: true }, "the key-value store")
-      ?? Effect.map(KeyValueClient, (store) => make(store, prefixOf("values", options.prefix ?? "default")))
-  )
+  layerPer(KeyValueClient, () =>
+    Layer.effect(
+      EffectStore.KeyValueStore,
+      KnownOptions.refused(options, { prefix: true }, "the key-value store")
+        ?? Effect.map(KeyValueClient, (store) => make(store, prefixOf("values", options.prefix ?? "default")))
+    ))

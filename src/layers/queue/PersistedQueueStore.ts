@@ -12,6 +12,7 @@ import * as Result from "effect/Result"
 import type * as Tracer from "effect/Tracer"
 import type * as Durations from "../../services/Durations.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
+import { layerPer } from "../../services/LayerPerService.ts"
 import { shown } from "../expiring-state/ErrorMessages.ts"
 import { briefly } from "../kv/client/ShutdownDeadline.ts"
 import * as KeyValueClient from "../kv/KeyValueClient.ts"
@@ -177,9 +178,10 @@ const makeStore = Effect.fnUntraced(function*({ ttl }: PersistedQueueStoreOption
 export const layerPersistedQueueStore = (
   options: PersistedQueueStoreOptions = {}
 ): Layer.Layer<PersistedQueueStore, never, KeyValueClient.KeyValueClient> =>
-  Layer.effect(
-    PersistedQueueStore,
-    KnownOptions.refused(options, { ttl: true }, "the store of queues") ?? makeStore(options)
-  )
+  layerPer(KeyValueClient.KeyValueClient, () =>
+    Layer.effect(
+      PersistedQueueStore,
+      KnownOptions.refused(options, { ttl: true }, "the store of queues") ?? makeStore(options)
+    ))
 
 export * from "./client/PersistedQueueAdmin.ts"

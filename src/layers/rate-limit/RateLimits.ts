@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as RateLimiter from "effect/persistence/RateLimiter"
 import * as KnownOptions from "../../services/KnownOptions.ts"
+import { layerPer } from "../../services/LayerPerService.ts"
 import { KeyValueClient } from "../kv/KeyValueClient.ts"
 import * as RateLimiterStore from "./RateLimiterStore.ts"
 
@@ -57,10 +58,11 @@ export interface RateLimiterStoreOptions {
 export const layerRateLimiterStore = (
   options: RateLimiterStoreOptions = {}
 ): Layer.Layer<RateLimiter.RateLimiterStore, never, KeyValueClient> =>
-  Layer.effect(
-    RateLimiter.RateLimiterStore,
-    Effect.gen(function*() {
-      KnownOptions.check(options, { prefix: true }, "the store of rate limiters")
-      return RateLimiterStore.on(yield* KeyValueClient, yield* Clock.Clock)(options.prefix ?? "default")
-    })
-  )
+  layerPer(KeyValueClient, () =>
+    Layer.effect(
+      RateLimiter.RateLimiterStore,
+      Effect.gen(function*() {
+        KnownOptions.check(options, { prefix: true }, "the store of rate limiters")
+        return RateLimiterStore.on(yield* KeyValueClient, yield* Clock.Clock)(options.prefix ?? "default")
+      })
+    ))

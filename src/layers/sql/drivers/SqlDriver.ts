@@ -14,7 +14,8 @@ import type { SqlError } from "effect/sql/SqlError"
 import * as Statement from "effect/sql/Statement"
 import * as Stream from "effect/Stream"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
-import type { RaftClient } from "../../../services/RaftClient.ts"
+import { layerPer } from "../../../services/LayerPerService.ts"
+import { RaftClient } from "../../../services/RaftClient.ts"
 import { SettingsError } from "../../../services/RaftErrors.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Database from "../Database.ts"
@@ -189,7 +190,7 @@ const make = Effect.fnUntraced(function*(options: Options) {
  * @since 0.2.0
  */
 export const layer = (options: Options): Layer.Layer<SqlClient.SqlClient, SettingsError, RaftClient> =>
-  Layer.effect(SqlClient.SqlClient, make(options)).pipe(Layer.provide(Reactivity.layer))
+  layerPer(RaftClient, () => Layer.effect(SqlClient.SqlClient, make(options)).pipe(Layer.provide(Reactivity.layer)))
 
 const outside = "SqlDriver.transaction needs a transaction; use it within sql.withTransaction of SqlDriver.layer"
 

@@ -1,0 +1,24 @@
+/**
+ * Layers that a program can use for several clusters. Effect builds a layer once, whatever services
+ * it is given, so all its users would reach the first cluster.
+ */
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+
+/**
+ * Returns a layer that is built once for each instance of `service`. `make` must return a new layer.
+ * The constant layers within it stay shared, unless they are fresh.
+ */
+export const layerPer = <I, S extends object, A, E, R>(
+  service: Context.Key<I, S>,
+  make: () => Layer.Layer<A, E, R>
+): Layer.Layer<A, E, R | I> => {
+  const layers = new WeakMap<S, Layer.Layer<A, E, R>>()
+  return Layer.flatMap(Layer.fresh(Layer.effectContext(Effect.context<I>())), (context) => {
+    const instance = Context.get(context, service)
+    const layer = layers.get(instance) ?? make()
+    layers.set(instance, layer)
+    return layer
+  })
+}
