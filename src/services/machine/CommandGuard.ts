@@ -66,6 +66,8 @@ export class Reader {
    * cluster has refused them.
    */
   problem(command: Uint8Array, writers: Writers): string | undefined {
+    // The log of a wrapped machine also has the commands that it has refused.
+    if (writers.length === 0 && this.#format.wrapper !== undefined) return undefined
     const { content, level } = CommandLevels.read(command)
     if (level > this.#levelMax || !isFramed(content)) return undefined
     const changes = writers.map(this.#changesFrom)
@@ -95,13 +97,15 @@ export class CommandGuard {
   readonly #options: Options
   #notes: SchemaNotes.Notes
   #stored: Uint8Array | undefined
-  #isUnsure = false
+  #hasOtherWriters = false
 
   constructor(options: Options) {
     this.#options = options
     this.#notes = options.notes
     this.#stored = options.stored
     this.#note(options.notes)
+    const { wrapper } = options.format
+    if (wrapper !== undefined) wrapper.check = (commands) => this.#check(commands)
   }
 
   readonly save = Effect.suspend((): Effect.Effect<void, StorageError> => {
@@ -123,14 +127,15 @@ export class CommandGuard {
    * declare its own before its first command.
    */
   get isUnsure(): boolean {
-    return this.#isUnsure
+    // Servers below that level pass a declaration to the wrapper, which may fail at it.
+    return this.#hasOtherWriters || (this.#notes.isUnsure && this.#options.format.wrapper?.hasLevel !== false)
   }
 
   #note(notes: SchemaNotes.Notes): void {
     const { command } = this.#options.format
     const writers = SchemaNotes.writersAt(notes.writers, Infinity)
     this.#notes = notes
-    this.#isUnsure = notes.isUnsure || !writers.every(({ form }) => SchemaNotes.isSame(form, command))
+    this.#hasOtherWriters = !writers.every(({ form }) => SchemaNotes.isSame(form, command))
   }
 
   /** The machine with these checks. */
@@ -140,10 +145,10 @@ export class CommandGuard {
 
   readonly #apply = (commands: ReadonlyArray<Committed>): Effect.Effect<ReadonlyArray<Uint8Array>> =>
     Effect.suspend(() => {
-      const { machine } = this.#options
+      const { format, machine } = this.#options
       const at = commands.findIndex(({ command }) => SchemaNotes.declared(command) !== undefined)
       if (at === -1) {
-        this.#check(commands)
+        if (format.wrapper === undefined) this.#check(commands)
         return machine.apply(commands)
       }
       const before = commands.slice(0, at)

@@ -32,7 +32,9 @@ const Notes = Schema.Struct({
    * True from when this server joins a cluster until a leader declares its schema. Earlier leaders
    * may have used another one.
    */
-  isUnsure: Schema.Boolean
+  isUnsure: Schema.Boolean,
+  /** Versions of Titan that don't write this field left the notes as they were for a wrapped machine. */
+  coversWrappers: Schema.optionalKey(Schema.Boolean)
 })
 
 export type Notes = typeof Notes.Type

@@ -21,14 +21,12 @@ import { isTooNew } from "./CommandLevels.ts"
 import type { Format } from "./Extensions.ts"
 import type { StateMachine } from "./Machine.ts"
 import { owning } from "./OwnedResults.ts"
+import * as Rehearsal from "./Rehearsal.ts"
 import * as Reply from "./Reply.ts"
 import * as SchemaChanges from "./SchemaChanges.ts"
 import * as SchemaNotes from "./SchemaNotes.ts"
 
-/**
- * Returns the format of a machine. A wrapper that changes commands does not inherit the format of
- * the machine inside.
- */
+/** Returns the format of a machine. A wrapped machine has one once it is `adopted`. */
 export const findFormat = (machine: StateMachine["Service"]): Format | undefined =>
   machine.format?.apply === machine.apply ? machine.format : undefined
 
@@ -46,33 +44,42 @@ const keepState =
   "Keep the old types: add an optional field instead, or convert the old form with Schema.decodeTo. Until then, start the version that last ran "
   + "here, which can read this state"
 
-/**
- * Returns the reason why this program must not apply the commands that follow the snapshot, if
- * there is one.
- */
+/** Lists the commands of clients that follow the snapshot. */
+function* unappliedIn(
+  { entries, snapshot }: Recovered,
+  known: ReadonlyArray<SchemaNotes.Writer>
+): Generator<Rehearsal.Stored> {
+  let writers = known
+  for (const entry of entries) {
+    const { index, term } = entry
+    const command = SchemaNotes.commandIn(entry)
+    if (command === undefined || index <= snapshot.last.index) continue
+    const form = SchemaNotes.declared(command)
+    if (form === undefined) {
+      yield { committed: { index, term, command }, writers: SchemaNotes.writersAt(writers, index) }
+    } else writers = SchemaNotes.withWriter(writers, { from: index + 1, form, isAlone: true })
+  }
+}
+
+/** Returns the reason why this program must not apply these commands, if there is one. */
 const unappliedProblem = Effect.fnUntraced(function*(
   reader: CommandGuard.Reader,
-  { entries, snapshot }: Recovered,
-  known: ReadonlyArray<SchemaNotes.Writer>,
+  unapplied: Iterable<Rehearsal.Stored>,
   hasNotes: boolean
 ) {
-  let writers = known
-  for (const [i, entry] of entries.entries()) {
-    const command = SchemaNotes.commandIn(entry)
-    if (command === undefined || entry.index <= snapshot.last.index) continue
-    if (i % 1000 === 999) yield* Effect.yieldNow
-    const declared = SchemaNotes.declared(command)
-    if (declared !== undefined) {
-      writers = SchemaNotes.withWriter(writers, { from: entry.index + 1, form: declared, isAlone: true })
-      continue
-    }
-    const present = SchemaNotes.writersAt(writers, entry.index)
-    if (present.length === 0 && !hasNotes) continue
-    const problem = reader.problem(command, present)
-    if (problem !== undefined) return `the command of entry ${entry.index} ${problem}`
+  for (const { committed: { command, index }, writers } of unapplied) {
+    if (index % 1000 === 999) yield* Effect.yieldNow
+    if (writers.length === 0 && !hasNotes) continue
+    const problem = reader.problem(command, writers)
+    if (problem !== undefined) return `the command of entry ${index} ${problem}`
   }
   return undefined
 })
+
+const requireFit = (problem: string | undefined): Effect.Effect<void, StorageError> =>
+  problem === undefined
+    ? Effect.void
+    : Effect.fail(refused(`this program's schema of commands does not fit the log: ${problem}`, keepCommands))
 
 /** Sets the machine to the state that this log began with, and returns that state. */
 const begin = ({ initial }: Format, noted: Uint8Array | undefined): Uint8Array | undefined => {
@@ -82,6 +89,17 @@ const begin = ({ initial }: Format, noted: Uint8Array | undefined): Uint8Array |
   initial.replace(noted)
   return noted
 }
+
+/** Runs `begin`, and returns the state to note. It is only needed without a snapshot. */
+const beginChecked = Effect.fnUntraced(function*(format: Format, noted: Uint8Array | undefined, isNeeded: boolean) {
+  const begun = yield* Effect.result(Effect.try({
+    try: () => begin(format, noted),
+    catch: (cause) =>
+      refused(`this program cannot read the state that the log began with (${Reply.describe(cause)})`, keepState)
+  }))
+  if (begun._tag === "Failure" && isNeeded) return yield* begun.failure
+  return isNeeded && begun._tag === "Success" ? begun.success : noted
+})
 
 type Restore<A, E = StorageError> = (machine: StateMachine["Service"]) => Effect.Effect<A, E>
 
@@ -177,11 +195,14 @@ const openNamed = Effect.fnUntraced(function*<A>(
   const { entries, snapshot: { last, level } } = recovered
   const levels = Levels.appended(level === undefined ? [] : [level], entries)
   const unapplied = entries.flatMap((entry) => {
-    const { index } = entry
+    const { index, term } = entry
     const command = index > last.index ? SchemaNotes.commandIn(entry) : undefined
-    return command === undefined || isTooNew(machine, Levels.at(levels, index))(command) ? [] : [{ index, command }]
+    return command === undefined || isTooNew(machine, Levels.at(levels, index))(command)
+      ? []
+      : [{ index, term, command }]
   })
-  const problem = yield* refusing(Effect.sync(() => machines.problemWith(unapplied)))
+  const problem = (yield* refusing(Effect.sync(() => machines.problemWith(unapplied))))
+    ?? (yield* machines.rehearse?.(unapplied) ?? Effect.undefined)
   if (problem !== undefined) return yield* refused(problem, keepCommands)
   return { recovered: yield* withoutTail(storage, recovered, () => !machines.mayMisread(), []), restored }
 })
@@ -208,7 +229,7 @@ const supportedLevel = ({ levels }: StateMachine["Service"]): number => levels?.
 const refusalsOf = ({ isReadable }: Format, levelMax: number) => (command: Uint8Array): Uint8Array | undefined =>
   isReadable(command) || CommandLevels.read(command).level > levelMax ? undefined : Reply.unreadable
 
-const readNotes = Effect.fnUntraced(function*({ machineNotes }: Storage["Service"]) {
+const readNotes = Effect.fnUntraced(function*({ machineNotes }: Storage["Service"], { wrapper }: Format) {
   const stored = machineNotes === undefined ? undefined : yield* machineNotes.read
   const noted = stored === undefined ? undefined : yield* Effect.try({
     try: () => SchemaNotes.notes.decode(stored),
@@ -218,7 +239,10 @@ const readNotes = Effect.fnUntraced(function*({ machineNotes }: Storage["Service
         "Start this server with the version of Titan that wrote them, or a later one"
       )
   })
-  return { stored, noted }
+  if (noted === undefined || wrapper === undefined || noted.coversWrappers === true) return { stored, noted }
+  // The notes on the state may be older than the state.
+  const ofCommands: SchemaNotes.Notes = { writers: noted.writers, isUnsure: noted.isUnsure }
+  return { stored, noted: ofCommands }
 })
 
 /**
@@ -261,28 +285,23 @@ export const open = Effect.fnUntraced(function*<A>(
     }
   }
   const { machineNotes } = storage
-  const { noted, stored } = yield* readNotes(storage)
+  const { noted, stored } = yield* readNotes(storage, format)
   const known = noted?.writers ?? []
   const reader = new CommandGuard.Reader(format, supportedLevel(machine))
-  const problem = yield* unappliedProblem(reader, recovered, known, machineNotes !== undefined)
-  if (problem !== undefined) {
-    return yield* refused(`this program's schema of commands does not fit the log: ${problem}`, keepCommands)
-  }
+  const { wrapper } = format
+  const unapplied = unappliedIn(recovered, known)
+  if (wrapper === undefined) yield* requireFit(yield* unappliedProblem(reader, unapplied, machineNotes !== undefined))
   const { last } = recovered.snapshot
   const stateChanges = yield* stateChangesSince(noted, format)
-  const begun = yield* Effect.result(Effect.try({
-    try: () => begin(format, noted?.initial),
-    catch: (cause) =>
-      refused(`this program cannot read the state that the log began with (${Reply.describe(cause)})`, keepState)
-  }))
-  // The initial state is only needed without a snapshot.
-  if (begun._tag === "Failure" && last.index === 0) return yield* begun.failure
-  const initial = last.index === 0 && begun._tag === "Success" ? begun.success : noted?.initial
+  const initial = yield* beginChecked(format, noted?.initial, last.index === 0)
   // Restores before anything is written, because on failure the notes must keep the schema of the
   // stored state.
   const restored = yield* refusing(restoring(machine, format, restore, stateChanges?.lost))
+  // A wrapper may need the restored state.
+  if (wrapper !== undefined) yield* requireFit(yield* Rehearsal.problem(wrapper, reader, [...unapplied]))
   const log = yield* withoutTail(storage, recovered, (writers) => !reader.mayMisread(writers), known)
-  // Without notes, `unappliedProblem` has checked that this program reads every command.
+  // Without notes, `unappliedProblem` has checked that this program reads every command. A wrapped
+  // machine is taken to have written them.
   const next = known.length === 0
     ? last.index + 1
     : Math.max(log.entries.at(-1)?.index ?? 0, log.prev.index, last.index) + 1
@@ -300,6 +319,7 @@ export const open = Effect.fnUntraced(function*<A>(
       }),
       ...(format.state === undefined ? {} : { state: format.state }),
       ...(initial === undefined ? {} : { initial }),
+      coversWrappers: true,
       isUnsure: noted?.isUnsure ?? Configuration.isSame(recovered.configuration, Configuration.unknown)
     }
   })

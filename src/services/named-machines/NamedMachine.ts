@@ -4,18 +4,20 @@ import * as Latch from "effect/Latch"
 import type * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
 import { renumbered, type Renumbering } from "../../domain/Numbering.ts"
-import { bound } from "../BoundService.ts"
 import * as CommandGuard from "../machine/CommandGuard.ts"
 import { isTooNew } from "../machine/CommandLevels.ts"
 import type { Format } from "../machine/Extensions.ts"
 import type { StateMachine } from "../machine/Machine.ts"
+import * as NamedRequests from "../machine/NamedRequests.ts"
 import type { Opening } from "../machine/NamedRequests.ts"
 import { owning } from "../machine/OwnedResults.ts"
+import * as Rehearsal from "../machine/Rehearsal.ts"
 import * as Reply from "../machine/Reply.ts"
 import type { ApplyToStore, Committed } from "../machine/Requests.ts"
 import type { SchemaLayout } from "../machine/SchemaLayout.ts"
 import * as SchemaNotes from "../machine/SchemaNotes.ts"
 import { findFormat, restoring, stateChangesSince } from "../machine/StartupCheck.ts"
+import { adopted } from "../machine/WrappedMachine.ts"
 import type { Head } from "./NamedContent.ts"
 
 /** The level of a machine, and the schema of the commands that follow. */
@@ -34,6 +36,32 @@ export const openedBy = (before: Opened | undefined, { command, level }: Opening
 const writersOf = (form: SchemaLayout | undefined): Opened["writers"] =>
   form === undefined ? [] : [{ from: 0, form, isAlone: true }]
 
+/**
+ * Returns the commands of one machine that have a known schema. Earlier versions of Titan declared
+ * none for a wrapped machine, so the next declared schema counts for their commands.
+ */
+const storedFor = (
+  name: string,
+  opened: Opened | undefined,
+  commands: ReadonlyArray<Committed>
+): ReadonlyArray<Rehearsal.Stored> => {
+  const stored: Array<Rehearsal.Stored> = []
+  const waiting: Array<Committed> = []
+  let writers = opened?.writers
+  for (const entry of commands) {
+    if (NamedRequests.isOpening(entry.command)) {
+      const opening = NamedRequests.decodeOpening(entry.command)
+      if (opening.name === name) writers = writersOf(opening.command)
+    } else if (writers !== undefined && NamedRequests.isNamed(entry.command)) {
+      const asked = NamedRequests.decode(entry.command)
+      if (asked.name === name) waiting.push({ ...entry, command: asked.request })
+    }
+    if (writers === undefined || writers.length === 0) continue
+    for (const committed of waiting.splice(0)) stored.push({ committed, writers })
+  }
+  return stored
+}
+
 export class NamedMachine {
   readonly name: string
   readonly machine: StateMachine["Service"]
@@ -47,10 +75,12 @@ export class NamedMachine {
 
   constructor(name: string, machine: StateMachine["Service"]) {
     this.name = name
-    const plain = bound(machine)
+    const plain = adopted(machine)
     this.#format = findFormat(plain)
     this.machine = this.#format === undefined ? owning(plain) : plain
     this.#reader = this.#format === undefined ? undefined : new CommandGuard.Reader(this.#format, this.supported)
+    const wrapper = this.#format?.wrapper
+    if (wrapper !== undefined) wrapper.check = (commands) => this.#check(commands)
   }
 
   /** The highest feature level that this program supports for the machine. */
@@ -111,8 +141,29 @@ export class NamedMachine {
     return this.#opened !== undefined && this.#isCurrent && level <= this.#opened.level
   }
 
-  /** Returns the reason why this program must not apply a command, if there is one. */
+  /** Returns the reason why this program must not apply a command of the log, if there is one. */
   problem(command: Uint8Array, { writers }: Pick<Opened, "writers">): string | undefined {
+    return this.#format?.wrapper === undefined ? this.#innerProblem(command, writers) : undefined
+  }
+
+  /** Does the same for a wrapped machine, given all commands after the present state. */
+  rehearse(commands: ReadonlyArray<Committed>): Effect.Effect<string | undefined> {
+    const wrapper = this.#format?.wrapper
+    if (wrapper === undefined || this.#reader === undefined) return Effect.undefined
+    return Effect.map(
+      Rehearsal.problem(wrapper, this.#reader, storedFor(this.name, this.#opened, commands)),
+      (problem) => problem && `${problem} (state machine ${this.name})`
+    )
+  }
+
+  #check(commands: ReadonlyArray<Committed>): void {
+    for (const { command, index } of commands) {
+      const problem = this.#innerProblem(command, this.#opened?.writers ?? [])
+      if (problem !== undefined) throw CommandGuard.stoppedAt(index, `${problem} (state machine ${this.name})`)
+    }
+  }
+
+  #innerProblem(command: Uint8Array, writers: Opened["writers"]): string | undefined {
     const reader = this.#reader
     return reader === undefined || (writers.length > 0 && reader.isSafe(writers))
       ? undefined
@@ -136,10 +187,7 @@ export class NamedMachine {
     return Effect.suspend(() => {
       const opened = this.#opened
       if (opened === undefined) return Effect.succeed(commands.map(() => Reply.unreadable))
-      for (const { command, index } of commands) {
-        const problem = this.problem(command, opened)
-        if (problem !== undefined) throw CommandGuard.stoppedAt(index, `${problem} (state machine ${this.name})`)
-      }
+      if (this.#format?.wrapper === undefined) this.#check(commands)
       const isRefused = isTooNew(this.machine, opened)
       const executed = commands.filter(({ command }) => !isRefused(command))
       if (executed.length === commands.length) return this.machine.apply(commands, store)
