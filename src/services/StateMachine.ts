@@ -17,6 +17,7 @@ import { bound } from "./BoundService.ts"
 import * as KnownOptions from "./KnownOptions.ts"
 import { makeFormat } from "./machine/CommandFormat.ts"
 import * as CommandLevels from "./machine/CommandLevels.ts"
+import { wrappable } from "./machine/InnerMachine.ts"
 import { StateMachine } from "./machine/Machine.ts"
 import * as MachineSpans from "./machine/MachineSpans.ts"
 import * as NamedRequests from "./machine/NamedRequests.ts"
@@ -34,6 +35,7 @@ import type { Consistency, StaleAnswer } from "./Reads.ts"
 
 export type { Renumbering } from "../domain/Numbering.ts"
 export { Compacted } from "./Compacted.ts"
+export { type Around, around } from "./machine/Around.ts"
 export type {
   Admission,
   BackgroundWork,
@@ -300,11 +302,11 @@ export const protocol = <C, R, Q, A, E = never>(
     ...liveProtocol(codecs, schemas),
     serve: (machine) => {
       const served = TypedMachine.typed(codecs, machine)
-      return {
+      return wrappable({
         ...served,
         ...declaredIn(schemas, codecs),
         format: makeFormat(served.apply, schemas, codecs)
-      }
+      })
     }
   }
 }
@@ -562,10 +564,11 @@ export const make = <
   return {
     ...liveProtocol(codecs, options),
     reducer,
-    layer: Layer.fresh(Layer.sync(StateMachine, () => ({
-      ...ReducerMachine.make({ schemas: options, codecs, content, reducer: { apply, initial, respond }, usesTime }),
-      ...declaredIn(options, codecs)
-    })))
+    layer: Layer.fresh(Layer.sync(StateMachine, () =>
+      wrappable({
+        ...ReducerMachine.make({ schemas: options, codecs, content, reducer: { apply, initial, respond }, usesTime }),
+        ...declaredIn(options, codecs)
+      })))
   }
 }
 

@@ -8,6 +8,7 @@ import type { Limit } from "../status/LimitAdvice.ts"
 import type { MachineStatus } from "../status/MachineStatus.ts"
 import type { ApplyToStore, Committed, RequestKind } from "./Requests.ts"
 import type { SchemaLayout } from "./SchemaLayout.ts"
+import type { Gate, Wrapper } from "./WrapperHooks.ts"
 
 /**
  * All optional members of a state machine. A node works without them.
@@ -241,6 +242,12 @@ export interface NamedMachines {
    * present state. Throws a `StorageError` if it lacks a machine.
    */
   readonly problemWith: (commands: ReadonlyArray<Pick<Committed, "index" | "command">>) => string | undefined
+  /**
+   * Does the same for machines whose `apply` is wrapped.
+   *
+   * @internal
+   */
+  readonly rehearse?: (commands: ReadonlyArray<Committed>) => Effect.Effect<string | undefined>
   /** True if a machine could misread commands from before the present state. */
   readonly mayMisread: () => boolean
   /** Returns the status of each machine that reports one. */
@@ -292,10 +299,14 @@ export interface Levels {
  */
 export interface Format {
   /**
-   * Must be the `apply` of the same machine. Nodes ignore a format whose `apply` differs, because a
-   * wrapper may change commands.
+   * The `apply` that reads these commands. If a wrapper replaces that of a machine of `make` or
+   * `protocol`, nodes check the commands that it passes on. They ignore other wrapped formats.
    */
   readonly apply: (commands: ReadonlyArray<Committed>, store?: ApplyToStore) => Effect.Effect<ReadonlyArray<Uint8Array>>
+  /** @internal */
+  readonly gate?: Gate
+  /** @internal */
+  readonly wrapper?: Wrapper
   readonly command: SchemaLayout
   /** Returns whether the schema accepts a command. */
   readonly isReadable: (command: Uint8Array) => boolean

@@ -181,6 +181,8 @@ const describe = (parts: Parts): NamedMachines => {
       }
       return undefined
     },
+    rehearse: (commands) =>
+      Effect.map(Effect.forEach(parts.values(), (part) => part.rehearse(commands)), (found) => found.find(Boolean)),
     mayMisread: () => [...parts.values()].some((part) => part.mayMisread),
     statuses: () =>
       [...parts].flatMap(([name, { machine }]) => machine.status ? Object.assign({ name }, machine.status()) : [])

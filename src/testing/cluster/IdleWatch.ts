@@ -13,7 +13,7 @@ import type { NodeState } from "../../domain/NodeState.ts"
 import * as Settings from "../../domain/Settings.ts"
 import type * as Step from "../../domain/Step.ts"
 import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
-import { bound } from "../../services/BoundService.ts"
+import { completed } from "../../services/machine/InnerMachine.ts"
 import * as PromptQueries from "../../services/machine/PromptQueries.ts"
 import { CurrentRead, type ReadContext } from "../../services/machine/Requests.ts"
 import { monotonicMs } from "../../services/MonotonicClock.ts"
@@ -56,7 +56,7 @@ export const withUnskippedTime = (
   const now = (): number => monotonicMs(clock)
   const unskipped = (read: ReadContext | undefined) => read && { ...read, arrivedMs: read.arrivedMs + idle.skippedMs() }
   const adapted = Effect.map(StateMachine, (given): StateMachine["Service"] => {
-    const machine = bound(given)
+    const machine = completed(given)
     const { whileLeading } = machine
     const ask = PromptQueries.of(given)
     const query = PromptQueries.make((bytes, given) => {

@@ -20,6 +20,7 @@ import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
 import * as StorageMemory from "../../layers/storage/StorageMemory.ts"
 import { bound } from "../../services/BoundService.ts"
 import { findFormat } from "../../services/machine/StartupCheck.ts"
+import { adopted } from "../../services/machine/WrappedMachine.ts"
 import { NumberingAt } from "../../services/node/NewNumbering.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import { StateMachine } from "../../services/StateMachine.ts"
@@ -104,7 +105,7 @@ const makeStart = (
       ),
       Layer.effect(
         StateMachine,
-        Effect.map(StateMachine, (machine) => watch.machine(id)(slowed(processOf(id))(bound(machine))))
+        Effect.map(StateMachine, (machine) => watch.machine(id)(slowed(processOf(id))(adopted(machine))))
       ).pipe(
         Layer.provide(idle === undefined ? given : withUnskippedTime(idle, processOf(id), given))
       )
