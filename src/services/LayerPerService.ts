@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 
 /**
- * Returns a layer that is built once for each instance of `service`. `make` must return a new layer.
+ * Returns a layer that is built once for each instance of `service`. `make` returns a new layer.
  * The constant layers within it stay shared, unless they are fresh.
  */
 export const layerPer = <I, S extends object, A, E, R>(

@@ -36,7 +36,7 @@ const problemOf = Effect.fnUntraced(function*(wrapper: Wrapper, reader: Reader, 
   return isRepeated ? undefined : stateful
 })
 
-/** Returns the reason why this program must not apply the commands to the restored state, if any. */
+/** Returns the reason why this program must not apply the commands, if there is one. */
 export const problem = Effect.fnUntraced(function*(
   wrapper: Wrapper,
   reader: Reader,

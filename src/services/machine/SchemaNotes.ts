@@ -33,7 +33,7 @@ const Notes = Schema.Struct({
    * may have used another one.
    */
   isUnsure: Schema.Boolean,
-  /** Versions of Titan that don't write this field left the notes as they were for a wrapped machine. */
+  /** Versions of Titan without this field did not update the notes for a wrapped machine. */
   coversWrappers: Schema.optionalKey(Schema.Boolean)
 })
 
