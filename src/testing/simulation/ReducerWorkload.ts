@@ -70,6 +70,21 @@ const untagged = (bytes: Uint8Array): Uint8Array => isTagged(bytes) ? bytes.suba
 
 const decodeId = (bytes: Uint8Array): number => new DataView(bytes.buffer, bytes.byteOffset).getFloat64(0)
 
+/** Calls `saw` for the entries with the leader's time, which skip a wrapper such as `untagging`. */
+const reportingTimes = (
+  machine: Layer.Layer<StateMachine.StateMachine>,
+  saw: (applied: LogOrder.Applied) => void
+): Layer.Layer<StateMachine.StateMachine> =>
+  StateMachine.around(machine, {
+    apply: (next, commands) => {
+      for (const { command, index, term } of commands) {
+        const timeMs = TimeEntries.decode(command)
+        if (timeMs !== undefined) saw({ index, term, id: 0, timeMs })
+      }
+      return next
+    }
+  })
+
 /**
  * Removes the request numbers before the user's machine sees the commands. Calls `saw` for every
  * command that a node applies. Leaves out timelines, because the command that begins one has no
@@ -91,15 +106,13 @@ const untagging = (
         apply: (commands) =>
           Effect.suspend(() => {
             for (const { command, index, term } of commands) {
-              const timeMs = TimeEntries.decode(command)
-              if (timeMs !== undefined) saw({ index, term, id: 0, timeMs })
-              else if (isTagged(command)) saw({ index, term, id: decodeId(command) })
+              if (isTagged(command)) saw({ index, term, id: decodeId(command) })
             }
             return inner.apply(commands.map((one) => ({ ...one, command: untagged(one.command) })))
           })
       })
     })
-  ).pipe(Layer.provide(machine))
+  ).pipe(Layer.provide(reportingTimes(machine, saw)))
 
 /** The most queries that are used to compare the state machines of two nodes. */
 const probesMax = 20
