@@ -229,13 +229,13 @@ export class Transport extends Context.Service<Transport, {
     readonly machines?: Readonly<Record<string, number>>
   }) => void
   /**
-   * Returns the feature levels that the connected servers have announced. Without this method the
-   * cluster stays at level 0.
+   * Returns the feature levels that the connected servers have announced. Without this method, the
+   * nodes ask each other in messages with a `note`.
    */
   readonly supportedLevels?: () => ReadonlyMap<NodeId, number>
   /**
    * Returns the named state machines that the connected servers have announced, and the feature
-   * level of each. Without this method, a cluster of several servers opens none.
+   * level of each. Without this method, the nodes ask each other too.
    */
   readonly supportedMachines?: () => ReadonlyMap<NodeId, Readonly<Record<string, number>>>
   /**

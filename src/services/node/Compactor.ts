@@ -149,7 +149,9 @@ const prepare = Effect.fnUntraced(function*({ applier, offer, state, storage }: 
   const { content, level } = yield* applier.capture
   const { configuration: { latest }, id } = state()
   const { prepareSnapshot } = storage
-  if (prepareSnapshot === undefined) return yield* Effect.die(new Error("this storage cannot prepare a snapshot"))
+  if (prepareSnapshot === undefined) {
+    return yield* Effect.die(new Error("a Storage that returns movesTo needs prepareSnapshot"))
+  }
   const of = { last, configuration: latest, ...(level === undefined ? {} : { level }) }
   const snapshot = yield* saving(prepareSnapshot)(of, content)
   offer({ _tag: "SnapshotReceived", from: id, term: last.term, snapshot })

@@ -14,7 +14,7 @@ import * as Reply from "../machine/Reply.ts"
 import { phrases } from "../ReleasedTexts.ts"
 import type { StateMachine } from "../StateMachine.ts"
 import { StorageError } from "../Storage.ts"
-import type { Transport } from "../Transport.ts"
+import type { Announcing } from "./LevelExchange.ts"
 
 type Machine = StateMachine["Service"]
 
@@ -81,15 +81,24 @@ export const lacking = (
   level: number
 ): ReadonlyArray<NodeId> => [...servers].filter((id) => (announced.get(id) ?? 0) < level)
 
+const withoutNotes = "from which messages arrive but no feature level (a Transport without supportedLevels and " +
+  "supportedMachines must deliver the field note of messages)"
+
 /**
  * Returns the advice for members that don't support something yet. `announced` has the connected
  * ones.
  */
-export const listToUpgrade = (servers: ReadonlyArray<NodeId>, announced: ReadonlyMap<NodeId, unknown>): string => {
+export const listToUpgrade = (
+  servers: ReadonlyArray<NodeId>,
+  announced: ReadonlyMap<NodeId, unknown>,
+  { exchange }: Announcing
+): string => {
   const absent = servers.filter((id) => !announced.has(id))
-  const earlier = servers.filter((id) => announced.has(id))
+  const silent = servers.filter((id) => exchange?.isSilent(id) === true)
+  const earlier = servers.filter((id) => announced.has(id) && !silent.includes(id))
   return [
     ...(earlier.length === 0 ? [] : [`upgrade ${earlier.join(" ")}`]),
+    ...(silent.length === 0 ? [] : [`upgrade ${silent.join(" ")}, ${withoutNotes}`]),
     ...(absent.length === 0 ? [] : [`connect ${absent.join(" ")}, which this leader can't reach`])
   ].join(", and ")
 }
@@ -101,11 +110,11 @@ export const listToUpgrade = (servers: ReadonlyArray<NodeId>, announced: Readonl
 export class FeatureLevels {
   readonly #id: NodeId
   readonly #machine: Machine
-  readonly #transport: Transport["Service"]
+  readonly #transport: Announcing
   readonly #offer: (event: Event) => void
   #known: Levels.Levels | undefined
 
-  constructor(id: NodeId, machine: Machine, transport: Transport["Service"], offer: (event: Event) => void) {
+  constructor(id: NodeId, machine: Machine, transport: Announcing, offer: (event: Event) => void) {
     this.#id = id
     this.#machine = machine
     this.#transport = transport
@@ -136,7 +145,14 @@ export class FeatureLevels {
     // A rise of one level must not lower the other.
     const both = (level: number): number => Levels.combined(Math.max(level, Levels.latest(levels)), titan)
     const announced = new Map(Array.from(this.announced, ([id, level]) => [id, both(level)]))
-    if (LevelChange.next(state, announced) !== undefined) this.#offer({ _tag: "RaiseLevel", announced })
+    if (LevelChange.next(state, announced) === undefined) return
+    if (this.#transport.exchange?.confirm(state.role.progress.keys()) === false) return
+    this.#offer({ _tag: "RaiseLevel", announced })
+  }
+
+  /** Returns the advice for members that lack a level. */
+  adviceFor(servers: ReadonlyArray<NodeId>): string {
+    return listToUpgrade(servers, this.announced, this.#transport)
   }
 
   /** Is 0 unless a user's machine runs alone and needs Titan's level. */
@@ -191,7 +207,7 @@ export class FeatureLevels {
     if (servers.length === 0) return "Soon"
     const message =
       `this command ${phrases.levelTooLow} ${needed}, and the cluster uses level ${inForce} until all members ` +
-      `support a higher one: ${listToUpgrade(servers, announced)}`
+      `support a higher one: ${listToUpgrade(servers, announced, this.#transport)}`
     return Reply.tooNew({ message, servers })
   }
 

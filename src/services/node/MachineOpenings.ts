@@ -11,9 +11,9 @@ import type { StateMachine } from "../machine/Machine.ts"
 import { databaseSetting, wordsFor } from "../machine/MachineNames.ts"
 import { levelIn } from "../machine/NamedRequests.ts"
 import * as Reply from "../machine/Reply.ts"
-import type { Transport } from "../Transport.ts"
 import { type FeatureLevels, listToUpgrade } from "./FeatureLevels.ts"
 import { isSettled } from "./Leadership.ts"
+import type { Announcing } from "./LevelExchange.ts"
 
 /** The pause before the leader writes the same entry again, in milliseconds. */
 const retryMs = 100
@@ -21,7 +21,7 @@ const retryMs = 100
 interface Parts {
   readonly machine: StateMachine["Service"]
   readonly levels: Pick<FeatureLevels, "refusalOf">
-  readonly transport: Transport["Service"]
+  readonly transport: Announcing
   readonly now: () => number
   readonly offer: (event: Event) => void
 }
@@ -42,7 +42,7 @@ export class MachineOpenings {
 
   /** Called after each turn. */
   observe(state: NodeState): void {
-    const { machine: { levels, machines }, now, offer } = this.#parts
+    const { machine: { levels, machines }, now, offer, transport } = this.#parts
     if (machines === undefined || !isLeader(state) || !isSettled(state) || mustMove(state)) return
     const command = machines.opening(() => {
       const announced = this.#announced(state)
@@ -50,6 +50,7 @@ export class MachineOpenings {
     })
     const isDue = command !== undefined && now() >= this.#offeredMs + retryMs
     if (!isDue || (levels?.neededFor(command) ?? 0) > Levels.latest(state.levels)) return
+    if (transport.exchange?.confirm(state.role.progress.keys()) === false) return
     this.#offeredMs = now()
     // Request 0 has no caller.
     offer({ _tag: "Propose", proposals: [{ requestId: 0, bytes: command, sequenced: undefined }] })
@@ -77,7 +78,8 @@ export class MachineOpenings {
     const words = wordsFor(name)
     const what = `${level === 0 ? "" : `feature level ${level} of `}the ${words.kind} ${words.name}`
     const how = words.name === name ? "" : `; each needs ${databaseSetting(words.name)}`
-    const message = `${what} takes commands once every member has it: ${listToUpgrade(servers, announced)}${how}`
+    const advice = listToUpgrade(servers, announced, this.#parts.transport)
+    const message = `${what} takes commands once every member has it: ${advice}${how}`
     if ([...announced.values()].some((supported) => levelIn(supported, name) !== undefined)) {
       return Reply.tooNew({ message, servers })
     }

@@ -20,7 +20,7 @@ import { Forbidden, NotLeader, Overloaded } from "../RaftErrors.ts"
 import { untilLevelPart } from "../Refusal.ts"
 import type { CommandRequests } from "./CommandRequests.ts"
 import * as EarlierAttempts from "./EarlierAttempts.ts"
-import { type FeatureLevels, lacking, listToUpgrade } from "./FeatureLevels.ts"
+import { type FeatureLevels, lacking } from "./FeatureLevels.ts"
 import { isSettled } from "./Leadership.ts"
 import type { NodeRequests, OwnedRequests, Parts as RequestParts } from "./NodeRequests.ts"
 import type { Timelines } from "./Timelines.ts"
@@ -28,7 +28,7 @@ import type { Timelines } from "./Timelines.ts"
 interface Parts extends Pick<RequestParts, "applier" | "now" | "requests" | "turns" | "windows"> {
   readonly all: NodeRequests
   readonly openSessionOf: CommandRequests["openSessionOf"]
-  readonly levels: Pick<FeatureLevels, "announced">
+  readonly levels: Pick<FeatureLevels, "adviceFor" | "announced">
   readonly timelines: Pick<Timelines, "holding">
 }
 
@@ -87,7 +87,7 @@ const refusalOfLevel = ({ levels, turns }: Parts): Forbidden | undefined => {
   const servers = lacking(state.role.progress.keys(), announced, ownersLevel)
   if (servers.length === 0) return undefined
   if (servers.includes(state.id)) return needsEverything("write")
-  const part = `${untilLevelPart} ${ownersLevel}: ${listToUpgrade(servers, announced)}`
+  const part = `${untilLevelPart} ${ownersLevel}: ${levels.adviceFor(servers)}`
   return new Forbidden({ needed: "write", part })
 }
 
