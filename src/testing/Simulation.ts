@@ -6,9 +6,9 @@
  * @since 0.1.0
  */
 import * as Effect from "effect/Effect"
-import * as Formatter from "effect/Formatter"
 import * as Schema from "effect/Schema"
 import * as KnownOptions from "../services/KnownOptions.ts"
+import * as OwnLayers from "../services/OwnLayers.ts"
 import * as Trace from "./picture/Trace.ts"
 import type { Service } from "./programs/Service.ts"
 import * as ServiceCheck from "./programs/ServiceCheck.ts"
@@ -17,6 +17,7 @@ import * as Faults from "./simulation/Faults.ts"
 import * as Operator from "./simulation/Operator.ts"
 import { savePicture } from "./simulation/Pictures.ts"
 import { workloadOf, type WorkloadOptions } from "./simulation/ReducerWorkload.ts"
+import { optionsText } from "./simulation/ReplayText.ts"
 import * as Run from "./simulation/Run.ts"
 import { shrunk } from "./simulation/Shrinking.ts"
 import * as Swarm from "./simulation/Swarm.ts"
@@ -85,7 +86,8 @@ const overrideNames: KnownOptions.Names<Swarm.Overrides> = {
   kinds: true,
   keep: true,
   operator: true,
-  sessions: true
+  sessions: true,
+  ...OwnLayers.names
 }
 
 const none: Hunted = {
@@ -418,7 +420,7 @@ export const check = <S, const C, R, const Q, A>(
     KnownOptions.check(options, { ...overrideNames, firstSeed: true, picture: true, seeds: true }, "a simulation")
     const file = picture === undefined ? {} : { file: picture }
     const replayOf = (changed: CheckOptions) =>
-      `Simulation.check(machine, workload, ${Formatter.format({ ...overrides, ...changed })})`
+      `Simulation.check(machine, workload, ${optionsText({ ...overrides, ...changed })})`
     const made = workloadOf(machine, workload)
     let hunted = none
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {

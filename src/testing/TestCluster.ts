@@ -21,6 +21,7 @@ import * as KeyValueClient from "../layers/kv/KeyValueClient.ts"
 import * as TransportMemory from "../layers/peer/TransportMemory.ts"
 import * as StorageMemory from "../layers/storage/StorageMemory.ts"
 import * as KnownOptions from "../services/KnownOptions.ts"
+import * as OwnLayers from "../services/OwnLayers.ts"
 import * as RaftClient from "../services/RaftClient.ts"
 import { SettingsError } from "../services/RaftErrors.ts"
 import * as RaftNode from "../services/RaftNode.ts"
@@ -43,7 +44,7 @@ import { Draws } from "./Draws.ts"
 import { CurrentRecorder, type Recorder } from "./picture/Recorder.ts"
 import { Figure3, type Violation } from "./rules/Figure3.ts"
 
-export type { LayerOptions, Options } from "./cluster/ClusterOptions.ts"
+export type { LayerOptions, Options, TestedLayers } from "./cluster/ClusterOptions.ts"
 export type { Observed } from "./rules/Observed.ts"
 export { type Invariant, withInvariant } from "./rules/StateInvariants.ts"
 
@@ -158,7 +159,7 @@ const optionNames: KnownOptions.Names<Options> = {
   network: true,
   requestTimeoutMs: true,
   waitingRequestsMax: true,
-  storage: true,
+  ...OwnLayers.names,
   tap: true,
   observe: true,
   picture: true,
@@ -277,6 +278,7 @@ const faultsOf = (nodes: Nodes, { network, processes }: Pick<TestCluster, "netwo
  */
 export const make = Effect.fnUntraced(function*(options: Options) {
   KnownOptions.check(options, optionNames, "a test cluster")
+  OwnLayers.check(options)
   const ids = Array.from({ length: options.size + (options.spares ?? 0) }, (_, i) => `n${i + 1}`)
   const first = Configuration.ofVoters(ids.slice(0, options.size))
   const clock = yield* Clock.Clock

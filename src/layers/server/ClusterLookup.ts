@@ -22,6 +22,7 @@ import type * as ClusterSettings from "./ClusterSettings.ts"
 import * as Join from "./Join.ts"
 import * as RefusedCopy from "./RefusedCopy.ts"
 import { invalid, ServerError } from "./ServerError.ts"
+import * as ServerStorage from "./ServerStorage.ts"
 import { type Name, SettingNames } from "./SettingNames.ts"
 
 /** The options that decide to which cluster a server belongs. */
@@ -89,6 +90,8 @@ const unusedOfOther = ({ message, path, reason }: StorageError, owner: NodeId): 
  */
 const identityIn = Effect.fnUntraced(function*(directory: string, nodeId: NodeId) {
   if (!existsSync(directory)) return undefined
+  const mark = yield* ServerStorage.readMark(directory)
+  if (mark !== undefined) return { clusterId: mark.clusterId, isCorrectable: false }
   const [first, ...rest] = (yield* Segment.list(directory)).segments
   if (first === undefined) return undefined
   const { clusterId, nodeId: owner } = (yield* Segment.readHeader(first)).identity

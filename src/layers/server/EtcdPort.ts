@@ -5,13 +5,12 @@ import { RaftNode } from "../../services/RaftNode.ts"
 import * as AccessControl from "../api/AccessControl.ts"
 import type { Connections } from "../http/ConnectionLimits.ts"
 import * as Metrics from "../metrics/Metrics.ts"
-import type { PeerInbox } from "../peer/connections/PeerInbox.ts"
-import * as TransportSocket from "../peer/TransportSocket.ts"
 import { type Cluster, etcdUrl } from "./ClusterSettings.ts"
 import * as EmbeddedClient from "./EmbeddedClient.ts"
 import { listenProblem } from "./Listener.ts"
 import type * as Security from "./Security.ts"
 import { ServerError } from "./ServerError.ts"
+import * as ServerTransport from "./ServerTransport.ts"
 import { SettingNames } from "./SettingNames.ts"
 
 /** Returns a function that checks a `Host` header as the server's own API does. */
@@ -25,13 +24,13 @@ export const layer = (
   { tls, tokens }: Pick<Security.Open, "tls" | "tokens">,
   connections: Connections,
   ownHosts: (node: RaftNode["Service"]) => (host: string) => boolean
-): Layer.Layer<never, ServerError, RaftNode | PeerInbox> => {
+): Layer.Layer<never, ServerError, RaftNode | ServerTransport.Peers> => {
   const { etcd: place } = cluster
   if (place === undefined) return Layer.empty
   return Layer.unwrap(Effect.gen(function*() {
     const name = yield* SettingNames
     const node = yield* RaftNode
-    const urlOf = yield* TransportSocket.urlOf
+    const urlOf = yield* ServerTransport.urlOf
     const Etcd = yield* Effect.promise(() => import("../etcd/Etcd.ts"))
     const served = Etcd.layer({
       ...place,

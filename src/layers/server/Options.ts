@@ -4,6 +4,7 @@ import * as Redacted from "effect/Redacted"
 import { isNodeId, nodeIdRule } from "../../domain/NodeId.ts"
 import { defaults, type Settings } from "../../domain/Settings.ts"
 import * as KnownOptions from "../../services/KnownOptions.ts"
+import * as OwnLayers from "../../services/OwnLayers.ts"
 import type { Options as ClientOptions } from "../../services/RaftClient.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
@@ -114,13 +115,21 @@ const names: KnownOptions.Names<Omit<Options, keyof OptionNames.FlagOptions>> = 
 }
 
 /** The options that only `Server.ts` uses. */
-const otherNames = { stateMachine: true, machines: true, commandBytesMax: true, routes: true } as const
+const otherNames = {
+  stateMachine: true,
+  machines: true,
+  commandBytesMax: true,
+  routes: true,
+  ...OwnLayers.names
+} as const
 
 /** Options of a program, which may have others from elsewhere. */
 export type Given = Partial<Options> & StoreLimits & {
   readonly machines?: NamedLayers.Machines | undefined
   readonly databases?: Databases | undefined
   readonly stateMachine?: unknown
+  readonly storage?: unknown
+  readonly transport?: unknown
 }
 
 const tlsNames = { certificate: true, key: true, ca: true } as const
@@ -174,6 +183,7 @@ const findProblem = (options: Given): string | undefined =>
     ?? tlsProblem(options.tls)
     ?? tokenProblem(options)
     ?? machineProblem(options)
+    ?? OwnLayers.problem(options)
     ?? DatabaseSettings.problem(options)
 
 /** Reads the token in the file that the setting `name` gives. */

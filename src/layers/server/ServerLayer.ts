@@ -9,9 +9,9 @@ import * as Configuration from "../../domain/Configuration.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
 import { defaults, type Settings } from "../../domain/Settings.ts"
 import { teamOf } from "../../services/client/GuardedNode.ts"
+import type { OwnStorage, OwnTransport } from "../../services/OwnLayers.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import * as RecentEvents from "../../services/RecentEvents.ts"
-import type { UrlOf } from "../../services/status/ServerStatus.ts"
 import type { StorageError } from "../../services/Storage.ts"
 import * as ByteSize from "../../support/ByteSize.ts"
 import * as AccessControl from "../api/AccessControl.ts"
@@ -26,8 +26,6 @@ import { keyBytesMax } from "../kv/model/Limits.ts"
 import * as EventLoop from "../metrics/EventLoop.ts"
 import * as Metrics from "../metrics/Metrics.ts"
 import * as WorkloadSource from "../metrics/WorkloadSource.ts"
-import type { PeerInbox } from "../peer/connections/PeerInbox.ts"
-import * as RaftHttp from "../peer/RaftHttp.ts"
 import * as TransportHttp from "../peer/TransportHttp.ts"
 import * as TransportSocket from "../peer/TransportSocket.ts"
 import { Verifying } from "../storage/SnapshotBlocks.ts"
@@ -46,6 +44,8 @@ import * as QuickStart from "./QuickStart.ts"
 import type * as Security from "./Security.ts"
 import type { ServerError } from "./ServerError.ts"
 import type { Values } from "./ServerSettings.ts"
+import * as ServerStorage from "./ServerStorage.ts"
+import * as ServerTransport from "./ServerTransport.ts"
 import { SettingNames } from "./SettingNames.ts"
 import * as SqlDatabases from "./SqlDatabases.ts"
 import * as SymptomReport from "./SymptomReport.ts"
@@ -78,6 +78,8 @@ export interface Options {
   readonly security: Pick<Security.Open, "tls" | "tokens">
   /** Servers of the program that pass on requests. */
   readonly programServers?: ProgramServers | undefined
+  readonly storage?: OwnStorage | undefined
+  readonly transport?: OwnTransport | undefined
 }
 
 /** The options of a server with the key-value store. */
@@ -87,20 +89,13 @@ export interface StoreOptions extends Options, Pick<SqlDatabases.Options, "datab
 }
 
 /**
- * Returns where servers are while this one starts: the URLs of its flags, which are its own view of
- * the network, before those of the configuration in force.
- */
-const findUrl = (urls: ReadonlyMap<NodeId, string>, { status }: RaftNode.RaftNode["Service"]): UrlOf => (id) =>
-  urls.get(id) ?? Effect.runSync(status).configuration.addresses.get(id)
-
-/**
  * Warns about members without a known address. This server can't connect to them, or send clients
  * there. It starts anyway, because a majority may be reachable and the log may bring the addresses.
  */
 const warnOfUnknownAddresses = (urls: ReadonlyMap<NodeId, string>) =>
   Layer.effectDiscard(Effect.gen(function*() {
     const node = yield* RaftNode.RaftNode
-    const urlOf = findUrl(urls, node)
+    const urlOf = ServerTransport.findUrl(urls, node)
     const { configuration, id } = yield* node.status
     const missing = Configuration.members(configuration).filter((one) => urlOf(one) === undefined)
     if (missing.length === 0) return
@@ -155,7 +150,7 @@ const longestCommand = ({ commandBytesMax, valueBytesMax }: Options): number =>
     ? commandBytesMax ?? RaftNode.defaults.commandBytesMax
     : valueBytesMax + keyBytesMax + commandOverheadBytes
 
-/** Returns the node, which stores its log in the data directory. It needs a state machine. */
+/** Returns the node with its storage and its transport. It needs a state machine. */
 export const node = (options: Options, verifying: Verifying) => {
   const { begins, id, urls } = options.cluster
   const { clusterId, directory, logSegmentBytes: segmentBytes } = options
@@ -182,8 +177,8 @@ export const node = (options: Options, verifying: Verifying) => {
   })
   return AutomaticBackups.layer(options.backups).pipe(
     Layer.provideMerge(raft),
-    Layer.provideMerge(transport),
-    Layer.provide(storage)
+    Layer.provideMerge(ServerTransport.layer(options, transport)),
+    Layer.provide(ServerStorage.layer(options, storage))
   )
 }
 
@@ -237,7 +232,7 @@ export const served = <E, R>(
       backups: yield* AutomaticBackups.AutomaticBackups
     })
     const { events, node: raftNode } = yield* RecentEvents.record(counted)
-    const urlOf = yield* TransportSocket.urlOf
+    const urlOf = yield* ServerTransport.urlOf
     yield* LeaderReport.watch(raftNode, urlOf)
     const name = yield* SettingNames
     others.report = yield* OtherProtocols.makeLog(id, {
@@ -251,7 +246,7 @@ export const served = <E, R>(
         : KvHttp.layer({ urlOf, valueBytesMax: options.valueBytesMax, tokens, isOwnHost }),
       LibsqlRoutes.layer(options, urlOf),
       ClientHttp.layer({ urlOf, tokens }),
-      RaftHttp.layer,
+      ServerTransport.routes,
       observed(connections, eventLoop, options)
     ).pipe(
       // A request passes the limits, then the dashboard, then the access control of the API.
@@ -300,7 +295,10 @@ export const store = (
 /** Returns a whole server with the key-value store, as `titan serve` runs it. */
 export const layer = (
   options: StoreOptions
-): Layer.Layer<RaftNode.RaftNode | PeerInbox, StorageError | RaftNode.SettingsError | ServerError | ServeError> =>
+): Layer.Layer<
+  RaftNode.RaftNode | ServerTransport.Peers,
+  StorageError | RaftNode.SettingsError | ServerError | ServeError
+> =>
   Layer.unwrap(
     Effect.map(
       SqlDatabases.open(options),

@@ -5,12 +5,11 @@ import * as RaftClient from "../../services/RaftClient.ts"
 import type { RaftNode, SettingsError } from "../../services/RaftNode.ts"
 import type * as RaftClientHttp from "../client-protocol/RaftClientHttp.ts"
 import type { Machines } from "../KeyValueStore.ts"
-import type { PeerInbox } from "../peer/connections/PeerInbox.ts"
-import * as TransportSocket from "../peer/TransportSocket.ts"
 import type { Described } from "../sql/server/Databases.ts"
 import type { Cluster } from "./ClusterSettings.ts"
 import * as EmbeddedClient from "./EmbeddedClient.ts"
 import type * as Security from "./Security.ts"
+import * as ServerTransport from "./ServerTransport.ts"
 
 export interface Options {
   readonly cluster: Cluster
@@ -24,7 +23,7 @@ export interface Options {
 export interface SqlDatabases {
   readonly machines: Machines
   /** Applies the migrations in the background. */
-  readonly migrating: Layer.Layer<never, SettingsError, RaftNode | PeerInbox>
+  readonly migrating: Layer.Layer<never, SettingsError, RaftNode | ServerTransport.Peers>
   /** Returns the client for this server's program, whose statements wait for the migrations. */
   readonly forProgram: (client: RaftClient.RaftClient["Service"], deadlineMs?: number) => typeof client
 }
@@ -44,7 +43,7 @@ export const open = Effect.fnUntraced(function*(options: Options): Effect.fn.Ret
   const Databases = yield* Effect.promise(() => import("../sql/server/Databases.ts"))
   const { machines, migrate, own } = Databases.make(databases, directory)
   const migrating = Effect.gen(function*() {
-    const toLeader = yield* clientOf(EmbeddedClient.layer(cluster, tls, yield* TransportSocket.urlOf, { token }))
+    const toLeader = yield* clientOf(EmbeddedClient.layer(cluster, tls, yield* ServerTransport.urlOf, { token }))
     yield* migrate(toLeader, yield* clientOf(RaftClient.layerNode({ deadlineMs: localDeadlineMs })))
   }).pipe(Effect.scoped, Effect.tapDefect(Effect.logError), Effect.annotateLogs({ node: cluster.id }))
   return {

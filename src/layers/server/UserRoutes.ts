@@ -17,12 +17,12 @@ import type * as Types from "effect/Types"
 import type { IncomingMessage } from "node:http"
 import * as ErrorResponse from "../../services/ErrorResponse.ts"
 import type { SettingsError } from "../../services/RaftErrors.ts"
+import type { RaftNode } from "../../services/RaftNode.ts"
 import * as ConnectionLimits from "../http/ConnectionLimits.ts"
 import { requestPath } from "../http/RequestUrl.ts"
-import type { PeerInbox } from "../peer/connections/PeerInbox.ts"
-import * as TransportSocket from "../peer/TransportSocket.ts"
 import type { listening } from "./Listener.ts"
 import { invalid } from "./ServerError.ts"
+import * as ServerTransport from "./ServerTransport.ts"
 
 const ownPath = /^\/+(?:v1|raft|rpc|livez|readyz|metrics|openapi\.json)(?:[/?#;]|$)/i
 
@@ -101,7 +101,7 @@ const build = <E, R>(routes: Routes<E, R>, guarding: Routes<never, HttpRouter.Ht
     yield* Layer.build(Layer.provide(guarding, own))
     yield* Layer.build(Layer.provide(routes, own))
     if (clashes.length === 0) {
-      const served = ErrorResponse.redirecting(yield* TransportSocket.urlOf)(router.asHttpEffect())
+      const served = ErrorResponse.redirecting(yield* ServerTransport.urlOf)(router.asHttpEffect())
       return { answer: Effect.tapCause(served, logFailure) as unknown as Served }
     }
     return yield* invalid(
@@ -113,14 +113,17 @@ const build = <E, R>(routes: Routes<E, R>, guarding: Routes<never, HttpRouter.Ht
   }) as Effect.Effect<
     { readonly answer: Served },
     E | SettingsError,
-    Needs<R> | HttpServices | PeerInbox | Scope.Scope
+    Needs<R> | HttpServices | RaftNode | ServerTransport.Peers | Scope.Scope
   >
 
 /** Serves `routes` for every path that isn't Titan's. `guarding` has middleware for all of them. */
 export const layer = <E, R>(
   routes: Routes<E, R>,
   guarding: Routes<never, HttpRouter.HttpRouter>
-): Routes<E | SettingsError, HttpRouter.HttpRouter | HttpServices | PeerInbox | Exclude<Needs<R>, Scope.Scope>> =>
+): Routes<
+  E | SettingsError,
+  HttpRouter.HttpRouter | HttpServices | RaftNode | ServerTransport.Peers | Exclude<Needs<R>, Scope.Scope>
+> =>
   Layer.effectDiscard(Effect.gen(function*() {
     const { answer } = yield* build(routes, guarding)
     const router = yield* HttpRouter.HttpRouter

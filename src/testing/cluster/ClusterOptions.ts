@@ -5,9 +5,33 @@ import type { Settings } from "../../domain/Settings.ts"
 import type { Machines } from "../../layers/KeyValueStore.ts"
 import type * as TransportMemory from "../../layers/peer/TransportMemory.ts"
 import type { Databases } from "../../layers/sql/model/Options.ts"
+import type { OwnStorage, OwnTransport } from "../../services/OwnLayers.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import type { Storage, StorageError } from "../../services/Storage.ts"
 import type { Observed } from "../rules/Observed.ts"
+
+/**
+ * Your own storage and transport for every node. In a simulation, they must wait only for Effect's
+ * clock, and each run needs new state: keep it in a `WeakMap` by the functions' third argument.
+ *
+ * @category options
+ * @since 0.3.0
+ */
+export interface TestedLayers {
+  /**
+   * Replaces a node's memory disk, or wraps it. The test cannot inspect the contents of such a
+   * disk, so the checks of durability are off. A crash closes the Layer.
+   */
+  readonly storage?: OwnStorage<StorageError>
+  /** Replaces a node's transport, or wraps it. The faults of the network apply in both cases. */
+  readonly transport?: OwnTransport<unknown, Storage>
+}
+
+/** Returns only these two options. */
+export const testedLayers = ({ storage, transport }: TestedLayers): TestedLayers => ({
+  ...storage && { storage },
+  ...transport && { transport }
+})
 
 /**
  * Options for a `TestCluster`: its size, its state machine, its settings and its observers.
@@ -15,7 +39,7 @@ import type { Observed } from "../rules/Observed.ts"
  * @category options
  * @since 0.1.0
  */
-export interface Options {
+export interface Options extends TestedLayers {
   /** The number of voters that the cluster begins with: the nodes n1 … n(size). */
   readonly size: number
   /**
@@ -36,9 +60,9 @@ export interface Options {
   readonly seed: number
   /**
    * Skips the heartbeats and renewals of a healthy cluster that has nothing else to do. Default:
-   * true, unless the test watches them with `tap`, `observe`, `storage` or `network.after`, or sets
-   * `sessionTimeoutMs`. Sessions don't age in skipped time. A cluster of `make` skips only while
-   * the test adjusts its clock by a minute or more.
+   * true, unless the test watches them with `tap`, `observe`, `storage`, `transport` or
+   * `network.after`, or sets `sessionTimeoutMs`. Sessions don't age in skipped time. A cluster of
+   * `make` skips only while the test adjusts its clock by a minute or more.
    */
   readonly skipIdleTime?: boolean
   /** Unlike on a server, `electionGraceMsMax` is 0 by default, so that timeouts are fixed. */
@@ -46,14 +70,6 @@ export interface Options {
   readonly network?: Omit<TransportMemory.NetworkOptions, "seed" | "tap">
   readonly requestTimeoutMs?: number
   readonly waitingRequestsMax?: number
-  /**
-   * Replaces a node's memory disk, or wraps it. The test cannot inspect the contents of such a
-   * disk, so the checks of durability are off.
-   */
-  readonly storage?: (
-    id: NodeId,
-    memory: Layer.Layer<Storage, StorageError>
-  ) => Layer.Layer<Storage, StorageError>
   /** Called with the fate of every message. */
   readonly tap?: TransportMemory.NetworkOptions["tap"]
   /** Called with every step of every node, after the step was checked. */

@@ -130,9 +130,10 @@ const isSettled = (statuses: ReadonlyArray<RaftNode.Status>): boolean => {
 }
 
 export const skipsIdleTime = (options: Options, clock: Clock.Clock): boolean => {
-  const { network, observe, settings, storage, tap } = options
+  const { network, observe, settings, storage, tap, transport } = options
   // Skipped time has no messages or steps, and sessions don't age in it.
-  const wouldNotice = (tap ?? observe ?? storage ?? network?.after ?? settings?.sessionTimeoutMs) !== undefined
+  const wouldNotice =
+    (tap ?? observe ?? storage ?? transport ?? network?.after ?? settings?.sessionTimeoutMs) !== undefined
   return asTestClock(clock) !== undefined && (options.skipIdleTime ?? !wouldNotice)
 }
 

@@ -21,6 +21,7 @@ import * as StorageMemory from "../../layers/storage/StorageMemory.ts"
 import { bound } from "../../services/BoundService.ts"
 import { findFormat } from "../../services/machine/StartupCheck.ts"
 import { NumberingAt } from "../../services/node/NewNumbering.ts"
+import * as OwnLayers from "../../services/OwnLayers.ts"
 import * as RaftNode from "../../services/RaftNode.ts"
 import { StateMachine } from "../../services/StateMachine.ts"
 import { Storage, type StorageError } from "../../services/Storage.ts"
@@ -29,6 +30,7 @@ import type { Options as ClusterOptions } from "./ClusterOptions.ts"
 import type { IdleTime } from "./IdleTime.ts"
 import { withNodeRequests, withSteps, withUnskippedTime } from "./IdleWatch.ts"
 import type { InvariantChecks } from "./InvariantChecks.ts"
+import * as NodeTransport from "./NodeTransport.ts"
 import type { Process } from "./Process.ts"
 
 type Options = ClusterOptions & Required<Pick<ClusterOptions, "stateMachine">>
@@ -91,16 +93,21 @@ const makeStart = (
   const step = idle === undefined ? watch.step : withSteps(idle, watch.step)
   const member = nodeLayer(options, first, step)
   const spare = nodeLayer(options, Configuration.unknown, step)
+  let cluster: OwnLayers.Cluster | undefined
   return (id: NodeId, scope: Scope.Scope) => {
+    cluster ??= { clusterId: diskOf(id).identity.clusterId }
     const raft = Configuration.isMember(first, id) ? member : spare
     const memory = StorageMemory.layer({ disk: diskOf(id) })
     const storage = Layer.effect(Storage, Effect.map(Storage, (storage) => watch.storage(id)(bound(storage)))).pipe(
-      Layer.provide(options.storage === undefined ? memory : options.storage(id, memory))
+      Layer.provide(options.storage === undefined ? memory : OwnLayers.storage(options.storage(id, memory, cluster)))
     )
+    const transport = options.transport === undefined
+      ? TransportMemory.layer({ network, id })
+      : Layer.provide(NodeTransport.layer(id, network, options.transport, cluster), storage)
     const given = Layer.fresh(options.stateMachine)
     const watched = Layer.mergeAll(
       Layer.effect(Transport, Effect.map(Transport, watch.transport(id))).pipe(
-        Layer.provide(TransportMemory.layer({ network, id }))
+        Layer.provide(transport)
       ),
       Layer.effect(
         StateMachine,

@@ -17,6 +17,7 @@ import { step } from "../../domain/Step.ts"
 import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
 import * as StorageMemory from "../../layers/storage/StorageMemory.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
+import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
 import { Nodes, StartingNode, type Watching } from "../cluster/Nodes.ts"
 import { Process } from "../cluster/Process.ts"
 import type { Simulator } from "../simulation/Simulator.ts"
@@ -39,7 +40,7 @@ const watching = (defect: (text: string) => void): Watching => ({
   step
 })
 
-export interface Options {
+export interface Options extends TestedLayers {
   readonly size: number
   readonly seed: number
   readonly electionTimeoutMs: number
@@ -156,6 +157,7 @@ export class Servers {
           electionTimeoutMsMax: 2 * electionTimeoutMs,
           heartbeatIntervalMs: Math.floor(electionTimeoutMs / 3)
         },
+        ...testedLayers(this.#options),
         numbering
       }, {
         ids,

@@ -1,11 +1,13 @@
 /** Runs a user's service with one seed after another, and reduces a failure to few faults. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import * as Formatter from "effect/Formatter"
 import * as KnownOptions from "../../services/KnownOptions.ts"
+import * as OwnLayers from "../../services/OwnLayers.ts"
 import { SettingsError } from "../../services/RaftErrors.ts"
+import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
 import * as ServerProgram from "../cluster/Program.ts"
 import { seededClient, seededHooks } from "../cluster/SeededHooks.ts"
+import { optionsText } from "../simulation/ReplayText.ts"
 import { attempts } from "../simulation/Shrinking.ts"
 import { type Common, type Plan, plan as planOf, type Scale, scaleDefault } from "./plan.ts"
 import { format, prepare, type Report } from "./run.ts"
@@ -37,7 +39,7 @@ const kinds = [
  * @category options
  * @since 0.2.0
  */
-export interface ServiceOptions {
+export interface ServiceOptions extends TestedLayers {
   /** The number of seeds, 10 by default. The first is `firstSeed`, 1 by default. */
   readonly seeds?: number
   readonly firstSeed?: number
@@ -99,7 +101,8 @@ const validate = <W, S>(service: Service<W, S>, options: ServiceOptions): void =
   const parts = { world: true, layer: true, request: true, rules: true, databases: true, machines: true } as const
   const numbers = { seeds: true, firstSeed: true, programs: true, size: true, faultyMs: true, settleMs: true } as const
   const message = KnownOptions.problem(service, parts, "a simulated service")
-    ?? KnownOptions.problem(options, { ...numbers, kinds: true, keep: true }, "a simulation")
+    ?? KnownOptions.problem(options, { ...numbers, ...OwnLayers.names, kinds: true, keep: true }, "a simulation")
+    ?? OwnLayers.problem(options)
     ?? problemOf(service, options)
   if (message !== undefined) throw new SettingsError({ message })
 }
@@ -122,7 +125,7 @@ const scaleOf = ({ faultyMs = 10_000, kinds: wanted = kinds, programs, size }: S
 })
 
 const run = Effect.fnUntraced(
-  function*<W, S>(service: Service<W, S>, plan: Plan, settleMs: number) {
+  function*<W, S>(service: Service<W, S>, plan: Plan, settleMs: number, layers: TestedLayers) {
     const { prepare: migrating, stateMachine } = yield* ServerProgram.make({
       ...service,
       size: plan.size,
@@ -145,7 +148,7 @@ const run = Effect.fnUntraced(
     const { isBroken, program, report, simulator, stage } = prepare(plan, feature, {
       isTraced: true,
       simulator: (given) => new WaitingSimulator(given),
-      servers: (given) => new Servers({ ...given, stateMachine })
+      servers: (given) => new Servers({ ...given, ...layers, stateMachine })
     })
     const session: ServiceSession<W, S> = new ServiceSession(service, stage, settleMs)
     const exit = yield* Effect.promise(() => simulator.runWaiting(program, isBroken))
@@ -170,12 +173,12 @@ export const check = Effect.fnUntraced(function*<W, S>(service: Service<W, S>, o
   const atAnyTime = (options.kinds ?? kinds).filter((kind) => !kind.endsWith("Write"))
   const runSeed = (seed: number, keep = options.keep) => {
     const overrides = { scale: scaleOf(options), kinds: atAnyTime, ...keep && { keep } }
-    return run(service, planOf(seed, ["the service"], overrides), settleMs)
+    return run(service, planOf(seed, ["the service"], overrides), settleMs, testedLayers(options))
   }
   const fail = (report: Report, warning = "") => {
     const { seed } = report.plan
     const keep = numbersOf(report)
-    const again = Formatter.format({ ...options, firstSeed: seed, seeds: 1, keep })
+    const again = optionsText({ ...options, firstSeed: seed, seeds: 1, keep })
     const message = format(report, `Simulation.checkService(service, ${again})${warning}`)
     return Effect.fail({ seed, keep, property: report.violation?.property ?? "", message })
   }

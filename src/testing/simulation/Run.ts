@@ -12,6 +12,7 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { members } from "../../domain/Configuration.ts"
 import * as Settings from "../../domain/Settings.ts"
+import { testedLayers } from "../cluster/ClusterOptions.ts"
 import { Draws } from "../Draws.ts"
 import { CurrentRecorder, type Limits, type RecordedRun, Recorder } from "../picture/Recorder.ts"
 import * as Trace from "../picture/Trace.ts"
@@ -206,6 +207,7 @@ const makeRunning = Effect.fnUntraced(function*(
     requestTimeoutMs: plan.requestTimeoutMs,
     waitingRequestsMax: plan.waitingRequestsMax,
     network: { ...plan.calm.network, after: (delayMs, arrive) => void simulator.after(delayMs, arrive) },
+    ...testedLayers(plan),
     observe: notes.observe
   })
   const { handedOver, note } = notes
@@ -265,14 +267,14 @@ export const run = (plan: Plan, workload: Workload, options: Options = {}): Repo
   const outcome = withoutStacks(options.trace !== true, () => ended(simulator, program, violated))
   const violation = outcome instanceof Violation ? outcome : undefined
   const [finding] = violation === undefined ? session.findings() : []
-  return {
+  const report: Report = {
     plan,
-    trace: notes.trace,
+    trace: [...notes.trace],
     history: session.history(),
     ...(recorder === undefined ? {} : { recorded: { recorder, calls: session.calls?.() ?? [] } }),
     recovery: outcome instanceof Violation ? 0 : outcome.tookMs / outcome.withinMs,
     violation: violation !== undefined
-      ? { property: violation.property, detail: violation.message }
+      ? { property: violation.property, detail: violation.message + hintFor(plan, violation) }
       : finding !== undefined
       ? { property: finding.split(":", 1)[0] ?? finding, detail: finding }
       : undefined,
@@ -284,7 +286,24 @@ export const run = (plan: Plan, workload: Workload, options: Options = {}): Repo
       ...session.counts()
     }
   }
+  if (running !== undefined && hasOwnLayers(plan)) closeLayers(running)
+  return report
 }
+
+const hasOwnLayers = ({ storage, transport }: Plan): boolean => (storage ?? transport) !== undefined
+
+/** Stops the nodes after the run, because a user's Layers may hold files. No time passes. */
+const closeLayers = ({ cluster, simulator }: Running): void => {
+  const crashes = cluster.ids.map((id) => cluster.crash(id))
+  const stop = () => simulator.run(Effect.all(crashes, { concurrency: "unbounded" }), { until: () => true })
+  // A run that has ended in a livelock throws again, and its report has that error already.
+  Effect.runSync(Effect.ignore(Effect.try(stop)))
+}
+
+const hintFor = (plan: Plan, { property }: Violation): string =>
+  property === "Liveness" && hasOwnLayers(plan)
+    ? ". This simulation can't wait for promises or real timers; if your storage or transport does, use TestCluster"
+    : ""
 
 const countEvents = (plan: Plan, running: Running | undefined) => ({
   messages: running?.cluster.network.delivered() ?? 0,

@@ -9,6 +9,8 @@ import type { NodeId } from "../../domain/NodeId.ts"
 import type { Numbering } from "../../domain/Numbering.ts"
 import * as Settings from "../../domain/Settings.ts"
 import * as TransportMemory from "../../layers/peer/TransportMemory.ts"
+import * as OwnLayers from "../../services/OwnLayers.ts"
+import { type TestedLayers, testedLayers } from "../cluster/ClusterOptions.ts"
 import { Draws } from "../Draws.ts"
 import type { Calm, Fault, Kind, Planned, Target } from "./Faults.ts"
 import { actKinds, type OperatorPlan, type PlannedAct } from "./Operator.ts"
@@ -52,7 +54,7 @@ export interface Clients {
  * @category models
  * @since 0.1.0
  */
-export interface Plan {
+export interface Plan extends TestedLayers {
   readonly seed: number
   readonly size: number
   readonly settings: Partial<Settings.Settings>
@@ -78,7 +80,7 @@ export interface Plan {
  * @category models
  * @since 0.1.0
  */
-export interface Overrides {
+export interface Overrides extends TestedLayers {
   readonly size?: number
   readonly settings?: Partial<Settings.Settings>
   /**
@@ -474,6 +476,7 @@ const drawNumbering = (seed: number): Pick<Plan, "numbering"> => {
  * @since 0.1.0
  */
 export const plan = (seed: number, overrides: Overrides = {}): Plan => {
+  OwnLayers.check(overrides)
   const draws = new Draws(Math.imul(seed, 0x9e3779b1))
   // A separate stream, so that the draws of one part do not change those of another.
   const changing = new Draws(Math.imul(seed, 0xc2b2ae35) ^ 0x27d4eb2f)
@@ -500,6 +503,7 @@ export const plan = (seed: number, overrides: Overrides = {}): Plan => {
     calm: drawCalm(draws, size + spares, electionTimeoutMsMin),
     clients: drawClients(draws, changing, { areInSession: overrides.sessions, followingRatio }),
     faultyMs,
+    ...testedLayers(overrides),
     ...drawNumbering(seed)
   }
   const faults = drawFaults(draws, makeIds(size + spares), {
