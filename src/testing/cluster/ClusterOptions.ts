@@ -5,7 +5,7 @@ import type { Settings } from "../../domain/Settings.ts"
 import type { Machines } from "../../layers/KeyValueStore.ts"
 import type * as TransportMemory from "../../layers/peer/TransportMemory.ts"
 import type { Databases } from "../../layers/sql/model/Options.ts"
-import type { OwnStorage, OwnTransport } from "../../services/OwnLayers.ts"
+import type { Cluster, OwnTransport } from "../../services/OwnLayers.ts"
 import type { StateMachine } from "../../services/StateMachine.ts"
 import type { Storage, StorageError } from "../../services/Storage.ts"
 import type { Observed } from "../rules/Observed.ts"
@@ -22,7 +22,12 @@ export interface TestedLayers {
    * Replaces a node's memory disk, or wraps it. The test cannot inspect the contents of such a
    * disk, so the checks of durability are off. A crash closes the Layer.
    */
-  readonly storage?: OwnStorage<StorageError>
+  readonly storage?: (
+    id: NodeId,
+    memory: Layer.Layer<Storage, StorageError>,
+    // Titan always passes one. Programs that call their own function may leave it out.
+    ...cluster: Array<Cluster>
+  ) => Layer.Layer<Storage, StorageError>
   /** Replaces a node's transport, or wraps it. The faults of the network apply in both cases. */
   readonly transport?: OwnTransport<unknown, Storage>
 }
