@@ -47,18 +47,21 @@ export const check = (options: Parameters<typeof problem>[0]): void => {
 
 type RequiredMembers<S> = { readonly [K in keyof S as undefined extends S[K] ? never : K]: true }
 
+const invalid = (name: Name, text: string): SettingsError => new SettingsError({ message: `${name}: ${text}` })
+
 const checked =
   <I, S extends object>(name: Name, key: Context.Key<I, S>, required: RequiredMembers<S>) =>
   <E, R>(layer: Layer.Layer<I, E, R>): Layer.Layer<I, E | SettingsError, R> =>
     Layer.effectContext(Effect.gen(function*() {
-      const invalid = (text: string): SettingsError => new SettingsError({ message: `${name}: ${text}` })
-      if (!Layer.isLayer(layer as unknown)) return yield* invalid("the function must return a Layer")
+      if (!Layer.isLayer(layer as unknown)) return yield* invalid(name, "the function must return a Layer")
       // Two nodes must not share a constant Layer, such as a decorator.
       const context = yield* Layer.build(Layer.fresh(layer))
       const service = Context.getOrUndefined(context, key)
-      if (service === undefined) return yield* invalid(`the Layer must provide the service ${key.key}`)
+      if (service === undefined) return yield* invalid(name, `the Layer must provide the service ${key.key}`)
       const missing = Object.keys(required).filter((member) => Object(service)[member] === undefined)
-      if (missing.length > 0) return yield* invalid(`the service lacks required members; add ${missing.join(", ")}`)
+      if (missing.length > 0) {
+        return yield* invalid(name, `the service lacks required members; add ${missing.join(", ")}`)
+      }
       return Context.add(context, key, bound(service))
     }))
 

@@ -9,8 +9,8 @@ import { Storage, type StorageError } from "../../src/services/Storage.ts"
 import { type Inbound, Transport } from "../../src/services/Transport.ts"
 
 export const bareStorage = Layer.effect(Storage)(Effect.map(Storage, (storage) => {
-  const optional = ["begin", "checkSnapshot", "machineNotes", "prepareSnapshot", "space", "writes"]
-  return Object.fromEntries(Object.entries(storage).filter(([name]) => !optional.includes(name))) as typeof storage
+  const optional = new Set(["begin", "checkSnapshot", "machineNotes", "prepareSnapshot", "space", "writes"])
+  return Object.fromEntries(Object.entries(storage).filter(([name]) => !optional.has(name))) as typeof storage
 }))
 
 export const bareTransport = Layer.effect(Transport)(
