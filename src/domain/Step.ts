@@ -18,7 +18,7 @@ import { type Command, isEmptyWrite, type Write } from "./Command.ts"
 import * as Compaction from "./Compaction.ts"
 import * as Configuration from "./Configuration.ts"
 import * as Election from "./Election.ts"
-import type { Term } from "./Entry.ts"
+import { origin, type Term } from "./Entry.ts"
 import type { Event } from "./Event.ts"
 import * as FollowerReads from "./FollowerReads.ts"
 import { broken } from "./Invariants.ts"
@@ -27,12 +27,14 @@ import * as Membership from "./Membership.ts"
 import type { Message } from "./Message.ts"
 import * as NewServer from "./NewServer.ts"
 import type { NodeId } from "./NodeId.ts"
-import { committedConfiguration, isBeginning, isLeader, knownLeader, type NodeState } from "./NodeState.ts"
+import { committedConfiguration, isBeginning, isLeader, knownLeader, make, type NodeState } from "./NodeState.ts"
 import * as Pipeline from "./Pipeline.ts"
 import * as Proposing from "./Proposing.ts"
 import * as ReadIndex from "./ReadIndex.ts"
 import * as Replication from "./Replication.ts"
 import { adoptTerm, becomeFollower, followLeader } from "./RoleChange.ts"
+import * as Settings from "./Settings.ts"
+import { none } from "./Snapshot.ts"
 import * as Transfer from "./Transfer.ts"
 import * as Turn from "./Turn.ts"
 
@@ -49,6 +51,51 @@ export type { NodeState } from "./NodeState.ts"
 export interface Stepped {
   readonly state: NodeState
   readonly commands: ReadonlyArray<Command>
+}
+
+/**
+ * Returns the state of a new server: a follower in term 0 with an empty log. Throws a `RangeError`
+ * for invalid settings or an invalid configuration.
+ *
+ * **Example** (Let a server start an election)
+ *
+ * ```ts
+ * import { Configuration, Step } from "titan-raft"
+ *
+ * const state = Step.initial({ id: "n1", configuration: Configuration.ofVoters(["n1", "n2", "n3"]), seed: 1 })
+ *
+ * Step.step(state, { _tag: "Ticked" }, Step.nextDeadlineMs(state)).state.role._tag // => "PreCandidate"
+ * ```
+ *
+ * @category constructors
+ * @since 0.3.0
+ */
+export const initial = (options: {
+  readonly id: NodeId
+  readonly configuration: Configuration.Configuration
+  readonly settings?: Partial<Settings.Settings> | undefined
+  /** Decides the election timeouts. Give each server its own integer. */
+  readonly seed: number
+  /** The current monotonic time. Default: 0. */
+  readonly nowMs?: number | undefined
+}): NodeState => {
+  const { configuration, id, nowMs = 0, seed } = options
+  const made = Settings.make(options.settings)
+  if ("problems" in made) throw new RangeError(`the settings are invalid: ${made.problems.join("; ")}`)
+  const problem = Configuration.isUnknown(configuration) ? undefined : Configuration.problem(configuration)
+  if (problem !== undefined) throw new RangeError(`the configuration is invalid: ${problem}`)
+  return make({
+    id,
+    settings: made.settings,
+    configuration,
+    hardState: { term: 0, votedFor: undefined },
+    snapshot: none(configuration),
+    prev: origin,
+    entries: [],
+    logTimeMs: 0,
+    random: seed >>> 0,
+    nowMs
+  })
 }
 
 /**
