@@ -1,10 +1,13 @@
 /**
  * Tools for testing your own state machine: whole clusters under TestClock (`TestCluster`), and
- * clusters under faults that a seed chooses (`Simulation`).
+ * clusters under faults that a seed chooses (`Simulation`). `StorageContract` and
+ * `TransportContract` test your own Layers.
  *
  * @since 0.1.0
  */
 export * as Process from "./testing/cluster/Process.ts"
+export * as StorageContract from "./testing/contracts/StorageContract.ts"
+export * as TransportContract from "./testing/contracts/TransportContract.ts"
 export * as Draws from "./testing/Draws.ts"
 export * as History from "./testing/history/History.ts"
 export * as KeyValueModel from "./testing/history/KeyValueModel.ts"

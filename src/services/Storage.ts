@@ -3,8 +3,7 @@
  * RPCs").
  *
  * `StorageFile` stores the data in a directory, `StorageMemory` on a simulated disk. To write
- * another implementation, run the contract tests in the repository against it:
- * `test/contracts/storage.ts`.
+ * another implementation, run `StorageContract` of `titan-raft/testing` against it.
  *
  * @since 0.1.0
  */
@@ -335,8 +334,8 @@ export class Storage extends Context.Service<Storage, {
   readonly discardSnapshot: (last: EntryId) => Effect.Effect<void, StorageError>
   /**
    * Drops the entries up to `start.prev`, which a durable snapshot must cover. Recovery then
-   * returns a log that begins there, or earlier. If the log already begins there or later, nothing
-   * happens. May overlap `persist`.
+   * returns a log that begins there; after a crash, it may begin earlier. If the log already begins
+   * there or later, nothing happens. May overlap `persist`.
    */
   readonly compact: (start: Start) => Effect.Effect<void, StorageError>
 }>()("titan/Storage") {}

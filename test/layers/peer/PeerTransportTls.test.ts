@@ -10,7 +10,6 @@ import * as Tls from "node:tls"
 import type { NodeId } from "../../../src/domain/NodeId.ts"
 import * as PeerFrames from "../../../src/layers/peer/connections/PeerFrames.ts"
 import type { Inbound } from "../../../src/services/Transport.ts"
-import { levelContract } from "../../contracts/levels.ts"
 import {
   heartbeat,
   listen,
@@ -70,12 +69,11 @@ for (const [kind, layer] of layers) {
 
   describe(`${kind} over TLS`, () => {
     describe("the contract", () => {
-      transportContract(it.live, cluster({ tlsOf }))
-      levelContract(it.live, cluster({ tlsOf }))
+      transportContract(cluster({ tlsOf }))
     })
 
     describe("the contract, for servers that know each other only from the configuration", () => {
-      reconfigureContract(it.live, strangers({ tlsOf }))
+      reconfigureContract(strangers({ tlsOf }))
     })
 
     /**

@@ -16,7 +16,6 @@ import * as MessageCodec from "../../../src/layers/wire/MessageCodec.ts"
 import * as MessageFrame from "../../../src/layers/wire/MessageFrame.ts"
 import * as LogGate from "../../../src/services/LogGate.ts"
 import type { Inbound } from "../../../src/services/Transport.ts"
-import { levelContract } from "../../contracts/levels.ts"
 import {
   chunk,
   heartbeat,
@@ -50,17 +49,15 @@ for (const [kind, layer] of layers) {
 
   describe(kind, () => {
     describe("the contract", () => {
-      transportContract(it.live, here())
-      levelContract(it.live, here())
+      transportContract(here())
     })
 
     describe("the contract, with one message per batch and three batches in flight", () => {
-      transportContract(it.live, here({ batchBytesMax: 1, unansweredBatchesMax: 3 }))
-      levelContract(it.live, here({ batchBytesMax: 1, unansweredBatchesMax: 3 }))
+      transportContract(here({ batchBytesMax: 1, unansweredBatchesMax: 3 }))
     })
 
     describe("the contract, for servers that know each other only from the configuration", () => {
-      reconfigureContract(it.live, apart())
+      reconfigureContract(apart())
     })
 
     describe("connections", () => {

@@ -7,7 +7,6 @@ import { ofVoters } from "../../../src/domain/Configuration.ts"
 import type { NodeId } from "../../../src/domain/NodeId.ts"
 import * as TransportMemory from "../../../src/layers/peer/TransportMemory.ts"
 import { type PeerMessage, Transport } from "../../../src/services/Transport.ts"
-import { levelContract } from "../../contracts/levels.ts"
 import { everyMessage, type Harness, heartbeat, transportContract } from "../../contracts/transport.ts"
 
 const start = (network: TransportMemory.Network, id: NodeId) =>
@@ -42,8 +41,7 @@ describe("the contract, without delay", () => {
     const network = TransportMemory.makeNetwork({ seed: 1 })
     return { start: (id) => start(network, id), configuration: (...voters) => ofVoters(voters) }
   })
-  transportContract(it.effect, harness)
-  levelContract(it.effect, harness)
+  transportContract(harness)
 })
 
 it.effect("the receiver and the tap get the sender's own message object, including its bytes", () =>

@@ -9,7 +9,6 @@ import * as StorageFile from "../../../src/layers/storage/StorageFile.ts"
 import * as Record from "../../../src/layers/storage/wal/Record.ts"
 import * as Segment from "../../../src/layers/storage/wal/Segment.ts"
 import { receive, save, sent } from "../../contracts/sentSnapshots.ts"
-import { snapshotContract } from "../../contracts/snapshots.ts"
 import {
   entriesOf,
   entryAt,
@@ -20,7 +19,6 @@ import {
   storageContract,
   writeOf
 } from "../../contracts/storage.ts"
-import { storageWalk } from "../../contracts/storageWalk.ts"
 import {
   changed,
   delaying,
@@ -41,9 +39,7 @@ const harness = Effect.map(
   (directory) => ({ layer: layerOf(Path.join(directory, "made", "here")) })
 )
 
-storageContract("StorageFile", harness)
-snapshotContract("StorageFile", harness)
-storageWalk("StorageFile", harness, 12)
+storageContract("StorageFile", harness, 12)
 
 const firstFile = "000000000000001.wal"
 

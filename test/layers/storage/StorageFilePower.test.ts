@@ -6,9 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Path from "node:path"
 import * as StorageFile from "../../../src/layers/storage/StorageFile.ts"
-import { snapshotContract } from "../../contracts/snapshots.ts"
 import { storageContract } from "../../contracts/storage.ts"
-import { storageWalk } from "../../contracts/storageWalk.ts"
 import { durableAfter } from "../powerLoss.ts"
 import { type Image, restore, temporaryDirectory, watchChanges } from "../storageDirectory.ts"
 
@@ -24,6 +22,4 @@ const harness = Effect.gen(function*() {
   return { layer: Layer.unwrap(Effect.as(losePower, storage)) }
 })
 
-storageContract("StorageFile that loses power", harness)
-snapshotContract("StorageFile that loses power", harness)
-storageWalk("StorageFile that loses power", harness, 4)
+storageContract("StorageFile that loses power", harness, 4)

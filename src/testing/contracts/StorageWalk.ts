@@ -1,16 +1,13 @@
-/**
- * Compares a storage with a model. Both go through the same long random sequence of writes,
- * snapshots, installations, compactions and restarts, which depends only on a seed.
- */
-import { assert, describe, it } from "@effect/vitest"
+/** Compares a storage with a model, through a seeded sequence of writes, snapshots and restarts. */
 import * as Effect from "effect/Effect"
-import type * as Scope from "effect/Scope"
-import type { HardState } from "../../src/domain/Command.ts"
-import { type Configuration, ofVoters } from "../../src/domain/Configuration.ts"
-import { type Entry, type EntryId, origin } from "../../src/domain/Entry.ts"
-import type { Recovered, Storage, StorageError } from "../../src/services/Storage.ts"
-import { idOf, readLatest, receive, save, sent } from "./sentSnapshots.ts"
-import { entriesOf, type Harness, initial, plain, session, writeOf } from "./storage.ts"
+import type { HardState } from "../../domain/Command.ts"
+import { type Configuration, ofVoters } from "../../domain/Configuration.ts"
+import { type Entry, type EntryId, origin } from "../../domain/Entry.ts"
+import type { Recovered, Storage } from "../../services/Storage.ts"
+import { type Claim, claim } from "./Check.ts"
+import * as Expect from "./Expect.ts"
+import { idOf, readLatest, receive, save, sent } from "./SnapshotCalls.ts"
+import { entriesOf, initial, plain, session, type StorageLayer, writeOf } from "./StorageCalls.ts"
 
 interface Model {
   hardState: HardState
@@ -59,7 +56,7 @@ const walk = Effect.fnUntraced(function*(storage: Storage["Service"], model: Mod
     const last = idAt(model, index)
     const saved = yield* save(storage, last, text, configuration)
     if (last.index >= (model.latest?.last.index ?? 0)) model.latest = { last, text, configuration }
-    assert.deepStrictEqual(saved.last, model.latest?.last)
+    Expect.equal("the result of saveSnapshot", saved.last, model.latest?.last)
   } else if (kind === "compact") {
     const index = model.prev.index + draw(settled - model.prev.index + 1)
     const prev = idAt(model, index)
@@ -73,7 +70,7 @@ const walk = Effect.fnUntraced(function*(storage: Storage["Service"], model: Mod
     const hardState = draw(2) === 0 || !keepsLog ? { term: model.hardState.term + 1, votedFor: undefined } : undefined
     const from = keepsLog ? lastIndex(model) + 1 : last.index + 1
     const entries = draw(2) === 0 ? [] : appended(hardState?.term ?? model.hardState.term, from)
-    assert.isUndefined(yield* receive(storage, incoming, 50))
+    Expect.equal("the result of finish", yield* receive(storage, incoming, 50), undefined)
     yield* storage.persist(writeOf(entries, hardState, { snapshot: incoming.snapshot, keepsLog }))
     model.hardState = hardState ?? model.hardState
     model.latest = { last, text, configuration }
@@ -89,50 +86,42 @@ const compare = Effect.fnUntraced(function*(
   model: Model,
   what: string
 ) {
-  assert.deepStrictEqual(recovered.hardState, model.hardState, what)
-  assert.deepStrictEqual(recovered.prev, model.prev, what)
-  assert.deepStrictEqual(recovered.configuration, model.configuration, what)
-  assert.deepStrictEqual(plain(recovered.entries), plain(model.entries), what)
-  assert.isUndefined(recovered.damage, what)
+  Expect.equal(`${what}: the recovered hardState`, recovered.hardState, model.hardState)
+  Expect.equal(`${what}: the recovered prev`, recovered.prev, model.prev)
+  Expect.equal(`${what}: the recovered configuration`, recovered.configuration, model.configuration)
+  Expect.equal(`${what}: the recovered entries`, plain(recovered.entries), plain(model.entries))
+  Expect.equal(`${what}: the recovered damage`, recovered.damage, undefined)
   const latest = yield* readLatest(storage)
-  assert.strictEqual(latest?.text, model.latest?.text, what)
-  assert.deepStrictEqual(recovered.snapshot.last, model.latest?.last ?? origin, what)
-  assert.deepStrictEqual(recovered.snapshot.configuration, model.latest?.configuration ?? model.configuration, what)
+  Expect.equal(`${what}: the content of the latest snapshot`, latest?.text, model.latest?.text)
+  Expect.equal(`${what}: the recovered snapshot.last`, recovered.snapshot.last, model.latest?.last ?? origin)
+  Expect.equal(
+    `${what}: the recovered snapshot.configuration`,
+    recovered.snapshot.configuration,
+    model.latest?.configuration ?? model.configuration
+  )
 })
 
-export const storageWalk = (
-  name: string,
-  makeHarness: Effect.Effect<Harness, StorageError, Scope.Scope>,
-  seeds: number
-) =>
-  describe(`Storage contract, random walk: ${name}`, () => {
-    it.live("the storage equals its model after every restart", () =>
-      Effect.gen(function*() {
-        const kinds = new Set<string>()
-        for (let seed = 1; seed <= seeds; seed++) {
-          const { layer } = yield* makeHarness
-          const draw = draws(seed)
-          const model: Model = {
-            hardState: { term: 1, votedFor: undefined },
-            prev: origin,
-            configuration: initial,
-            entries: [],
-            latest: undefined
-          }
-          yield* session(layer, (storage) => storage.persist(writeOf([], model.hardState)))
-          const taken: Array<string> = []
-          for (let start = 0; start < 12; start++) {
-            yield* session(
-              layer,
-              Effect.fnUntraced(function*(storage, recovered) {
-                yield* compare(storage, recovered, model, `seed ${seed}: ${taken.join(", ")}`)
-                for (let i = draw(8); i > 0; i--) taken.push(yield* walk(storage, model, draw))
-                taken.push("restart")
-              })
-            )
-          }
-          for (const kind of taken) kinds.add(kind)
-        }
-        assert.includeMembers([...kinds], ["append", "cut", "vote", "save", "compact", "keep", "reset", "restart"])
-      }), { tags: "slow", timeout: 60_000 })
+export const walkOf = (seed: number): Claim<StorageLayer> =>
+  claim(`the storage equals its model after every restart, with seed ${seed}`, function*(create) {
+    const layer = yield* create
+    const draw = draws(seed)
+    const model: Model = {
+      hardState: { term: 1, votedFor: undefined },
+      prev: origin,
+      configuration: initial,
+      entries: [],
+      latest: undefined
+    }
+    yield* session(layer, (storage) => storage.persist(writeOf([], model.hardState)))
+    const taken: Array<string> = ["start"]
+    for (let start = 0; start < 12; start++) {
+      yield* session(
+        layer,
+        Effect.fnUntraced(function*(storage, recovered) {
+          yield* compare(storage, recovered, model, `after ${taken.join(", ")}`)
+          for (let i = draw(8); i > 0; i--) taken.push(yield* walk(storage, model, draw))
+          taken.push("restart")
+        })
+      )
+    }
   })
