@@ -3,8 +3,7 @@
  * delayed, duplicated and reordered, but they must not be altered or come from another cluster.
  *
  * `TransportHttp` and `TransportSocket` connect processes; `TransportMemory` works within one
- * process. A transport of your own must pass the tests in `test/contracts/transport.ts` of the
- * repository.
+ * process. A transport of your own must pass `TransportContract` of `titan-raft/testing`.
  *
  * @since 0.1.0
  */
