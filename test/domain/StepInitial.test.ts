@@ -9,7 +9,9 @@ it("servers that start from Step.initial elect a leader and commit its first ent
   for (const [id, event] of events) {
     const { commands, state } = Step.step(states.get(id) ?? assert.fail(id), event, 300)
     states.set(id, state)
-    for (const sent of commands.flatMap((command) => command._tag === "Persist" ? command.then : [command])) {
+    for (
+      const sent of commands.flatMap<Step.Command>((command) => command._tag === "Persist" ? command.then : [command])
+    ) {
       if (sent._tag === "Send") events.push([sent.to, { _tag: "Received", from: id, message: sent.message }])
     }
   }

@@ -1,7 +1,7 @@
 /**
  * Runs whole servers on `examples/sqliteStorage.ts` and `examples/portTransport.ts`.
  *
- * @module-tag slow
+ * @module-tag long/faults
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
