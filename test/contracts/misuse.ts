@@ -1,4 +1,4 @@
-/** Titan's own storages refuse calls that no node makes. The published contract doesn't ask that. */
+/** Titan's own storages refuse calls that no node makes. The contract doesn't ask that. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"

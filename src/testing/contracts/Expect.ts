@@ -20,7 +20,7 @@ const isObject = (value: unknown): value is object => typeof value === "object" 
 const partsOf = (value: object): ReadonlyMap<unknown, unknown> =>
   value instanceof Map ? value : new Map(Object.entries(value))
 
-/** Compares deeply. A `Buffer` may stand for a `Uint8Array`, and a missing field for `undefined`. */
+/** Compares deeply. A `Buffer` equals a `Uint8Array`, and a missing field equals `undefined`. */
 export const equal = (path: string, actual: unknown, expected: unknown): void => {
   if (actual === expected) return
   if (!isObject(actual) || !isObject(expected) || kindOf(actual) !== kindOf(expected)) {
