@@ -1,7 +1,7 @@
 /** The errors with which operations of the store fail. */
 import * as Base64 from "effect/encoding/Base64"
 import * as Schema from "effect/Schema"
-import { Compacted } from "../../../services/Compacted.ts"
+import type { Compacted } from "../../../services/Compacted.ts"
 import * as ErrorIdentity from "../../../services/ErrorIdentity.ts"
 import * as ErrorResponse from "../../../services/ErrorResponse.ts"
 import type { ProposeError, ReadError } from "../../../services/RaftClient.ts"
@@ -10,7 +10,7 @@ import { Revision } from "../model/Limits.ts"
 import { decodeKey } from "./KeyRange.ts"
 import { LeaseId } from "./LeaseId.ts"
 
-export { Compacted }
+export { Compacted } from "../../../services/Compacted.ts"
 
 const outcome = Schema.tag("not-applied")
 
