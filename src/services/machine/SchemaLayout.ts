@@ -45,9 +45,9 @@ export type SchemaLayout = typeof SchemaLayout.Type
 
 /** Declarations that SchemaBinary encodes natively. */
 const scalars = new Set(["Date", "DateTimeUtc", "DateTimeZoned", "Duration", "BigDecimal", "Uint8Array"])
-const generics = new Set(["Option", "Result", "Exit", "Cause", "CauseReason"])
+export const generics = new Set(["Option", "Result", "Exit", "Cause", "CauseReason"])
 
-const findRepresentation = (annotated: { readonly annotations?: unknown }) => {
+export const findRepresentation = (annotated: { readonly annotations?: unknown }) => {
   const { annotations } = annotated as {
     readonly annotations?: { readonly representation?: { readonly id?: string; readonly payload?: unknown } }
   }
@@ -58,7 +58,7 @@ const findRepresentation = (annotated: { readonly annotations?: unknown }) => {
  * Returns SchemaBinary's id of a field: the one that the schema sets, or the FNV-1a hash of the
  * name.
  */
-const findFieldId = (name: string, type: SchemaAST.AST): number => {
+export const findFieldId = (name: string, type: SchemaAST.AST): number => {
   const explicit: unknown = type.context?.annotations?.["~effect/encoding/SchemaBinary/fieldId"]
   if (typeof explicit === "number") return explicit
   let hash = 0x811c9dc5
@@ -196,18 +196,18 @@ class Describer {
       return { _tag: "Generic", type: id, of: ast.typeParameters.map((type) => this.place(type)) }
     }
     if (id === "Json" || id === "MutableJson") return { _tag: "Leaf", type: "JSON" }
-    const encoded = findEncoded(ast)
-    return encoded === undefined ? { _tag: "Leaf", type: id } : this.#node(resolved(encoded))
+    const link = findLink(ast)
+    return link === undefined ? { _tag: "Leaf", type: id } : this.#node(resolved(SchemaAST.toEncoded(link.to)))
   }
 }
 
-/** Returns the encoded side of a declaration, such as an array of pairs for a map. */
-const findEncoded = (ast: SchemaAST.Declaration): SchemaAST.AST | undefined => {
+/** Returns the link to the encoded side of a declaration, such as an array of pairs for a map. */
+export const findLink = (ast: SchemaAST.Declaration): SchemaAST.Link | undefined => {
   const { toCodec, toCodecJson } = (ast.annotations ?? {}) as Readonly<Record<string, unknown>>
   const parameters = ast.typeParameters.map((type) => Schema.make(SchemaAST.toEncoded(type)))
   for (const make of [toCodecJson, toCodec]) {
     const link: unknown = typeof make === "function" ? make(parameters) : undefined
-    if (typeof link === "object" && link !== null && "to" in link) return SchemaAST.toEncoded(link.to as SchemaAST.AST)
+    if (typeof link === "object" && link !== null && "to" in link) return link as SchemaAST.Link
   }
   return undefined
 }

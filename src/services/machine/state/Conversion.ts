@@ -1,0 +1,115 @@
+/**
+ * Runs a conversion between a state and its tree in slices, and without recursion. Effect's parsers
+ * can't do this job: they take one turn, and put fields into the order of the schema.
+ */
+import * as Schema from "effect/Schema"
+import type * as SchemaAST from "effect/SchemaAST"
+import type * as SlicedWork from "../../SlicedWork.ts"
+import { containsItself, type KeyLists, landmark } from "./Tree.ts"
+
+/** Stands for the value of an absent field. */
+export const absent: unique symbol = Symbol("absent")
+
+/** The result for a value that does not fit. It is no `Error`, because unions make many. */
+export class Refusal {
+  readonly problem: () => string
+  /** From the inside to the outside. */
+  readonly path: Array<string | number> = []
+
+  constructor(problem: () => string) {
+    this.problem = problem
+  }
+
+  at(key: string | number): this {
+    this.path.push(key)
+    return this
+  }
+}
+
+export const expected = (what: string): Refusal => new Refusal(() => `Expected ${what}`)
+
+export interface Run {
+  readonly pace: SlicedWork.Pace
+  readonly lists: KeyLists
+  /** True if a stored property is unknown to the schema. */
+  hasDropped: boolean
+}
+
+/** Yields a task to get its result, or nothing to end a slice. */
+export type Work<A = unknown> = Generator<Task | undefined, A, unknown>
+
+type Worker = (value: unknown, run: Run) => Work
+
+export class Task {
+  readonly worker: Worker
+  readonly value: unknown
+  readonly work: Work
+
+  constructor(worker: Worker, value: unknown, run: Run) {
+    this.worker = worker
+    this.value = value
+    this.work = worker(value, run)
+  }
+}
+
+/** Returns the converted value, a `Refusal`, or a `Task` that gives one of them. */
+export type Convert = (value: unknown, run: Run) => unknown
+
+export const inSlices = (worker: Worker): Convert => (value, run) => new Task(worker, value, run)
+
+/** Makes the conversions of one direction. */
+export interface Compiler {
+  readonly isWriting: boolean
+  readonly isSorted: boolean
+  /** True if the encoded side is a tree, and false if a transformation uses it. */
+  readonly isStored: boolean
+  readonly of: (ast: SchemaAST.AST) => Convert
+  /** Returns the compiler for values that a transformation uses. */
+  readonly inner: () => Compiler
+}
+
+/** Joins conversions, which are given in the order of writing. */
+export const chain = ({ isWriting }: Compiler, stages: ReadonlyArray<Convert>): Convert => {
+  const ordered = isWriting ? stages : stages.toReversed()
+  return inSlices(function*(given, run) {
+    let value = given
+    for (const stage of ordered) {
+      value = stage(value, run)
+      if (value instanceof Task) value = yield value
+      if (value instanceof Refusal) break
+    }
+    return value
+  })
+}
+
+/** Leaves a value to Effect's parser, which converts it in one turn. */
+export const atOnce = ({ isWriting }: Compiler, ast: SchemaAST.AST): Convert => {
+  const schema = Schema.make<Schema.Codec<unknown, unknown>>(ast)
+  const parse = isWriting ? Schema.encodeUnknownResult(schema) : Schema.decodeUnknownResult(schema)
+  return (value) => {
+    const result = parse(value)
+    return result._tag === "Success" ? result.success : new Refusal(() => result.failure.message)
+  }
+}
+
+/** Returns the converted value. Throws if the schema refuses it. */
+export function* complete(convert: Convert, value: unknown, run: Run): SlicedWork.Steps<unknown> {
+  let result = convert(value, run)
+  const open: Array<Task> = result instanceof Task ? [result] : []
+  for (let top = open.at(-1); top !== undefined; top = open.at(-1)) {
+    const step = top.work.next(result)
+    if (step.done === true) {
+      result = step.value
+      open.pop()
+    } else if (step.value === undefined) yield
+    else {
+      const outer = landmark(open)
+      if (outer?.worker === step.value.worker && outer.value === step.value.value) throw containsItself()
+      open.push(step.value)
+    }
+    if (run.pace.isDue(0.25)) yield
+  }
+  if (!(result instanceof Refusal)) return result
+  const path = result.path.slice(-20).toReversed().map((key) => `[${JSON.stringify(key)}]`).join("")
+  throw new Error(path === "" ? result.problem() : `${result.problem()}\n  at ${path}`)
+}

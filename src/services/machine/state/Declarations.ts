@@ -1,0 +1,162 @@
+/**
+ * Converts values of declared types. As in SchemaBinary, all collections are stored as arrays, so
+ * that a schema may replace one with another.
+ */
+import * as BigDecimal from "effect/BigDecimal"
+import * as Chunk from "effect/Chunk"
+import * as Duration from "effect/Duration"
+import * as HashMap from "effect/HashMap"
+import * as HashSet from "effect/HashSet"
+import * as Option from "effect/Option"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+import { codec } from "../ValueCodec.ts"
+import { atOnce, chain, type Compiler, type Convert, expected, inSlices, Refusal, Task } from "./Conversion.ts"
+import { Box } from "./Tree.ts"
+
+/** Builds a collection. Adding the items of another one must repeat their order. */
+interface Builder {
+  add(item: unknown): unknown
+  end(): unknown
+}
+
+interface Collection {
+  readonly is: (value: unknown) => boolean
+  readonly begin: () => Builder
+}
+
+type Pair = readonly [unknown, unknown]
+
+const listing = (end: (items: Array<unknown>) => unknown) => (): Builder => {
+  const items: Array<unknown> = []
+  return { add: (item) => items.push(item), end: () => end(items) }
+}
+
+const list: Collection = { is: Array.isArray, begin: listing((items) => items.length < 64 ? items.slice() : items) }
+
+const collections: Readonly<Record<string, Collection>> = {
+  Chunk: { is: Chunk.isChunk, begin: listing(Chunk.fromIterable) },
+  ReadonlyMap: {
+    is: (value) => value instanceof Map,
+    begin: () => {
+      const map = new Map<unknown, unknown>()
+      return { add: ([key, value]: Pair) => map.set(key, value), end: () => map }
+    }
+  },
+  ReadonlySet: {
+    is: (value) => value instanceof Set,
+    begin: () => {
+      const set = new Set<unknown>()
+      return { add: (item) => set.add(item), end: () => set }
+    }
+  },
+  HashMap: {
+    is: HashMap.isHashMap,
+    begin: () => {
+      const map = HashMap.beginMutation(HashMap.empty<unknown, unknown>())
+      return { add: ([key, value]: Pair) => HashMap.set(map, key, value), end: () => HashMap.endMutation(map) }
+    }
+  },
+  HashSet: {
+    is: HashSet.isHashSet,
+    begin: () => {
+      let set = HashSet.empty<unknown>()
+      return { add: (item) => set = HashSet.add(set, item), end: () => set }
+    }
+  }
+}
+
+const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string, kind: Collection): Convert => {
+  const [first = SchemaAST.unknown, second] = ast.typeParameters
+  const convert = compiler.of(second === undefined ? first : new SchemaAST.Arrays(false, [first, second], []))
+  const from = compiler.isStored && !compiler.isWriting ? list : kind
+  const to = compiler.isStored && compiler.isWriting ? list : kind
+  return inSlices(function*(value, run) {
+    if (!from.is(value)) return expected(type)
+    const builder = to.begin()
+    let i = 0
+    for (const item of value as Iterable<unknown>) {
+      let result = convert(item, run)
+      if (result instanceof Task) result = yield result
+      if (result instanceof Refusal) return result.at(i)
+      builder.add(result)
+      i++
+      if (run.pace.isDue()) yield
+    }
+    return builder.end()
+  })
+}
+
+/** Puts an encoded value into a box, or takes it out. */
+export const boxing = ({ isWriting }: Compiler, type: string): Convert =>
+  isWriting
+    ? (value) => new Box(type, value)
+    : (box) => box instanceof Box && box.type === type ? box.value : expected(type)
+
+/** A type whose values have one of several parts: the number of a type parameter, and its value. */
+interface Choice {
+  readonly open: (value: unknown) => ReadonlyArray<unknown> | undefined
+  readonly close: (parts: ReadonlyArray<unknown>) => unknown
+}
+
+const choices: Readonly<Record<string, Choice>> = {
+  Option: {
+    open: (value) => Option.isOption(value) ? Option.isSome(value) ? [0, value.value] : [] : undefined,
+    close: ([side, part]) => side === 0 ? Option.some(part) : Option.none()
+  },
+  Result: {
+    open: (value) =>
+      Result.isResult(value) ? Result.isSuccess(value) ? [0, value.success] : [1, value.failure] : undefined,
+    close: ([side, part]) => side === 0 ? Result.succeed(part) : Result.fail(part)
+  }
+}
+
+const choice = (compiler: Compiler, ast: SchemaAST.Declaration, type: string, { close, open }: Choice): Convert => {
+  const sides = ast.typeParameters.map(compiler.of)
+  const box = boxing(compiler, type)
+  return inSlices(function*(value, run) {
+    const parts = compiler.isStored && !compiler.isWriting ? box(value, run) : open(value)
+    if (!Array.isArray(parts)) return expected(type)
+    let result = sides[parts[0]]?.(parts[1], run)
+    if (result instanceof Task) result = yield result
+    if (result instanceof Refusal) return result
+    const converted = parts.length === 0 ? parts : [parts[0], result]
+    return compiler.isStored && compiler.isWriting ? box(converted, run) : close(converted)
+  })
+}
+
+interface Scalar {
+  encode(value: unknown): unknown
+  decode(stored: unknown): unknown
+}
+
+/** SchemaBinary would lose the scale of a decimal and the unit of a duration. */
+const scalars: Readonly<Record<string, (isSorted: boolean) => Scalar>> = {
+  Date: () => ({ encode: (date: Date) => date.getTime(), decode: (ms: number) => new Date(ms) }),
+  DateTimeUtc: () => codec(Schema.DateTimeUtc),
+  DateTimeZoned: () => codec(Schema.DateTimeZoned),
+  BigDecimal: (isSorted) => ({
+    encode: (decimal: BigDecimal.BigDecimal) => {
+      const { scale, value } = isSorted ? BigDecimal.normalize(decimal) : decimal
+      return [value, scale]
+    },
+    decode: ([value, scale]: readonly [bigint, number]) => BigDecimal.make(value, scale)
+  }),
+  Duration: (isSorted) =>
+    isSorted ? codec(Schema.Duration) : {
+      encode: (time: Duration.Duration) => time.value._tag === "Nanos" ? time.value.nanos : Duration.toMillis(time),
+      decode: (time: bigint | number) => typeof time === "bigint" ? Duration.nanos(time) : Duration.millis(time)
+    }
+}
+
+/** Returns `undefined` for a type that this module does not know. */
+export const builtIn = (compiler: Compiler, ast: SchemaAST.Declaration, type: string): Convert | undefined => {
+  if (collections[type] !== undefined) return collection(compiler, ast, type, collections[type])
+  if (choices[type] !== undefined) return choice(compiler, ast, type, choices[type])
+  if (type === "Uint8Array") return (value) => value instanceof Uint8Array ? value : expected(type)
+  const scalar = compiler.isStored ? scalars[type]?.(compiler.isSorted) : undefined
+  if (scalar === undefined) return undefined
+  const convert: Convert = (value) => compiler.isWriting ? scalar.encode(value) : scalar.decode(value)
+  return chain(compiler, [atOnce(compiler, ast), convert, boxing(compiler, type)])
+}

@@ -1,0 +1,212 @@
+/** Derives from a schema the conversions between a state and its tree. Each part is made on first use. */
+import * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+import { isPlain } from "../JsonDraft.ts"
+import { findLink, findRepresentation, generics } from "../SchemaLayout.ts"
+import {
+  absent,
+  atOnce,
+  chain,
+  type Compiler,
+  type Convert,
+  expected,
+  inSlices,
+  Refusal,
+  type Run,
+  Task
+} from "./Conversion.ts"
+import { boxing, builtIn } from "./Declarations.ts"
+import { struct } from "./Structs.ts"
+import { Box, jsonType, type Properties } from "./Tree.ts"
+
+const changed = (ast: SchemaAST.AST, changes: object): SchemaAST.AST =>
+  Object.assign(Object.create(Object.getPrototypeOf(ast)), ast, changes)
+
+const array = (compiler: Compiler, ast: SchemaAST.Arrays): Convert => {
+  const head = ast.elements.map(compiler.of)
+  const [middle, ...tail] = ast.rest.map(compiler.of)
+  const required = ast.elements.map((one) => !SchemaAST.isOptional(compiler.isWriting ? SchemaAST.toEncoded(one) : one))
+  return inSlices(function*(items, run) {
+    if (!Array.isArray(items)) return expected("array")
+    const length = Math.max(items.length, head.length + tail.length)
+    const tailAt = length - tail.length
+    let copy: Array<unknown> | undefined
+    for (let i = 0; i < length; i++) {
+      const convert = i < head.length ? head[i] : i < tailAt ? middle : tail[i - tailAt]
+      if (convert === undefined) return expected("no further element").at(i)
+      const item: unknown = i < items.length ? items[i] : absent
+      let result = convert(item, run)
+      if (result instanceof Task) result = yield result
+      if (result === absent && required[i] !== false) result = new Refusal(() => "Missing key")
+      if (result instanceof Refusal) return result.at(i)
+      if (!Object.is(result, item)) copy ??= items.slice(0, i)
+      if (copy !== undefined && result === undefined && !(i in items)) copy.length++
+      else if (result !== absent) copy?.push(result)
+      if (run.pace.isDue(0.25)) yield
+    }
+    return copy ?? items
+  })
+}
+
+/** Returns a quick test for values whose tags belong to another member of a union. */
+const exclusion = ({ isWriting }: Compiler, member: SchemaAST.AST): (value: Properties) => boolean => {
+  let ast = isWriting ? SchemaAST.toType(member) : SchemaAST.toEncoded(member)
+  while (ast._tag === "Suspend") ast = ast.thunk()
+  const tags = (ast._tag === "Objects" ? ast.propertySignatures : []).flatMap(({ name, type }) =>
+    type._tag === "Literal" ? [{ key: String(name), literal: type.literal }] : []
+  )
+  return (value) => tags.some(({ key, literal }) => value[key] !== literal && Object.hasOwn(value, key))
+}
+
+/** The first member that accepts a value converts it. */
+const union = (compiler: Compiler, ast: SchemaAST.Union): Convert => {
+  const members = ast.types.map((type) => ({ convert: compiler.of(type), excludes: exclusion(compiler, type) }))
+  return inSlices(function*(value, run) {
+    const { hasDropped } = run
+    let deepest: Refusal | undefined
+    for (const { convert, excludes } of members) {
+      if (run.pace.isDue(0.1)) yield
+      if (typeof value === "object" && value !== null && excludes(value as Properties)) continue
+      let result = convert(value, run)
+      if (result instanceof Task) result = yield result
+      if (!(result instanceof Refusal)) return result
+      if (result.path.length > (deepest?.path.length ?? 0)) deepest = result
+      run.hasDropped = hasDropped
+    }
+    return deepest ?? expected("a member of the union")
+  })
+}
+
+/** Converts at once, as the field of a struct, because a transformation may add or omit a field. */
+const asField = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
+  const convert = atOnce(compiler, new SchemaAST.Objects([new SchemaAST.PropertySignature("value", ast)], []))
+  return (value, run) => {
+    const result = convert(value === absent ? {} : { value }, run) as Refusal | { readonly value?: unknown }
+    return result instanceof Refusal ? result : "value" in result ? result.value : absent
+  }
+}
+
+/** Only the functions of a transformation run at once. Both of its sides are converted in slices. */
+const transformed = (compiler: Compiler, ast: SchemaAST.AST, links: ReadonlyArray<SchemaAST.Link>): Convert => {
+  // Middleware must see the failures of the schema that it wraps.
+  if (links.some(({ transformation }) => transformation._tag === "Middleware")) {
+    return chain(compiler, [asField(compiler, ast), compiler.of(SchemaAST.toEncoded(ast))])
+  }
+  const anything = Schema.optionalKey(Schema.Unknown).ast
+  return chain(compiler, [
+    compiler.inner().of(changed(ast, { encoding: undefined })),
+    ...links.flatMap(({ to, transformation }, i) => [
+      asField(compiler, changed(anything, { encoding: [new SchemaAST.Link(anything, transformation)] })),
+      (i === links.length - 1 ? compiler : compiler.inner()).of(to)
+    ])
+  ])
+}
+
+/** Converts a value of any type. SchemaBinary keeps only its JSON. */
+const untyped = ({ isSorted, isStored }: Compiler): Convert => (value) =>
+  isSorted && isStored ? new Box(jsonType, value) : value instanceof Box ? expected("JSON") : value
+
+const json = (compiler: Compiler): Convert => {
+  const parts = compiler.inner().of(Schema.Record(Schema.String, Schema.Json).ast)
+  const items = compiler.inner().of(Schema.Array(Schema.Json).ast)
+  return (value, run) => {
+    if (value === null || typeof value === "string" || typeof value === "boolean" || Number.isFinite(value)) {
+      return value
+    }
+    if (typeof value !== "object" || !isPlain(value)) return expected("JSON value")
+    return Array.isArray(value) ? items(value, run) : parts(value, run)
+  }
+}
+
+const declaration = (compiler: Compiler, ast: SchemaAST.Declaration): Convert => {
+  const type = findRepresentation(ast)?.id?.replace("effect/schema/", "") ?? ""
+  const known = type === "Json" || type === "MutableJson" ? json(compiler) : builtIn(compiler, ast, type)
+  if (known !== undefined) return known
+  const link = compiler.isStored ? findLink(ast) : undefined
+  if (link === undefined) return atOnce(compiler, ast)
+  const convert = transformed(compiler, ast, [link])
+  return generics.has(type) ? chain(compiler, [convert, boxing(compiler, type)]) : convert
+}
+
+const primitive = (type: string): Convert => (value) => typeof value === type ? value : expected(type)
+
+const constant = (only: unknown): Convert => {
+  const problem = (): string => `Expected ${typeof only === "string" ? JSON.stringify(only) : String(only)}`
+  return (value) => value === only ? value : new Refusal(problem)
+}
+
+const unchecked = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
+  switch (ast._tag) {
+    case "String":
+    case "Number":
+    case "Boolean":
+    case "BigInt":
+      return primitive(ast._tag.toLowerCase())
+    case "Literal":
+      return constant(ast.literal)
+    case "Null":
+      return constant(null)
+    case "Undefined":
+      return constant(undefined)
+    case "Void":
+      return compiler.isStored && !compiler.isWriting ? constant(undefined) : atOnce(compiler, ast)
+    case "Unknown":
+    case "Any":
+      return untyped(compiler)
+    case "ObjectKeyword":
+      return chain(compiler, [atOnce(compiler, ast), untyped(compiler)])
+    case "Objects": {
+      const isEmpty = ast.propertySignatures.length + ast.indexSignatures.length === 0
+      return isEmpty && !compiler.isStored ? atOnce(compiler, ast) : struct(compiler, ast)
+    }
+    case "Arrays":
+      return array(compiler, ast)
+    case "Union":
+      return union(compiler, ast)
+    case "Declaration":
+      return declaration(compiler, ast)
+    default:
+      return atOnce(compiler, ast)
+  }
+}
+
+const checked = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
+  const { checks } = ast
+  if (checks === undefined) return unchecked(compiler, ast)
+  const convert = unchecked(compiler, changed(ast, { checks: undefined }))
+  const check = atOnce(compiler, changed(SchemaAST.unknown, { checks }))
+  const finish = (value: unknown, result: unknown, run: Run): unknown => {
+    const outcome = result instanceof Refusal ? result : check(compiler.isWriting ? value : result, run)
+    return outcome instanceof Refusal ? outcome : result
+  }
+  if (ast._tag === "String" || ast._tag === "Number") return (value, run) => finish(value, convert(value, run), run)
+  return inSlices(function*(value, run) {
+    const result = convert(value, run)
+    return finish(value, result instanceof Task ? yield result : result, run)
+  })
+}
+
+const lazily = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
+  const { encoding } = ast
+  let convert: Convert | undefined
+  if (encoding !== undefined) return (value, run) => (convert ??= transformed(compiler, ast, encoding))(value, run)
+  if (ast._tag === "Suspend") return (value, run) => (convert ??= compiler.of(ast.thunk()))(value, run)
+  return (value, run) => value === absent ? value : (convert ??= checked(compiler, ast))(value, run)
+}
+
+export const make = (purpose: "Ordered" | "Sorted" | "Reading", isStored = true): Compiler => {
+  const made = new WeakMap<SchemaAST.AST, Convert>()
+  const inner = isStored ? make(purpose, false) : undefined
+  const compiler: Compiler = {
+    isWriting: purpose !== "Reading",
+    isSorted: purpose === "Sorted",
+    isStored,
+    inner: () => inner ?? compiler,
+    of: (ast) => {
+      const convert = made.get(ast) ?? lazily(compiler, ast)
+      made.set(ast, convert)
+      return convert
+    }
+  }
+  return compiler
+}

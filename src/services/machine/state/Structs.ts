@@ -1,0 +1,179 @@
+/**
+ * Converts structs and records, and keeps the order of their properties.
+ *
+ * In a tree, the key of a field is its name, or "\0" and its id if the name does not identify it.
+ * Other keys that begin with "\0" get a second one.
+ */
+import * as SchemaAST from "effect/SchemaAST"
+import { findFieldId } from "../SchemaLayout.ts"
+import {
+  absent,
+  atOnce,
+  type Compiler,
+  type Convert,
+  expected,
+  inSlices,
+  Refusal,
+  type Run,
+  Task,
+  type Work
+} from "./Conversion.ts"
+import { Box, type Properties, put } from "./Tree.ts"
+
+interface Property {
+  /** The key in the result. */
+  readonly to: string
+  readonly convert: Convert
+  readonly isOptional: boolean
+}
+
+interface Field extends Property {
+  readonly id: number
+  readonly from: string
+}
+
+const idOfName = (name: string): number => findFieldId(name, SchemaAST.unknown)
+
+const isMarked = (key: string): boolean => key.charCodeAt(0) === 0
+
+const isId = (key: string): boolean => isMarked(key) && key.charCodeAt(1) !== 0
+
+const fieldsOf = ({ isStored, isWriting, of }: Compiler, ast: SchemaAST.Objects): ReadonlyArray<Field> =>
+  ast.propertySignatures.map((signature) => {
+    const name = String(signature.name)
+    const encoded = SchemaAST.toEncoded(signature.type)
+    const id = findFieldId(name, encoded)
+    const needsId = id !== idOfName(name) || isMarked(name) || ast.indexSignatures.length > 0
+    const key = isStored && needsId ? `\0${id}` : name
+    return {
+      id,
+      from: isWriting ? name : key,
+      to: isWriting ? key : name,
+      convert: of(signature.type),
+      isOptional: SchemaAST.isOptional(isWriting ? encoded : signature.type)
+    }
+  })
+
+/** The result returns `undefined` for a key that does not belong to the index signature. */
+const keyConversion = (compiler: Compiler, { parameter }: SchemaAST.IndexSignature): Convert => {
+  if (parameter._tag === "String" && (parameter.checks ?? parameter.encoding) === undefined) return (key) => key
+  const record = new SchemaAST.Objects([], [new SchemaAST.IndexSignature(parameter, SchemaAST.unknown)])
+  const convert = atOnce(compiler, record)
+  return (key, run) => {
+    const probe: Properties = Object.create(null)
+    probe[String(key)] = null
+    const result = convert(probe, run)
+    return result instanceof Refusal ? result : Object.keys(result as object)[0]
+  }
+}
+
+class Shape {
+  readonly fields: ReadonlyArray<Field>
+  readonly #compiler: Compiler
+  readonly #byKey: ReadonlyMap<string, Field>
+  readonly #rest: ReadonlyArray<{ readonly key: Convert; readonly convert: Convert }>
+
+  constructor(compiler: Compiler, ast: SchemaAST.Objects) {
+    this.#compiler = compiler
+    this.fields = fieldsOf(compiler, ast)
+    this.#byKey = new Map(this.fields.map((field) => [field.from, field]))
+    this.#rest = ast.indexSignatures.map((one) => ({
+      key: keyConversion(compiler, one),
+      convert: compiler.of(one.type)
+    }))
+  }
+
+  field(key: string): Field | undefined {
+    if (this.fields.length === 0) return undefined
+    const known = this.#byKey.get(key)
+    if (known !== undefined || this.#compiler.isWriting || !this.#compiler.isStored) return known
+    // Another version of the schema may have written the key.
+    if (!isId(key) && this.#rest.length > 0) return this.fields.find(({ to }) => to === key)
+    const id = isId(key) ? Number(key.slice(1)) : idOfName(key)
+    return this.fields.find((field) => field.id === id)
+  }
+
+  other(given: string, run: Run): Property | Refusal | undefined {
+    const { isStored, isWriting } = this.#compiler
+    const isEscaped = isStored && !isWriting && isMarked(given)
+    if (isEscaped && isId(given)) return undefined
+    for (const { convert, key } of this.#rest) {
+      const to = key(isEscaped ? given.slice(1) : given, run)
+      if (to instanceof Refusal) return to
+      if (typeof to !== "string") continue
+      return { to: isStored && isWriting && isMarked(to) ? `\0${to}` : to, convert, isOptional: true }
+    }
+    return undefined
+  }
+
+  /** Returns the keys in the order that Effect's parser gives them. */
+  inOrder(keys: ReadonlyArray<string>): ReadonlyArray<string> {
+    if (this.fields.length === 0) return keys
+    return [...this.#byKey.keys(), ...keys.filter((key) => !this.#byKey.has(key))]
+  }
+}
+
+/** Like Effect's parser, this accepts a field that an object has from its class. */
+const valueOfField = (object: Properties, key: string): unknown =>
+  Object.hasOwn(object, key) || (key in object && !(key in Object.prototype)) ? object[key] : absent
+
+function* built(
+  object: Properties,
+  keys: ReadonlyArray<string>,
+  values: ReadonlyArray<unknown>,
+  run: Run
+): Work<object> {
+  for (let i = 0; i < keys.length; i++) {
+    put(object, keys[i] as string, values[i])
+    if (run.pace.isDue(0.5)) yield
+  }
+  return object
+}
+
+const isStruct = (value: unknown): value is Properties =>
+  typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Box) &&
+  !(value instanceof Uint8Array)
+
+export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
+  const { isSorted, isStored, isWriting } = compiler
+  const shape = new Shape(compiler, ast)
+  // A transformation may turn the order of fields into something that can't be sorted later.
+  const reorders = isSorted && !isStored
+  const convert = inSlices(function*(given, run) {
+    const object = given as Properties
+    const prototype: unknown = Object.getPrototypeOf(object)
+    const own = reorders ? shape.inOrder(Object.keys(object)) : run.lists.take(object)
+    const seen: Array<Field> = []
+    const keys: Array<string> = []
+    const values: Array<unknown> = []
+    let isSame = !reorders && (prototype === Object.prototype || prototype === null)
+    // The fields that the object lacks come last. They may have defaults.
+    for (let i = 0; i < own.length || seen.length < shape.fields.length; i++) {
+      const field = i < own.length ? shape.field(own[i] as string) : shape.fields[i - own.length] as Field
+      if (i >= own.length && seen.includes(field as Field)) continue
+      if (field !== undefined) seen.push(field)
+      if (run.pace.isDue(0.5)) yield
+      const key = own[i] ?? (field as Field).from
+      const property = field ?? shape.other(key, run)
+      if (property instanceof Refusal) return property.at(key)
+      if (property === undefined) {
+        isSame = false
+        run.hasDropped ||= isStored
+        continue
+      }
+      const part = i < own.length && !reorders ? object[key] : valueOfField(object, key)
+      let result = property.convert(part, run)
+      if (result instanceof Task) result = yield result
+      if (result === absent && !property.isOptional) result = new Refusal(() => "Missing key")
+      if (result instanceof Refusal) return result.at(isWriting ? key : property.to)
+      isSame &&= i < own.length ? Object.is(result, part) && property.to === key : result === absent
+      if (result === absent) continue
+      keys.push(property.to)
+      values.push(result)
+    }
+    const result = isSame ? object : yield* built(prototype === null ? Object.create(null) : {}, keys, values, run)
+    if (isWriting && isStored) run.lists.keep(result, keys)
+    return result
+  })
+  return (value, run) => isStruct(value) ? convert(value, run) : expected("object")
+}

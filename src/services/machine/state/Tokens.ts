@@ -1,0 +1,43 @@
+/**
+ * The stored form of a tree.
+ *
+ * ```
+ * tree  = piece × …
+ * piece = JSON array of tokens · bytes          each is a frame
+ * ```
+ *
+ * Text, booleans and `null` stand for themselves. A number is one of the codes below. JSON is used
+ * because V8 parses it quickly, and because it keeps halves of surrogate pairs.
+ *
+ * Servers compare hashes of these bytes. So any change, even of the size of a piece, needs a new
+ * feature level.
+ */
+export const Code = {
+  /** Ends an array, an object, a box or a long text. */
+  End: 0,
+  Array: 1,
+  /** Keys and values follow in turn. */
+  Object: 2,
+  ObjectWithoutPrototype: 3,
+  /** The type and the value follow. */
+  Box: 4,
+  /** The next token is the number, or its text if JSON would change it. */
+  Number: 5,
+  Undefined: 6,
+  Hole: 7,
+  /** The next token is the number as text. */
+  BigInt: 8,
+  /** The next token is the key for `Symbol.for`. */
+  Symbol: 9,
+  /** The parts follow. */
+  LongText: 10,
+  /** The next token is the length. Any number of `Fill` follow. */
+  Bytes: 11,
+  /** The next token says how many of the piece's bytes come next. */
+  Fill: 12,
+  /** The next token is a text. Within this piece, the next free code then stands for it. */
+  Name: 13,
+  FirstFree: 16
+} as const
+
+export type Token = string | number | boolean | null

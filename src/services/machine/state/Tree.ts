@@ -1,0 +1,48 @@
+/**
+ * A tree is an encoded state that needs no schema: primitives, bytes, arrays, plain objects and
+ * boxes. It shares all unchanged parts with its state.
+ */
+
+/** A value that must not be confused with its encoding, such as a date with a number. */
+export class Box {
+  readonly type: string
+  readonly value: unknown
+
+  constructor(type: string, value: unknown) {
+    this.type = type
+    this.value = value
+  }
+}
+
+/** The type of a box whose value is written as JSON would keep it. */
+export const jsonType = "JSON"
+
+export type Properties = Record<string, unknown>
+
+export const put = (object: Properties, key: string, value: unknown): void => {
+  if (key !== "__proto__") object[key] = value
+  else Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true })
+}
+
+/** Passes the keys of large objects on to the next stage, because V8 can't list them in slices. */
+export class KeyLists {
+  readonly #lists = new Map<object, ReadonlyArray<string>>()
+
+  keep(object: object, keys: ReadonlyArray<string>): void {
+    if (keys.length > 256) this.#lists.set(object, keys)
+  }
+
+  /** Forgets the list, because a transformation may change the object afterwards. */
+  take(object: object): ReadonlyArray<string> {
+    const keys = this.#lists.get(object)
+    if (keys === undefined) return Object.keys(object)
+    this.#lists.delete(object)
+    return keys
+  }
+}
+
+/** Returns the entry of a stack that a cycle repeats sooner or later (Brent's algorithm). */
+export const landmark = <A>(stack: ReadonlyArray<A>): A | undefined =>
+  stack.length < 64 ? undefined : stack[(1 << (31 - Math.clz32(stack.length))) - 1]
+
+export const containsItself = (): Error => new Error("the state contains itself. Refer to its parts by ids instead")

@@ -1,0 +1,99 @@
+/** Builds a tree from its pieces (`Tokens.ts`). The tree holds no views on them. */
+import { Code, type Token } from "./Tokens.ts"
+import { Box, KeyLists, type Properties, put } from "./Tree.ts"
+
+/** A value whose end has not come yet. */
+interface Open {
+  readonly code: number
+  readonly object: Properties | undefined
+  /** For an object, these are the keys. */
+  readonly items: Array<unknown>
+  key: string | undefined
+}
+
+export class TreeReader {
+  readonly lists = new KeyLists()
+  readonly #outer: Array<Open> = []
+  #top: Open = { code: Code.Array, object: undefined, items: [], key: undefined }
+  #bytes = new Uint8Array()
+  #filled = 0
+
+  get isDone(): boolean {
+    return this.#outer.length === 0 && this.#top.items.length > 0 && this.#filled === this.#bytes.length
+  }
+
+  get tree(): unknown {
+    return this.#top.items[0]
+  }
+
+  #add(value: unknown): void {
+    const top = this.#top
+    if (top.object !== undefined && top.key !== undefined) {
+      put(top.object, top.key, value)
+      top.key = undefined
+      return
+    }
+    if (top.object !== undefined) top.key = String(value)
+    top.items.push(value)
+  }
+
+  #begin(code: number, object?: Properties): void {
+    this.#outer.push(this.#top)
+    this.#top = { code, object, items: [], key: undefined }
+  }
+
+  #end(): void {
+    const { code, items, object } = this.#top
+    const outer = this.#outer.pop()
+    if (outer === undefined) throw new Error("a value ends that has not begun")
+    this.#top = outer
+    if (object !== undefined) {
+      this.lists.keep(object, items as Array<string>)
+      this.#add(object)
+    } else if (code === Code.Box) this.#add(new Box(String(items[0]), items[1]))
+    // Unlike `join`, adding texts copies nothing.
+    else if (code === Code.LongText) this.#add(items.reduce((text: string, part) => text + String(part), ""))
+    // An array that has grown has room for 16 more items, and its copy has not.
+    else this.#add(items.length < 64 ? items.slice() : items)
+  }
+
+  /** Reads a code that has no further token. */
+  #single(code: number): void {
+    if (code === Code.End) this.#end()
+    else if (code === Code.Object) this.#begin(code, {})
+    else if (code === Code.ObjectWithoutPrototype) this.#begin(code, Object.create(null))
+    else if (code === Code.Array || code === Code.Box || code === Code.LongText) this.#begin(code)
+    else if (code === Code.Undefined) this.#add(undefined)
+    else if (code === Code.Hole) this.#top.items.length++
+    else throw new Error(`the code ${code} is unknown`)
+  }
+
+  /** Reads the two frames of a piece. */
+  read(json: Uint8Array, bytes: Uint8Array): void {
+    const tokens: ReadonlyArray<Token> = JSON.parse(new TextDecoder().decode(json))
+    const names: Array<unknown> = []
+    let taken = 0
+    for (let i = 0; i < tokens.length; i++) {
+      const token = tokens[i]
+      if (typeof token !== "number") this.#add(token)
+      else if (token >= Code.FirstFree && token < Code.FirstFree + names.length) {
+        this.#add(names[token - Code.FirstFree])
+      } else if (token === Code.Number) this.#add(Number(tokens[++i]))
+      else if (token === Code.BigInt) this.#add(BigInt(String(tokens[++i])))
+      else if (token === Code.Symbol) this.#add(Symbol.for(String(tokens[++i])))
+      else if (token === Code.Name) {
+        names.push(tokens[++i])
+        this.#add(tokens[i])
+      } else if (token === Code.Bytes) {
+        this.#bytes = new Uint8Array(Number(tokens[++i]))
+        this.#filled = 0
+        this.#add(this.#bytes)
+      } else if (token === Code.Fill) {
+        const part = bytes.subarray(taken, taken + Number(tokens[++i]))
+        this.#bytes.set(part, this.#filled)
+        this.#filled += part.length
+        taken += part.length
+      } else this.#single(token)
+    }
+  }
+}

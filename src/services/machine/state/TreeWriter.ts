@@ -1,0 +1,174 @@
+/** Writes a tree of any depth in pieces (`Tokens.ts`). */
+import * as SlicedWork from "../../SlicedWork.ts"
+import { framed } from "../ContentFrames.ts"
+import { isPlain, settled } from "../JsonDraft.ts"
+import { Code, type Token } from "./Tokens.ts"
+import { Box, containsItself, jsonType, type KeyLists, landmark, type Properties } from "./Tree.ts"
+
+/** A piece ends at this size, in which each token counts for a further 8 bytes. */
+const pieceSize = 64 << 10
+
+/** Larger objects are records, whose keys seldom repeat. */
+const fieldsMax = 64
+
+/** A value whose tokens have begun. */
+interface Open {
+  readonly value: object | string
+  readonly length: number
+  readonly isJson: boolean
+  keys: ReadonlyArray<string> | undefined
+  at: number
+}
+
+/** Returns what `JSON.stringify` would write in place of a value, without visiting plain parts. */
+const asJson = (given: unknown): unknown => {
+  if (typeof given === "number") return Number.isFinite(given) ? given + 0 : null
+  if (typeof given === "function" || typeof given === "symbol") return undefined
+  if (typeof given !== "object" || given === null) return given
+  const value = settled(given)
+  return isPlain(value) ? value : JSON.parse(JSON.stringify(value) ?? "null")
+}
+
+class Writer {
+  readonly #lists: KeyLists
+  readonly #isSorted: boolean
+  readonly #open: Array<Open> = []
+  readonly #names = new Map<string, number>()
+  #tokens: Array<Token> = []
+  #bytes: Array<Uint8Array> = []
+  #size = 0
+
+  constructor(lists: KeyLists, isSorted: boolean) {
+    this.#lists = lists
+    this.#isSorted = isSorted
+  }
+
+  #text(text: string): void {
+    this.#tokens.push(text)
+    this.#size += text.length
+  }
+
+  #coded(code: number, text: string): void {
+    this.#tokens.push(code)
+    this.#text(text)
+  }
+
+  #name(name: string): void {
+    const code = this.#names.get(name)
+    if (code !== undefined) return void this.#tokens.push(code)
+    this.#names.set(name, Code.FirstFree + this.#names.size)
+    this.#coded(Code.Name, name)
+  }
+
+  #begin(code: number, value: Open["value"], length: number, isJson: boolean, keys?: Open["keys"]): void {
+    if (landmark(this.#open)?.value === value) throw containsItself()
+    this.#tokens.push(code)
+    this.#open.push({ value, length, isJson, keys, at: 0 })
+  }
+
+  #object(value: object, isJson: boolean): void {
+    if (Array.isArray(value)) this.#begin(Code.Array, value, value.length, isJson)
+    else if (value instanceof Box) {
+      this.#begin(Code.Box, [value.value], 1, value.type === jsonType)
+      this.#name(value.type)
+    } else if (value instanceof Uint8Array) {
+      this.#begin(Code.Bytes, value, value.length, false)
+      this.#tokens.push(value.length)
+    } else if (isPlain(value)) {
+      const keys = this.#lists.take(value)
+      const isBare = !isJson && !this.#isSorted && Object.getPrototypeOf(value) === null
+      this.#begin(isBare ? Code.ObjectWithoutPrototype : Code.Object, value, keys.length, isJson, keys)
+    } else this.#value(asJson(value), true)
+  }
+
+  #value(value: unknown, isJson: boolean): void {
+    switch (typeof value) {
+      case "string":
+        return value.length > pieceSize ? this.#begin(Code.LongText, value, value.length, false) : this.#text(value)
+      case "number":
+        if (Object.is(value, -0) && !this.#isSorted) return this.#coded(Code.Number, "-0")
+        return void this.#tokens.push(Code.Number, Number.isFinite(value) ? value : String(value))
+      case "boolean":
+        return void this.#tokens.push(value)
+      case "bigint":
+        return this.#coded(Code.BigInt, String(value))
+      case "symbol": {
+        const key = Symbol.keyFor(value)
+        if (key === undefined) throw new Error(`the state has the local ${String(value)}. Use Symbol.for`)
+        return this.#coded(Code.Symbol, key)
+      }
+      case "object":
+        return value === null ? void this.#tokens.push(null) : this.#object(value, isJson)
+      default:
+        return void this.#tokens.push(isJson || this.#isSorted ? null : Code.Undefined)
+    }
+  }
+
+  #property({ isJson, length, value }: Open, key: string): void {
+    const given = (value as Properties)[key]
+    const part = isJson ? asJson(given) : given
+    if (isJson && part === undefined) return
+    if (length <= fieldsMax && !this.#isSorted) this.#name(key)
+    else this.#text(key)
+    this.#value(part, isJson)
+  }
+
+  /** Writes the next part of a value. */
+  #advance(top: Open): void {
+    const { at, isJson, keys, value } = top
+    top.at++
+    if (at >= top.length) {
+      this.#open.pop()
+      if (!(value instanceof Uint8Array)) this.#tokens.push(Code.End)
+    } else if (keys !== undefined) this.#property(top, keys[at] as string)
+    else if (Array.isArray(value)) {
+      if (isJson) this.#value(asJson(value[at]), true)
+      else if (at in value || this.#isSorted) this.#value(value[at], false)
+      else this.#tokens.push(Code.Hole)
+    } else {
+      top.at = at + pieceSize
+      if (typeof value === "string") return this.#text(value.slice(at, top.at))
+      const part = (value as Uint8Array).subarray(at, top.at)
+      this.#tokens.push(Code.Fill, part.length)
+      this.#bytes.push(part)
+      this.#size += part.length
+    }
+  }
+
+  #piece(): Uint8Array {
+    const tokens = framed(new TextEncoder().encode(JSON.stringify(this.#tokens)))
+    const piece = joined([tokens, framed(joined(this.#bytes))])
+    this.#tokens = []
+    this.#bytes = []
+    this.#size = 0
+    this.#names.clear()
+    return piece
+  }
+
+  *pieces(tree: unknown): Generator<Uint8Array | SlicedWork.Copying | void, void> {
+    const pace = new SlicedWork.Pace()
+    this.#value(tree, false)
+    for (let top = this.#open.at(-1); top !== undefined; top = this.#open.at(-1)) {
+      if (this.#isSorted && top.at === 0 && top.keys !== undefined) {
+        top.keys = yield* SlicedWork.sorted(top.keys, (a, b) => a < b ? -1 : 1, pace)
+      }
+      this.#advance(top)
+      if (this.#size + 8 * this.#tokens.length >= pieceSize) yield this.#piece()
+    }
+    if (this.#tokens.length > 0) yield this.#piece()
+  }
+}
+
+export const joined = (parts: ReadonlyArray<Uint8Array>): Uint8Array => {
+  const all = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0))
+  let at = 0
+  for (const part of parts) {
+    all.set(part, at)
+    at += part.length
+  }
+  return all
+}
+
+/** Each `yield` ends a slice, and most of them give a piece. */
+export const pieces = (tree: unknown, lists: KeyLists, isSorted: boolean): Iterable<unknown> =>
+  new Writer(lists, isSorted).pieces(tree)

@@ -1,0 +1,80 @@
+/**
+ * Writes and reads a state in one turn. This is the format below `ownMachinesLevel`.
+ *
+ * ```
+ * content = SchemaBinary of the state
+ *         | "\0json " · JSON of the state      if it has text with half of a surrogate pair, or is deep
+ * ```
+ *
+ * A state machine can cut text in the middle of a character, such as an emoji. The half has no form
+ * in UTF-8, so SchemaBinary would replace it, and servers that start from a snapshot would have
+ * another state than the others. JSON escapes it.
+ *
+ * SchemaBinary also writes deeper values than it reads. Such a snapshot would replace the log, and
+ * no server could start from it.
+ */
+import * as Schema from "effect/Schema"
+import * as DeepJson from "../DeepJson.ts"
+import { isRecursive } from "../SchemaLayout.ts"
+import { type Codec, codec, textProblem } from "../ValueCodec.ts"
+
+/** No value in SchemaBinary begins with the byte 0. */
+const mark = new TextEncoder().encode("\0json ")
+
+const hasMark = (bytes: Uint8Array): boolean => mark.every((byte, i) => bytes[i] === byte)
+
+/**
+ * The most levels of a state whose schema contains itself. Decoding uses the stack, which must also
+ * suffice in a process that has just started.
+ */
+const depthMax = 1000
+
+const tooDeep = (cause?: unknown): Error =>
+  new Error(
+    `the state has more than ${depthMax} levels of nested values. Keep long chains in an array, or in a map by id`,
+    { cause }
+  )
+
+/** SchemaBinary and JSON both tolerate added optional fields. */
+export const make = <S>(schema: Schema.Codec<S, unknown>): Codec<S> => {
+  const binary = codec(schema)
+  const mayBeDeep = isRecursive(schema)
+  /** Returns `undefined` if the bytes would not give the same state again. */
+  const toBinary = (state: S): Uint8Array | undefined => {
+    let bytes: Uint8Array | undefined
+    try {
+      bytes = binary.encode(state)
+      if (mayBeDeep) binary.decode(bytes)
+      return textProblem(state, bytes) === undefined ? bytes : undefined
+    } catch (error) {
+      if (bytes === undefined && Schema.isSchemaError(error)) throw error
+      return undefined
+    }
+  }
+  const toJson = (state: S): string => {
+    let value: unknown
+    try {
+      // Made only now, because most states never need it.
+      value = Schema.encodeSync(Schema.toCodecJson(schema))(state)
+    } catch (error) {
+      throw mayBeDeep && !Schema.isSchemaError(error) ? tooDeep(error) : error
+    }
+    if (mayBeDeep && DeepJson.depthOf(value) > depthMax) throw tooDeep()
+    const text = DeepJson.stringify(value)
+    if (mayBeDeep) fromJson(text)
+    return text
+  }
+  const fromJson = (text: string): S => Schema.decodeUnknownSync(Schema.toCodecJson(schema))(JSON.parse(text))
+  const encode = (state: S): Uint8Array => {
+    const bytes = toBinary(state)
+    if (bytes !== undefined) return bytes
+    const text = new TextEncoder().encode(toJson(state))
+    const marked = new Uint8Array(mark.length + text.length)
+    marked.set(mark)
+    marked.set(text, mark.length)
+    return marked
+  }
+  const decode = (bytes: Uint8Array): S =>
+    hasMark(bytes) ? fromJson(new TextDecoder().decode(bytes.subarray(mark.length))) : binary.decode(bytes)
+  return { encode, decode }
+}
