@@ -45,7 +45,7 @@ const clockOf = <C>(timers: Timers<C>, usesTime: boolean): MachineClock => ({
 const initialOf = <S, C, R>(held: ReducerState<S, C, R>, content: StateContent<S>): NonNullable<Format["initial"]> => ({
   encoded: () => {
     try {
-      return content.encode(held.state)
+      return content.encode(held.state, held.hasLevel ? "Ordered" : "Whole")
     } catch {
       return undefined
     }
@@ -70,7 +70,7 @@ export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Serv
     subscribe: ServedSubscriptions.make(history, answer),
     renumber: (renumbering) => Effect.sync(() => history.renumber(renumbering)),
     snapshot: Effect.sync(() => {
-      const state = content.write(held.state)
+      const state = content.write(held.state, held.hasLevel ? "Ordered" : "Whole")
       return held.hasLevel ? ReducerContent.write(parts, state) : state
     }),
     restore: (bytes) => ReducerContent.read(bytes, content.read, parts, (state) => held.state = state),
@@ -81,7 +81,8 @@ export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Serv
     },
     clocks: usesTime || history.hasEvents ? [clockOf(timers, usesTime)] : [],
     audit: (report, observe) => {
-      held.audit = new Audit({ state: content, result: codecs.result }, report)
+      const state = { encode: (value: S) => content.encode(value, "Ordered"), decode: content.decode }
+      held.audit = new Audit({ state, result: codecs.result }, report)
       held.observe = observe
     },
     inspect: StateInspection.make(schemas, codecs, held),

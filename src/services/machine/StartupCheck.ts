@@ -9,7 +9,6 @@
  * the records that both use.
  */
 import * as Effect from "effect/Effect"
-import * as Stream from "effect/Stream"
 import * as Configuration from "../../domain/Configuration.ts"
 import * as Levels from "../../domain/Levels.ts"
 import { isLeader } from "../../domain/NodeState.ts"
@@ -25,24 +24,14 @@ import * as Rehearsal from "./Rehearsal.ts"
 import * as Reply from "./Reply.ts"
 import * as SchemaChanges from "./SchemaChanges.ts"
 import * as SchemaNotes from "./SchemaNotes.ts"
+import { keepState, refused, type Restore, restoring } from "./StateRestoring.ts"
 
 /** Returns the format of a machine. A wrapped machine has one once it is `adopted`. */
 export const findFormat = (machine: StateMachine["Service"]): Format | undefined =>
   machine.format?.apply === machine.apply ? machine.format : undefined
 
-const refused = (problem: string, advice: string): StorageError =>
-  new StorageError({
-    reason: "Unsupported",
-    path: "state machine",
-    message: `${problem}. Nothing was changed. ${advice}`
-  })
-
 const keepCommands =
   `Keep all parts of the old schema, and add new ones as optional fields or as new members of a union. Or ${CommandGuard.replaceCommands}`
-
-const keepState =
-  "Keep the old types: add an optional field instead, or convert the old form with Schema.decodeTo. Until then, start the version that last ran "
-  + "here, which can read this state"
 
 /** Lists the commands of clients that follow the snapshot. */
 function* unappliedIn(
@@ -100,36 +89,6 @@ const beginChecked = Effect.fnUntraced(function*(format: Format, noted: Uint8Arr
   if (begun._tag === "Failure" && isNeeded) return yield* begun.failure
   return isNeeded && begun._tag === "Success" ? begun.success : noted
 })
-
-type Restore<A, E = StorageError> = (machine: StateMachine["Service"]) => Effect.Effect<A, E>
-
-/**
- * Runs `restore`, which puts the stored state into the machine. Dies with a `StorageError` if the
- * machine's schema refuses the state, or drops the part that `lost` names.
- */
-export const restoring = <A, E>(
-  machine: StateMachine["Service"],
-  { initial }: Format,
-  restore: Restore<A, E>,
-  lost: string | undefined
-): Effect.Effect<A, E> => {
-  if (initial === undefined) return restore(machine)
-  const checked: StateMachine["Service"] = lost === undefined ? machine : {
-    ...machine,
-    restore: Effect.fnUntraced(function*(content) {
-      const stored = yield* Stream.mkUint8Array(content)
-      yield* machine.restore(Stream.make(stored))
-      const again = initial.encoded()
-      if (again === undefined || again.length < stored.length) {
-        return yield* Effect.die(new Error(`it would be read only in part: ${lost}`))
-      }
-    })
-  }
-  return Effect.catchDefect(
-    restore(checked),
-    (cause) => Effect.die(refused(`this program cannot read the stored state (${Reply.describe(cause)})`, keepState))
-  )
-}
 
 /**
  * Turns a defect that is a `StorageError` into a failure. State machines have no typed errors, and

@@ -7,6 +7,7 @@ import * as Stream from "effect/Stream"
 import * as DeepJson from "../machine/DeepJson.ts"
 import { guard } from "../machine/InheritedFunctions.ts"
 import * as JsonDraft from "../machine/JsonDraft.ts"
+import { asJsonText } from "../machine/StateContent.ts"
 import * as StateMachine from "../StateMachine.ts"
 import * as PlainContext from "./PlainContext.ts"
 
@@ -134,7 +135,10 @@ export const reducerOf = (
     ...schemas,
     // Below the strict level, a state with a draft in it has no snapshot, as in earlier versions.
     // A server that started from one would answer later commands differently than the others.
-    state: jsonBy((state) => DeepJson.stringify(state, !mode.isLegacy)) as Schema.Codec<object, string>,
+    state: jsonBy((state) => DeepJson.stringify(state, !mode.isLegacy)).annotate(asJsonText) as Schema.Codec<
+      object,
+      string
+    >,
     initial: finished(given.initial, "initial"),
     usesTime: given.usesTime === true,
     apply: (before, command, { index, timeMs }: { readonly index: number; readonly timeMs?: number }) => {
