@@ -196,15 +196,18 @@ class Describer {
       return { _tag: "Generic", type: id, of: ast.typeParameters.map((type) => this.place(type)) }
     }
     if (id === "Json" || id === "MutableJson") return { _tag: "Leaf", type: "JSON" }
-    const link = findLink(ast)
+    const link = findLink(ast, ast.typeParameters.map(SchemaAST.toEncoded))
     return link === undefined ? { _tag: "Leaf", type: id } : this.#node(resolved(SchemaAST.toEncoded(link.to)))
   }
 }
 
 /** Returns the link to the encoded side of a declaration, such as an array of pairs for a map. */
-export const findLink = (ast: SchemaAST.Declaration): SchemaAST.Link | undefined => {
+export const findLink = (
+  ast: SchemaAST.Declaration,
+  types: ReadonlyArray<SchemaAST.AST>
+): SchemaAST.Link | undefined => {
   const { toCodec, toCodecJson } = (ast.annotations ?? {}) as Readonly<Record<string, unknown>>
-  const parameters = ast.typeParameters.map((type) => Schema.make(SchemaAST.toEncoded(type)))
+  const parameters = types.map((type) => Schema.make(type))
   for (const make of [toCodecJson, toCodec]) {
     const link: unknown = typeof make === "function" ? make(parameters) : undefined
     if (typeof link === "object" && link !== null && "to" in link) return link as SchemaAST.Link
@@ -290,6 +293,9 @@ const allChecks = (root: SchemaAST.AST): ReadonlyArray<string> =>
 /** Returns true if a schema may contain itself, so that its values have any depth. */
 export const isRecursive = (schema: Schema.Constraint): boolean =>
   allParts(schema.ast).some(({ _tag }) => _tag === "Suspend")
+
+export const hasTransformation = (ast: SchemaAST.AST): boolean =>
+  allParts(ast).some(({ encoding }) => encoding !== undefined)
 
 export const describe = (schema: Schema.Constraint): SchemaLayout => {
   const describer = new Describer()

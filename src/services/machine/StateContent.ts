@@ -117,7 +117,7 @@ export const make = <S>(schema: Schema.Codec<S, unknown>): StateContent<S> => {
     encode: (state, form = "Whole") =>
       form === "Whole"
         ? whole.encode(state)
-        : TreeWriter.joined(Array.from(writing(schema, state, form)).filter(Predicate.isUint8Array)),
+        : TreeWriter.gathered(writing(schema, state, form)),
     decode: (bytes) => {
       if (!hasMark(bytes)) return whole.decode(bytes)
       const { lists, tree } = decodeTree(bytes)

@@ -5,6 +5,7 @@
 import * as BigDecimal from "effect/BigDecimal"
 import * as Chunk from "effect/Chunk"
 import * as Duration from "effect/Duration"
+import * as Hash from "effect/Hash"
 import * as HashMap from "effect/HashMap"
 import * as HashSet from "effect/HashSet"
 import * as Option from "effect/Option"
@@ -12,8 +13,20 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { codec } from "../ValueCodec.ts"
-import { atOnce, chain, type Compiler, type Convert, expected, inSlices, Refusal, Task } from "./Conversion.ts"
-import { Box } from "./Tree.ts"
+import {
+  atOnce,
+  chain,
+  type Compiler,
+  type Convert,
+  expected,
+  inSlices,
+  Refusal,
+  type Run,
+  Task,
+  type Work
+} from "./Conversion.ts"
+import { Box, KeyLists } from "./Tree.ts"
+import * as TreeWriter from "./TreeWriter.ts"
 
 /** Builds a collection. Adding the items of another one must repeat their order. */
 interface Builder {
@@ -24,6 +37,8 @@ interface Builder {
 interface Collection {
   readonly is: (value: unknown) => boolean
   readonly begin: () => Builder
+  /** Only for collections whose order follows the hashes of their keys. */
+  readonly keyOf?: (item: unknown) => unknown
 }
 
 type Pair = readonly [unknown, unknown]
@@ -53,6 +68,7 @@ const collections: Readonly<Record<string, Collection>> = {
   },
   HashMap: {
     is: HashMap.isHashMap,
+    keyOf: (item) => (item as Pair)[0],
     begin: () => {
       const map = HashMap.beginMutation(HashMap.empty<unknown, unknown>())
       return { add: ([key, value]: Pair) => HashMap.set(map, key, value), end: () => HashMap.endMutation(map) }
@@ -60,6 +76,7 @@ const collections: Readonly<Record<string, Collection>> = {
   },
   HashSet: {
     is: HashSet.isHashSet,
+    keyOf: (item) => item,
     begin: () => {
       let set = HashSet.empty<unknown>()
       return { add: (item) => set = HashSet.add(set, item), end: () => set }
@@ -67,24 +84,51 @@ const collections: Readonly<Record<string, Collection>> = {
   }
 }
 
+const textOf = (tree: unknown): string => TreeWriter.gathered(TreeWriter.pieces(tree, new KeyLists(), true)).join()
+
+/** Sorts the converted items whose keys have the same hash, because SchemaBinary loses their order. */
+function* sortCollisions(
+  items: Array<unknown>,
+  hashes: ReadonlyArray<number>,
+  keyOf: (item: unknown) => unknown,
+  { pace }: Run
+): Work {
+  let group: Array<{ readonly item: unknown; readonly text: string }> = []
+  for (const [i, item] of items.entries()) {
+    const isLast = hashes[i] !== hashes[i + 1]
+    if (!isLast || group.length > 0) group.push({ item, text: textOf(keyOf(item)) })
+    if (pace.isDue(group.length > 0 ? 10 : 0.1)) yield
+    if (!isLast || group.length === 0) continue
+    group.sort((a, b) => a.text < b.text ? 1 : -1)
+    for (const [back, one] of group.entries()) items[i - back] = one.item
+    group = []
+  }
+  return items
+}
+
 const collection = (compiler: Compiler, ast: SchemaAST.Declaration, type: string, kind: Collection): Convert => {
   const [first = SchemaAST.unknown, second] = ast.typeParameters
   const convert = compiler.of(second === undefined ? first : new SchemaAST.Arrays(false, [first, second], []))
   const from = compiler.isStored && !compiler.isWriting ? list : kind
   const to = compiler.isStored && compiler.isWriting ? list : kind
+  const keyOf = compiler.isStored && compiler.isSorted ? kind.keyOf : undefined
   return inSlices(function*(value, run) {
     if (!from.is(value)) return expected(type)
     const builder = to.begin()
+    const hashes: Array<number> = []
     let i = 0
     for (const item of value as Iterable<unknown>) {
       let result = convert(item, run)
       if (result instanceof Task) result = yield result
       if (result instanceof Refusal) return result.at(i)
       builder.add(result)
+      if (keyOf !== undefined) hashes.push(Hash.hash(keyOf(item)) | 0)
       i++
       if (run.pace.isDue()) yield
     }
-    return builder.end()
+    return keyOf === undefined
+      ? builder.end()
+      : yield* sortCollisions(builder.end() as Array<unknown>, hashes, keyOf, run)
   })
 }
 

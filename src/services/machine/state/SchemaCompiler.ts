@@ -2,7 +2,7 @@
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { isPlain } from "../JsonDraft.ts"
-import { findLink, findRepresentation, generics } from "../SchemaLayout.ts"
+import { findLink, findRepresentation, generics, hasTransformation } from "../SchemaLayout.ts"
 import {
   absent,
   atOnce,
@@ -118,13 +118,21 @@ const json = (compiler: Compiler): Convert => {
   }
 }
 
+/** Keeps the value itself, because the parser's copy may have another order. */
+const verifying = (parse: Convert): Convert => (value, run) => {
+  const result = parse(value, run)
+  return result instanceof Refusal ? result : value
+}
+
 const declaration = (compiler: Compiler, ast: SchemaAST.Declaration): Convert => {
   const type = findRepresentation(ast)?.id?.replace("effect/schema/", "") ?? ""
   const known = type === "Json" || type === "MutableJson" ? json(compiler) : builtIn(compiler, ast, type)
   if (known !== undefined) return known
-  const link = compiler.isStored ? findLink(ast) : undefined
-  if (link === undefined) return atOnce(compiler, ast)
-  const convert = transformed(compiler, ast, [link])
+  const link = compiler.isStored ? findLink(ast, ast.typeParameters) : undefined
+  if (link === undefined) return hasTransformation(ast) ? atOnce(compiler, ast) : verifying(atOnce(compiler, ast))
+  // The link converts the parts, so the declaration only has to recognize the value.
+  const shell = changed(ast, { typeParameters: ast.typeParameters.map(() => SchemaAST.unknown) })
+  const convert = transformed(compiler, shell, [link])
   return generics.has(type) ? chain(compiler, [convert, boxing(compiler, type)]) : convert
 }
 

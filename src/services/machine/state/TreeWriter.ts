@@ -20,13 +20,15 @@ interface Open {
   at: number
 }
 
+const isData = (value: object): boolean => isPlain(value) && typeof (value as Properties)["toJSON"] !== "function"
+
 /** Returns what `JSON.stringify` would write in place of a value, without visiting plain parts. */
 const asJson = (given: unknown): unknown => {
   if (typeof given === "number") return Number.isFinite(given) ? given + 0 : null
   if (typeof given === "function" || typeof given === "symbol") return undefined
   if (typeof given !== "object" || given === null) return given
   const value = settled(given)
-  return isPlain(value) ? value : JSON.parse(JSON.stringify(value) ?? "null")
+  return isData(value) ? value : JSON.parse(JSON.stringify(value) ?? "null")
 }
 
 class Writer {
@@ -74,7 +76,7 @@ class Writer {
     } else if (value instanceof Uint8Array) {
       this.#begin(Code.Bytes, value, value.length, false)
       this.#tokens.push(value.length)
-    } else if (isPlain(value)) {
+    } else if (isData(value)) {
       const keys = this.#lists.take(value)
       const isBare = !isJson && !this.#isSorted && Object.getPrototypeOf(value) === null
       this.#begin(isBare ? Code.ObjectWithoutPrototype : Code.Object, value, keys.length, isJson, keys)
@@ -159,7 +161,7 @@ class Writer {
   }
 }
 
-export const joined = (parts: ReadonlyArray<Uint8Array>): Uint8Array => {
+const joined = (parts: ReadonlyArray<Uint8Array>): Uint8Array => {
   const all = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0))
   let at = 0
   for (const part of parts) {
@@ -168,6 +170,10 @@ export const joined = (parts: ReadonlyArray<Uint8Array>): Uint8Array => {
   }
   return all
 }
+
+/** Runs all slices at once, and joins their pieces. */
+export const gathered = (slices: Iterable<unknown>): Uint8Array =>
+  joined(Array.from(slices).filter((slice) => slice instanceof Uint8Array))
 
 /** Each `yield` ends a slice, and most of them give a piece. */
 export const pieces = (tree: unknown, lists: KeyLists, isSorted: boolean): Iterable<unknown> =>
