@@ -9,6 +9,8 @@
  * - `snapshot`: the effect of a snapshot of 1,000,000 keys on a node under 20,000 puts/s
  * - `elections`: whether three servers that take such snapshots at the same time during puts hold
  *   elections
+ * - `machines`: commands per second of users' state machines, and the longest turn of the event loop
+ *   while they write and restore 100 MB. `--titan DIRECTORY` measures another built checkout
  * - `store`: operations per second and bytes per key of the key-value store's state machine alone
  * - `memory`: the memory and disk space used after 1,000,000 puts on 1,000 keys
  * - `restart`: the time until a node with a 100 MiB snapshot answers
@@ -83,6 +85,7 @@ import * as Latency from "./latency.ts"
 import * as Leases from "./leases.ts"
 import * as Limits from "./limits.ts"
 import * as Locks from "./locks.ts"
+import * as Machines from "./machines.ts"
 import * as Memory from "./memory.ts"
 import * as Minimal from "./minimal.ts"
 import * as Restart from "./restart.ts"
@@ -118,6 +121,7 @@ const parse = () =>
       rate: { type: "string" },
       vs: { type: "string" },
       row: { type: "string", multiple: true, default: [] },
+      titan: { type: "string", default: "." },
       svg: { type: "string" },
       "peer-protocol": { type: "string", default: "frames" },
       "semi-space": { type: "string", default: "16" }
@@ -185,6 +189,7 @@ const benches = {
   http: Http.bench(options),
   snapshot: Snapshot.bench(options),
   elections: Elections.bench(options),
+  machines: Machines.bench({ ...options, titan: flags.titan }),
   memory: Memory.bench,
   minimal: Minimal.bench,
   restart: Restart.bench(options),

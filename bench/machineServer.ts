@@ -1,0 +1,113 @@
+/** One server of `machines.ts`. Its arguments are the built package, and options as JSON. */
+import type * as Effects from "effect"
+import { createRequire } from "node:module"
+import { join } from "node:path"
+import { type PerformanceEntry, PerformanceObserver } from "node:perf_hooks"
+import { setTimeout as sleep } from "node:timers/promises"
+import type * as Titan from "../src/index.ts"
+
+const root = process.argv[2] ?? "."
+const { kind, seconds, ...options } = JSON.parse(process.argv[3] ?? "{}")
+const load = createRequire(join(root, "package.json"))
+const { Effect, Layer, ManagedRuntime, References, Schema }: typeof Effects = load("effect")
+const { RaftClient, RaftNode, Server, StateMachine }: typeof Titan = load("./dist/index.js")
+
+const Shop = Schema.Record(
+  Schema.String,
+  Schema.Struct({ note: Schema.String, cents: Schema.Int, isPaid: Schema.Boolean })
+)
+
+/** Returns 100 kB of orders. */
+const shopOf = (shop: number): typeof Shop.Type =>
+  Object.fromEntries(Array.from({ length: 1000 }, (_, i) => [
+    `order-${shop}-${i}`,
+    { note: `${shop} ${i}`.padEnd(58, "."), cents: i, isPaid: i % 2 === 0 }
+  ]))
+
+const Json = Schema.fromJsonString(Schema.Int)
+const schemas = { command: Json, result: Json, query: Json, answer: Json }
+
+/** In both machines, the command 0 counts, and any other adds a shop. */
+const Typed = StateMachine.make({
+  ...schemas,
+  state: Schema.Struct({ count: Schema.Int, shops: Schema.Array(Shop) }),
+  initial: { count: 0, shops: [] },
+  apply: ({ count, shops }, shop) => ({
+    state: { count: count + 1, shops: shop === 0 ? shops : [...shops, shopOf(shop)] },
+    result: count
+  }),
+  respond: ({ shops }) => shops.length
+})
+
+interface State {
+  count: number
+  readonly shops: Array<typeof Shop.Type>
+}
+
+const plain = {
+  initial: { count: 0, shops: [] },
+  apply: (state: State, shop: number): number => shop === 0 ? state.count++ : state.shops.push(shopOf(shop)),
+  query: ({ shops }: State): number => shops.length
+}
+
+const machine = kind === "make" ? { stateMachine: Typed.layer } : { machines: { plain } }
+const runtime = ManagedRuntime.make(
+  Server.layer({ ...options, ...machine, client: { deadlineMs: 120_000 } }).pipe(
+    Layer.provideMerge(Layer.succeed(References.MinimumLogLevel, "Error"))
+  )
+)
+const access = Effect.map(RaftClient.RaftClient, (client) => Typed.on(client, kind === "make" ? undefined : "plain"))
+const propose = (shop: number) => Effect.flatMap(access, (one) => one.propose(shop))
+
+/** Returns the longest processor time of a turn of the event loop, without garbage collection. */
+const longestTurnMs = async (work: () => Promise<unknown>): Promise<number> => {
+  const pauses: Array<PerformanceEntry> = []
+  const observer = new PerformanceObserver((list) => pauses.push(...list.getEntries()))
+  observer.observe({ entryTypes: ["gc"] })
+  const mark = () => ({ atMs: performance.now(), ...process.threadCpuUsage() })
+  const marks = [mark()]
+  const probe = setInterval(() => marks.push(mark()), 1)
+  await work()
+  await sleep(50)
+  clearInterval(probe)
+  observer.disconnect()
+  return marks.reduce((longest, end, i) => {
+    const start = marks[i - 1] ?? end
+    const within = pauses.filter(({ startTime }) => startTime >= start.atMs && startTime < end.atMs)
+    const ownMs = end.atMs - start.atMs - within.reduce((sum, { duration }) => sum + duration, 0)
+    return Math.max(longest, Math.min(ownMs, (end.user + end.system - start.user - start.system) / 1000))
+  }, 0)
+}
+
+let sizeBytes = 0
+
+const tasks = {
+  start: () => longestTurnMs(() => runtime.context()),
+  rate: async () => {
+    let count = 0
+    const endMs = performance.now() + seconds * 1000
+    const caller = Effect.whileLoop({
+      while: () => performance.now() < endMs,
+      body: () => propose(0),
+      step: () => count++
+    })
+    await runtime.runPromise(Effect.all(Array.from({ length: 64 }, () => caller), { concurrency: "unbounded" }))
+    return count / seconds
+  },
+  fill: async () => {
+    for (let shop = 1; shop <= 1000; shop++) await runtime.runPromise(propose(shop))
+    return 0
+  },
+  shops: () => runtime.runPromise(Effect.flatMap(access, (one) => one.read(0))),
+  snapshot: () =>
+    longestTurnMs(async () => {
+      sizeBytes = (await runtime.runPromise(Effect.flatMap(RaftNode.RaftNode, (node) => node.takeSnapshot))).sizeBytes
+    }),
+  size: async () => sizeBytes,
+  term: async () => (await runtime.runPromise(Effect.flatMap(RaftNode.RaftNode, (node) => node.status))).term
+}
+
+export type Task = keyof typeof tasks
+
+process.on("message", async (task: Task) => process.send?.(await tasks[task]()))
+process.on("disconnect", () => process.exit())
