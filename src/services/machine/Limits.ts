@@ -17,3 +17,6 @@ export const historyBytesMax = 8 << 20
 
 /** Each event counts for so many further bytes, because it takes memory besides its own. */
 export const eventOverheadBytes = 100
+
+/** The most bytes of an initial state. It becomes a part of the command that opens the machine. */
+export const initialBytesMax = 1 << 20

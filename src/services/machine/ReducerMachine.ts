@@ -6,6 +6,7 @@ import { ownMachinesLevel } from "../../domain/Levels.ts"
 import { makeFormat } from "./CommandFormat.ts"
 import { EventHistory } from "./EventHistory.ts"
 import type { Format } from "./Extensions.ts"
+import { initialBytesMax } from "./Limits.ts"
 import type { Service } from "./Machine.ts"
 import * as ReducerContent from "./ReducerContent.ts"
 import { ReducerState } from "./ReducerState.ts"
@@ -45,7 +46,9 @@ const clockOf = <C>(timers: Timers<C>, usesTime: boolean): MachineClock => ({
 const initialOf = <S, C, R>(held: ReducerState<S, C, R>, content: StateContent<S>): NonNullable<Format["initial"]> => ({
   encoded: () => {
     try {
-      return content.encode(held.state, held.hasLevel ? "Ordered" : "Whole")
+      const ordered = held.hasLevel ? content.encode(held.state, "Ordered") : undefined
+      // The start has checked only the size of the other form.
+      return ordered !== undefined && ordered.length <= initialBytesMax ? ordered : content.encode(held.state)
     } catch {
       return undefined
     }

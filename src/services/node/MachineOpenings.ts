@@ -44,6 +44,8 @@ export class MachineOpenings {
   observe(state: NodeState): void {
     const { machine: { levels, machines }, now, offer, transport } = this.#parts
     if (machines === undefined || !isLeader(state) || !isSettled(state) || mustMove(state)) return
+    // The format of an initial state depends on the level that the machine has applied.
+    if ((state.levels.at(-1)?.index ?? 0) > state.lastApplied) return
     const command = machines.opening(() => {
       const announced = this.#announced(state)
       return Array.from(state.role.progress.keys(), (id) => announced.get(id) ?? {})

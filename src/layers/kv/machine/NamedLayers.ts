@@ -3,6 +3,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { isNodeId, nodeIdRule } from "../../../domain/NodeId.ts"
+import { initialBytesMax } from "../../../services/machine/Limits.ts"
 import * as PlainMachine from "../../../services/named-machines/PlainMachine.ts"
 import { SettingsError } from "../../../services/RaftErrors.ts"
 import { StateMachine } from "../../../services/StateMachine.ts"
@@ -34,9 +35,6 @@ export const problem = (machines: Machines): string | undefined => {
   }
   return undefined
 }
-
-/** The most bytes of an initial state. It becomes a part of the command that opens the machine. */
-const initialBytesMax = 1 << 20
 
 const builtProblem = ({ format, machines, timelines }: StateMachine["Service"]): string | undefined => {
   if (timelines !== undefined || machines !== undefined) {
