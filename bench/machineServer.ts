@@ -59,12 +59,13 @@ const runtime = ManagedRuntime.make(
 const access = Effect.map(RaftClient.RaftClient, (client) => Typed.on(client, kind === "make" ? undefined : "plain"))
 const propose = (shop: number) => Effect.flatMap(access, (one) => one.propose(shop))
 
+const mark = () => ({ atMs: performance.now(), ...process.threadCpuUsage() })
+
 /** Returns the longest processor time of a turn of the event loop, without garbage collection. */
 const longestTurnMs = async (work: () => Promise<unknown>): Promise<number> => {
   const pauses: Array<PerformanceEntry> = []
   const observer = new PerformanceObserver((list) => pauses.push(...list.getEntries()))
   observer.observe({ entryTypes: ["gc"] })
-  const mark = () => ({ atMs: performance.now(), ...process.threadCpuUsage() })
   const marks = [mark()]
   const probe = setInterval(() => marks.push(mark()), 1)
   await work()
