@@ -101,6 +101,10 @@ const containers: ReadonlyArray<(a: Generated, b: Generated) => Generated> = [
     )),
     value: () => ({ renamed: a.value() })
   }),
+  (a) => ({
+    schema: Schema.Struct({ z: Schema.OptionFromOptionalKey(a.schema), a: Schema.Int }),
+    value: () => Object.fromEntries(shuffled([["z", pick([Option.none(), Option.some(a.value())])], ["a", 1]]))
+  }),
   (a, b) => ({
     schema: Schema.Struct({ z: a.schema, m: Schema.optionalKey(b.schema), a: Schema.optional(Schema.Int) }),
     value: () =>

@@ -32,6 +32,11 @@ interface Field extends Property {
   readonly from: string
 }
 
+/** Keeps the place of a field that its transformation omits. */
+const omitted = new Box("Omitted", null)
+
+const isOmitted = (value: unknown): boolean => value instanceof Box && value.type === omitted.type
+
 const idOfName = (name: string): number => findFieldId(name, SchemaAST.unknown)
 
 const isMarked = (key: string): boolean => key.charCodeAt(0) === 0
@@ -139,6 +144,7 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
   const shape = new Shape(compiler, ast)
   // A transformation may turn the order of fields into something that can't be sorted later.
   const reorders = isSorted && !isStored
+  const keepsPlaces = isWriting && isStored && !isSorted
   const convert = inSlices(function*(given, run) {
     const object = given as Properties
     const prototype: unknown = Object.getPrototypeOf(object)
@@ -158,14 +164,15 @@ export const struct = (compiler: Compiler, ast: SchemaAST.Objects): Convert => {
       if (property instanceof Refusal) return property.at(key)
       if (property === undefined) {
         isSame = false
-        run.hasDropped ||= isStored
+        run.hasDropped ||= isStored && !isWriting && !isOmitted(object[key])
         continue
       }
       const part = i < own.length && !reorders ? object[key] : valueOfField(object, key)
-      let result = property.convert(part, run)
+      let result = property.convert(isOmitted(part) ? absent : part, run)
       if (result instanceof Task) result = yield result
       if (result === absent && !property.isOptional) result = new Refusal(() => "Missing key")
       if (result instanceof Refusal) return result.at(isWriting ? key : property.to)
+      if (result === absent && part !== absent && keepsPlaces) result = omitted
       isSame &&= i < own.length ? Object.is(result, part) && property.to === key : result === absent
       if (result === absent) continue
       keys.push(property.to)
