@@ -1,15 +1,31 @@
 /** One server of `machines.ts`. Its arguments are the built package, and options as JSON. */
-import type * as Effects from "effect"
+import type * as EffectTypes from "effect/Effect"
+import type * as LayerTypes from "effect/Layer"
+import type * as ManagedRuntimeTypes from "effect/ManagedRuntime"
+import type * as ReferencesTypes from "effect/References"
+import type * as SchemaTypes from "effect/Schema"
 import { createRequire } from "node:module"
 import { join } from "node:path"
 import { type PerformanceEntry, PerformanceObserver } from "node:perf_hooks"
 import { setTimeout as sleep } from "node:timers/promises"
 import type * as Titan from "../src/index.ts"
 
+interface Options {
+  readonly kind: string
+  readonly seconds: number
+  readonly id: string
+  readonly peers: Readonly<Record<string, string>>
+  readonly directory: string
+}
+
 const root = process.argv[2] ?? "."
-const { kind, seconds, ...options } = JSON.parse(process.argv[3] ?? "{}")
+const { kind, seconds, ...options }: Options = JSON.parse(process.argv[3] ?? "{}")
 const load = createRequire(join(root, "package.json"))
-const { Effect, Layer, ManagedRuntime, References, Schema }: typeof Effects = load("effect")
+const Effect: typeof EffectTypes = load("effect/Effect")
+const Layer: typeof LayerTypes = load("effect/Layer")
+const ManagedRuntime: typeof ManagedRuntimeTypes = load("effect/ManagedRuntime")
+const References: typeof ReferencesTypes = load("effect/References")
+const Schema: typeof SchemaTypes = load("effect/Schema")
 const { RaftClient, RaftNode, Server, StateMachine }: typeof Titan = load("./dist/index.js")
 
 const Shop = Schema.Record(
@@ -50,9 +66,12 @@ const plain = {
   query: ({ shops }: State): number => shops.length
 }
 
-const machine = kind === "make" ? { stateMachine: Typed.layer } : { machines: { plain } }
+const common = { ...options, client: { deadlineMs: 120_000 } }
+const server: LayerTypes.Layer<Titan.RaftClient.RaftClient | Titan.RaftNode.RaftNode, unknown> = kind === "make"
+  ? Server.layer({ ...common, stateMachine: Typed.layer })
+  : Server.layer({ ...common, machines: { plain } })
 const runtime = ManagedRuntime.make(
-  Server.layer({ ...options, ...machine, client: { deadlineMs: 120_000 } }).pipe(
+  server.pipe(
     Layer.provideMerge(Layer.succeed(References.MinimumLogLevel, "Error"))
   )
 )

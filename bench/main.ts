@@ -9,7 +9,7 @@
  * - `snapshot`: the effect of a snapshot of 1,000,000 keys on a node under 20,000 puts/s
  * - `elections`: whether three servers that take such snapshots at the same time during puts hold
  *   elections
- * - `machines`: commands per second of users' state machines, and the longest turn of the event loop
+ * - `machines`: commands per second of users' machines, and the longest turn of the event loop
  *   while they write and restore 100 MB. `--titan DIRECTORY` measures another built checkout
  * - `store`: operations per second and bytes per key of the key-value store's state machine alone
  * - `memory`: the memory and disk space used after 1,000,000 puts on 1,000 keys

@@ -1,4 +1,4 @@
-/** Generates schemas with awkward values, and describes all that a pure function can see of a value. */
+/** Generates schemas with awkward values, and describes all that a pure function can see. */
 import * as BigDecimal from "effect/BigDecimal"
 import * as Chunk from "effect/Chunk"
 import * as DateTime from "effect/DateTime"

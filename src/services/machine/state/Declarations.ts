@@ -86,7 +86,7 @@ const collections: Readonly<Record<string, Collection>> = {
 
 const textOf = (tree: unknown): string => TreeWriter.gathered(TreeWriter.pieces(tree, new KeyLists(), true)).join()
 
-/** Sorts the converted items whose keys have the same hash, because SchemaBinary loses their order. */
+/** Sorts the items whose keys have the same hash, because SchemaBinary loses their order. */
 function* sortCollisions(
   items: Array<unknown>,
   hashes: ReadonlyArray<number>,

@@ -1,4 +1,4 @@
-/** Derives from a schema the conversions between a state and its tree. Each part is made on first use. */
+/** Derives from a schema the conversions between a state and its tree, on first use. */
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
 import { isPlain } from "../JsonDraft.ts"
@@ -86,7 +86,7 @@ const asField = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
   }
 }
 
-/** Only the functions of a transformation run at once. Both of its sides are converted in slices. */
+/** Only the functions of a transformation run at once. Its sides are converted in slices. */
 const transformed = (compiler: Compiler, ast: SchemaAST.AST, links: ReadonlyArray<SchemaAST.Link>): Convert => {
   // Middleware must see the failures of the schema that it wraps.
   if (links.some(({ transformation }) => transformation._tag === "Middleware")) {
