@@ -6,6 +6,7 @@ import { ownMachinesLevel } from "../../domain/Levels.ts"
 import { makeFormat } from "./CommandFormat.ts"
 import { EventHistory } from "./EventHistory.ts"
 import type { Format } from "./Extensions.ts"
+import { initialBytesMax } from "./Limits.ts"
 import type { Service } from "./Machine.ts"
 import * as ReducerContent from "./ReducerContent.ts"
 import { ReducerState } from "./ReducerState.ts"
@@ -45,7 +46,9 @@ const clockOf = <C>(timers: Timers<C>, usesTime: boolean): MachineClock => ({
 const initialOf = <S, C, R>(held: ReducerState<S, C, R>, content: StateContent<S>): NonNullable<Format["initial"]> => ({
   encoded: () => {
     try {
-      return content.encode(held.state)
+      const ordered = held.hasLevel ? content.encode(held.state, "Ordered") : undefined
+      // The start has checked only the size of the other form.
+      return ordered !== undefined && ordered.length <= initialBytesMax ? ordered : content.encode(held.state)
     } catch {
       return undefined
     }
@@ -70,7 +73,7 @@ export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Serv
     subscribe: ServedSubscriptions.make(history, answer),
     renumber: (renumbering) => Effect.sync(() => history.renumber(renumbering)),
     snapshot: Effect.sync(() => {
-      const state = content.write(held.state)
+      const state = content.write(held.state, held.hasLevel ? "Ordered" : "Whole")
       return held.hasLevel ? ReducerContent.write(parts, state) : state
     }),
     restore: (bytes) => ReducerContent.read(bytes, content.read, parts, (state) => held.state = state),
@@ -81,7 +84,8 @@ export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Serv
     },
     clocks: usesTime || history.hasEvents ? [clockOf(timers, usesTime)] : [],
     audit: (report, observe) => {
-      held.audit = new Audit({ state: content, result: codecs.result }, report)
+      const state = { encode: (value: S) => content.encode(value, "Ordered"), decode: content.decode }
+      held.audit = new Audit({ state, result: codecs.result }, report)
       held.observe = observe
     },
     inspect: StateInspection.make(schemas, codecs, held),
