@@ -167,6 +167,22 @@ groups:
           summary: "The state machine of {{ $labels.instance }} has stalled while at the same work for {{ $value | humanizeDuration }}"
           action: "The server applies nothing and answers no queries meanwhile. Its log says whether it is at a command, a query or the copy for a snapshot. Find out what that waits for; a restart applies the same commands again."
 
+      - alert: TitanStateDiverged
+        expr: titan_state_diverged_index > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "The state of {{ $labels.instance }} differs from that of the majority in {{ $labels.machine }} at index {{ $value | printf `%.0f` }}"
+          action: "The server votes, but serves no clients. To repair it, run titan snapshot take, stop the server, move the *.snapshot files out of its data directory, and start it again. Find the cause with docs/how-to/diverged.md."
+
+      - alert: TitanStatesDisputed
+        expr: titan_state_disputed_index > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "The state of {{ $labels.instance }} differs from that of other servers in {{ $labels.machine }} at index {{ $value | printf `%.0f` }}, and no majority agrees"
+          action: "The servers go on serving, and may give different answers. Start any voters that are down, and check that apply uses no clock or random numbers. Then choose the state to keep, and repair the other servers: see docs/how-to/diverged.md."
+
       - alert: TitanDiskSlow
         # One or two slow writes of a quiet server are chance.
         expr: >-

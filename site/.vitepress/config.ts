@@ -124,6 +124,7 @@ export default defineConfig({
         ["Upgrade", "/how-to/upgrade"],
         ["Back up and restore", "/how-to/backup"],
         ["Recover from a lost quorum", "/how-to/lost-quorum"],
+        ["Repair a diverged server", "/how-to/diverged"],
         ["Monitor", "/how-to/monitor"],
         ["Troubleshoot", "/how-to/troubleshoot"],
         ["Tune timeouts", "/how-to/timeouts"],

@@ -3,6 +3,7 @@
  * §4.2.3).
  */
 import * as AdaptiveTimeouts from "./AdaptiveTimeouts.ts"
+import * as Divergence from "./Divergence.ts"
 import { type EntryId, isUpToDate, type Term } from "./Entry.ts"
 import * as Log from "./Log.ts"
 import type { RequestPreVote, RequestPreVoteResponse, RequestVote, RequestVoteResponse } from "./Message.ts"
@@ -39,6 +40,7 @@ export const onElectionTimeout = (state: NodeState, turn: Turn.Turn): NodeState 
   // A server that has lost its state cannot apply committed entries, so it could not serve clients
   // as leader.
   if (!mayStandForElection(state) || needsSnapshot(state)) return standBy(state, turn)
+  if (Divergence.leavesElection(state, turn.nowMs)) return standBy(state, turn)
   return state.settings.preVote ? becomePreCandidate(state, turn) : becomeCandidate(state, false, turn)
 }
 

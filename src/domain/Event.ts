@@ -68,6 +68,20 @@ export type Event =
    * The driver repeats this event in every turn until the stall ends.
    */
   | { readonly _tag: "ApplyStalled" }
+  /** The leader of `term` has compared the servers' states at `index` (`Divergence.ts`). */
+  | {
+    readonly _tag: "Compared"
+    readonly term: Term
+    readonly index: LogIndex
+    /** The machines in which any servers differ. */
+    readonly machines: ReadonlyArray<string>
+    /** The servers that differ from a majority. */
+    readonly diverged: ReadonlyArray<NodeId>
+    /** The followers that differ from the leader only in order, and take its snapshot. */
+    readonly reordered: ReadonlyArray<NodeId>
+    /** The longest time for which this server waits for that snapshot. */
+    readonly patienceMs: number
+  }
   /** The disk is short of room, so the log keeps only a short tail before the snapshot. */
   | { readonly _tag: "TrimLog"; readonly tailBytesMax: number }
   /** This server's own snapshot is durable. */

@@ -2,6 +2,7 @@
 import * as Bootstrap from "./Bootstrap.ts"
 import * as Compaction from "./Compaction.ts"
 import * as Configuration from "./Configuration.ts"
+import * as Divergence from "./Divergence.ts"
 import type { Entry, LogIndex } from "./Entry.ts"
 import * as FollowerReads from "./FollowerReads.ts"
 import { broken } from "./Invariants.ts"
@@ -63,6 +64,13 @@ export const onAppendEntries = (
   const stored = store(follower, message.entries, turn)
   acknowledge(stored, from, message, lastNewIndex, turn)
   if (hasLostState) return stored
+  if (Divergence.isReplacing(stored, turn.nowMs)) {
+    if (message.entries.length === 0 && message.leaderCommit > stored.commitIndex) {
+      const result = { _tag: "NeedsSnapshot", prevIndex: stored.commitIndex + 1 } as const
+      Turn.send(turn, from, { ...needsSnapshotAnswer(stored, message), result })
+    }
+    return stored
+  }
   // Commit only entries that this message proved to be the leader's, never a stale tail behind them
   // (rule L2).
   const commitIndex = Math.max(stored.commitIndex, Math.min(message.leaderCommit, lastNewIndex))

@@ -110,6 +110,11 @@ export interface Settings {
   readonly sessionsMax: number
   /** A session expires if it was not used for this long, in milliseconds of log time. */
   readonly sessionTimeoutMs: number
+  /**
+   * The shortest time between two comparisons of the servers' states, in milliseconds. Large states
+   * are compared less often. With 0, this server takes no part in comparisons.
+   */
+  readonly compareIntervalMs?: number
 }
 
 /**
@@ -179,7 +184,8 @@ export const defaults: Required<Settings> = {
   promotionLagEntriesMax: 1000,
   membersMax: 64,
   sessionsMax: 10_000,
-  sessionTimeoutMs: 3_600_000
+  sessionTimeoutMs: 3_600_000,
+  compareIntervalMs: 5000
 }
 
 const positive: ReadonlyArray<keyof Settings> = [
@@ -204,6 +210,7 @@ const positive: ReadonlyArray<keyof Settings> = [
 
 const notNegative: ReadonlyArray<keyof Settings> = [
   "electionGraceMsMax",
+  "compareIntervalMs",
   "snapshotGrowthPercent",
   "logTailEntriesMax",
   "clockDriftPercentMax",

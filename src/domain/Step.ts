@@ -17,6 +17,7 @@ import * as Bootstrap from "./Bootstrap.ts"
 import { type Command, isEmptyWrite, type Write } from "./Command.ts"
 import * as Compaction from "./Compaction.ts"
 import * as Configuration from "./Configuration.ts"
+import * as Divergence from "./Divergence.ts"
 import * as Election from "./Election.ts"
 import { origin, type Term } from "./Entry.ts"
 import type { Event } from "./Event.ts"
@@ -27,7 +28,7 @@ import * as Membership from "./Membership.ts"
 import type { Message } from "./Message.ts"
 import * as NewServer from "./NewServer.ts"
 import type { NodeId } from "./NodeId.ts"
-import { committedConfiguration, isBeginning, isLeader, knownLeader, make, type NodeState } from "./NodeState.ts"
+import { committedConfiguration, hasDiverged, isBeginning, isLeader, knownLeader, make, type NodeState } from "./NodeState.ts"
 import * as Pipeline from "./Pipeline.ts"
 import * as Proposing from "./Proposing.ts"
 import * as ReadIndex from "./ReadIndex.ts"
@@ -177,6 +178,8 @@ const dispatch = (state: NodeState, event: Event, turn: Turn.Turn): NodeState =>
       return Compaction.onApplied(state, event.index, event.logTimeMs, turn)
     case "SnapshotTaken":
       return Compaction.onSnapshotTaken(state, event.snapshot, turn)
+    case "Compared":
+      return Divergence.onCompared(state, event, turn)
     case "TrimLog":
       return Compaction.trimLog(state, event.tailBytesMax, turn)
     case "SnapshotFailed":
@@ -189,8 +192,10 @@ const dispatch = (state: NodeState, event: Event, turn: Turn.Turn): NodeState =>
     case "PeerLost":
       return isLeader(state) ? Replication.onPeerLost(state, event.peer) : Election.onPeerLost(state, event.peer)
     case "Propose":
+      if (hasDiverged(state)) return Divergence.refuse(state, event.proposals.map(({ requestId }) => requestId), turn)
       return Proposing.onPropose(state, event.proposals, turn)
     case "OpenSession":
+      if (hasDiverged(state)) return Divergence.refuse(state, [event.requestId], turn)
       return Proposing.onOpenSession(state, event.requestId, turn, event.owner)
     case "Reconfigure":
       return Membership.onReconfigure(state, event.requestId, event.changes, turn)
@@ -208,6 +213,7 @@ const dispatch = (state: NodeState, event: Event, turn: Turn.Turn): NodeState =>
 }
 
 const onRead = (state: NodeState, { by, requestIds }: EventOf<"Read">, turn: Turn.Turn): NodeState => {
+  if (hasDiverged(state)) return Divergence.refuse(state, requestIds, turn)
   switch (by) {
     case "Round":
       return ReadIndex.onRead(state, requestIds, turn)

@@ -9,7 +9,15 @@ import { becomeCandidate } from "./Election.ts"
 import type { LogIndex } from "./Entry.ts"
 import type { RequestId } from "./Event.ts"
 import type { NodeId } from "./NodeId.ts"
-import { isLeader, isSelfVoter, knownLeader, type LeaderState, needsSnapshot, type NodeState } from "./NodeState.ts"
+import {
+  hasDiverged,
+  isLeader,
+  isSelfVoter,
+  knownLeader,
+  type LeaderState,
+  needsSnapshot,
+  type NodeState
+} from "./NodeState.ts"
 import type { Transfer } from "./Role.ts"
 import { becomeFollower } from "./RoleChange.ts"
 import * as Turn from "./Turn.ts"
@@ -19,6 +27,7 @@ import * as Turn from "./Turn.ts"
  * receives entries, and was heard recently.
  */
 const isFit = (state: LeaderState, id: NodeId, nowMs: number): boolean => {
+  if (hasDiverged(state, id)) return false
   const progress = state.role.progress.get(id)
   return id !== state.id && state.configuration.latest.voters.includes(id)
     && progress !== undefined && progress._tag !== "Snapshot" && !progress.needsState
@@ -45,6 +54,10 @@ const checkTransfer = (state: NodeState, to: NodeId | undefined, nowMs: number):
   }
   if (!state.configuration.latest.voters.includes(to)) {
     return { _tag: "Impossible", reason: "Invalid", message: `${to} is not a voter: only a voter can lead` }
+  }
+  if (hasDiverged(state, to)) {
+    const message = `the state of ${to} differs from that of the majority: repair it first, as its log says`
+    return { _tag: "Impossible", reason: "Invalid", message }
   }
   const message = `${to} has not answered recently, or waits for a snapshot: it cannot take over now`
   return isFit(state, to, nowMs) ? undefined : { _tag: "Impossible", reason: "NotCaughtUp", message }

@@ -98,6 +98,8 @@ export interface Measures {
   /** Requests without an answer yet, and the bytes of their commands and queries. */
   readonly waiting: { readonly requests: number; readonly bytes: number }
   readonly sessions: number
+  /** The time spent on hashing the state for comparisons. */
+  readonly hashingSeconds?: number
   /** Open subscriptions, and the messages that all have delivered since the node started. */
   readonly subscriptions: { readonly open: number; readonly messages: number }
   /**

@@ -263,17 +263,22 @@ export class Stopped extends Schema.TaggedError<Stopped>()("Stopped", {
 }
 
 /**
- * This server did not apply the requested index in time. It gave no answer: try again later, or ask
- * another server.
+ * This server did not apply the requested index in time, or its state has diverged. It gave no
+ * answer: try again later, or ask another server.
  *
  * @category errors
  * @since 0.1.0
  */
 export class Behind extends Schema.TaggedError<Behind>()("Behind", {
   minIndex: Schema.Int,
+  /** True if the state of this server differs from that of the majority. */
+  hasDiverged: Schema.optionalKey(Schema.Boolean),
   outcome: Schema.tag("not-applied")
 }) {
   override get message(): string {
+    if (this.hasDiverged) {
+      return "not answered: this server's state differs from that of the majority; ask another server"
+    }
     return `not answered: this server has not applied index ${this.minIndex} in time; try again, or ask another server`
   }
 

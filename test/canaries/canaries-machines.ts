@@ -166,5 +166,26 @@ export const canaries: ReadonlyArray<Canary> = [
     caughtBy: "tests",
     tests: ["test/services/named-machines/NamedMachine.test.ts"],
     property: /reaches each open machine/
+  },
+  {
+    id: "HS1",
+    rule: "machines",
+    bug: "the hash of the store covers a position that each server counts for itself",
+    file: "src/layers/kv/store/Snapshots.ts",
+    find: "compactedRevision: 0,",
+    replace: "compactedRevision: store.state.history.endPosition,",
+    caughtBy: "simulation",
+    property: /all servers have the same state/
+  },
+  {
+    id: "HS2",
+    rule: "machines",
+    bug: "a diverged server never stands, although it alone has the latest entries",
+    file: "src/domain/Divergence.ts",
+    find: "2 * state.settings.electionTimeoutMsMax + state.graceMs",
+    replace: "Infinity",
+    caughtBy: "tests",
+    tests: ["test/services/node/Comparisons.test.ts"],
+    property: /passes on the entries/
   }
 ]

@@ -171,3 +171,15 @@ tests:
           - { labels: '{alertname="TitanDatabaseFull", database="shop"}', value: 1 }
           - { labels: '{alertname="TitanDatabaseStuck", database="shop"}', value: 1 }
           - { labels: '{alertname="TitanStatementsTimeOut", database="blog"}', value: 1 }
+
+  - name: the states of servers differ
+    interval: 15s
+    input_series:
+      - { series: 'titan_state_diverged_index{job="titan", instance="a", machine="seats"}', values: "12x20" }
+      - { series: 'titan_state_disputed_index{job="titan", instance="b", machine="orders"}', values: "12x20" }
+    promql_expr_test:
+      - expr: count by (alertname, machine) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{alertname="TitanStateDiverged", machine="seats"}', value: 1 }
+          - { labels: '{alertname="TitanStatesDisputed", machine="orders"}', value: 1 }

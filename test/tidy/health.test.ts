@@ -55,6 +55,8 @@ const clusters: Readonly<Record<Name, ClusterView>> = {
   clusters: withLeader({ clusterId: "other" }),
   stalled: stall(9999),
   stalledLong: stall(10_000),
+  diverged: withLeader({ comparison: { index: 9, diverged: [{ machine: "seats", index: 7 }], disputed: [] } }),
+  disputed: withLeader({ comparison: { index: 9, diverged: [], disputed: [{ machine: "seats", index: 9 }] } }),
   limitNear: store(80),
   limitReached: store(100),
   databaseMissing: withLeader({ machines: [{ name: "sql.shop", bytes: 0, revision: 0 }] }),

@@ -29,6 +29,9 @@ const ofPeers = (value: (traffic: Traffic) => number): Read => ({ measures }) =>
 const ofSending = (value: (sending: Status["sending"][number]) => number): Read => ({ status }) =>
   status.sending.map((sending) => ({ labels: { peer: sending.to }, value: value(sending) }))
 
+const ofDifferences = (kind: "diverged" | "disputed"): Read => ({ status }) =>
+  (status.comparison?.[kind] ?? []).map(({ index, machine }) => ({ labels: { machine }, value: index }))
+
 const seconds = (ms: number | undefined): number | undefined => ms === undefined ? undefined : ms / 1000
 
 const silentMs = 5000
@@ -123,6 +126,28 @@ const raft: ReadonlyArray<Metric> = [
     "titan_state_machine_stalled_seconds",
     "How long the state machine has been stalled at the same commands or query; 0 if it is not stalled",
     ({ status }) => seconds(status.stalled?.ms) ?? 0
+  ),
+  gauge(
+    "titan_state_compared_index",
+    "The log index at which this server last compared its state with the others; 0 if it has not yet",
+    ({ status }) => status.comparison?.index ?? 0
+  ),
+  gauge(
+    "titan_state_diverged_index",
+    "The log index at which a machine was found to differ from the majority; absent unless it differs",
+    ofDifferences("diverged"),
+    "machine"
+  ),
+  gauge(
+    "titan_state_disputed_index",
+    "The log index at which a machine differs from other servers while no majority agrees; absent otherwise",
+    ofDifferences("disputed"),
+    "machine"
+  ),
+  counter(
+    "titan_state_hashing_seconds_total",
+    "Time spent on hashing the state for comparisons",
+    ({ measures }) => measures.hashingSeconds ?? 0
   ),
   gauge(
     "titan_raft_commit_stalled_seconds",

@@ -2,13 +2,14 @@
 import * as Rights from "../machine/Rights.ts"
 import { type Limit, partLimitedBy } from "../status/LimitAdvice.ts"
 import type { Status } from "../status/NodeStatus.ts"
+import { type Difference, storeName, unnamed } from "../status/StateComparison.ts"
 
 const touches = (rights: Rights.Caller["rights"], part: Rights.Part | Rights.Problem): boolean =>
   !("problem" in part) && rights.some((right) => right.kind === "everything" || Rights.overlap(right, part))
 
 /** Returns the status with only the state machines, limits and quotas of the caller's parts. */
 export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status => {
-  const { limits, machines } = status
+  const { comparison, limits, machines } = status
   const isVisible = (machine: string): boolean => {
     const { kind, name } = Rights.partOfMachine(machine)
     return Rights.coverNamed(rights, "read", kind, name)
@@ -22,8 +23,16 @@ export const visibleStatus = (status: Status, { rights }: Rights.Caller): Status
     const owner = longestFirst.find((machine) => name.startsWith(`${machine}-`))
     return owner === undefined || isVisible(owner)
   }
+  const masked = (all: ReadonlyArray<Difference>): ReadonlyArray<Difference> =>
+    all.map(({ index, machine }) => ({
+      index,
+      machine: machine === storeName || isVisible(machine) ? machine : unnamed
+    }))
   return {
     ...status,
+    ...(comparison && {
+      comparison: { ...comparison, diverged: masked(comparison.diverged), disputed: masked(comparison.disputed) }
+    }),
     ...(machines === undefined ? {} : { machines: machines.filter(({ name }) => isVisible(name)) }),
     ...(limits === undefined ? {} : { limits: limits.filter(isShown) })
   }

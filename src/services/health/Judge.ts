@@ -8,6 +8,7 @@ import * as Limits from "../status/LimitAdvice.ts"
 import { databasesIn } from "../status/MachineStatus.ts"
 import { describeStalledWork } from "../status/Readiness.ts"
 import type { ServerStatus } from "../status/ServerStatus.ts"
+import { describeDifference } from "../status/StateComparison.ts"
 import { counted, duration, listed } from "../text/Wording.ts"
 import * as Availability from "./Availability.ts"
 import { type Counted, type Finding, finding, type Name, type Problem, problems } from "./Problems.ts"
@@ -34,12 +35,20 @@ const stalledCommits = (statuses: Statuses): Findings => {
   return ifAny("commitsStalled", idsOf(stalled), { time: duration(ms) })
 }
 
+const differingStates = (name: "diverged" | "disputed", statuses: Statuses): Findings => {
+  const of = ({ comparison }: ServerStatus): ReadonlyArray<string> => comparison?.[name].map(describeDifference) ?? []
+  return [...new Set(statuses.flatMap(of))].map((difference) =>
+    finding(name, idsOf(statuses.filter((status) => of(status).includes(difference))), { difference })
+  )
+}
+
 const ownTrouble = (status: ServerStatus, isLed: boolean): Findings => {
   const { failedCheck, id, leaderlessMs, notReady, stalled } = status
   const work = stalled ? describeStalledWork(stalled) : undefined
   const isLong = (stalled?.ms ?? 0) >= problems.stalledLong.threshold
   const stall = work === undefined ? [] : [finding(isLong ? "stalledLong" : "stalled", [id], { work })]
-  // Stalls, a failing database and a cluster without a leader have findings of their own.
+  // Stalls, divergence, a failing database and a missing leader have findings of their own.
+  if (failedCheck === "comparison") return stall
   if (failedCheck === "commits" || (failedCheck === "databases" && stuckDatabases(status).length > 0)) return stall
   if (!notReady || (work !== undefined && notReady.endsWith(work)) || (!isLed && typeof leaderlessMs === "number")) {
     return stall
@@ -250,6 +259,8 @@ export const judge = (answers: Answers): Findings => {
     ...differences("clusters", statuses, ({ clusterId }) => clusterId),
     ...Availability.silence(answers),
     ...(leader === undefined ? [] : oldLeaders(statuses, leader)),
+    ...differingStates("diverged", statuses),
+    ...differingStates("disputed", statuses),
     ...statuses.flatMap(stuckDatabases),
     ...statuses.flatMap((status) => ownTrouble(status, leader !== undefined)),
     ...missingDatabases(statuses),

@@ -11,6 +11,7 @@
  */
 import { faults } from "../CertificateProblems.ts"
 import { lagEntriesWarn } from "../status/FollowerLag.ts"
+import { disputeAdvice, repairAdvice } from "../status/StateComparison.ts"
 import { listed } from "../text/Wording.ts"
 
 export interface Problem {
@@ -214,6 +215,18 @@ export const problems = {
     ...stalled,
     threshold: 10_000,
     alerts: ["TitanStateMachineStalled"]
+  },
+  diverged: {
+    ...fail("state machine", "not-ready"),
+    text: "the state of {servers} differs from that of the majority in {difference}",
+    advice: repairAdvice,
+    alerts: ["TitanStateDiverged"]
+  },
+  disputed: {
+    ...fail("state machine", "not-ready"),
+    text: "the state of {servers} differs from that of other servers in {difference}, and no majority agrees",
+    advice: disputeAdvice,
+    alerts: ["TitanStatesDisputed"]
   },
   limitNear: {
     ...warn("limits", "limits"),

@@ -19,6 +19,7 @@ import { refusing } from "../machine/StartupCheck.ts"
 import { inSlices } from "../Slices.ts"
 import type { Committed } from "../StateMachine.ts"
 import type { Storage, StorageError } from "../Storage.ts"
+import { ApplyStop } from "./ApplyStop.ts"
 import { FairReads } from "./FairReads.ts"
 import * as FeatureLevels from "./FeatureLevels.ts"
 import { LongQueries } from "./LongQueries.ts"
@@ -48,7 +49,7 @@ type Task =
   | { readonly _tag: "Restore"; readonly last: EntryId }
   | { readonly _tag: "Capture"; readonly captured: Deferred.Deferred<Captured> }
   | { readonly _tag: "Renumber"; readonly renumbering: Numbering.Renumbering; readonly done: Deferred.Deferred<void> }
-  /** Starts the next long query, or the next round of the reads of teams. */
+  /** Starts the next long query, the next round of the reads of teams, or a due visit. */
   | { readonly _tag: "Query" }
   | Read
 
@@ -69,6 +70,7 @@ export interface Applier {
    */
   readonly serve: (requestIds: ReadonlyArray<RequestId>, index: LogIndex, isConfirmed?: boolean) => void
   readonly capture: Effect.Effect<Captured>
+  readonly visit: ApplyStop["set"]
   /**
    * Gives the last entries of a recovered log other numbers in the state, and drops the sessions
    * that these entries opened. Further calls do nothing.
@@ -308,6 +310,19 @@ const performAll = Effect.fnUntracedEager(function*(
   return beganMs
 })
 
+/** Returns the members of an applier that need none of its state. */
+const offering = (
+  tasks: { readonly offer: (task: Task) => void },
+  { canSnapshot = Effect.void, onSnapshotFailed = Effect.void }: Parts["stateMachine"]
+): Omit<Applier, "visit" | "lastApplied" | "sessions" | "run"> => ({
+  apply: (to) => tasks.offer({ _tag: "Apply", to }),
+  restore: (to) => tasks.offer({ _tag: "Restore", last: to }),
+  serve: (...read) => tasks.offer(toRead(...read)),
+  onSnapshotFailed,
+  capture: Effect.andThen(canSnapshot, asked<Captured>((captured) => tasks.offer({ _tag: "Capture", captured }))),
+  renumber: (renumbering) => asked((done) => tasks.offer({ _tag: "Renumber", renumbering, done }))
+})
+
 type Given = Omit<Parts, "sessions" | "long" | "turns"> & { readonly restored: Restored }
 
 export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<Applier> {
@@ -318,18 +333,19 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
   const parts: Parts = { ...given, long, turns, sessions: () => sessions }
   const waiting = new WaitingReads((id) => parts.requests.queryOf(id) !== undefined)
   const renumber = Renumbering.make(parts)
-  const { canSnapshot = Effect.void, onSnapshotFailed = Effect.void } = parts.stateMachine
-  const capturing = asked<Captured>((captured) => tasks.offer({ _tag: "Capture", captured }))
+  const stop = new ApplyStop(given.watch, () => tasks.offer({ _tag: "Query" }))
 
-  const applyUpTo = Effect.fnUntracedEager(function*(to: LogIndex) {
-    while (last.index < to) {
+  const applyUpTo = Effect.fnUntracedEager(function*(committed: LogIndex) {
+    while (last.index < committed) {
+      while (stop.index <= last.index) yield* stop.visit(last.index)
+      const to = Math.min(committed, stop.index)
       const applied = yield* applyBatch(parts, last, to, level)
       if (applied === undefined) return
       ;({ last, level } = applied)
       parts.onApplied(last.index, sessions.timeMs)
       if (applied.hasFailed) parts.onFailed(last.index)
       // A restart may apply a whole log, during which the node must answer its leader.
-      if (last.index < to) yield* Effect.yieldNow
+      if (last.index < committed) yield* Effect.yieldNow
     }
   })
 
@@ -361,6 +377,7 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
 
   const round = Effect.fnUntracedEager(function*(taken: ReadonlyArray<Task>) {
     const beganMs = yield* performAll(taken, waiting, perform, parts.now)
+    if (stop.index <= last.index) yield* stop.visit(last.index)
     turns.waitedSince(beganMs)
     const ready = waiting.takeReady(last.index)
     if (ready.length > 0 || !turns.isEmpty) yield* answerReads(parts, ready, last.index)
@@ -369,14 +386,10 @@ export const make = Effect.fnUntraced(function*(given: Given): Effect.fn.Return<
   })
 
   return {
-    apply: (to) => tasks.offer({ _tag: "Apply", to }),
-    restore: (to) => tasks.offer({ _tag: "Restore", last: to }),
-    serve: (...read) => tasks.offer(toRead(...read)),
+    ...offering(tasks, parts.stateMachine),
+    visit: stop.set,
     lastApplied: () => last.index,
-    onSnapshotFailed,
     sessions: () => sessions,
-    capture: Effect.andThen(canSnapshot, capturing),
-    renumber: (renumbering) => asked((done) => tasks.offer({ _tag: "Renumber", renumbering, done })),
     run: refusing(tasks.run(round))
   }
 })

@@ -74,6 +74,7 @@ export const make = (
       return KnownOptions.refused(options, { minIndex: true }, "readStale") ?? Effect.suspend(() => {
         // A server that has lost its state cannot answer until it has received a snapshot.
         const index = Math.max(minIndex, state().log.prev.index)
+        if (NodeState.hasDiverged(state())) return Effect.fail(new Behind({ minIndex: index, hasDiverged: true }))
         return read(query, (requestId) => applier.serve([requestId], index, false)).pipe(
           Effect.map(({ answer, appliedIndex }) => ({
             answer: Reads.own(answer),

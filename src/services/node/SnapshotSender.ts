@@ -17,7 +17,7 @@ import type { LogIndex } from "../../domain/Entry.ts"
 import type { Event } from "../../domain/Event.ts"
 import * as Levels from "../../domain/Levels.ts"
 import type { NodeId } from "../../domain/NodeId.ts"
-import type { NodeState } from "../../domain/NodeState.ts"
+import { hasDiverged, type NodeState } from "../../domain/NodeState.ts"
 import type { Settings } from "../../domain/Settings.ts"
 import type { Snapshot } from "../../domain/Snapshot.ts"
 import type { Counts } from "../Measures.ts"
@@ -124,6 +124,7 @@ const sendFile = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer, r
 
   let hasAsked = false
   while (isSnapshotWanted(state(), to) && state().term === term) {
+    if (hasDiverged(state())) break
     transfer.sending = { to, index: last.index, offset: window.acknowledged, sizeBytes }
     if (window.isAsking && !hasAsked) {
       hasAsked = true
@@ -169,6 +170,8 @@ const onDamaged = Effect.fnUntraced(function*(parts: Parts, { to }: Transfer, re
 
 /** Sends the latest file once, starting where the follower is. */
 const sendLatest = Effect.fnUntraced(function*(parts: Parts, transfer: Transfer) {
+  // The follower would get the wrong state, which could then outvote the right one.
+  if (hasDiverged(parts.state())) return "Missing"
   const reader = yield* parts.storage.openSnapshot
   if (reader === undefined) return "Missing"
   const { last, sizeBytes } = reader.snapshot

@@ -11,6 +11,7 @@ import type { Contact } from "../Transport.ts"
 import type { Gap } from "./LeaderlessClock.ts"
 import type { Limit } from "./LimitAdvice.ts"
 import type { MachineStatus } from "./MachineStatus.ts"
+import type { StateComparison } from "./StateComparison.ts"
 
 /**
  * The status of a node, and its view of the cluster.
@@ -114,6 +115,8 @@ export interface Status {
   readonly certificates?: ReadonlyArray<Certificate> | undefined
   /** The state machines beside the store that report their status, such as SQL databases. */
   readonly machines?: ReadonlyArray<MachineStatus> | undefined
+  /** The latest comparison of this server's state with those of the others, since its start. */
+  readonly comparison?: StateComparison | undefined
 }
 
 /**
@@ -167,6 +170,7 @@ type Around =
   | "timeline"
   | "certificates"
   | "machines"
+  | "comparison"
 
 /**
  * The progress of another member, as its leader knows it.

@@ -16,6 +16,7 @@ import { hasLasted } from "./LeaderlessClock.ts"
 import { isStoreFull, whenStoreFull } from "./LimitAdvice.ts"
 import { databasesIn } from "./MachineStatus.ts"
 import type { Stall, Status } from "./NodeStatus.ts"
+import { divergedText, repairAdvice } from "./StateComparison.ts"
 
 export interface Check {
   readonly name: string
@@ -173,6 +174,12 @@ const databases = (status: Status): ReadonlyArray<Check> => {
   return states.length === 0 ? [] : [unlessFull(status, "databases", problem, "available")]
 }
 
+/** Leaves out the name of the machine, because `/readyz` needs no token. */
+const comparison = (status: Status): ReadonlyArray<Check> =>
+  (status.comparison?.diverged ?? []).slice(0, 1).map(({ index }) =>
+    check("comparison", `${divergedText} at index ${index}; ${repairAdvice}`, "")
+  )
+
 /** A server whose disk or state machine has failed accepts nothing more until a restart. */
 const node = ({ id, isStopped }: Status): Check =>
   check(
@@ -208,6 +215,7 @@ export const ready = (status: Status): ReadonlyArray<Check> => [
   node(status),
   membership(status),
   state(status),
+  ...comparison(status),
   machine(status),
   leader(status),
   commits(status),

@@ -9,6 +9,7 @@ import { majority } from "../../domain/Quorum.ts"
 import { MachineStatus } from "./MachineStatus.ts"
 import type { Status } from "./NodeStatus.ts"
 import * as Readiness from "./Readiness.ts"
+import { StateComparison } from "./StateComparison.ts"
 
 /** The version of this package. A test compares it with package.json. */
 export const version = "0.3.0"
@@ -69,6 +70,8 @@ const addedFields = {
   failedCheck: Schema.optionalKey(Schema.String),
   /** Present if the leader has committed nothing for too long although entries wait. */
   commitStalledMs: Schema.optionalKey(Schema.Int),
+  /** The latest comparison of its state with those of the other servers. */
+  comparison: Schema.optionalKey(StateComparison),
   /** The time without a known leader, in milliseconds; null while it knows one. */
   leaderlessMs: Schema.optionalKey(Schema.NullOr(Schema.Int)),
   peers: Schema.optionalKey(Schema.Array(Peer)),
@@ -262,6 +265,7 @@ const pickAddedFields = (status: Status): Pick<ServerStatus, keyof typeof addedF
   ...(status.limits === undefined ? {} : { limits: status.limits }),
   ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
   ...(status.certificates === undefined ? {} : { certificates: status.certificates }),
+  ...(status.comparison === undefined ? {} : { comparison: status.comparison }),
   ...(status.machines?.length ? { machines: status.machines } : {})
 })
 

@@ -86,6 +86,8 @@ export const eventText = (event: Event): string => {
       return `RaiseLevel, announced ${Array.from(event.announced, ([id, level]) => `${id} ${level}`).join(", ")}`
     case "TransferLeadership":
       return `TransferLeadership to ${event.to ?? "the best"}`
+    case "Compared":
+      return `Compared at ${event.index}, diverged: ${event.diverged.join(" ") || "none"}`
     case "TrimLog":
       return "TrimLog"
     case "SnapshotTaken":

@@ -3,7 +3,7 @@
  * election.
  */
 import type { NodeId } from "../../domain/NodeId.ts"
-import { isLeader, type NodeState } from "../../domain/NodeState.ts"
+import { hasDiverged, isLeader, type NodeState } from "../../domain/NodeState.ts"
 import { demand } from "./Figure3.ts"
 import { reached } from "./Majorities.ts"
 import type { Observed } from "./Observed.ts"
@@ -66,6 +66,7 @@ export class TimerRules {
     if (event._tag === "ApplyStalled") {
       const { configuration: { latest: { voters } }, role, settings: { electionTimeoutMsMax } } = before
       const others = voters.filter((id) => {
+        if (hasDiverged(before, id)) return false
         const progress = role.progress.get(id)
         const isHeard = nowMs - (progress?.lastContactMs ?? -Infinity) < electionTimeoutMsMax
         return id !== before.id && isHeard && progress?._tag !== "Snapshot" && progress?.needsState === false

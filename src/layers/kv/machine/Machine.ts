@@ -14,6 +14,7 @@ import { permit } from "../rights/Decision.ts"
 import { type Scope, unwrap } from "../rights/Scope.ts"
 import type { LocalStore } from "../store/LocalStore.ts"
 import type { LeaseClock } from "../store/Replica.ts"
+import * as Snapshots from "../store/Snapshots.ts"
 import { isRecent } from "../store/Timeline.ts"
 import * as Protocol from "../v1/Protocol.ts"
 import * as Wire from "../v1/Wire.ts"
@@ -258,6 +259,7 @@ export const make = (
     roleFor,
     permit: (...given) => permit(extension, ...given),
     changes: store.changes,
+    stateHashing: Snapshots.hashing(store),
     inspect: Inspection.make(store, extension),
     renumber: (renumbering) => Steps.run(renumber(store.state, renumbering)),
     levels: {

@@ -1,9 +1,13 @@
 /** Takes snapshots of the state, and restores them. */
 import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
+import { ownMachinesLevel } from "../../../domain/Levels.ts"
+import type { StateHashing } from "../../../services/machine/StateHashing.ts"
 import * as Steps from "../../../services/SlicedWork.ts"
+import { storeName } from "../../../services/status/StateComparison.ts"
 import type { ByteKey } from "./ChangeLog.ts"
 import * as Content from "./Content.ts"
+import { History } from "./History.ts"
 import type { CountedPart } from "./PartSizes.ts"
 import { State } from "./State.ts"
 import { inTextOrder } from "./TextOrder.ts"
@@ -28,6 +32,24 @@ export const capture = (state: State): Stream.Stream<Uint8Array> => {
     coordination: { level, compactedRevision, compactedDeletions, leases, history, timeline }
   })
 }
+
+/** Lets servers compare keys and leases, and so also jobs and locks. The history is left out. */
+export const hashing = (store: { readonly state: State }): StateHashing => ({
+  name: storeName,
+  // The feature level decides the format, and is the same on all servers.
+  version: "1",
+  isReady: () => store.state.level >= ownMachinesLevel,
+  capture: Effect.sync(() => {
+    const { grants, level, revision, timeline } = store.state
+    const keys = store.state.keys.view()
+    return Content.write({
+      lastRevision: revision,
+      count: keys.size,
+      entries: keys.entries(),
+      coordination: { level, compactedRevision: 0, leases: grants.view(), history: new History(0).view(), timeline }
+    })
+  })
+})
 
 /** Reads the state from a snapshot. Its first change gets `position`. */
 export const restore = <E>(

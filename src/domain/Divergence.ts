@@ -1,0 +1,49 @@
+/**
+ * The reaction to a comparison of the servers' states (`services/node/Comparisons.ts`).
+ *
+ * A server whose state differs from that of a majority has diverged. Its log is intact, so it still
+ * votes and stores entries. It takes no requests, and gives its snapshot to no other server.
+ */
+import { noop } from "./Entry.ts"
+import type { Event, RequestId } from "./Event.ts"
+import { hasDiverged, isLeader, knownLeader, mustMove, type NodeState } from "./NodeState.ts"
+import * as Pipeline from "./Pipeline.ts"
+import type * as Turn from "./Turn.ts"
+
+/** Sends the callers on to the leader, unless that is this server. */
+export const refuse = (state: NodeState, requestIds: ReadonlyArray<RequestId>, turn: Turn.Turn): NodeState => {
+  const leaderId = isLeader(state) ? undefined : knownLeader(state)
+  turn.commands.push({ _tag: "Refuse", requestIds, refusal: { _tag: "NotLeader", leaderId } })
+  return state
+}
+
+/**
+ * Returns true while a diverged server leaves an election to the others. It stands in the end,
+ * because it may be the only running server with all committed entries. It then passes them on, and
+ * hands over.
+ */
+export const leavesElection = (state: NodeState, nowMs: number): boolean =>
+  hasDiverged(state)
+  && nowMs - (state.leaderContactMs ?? -Infinity) < 2 * state.settings.electionTimeoutMsMax + state.graceMs
+
+/**
+ * Returns true while a follower waits for its leader's snapshot. It commits nothing meanwhile, so
+ * that the snapshot is ahead of its state, and is installed like any other.
+ */
+export const isReplacing = ({ commitIndex, replacing, term }: NodeState, nowMs: number): boolean =>
+  replacing !== undefined && replacing.term === term && replacing.commitIndex === commitIndex
+  && nowMs < replacing.untilMs
+
+export const onCompared = (
+  before: NodeState,
+  { diverged, patienceMs, reordered, term }: Extract<Event, { readonly _tag: "Compared" }>,
+  turn: Turn.Turn
+): NodeState => {
+  const state: NodeState = { ...before, diverged }
+  const { commitIndex, id, log } = state
+  if (term !== state.term || reordered.length === 0) return state
+  if (reordered.includes(id)) return { ...state, replacing: { term, commitIndex, untilMs: turn.nowMs + patienceMs } }
+  if (!isLeader(state) || state.role.transfer !== undefined || mustMove(state)) return state
+  // Without a further entry, an idle leader has no snapshot that is ahead of its followers.
+  return Pipeline.appendAndReplicate(state, [{ term, index: log.lastIndex + 1, payload: noop }], turn)
+}

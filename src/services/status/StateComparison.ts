@@ -1,0 +1,36 @@
+/** The result of a comparison of the servers' states, and its words. */
+import * as Schema from "effect/Schema"
+
+/** These names have a space, which the name of a machine beside the store can't have. */
+export const storeName = "key-value store"
+export const unnamed = "state machine"
+
+export const Difference = Schema.Struct({
+  /** The name of a machine beside the store, "key-value store", or "state machine". */
+  machine: Schema.String,
+  /** The log index at which the difference was found. Its cause is at this index or before it. */
+  index: Schema.Int
+})
+export type Difference = typeof Difference.Type
+
+export const StateComparison = Schema.Struct({
+  /** The log index of the latest comparison in which this server took part. */
+  index: Schema.Int,
+  /** The machines in which it differs from a majority of the voters. It then serves no clients. */
+  diverged: Schema.Array(Difference),
+  /** The machines in which it differs from other servers, while no majority agrees. */
+  disputed: Schema.Array(Difference)
+})
+export type StateComparison = typeof StateComparison.Type
+
+/** Example: "the state machine seats at index 12". */
+export const describeDifference = ({ index, machine }: Difference): string =>
+  `the ${machine === storeName || machine === unnamed ? machine : `state machine ${machine}`} at index ${index}`
+
+export const divergedText = "this server's state differs from that of the majority"
+
+export const repairAdvice =
+  "to repair it, run titan snapshot take, stop the server, move the *.snapshot files out of its data directory, and start it again (docs/how-to/diverged.md)"
+
+export const disputeAdvice =
+  "start any voters that are down, and check that apply uses no clock or random numbers. Then choose the state to keep, and repair the other servers (docs/how-to/diverged.md)"
