@@ -28,7 +28,15 @@ import * as Membership from "./Membership.ts"
 import type { Message } from "./Message.ts"
 import * as NewServer from "./NewServer.ts"
 import type { NodeId } from "./NodeId.ts"
-import { committedConfiguration, hasDiverged, isBeginning, isLeader, knownLeader, make, type NodeState } from "./NodeState.ts"
+import {
+  committedConfiguration,
+  hasDiverged,
+  isBeginning,
+  isLeader,
+  knownLeader,
+  make,
+  type NodeState
+} from "./NodeState.ts"
 import * as Pipeline from "./Pipeline.ts"
 import * as Proposing from "./Proposing.ts"
 import * as ReadIndex from "./ReadIndex.ts"

@@ -61,6 +61,7 @@ export {
   type ReadContext,
   type RequestKind
 } from "./machine/Requests.ts"
+export type { StateHashing } from "./machine/StateHashing.ts"
 export type { AddedCommands, Applied, Codecs, Reducer, TimerChanges, Typed } from "./machine/TypedForms.ts"
 export type { NeededRoles } from "./machine/TypedRoles.ts"
 export type { Emitted, EventOptions, Subscriptions } from "./machine/TypedSubscriptions.ts"

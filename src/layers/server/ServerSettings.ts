@@ -352,6 +352,12 @@ const raft = {
     default: Raft.defaults.logBytesMax,
     meaning: "Maximum memory for the log, with the same rules; the default is at most a fifth of the heap"
   },
+  compareIntervalMs: {
+    flag: "compare-interval-ms",
+    type: "number",
+    default: Raft.defaults.compareIntervalMs,
+    meaning: "Shortest time between two comparisons of the servers' states; 0 turns them off"
+  },
   leaseReads: {
     flag: "lease-reads",
     type: "switch",

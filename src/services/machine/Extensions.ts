@@ -8,6 +8,7 @@ import type { Limit } from "../status/LimitAdvice.ts"
 import type { MachineStatus } from "../status/MachineStatus.ts"
 import type { ApplyToStore, Committed, RequestKind } from "./Requests.ts"
 import type { SchemaLayout } from "./SchemaLayout.ts"
+import type { StateHashing } from "./StateHashing.ts"
 import type { Gate, Wrapper } from "./WrapperHooks.ts"
 
 /**
@@ -167,6 +168,8 @@ export interface Diagnostics {
   ) => void
   /** Shows commands and the state in pictures of test runs. `make` provides it. */
   readonly inspect?: Inspection
+  /** Lets the servers notice that their states differ. `make` provides it. */
+  readonly stateHashing?: StateHashing
 }
 
 /**

@@ -15,6 +15,7 @@ import { describe } from "./SchemaLayout.ts"
 import * as ServedSubscriptions from "./ServedSubscriptions.ts"
 import { Audit } from "./StateAudit.ts"
 import type { StateContent } from "./StateContent.ts"
+import type { StateHashing } from "./StateHashing.ts"
 import * as StateInspection from "./StateInspection.ts"
 import { isPositionQuery, positions } from "./SubscriptionMessages.ts"
 import type { MachineClock } from "./TimeEntries.ts"
@@ -58,6 +59,19 @@ const initialOf = <S, C, R>(held: ReducerState<S, C, R>, content: StateContent<S
   }
 })
 
+/** Events are left out: they follow from the states, and servers may keep different ones. */
+const hashingOf = <S, C, R, Q, A>(
+  { content, schemas, usesTime }: Definition<S, C, R, Q, A>,
+  held: ReducerState<S, C, R>,
+  timers: Timers<C>
+): StateHashing => ({
+  // Raise the number when the bytes of an equal state change.
+  version: JSON.stringify([1, describe(schemas.state), describe(schemas.command), usesTime]),
+  isReady: () => held.hasLevel,
+  capture: Effect.sync(() => ReducerContent.write([timers], content.write(held.state, "Ordered"))),
+  captureSorted: Effect.sync(() => ReducerContent.write([timers], content.write(held.state, "Sorted")))
+})
+
 export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Service => {
   const { codecs, content, reducer, schemas, usesTime } = definition
   const timers = new Timers(codecs.command, describe(schemas.command))
@@ -88,6 +102,7 @@ export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Serv
       held.audit = new Audit({ state, result: codecs.result }, report)
       held.observe = observe
     },
+    stateHashing: hashingOf(definition, held, timers),
     inspect: StateInspection.make(schemas, codecs, held),
     format: {
       ...makeFormat(held.apply, schemas, codecs),

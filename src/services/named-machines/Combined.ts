@@ -27,7 +27,7 @@ import { StorageError } from "../Storage.ts"
 import * as NamedContent from "./NamedContent.ts"
 import { NamedMachine, type Opened, openedBy } from "./NamedMachine.ts"
 import { permitting } from "./NamedRights.ts"
-import { clocksOf, earlyWorkOf } from "./NamedWork.ts"
+import { clocksOf, earlyWorkOf, hashingOf } from "./NamedWork.ts"
 
 type Machine = StateMachine["Service"]
 type Parts = ReadonlyMap<string, NamedMachine>
@@ -332,6 +332,7 @@ export const combine = (store: Machine, machines: Readonly<Record<string, Machin
     ...filesOf(all),
     disk: diskUseOf(store, parts, all),
     ...earlyWorkOf(parts),
+    ...hashingOf(store, parts),
     clocks: clocksOf(parts),
     limits: () => limitsOf(store, parts),
     roleFor: (kind: RequestKind, bytes) =>

@@ -3,8 +3,10 @@ import * as Effect from "effect/Effect"
 import type { EarlyWork, NodeAccess } from "../machine/EarlyWork.ts"
 import type { StateMachine } from "../machine/Machine.ts"
 import * as NamedRequests from "../machine/NamedRequests.ts"
+import type { StateHashing } from "../machine/StateHashing.ts"
 import type { MachineClock } from "../machine/TimeEntries.ts"
 import * as NamedContent from "./NamedContent.ts"
+import type { NamedMachine } from "./NamedMachine.ts"
 
 type Machine = StateMachine["Service"]
 
@@ -82,4 +84,18 @@ export const earlyWorkOf = (
     },
     canSnapshot: Effect.all(all.flatMap(({ canSnapshot }) => canSnapshot ?? []), { discard: true })
   }
+}
+
+/** A machine is compared once it is open, because only then do all servers have the same start. */
+export const hashingOf = (
+  { stateHashing }: Machine,
+  parts: ReadonlyMap<string, NamedMachine>
+): Pick<Machine, "stateHashing"> => {
+  const others = (): ReadonlyMap<string, StateHashing> =>
+    new Map(
+      [...parts].flatMap(([name, { machine, opened }]) =>
+        opened === undefined || machine.stateHashing === undefined ? [] : [[name, machine.stateHashing] as const]
+      )
+    )
+  return stateHashing === undefined ? {} : { stateHashing: { ...stateHashing, others } }
 }

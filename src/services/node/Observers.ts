@@ -11,7 +11,9 @@ import type { StateMachine } from "../StateMachine.ts"
 import { hasLasted, LeaderlessClock } from "../status/LeaderlessClock.ts"
 import type { LogProgress } from "../status/LogProgress.ts"
 import { electionsMax } from "../status/Readiness.ts"
+import { divergedText } from "../status/StateComparison.ts"
 import type { Transport } from "../Transport.ts"
+import { Comparisons } from "./Comparisons.ts"
 import type { FeatureLevels } from "./FeatureLevels.ts"
 import { Leadership } from "./Leadership.ts"
 import { MachineClocks } from "./MachineClocks.ts"
@@ -34,6 +36,7 @@ const findOutage = (
   { isWaiting }: Pick<Transport["Service"], "isWaiting">
 ): string | undefined => {
   if (NodeState.needsSnapshot(state)) return "this server has lost its state and waits for a snapshot"
+  if (NodeState.hasDiverged(state)) return divergedText
   if (isEmpty(state) && !(isWaiting?.() ?? isUnknown(state.configuration.latest))) return undefined
   return isCutOff(state, leaderless) ? "this server hears no leader" : undefined
 }
@@ -59,6 +62,7 @@ export const make = Effect.fnUntraced(function*(
   const openings = new MachineOpenings({ ...node, machine, levels, transport })
   const clocks = new MachineClocks({ ...node, machine, levels, clock })
   const windows = new WritePacing({ ...node, requests, run })
+  const comparisons = new Comparisons({ ...node, transport, hashing: machine.stateHashing })
   const onTurn = (latest: NodeState.NodeState): void => {
     transport.useGrace?.(latest.graceMs)
     leaderless.observe(latest)
@@ -70,6 +74,19 @@ export const make = Effect.fnUntraced(function*(
     openings.observe(latest)
     clocks.observe(latest)
     windows.observe(latest)
+    comparisons.observe(latest)
   }
-  return { clocks, leadership, leaderless, levels, openings, progress, subscriptions, timelines, windows, onTurn }
+  return {
+    clocks,
+    comparisons,
+    leadership,
+    leaderless,
+    levels,
+    openings,
+    progress,
+    subscriptions,
+    timelines,
+    windows,
+    onTurn
+  }
 })

@@ -12,6 +12,7 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { members } from "../../domain/Configuration.ts"
 import * as Settings from "../../domain/Settings.ts"
+import { describeDifference } from "../../services/status/StateComparison.ts"
 import { testedLayers } from "../cluster/ClusterOptions.ts"
 import { Draws } from "../Draws.ts"
 import { CurrentRecorder, type Limits, type RecordedRun, Recorder } from "../picture/Recorder.ts"
@@ -157,12 +158,29 @@ interface Options {
   readonly record?: boolean
 }
 
+const alarmIn = ({ event }: Observed): Violation | undefined => {
+  if (event._tag !== "Compared") return undefined
+  const { diverged, index, machines: [machine] } = event
+  if (machine === undefined) return undefined
+  const servers = diverged.length === 0 ? "no majority agrees" : `the majority outvotes ${diverged.join(", ")}`
+  const detail = `the hashes of ${describeDifference({ machine, index })} differ, and ${servers}`
+  return new Violation("all servers have the same state", detail)
+}
+
+/** Other checks say more than a hash does, but an alarm explains why a server does not serve. */
+const withAlarm = (broken: Violation | undefined, alarm: Violation | undefined): Violation | undefined => {
+  if (broken?.property === "Liveness" && alarm !== undefined) broken.message += `. Before that, ${alarm.message}`
+  return broken ?? alarm
+}
+
 /** Records the events of a run. */
 class Notes {
   readonly trace: Array<string> = []
   /** Terms in which a leader has told another server to stand. */
   readonly handedOver = new Set<number>()
   steps = 0
+  /** The first difference that the servers' own comparisons have found. */
+  alarm: Violation | undefined
   readonly #simulator: Simulator
   readonly #isTraced: boolean
 
@@ -177,6 +195,7 @@ class Notes {
 
   readonly observe = (observed: Observed): void => {
     this.steps++
+    this.alarm ??= alarmIn(observed)
     for (const command of observed.commands) {
       if (command._tag === "Send" && command.message._tag === "TimeoutNow") this.handedOver.add(command.message.term)
     }
@@ -204,7 +223,7 @@ const makeRunning = Effect.fnUntraced(function*(
     spares: plan.operator?.spares ?? 0,
     stateMachine: deployment?.stateMachine ?? stateMachine,
     seed,
-    settings: plan.settings,
+    settings: { compareIntervalMs: 2 * electionMs(plan), ...plan.settings },
     ...(plan.numbering === undefined ? {} : { numbering: plan.numbering }),
     requestTimeoutMs: plan.requestTimeoutMs,
     waitingRequestsMax: plan.waitingRequestsMax,
@@ -267,8 +286,9 @@ export const run = (plan: Plan, workload: Workload, options: Options = {}): Repo
     running?.cluster.violation()
       ?? (simulator.nowMs > endMs ? new Violation("Liveness", `the run has not ended after ${endMs} ms`) : undefined)
   const outcome = withoutStacks(options.trace !== true, () => ended(simulator, program, violated))
-  const violation = outcome instanceof Violation ? outcome : undefined
-  const [finding] = violation === undefined ? session.findings() : []
+  const broken = outcome instanceof Violation ? outcome : undefined
+  const [finding] = broken === undefined ? session.findings() : []
+  const violation = finding === undefined ? withAlarm(broken, notes.alarm) : undefined
   const report: Report = {
     plan,
     trace: [...notes.trace],
