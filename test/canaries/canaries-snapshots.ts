@@ -75,8 +75,8 @@ export const canaries: ReadonlyArray<Canary> = [
     rule: "snapshot",
     bug: "a snapshot of a reducer contains another state than that at the time of taking it",
     file: "src/services/machine/ReducerMachine.ts",
-    find: "const state = content.write(held.state)",
-    replace: "const state = content.write(reducer.initial)",
+    find: "const state = content.write(held.state,",
+    replace: "const state = content.write(reducer.initial,",
     caughtBy: "tests",
     tests: ["test/services/StateMachine.test.ts"],
     property: /snapshot/

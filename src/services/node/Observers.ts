@@ -37,7 +37,8 @@ const findOutage = (
 ): string | undefined => {
   if (NodeState.needsSnapshot(state)) return "this server has lost its state and waits for a snapshot"
   if (NodeState.hasDiverged(state)) return divergedText
-  if (isEmpty(state) && !(isWaiting?.() ?? isUnknown(state.configuration.latest))) return undefined
+  // An empty server that knows a term may have been removed before its first entry.
+  if (isEmpty(state) && state.term === 0 && !(isWaiting?.() ?? isUnknown(state.configuration.latest))) return undefined
   return isCutOff(state, leaderless) ? "this server hears no leader" : undefined
 }
 
