@@ -10,9 +10,9 @@ import { untilAnswered } from "../services/machine/TypedSubscriptions.ts"
 import * as PlainMachine from "../services/named-machines/PlainMachine.ts"
 import { type ProposeError, RaftClient, type ReadError } from "../services/RaftClient.ts"
 import { SettingsError } from "../services/RaftErrors.ts"
-import type { Emitted, EventOptions, ReadOptions } from "../services/StateMachine.ts"
+import type { Emitted, EventOptions, Positioned, ReadOptions } from "../services/StateMachine.ts"
 import { forCaller } from "./Errors.ts"
-import { type Abortable, onlySignal, type Promises } from "./Runner.ts"
+import { type Abortable, onlySignal, type Promises, streamWithOnlySignal } from "./Runner.ts"
 
 /**
  * Commands and questions to one state machine of the servers.
@@ -28,6 +28,11 @@ export interface MachineClient<M extends PlainMachine.PlainMachine = PlainMachin
     question?: PlainMachine.Question<M>,
     options?: ReadOptions & Abortable
   ) => Promise<PlainMachine.Answer<M>>
+  /** Resolves with an answer and its position. As `after`, that gives the events that follow. */
+  readonly readWithPosition: (
+    question?: PlainMachine.Question<M>,
+    options?: Abortable
+  ) => Promise<Positioned<PlainMachine.Answer<M>>>
   /** Delivers the present answer of `query`, and then changed ones. It never goes back. */
   readonly watch: (
     question?: PlainMachine.Question<M>,
@@ -76,7 +81,7 @@ const withStarts = <M extends PlainMachine.PlainMachine>(
 
 /** Returns a function that makes clients of machines. `run` must use the same `runtime`. */
 export const make = (
-  { followStarted, run }: Pick<Promises, "followStarted" | "run">,
+  { followStarted, iterate, run }: Pick<Promises, "followStarted" | "iterate" | "run">,
   runtime: ManagedRuntime.ManagedRuntime<RaftClient, unknown>
 ) => {
   const starts = new Map<string, Set<Start>>()
@@ -99,7 +104,16 @@ export const make = (
           const answer = Effect.flatMap(machine, ({ read }) => read(question, others))
           return Effect.andThen(refuseIf(Arguments.optionsNotNull(others)), answer)
         }, options),
-      watch: (question, options) => followStarted(() => Effect.map(machine, ({ watch }) => watch(question)), options),
+      readWithPosition: (question, options) =>
+        run(
+          onlySignal(() => Effect.flatMap(machine, (on) => on.readWithPosition(question)), "readWithPosition"),
+          options
+        ),
+      watch: (question, options) =>
+        iterate(
+          streamWithOnlySignal(() => Stream.unwrap(Effect.map(machine, ({ watch }) => watch(question))), "watch"),
+          options
+        ),
       events: (options) =>
         followStarted((others) => Effect.flatMap(machine, ({ startEvents }) => startEvents(others)), options)
     }

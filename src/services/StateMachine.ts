@@ -64,7 +64,7 @@ export {
 export type { StateHashing } from "./machine/StateHashing.ts"
 export type { AddedCommands, Applied, Codecs, Reducer, TimerChanges, Typed } from "./machine/TypedForms.ts"
 export type { NeededRoles } from "./machine/TypedRoles.ts"
-export type { Emitted, EventOptions, Subscriptions } from "./machine/TypedSubscriptions.ts"
+export type { Emitted, EventOptions, Positioned, Subscriptions } from "./machine/TypedSubscriptions.ts"
 export { type Codec, codec } from "./machine/ValueCodec.ts"
 
 /**

@@ -19,7 +19,7 @@ export const canaries: ReadonlyArray<Canary> = [
     bug: "a subscriber resumes where it has begun",
     file: "src/services/machine/TypedSubscriptions.ts",
     find: "after = message.all.at(-1)?.index ?? after",
-    replace: "after = position",
+    replace: "after = options.after",
     caughtBy: "simulation",
     clients: "holds",
     property: /events have no gaps/

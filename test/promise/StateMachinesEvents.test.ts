@@ -6,6 +6,7 @@ type Command = "start" | "ring" | "stop" | "fail" | "loop" | "date"
 const alarm = {
   initial: { rings: { count: 0 } },
   usesTime: true,
+  usesEvents: true,
   apply({ rings }: { rings: { count: number } }, command: Command, at: CommandContext<Command, { count: number }>) {
     at.emit(rings)
     if (command === "ring") rings.count++
@@ -37,11 +38,26 @@ it("a plain machine has timers, events and watches, except in commands that fail
   for await (const { events } of emitted) if (counts.push(...events.map(({ count }) => count)) >= 6) break
   assert.deepStrictEqual(counts, [0, 0, 1, 2, 2, 3])
   for await (const count of answers) if (count === 3) break
+  const { answer, position } = await machine.readWithPosition()
+  await machine.propose("ring")
+  assert.deepStrictEqual([answer, (await machine.events({ after: position }).next()).value?.events], [3, [{
+    count: 3
+  }]])
+  await expect(machine.watch(undefined, { after: 3 } as never).next()).rejects.toThrow("after")
 })
 
-it("a plain machine without usesTime can return its third argument, but can't set timers", async () => {
-  const apply = (_: object, isTimer: boolean, at: CommandContext) => isTimer ? at.setTimer("a", 1, false) : at
+it("a plain machine can return its third argument, but must declare time and events", async () => {
+  const uses = [
+    (at: CommandContext) => at,
+    (at: CommandContext) => at.setTimer("a", 1, 0),
+    (at: CommandContext) => at.timeMs,
+    (at: CommandContext) => at.emit(1)
+  ]
+  const apply = (_: object, use: number, at: CommandContext) => uses[use]?.(at)
   await using titan = await serveInMemory({ machines: { plain: { initial: {}, apply } } })
-  assert.hasAllKeys(await titan.machine("plain").propose(false), ["index"])
-  await expect(titan.machine("plain").propose(true)).rejects.toThrow("timers need usesTime")
+  const { propose } = titan.machine("plain")
+  assert.hasAllKeys(await propose(0), ["index"])
+  await expect(propose(1)).rejects.toThrow("timers need usesTime")
+  await expect(propose(2)).rejects.toThrow("timeMs needs usesTime")
+  await expect(propose(3)).rejects.toThrow("events need usesEvents")
 })

@@ -92,7 +92,8 @@ export class EventHistory implements Part {
   #trim(): void {
     let count = 0
     for (const oldest of this.#all) {
-      if (this.#bytes <= historyBytesMax) break
+      // No subscriber has had a chance to read the present entry.
+      if (this.#bytes <= historyBytesMax || oldest.index === this.index) break
       this.#bytes -= sizeOf(oldest)
       this.#floor = oldest.index
       count++

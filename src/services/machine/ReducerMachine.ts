@@ -97,6 +97,7 @@ export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Serv
       history.publish()
     },
     clocks: usesTime || history.hasEvents ? [clockOf(timers, usesTime)] : [],
+    ...(usesTime && { limits: () => timers.limits() }),
     audit: (report, observe) => {
       const state = { encode: (value: S) => content.encode(value, "Ordered"), decode: content.decode }
       held.audit = new Audit({ state, result: codecs.result }, report)

@@ -49,7 +49,11 @@ const report = ([first, ...others]: ReadonlyArray<Failure>): Effect.Effect<void>
 
 const done = Reply.success(new Uint8Array())
 
-const ignoredTimers = Effect.logWarning("the state machine sets timers, which never fire: give it usesTime: true")
+/** Released programs may return fields of these names for themselves, so they are no errors. */
+const warnings = {
+  timers: "the state machine sets timers, which never fire: give it usesTime: true",
+  events: "the state machine returns events, which reach no subscriber: give it the schema event"
+}
 
 interface Parts<S, C, R> extends Pick<Reducer<S, C, R, never, never>, "initial" | "apply"> {
   readonly codecs: Pick<Codecs<C, R, never, never>, "command" | "result">
@@ -60,7 +64,8 @@ interface Parts<S, C, R> extends Pick<Reducer<S, C, R, never, never>, "initial" 
 
 export class ReducerState<S, C, R> {
   readonly #parts: Parts<S, C, R>
-  #ignoredTimers: "None" | "Seen" | "Logged" = "None"
+  readonly #warnings = new Set<string>()
+  #loggedWarnings = 0
   state: S
   /** True from `ownMachinesLevel` on. */
   hasLevel = false
@@ -85,8 +90,10 @@ export class ReducerState<S, C, R> {
       next = apply(before, command.value, usesTime ? { index, term, timeMs: timers.timeMs ?? 0 } : at)
       const reply = Reply.success(codecs.result.encode(next.result))
       const events = next.events === undefined || !this.hasLevel ? undefined : history.encode(next.events)
+      if (next.events !== undefined && !history.hasEvents) this.#warnings.add(warnings.events)
+      if (next.timers !== undefined && !usesTime) this.#warnings.add(warnings.timers)
       // This is the last step that may throw, and it then changes nothing.
-      if (next.timers !== undefined) this.#setTimers(next.timers)
+      if (next.timers !== undefined && usesTime) timers.change(next.timers)
       if (events !== undefined) history.add(events)
       this.state = next.state
       this.observe?.(next.state, { before, command: command.value, result: next.result, index })
@@ -99,12 +106,6 @@ export class ReducerState<S, C, R> {
     } finally {
       this.audit?.applied(index, before, next)
     }
-  }
-
-  /** Released programs may return a field of this name for themselves, so it is no error. */
-  #setTimers(changes: NonNullable<Applied<S, C, R>["timers"]>): void {
-    if (this.#parts.usesTime) this.#parts.timers.change(changes)
-    else if (this.#ignoredTimers === "None") this.#ignoredTimers = "Seen"
   }
 
   #applyOne(committed: Committed, failures: Array<Failure>): Uint8Array {
@@ -127,8 +128,9 @@ export class ReducerState<S, C, R> {
       const results = commands.map((committed) => this.#applyOne(committed, failures))
       this.#parts.history.publish()
       const applied = failures.length === 0 ? Effect.succeed(results) : Effect.as(report(failures), results)
-      if (this.#ignoredTimers !== "Seen") return applied
-      this.#ignoredTimers = "Logged"
-      return Effect.andThen(ignoredTimers, applied)
+      if (this.#loggedWarnings === this.#warnings.size) return applied
+      const lines = [...this.#warnings].slice(this.#loggedWarnings)
+      this.#loggedWarnings = this.#warnings.size
+      return Effect.andThen(Effect.forEach(lines, (line) => Effect.logWarning(line)), applied)
     })
 }

@@ -44,10 +44,10 @@ const events = ({ history, inTurn }: Parts, after: LogIndex): Stream.Stream<Mess
 const answers = (
   { history, inTurn, query: own }: Parts,
   request: Extract<Request, { readonly _tag: "Watch" }>,
-  { clusterId, query = own }: SubscriptionContext
+  { query = own }: SubscriptionContext
 ): Stream.Stream<Message> => {
   const asked = new Uint8Array(request.query)
-  let position = (request.clusterId ?? clusterId) === clusterId ? request.from - 1 : 0
+  let position = request.from - 1
   let sent: Uint8Array | undefined
   const look = (): Effect.Effect<Uint8Array> => {
     position = history.index
@@ -57,10 +57,11 @@ const answers = (
     for (;;) {
       yield* history.passed(position)
       const reply = yield* inTurn(look)
+      // A decorated query can take so long that it sees a later state.
+      if (request.isExact && history.index !== position) continue
       if (sent !== undefined && areSame(sent, reply)) continue
       sent = reply
-      // A decorated query may have seen a later state than that at `position`.
-      return { _tag: "Answer", reply, index: history.index, clusterId } satisfies Message
+      return { _tag: "Answer", reply, index: position } satisfies Message
     }
   }))
 }
@@ -76,7 +77,9 @@ export const make = (history: EventHistory, query: Service["query"]): NonNullabl
       const request = requestIn(bytes)
       if (request === undefined) return refuse("this state machine has no subscriptions but watch and events")
       if (request._tag === "Events" && !history.hasEvents) {
-        return refuse("this server's state machine has no events; give it the schema event on all servers")
+        return refuse(
+          "this server's state machine has no events; give it the schema event, or usesEvents, on all servers"
+        )
       }
       const later = request._tag === "Events" ? events(parts, request.after) : answers(parts, request, context)
       return Stream.map(Stream.concat(Stream.succeed<Message>({ _tag: "Opened" }), later), messages.encode)

@@ -21,11 +21,13 @@ export const emitted: Codec<ReadonlyArray<Emitted>> = lazy(Schema.Array(Emitted)
 
 const Request = Schema.Union([
   Schema.TaggedStruct("Events", { after: Schema.Int }),
-  /** `from` is the least index of an answer. It counts only in the cluster `clusterId`. */
+  /**
+   * `from` is the least index of an answer. With `isExact`, its index is exactly that of its state.
+   */
   Schema.TaggedStruct("Watch", {
     query: Schema.Uint8Array,
     from: Schema.Int,
-    clusterId: Schema.optionalKey(Schema.String)
+    isExact: Schema.Boolean
   })
 ])
 export type Request = typeof Request.Type
@@ -46,7 +48,7 @@ const Message = Schema.Union([
   Schema.TaggedStruct("Opened", {}),
   Schema.TaggedStruct("Events", { all: Schema.Array(Emitted) }),
   Schema.TaggedStruct("Compacted", { index: Schema.Int }),
-  Schema.TaggedStruct("Answer", { reply: Schema.Uint8Array, index: Schema.Int, clusterId: Schema.String })
+  Schema.TaggedStruct("Answer", { reply: Schema.Uint8Array, index: Schema.Int })
 ])
 export type Message = typeof Message.Type
 

@@ -2,6 +2,7 @@
 import * as Schema from "effect/Schema"
 import { Heap } from "../../support/Heap.ts"
 import type { Steps } from "../SlicedWork.ts"
+import type { Limit } from "../status/LimitAdvice.ts"
 import { firedTimersMax, timerBytesMax, timersMax } from "./Limits.ts"
 import { inGroups, type Part, rewriter } from "./ReducerContent.ts"
 import { SchemaLayout } from "./SchemaLayout.ts"
@@ -41,6 +42,8 @@ export class Timers<C> implements Part {
   #heap = new Heap(isBefore)
   #serial = 0
   #bytes = 0
+  /** A timer that sets itself in the past would otherwise keep all others from firing. */
+  #earliestMs = 0
   /** Is `undefined` until the log has a time. */
   timeMs: number | undefined
 
@@ -55,6 +58,14 @@ export class Timers<C> implements Part {
 
   get dueMs(): number {
     return this.#heap.first?.atMs ?? Infinity
+  }
+
+  limits(): ReadonlyArray<Limit> {
+    return [{ name: "timers", used: this.size, max: timersMax }, {
+      name: "timer-bytes",
+      used: this.#bytes,
+      max: timerBytesMax
+    }]
   }
 
   #delete(name: string): void {
@@ -79,7 +90,7 @@ export class Timers<C> implements Part {
     const command = this.#codec.encode(given.command)
     const problem = textProblem(given.command, command)
     if (problem !== undefined) throw refused(`has an invalid command: ${problem}`)
-    return { name, atMs: Math.max(0, Math.ceil(given.atMs)), command }
+    return { name, atMs: Math.max(this.#earliestMs, Math.ceil(given.atMs)), command }
   }
 
   /** Makes all changes, or throws and makes none. */
@@ -106,12 +117,14 @@ export class Timers<C> implements Part {
   /** Moves the time. Removes due timers one by one, because each command may cancel the next. */
   *advance(timeMs: number): Generator<Uint8Array> {
     this.timeMs = Math.max(this.timeMs ?? 0, timeMs)
+    this.#earliestMs = this.timeMs + 1
     for (let fired = 0; fired < firedTimersMax; fired++) {
       const timer = this.#heap.first
-      if (timer === undefined || timer.atMs > this.timeMs) return
+      if (timer === undefined || timer.atMs > this.timeMs) break
       this.#delete(timer.name)
       yield timer.command
     }
+    this.#earliestMs = 0
   }
 
   capture(): Iterable<Uint8Array> {

@@ -1,5 +1,7 @@
 /** The client's side of the subscriptions to a machine of `make`. They go on at another server. */
 import * as Effect from "effect/Effect"
+import * as Formatter from "effect/Formatter"
+import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import type { LogIndex } from "../../domain/Entry.ts"
@@ -22,6 +24,17 @@ import type { Codec } from "./ValueCodec.ts"
 export interface Emitted<E> {
   readonly index: LogIndex
   readonly events: ReadonlyArray<E>
+}
+
+/**
+ * An answer, and the position of the state that has given it.
+ *
+ * @category models
+ * @since 0.3.0
+ */
+export interface Positioned<A> {
+  readonly answer: A
+  readonly position: LogIndex
 }
 
 /**
@@ -50,6 +63,10 @@ export interface Subscriptions<Q, A, E, ReadError> {
   readonly events: (
     options?: EventOptions
   ) => Stream.Stream<Emitted<E>, ReadError | SubscriptionFailed | Reply.Malformed | Compacted>
+  /** Returns an answer with its position. As `after`, that gives exactly the events that follow. */
+  readonly readWithPosition: (
+    query: Q
+  ) => Effect.Effect<Positioned<A>, ReadError | SubscriptionFailed | Reply.Malformed>
   /** Returns the present position. As `after`, it gives the events of all later commands. */
   readonly position: Effect.Effect<LogIndex, ReadError | Reply.Malformed>
 }
@@ -103,18 +120,37 @@ const optionsProblem = (options: EventOptions): string | undefined => {
   const { after = 0 } = options
   return Number.isSafeInteger(after) && after >= 0
     ? KnownOptions.problem(options, { after: true }, "events")
-    : `after must be 0 or the index of earlier events, as a number, but is ${Reply.describe(after)}`
+    : `after must be 0 or the index of earlier events, as a number, but is ${Formatter.format(after)}`
 }
 
-/** Subscribes again after each interruption, with the request that `request` returns then. */
-const follow = <X>(
-  { subscribe }: Pick<Parts<never, never, never, X>, "subscribe">,
-  request: () => Request
-): Stream.Stream<Message, SubscriptionFailed | X> =>
-  Stream.suspend(() => subscribe(requests.encode(request())) ?? unsupported("this client has no subscriptions")).pipe(
-    Stream.concat(
-      Stream.failSync(() => new SubscriptionFailed({ reason: "Interrupted", message: "the server has ended" }))
+type Connection<X> = Pick<Parts<never, never, never, X>, "read" | "subscribe">
+type Failure = SubscriptionFailed | Reply.Malformed
+
+const positionOf = <X>({ read }: Connection<X>): Effect.Effect<LogIndex, X | Reply.Malformed> =>
+  Effect.suspend(() => read(positionQuery)).pipe(
+    Effect.flatMap((reply) => Reply.read(reply, positions)),
+    Effect.repeat({ until: (index) => index > 0, times: levelRetries, schedule: pauses }),
+    Effect.filterOrFail((index) => index > 0, tooNew)
+  )
+
+const ended = (): SubscriptionFailed =>
+  new SubscriptionFailed({ reason: "Interrupted", message: "the server has ended" })
+
+/**
+ * Subscribes again after each interruption. `request` gets the present position each time, because
+ * the next server may be behind, and the cluster may have been restored.
+ */
+const follow = <X, E>(
+  connection: Connection<X>,
+  request: (present: LogIndex) => Effect.Effect<Request, E>
+): Stream.Stream<Message, Failure | X | E> =>
+  untilAnswered(positionOf(connection)).pipe(
+    Effect.flatMap(request),
+    Effect.map((asked) =>
+      connection.subscribe(requests.encode(asked)) ?? unsupported("this client has no subscriptions")
     ),
+    Stream.unwrap,
+    Stream.concat(Stream.failSync(ended)),
     Stream.retry(($) =>
       $(pauses).pipe(Schedule.while(({ input }) => input instanceof SubscriptionFailed && input.canRetry))
     ),
@@ -123,73 +159,54 @@ const follow = <X>(
 
 const answers = <Q, A, E, X>(
   parts: Parts<Q, A, E, X>,
-  query: Uint8Array,
-  from: LogIndex
-): Stream.Stream<A, X | SubscriptionFailed | Reply.Malformed> => {
-  let request: Request = { _tag: "Watch", query, from }
+  value: Q,
+  isExact: boolean
+): Stream.Stream<Positioned<A>, X | Failure> => {
+  const query = parts.encodeQuery(value)
+  if (query instanceof Reply.Malformed) return Stream.fail(query)
   let last: Uint8Array | undefined
-  return Stream.flatMap(follow(parts, () => request), (message) => {
+  return Stream.flatMap(follow(parts, (from) => Effect.succeed({ _tag: "Watch", query, from, isExact })), (message) => {
     if (message._tag !== "Answer") return Stream.empty
-    const { clusterId, index, reply } = message
-    request = { _tag: "Watch", query, from: index, clusterId }
+    const { index: position, reply } = message
     if (last !== undefined && areSame(last, reply)) return Stream.empty
     last = new Uint8Array(reply)
     // Other streams may have the same message, and the answer may be a view on these bytes.
     const read = Effect.try({ try: () => Reply.read(new Uint8Array(reply), parts.answer), catch: unreadable })
-    return Stream.fromEffect(Effect.flatten(read))
+    return Stream.fromEffect(Effect.map(Effect.flatten(read), (answer) => ({ answer, position })))
   })
 }
 
-const eventsAfter = <Q, A, E, X>(
+const eventsOf = <Q, A, E, X>(
   parts: Parts<Q, A, E, X>,
-  { decode }: Codec<E>,
-  position: LogIndex
-): Stream.Stream<Emitted<E>, X | SubscriptionFailed | Reply.Malformed | Compacted> => {
-  let after = position
-  return Stream.flatMap(
-    follow(parts, () => ({ _tag: "Events", after })),
-    (message): Stream.Stream<Emitted<E>, Reply.Malformed | Compacted> => {
-      if (message._tag === "Compacted") return Stream.fail(new Compacted({ revision: message.index }))
-      if (message._tag !== "Events") return Stream.empty
-      after = message.all.at(-1)?.index ?? after
-      return Stream.mapEffect(Stream.fromArray(message.all), ({ events, index }) =>
-        Effect.try({
-          try: () => ({
-            index,
-            events: events.map((one) => decode(new Uint8Array(one)))
-          }),
-          catch: unreadable
-        }))
-    }
-  )
+  options: EventOptions
+): Stream.Stream<Emitted<E>, X | Failure | Compacted> => {
+  const problem = optionsProblem(options)
+  if (problem !== undefined) {
+    return Stream.fail(new Reply.Malformed({ reason: "Unencodable", message: `not applied: ${problem}` }))
+  }
+  if (parts.event === undefined) return unsupported("this state machine has no events; give it the schema event")
+  const { decode } = parts.event
+  const decoded = ({ events, index }: Emitted<Uint8Array>): Effect.Effect<Emitted<E>, Reply.Malformed> =>
+    Effect.try({ try: () => ({ index, events: events.map((one) => decode(new Uint8Array(one))) }), catch: unreadable })
+  let { after } = options
+  const request = (present: LogIndex): Effect.Effect<Request, Compacted> => {
+    after ??= present
+    return after > present
+      ? Effect.fail(new Compacted({ revision: present }))
+      : Effect.succeed({ _tag: "Events", after })
+  }
+  return Stream.flatMap(follow(parts, request), (message): Stream.Stream<Emitted<E>, Reply.Malformed | Compacted> => {
+    if (message._tag === "Compacted") return Stream.fail(new Compacted({ revision: message.index }))
+    if (message._tag !== "Events") return Stream.empty
+    after = message.all.at(-1)?.index ?? after
+    return Stream.mapEffect(Stream.fromArray(message.all), decoded)
+  })
 }
 
-export const make = <Q, A, E, ReadError>(parts: Parts<Q, A, E, ReadError>): Subscriptions<Q, A, E, ReadError> => {
-  const position = Effect.suspend(() =>
-    Effect.suspend(() => parts.read(positionQuery)).pipe(
-      Effect.flatMap((reply) => Reply.read(reply, positions)),
-      Effect.repeat({ until: (index) => index > 0, times: levelRetries, schedule: pauses }),
-      Effect.filterOrFail((index) => index > 0, tooNew)
-    )
-  )
-  return {
-    position,
-    watch: (value) =>
-      Stream.unwrap(Effect.gen(function*() {
-        const query = parts.encodeQuery(value)
-        if (query instanceof Reply.Malformed) return yield* query
-        return answers(parts, query, yield* untilAnswered(position))
-      })),
-    events: (options = {}) =>
-      Stream.unwrap(Effect.gen(function*() {
-        const problem = optionsProblem(options)
-        if (problem !== undefined) {
-          return yield* new Reply.Malformed({ reason: "Unencodable", message: `not applied: ${problem}` })
-        }
-        if (parts.event === undefined) {
-          return unsupported("this state machine has no events; give it the schema event")
-        }
-        return eventsAfter(parts, parts.event, options.after ?? (yield* untilAnswered(position)))
-      }))
-  }
-}
+export const make = <Q, A, E, ReadError>(parts: Parts<Q, A, E, ReadError>): Subscriptions<Q, A, E, ReadError> => ({
+  position: Effect.suspend(() => positionOf(parts)),
+  readWithPosition: (query) =>
+    Effect.suspend(() => Effect.map(Stream.runHead(answers(parts, query, true)), Option.getOrThrow)),
+  watch: (query) => Stream.suspend(() => Stream.map(answers(parts, query, false), ({ answer }) => answer)),
+  events: (options = {}) => Stream.suspend(() => eventsOf(parts, options))
+})

@@ -39,11 +39,8 @@ const clockFor = (name: string, clock: MachineClock): MachineClock => ({
   }
 })
 
-/** Events alone need no level here, because a new cluster raises it before it opens a machine. */
 export const clocksOf = (machines: ReadonlyMap<string, { readonly machine: Machine }>): ReadonlyArray<MachineClock> =>
-  [...machines].flatMap(([name, { machine }]) =>
-    (machine.clocks ?? []).filter(({ usesTime }) => usesTime).map((clock) => clockFor(name, clock))
-  )
+  [...machines].flatMap(([name, { machine }]) => (machine.clocks ?? []).map((clock) => clockFor(name, clock)))
 
 export const earlyWorkOf = (
   machines: ReadonlyMap<string, { readonly machine: Machine }>

@@ -16,7 +16,7 @@ export interface CommandContext<C = unknown, E = unknown> {
   /** Applies `command` once at `atMs`. Replaces a timer of the same name. Needs `usesTime`. */
   setTimer(name: string, atMs: number, command: C): void
   cancelTimer(name: string): void
-  /** Sends an event to the subscribers of `events`. */
+  /** Sends an event to the subscribers of `events`. Needs `usesEvents`. */
   emit(event: E): void
 }
 
@@ -32,12 +32,19 @@ const copied = (value: unknown, depth = 0): unknown => {
   return Object.fromEntries(Object.entries(value).map(([key, part]) => [key, copied(part, depth + 1)]))
 }
 
+const missingTime: PropertyDescriptor = {
+  get: () => {
+    throw new TypeError("timeMs needs usesTime: true in the state machine")
+  }
+}
+
 type Collected = Pick<Applied<never, unknown, never>, "events" | "timers">
 
 /** `timeMs` is `undefined` without `usesTime`. */
 export const make = (
   index: number,
-  timeMs: number | undefined
+  timeMs: number | undefined,
+  usesEvents: boolean
 ): { readonly at: { readonly index: number }; readonly collected: () => Collected } => {
   let timers: Map<string, TimerChanges<unknown>[string]> | undefined
   let events: Array<unknown> | undefined
@@ -49,12 +56,14 @@ export const make = (
   }
   const setTimer = (name: string, atMs: number, command: unknown): void =>
     change(name, { atMs, command: JsonDraft.finish(copied(command), "command") })
-  const emit = (event: unknown): void => {
+  const emit = (event: unknown, ...others: ReadonlyArray<unknown>): void => {
+    if (!usesEvents) throw new TypeError("events need usesEvents: true in the state machine")
+    if (others.length > 0) throw new TypeError("emit takes one value, such as { type, data }")
     events ??= []
     events.push(JsonDraft.finish(copied(event), "event"))
   }
   // The functions are not enumerable, because released programs may store or return this object.
-  const at = timeMs === undefined ? { index } : { index, timeMs }
+  const at = timeMs === undefined ? Object.defineProperty({ index }, "timeMs", missingTime) : { index, timeMs }
   Object.defineProperty(at, "setTimer", { value: setTimer })
   Object.defineProperty(at, "cancelTimer", { value: (name: string) => change(name, null) })
   Object.defineProperty(at, "emit", { value: emit })

@@ -73,6 +73,8 @@ export interface PlainMachine<
   readonly initial: S
   /** Gives `apply` the leader's time, and lets it set timers. */
   readonly usesTime?: boolean
+  /** Lets `apply` emit events. */
+  readonly usesEvents?: boolean
   /** Changes the state and returns the result. `at.index` is the command's place in the log. */
   apply(state: S, command: C, at: At): R
   query?(state: Readonly<S>, question: Q): A
@@ -104,12 +106,17 @@ const protocol = StateMachine.protocol(schemas)
 
 /** Returns the reason why an object is no machine, if there is one. */
 export const problem = (given: object): string | undefined => {
-  const { apply, initial, query, usesTime = false, ...others }: { readonly [name: string]: unknown } = { ...given }
+  const { apply, initial, query, usesEvents = false, usesTime = false, ...others }: {
+    readonly [name: string]: unknown
+  } = { ...given }
   const [other] = Object.keys(others)
   if (other !== undefined) {
-    return `has no option ${JSON.stringify(other)}; a machine has initial, apply and query, and may have usesTime`
+    return `has no option ${
+      JSON.stringify(other)
+    }; a machine has initial, apply and query, and may have usesTime and usesEvents`
   }
   if (typeof usesTime !== "boolean") return "usesTime must be true or false"
+  if (typeof usesEvents !== "boolean") return "usesEvents must be true or false"
   if (typeof apply !== "function") return "apply must be a function that changes the state and returns the result"
   if (query !== undefined && typeof query !== "function") return "query must be a function that returns the answer"
   if (typeof initial !== "object" || initial === null) return "initial must be an object or an array, such as {}"
@@ -140,9 +147,10 @@ export const reducerOf = (
       string
     >,
     initial: finished(given.initial, "initial"),
+    event: given.usesEvents === true ? Json : undefined,
     usesTime: given.usesTime === true,
     apply: (before, command, { index, timeMs }: { readonly index: number; readonly timeMs?: number }) => {
-      const { at, collected } = PlainContext.make(index, timeMs)
+      const { at, collected } = PlainContext.make(index, timeMs, given.usesEvents === true)
       mode.hasApplied = true
       const draft = JsonDraft.make(before, mode.isLegacy)
       const result = JsonDraft.finish(guard(() => given.apply(draft, command, at)), "result")
@@ -199,10 +207,11 @@ const checked = <A, E>(value: unknown, name: string, ask: Effect.Effect<A, E>) =
 export const on = <M extends PlainMachine, E1, E2>(target: StateMachine.Target<E1, E2>, name: string) => {
   // The servers return what the functions of `M` do.
   const typed = protocol as StateMachine.LiveProtocol<unknown, Result<M>, unknown, Answer<M>, Event<M>>
-  const { events, position, propose, read, watch } = typed.on(target, name)
+  const { events, position, propose, read, readWithPosition, watch } = typed.on(target, name)
   return {
     events,
     position,
+    readWithPosition: (question: Question<M>) => checked(question, "question", readWithPosition(question)),
     watch: (question: Question<M>) => Stream.unwrap(checked(question, "question", Effect.succeed(watch(question)))),
     propose: (command: Command<M>) => checked(command, "command", propose(command)),
     read: (question: Question<M>, options?: StateMachine.ReadOptions) =>

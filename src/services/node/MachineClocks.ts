@@ -16,6 +16,9 @@ import { isSettled } from "./Leadership.ts"
 /** The pause before a leader that could not append the time tries again. */
 const retryMs = 100
 
+/** The shortest time between two entries for timers, which limits the cost of one that loops. */
+const firingPauseMs = 5
+
 /** Clients try again for so long while members don't connect, as in a cluster that is starting. */
 const absenceMsMax = 3000
 
@@ -165,7 +168,7 @@ export class MachineClocks {
       const { lastIndex } = stepped.state.log
       if (lastIndex > state.log.lastIndex && proposals.some(({ isPrefix }) => isPrefix)) {
         this.#firing = { term: state.term, index: lastIndex }
-        this.#retryAtMs = -Infinity
+        this.#retryAtMs = this.#parts.now() + firingPauseMs
       }
       return stepped
     }

@@ -49,9 +49,10 @@ export const replay = <S, C, R, Q, A>(
     if (next === undefined) return
     state = next.state
     replayed.push({ index, state, id, result: next.result, events: next.events ?? [] })
+    const earliestMs = id === undefined ? (timeMs ?? 0) + 1 : 0
     for (const [name, timer] of Object.entries(next.timers ?? {})) {
       if (timer !== undefined) timers.delete(name)
-      if (timer) timers.set(name, { ...timer, atMs: Math.max(0, Math.ceil(timer.atMs)) })
+      if (timer) timers.set(name, { ...timer, atMs: Math.max(earliestMs, Math.ceil(timer.atMs)) })
     }
   }
   for (const entry of log) {

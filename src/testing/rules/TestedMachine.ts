@@ -7,6 +7,7 @@ import type { Machine } from "../../services/StateMachine.ts"
 export type TestedMachine<S, C, R, Q, A> = Machine<S, C, R, Q, A> | {
   readonly initial: S
   readonly usesTime?: boolean
+  readonly usesEvents?: boolean
   apply(state: S, command: C, at: { readonly index: number }): R
   query?(state: Readonly<S>, question: Q): A
 }

@@ -117,6 +117,14 @@ describe("timers", () => {
     }
   })
 
+  it("that set themselves in the past keep no other from firing", () => {
+    const { timers } = timersOf(Schema.Int)
+    const loop = { atMs: 0, command: 1 }
+    timers.change({ loop, other: { atMs: 5, command: 2 } })
+    assert.lengthOf(Array.from(timers.advance(10), () => timers.change({ loop })), 2)
+    assert.deepStrictEqual([timers.dueMs, timers.limits()[0]?.used], [11, 1])
+  })
+
   it("stay unchanged beyond their limit", { tags: "slow" }, () => {
     const { fire, timers } = timersOf(Schema.Int)
     timers.change({ a: { atMs: 1, command: 1 } })

@@ -81,6 +81,7 @@ describe.each([undefined, "sum"])("subscriptions to a machine with the name %s",
       const error = yield* failureOf(sum.events({ after: 0 }))
       assert(error._tag === "Compacted")
       assert.lengthOf(yield* collected(sum.events({ after: error.revision })), 8)
+      assert.strictEqual((yield* failureOf(sum.events({ after: 1e12 })))._tag, "Compacted")
       assert.include((yield* failureOf(sum.events({ after: -1 }))).message, "after must be")
       assert.include((yield* failureOf(sum.events({ from: 1 } as never))).message, "from")
       assert.include((yield* failureOf(sum.watch("bad"))).message, "no such sum")
@@ -103,7 +104,7 @@ describe.each([undefined, "sum"])("subscriptions to a machine with the name %s",
       yield* sum.propose(5)
       assert.deepStrictEqual(yield* collected(sum.watch("secret")), [0])
       const roles = ["sum", "secret"].map((query) => {
-        const watch = requests.encode({ _tag: "Watch", query: encode(query), from: 1 })
+        const watch = requests.encode({ _tag: "Watch", query: encode(query), from: 1, isExact: false })
         return cluster.node("n1").roleFor?.("subscription", name ? StateMachine.requestTo(name, watch) : watch)
       })
       assert.deepStrictEqual(roles, ["read", "admin"])
