@@ -101,23 +101,44 @@ const longestTurnMs = async (work: () => Promise<unknown>): Promise<number> => {
 
 let sizeBytes = 0
 
+/** Sends commands for so long, and returns their number per second. */
+const rateDuring = async (forSeconds: number): Promise<number> => {
+  let count = 0
+  const endMs = performance.now() + forSeconds * 1000
+  const caller = Effect.whileLoop({
+    while: () => performance.now() < endMs,
+    body: () => propose(0),
+    step: () => count++
+  })
+  await runtime.runPromise(Effect.all(Array.from({ length: 64 }, () => caller), { concurrency: "unbounded" }))
+  return count / forSeconds
+}
+
+const addShops = async (from: number, to: number): Promise<number> => {
+  for (let shop = from; shop <= to; shop++) await runtime.runPromise(propose(shop))
+  return to
+}
+
+/** Is `NaN` for a version that compares no states. */
+const hashingSeconds = async (): Promise<number> =>
+  (await runtime.runPromise(Effect.flatMap(RaftNode.RaftNode, (node) => node.measures))).hashingSeconds ?? NaN
+
+/** Returns the percentage of this server's processor time that hashing takes under load. */
+const hashingPercent = async (): Promise<number> => {
+  const before = await hashingSeconds()
+  if (Number.isNaN(before)) return 0
+  const usedBefore = process.cpuUsage()
+  await rateDuring(30)
+  const { system, user } = process.cpuUsage(usedBefore)
+  return 100 * (await hashingSeconds() - before) / ((system + user) / 1e6)
+}
+
 const tasks = {
   start: () => longestTurnMs(() => runtime.context()),
-  rate: async () => {
-    let count = 0
-    const endMs = performance.now() + seconds * 1000
-    const caller = Effect.whileLoop({
-      while: () => performance.now() < endMs,
-      body: () => propose(0),
-      step: () => count++
-    })
-    await runtime.runPromise(Effect.all(Array.from({ length: 64 }, () => caller), { concurrency: "unbounded" }))
-    return count / seconds
-  },
-  fill: async () => {
-    for (let shop = 1; shop <= 1000; shop++) await runtime.runPromise(propose(shop))
-    return 0
-  },
+  rate: () => rateDuring(seconds),
+  fillSome: () => addShops(1, 5),
+  hashing: hashingPercent,
+  fill: () => addShops(6, 1000),
   shops: () => runtime.runPromise(Effect.flatMap(access, (one) => one.read(0))),
   snapshot: () =>
     longestTurnMs(async () => {

@@ -55,6 +55,8 @@ const measure = Effect.fnUntraced(function*(kind: string, { nodeOptions, rounds,
   )
   yield* rate
   const commandsPerSecond = median(yield* Effect.replicateEffect(rate, rounds))
+  yield* ask(first, "fillSome")
+  const hashingPercent = yield* most("hashing")
   yield* ask(first, "fill")
   yield* Effect.sleep("2 seconds")
   const term = yield* most("term")
@@ -66,12 +68,12 @@ const measure = Effect.fnUntraced(function*(kind: string, { nodeOptions, rounds,
   const restoreTurnMs = yield* ask(yield* spawn("n1"), "start")
   yield* Console.log(
     kind.padEnd(12) + cell(commandsPerSecond, 12) + cell(sizeBytes / 1e6, 6) + cell(writeTurnMs, 16)
-      + cell(elections, 11) + cell(restoreTurnMs, 18)
+      + cell(elections, 11) + cell(restoreTurnMs, 18) + hashingPercent.toFixed(1).padStart(12)
   )
-  return { kind, commandsPerSecond, sizeBytes, writeTurnMs, elections, restoreTurnMs }
+  return { kind, commandsPerSecond, sizeBytes, writeTurnMs, elections, restoreTurnMs, hashingPercent }
 }, Effect.scoped)
 
 export const bench = Effect.fnUntraced(function*(options: Options) {
-  yield* Console.log("machine       commands/s    MB  write turn, ms  elections  restore turn, ms")
+  yield* Console.log("machine       commands/s    MB  write turn, ms  elections  restore turn, ms  hashing, %")
   return { rows: yield* Effect.forEach(["make", "plain object"], (kind) => measure(kind, options)) }
 })
