@@ -82,7 +82,12 @@ const variablesOf = (url: string, dataDirectory: string) => ({
   connect,
   Txn,
   serve: (options: Parameters<typeof serve>[0]) => {
-    const orders = { initial: [], apply: (state: Array<unknown>, order: unknown) => state.push(order), query: () => 1 }
+    const orders = {
+      initial: [],
+      usesEvents: true,
+      apply: (state: Array<unknown>, order: unknown) => state.push(order),
+      query: () => 1
+    }
     return serve({ ...options, machines: { orders }, databases: { shop: {} }, log: () => {} })
   },
   id: "n1",

@@ -21,6 +21,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { type Configuration, isSame, unknown } from "../../domain/Configuration.ts"
+import * as ErrorIdentity from "../../services/ErrorIdentity.ts"
 import type { Entry, Identity, Snapshot } from "../../services/Storage.ts"
 import type { PeerMessage } from "../../services/Transport.ts"
 import { countBytes, toBuffer } from "./Buffers.ts"
@@ -41,6 +42,8 @@ export class DecodeError extends Schema.TaggedError<DecodeError>()("DecodeError"
   reason: Schema.Literals(["Corrupt", "Unsupported"]),
   message: Schema.String
 }) {}
+
+ErrorIdentity.share({ DecodeError })
 
 /**
  * Converts values to bytes and back.

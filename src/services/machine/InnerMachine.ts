@@ -39,7 +39,8 @@ export const completed = (given: Service): Service => {
     .map((member): Service | undefined => Reflect.get(Object(member), owner))
     .find((found) => found !== undefined)
   if (inner === undefined) return machine
-  const { levels: _levels, subscribe, ...inherited } = inner
+  // Tests leave out `audit` on purpose.
+  const { audit: _audit, levels: _levels, subscribe, ...inherited } = inner
   return {
     ...inherited,
     // A subscription would show the answers that another `query` hides.

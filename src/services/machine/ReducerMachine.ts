@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import { identity } from "effect/Function"
 import type * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
 import { ownMachinesLevel } from "../../domain/Levels.ts"
 import { makeFormat } from "./CommandFormat.ts"
 import { EventHistory } from "./EventHistory.ts"
@@ -59,6 +60,10 @@ const initialOf = <S, C, R>(held: ReducerState<S, C, R>, content: StateContent<S
   }
 })
 
+/** A restarted server has only what a snapshot keeps, which must not raise an alarm. */
+const sortedCopy = <S>({ read, write }: StateContent<S>, state: S): Stream.Stream<Uint8Array> =>
+  Stream.unwrap(Effect.map(read(write(state, "Ordered")), (copy) => write(copy, "Sorted")))
+
 /** Events are left out: they follow from the states, and servers may keep different ones. */
 const hashingOf = <S, C, R, Q, A>(
   { content, schemas, usesTime }: Definition<S, C, R, Q, A>,
@@ -69,7 +74,7 @@ const hashingOf = <S, C, R, Q, A>(
   version: JSON.stringify([1, describe(schemas.state), describe(schemas.command), usesTime]),
   isReady: () => held.hasLevel,
   capture: Effect.sync(() => ReducerContent.write([timers], content.write(held.state, "Ordered"))),
-  captureSorted: Effect.sync(() => ReducerContent.write([timers], content.write(held.state, "Sorted")))
+  captureSorted: Effect.sync(() => ReducerContent.write([timers], sortedCopy(content, held.state)))
 })
 
 export const make = <S, C, R, Q, A>(definition: Definition<S, C, R, Q, A>): Service => {

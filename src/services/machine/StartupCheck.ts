@@ -199,9 +199,9 @@ const readNotes = Effect.fnUntraced(function*({ machineNotes }: Storage["Service
       )
   })
   if (noted === undefined || wrapper === undefined || noted.coversWrappers === true) return { stored, noted }
-  // The notes on the state may be older than the state.
-  const ofCommands: SchemaNotes.Notes = { writers: noted.writers, isUnsure: noted.isUnsure }
-  return { stored, noted: ofCommands }
+  // The schemas may have changed since these notes were written.
+  const unknown: SchemaNotes.Notes = { writers: [], isUnsure: noted.isUnsure }
+  return { stored, noted: unknown }
 })
 
 /**

@@ -170,3 +170,17 @@ describe("both formats", () => {
       }))
   }
 })
+
+it.each<[AnySchema, AnySchema, unknown]>([
+  [Struct({ id: Text }), Struct({ v: Schema.Literal(2), id: Text, cents: Int }), { v: 2, id: "a", cents: 5 }],
+  [Struct({}), Schema.NullOr(Schema.suspend(() => Schema.TaggedStruct("A", { n: Int }))), { _tag: "A", n: 1 }],
+  [Schema.TaggedStruct("A", {}), Schema.TaggedStruct("A", { v: Schema.Literal(2) }), { _tag: "A", v: 2 }],
+  [Schema.Record(Text, Int), Schema.ReadonlyMap(Text, Int), new Map([["a", 1]])],
+  [Struct({ a: Schema.optionalKey(Int) }), Schema.Date, new Date(5)],
+  [Schema.Unknown, Schema.Date, new Date(5)],
+  [Schema.Void, Text, "x"],
+  [Schema.Void, Schema.Unknown, "x"]
+])("union %# keeps a value that its wider member would cut", (wide, narrow, state) => {
+  assert.deepStrictEqual(copyOf(Schema.Union([wide, narrow]), state), state)
+  assert.deepStrictEqual(copyOf(Schema.Union([narrow, wide]), state), state)
+})

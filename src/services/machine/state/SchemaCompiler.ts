@@ -58,9 +58,42 @@ const exclusion = ({ isWriting }: Compiler, member: SchemaAST.AST): (value: Prop
   return (value) => tags.some(({ key, literal }) => value[key] !== literal && Object.hasOwn(value, key))
 }
 
-/** The first member that accepts a value converts it. */
+/** Lists the members of nested unions too. */
+const membersOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
+  if (ast.encoding !== undefined || ast.checks !== undefined) return [ast]
+  if (ast._tag === "Suspend") return membersOf(ast.thunk())
+  return ast._tag === "Union" ? ast.types.flatMap(membersOf) : [ast]
+}
+
+/**
+ * Returns a higher number for a member that accepts more values, and may keep only a part of them.
+ */
+const widthOf = (ast: SchemaAST.AST): number => {
+  switch (ast._tag) {
+    case "Suspend":
+      return widthOf(ast.thunk())
+    case "Union":
+      return Math.max(...ast.types.map(widthOf))
+    case "Objects": {
+      const tags = ast.propertySignatures.filter(({ type }) => type._tag === "Literal" && !SchemaAST.isOptional(type))
+      return tags.length === 0 ? 1 : -tags.length
+    }
+    case "Unknown":
+    case "Any":
+    case "ObjectKeyword":
+      return 2
+    case "Void":
+      return 3
+    default:
+      return 0
+  }
+}
+
+/** The narrowest member that accepts a value converts it. */
 const union = (compiler: Compiler, ast: SchemaAST.Union): Convert => {
-  const members = ast.types.map((type) => ({ convert: compiler.of(type), excludes: exclusion(compiler, type) }))
+  const members = ast.types.flatMap(membersOf).toSorted((a, b) =>
+    widthOf(SchemaAST.toEncoded(a)) - widthOf(SchemaAST.toEncoded(b))
+  ).map((type) => ({ convert: compiler.of(type), excludes: exclusion(compiler, type) }))
   return inSlices(function*(value, run) {
     const { hasDropped } = run
     let deepest: Refusal | undefined
