@@ -26,7 +26,7 @@ const Layer: typeof LayerTypes = load("effect/Layer")
 const ManagedRuntime: typeof ManagedRuntimeTypes = load("effect/ManagedRuntime")
 const References: typeof ReferencesTypes = load("effect/References")
 const Schema: typeof SchemaTypes = load("effect/Schema")
-const { RaftClient, RaftNode, Server, StateMachine }: typeof Titan = load("./dist/index.js")
+const { RaftClient, RaftNode, Server, StateMachine, Storage }: typeof Titan = load("./dist/index.js")
 
 const Shop = Schema.Record(
   Schema.String,
@@ -66,7 +66,29 @@ const plain = {
   query: ({ shops }: State): number => shops.length
 }
 
-const common = { ...options, client: { deadlineMs: 120_000 } }
+/**
+ * The time in which the server reads its snapshot. The rest of a start has long turns of its own.
+ */
+const restoring = { fromMs: 0, toMs: Infinity }
+
+const timeRestoring = Effect.acquireRelease(
+  Effect.sync(() => restoring.fromMs ||= performance.now()),
+  () => Effect.sync(() => restoring.toMs = performance.now())
+)
+
+const timedStorage: Titan.Server.WithLayers<Titan.Storage.StorageError> = {
+  storage: (_, standard) =>
+    Layer.effect(
+      Storage.Storage,
+      Effect.map(
+        Storage.Storage,
+        (inner) => ({ ...inner, openSnapshot: Effect.andThen(timeRestoring, inner.openSnapshot) })
+      )
+    ).pipe(Layer.provide(standard))
+}
+
+// Versions without `around` have no option `storage` either.
+const common = { ...options, ...("around" in StateMachine && timedStorage), client: { deadlineMs: 120_000 } }
 const server: LayerTypes.Layer<Titan.RaftClient.RaftClient | Titan.RaftNode.RaftNode, unknown> = kind === "make"
   ? Server.layer({ ...common, stateMachine: Typed.layer })
   : Server.layer({ ...common, machines: { plain } })
@@ -81,7 +103,7 @@ const propose = (shop: number) => Effect.flatMap(access, (one) => one.propose(sh
 const mark = () => ({ atMs: performance.now(), ...process.threadCpuUsage() })
 
 /** Returns the longest processor time of a turn of the event loop, without garbage collection. */
-const longestTurnMs = async (work: () => Promise<unknown>): Promise<number> => {
+const longestTurnMs = async (work: () => Promise<unknown>, during = { fromMs: 0, toMs: Infinity }): Promise<number> => {
   const pauses: Array<PerformanceEntry> = []
   const observer = new PerformanceObserver((list) => pauses.push(...list.getEntries()))
   observer.observe({ entryTypes: ["gc"] })
@@ -93,8 +115,10 @@ const longestTurnMs = async (work: () => Promise<unknown>): Promise<number> => {
   observer.disconnect()
   return marks.reduce((longest, end, i) => {
     const start = marks[i - 1] ?? end
-    const within = pauses.filter(({ startTime }) => startTime >= start.atMs && startTime < end.atMs)
-    const ownMs = end.atMs - start.atMs - within.reduce((sum, { duration }) => sum + duration, 0)
+    if (end.atMs < during.fromMs || start.atMs > during.toMs) return longest
+    const endMs = Math.min(end.atMs, during.toMs)
+    const within = pauses.filter(({ startTime }) => startTime >= start.atMs && startTime < endMs)
+    const ownMs = endMs - start.atMs - within.reduce((sum, { duration }) => sum + duration, 0)
     return Math.max(longest, Math.min(ownMs, (end.user + end.system - start.user - start.system) / 1000))
   }, 0)
 }
@@ -134,7 +158,7 @@ const hashingPercent = async (): Promise<number> => {
 }
 
 const tasks = {
-  start: () => longestTurnMs(() => runtime.context()),
+  start: () => longestTurnMs(() => runtime.context(), restoring),
   rate: () => rateDuring(seconds),
   fillSome: () => addShops(1, 5),
   hashing: hashingPercent,
