@@ -22,6 +22,8 @@ const madeByTitan = new Set([
   "TypedValues.PromiseTypedStore",
   "Locks.PromiseLocks",
   "Cron.CronPromises",
+  "StateMachine.Machine",
+  "StateMachines.MachineClient",
   "Queue.Queue",
   "QueueApi.JobQueue",
   "Service.Service",
