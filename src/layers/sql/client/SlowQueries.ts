@@ -11,8 +11,11 @@ const pauseMsMax = 100
 /** Reads that any server may answer visit the servers in turn, and only one has the ticket. */
 const missesMax = 32
 
-/** A statement begins again if its server has stopped, or no longer leads. */
-const beginningsMax = 3
+/**
+ * A statement begins again if its server has stopped, or no longer leads. A rolling restart can
+ * cause that once for each server.
+ */
+const beginningsMax = 10
 
 const lost = (): DatabaseError =>
   new DatabaseError({

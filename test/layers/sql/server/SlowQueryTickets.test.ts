@@ -66,9 +66,9 @@ describe("a slow statement", () => {
       }
     }))
 
-  it.effect("begins again if an earlier server loses it at once", () =>
+  it.effect("begins again if five servers in turn lose it at once", () =>
     Effect.gen(function*() {
-      const outcomes: Array<Outcome> = [{ _tag: "NoTicket" }]
+      const outcomes: Array<Outcome> = Array.from({ length: 5 }, () => ({ _tag: "NoTicket" }))
       assert.deepEqual(yield* SlowQueries.ask(() => Effect.succeed(outcomes.pop() ?? done), query), done)
     }))
 
