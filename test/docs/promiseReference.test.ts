@@ -7,7 +7,15 @@ import * as Effect from "effect/Effect"
 import { createServer } from "node:http"
 import { setImmediate as tick } from "node:timers/promises"
 import { compileFunction } from "node:vm"
-import { connect, type Database, type Queue, serve, type TitanClient, Txn } from "../../src/promise.ts"
+import {
+  type CommandContext,
+  connect,
+  type Database,
+  type Queue,
+  serve,
+  type TitanClient,
+  Txn
+} from "../../src/promise.ts"
 import { directory } from "../cli/titan.ts"
 import { freePorts } from "../processes/LocalCluster.ts"
 import { pageOf } from "./Pages.ts"
@@ -85,7 +93,10 @@ const variablesOf = (url: string, dataDirectory: string) => ({
     const orders = {
       initial: [],
       usesEvents: true,
-      apply: (state: Array<unknown>, order: unknown) => state.push(order),
+      apply: (state: Array<unknown>, order: unknown, at: CommandContext) => {
+        at.emit(order)
+        return state.push(order)
+      },
       query: () => 1
     }
     return serve({ ...options, machines: { orders }, databases: { shop: {} }, log: () => {} })
