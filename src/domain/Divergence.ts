@@ -1,7 +1,7 @@
 /**
  * The reaction to a comparison of the servers' states (`services/node/Comparisons.ts`).
  *
- * A server whose state differs from that of a majority has diverged. Its log is intact, so it still
+ * A server whose state differs from the majority's has diverged. Its log is intact, so it still
  * votes and stores entries. It takes no requests, and gives its snapshot to no other server.
  */
 import { noop } from "./Entry.ts"

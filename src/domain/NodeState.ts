@@ -80,7 +80,7 @@ export interface NodeState {
   /** Reads on a server that does not lead, which wait for a read index from the leader. */
   readonly askedReads: AskedReads
   readonly logTime: LogTime
-  /** The servers whose states differ from that of a majority (`Divergence.ts`). */
+  /** The servers whose states differ from the majority's (`Divergence.ts`). */
   readonly diverged?: ReadonlyArray<NodeId> | undefined
   /** This follower's latest attempt to replace its state by the leader's snapshot. */
   readonly replacing?: { readonly term: Term; readonly commitIndex: LogIndex; readonly untilMs: number } | undefined
@@ -124,7 +124,7 @@ export const isLeader = (state: NodeState): state is LeaderState => state.role._
 export const knownLeader = (state: NodeState): NodeId | undefined =>
   state.role._tag === "Leader" ? state.id : state.role._tag === "Follower" ? state.role.leaderId : undefined
 
-/** Returns true if a server's state differs from that of a majority (`Divergence.ts`). */
+/** Returns true if a server's state differs from the majority's (`Divergence.ts`). */
 export const hasDiverged = (state: NodeState, id: NodeId = state.id): boolean => state.diverged?.includes(id) === true
 
 /** Returns every member except this server. */

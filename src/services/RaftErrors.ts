@@ -271,7 +271,7 @@ export class Stopped extends Schema.TaggedError<Stopped>()("Stopped", {
  */
 export class Behind extends Schema.TaggedError<Behind>()("Behind", {
   minIndex: Schema.Int,
-  /** True if the state of this server differs from that of the majority. */
+  /** True if this server's state differs from the majority's. */
   hasDiverged: Schema.optionalKey(Schema.Boolean),
   outcome: Schema.tag("not-applied")
 }) {

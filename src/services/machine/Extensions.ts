@@ -302,7 +302,7 @@ export interface Levels {
  */
 export interface Format {
   /**
-   * The `apply` that reads these commands. If a wrapper replaces that of a machine of `make` or
+   * The `apply` that reads these commands. If a wrapper replaces it in a machine of `make` or
    * `protocol`, nodes check the commands that it passes on. They ignore other wrapped formats.
    */
   readonly apply: (commands: ReadonlyArray<Committed>, store?: ApplyToStore) => Effect.Effect<ReadonlyArray<Uint8Array>>

@@ -22,7 +22,7 @@ export const emitted: Codec<ReadonlyArray<Emitted>> = lazy(Schema.Array(Emitted)
 const Request = Schema.Union([
   Schema.TaggedStruct("Events", { after: Schema.Int }),
   /**
-   * `from` is the least index of an answer. With `isExact`, its index is exactly that of its state.
+   * `from` is the least index of an answer. With `isExact`, the index matches the state exactly.
    */
   Schema.TaggedStruct("Watch", {
     query: Schema.Uint8Array,

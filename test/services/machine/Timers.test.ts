@@ -117,7 +117,7 @@ describe("timers", () => {
     }
   })
 
-  it("that set themselves in the past keep no other from firing", () => {
+  it("still fire while another timer sets itself in the past", () => {
     const { timers } = timersOf(Schema.Int)
     const loop = { atMs: 0, command: 1 }
     timers.change({ loop, other: { atMs: 5, command: 2 } })
