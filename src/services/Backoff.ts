@@ -19,3 +19,6 @@ export const growing = (
       return Effect.succeed<[number, Duration.Duration]>([pauseMs, Duration.millis(pauseMs)])
     }
   }))
+
+/** The pauses before a watch or another subscription connects again. */
+export const reconnecting = Schedule.jittered(growing({ firstMs: 50, longestMs: 2000 }))

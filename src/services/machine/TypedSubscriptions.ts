@@ -80,8 +80,6 @@ export interface Parts<Q, A, E, ReadError> {
   readonly event: Codec<E> | undefined
 }
 
-const pauses = Schedule.jittered(Backoff.growing({ firstMs: 50, longestMs: 2000 }))
-
 /** These take about five seconds, in which a new cluster raises its level. */
 const levelRetries = 7
 
@@ -95,7 +93,7 @@ const passing: ReadonlySet<unknown> = new Set([
 
 /** Repeats a read without a deadline, because a program can start before its cluster. */
 export const untilAnswered = <A, E>(read: Effect.Effect<A, E>): Effect.Effect<A, E> =>
-  Effect.retry(read, { while: (error) => passing.has(Object(error)._tag), schedule: pauses })
+  Effect.retry(read, { while: (error) => passing.has(Object(error)._tag), schedule: Backoff.reconnecting })
 
 const unsupported = (message: string): Stream.Stream<never, SubscriptionFailed> =>
   Stream.fail(new SubscriptionFailed({ reason: "Unsupported", message }))
@@ -129,7 +127,7 @@ type Failure = SubscriptionFailed | Reply.Malformed
 const positionOf = <X>({ read }: Connection<X>): Effect.Effect<LogIndex, X | Reply.Malformed> =>
   Effect.suspend(() => read(positionQuery)).pipe(
     Effect.flatMap((reply) => Reply.read(reply, positions)),
-    Effect.repeat({ until: (index) => index > 0, times: levelRetries, schedule: pauses }),
+    Effect.repeat({ until: (index) => index > 0, times: levelRetries, schedule: Backoff.reconnecting }),
     Effect.filterOrFail((index) => index > 0, tooNew)
   )
 
@@ -152,7 +150,7 @@ const follow = <X, E>(
     Stream.unwrap,
     Stream.concat(Stream.failSync(ended)),
     Stream.retry(($) =>
-      $(pauses).pipe(Schedule.while(({ input }) => input instanceof SubscriptionFailed && input.canRetry))
+      $(Backoff.reconnecting).pipe(Schedule.while(({ input }) => input instanceof SubscriptionFailed && input.canRetry))
     ),
     Stream.map(messages.decode)
   )

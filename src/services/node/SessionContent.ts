@@ -27,6 +27,7 @@ import * as Pull from "effect/Pull"
 import * as Stream from "effect/Stream"
 import type { Raised } from "../../domain/Levels.ts"
 import type { Captured, Saved, SavedSession } from "../../domain/Session.ts"
+import * as Bytes from "../../support/Bytes.ts"
 import * as SnapshotSeek from "../SnapshotSeek.ts"
 
 const format = 1
@@ -137,21 +138,11 @@ function* encoded(captured: Captured, level: Raised | undefined): Generator<Uint
     parts.push(part)
     bytes += part.length
     if (bytes < pieceBytes) continue
-    yield joined(parts)
+    yield Bytes.concat(parts)
     parts = []
     bytes = 0
   }
-  if (parts.length > 0) yield joined(parts)
-}
-
-const joined = (parts: ReadonlyArray<Uint8Array>): Uint8Array => {
-  const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0))
-  let at = 0
-  for (const part of parts) {
-    bytes.set(part, at)
-    at += part.length
-  }
-  return bytes
+  if (parts.length > 0) yield Bytes.concat(parts)
 }
 
 /**
@@ -249,7 +240,7 @@ class Reader {
   /** Returns the next `count` bytes, or `undefined` if they have not all arrived yet. */
   #peek(count: number): Uint8Array | undefined {
     if (this.#bytes < count) return undefined
-    if ((this.#pieces[0]?.length ?? 0) < count) this.#pieces = [joined(this.#pieces)]
+    if ((this.#pieces[0]?.length ?? 0) < count) this.#pieces = [Bytes.concat(this.#pieces)]
     return this.#pieces[0]?.subarray(0, count)
   }
 

@@ -73,6 +73,11 @@ describe("the ordered format", () => {
     }
   })
 
+  it("omits a local symbol in an untyped part, as the earlier format does, and refuses one that the schema needs", () => {
+    assert.deepStrictEqual(copyOf(Schema.Unknown, { a: 1, b: Symbol("b") }), { a: 1, b: undefined })
+    assert.throws(() => StateContent.make(Schema.Symbol).encode(Symbol("b"), "Ordered"), "Symbol.for")
+  })
+
   it("names the part of a state that its schema refuses", () => {
     const { encode } = StateContent.make(Struct({ a: Schema.Array(Int) }))
     assert.throws(() => encode({ a: [1, 0.5] }, "Ordered"), /integer.*at \["a"\]\[1\]/s)

@@ -5,7 +5,7 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import { firedTimersMax, timerBytesMax } from "../../../src/services/machine/Limits.ts"
+import { firedTimersMax, timerBytesMax, timersMax } from "../../../src/services/machine/Limits.ts"
 import * as Reply from "../../../src/services/machine/Reply.ts"
 import { describe as layoutOf } from "../../../src/services/machine/SchemaLayout.ts"
 import * as TimeEntries from "../../../src/services/machine/TimeEntries.ts"
@@ -130,6 +130,15 @@ describe("timers", () => {
     timers.change({ a: { atMs: 1, command: 1 } })
     assert.throws(() => timers.change({ a: null, ["x".repeat(timerBytesMax)]: { atMs: 1, command: 2 } }), /at most/)
     assert.deepStrictEqual(fire(1), [1])
+  })
+
+  it("refuse one more than their limit, but still replace one", { tags: "slow" }, () => {
+    const { timers } = timersOf(Schema.Int)
+    const timer = { atMs: 1, command: 1 }
+    for (let i = 0; i < timersMax; i++) timers.change({ [`t${i}`]: timer })
+    assert.throws(() => timers.change({ more: timer }), "at most 500000 timers")
+    timers.change({ t0: null, more: timer })
+    assert.strictEqual(timers.size, timersMax)
   })
 
   it("survive an added field, and refuse a schema that would lose their commands", () => {

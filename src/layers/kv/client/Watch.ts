@@ -279,9 +279,6 @@ class Start {
 
 export const serverEnded = new SubscriptionFailed({ reason: "Interrupted", message: "the server ended the watch" })
 
-/** The pause before a watch connects again grows from 50 ms to 2 s. */
-export const pauses = Schedule.jittered(Backoff.growing({ firstMs: 50, longestMs: 2000 }))
-
 /** Servers of earlier versions refuse `valuesOf`, so they are asked again for all values. */
 const subscribe = (
   client: RaftClient.RaftClient["Service"],
@@ -326,7 +323,9 @@ export const revisions = (
       Stream.mapEffect((item) => item instanceof Compacted ? Effect.fail(item) : Effect.succeed(item)),
       Stream.tapError((error) => cursor.hasStarted || !canRetry(error) ? Effect.void : start.failed(error)),
       Stream.retry(($) =>
-        $(pauses).pipe(Schedule.while(({ input }) => canRetry(input) && (cursor.hasStarted || start.canWait)))
+        $(Backoff.reconnecting).pipe(
+          Schedule.while(({ input }) => canRetry(input) && (cursor.hasStarted || start.canWait))
+        )
       )
     )
   })

@@ -5,13 +5,14 @@
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
+import * as Backoff from "../../../services/Backoff.ts"
 import * as KnownOptions from "../../../services/KnownOptions.ts"
 import { SubscriptionFailed } from "../../../services/RaftErrors.ts"
 import { malformed } from "../../kv/client/StoreAccess.ts"
 import * as Arguments from "../../kv/client/StoreArguments.ts"
 import { Compacted } from "../../kv/client/StoreErrors.ts"
 import { passing } from "../../kv/client/TransientErrors.ts"
-import { pauses, serverEnded } from "../../kv/client/Watch.ts"
+import { serverEnded } from "../../kv/client/Watch.ts"
 import { positionAfter, startAfter } from "../../kv/v2/ResumePosition.ts"
 import { Input } from "../../wire/MessageBytes.ts"
 import { events, kinds, type Run, type WatchEvent } from "../model/Changes.ts"
@@ -176,7 +177,7 @@ const follow = (access: Access, table: string, cursor: Cursor, { atLeader }: Wat
     })
   }).pipe(
     Stream.concat(Stream.fail(serverEnded)),
-    Stream.retry(($) => $(pauses).pipe(Schedule.while(({ input }) => canRetry(input)))),
+    Stream.retry(($) => $(Backoff.reconnecting).pipe(Schedule.while(({ input }) => canRetry(input)))),
     Stream.flatMap((message) => decoded(cursor, cursor.accept(events.decode(message))))
   )
 

@@ -171,6 +171,10 @@ const declaration = (compiler: Compiler, ast: SchemaAST.Declaration): Convert =>
 
 const primitive = (type: string): Convert => (value) => typeof value === type ? value : expected(type)
 
+/** Another process can't restore a local symbol. */
+const registered: Convert = (value) =>
+  typeof value === "symbol" && Symbol.keyFor(value) !== undefined ? value : expected("a symbol of Symbol.for")
+
 const constant = (only: unknown): Convert => {
   const problem = (): string => `Expected ${typeof only === "string" ? JSON.stringify(only) : String(only)}`
   return (value) => value === only ? value : new Refusal(problem)
@@ -183,6 +187,9 @@ const unchecked = (compiler: Compiler, ast: SchemaAST.AST): Convert => {
     case "Boolean":
     case "BigInt":
       return primitive(ast._tag.toLowerCase())
+    case "Symbol":
+    case "UniqueSymbol":
+      return compiler.isStored ? chain(compiler, [atOnce(compiler, ast), registered]) : atOnce(compiler, ast)
     case "Literal":
       return constant(ast.literal)
     case "Null":

@@ -1,4 +1,5 @@
 /** Writes a tree of any depth in pieces (`Tokens.ts`). */
+import * as Bytes from "../../../support/Bytes.ts"
 import * as SlicedWork from "../../SlicedWork.ts"
 import { framed } from "../ContentFrames.ts"
 import { isPlain, settled } from "../JsonDraft.ts"
@@ -96,8 +97,7 @@ class Writer {
         return this.#coded(Code.BigInt, String(value))
       case "symbol": {
         const key = Symbol.keyFor(value)
-        if (key === undefined) throw new Error(`the state has the local ${String(value)}. Use Symbol.for`)
-        return this.#coded(Code.Symbol, key)
+        return key === undefined ? this.#value(undefined, isJson) : this.#coded(Code.Symbol, key)
       }
       case "object":
         return value === null ? void this.#tokens.push(null) : this.#object(value, isJson)
@@ -139,7 +139,7 @@ class Writer {
 
   #piece(): Uint8Array {
     const tokens = framed(new TextEncoder().encode(JSON.stringify(this.#tokens)))
-    const piece = joined([tokens, framed(joined(this.#bytes))])
+    const piece = Bytes.concat([tokens, framed(Bytes.concat(this.#bytes))])
     this.#tokens = []
     this.#bytes = []
     this.#size = 0
@@ -161,19 +161,9 @@ class Writer {
   }
 }
 
-const joined = (parts: ReadonlyArray<Uint8Array>): Uint8Array => {
-  const all = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0))
-  let at = 0
-  for (const part of parts) {
-    all.set(part, at)
-    at += part.length
-  }
-  return all
-}
-
 /** Runs all slices at once, and joins their pieces. */
 export const gathered = (slices: Iterable<unknown>): Uint8Array =>
-  joined(Array.from(slices).filter((slice) => slice instanceof Uint8Array))
+  Bytes.concat(Array.from(slices).filter((slice) => slice instanceof Uint8Array))
 
 /** Each `yield` ends a slice, and most of them give a piece. */
 export const pieces = (tree: unknown, lists: KeyLists, isSorted: boolean): Iterable<unknown> =>
